@@ -21,7 +21,7 @@ const HOLDS_MS = 6000;
 /** With KEMARI_DISK=shared or replicated each row meets the guest with databases: three times as long, so not by default. */
 const disk = (Object.keys(DATABASES) as DiskMode[]).find((mode) => mode === process.env['KEMARI_DISK']);
 
-/** With KEMARI_DEBIAN=trixie the hosts run Debian 13 (`packaging/setup/build.sh debian-13` makes it). */
+/** With KEMARI_DEBIAN=trixie the hosts run Debian 13 (`test/runner/build.sh debian-13` makes it). */
 const debian = process.env['KEMARI_DEBIAN'];
 
 /** Every row leaves its figures behind. */

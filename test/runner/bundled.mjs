@@ -1,10 +1,11 @@
-// Bundles a program of the tests (TypeScript, as the tests are) and runs it in this process.
-// usage: bundled.mjs demo|bench|chaos [ARGUMENT...]
+// Bundles a TypeScript program from test/ and runs it in this process.
+// usage: bundled.mjs demo|bench|chaos|runner [ARGUMENT...]
 import { build } from 'esbuild';
 
 const entries = {
   demo: 'test/scenarios/demo/main.ts',
   bench: 'test/bench/main.ts',
+  runner: 'test/runner/main.ts',
   chaos: 'test/chaos/main.ts',
 };
 const [name] = process.argv.splice(2, 1);

@@ -2,8 +2,8 @@
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 
-const command = new URL('../../packaging/setup/fuzz.mjs', import.meta.url).pathname;
-const report = (await import(new URL('../../packaging/setup/fuzz-report.mjs', import.meta.url).href)) as {
+const command = new URL('./fuzz.mjs', import.meta.url).pathname;
+const report = (await import(new URL('./fuzz-report.mjs', import.meta.url).href)) as {
   parseFuzzArguments: (args: readonly string[]) => unknown;
   readStatistics: (output: string) => unknown;
   readMutations: (output: string) => unknown;

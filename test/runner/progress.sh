@@ -8,8 +8,10 @@ progress_steps=0
 step() {
 	local title=$1 log=$2 start=$SECONDS pid status=0 shown=0
 	shift 2
-	progress_step=$((progress_step + 1))
-	title="[$progress_step/$progress_steps] $title"
+	if ((progress_steps)); then
+		progress_step=$((progress_step + 1))
+		title="[$progress_step/$progress_steps] $title"
+	fi
 	# A process group of its own: Ctrl-C then ends all of it, apt and cargo included, and not this shell alone.
 	set -m
 	"$@" </dev/null >"$log" 2>&1 &

@@ -2,7 +2,7 @@
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 
-const folder = new URL('../../packaging/setup/', import.meta.url).pathname;
+const folder = new URL('./', import.meta.url).pathname;
 
 async function check(call: string): Promise<{ exit_code: number | undefined; text: string }> {
   const { exitCode, all } = await execa('bash', ['-c', `. ${folder}requirements.sh; ${call}`], {

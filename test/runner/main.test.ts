@@ -1,0 +1,91 @@
+// Runs the real runner in a small checkout, with mocks of npm, Cargo and Vitest.
+import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { build } from 'esbuild';
+import { execa } from 'execa';
+import { expect, onTestFinished, test } from 'vitest';
+import { PROJECT } from '../lab/project.js';
+import { LONG_SUITES } from './suites.js';
+
+const assertionResults = [{ status: 'skipped', fullName: 'no reason' }];
+const report = {
+  numPassedTests: 1,
+  numFailedTests: 0,
+  success: true,
+  testResults: [{ name: 'a', assertionResults }],
+};
+const tool = (script: string) => `#!/bin/sh\necho "$*" >>"$CALLS"\n${script}\n`;
+const FILES = {
+  'package.json': '{}',
+  'cache/reports/calls': '',
+  'native/tests/model.rs': '',
+  'native/tests/added/main.rs': '',
+  'native/tests/qemu/main.rs': '',
+  'test/a.test.ts': '',
+  'test/scenarios/fencing.test.ts': '',
+  'test/scenarios/ceph.test.ts': '',
+  'bin/npm': tool('echo "== eslint"; echo "lint passed"'),
+  'bin/cargo': tool(`case $* in
+    *--list) printf '%s: test\\n' failover::a new_failover::b ;;
+    *) echo "test result: ok. 1 passed; 0 failed; 0 ignored" ;; esac`),
+  'bin/npx': tool(`for word; do case $word in
+    --outputFile.json=*) echo '${JSON.stringify(report)}' >"\${word#*=}" ;; esac; done`),
+};
+
+async function runner(...args: string[]) {
+  const root = await mkdtemp(join(tmpdir(), 'kemari-runner-'));
+  onTestFinished(() => rm(root, { recursive: true }));
+  for (const [file, text] of Object.entries(FILES)) {
+    await mkdir(dirname(join(root, file)), { recursive: true });
+    await writeFile(join(root, file), text, { mode: 0o755 });
+  }
+  await symlink(join(PROJECT, 'node_modules'), join(root, 'node_modules'));
+  const outfile = join(root, 'runner.mjs');
+  const entryPoints = [join(PROJECT, 'test/runner/main.ts')];
+  await build({ entryPoints, outfile, bundle: true, platform: 'node', format: 'esm', packages: 'external' });
+  const env = { PATH: `${root}/bin:/usr/bin:/bin`, CALLS: join(root, 'cache/reports/calls') };
+  const result = await execa(process.execPath, [outfile, ...args], { env, reject: false });
+  return { ...result, total: result.stdout.split('\n').at(-1), calls: await readFile(env.CALLS, 'utf8') };
+}
+
+test('npm test runs only the default suite, and fails on a skip without a reason', async () => {
+  const { exitCode, total, calls } = await runner('run', 'test');
+  expect([exitCode, total]).toEqual([1, '6 passed, 2 failed']);
+  expect(calls).toContain('--lib --bins --test added --test model\n');
+  expect(calls).toContain('--exact failover::a\n');
+  expect(calls).toContain('.json test/scenarios/fencing.test.ts\n');
+});
+
+test('test:fast accepts and lists a skip without a reason', async () => {
+  const { exitCode, total, stdout } = await runner('run', 'test-fast');
+  expect([exitCode, total]).toEqual([0, '2 passed, 0 failed, 1 skipped']);
+  expect(stdout).toContain('skipped: unit > a > no reason');
+});
+
+test('a new QEMU module runs in the engine suite', async () => {
+  const { exitCode, total, calls } = await runner('run', 'test-long', 'engine');
+  expect([exitCode, total]).toEqual([0, '1 passed, 0 failed']);
+  expect(calls).toContain('--exact new_failover::b\n');
+});
+
+test('a suite that matches no QEMU test fails', async () => {
+  expect(await runner('run', 'test-long', 'devices')).toMatchObject({
+    exitCode: 1,
+    total: '0 passed, 1 failed',
+  });
+});
+
+test.for([
+  ['test-long', 'unknown suite "engin"; choose from: engine, devices'],
+  ['test', 'use "npm run test:long -- SUITE"'],
+] as const)('%s rejects an unknown argument before the setup', async ([script, message]) => {
+  const { exitCode, stdout, stderr } = await runner('needs', script, 'engin');
+  expect([exitCode, stdout]).toEqual([2, '']);
+  expect(stderr).toContain(message);
+});
+
+test('the list describes every long suite', async () => {
+  const list = (await runner('list')).stdout.replace(/ +/g, ' ');
+  for (const { name, description } of LONG_SUITES) expect(list).toContain(`\n${name} ${description}`);
+});

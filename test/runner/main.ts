@@ -1,0 +1,44 @@
+// The test runner, called by run.sh.
+// usage: main.ts list | needs SCRIPT [ARGUMENT...] | run SCRIPT [SUITE...]
+import { scriptNeeds, suiteNeeds } from './needs.js';
+import { UsageError, longSuites } from './select.js';
+import { fastStages, stagesOf } from './stages.js';
+import { DEFAULT_SUITE, LONG_SUITES, type Suite } from './suites.js';
+import { requireSkipReasons, summary } from './tally.js';
+
+const [command, script = '', ...args] = process.argv.slice(2);
+
+function selectedSuites(): Suite[] {
+  if (script === 'test-long') return longSuites(args);
+  if (args.length > 0) throw new UsageError('npm test takes no arguments; use "npm run test:long -- SUITE"');
+  return [DEFAULT_SUITE];
+}
+
+async function runTests(): Promise<void> {
+  const fast = script === 'test-fast';
+  const seconds = () => Math.round(process.uptime());
+  const counts = [];
+  for (const { name, run } of fast ? fastStages() : selectedSuites().flatMap(stagesOf)) {
+    console.log(`\n=== ${name} (${seconds()} s)`);
+    const count = await run();
+    counts.push({ name, ...(fast ? count : requireSkipReasons(count)) });
+  }
+  console.log(`\n${summary(counts, seconds()).join('\n')}`);
+  process.exitCode = counts.every(({ failed }) => failed === 0) ? 0 : 1;
+}
+
+try {
+  if (command === 'list') {
+    console.log('usage: npm run test:long [-- SUITE... | --list]\nWithout arguments, all suites run.\n');
+    for (const { name, description } of LONG_SUITES) console.log(`${name.padEnd(13)} ${description}`);
+  } else if (command === 'needs') {
+    const { memory_mib, packages, targets } = scriptNeeds(script, args) ?? suiteNeeds(selectedSuites());
+    console.log([memory_mib, packages.join(' '), targets.join(' ')].join('\n'));
+  } else {
+    await runTests();
+  }
+} catch (error) {
+  if (!(error instanceof UsageError)) throw error;
+  console.error(error.message);
+  process.exitCode = 2;
+}

@@ -1,0 +1,67 @@
+// What run.sh installs and builds before each npm script.
+import { CLUSTER, type Suite } from './suites.js';
+
+export interface Needs {
+  /** Free memory for guests. 0 means that the script runs no guest and needs no test cluster. */
+  readonly memory_mib: number;
+  readonly packages: readonly string[];
+  /** Targets of build.sh, in build order. */
+  readonly targets: readonly string[];
+}
+
+const COMPILER = ['gcc', 'libc6-dev', 'binutils'];
+const QEMU = ['qemu-system-x86', 'qemu-utils', 'seabios', 'busybox-static', 'cpio', 'iproute2', 'util-linux'];
+const SMALL_GUESTS_MIB = 1800;
+
+function withGuests(
+  packages: readonly string[],
+  targets: readonly string[],
+  memory_mib = SMALL_GUESTS_MIB,
+): Needs {
+  return {
+    memory_mib,
+    packages: [...new Set([...COMPILER, ...QEMU, ...packages])],
+    targets: [...new Set(['guest', ...targets])],
+  };
+}
+
+export function suiteNeeds(suites: readonly Suite[]): Needs {
+  return withGuests(
+    suites.flatMap(({ packages }) => packages),
+    // Only Vitest files use dist/. Cargo tests run the engine of the test profile.
+    suites.flatMap(({ vitest, images = [] }) => [...(vitest === undefined ? [] : ['build']), ...images]),
+    Math.max(...suites.map(({ memory_mib = SMALL_GUESTS_MIB }) => memory_mib)),
+  );
+}
+
+/** The needs of a script that runs no suite, or undefined if there is no such script. */
+export function scriptNeeds(script: string, args: readonly string[]): Needs | undefined {
+  const bootstrap = [...CLUSTER, 'debootstrap', 'e2fsprogs'];
+  switch (script) {
+    case 'test-fast':
+      return { memory_mib: 0, packages: [...COMPILER, 'qemu-utils'], targets: ['build'] };
+    case 'fuzz':
+      // libFuzzer is written in C++.
+      return { memory_mib: 0, packages: [...COMPILER, 'g++'], targets: ['fuzz'] };
+    case 'demo':
+      return withGuests(CLUSTER, ['build']);
+    case 'chaos':
+      return args.some((word) => word.startsWith('--disk'))
+        ? withGuests(bootstrap, ['build', 'guest-disk'])
+        : withGuests(CLUSTER, ['build']);
+    case 'bench': {
+      // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.
+      const memory_mib = 4600;
+      const libvirt = ['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients'];
+      return args.includes('--agent') || args.includes('--cluster')
+        ? withGuests([...CLUSTER, ...libvirt], ['build'], memory_mib)
+        : withGuests(
+            [...bootstrap, 'redis-tools', 'wrk'],
+            ['build', 'guest-debian', 'guest-disk', 'measures'],
+            memory_mib,
+          );
+    }
+    default:
+      return undefined;
+  }
+}

@@ -1,0 +1,137 @@
+// The test suites. `qemu` and `vitest` hold prefixes, and a test belongs to the suite with the longest matching prefix.
+// A new QEMU test therefore runs in `engine`, a new scenario in `cluster`, and any other new test in `npm test`.
+
+/** A target of build.sh. */
+export type Image = 'guest-pc' | 'guest-debian' | 'guest-disk' | 'guest-libvirt' | 'debian-13';
+
+/** A stage that runs as a whole; see stages.ts. */
+export type Check = 'lint' | 'cargo' | 'preload' | 'fuzz-seeds' | 'benches';
+
+export interface Suite {
+  readonly name: string;
+  readonly description: string;
+  /** Debian packages, in addition to the compiler and QEMU. */
+  readonly packages: readonly string[];
+  /** Images, in addition to the small guest. */
+  readonly images?: readonly Image[];
+  /** Required free memory, if two small guests need less. */
+  readonly memory_mib?: number;
+  readonly checks?: readonly Check[];
+  /** Prefixes of test names in native/tests/qemu, such as `module::`. */
+  readonly qemu?: readonly string[];
+  /** Prefixes of Vitest file paths. */
+  readonly vitest?: readonly string[];
+}
+
+/** The packages of a test cluster. */
+export const CLUSTER = [
+  ...['corosync', 'pacemaker', 'pacemaker-cli-utils', 'pacemaker-resource-agents'],
+  ...['pcs', 'resource-agents', 'libxml2-utils'],
+];
+
+const modules = (...names: string[]) => names.map((name) => `${name}::`);
+const scenarios = (...names: string[]) => names.map((name) => `test/scenarios/${name}.test.ts`);
+
+/** `npm test` */
+export const DEFAULT_SUITE: Suite = {
+  name: 'default',
+  description: 'Lint, unit and model tests, and the core guarantees on QEMU and a cluster',
+  packages: [...CLUSTER, 'shellcheck', 'groff-base', 'e2fsprogs'],
+  checks: ['lint', 'cargo', 'preload'],
+  qemu: [...modules('output_commit', 'failover', 'swap'), 'disks::each_host_has_a_copy'],
+  vitest: ['test/', ...scenarios('failover', 'fencing', 'short-command')],
+};
+
+/** `npm run test:long` */
+export const LONG_SUITES: readonly Suite[] = [
+  {
+    name: 'engine',
+    description: 'The engine on QEMU: startup, replication link, checkpoints, guest time',
+    packages: [],
+    qemu: [''],
+  },
+  {
+    name: 'devices',
+    description: 'Failover with each disk bus, NIC model, firmware and other device',
+    packages: ['ovmf'],
+    images: ['guest-pc'],
+    qemu: [
+      ...modules('devices', 'interfaces', 'buses', 'nvram', 'guest_agent', 'watchdog'),
+      'output_commit::outputs_of_an_e1000',
+    ],
+  },
+  {
+    name: 'engine-disks',
+    description: "The engine's NBD server, shared and replicated disks, storage back ends",
+    packages: ['libnbd-bin', 'python3-libnbd', 'nbdkit', 'tgt', 'qemu-block-extra'],
+    qemu: modules('disks', 'disk_server', 'stores'),
+  },
+  {
+    name: 'large-guests',
+    description: 'The engine with a Debian guest and with up to 16 GiB of guest memory',
+    packages: ['debootstrap'],
+    images: ['guest-debian'],
+    memory_mib: 3600,
+    qemu: modules('debian', 'large'),
+  },
+  {
+    name: 'cluster',
+    description: 'Cold boot, health checks, three nodes, two VMs',
+    packages: CLUSTER,
+    vitest: ['test/scenarios/'],
+  },
+  {
+    name: 'operations',
+    description: 'Administration with pcs and crmsh, OCF conformance, invalid configuration',
+    packages: [...CLUSTER, 'crmsh'],
+    vitest: scenarios('operator', 'conformance', 'bad-input', 'scheduler'),
+  },
+  {
+    name: 'faults',
+    description: 'Process crashes, hangs and clock changes in a cluster',
+    packages: CLUSTER,
+    vitest: scenarios('faults', 'crash', 'clock', 'matrix/hangs'),
+  },
+  {
+    name: 'matrix',
+    description: 'Sequences of host, link and disk failures in a cluster',
+    packages: CLUSTER,
+    vitest: ['test/scenarios/matrix/'],
+  },
+  {
+    name: 'storage',
+    description: 'Replicated disks, image formats and storage failures in a cluster',
+    packages: [...CLUSTER, 'nbdkit'],
+    vitest: scenarios('copies', 'images', 'stores', 'volatile'),
+  },
+  {
+    name: 'databases',
+    description: 'PostgreSQL and SQLite across power failures',
+    packages: [...CLUSTER, 'debootstrap', 'e2fsprogs'],
+    images: ['guest-disk'],
+    memory_mib: 3600,
+    vitest: scenarios('databases'),
+  },
+  {
+    name: 'ceph',
+    description: 'Failover with a Ceph RBD disk',
+    packages: [...CLUSTER, 'qemu-block-extra', 'ceph-mon', 'ceph-osd', 'ceph-common'],
+    memory_mib: 3600,
+    vitest: scenarios('ceph'),
+  },
+  {
+    name: 'debian-13',
+    description: 'Failover on Debian 13 hosts (Pacemaker 3, QEMU 10)',
+    packages: [...CLUSTER, 'debootstrap'],
+    images: ['debian-13'],
+    vitest: scenarios('debian-13'),
+  },
+  {
+    name: 'tools',
+    description: 'The test cluster, the demo, the fuzz targets and the benchmark programs',
+    packages: CLUSTER,
+    checks: ['fuzz-seeds', 'benches'],
+    qemu: modules('floor'),
+    vitest: ['test/lab/', ...scenarios('demo')],
+  },
+];
