@@ -12,6 +12,11 @@ modules=(
 	virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci failover net_failover virtio_net e1000
 	rng-core virtio-rng button evdev virtio_blk
 )
+# Loaded only when kemari.modules= names them, so that other guests boot quickly.
+optional_modules=(
+	virtio_scsi ahci ata_piix sd_mod sr_mod e1000e 8139cp xhci-pci usbhid hid-generic
+	virtio_console i6300esb ib700wdt lpc_ich iTCO_wdt pvpanic-mmio pvpanic-pci efivarfs
+)
 
 say() { echo "guest: $*" >&2; }
 
@@ -56,6 +61,20 @@ for module in "${modules[@]}"; do
 	[ -n "$file" ] || continue
 	cp "$file" "$root/lib/"
 	echo "$module" >>"$root/lib/order"
+done
+# Copies a module and its dependencies, and prints their names in load order.
+copy_module() {
+	local file dependency
+	file=$(find "$work/kernel/lib/modules" -name "${1//[-_]/[-_]}.ko" -print -quit)
+	[ -n "$file" ] || return 0
+	for dependency in $(tr '\0' '\n' <"$file" | sed -n 's/^depends=//p' | tr , ' '); do
+		copy_module "$dependency"
+	done
+	cp "$file" "$root/lib/"
+	basename "$file" .ko
+}
+for module in "${optional_modules[@]}"; do
+	copy_module "$module" >"$root/lib/$module.order"
 done
 (cd "$root" && find . -print0 | sort -z | cpio --null --create --format=newc --quiet --owner=0:0) | gzip -n -1 >"$work/initrd.gz"
 cp "$work"/kernel/boot/vmlinuz-* "$work/vmlinuz"

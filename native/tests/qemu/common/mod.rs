@@ -24,6 +24,7 @@ pub mod ram;
 pub mod random;
 pub mod recorder;
 pub mod screen;
+pub mod shell;
 pub mod side;
 pub mod sniffer;
 pub mod stranger;
