@@ -103,6 +103,12 @@ pub const MIRRORING_BACKLOG_MAX_BYTES: usize = 1 << 20;
 pub const DISKS_MAX: usize = 16;
 /// Longest serial number of one: what a virtio disk has room for.
 pub const SERIAL_MAX_BYTES: usize = 20;
+/// Longest serial number of a SCSI disk. QEMU truncates that of an IDE disk itself.
+pub const SCSI_SERIAL_MAX_BYTES: usize = 36;
+/// Entries in each of `machine.devices`, `machine.options` and `machine.cdroms`.
+pub const LAYOUT_ENTRIES_MAX: usize = 128;
+/// Properties of one QEMU device or option.
+pub const PROPERTIES_MAX: usize = 32;
 /// Bytes of writes that may wait while the guest runs; then its disks are slow until a checkpoint has been acknowledged.
 pub const DISK_HOLD_BYTES: usize = 64 << 20;
 /// What is charged for a write to a disk beside its bytes: its place among the others.

@@ -126,7 +126,7 @@ pub fn engine(
     let wake = Wake::new().map_err(EngineError::Setup)?;
     let listener = Listener::start(&spec, wake.clone())?;
     let taps = (spec.machine.interfaces.iter())
-        .map(|interface| Tap::open(&interface.tap, interface.bridge.as_deref()))
+        .map(|interface| Tap::open(&interface.tap, interface.bridge.as_deref(), interface.mtu))
         .collect::<std::io::Result<Vec<Tap>>>()
         .and_then(Interfaces::new)
         .map_err(EngineError::Network)?;

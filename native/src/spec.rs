@@ -1,7 +1,9 @@
 //! The engine's specification: written by the supervisor, parsed into types here and checked against its bounds.
 
 mod check;
+mod check_devices;
 mod devices;
+mod hardware;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -9,10 +11,12 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use self::check::parse_mac;
+use self::check_devices::parse_mac;
 pub use self::devices::{
-    Disk, DiskFormat, DiskSource, Interface, InterfaceModel, Rng, RngRate, RngSource, Video, Vnc,
+    Cdrom, CdromBus, Disk, DiskBus, DiskFormat, DiskSource, GuestAgent, Interface, InterfaceModel,
+    Rng, RngRate, RngSource, Video, Vnc,
 };
+pub use self::hardware::{Device, MachineOption, OptionName, Properties, Virtio};
 use crate::checkpoint::{EpochBounds, Tuning, TuningError};
 use crate::limits;
 
@@ -170,6 +174,8 @@ pub struct Machine {
     pub memory_mib: u32,
     /// Virtual CPUs.
     pub vcpus: u16,
+    /// Number of CPU slots, including the empty ones. Defaults to `vcpus`.
+    pub max_vcpus: Option<u16>,
     /// How they are arranged; as QEMU does it if nothing is said.
     pub topology: Option<Topology>,
     /// Firmware image, mapped read-only as flash.
@@ -187,6 +193,17 @@ pub struct Machine {
     pub interfaces: Vec<Interface>,
     /// Its disks, in their order.
     pub disks: Vec<Disk>,
+    /// CD-ROM drives.
+    #[serde(default)]
+    pub cdroms: Vec<Cdrom>,
+    /// Devices without a back end. QEMU creates them first and in this order, so a bus must precede its devices.
+    #[serde(default)]
+    pub devices: Vec<Device>,
+    /// Machine-wide QEMU options.
+    #[serde(default)]
+    pub options: Vec<MachineOption>,
+    /// The guest agent channel.
+    pub guest_agent: Option<GuestAgent>,
     /// Where the guest gets random numbers, if it has a device for that.
     pub rng: Option<Rng>,
     /// Its display, if it has one.

@@ -43,7 +43,7 @@ impl Floor {
             alive: Alive::default(),
         };
         let interface = &spec.machine.interfaces[0];
-        let tap = Tap::open(&interface.tap, interface.bridge.as_deref())?;
+        let tap = Tap::open(&interface.tap, interface.bridge.as_deref(), interface.mtu)?;
         let tap = Interfaces::new(vec![tap])?;
         let mut guest = Guest::start(&spec, &platform, Start::Cold, Wake::new()?)?;
         guest.resume()?;

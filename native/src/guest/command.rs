@@ -1,6 +1,7 @@
 //! QEMU's command line. Primary and secondary must start the same machine: it is built in this one place.
 
 mod devices;
+mod storage;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -157,7 +158,7 @@ pub fn arguments(
 
 fn processors(machine: &Machine) -> String {
     let vcpus = machine.vcpus;
-    machine.topology.map_or_else(
+    let online = machine.topology.map_or_else(
         || vcpus.to_string(),
         |Topology {
              sockets,
@@ -167,7 +168,11 @@ fn processors(machine: &Machine) -> String {
          }| {
             format!("cpus={vcpus},sockets={sockets},dies={dies},cores={cores},threads={threads}")
         },
-    )
+    );
+    match machine.max_vcpus {
+        Some(slots) => format!("{online},maxcpus={slots}"),
+        None => online,
+    }
 }
 
 /// A file system path may hold a comma, which QEMU wants doubled.
@@ -226,6 +231,10 @@ mod tests {
         machine.hpet = false;
         assert!(list(&machine).contains(" -smp cpus=4,sockets=1,dies=1,cores=2,threads=2 "));
         assert!(list(&machine).contains(",hpet=off "));
+        (machine.vcpus, machine.max_vcpus) = (2, Some(4));
+        assert!(
+            list(&machine).contains(" -smp cpus=2,sockets=1,dies=1,cores=2,threads=2,maxcpus=4 ")
+        );
     }
 
     #[test]

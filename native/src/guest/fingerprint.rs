@@ -12,6 +12,7 @@ use crate::disk::mark_of;
 use crate::guest::accel::Accel;
 use crate::guest::command::{self, Descriptors, DiskEnd, Purpose};
 use crate::guest::identity::Identity;
+use crate::guest::medium;
 use crate::limits::INTERFACES_MAX;
 use crate::spec::{DiskSource, Interface, Machine};
 use crate::wire::Fingerprint;
@@ -77,6 +78,11 @@ pub fn of(
     let stores = stores.collect::<io::Result<Vec<_>>>()?;
     if !stores.is_empty() {
         value("stores of the disks", &stores.join(", "));
+    }
+    for (cdrom, number) in machine.cdroms.iter().zip(1..) {
+        if let Some(path) = &cdrom.medium {
+            value(&format!("CD-ROM image {number}"), &medium::describe(path)?);
+        }
     }
     if let Some(video) = &machine.video {
         value("display's firmware", &digest(&video.firmware)?);
@@ -153,6 +159,13 @@ fn arguments(
     machine.initrd = machine.initrd.map(|_| PathBuf::from("initrd"));
     machine.console_log = PathBuf::from("console");
     machine.qemu_arguments.clear();
+    for path in machine
+        .cdroms
+        .iter_mut()
+        .filter_map(|one| one.medium.as_mut())
+    {
+        *path = PathBuf::from("medium");
+    }
     if let Some(video) = &mut machine.video {
         video.firmware = PathBuf::from("video");
     }

@@ -11,6 +11,7 @@ pub mod fingerprint;
 pub mod identity;
 mod incoming;
 mod launch;
+mod medium;
 pub mod monitor;
 mod output;
 pub mod pages;

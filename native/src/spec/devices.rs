@@ -1,10 +1,12 @@
-//! The guest's devices.
+//! Guest devices that have a back end on the host.
 
 use std::fmt::{self, Display, Formatter};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
 use serde::Deserialize;
+
+use super::hardware::{Properties, Virtio};
 
 /// A network interface of the guest.
 #[derive(Debug, Clone, Deserialize)]
@@ -18,16 +20,28 @@ pub struct Interface {
     pub tap: String,
     /// Bridge to add it to.
     pub bridge: Option<String>,
+    /// MTU of the TAP device, which a virtio NIC also announces to the guest. Defaults to the MTU of the bridge.
+    pub mtu: Option<u16>,
+    /// Applies to a virtio device only.
+    #[serde(default)]
+    pub virtio: Virtio,
+    /// Additional device properties, such as the address.
+    #[serde(default)]
+    pub properties: Properties,
 }
 
 /// Network devices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum InterfaceModel {
-    /// The one for guests that know that they are in a virtual machine.
+    /// Paravirtual NIC.
     Virtio,
-    /// Intel's 82540EM, for those that do not.
+    /// Intel 82540EM.
     E1000,
+    /// Intel 82574L.
+    E1000e,
+    /// Realtek RTL8139C+.
+    Rtl8139,
 }
 
 impl InterfaceModel {
@@ -36,6 +50,8 @@ impl InterfaceModel {
         match self {
             Self::Virtio => "virtio",
             Self::E1000 => "e1000",
+            Self::E1000e => "e1000e",
+            Self::Rtl8139 => "rtl8139",
         }
     }
 }
@@ -59,6 +75,64 @@ pub struct Disk {
     pub serial: Option<String>,
     /// The firmware tries to boot from the lowest number first, and not from a disk that has none.
     pub boot_order: Option<u16>,
+    /// How the disk is attached.
+    #[serde(default)]
+    pub bus: DiskBus,
+    /// Applies to a virtio device only.
+    #[serde(default)]
+    pub virtio: Virtio,
+    /// Additional device properties, such as the address.
+    #[serde(default)]
+    pub properties: Properties,
+}
+
+/// How a disk is attached to the guest.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DiskBus {
+    /// As a virtio-blk device.
+    #[default]
+    Virtio,
+    /// To a SCSI controller.
+    Scsi,
+    /// To an IDE or SATA controller.
+    Ide,
+    /// As the flash chip that holds the UEFI variables.
+    Pflash,
+}
+
+/// A CD-ROM drive.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Cdrom {
+    /// How the drive is attached.
+    pub bus: CdromBus,
+    /// A raw image with the same contents on both hosts; `None` for an empty drive.
+    pub medium: Option<PathBuf>,
+    /// Additional device properties, such as the address.
+    #[serde(default)]
+    pub properties: Properties,
+}
+
+/// How a CD-ROM drive is attached to the guest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum CdromBus {
+    /// To a SCSI controller.
+    Scsi,
+    /// To an IDE or SATA controller.
+    Ide,
+}
+
+/// The virtio-serial port of the QEMU guest agent.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct GuestAgent {
+    /// The unix socket on which the engine serves the channel.
+    pub socket: PathBuf,
+    /// The bus, number and name of the port.
+    #[serde(default)]
+    pub properties: Properties,
 }
 
 /// Where a disk's bytes are.
@@ -108,13 +182,19 @@ pub enum DiskFormat {
 /// They are no output, so nothing has to wait for them: what the guest has read before a checkpoint is in its RAM, and what it
 /// has read since rolls back with it. A promoted guest is given other numbers than the lost one was, of which nobody has
 /// seen anything.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rng {
     /// Who makes them.
     pub source: RngSource,
     /// How many the guest may have; any number if nothing is said.
     pub rate: Option<RngRate>,
+    /// The virtio interfaces of the device.
+    #[serde(default)]
+    pub virtio: Virtio,
+    /// Additional device properties, such as the address.
+    #[serde(default)]
+    pub properties: Properties,
 }
 
 /// Who makes random numbers.
@@ -147,6 +227,9 @@ pub struct Video {
     pub memory_mib: u32,
     /// Its firmware, which the guest's runs.
     pub firmware: PathBuf,
+    /// Additional device properties, such as the address.
+    #[serde(default)]
+    pub properties: Properties,
 }
 
 /// A VNC server, on the host that runs the guest.

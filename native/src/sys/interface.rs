@@ -11,6 +11,8 @@ use rustix::ioctl::{IntegerSetter, Opcode, Updater, ioctl};
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 
 const NAME_BYTES: usize = 16;
+/// The largest MTU that Linux accepts for a TAP device.
+const MTU_MAX: i32 = 65_521;
 const IFF_TAP: i16 = 0x0002;
 const IFF_NO_PI: i16 = 0x1000;
 /// Each frame comes and goes with a `virtio_net_hdr` of ten bytes in front of it.
@@ -23,10 +25,12 @@ const TUNSETVNETHDRSZ: Opcode = 0x4004_54D8;
 const VNET_HEADER_BYTES: i32 = 10;
 const SIOCGIFFLAGS: Opcode = 0x8913;
 const SIOCSIFFLAGS: Opcode = 0x8914;
+const SIOCGIFMTU: Opcode = 0x8921;
+const SIOCSIFMTU: Opcode = 0x8922;
 const SIOCGIFINDEX: Opcode = 0x8933;
 const SIOCBRADDIF: Opcode = 0x89A2;
 
-/// `struct ifreq`, its union read as flags or as an index.
+/// `struct ifreq`, its union read as flags, an index or an MTU.
 #[repr(C)]
 #[derive(Clone, Copy)]
 struct Request {
@@ -70,10 +74,11 @@ pub struct Tap {
 
 impl Tap {
     /// Makes the TAP device `name`, adds it to `bridge` and brings it up. Reads and writes do not block.
+    /// Without `mtu` it inherits the MTU of the bridge, because a port with a smaller MTU would lower that of the bridge.
     ///
     /// # Errors
     /// A sentence that names the step, the interface and the remedy.
-    pub fn open(name: &str, bridge: Option<&str>) -> io::Result<Self> {
+    pub fn open(name: &str, bridge: Option<&str>, mtu: Option<u16>) -> io::Result<Self> {
         let explain = |step: String| {
             move |error: io::Error| io::Error::new(error.kind(), format!("{step}: {error}"))
         };
@@ -106,6 +111,12 @@ impl Tap {
             SocketFlags::CLOEXEC,
             None,
         )?;
+        // A missing bridge is reported in the next step.
+        let inherited = bridge.and_then(|bridge| mtu_of(&control, bridge).ok());
+        if let Some(mtu) = mtu.map(i32::from).or(inherited) {
+            set_mtu(&control, name, mtu.min(MTU_MAX))
+                .map_err(explain(format!("failed to set the MTU of {name} to {mtu}")))?;
+        }
         if let Some(bridge) = bridge {
             add_to_bridge(&control, name, bridge).map_err(explain(format!(
                 "cannot add {name} to the bridge {bridge} (does the bridge exist?)"
@@ -166,6 +177,18 @@ impl AsFd for Tap {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.device.as_fd()
     }
+}
+
+fn mtu_of(control: &OwnedFd, name: &str) -> io::Result<i32> {
+    let mut request = Request::named(name)?;
+    request.call::<SIOCGIFMTU>(control)?;
+    Ok(request.value)
+}
+
+fn set_mtu(control: &OwnedFd, name: &str, mtu: i32) -> io::Result<()> {
+    let mut request = Request::named(name)?;
+    request.value = mtu;
+    request.call::<SIOCSIFMTU>(control)
 }
 
 fn add_to_bridge(control: &OwnedFd, name: &str, bridge: &str) -> io::Result<()> {

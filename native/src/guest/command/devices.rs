@@ -1,16 +1,23 @@
-//! The devices of a machine, as QEMU is told of them.
+//! QEMU options for the devices of a machine.
 
-use super::{Descriptors, DiskEnd, escaped};
+use super::{Descriptors, escaped, storage};
 use crate::guest::accel::Accel;
-use crate::spec::{Disk, Interface, InterfaceModel, Machine, Rng, RngSource, Video};
+use crate::spec::{Device, Interface, InterfaceModel, Machine, Rng, RngSource, Video, Virtio};
 
-/// Their options, in the order in which they take their places on the bus.
+/// The order is guest-visible: a device without an address takes the first free PCI slot.
 pub fn options(
     machine: &Machine,
     accel: Accel,
     fds: Descriptors<'_>,
 ) -> Vec<(&'static str, String)> {
     let mut list = Vec::new();
+    for option in &machine.options {
+        let value = option.properties.to_string();
+        list.push((option.name.flag(), value.trim_start_matches(',').to_owned()));
+    }
+    for device in &machine.devices {
+        list.push(("-device", plain_device(accel, device)));
+    }
     for (number, (interface, socket)) in machine.interfaces.iter().zip(fds.nets).enumerate() {
         // A socket pair, which the preload library makes a TAP device of. Never unix paths: a path's queue holds ten datagrams,
         // and what QEMU could not send is dropped at every stop.
@@ -18,10 +25,7 @@ pub fn options(
         list.push(("-netdev", end));
         list.push(("-device", network_device(accel, number, interface)));
     }
-    for (number, (disk, end)) in machine.disks.iter().zip(fds.disks).enumerate() {
-        list.push(("-blockdev", disk_server(number, disk, *end)));
-        list.push(("-device", disk_device(accel, number, disk, end.bytes)));
-    }
+    list.extend(storage::options(machine, accel, fds.disks));
     if let Some(rng) = &machine.rng {
         let source = match rng.source {
             RngSource::Urandom => "rng-random,id=entropy,filename=/dev/urandom",
@@ -41,49 +45,44 @@ pub fn options(
     list
 }
 
-/// Neither has a boot ROM: it would be memory of its own. What is sent leaves by the socket of the netdev alone.
-fn network_device(accel: Accel, number: usize, interface: &Interface) -> String {
-    let Interface { mac, model, .. } = interface;
-    match model {
-        InterfaceModel::Virtio => {
-            let transport = virtio(accel);
-            format!("virtio-net-pci,netdev=net{number},romfile=,{transport},mac={mac}")
-        }
-        InterfaceModel::E1000 => format!("e1000,netdev=net{number},romfile=,mac={mac}"),
+fn plain_device(accel: Accel, device: &Device) -> String {
+    let Device {
+        driver,
+        virtio,
+        properties,
+    } = device;
+    match virtio {
+        Some(virtio) => format!("{driver},{}{properties}", transport(accel, *virtio)),
+        None => format!("{driver}{properties}"),
     }
 }
 
-fn disk_server(number: usize, disk: &Disk, end: DiskEnd) -> String {
-    format!(
-        "driver=nbd,node-name=disk{number},server.type=fd,server.str={},read-only={},cache.direct=on,discard=unmap",
-        end.socket,
-        if disk.read_only { "on" } else { "off" }
-    )
-}
-
-/// An error goes to the guest, as that of a real disk: what stops a guest here would be no secret of QEMU's.
-fn disk_device(accel: Accel, number: usize, disk: &Disk, bytes: u64) -> String {
-    let serial = disk
-        .serial
-        .as_ref()
-        .map_or_else(String::new, |serial| format!(",serial={serial}"));
-    let boot = disk
-        .boot_order
-        .map_or_else(String::new, |order| format!(",bootindex={order}"));
-    // QEMU would read the partition table to guess them, also on a host that must not read the disk yet.
-    let cylinders = (bytes / 512 / (16 * 63)).clamp(2, 16_383);
-    format!(
-        "virtio-blk-pci,drive=disk{number},{},num-queues=1,werror=report,rerror=report,cyls={cylinders},heads=16,secs=63{serial}{boot}",
-        virtio(accel)
-    )
+/// A NIC has no option ROM, because the engine would not replicate that RAM block.
+fn network_device(accel: Accel, number: usize, interface: &Interface) -> String {
+    let Interface {
+        mac,
+        model,
+        mtu,
+        virtio,
+        properties,
+        ..
+    } = interface;
+    let common = format!("netdev=net{number},romfile=");
+    if *model != InterfaceModel::Virtio {
+        return format!("{},{common},mac={mac}{properties}", model.name());
+    }
+    let transport = transport(accel, *virtio);
+    let mtu = mtu.map_or_else(String::new, |mtu| format!(",host_mtu={mtu}"));
+    format!("virtio-net-pci,{common},{transport},mac={mac}{mtu}{properties}")
 }
 
 /// Its memory is made of the engine's file by the preload library.
 fn video_device(video: &Video) -> String {
     format!(
-        "VGA,vgamem_mb={},romfile={}",
+        "VGA,vgamem_mb={},romfile={}{}",
         video.memory_mib,
-        escaped(&video.firmware)
+        escaped(&video.firmware),
+        video.properties
     )
 }
 
@@ -91,38 +90,42 @@ fn rng_device(accel: Accel, rng: &Rng) -> String {
     let rate = rng.rate.map_or_else(String::new, |rate| {
         format!(",max-bytes={},period={}", rate.bytes, rate.period_ms)
     });
-    format!("virtio-rng-pci,rng=entropy,{}{rate}", virtio(accel))
+    format!(
+        "virtio-rng-pci,rng=entropy,{}{rate}{}",
+        transport(accel, rng.virtio),
+        rng.properties
+    )
 }
 
-/// How a virtio device is connected.
-fn virtio(accel: Accel) -> String {
+/// The transport properties of a virtio PCI device.
+pub(super) fn transport(accel: Accel, virtio: Virtio) -> String {
     let ioeventfd = match accel {
         Accel::Kvm => "on",
-        // There it saves no exit, and QEMU takes all of them down at every stop and sets them up again at every start, which
-        // costs more than what it does between.
+        // Under TCG an ioeventfd saves no VM exit, and QEMU recreates each one at every checkpoint.
         Accel::Tcg => "off",
     };
-    // The modern interface saves 45 kB for 1,024 possible queues, field by field: two thirds of the time that the guest is
-    // paused for. The legacy one has the same drivers and saves 1 kB.
-    format!("disable-modern=on,disable-legacy=off,ioeventfd={ioeventfd}")
+    let interfaces = match virtio {
+        Virtio::Legacy => "disable-modern=on,disable-legacy=off",
+        Virtio::Transitional => "disable-modern=off,disable-legacy=off",
+        Virtio::Modern => "disable-modern=off,disable-legacy=on",
+    };
+    format!("{interfaces},ioeventfd={ioeventfd}")
 }
 
 #[cfg(test)]
 mod tests {
     use std::net::IpAddr;
 
+    use serde_json::json;
+
     use super::*;
     use crate::guest::command::tests::{FDS, machine};
-    use crate::spec::{DiskFormat, DiskSource, RngRate, Vnc};
-
-    fn list_with(machine: &Machine, fds: Descriptors<'_>) -> String {
-        let list = options(machine, Accel::Tcg, fds).into_iter();
-        let words = list.map(|(option, value)| format!(" {option} {value}"));
-        words.chain([" ".to_owned()]).collect()
-    }
+    use crate::spec::{Properties, RngRate, Vnc};
 
     fn list(machine: &Machine) -> String {
-        list_with(machine, FDS)
+        let list = options(machine, Accel::Tcg, FDS).into_iter();
+        let words = list.map(|(option, value)| format!(" {option} {value}"));
+        words.chain([" ".to_owned()]).collect()
     }
 
     #[test]
@@ -137,33 +140,19 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_read_by_nobody_before_the_guest_runs() {
+    fn a_bus_is_created_before_its_devices() {
         let mut machine = machine();
-        assert!(!list(&machine).contains("blk"));
-        machine.disks = vec![Disk {
-            source: DiskSource::Local {
-                path: "/dev/vg/vm1".into(),
-            },
-            format: DiskFormat::Raw,
-            marks: None,
-            assumed_shared: false,
-            read_only: false,
-            serial: Some("root".to_owned()),
-            boot_order: Some(2),
-        }];
-        let disks = [DiskEnd {
-            socket: 9,
-            bytes: 1 << 30,
-        }];
-        let fds = Descriptors {
-            disks: &disks,
-            ..FDS
-        };
-        let list = list_with(&machine, fds);
-        assert!(list.contains("server.type=fd,server.str=9,read-only=off,cache.direct=on"));
-        // It would look for them in the partition table.
-        assert!(list.contains("cyls=2080,heads=16,secs=63,serial=root,bootindex=2 "));
-        assert!(!list.contains("/dev/vg/vm1"));
+        let devices = json!([
+            {"driver": "pcie-root-port", "properties": {"id": "pci.1"}},
+            {"driver": "virtio-scsi-pci", "virtio": "modern", "properties": {"bus": "pci.1"}},
+        ]);
+        machine.devices = serde_json::from_value(devices).expect("devices");
+        let options = json!([{"name": "rtc", "properties": {"base": "utc", "driftfix": "slew"}}]);
+        machine.options = serde_json::from_value(options).expect("options");
+        assert!(list(&machine).starts_with(
+            " -rtc base=utc,driftfix=slew -device pcie-root-port,id=pci.1 \
+             -device virtio-scsi-pci,disable-modern=off,disable-legacy=on,ioeventfd=off,bus=pci.1 -netdev "
+        ));
     }
 
     #[test]
@@ -173,6 +162,7 @@ mod tests {
         machine.video = Some(Video {
             memory_mib: 16,
             firmware: "/vga.bin".into(),
+            properties: Properties::default(),
         });
         assert!(list(&machine).contains(" -device VGA,vgamem_mb=16,romfile=/vga.bin "));
         machine.vnc = Some(Vnc {
@@ -204,7 +194,12 @@ mod tests {
                 "ioeventfd=off,max-bytes=1024,period=500",
             ),
         ] {
-            machine.rng = Some(Rng { source, rate });
+            machine.rng = Some(Rng {
+                source,
+                rate,
+                virtio: Virtio::Legacy,
+                properties: Properties::default(),
+            });
             let wanted = format!(
                 " -object {object} -device virtio-rng-pci,rng=entropy,disable-modern=on,disable-legacy=off,{device} "
             );
