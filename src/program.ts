@@ -17,11 +17,11 @@ export interface Program extends MonitorElsewhere {
 async function run(argv: readonly string[], env: Environment): Promise<number> {
   const [name, ...rest] = argv;
   const command = commands.find((one) => one.name === name);
-  if (command && command.kind !== 'person' && !rest.includes('--help')) {
-    return await command.run(env, { arguments: rest, switches: new Set() });
+  if (command && command.kind !== 'operator' && !rest.includes('--help')) {
+    return await command.run(env, { arguments: rest, switches: new Set(), options: new Map() });
   }
   if (!command && name !== undefined && !name.startsWith('-')) {
-    throw new AgentError('unknown-command', `there is no action or command "${name}": see kemari --help`);
+    throw new AgentError('unknown-command', `unknown action or command "${name}": see kemari --help`);
   }
   const { runByYargs } = await import('./cli/translate.js');
   return await runByYargs(commands, argv, env);

@@ -4,14 +4,15 @@ import { exitCode, exitCodeOf } from '../pacemaker/exit-codes.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 
 /**
- * @param hasOwnCodes the command's exit codes are not OCF's, which would say something else there: whatever goes wrong is 1
- * @returns the exit code of a command, whatever becomes of it; what went wrong is written for Pacemaker and people.
+ * Runs a command and reports any error as an OCF exit reason.
+ *
+ * @param hasOwnCodes the command does not use OCF exit codes, so every error exits with 1
  */
 export async function answer(work: () => Promise<number>, hasOwnCodes = false): Promise<number> {
   try {
     return await work();
   } catch (error) {
-    // A bug is shown whole; whatever else has a sentence for Pacemaker and one exit code.
+    // Any other error is a bug, so print its stack trace.
     if (!(error instanceof AgentError) && error instanceof Error) writeAll(2, `${error.stack ?? ''}\n`);
     const failure = toAgentError(error, 'engine-failed');
     writeExitReason(failure.message);

@@ -1,20 +1,24 @@
 import type { Environment } from '../common/paths.js';
 import { outcomeCode, outcomeMeanings, type Outcome } from '../fencing/outcome.js';
 
-/** Every word that `kemari` knows, as data. Each loads its code only when it runs. */
+/** A command of `kemari`. Each command loads its code only when it runs. */
 export interface Command {
   readonly name: string;
   readonly summary: string;
-  /** action: an OCF action, all from the environment. person: read by yargs. internal: not in the help. */
-  readonly kind: 'action' | 'person' | 'internal';
+  /** Replaces the summary in the command's own help and in the man page. */
+  readonly description?: string;
+  /** An OCF action reads the environment, yargs parses an operator command, and the help omits internal commands. */
+  readonly kind: 'action' | 'operator' | 'internal';
   readonly arguments?: readonly {
     readonly name: string;
     readonly required: boolean;
     readonly summary: string;
   }[];
   readonly switches?: readonly { readonly name: string; readonly summary: string }[];
+  /** Options that take a value. Each may be repeated. */
+  readonly options?: readonly { readonly name: string; readonly value: string; readonly summary: string }[];
   readonly examples?: readonly (readonly [command: string, meaning: string])[];
-  /** What its exit codes say, where they say more than whether it failed. Whatever goes wrong is 1 then. */
+  /** Exit codes that replace OCF's. Any error of such a command exits with 1. */
   readonly codes?: readonly (readonly [code: number, meaning: string])[];
   run(env: Environment, given: Given): Promise<number>;
 }
@@ -22,12 +26,13 @@ export interface Command {
 export interface Given {
   readonly arguments: readonly string[];
   readonly switches: ReadonlySet<string>;
+  readonly options: ReadonlyMap<string, readonly string[]>;
 }
 
 export const commands: readonly Command[] = [
   {
     name: 'monitor',
-    summary: 'Say what runs here (OCF action)',
+    summary: 'Report the state of the resource on this node (OCF action)',
     kind: 'action',
     run: async (env) => {
       const [{ monitor }, alone, deeply] = await Promise.all([
@@ -40,37 +45,37 @@ export const commands: readonly Command[] = [
   },
   {
     name: 'start',
-    summary: 'Start the secondary role (OCF action)',
+    summary: 'Start the resource as a secondary (OCF action)',
     kind: 'action',
     run: async (env) => (await import('../actions/start.js')).start(env),
   },
   {
     name: 'stop',
-    summary: 'End everything of the resource on this node (OCF action)',
+    summary: 'Stop all processes of the resource on this node (OCF action)',
     kind: 'action',
     run: async (env) => (await import('../actions/stop.js')).stop(env),
   },
   {
     name: 'promote',
-    summary: 'Run the guest here (OCF action)',
+    summary: 'Run the guest on this node (OCF action)',
     kind: 'action',
     run: async (env) => (await import('../actions/promote.js')).promote(env),
   },
   {
     name: 'demote',
-    summary: 'Hand the guest over (OCF action)',
+    summary: 'Pause the guest for a switchover, or shut it down (OCF action)',
     kind: 'action',
     run: async (env) => (await import('../actions/demote.js')).demote(env),
   },
   {
     name: 'reload-agent',
-    summary: 'Take other values of reloadable parameters, while the guest runs on (OCF action)',
+    summary: 'Apply reloadable parameters without stopping the guest (OCF action)',
     kind: 'action',
     run: async (env) => (await import('../actions/reload-agent.js')).reloadAgent(env),
   },
   {
     name: 'notify',
-    summary: 'Log who is where; always succeeds (OCF action)',
+    summary: 'Log a clone notification; always succeeds (OCF action)',
     kind: 'action',
     run: async (env) => (await import('../actions/notify.js')).notify(env),
   },
@@ -82,13 +87,13 @@ export const commands: readonly Command[] = [
   },
   {
     name: 'validate-all',
-    summary: 'Check parameters, and with OCF_CHECK_LEVEL=10 this host (OCF action)',
+    summary: 'Validate the parameters; with OCF_CHECK_LEVEL=10, also this host (OCF action)',
     kind: 'action',
     run: async (env) => (await import('../actions/validate-all.js')).validateAll(env),
   },
   {
     name: 'supervise',
-    summary: 'The process that start leaves behind',
+    summary: 'Run the supervisor of a resource',
     kind: 'internal',
     run: async (env, given) => (await import('../supervise/run.js')).supervise(given.arguments[0] ?? '', env),
   },
@@ -101,14 +106,14 @@ export const commands: readonly Command[] = [
   },
   {
     name: 'settle-state',
-    summary: 'Write state.json of a resource whose engine is to end',
+    summary: 'Write state.json of a resource before its engine stops',
     kind: 'internal',
     run: async (env, given) =>
       (await import('../actions/state-command.js')).settleStateCommand(given.arguments[0] ?? '', env),
   },
   {
     name: 'tell-disk',
-    summary: 'Tell the cluster what is on the disk of a node where nothing of the resource runs',
+    summary: 'Publish the persistent state of a stopped resource',
     kind: 'internal',
     run: async (env) => (await import('../actions/teller.js')).tellDiskCommand(env),
   },
@@ -127,14 +132,14 @@ export const commands: readonly Command[] = [
   },
   {
     name: 'keygen',
-    summary: 'Make the key with which the two hosts know each other',
-    kind: 'person',
-    arguments: [{ name: 'file', required: false, summary: 'where, if not /etc/kemari/sync.key' }],
+    summary: 'Generate the key that authenticates the nodes',
+    kind: 'operator',
+    arguments: [{ name: 'file', required: false, summary: 'Key file (default: /etc/kemari/sync.key)' }],
     switches: [
-      { name: 'force', summary: 'replace the key that is there' },
-      { name: 'json', summary: 'one JSON object on one line' },
+      { name: 'force', summary: 'Overwrite an existing key' },
+      { name: 'json', summary: 'Print one JSON object' },
     ],
-    examples: [['kemari keygen', 'once, on one node; then copy the file to the other']],
+    examples: [['kemari keygen', 'Run once, then copy the key to the other nodes']],
     run: async (_env, given) =>
       (await import('../actions/keygen.js')).keygen({
         file: given.arguments[0],
@@ -144,14 +149,19 @@ export const commands: readonly Command[] = [
   },
   {
     name: 'check-config',
-    summary: 'Say what a VM will look like, or what is wrong with its description',
-    kind: 'person',
+    summary: 'Check a domain XML file',
+    description:
+      'Check a domain XML file and show the VM as this host would run it. Adapted settings are listed as notices. If a setting is refused, all problems are listed by line and the exit code is 2.',
+    kind: 'operator',
     arguments: [{ name: 'file', required: true, summary: 'libvirt domain XML' }],
     switches: [
-      { name: 'allow-qemu-commandline', summary: 'judge <qemu:commandline> as with that parameter' },
-      { name: 'json', summary: 'one JSON object on one line' },
+      {
+        name: 'allow-qemu-commandline',
+        summary: 'Accept <qemu:commandline>, as allow_qemu_commandline=true does',
+      },
+      { name: 'json', summary: 'Print one JSON object' },
     ],
-    examples: [['kemari check-config /etc/kemari/vm1.xml', 'all that is wrong with it, by line']],
+    examples: [['kemari check-config /etc/kemari/vm1.xml', 'Check the file before creating the resource']],
     run: async (_env, given) =>
       (await import('../actions/check-config.js')).checkConfig({
         file: given.arguments[0] ?? '',
@@ -161,21 +171,23 @@ export const commands: readonly Command[] = [
   },
   {
     name: 'import',
-    summary: 'Make the description of a VM that ocf:heartbeat:VirtualDomain runs today',
-    kind: 'person',
+    summary: 'Import a libvirt domain',
+    description:
+      'Copy a libvirt domain and pin the settings that depend on the host: machine type, CPU model, firmware, emulator, networks and storage volumes. A missing UUID or MAC address is generated. If problems remain, the file is still written and the exit code is 2.',
+    kind: 'operator',
     arguments: [
-      { name: 'file', required: true, summary: 'what virsh dumpxml wrote' },
-      { name: 'output', required: false, summary: 'where, if not /etc/kemari/NAME.xml' },
+      { name: 'file', required: true, summary: 'Output of virsh dumpxml' },
+      { name: 'output', required: false, summary: 'File to write (default: /etc/kemari/NAME.xml)' },
     ],
     switches: [
       {
         name: 'allow-qemu-commandline',
-        summary: 'keep what <qemu:commandline> may have with that parameter',
+        summary: 'Accept <qemu:commandline>, as allow_qemu_commandline=true does',
       },
-      { name: 'force', summary: 'replace the file that is there' },
+      { name: 'force', summary: 'Overwrite an existing file' },
     ],
     examples: [
-      ['kemari import /etc/libvirt/qemu/db.xml', 'writes /etc/kemari/db.xml, and says what to type'],
+      ['kemari import /etc/libvirt/qemu/db.xml', 'Write /etc/kemari/db.xml and print the next steps'],
     ],
     run: async (_env, given) =>
       (await import('../actions/import-domain.js')).importDomain({
@@ -187,13 +199,13 @@ export const commands: readonly Command[] = [
   },
   {
     name: 'status',
-    summary: 'Show the resources that run on this node',
-    kind: 'person',
-    arguments: [{ name: 'resource', required: false, summary: 'only this one' }],
-    switches: [{ name: 'json', summary: 'one JSON object on one line' }],
+    summary: 'Show the resources on this node',
+    kind: 'operator',
+    arguments: [{ name: 'resource', required: false, summary: 'Show only this resource' }],
+    switches: [{ name: 'json', summary: 'Print one JSON object' }],
     examples: [
-      ['kemari status', 'every resource of this node'],
-      ['kemari status vm1 --json', 'one resource, for a script'],
+      ['kemari status', 'Show all resources'],
+      ['kemari status vm1 --json', 'Show one resource as JSON'],
     ],
     run: async (env, given) =>
       (await import('../actions/status.js')).status(
@@ -203,29 +215,28 @@ export const commands: readonly Command[] = [
   },
   {
     name: 'doctor',
-    summary: 'Say what in the setting of this cluster would make a fault worse than it has to be',
-    kind: 'person',
-    switches: [{ name: 'json', summary: 'the findings as one JSON array on one line' }],
-    examples: [['kemari doctor', 'before a VM matters, and after each change of the cluster']],
+    summary: 'Check the cluster configuration for risks',
+    kind: 'operator',
+    switches: [{ name: 'json', summary: 'Print the findings as one JSON array' }],
+    examples: [['kemari doctor', 'Run after setup and after each change to the cluster']],
     codes: [
-      [0, 'There is nothing to mend.'],
-      [1, 'Something is weak or bad, or the cluster on this node does not answer.'],
+      [0, 'No problems were found.'],
+      [1, 'A check found a problem, or the cluster did not respond.'],
     ],
     run: async (_env, given) =>
       (await import('../actions/doctor.js')).doctor({ json: given.switches.has('json') }),
   },
   {
     name: 'fence-peer',
-    summary:
-      "Wait until a frozen guest may go on without the other node, with the exit codes of DRBD's handlers",
-    kind: 'person',
-    arguments: [{ name: 'resource', required: true, summary: 'whose guest runs on this node' }],
-    switches: [
-      { name: 'dry-run', summary: 'say what is seen and what would be done next; wait for nothing' },
-    ],
-    examples: [['kemari fence-peer vm1 --dry-run', 'why the guest is frozen still']],
+    summary: 'Wait until the peer is fenced or outdated',
+    description:
+      "Wait until a frozen guest may run without its peer. The exit codes are those of DRBD's fence-peer handlers.",
+    kind: 'operator',
+    arguments: [{ name: 'resource', required: true, summary: 'Resource whose guest runs on this node' }],
+    switches: [{ name: 'dry-run', summary: 'Show the state and the next step without waiting' }],
+    examples: [['kemari fence-peer vm1 --dry-run', 'Explain why the guest is still frozen']],
     codes: [
-      [outcomeCode.idle, 'No guest runs here, its supervisor does not answer, or the command is wrong.'],
+      [outcomeCode.idle, 'No guest runs here, the supervisor did not respond, or invalid usage.'],
       ...(Object.keys(outcomeCode) as Outcome[])
         .filter((outcome) => outcome !== 'idle')
         .map((outcome) => [outcomeCode[outcome], outcomeMeanings[outcome]] as const),

@@ -3,8 +3,9 @@ import { advice, longDescription } from '../pacemaker/metadata.js';
 import { parameterList } from '../pacemaker/parameters.js';
 import { version } from '../common/version.js';
 import type { Command } from './commands.js';
+import { usageOf } from './help.js';
 
-/** Text for roff: a line of its own, whatever it begins with. */
+/** Escapes text as one roff line that cannot be read as a request. */
 function text(words: string): string {
   return words
     .replaceAll('\\', '\\e')
@@ -32,17 +33,13 @@ function page(
   ].join('\n');
 }
 
-/** ocf_kemari_vm(7): the agent, from the tables that it is made of. */
+/** ocf_kemari_vm(7): generated from the parameter, action and exit code tables. */
 export function agentPage(): string {
   const parameters = parameterList.map(([name, { kind, fallback, reloadable = false, long }]) => {
     const words = kind.words === undefined ? (kind.noun ?? kind.type) : kind.words.join(' | ');
     const otherwise =
-      fallback === undefined ? 'needed' : fallback === '' ? 'optional' : `default ${fallback}`;
-    return item(
-      name,
-      `(${words}; ${otherwise}${reloadable ? '; taken by a running VM as it is' : ''})`,
-      long,
-    );
+      fallback === undefined ? 'required' : fallback === '' ? 'optional' : `default ${fallback}`;
+    return item(name, `(${words}; ${otherwise}${reloadable ? '; reloadable' : ''})`, long);
   });
   const actions = advice.map(({ name, timeout, interval, role, depth, on_fail }) =>
     item(
@@ -52,13 +49,13 @@ export function agentPage(): string {
         ...(depth === undefined ? [] : [`OCF_CHECK_LEVEL=${depth}`]),
       ].join(' '),
       [
-        `advised: timeout ${timeout}`,
+        `recommended: timeout ${timeout}`,
         ...(interval === undefined ? [] : [`interval ${interval}`]),
         ...(on_fail === undefined ? [] : [`on-fail ${on_fail}`]),
       ].join(', '),
     ),
   );
-  return page('ocf_kemari_vm', 7, 'virtual machine that survives the death of its host', [
+  return page('ocf_kemari_vm', 7, 'virtual machine that survives the failure of its host', [
     ['DESCRIPTION', text(longDescription)],
     ['PARAMETERS', parameters.join('\n')],
     ['ACTIONS', actions.join('\n')],
@@ -72,31 +69,28 @@ export function agentPage(): string {
   ]);
 }
 
-/** kemari(8): the commands that people type. */
+/** kemari(8): the operator commands. */
 export function commandPage(commands: readonly Command[]): string {
   const items = commands
-    .filter(({ kind }) => kind === 'person')
-    .map(({ name, summary, arguments: places = [], switches = [], examples = [], codes = [] }) =>
-      [
-        item(
-          [name, ...places.map((one) => (one.required ? `<${one.name}>` : `[${one.name}]`))].join(' '),
-          `${summary}.`,
-        ),
+    .filter(({ kind }) => kind === 'operator')
+    .map((command) => {
+      const { arguments: positionals = [], options = [], switches = [], examples = [], codes = [] } = command;
+      return [
+        item(usageOf(command), command.description ?? `${command.summary}.`),
         '.RS',
-        ...places.map((one) => item(one.name, one.summary)),
+        ...positionals.map((one) => item(one.name, one.summary)),
+        ...options.map((one) => item(`--${one.name} ${one.value}`, one.summary)),
         ...switches.map((one) => item(`--${one.name}`, one.summary)),
         ...examples.map(([line, meaning]) => item(line, meaning)),
         ...codes.map(([code, meaning]) => item(`exit code ${code}`, meaning)),
         '.RE',
-      ].join('\n'),
-    );
-  return page('kemari', 8, 'keeps virtual machines running when the hosts under them die', [
+      ].join('\n');
+    });
+  return page('kemari', 8, 'keeps virtual machines running when their hosts fail', [
     ['SYNOPSIS', '.B kemari\n.I COMMAND'],
     [
       'DESCRIPTION',
-      text(
-        'The program of the resource agent ocf:kemari:vm, and the commands that people type beside their cluster shell.',
-      ),
+      text('kemari implements the resource agent ocf:kemari:vm and the operator commands below.'),
     ],
     ['COMMANDS', items.join('\n')],
     ['SEE ALSO', '.BR ocf_kemari_vm (7)'],

@@ -1,82 +1,80 @@
-import yargs from 'yargs';
-import { parameterList } from '../pacemaker/parameters.js';
+import yargs, { type Argv } from 'yargs';
 import { AgentError } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import { version } from '../common/version.js';
-import type { Command } from './commands.js';
+import { writeAll } from '../common/write-all.js';
+import type { Command, Given } from './commands.js';
+import { overview, usageOf } from './help.js';
 
-function usageOf(command: Command): string {
-  const places = (command.arguments ?? []).map(({ name, required }) =>
-    required ? `<${name}>` : `[${name}]`,
-  );
-  return [command.name, ...places].join(' ');
+function declare(parser: Argv, command: Command): void {
+  parser.usage(`Usage: $0 ${usageOf(command)}\n\n${command.description ?? `${command.summary}.`}`);
+  for (const { name, summary } of command.arguments ?? [])
+    parser.positional(name, { type: 'string', describe: summary });
+  for (const { name, value, summary } of command.options ?? [])
+    parser.option(name, { type: 'string', requiresArg: true, describe: `${value}: ${summary}` });
+  for (const { name, summary } of command.switches ?? [])
+    parser.option(name, { type: 'boolean', describe: summary });
+  const sections = {
+    'Examples:': command.examples?.map(([line, meaning]) => `  # ${meaning}\n  ${line}`),
+    'Exit codes:': command.codes?.map(([code, meaning]) => `  ${code}  ${meaning}`),
+  };
+  for (const [title, lines] of Object.entries(sections))
+    if (lines) parser.epilogue([title, ...lines].join('\n'));
 }
 
-const parameterHelp = parameterList
-  .map(([name, { fallback, long }]) => {
-    const otherwise =
-      fallback === undefined ? 'required' : fallback === '' ? undefined : `default ${fallback}`;
-    return `  OCF_RESKEY_${name}  ${long.replaceAll('\n', ' ')}${otherwise === undefined ? '' : ` (${otherwise})`}`;
-  })
-  .join('\n');
+function givenOf(command: Command, parsed: Readonly<Record<string, unknown>>): Given {
+  const strings = (name: string) => [parsed[name]].flat().filter((value) => typeof value === 'string');
+  return {
+    arguments: (command.arguments ?? []).flatMap(({ name }) => strings(name)),
+    switches: new Set(command.switches?.map(({ name }) => name).filter((name) => parsed[name] === true)),
+    options: new Map(command.options?.map(({ name }) => [name, strings(name)])),
+  };
+}
 
-/** The one translator of the commands' data for yargs, for the commands that people type. */
+/** Parses an operator's command line with yargs and runs the command. */
 export async function runByYargs(
   commands: readonly Command[],
   argv: readonly string[],
   env: Environment,
 ): Promise<number> {
-  let code: number | undefined;
+  const visible = commands.filter(({ kind }) => kind !== 'internal');
+  const named = visible.find(({ name }) => name === argv.find((word) => !word.startsWith('-')));
+  if (!named && (argv.includes('--help') || argv.includes('-h'))) {
+    writeAll(1, overview(commands));
+    return 0;
+  }
+  let selected: (() => Promise<number>) | undefined;
   const parser = yargs([...argv])
     .scriptName('kemari')
-    .usage(
-      '$0 COMMAND\n\nKeeps a virtual machine and its TCP connections running when the host under it dies.',
-    )
     .version(version)
     .help()
+    .alias('help', 'h')
     .strict()
     .exitProcess(false)
-    .demandCommand(1, 'name a command')
-    .epilogue(
-      `Pacemaker runs this program as ocf:kemari:vm: the action is the first argument, all else comes in the environment:\n  OCF_RESOURCE_INSTANCE  the name of the resource\n${parameterHelp}`,
-    )
-    .example('pcs resource describe ocf:kemari:vm', 'the parameters and the advised operations')
-    .fail((message: string | null, error: Error | undefined) => {
-      throw error ?? new AgentError('unknown-command', `${message ?? 'wrong usage'}: see kemari --help`);
+    .demandCommand(1, 'missing command')
+    .fail((message: string | null) => {
+      const help = named ? `kemari ${named.name} --help` : 'kemari --help';
+      throw new AgentError('unknown-command', `${message ?? 'invalid usage'}: see ${help}`);
     });
-  for (const command of commands.filter(({ kind }) => kind !== 'internal')) {
-    for (const [line, meaning] of command.examples ?? []) parser.example(line, meaning);
+  for (const command of visible) {
     parser.command(
       usageOf(command),
       command.summary,
-      (one) => {
-        for (const { name, summary } of command.arguments ?? []) {
-          one.positional(name, { type: 'string', describe: summary });
-        }
-        for (const { name, summary } of command.switches ?? []) {
-          one.option(name, { type: 'boolean', default: false, describe: summary });
-        }
-        const codes = command.codes?.map(([code, meaning]) => `  ${code}  ${meaning}`);
-        if (codes) one.epilogue(['Exit codes:', ...codes].join('\n'));
+      (inner) => {
+        declare(inner, command);
       },
-      async (parsed: Readonly<Record<string, unknown>>) => {
-        const given = (command.arguments ?? []).map(({ name }) => parsed[name]);
-        const switches = (command.switches ?? [])
-          .map(({ name }) => name)
-          .filter((name) => parsed[name] === true);
-        code = await command.run(env, {
-          arguments: given.filter((value) => typeof value === 'string'),
-          switches: new Set(switches),
-        });
+      (parsed) => {
+        selected = () => command.run(env, givenOf(command, parsed));
       },
     );
   }
   await parser.parseAsync();
-  // The help is yargs': what a pipe has not taken yet would be lost when the process ends.
+  if (selected) return await selected();
+  // yargs writes help asynchronously. Flush it before the process exits.
   await new Promise<void>((resolve) => {
     process.stdout.write('', () => {
       resolve();
     });
   });
-  return code ?? 0;
+  return 0;
 }

@@ -19,14 +19,14 @@ export const outcomeCode = {
 
 export type Outcome = keyof typeof outcomeCode;
 
-/** What each says, for people. */
+/** Descriptions for the help and the output of `kemari fence-peer`. */
 export const outcomeMeanings: Readonly<Record<Outcome, string>> = {
-  idle: 'No guest runs here that could go on without the other node.',
-  inconsistent: 'The guest runs without a replica already: there is nothing to be fenced.',
-  outdated: 'The other node has said that its replica is outdated; the guest goes on without it.',
-  unreachable: 'Nothing is fenced: outputs wait for the acknowledgement of the other node.',
-  primary: 'The other node goes on with the guest; ours is ended.',
-  gone: 'The other node is fenced or has stopped the resource; the guest goes on without it.',
+  idle: 'No guest runs on this node.',
+  inconsistent: 'The guest already runs without a replica; no fencing is needed.',
+  outdated: 'The peer marked its replica outdated; the guest runs unprotected.',
+  unreachable: "The peer is not fenced; output waits for the peer's acknowledgement.",
+  primary: 'The peer runs the guest; the local copy is stopped.',
+  gone: 'The peer is fenced or stopped; the guest runs unprotected.',
 };
 
 const BY_PROOF: Readonly<Record<SoloProof, Outcome>> = {

@@ -29,7 +29,7 @@ test.runIf(existsSync(executable))(
     const probe = await run(['monitor'], { OCF_RESOURCE_INSTANCE: 'vm1', KEMARI_RUN_DIR: folder });
     expect(probe).toMatchObject({ exitCode: 7, stdout: '', stderr: '' });
     const help = await run(['--help']);
-    for (const word of ['promote', 'kemari status vm1 --json', 'OCF_RESKEY_config'])
+    for (const word of ['promote', 'kemari status', 'man ocf_kemari_vm'])
       expect(help.stdout).toContain(word);
   },
 );

@@ -20,5 +20,5 @@ test('every parameter, and every command that people type, is in them', async ()
   const [agent, program] = [await page('agent'), await page('program')];
   for (const [name] of parameterList) expect(agent).toContain(`\n.B ${name}\n`);
   for (const { name, kind } of commands)
-    if (kind === 'person') expect(program).toContain(`\n.B ${name.replaceAll('-', '\\-')}`);
+    if (kind === 'operator') expect(program).toContain(`\n.B ${name.replaceAll('-', '\\-')}`);
 });

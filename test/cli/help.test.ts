@@ -1,0 +1,26 @@
+import { expect, test } from 'vitest';
+import { commands } from '../../src/cli/commands.js';
+import { Host } from '../fixtures/host.js';
+
+test('the overview fits one screen and lists operator commands before OCF actions', async () => {
+  const { code, stdout } = await (await Host.create()).run('--help');
+  const lines = stdout.split('\n');
+  expect(code).toBe(0);
+  expect(lines.length).toBeLessThan(24);
+  expect(lines.filter((line) => line.length > 80)).toEqual([]);
+  const [operator, action] = stdout.split('OCF actions');
+  for (const { name, kind } of commands) {
+    if (kind === 'internal') expect(stdout).not.toContain(`kemari ${name}`);
+    else expect({ operator, action }[kind]).toContain(name);
+  }
+});
+
+test.each(commands.filter(({ kind }) => kind === 'operator'))(
+  'the help of $name shows its options and examples',
+  async ({ name, options = [], switches = [], examples = [] }) => {
+    const { code, stdout } = await (await Host.create()).run(`${name} --help`);
+    expect(code).toBe(0);
+    for (const option of [...options, ...switches]) expect(stdout).toContain(`--${option.name}`);
+    for (const [line] of examples) expect(stdout).toContain(line);
+  },
+);
