@@ -122,6 +122,9 @@ export const limits = {
   smart_ms: 5_000,
   /** How long it may take to say what is mounted. */
   mounts_ms: 5_000,
+  /** Run time and output of one query to QEMU or iproute2. */
+  host_probe_ms: 15_000,
+  host_probe_bytes: 16 * 1024 * 1024,
   /** Between two looks for a claim that bars everybody, where no guest runs. */
   tidy_ms: 10_000,
   /** Steps that follow each other without a pause; there are four from the claim to solo. */

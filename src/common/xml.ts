@@ -7,68 +7,74 @@ import {
 } from '@xmldom/xmldom';
 import { messageOf } from './error.js';
 
-/** An element of a document. Lines count from 1. */
+/** A snapshot of an element. The methods edit the document; read `XmlDocument.root` again to see the result. */
 export interface Element {
-  /** Its prefix is the one that the reader gave to its namespace, whatever the document calls it. */
+  /** The prefix is the one that the caller assigned to the namespace, not the document's own. */
   readonly name: string;
+  /** Line in the parsed text, from 1. Edits do not change it. An added element has its parent's line. */
   readonly line: number;
   readonly attributes: ReadonlyMap<string, string>;
   readonly children: readonly Element[];
-  /** Its own text, without that of its children and without white space around it. */
+  /** The element's own text, trimmed, without the text of its children. */
   readonly text: string;
-  /** Takes it out of its document, with the white space before it. */
+  /** Removes the element and the white space before it. */
   remove(): void;
   removeAttribute(name: string): void;
   setAttribute(name: string, value: string): void;
+  /** Replaces the element's content. */
+  setText(text: string): void;
+  /** Adds an empty child behind the first child called `after`, or else at the end. */
+  addChild(name: string, after?: string): Element;
 }
 
-/** A document that can be changed by way of its elements, and written again. */
+/** A document that can be edited through its elements and serialized. */
 export interface XmlDocument {
+  /** A snapshot that includes all edits so far. */
   readonly root: Element;
-  /** What its elements say now. */
+  /** Serializes the document for storage as UTF-8. */
   toString(): string;
 }
 
-/** Why a text is no document that we read. */
+/** The text is malformed, or uses an unsupported XML construct. */
 export class XmlError extends Error {
   readonly line: number;
-  /** What to do about it, if it is well-formed. */
+  /** Set if the text is well-formed. */
   readonly remedy: string | undefined;
 
   constructor(line: number, message: string, options: ErrorOptions & { readonly remedy?: string } = {}) {
     super(message, options);
-    // Of an empty document nobody knows one.
+    // The parser reports line 0 for an empty document.
     this.line = Math.max(1, line);
     this.remedy = options.remedy;
   }
 }
 
-/** Elements within each other; the deepest that we are given have a dozen. */
+/** Nesting limit. Real documents reach about 12 levels. */
 const DEPTH_MAX = 24;
 const ELEMENT = 1;
 const TEXT = 3;
 const CDATA = 4;
 const INSTRUCTION = 7;
 
-/** Names for namespaces, by their URI. */
+/** Prefixes by namespace URI. */
 export type Prefixes = Readonly<Record<string, string>>;
 
 function nameOf(node: Node, prefixes: Prefixes): string {
   const [uri, local] = [node.namespaceURI ?? '', node.localName ?? ''];
   if (Object.hasOwn(prefixes, uri)) return `${prefixes[uri] ?? ''}:${local}`;
-  // A document may give a prefix that the reader knows to a namespace that it does not.
+  // A document may bind a known prefix to an unknown namespace.
   return Object.values(prefixes).includes(node.prefix ?? '') ? `{${uri}}${local}` : node.nodeName;
 }
 
-/** Which prefixes a document declares says nothing; that all of it is in a namespace that nobody knows does. */
+/** Namespace declarations are hidden from the caller, except an unknown default namespace. */
 function isDeclaration({ name, value }: { name: string; value: string }, prefixes: Prefixes): boolean {
   return name.startsWith('xmlns:') || (name === 'xmlns' && (value === '' || Object.hasOwn(prefixes, value)));
 }
 
-/** @throws XmlError: there is a processing instruction, which somebody meant for a program. */
+/** @throws XmlError if one of the nodes is a processing instruction. */
 function refuseInstructions(nodes: Iterable<AnyNode>): void {
   for (const { nodeType, nodeName, lineNumber } of nodes) {
-    // The declaration <?xml …?> is told as one; the parser takes it at the beginning only.
+    // The parser reports the XML declaration as an instruction, and accepts it only at the start.
     if (nodeType !== INSTRUCTION || nodeName === 'xml') continue;
     throw new XmlError(lineNumber ?? 1, `it has a processing instruction (<?${nodeName} …?>)`, {
       remedy: 'remove it',
@@ -78,6 +84,22 @@ function refuseInstructions(nodes: Iterable<AnyNode>): void {
 
 function isElement(node: AnyNode): node is Node {
   return node.nodeType === ELEMENT;
+}
+
+/** Inserts a child on a line of its own, indented by two spaces per level as libvirt does. */
+function insertChild(parent: Node, name: string, after: string | undefined, depth: number): Node {
+  const document = parent.ownerDocument;
+  if (document === null) throw new Error(`<${parent.nodeName}> belongs to no document`);
+  const lineBreak = (level: number) => document.createTextNode(`\n${'  '.repeat(level)}`);
+  if (parent.firstChild === null) parent.appendChild(lineBreak(depth - 1));
+  const siblings = [...parent.childNodes].filter(isElement);
+  const previous = siblings.find(({ nodeName }) => nodeName === after) ?? siblings.at(-1);
+  const next = previous ? previous.nextSibling : parent.firstChild;
+  const child = document.createElement(name);
+  child.lineNumber = parent.lineNumber ?? 1;
+  parent.insertBefore(lineBreak(depth), next);
+  parent.insertBefore(child, next);
+  return child;
 }
 
 function elementOf(node: Node, prefixes: Prefixes, depth: number): Element {
@@ -108,6 +130,10 @@ function elementOf(node: Node, prefixes: Prefixes, depth: number): Element {
     setAttribute(name, value) {
       node.setAttribute(name, value);
     },
+    setText(text) {
+      node.textContent = text;
+    },
+    addChild: (name, after) => elementOf(insertChild(node, name, after, depth), prefixes, depth + 1),
   };
 }
 
@@ -125,16 +151,22 @@ function parseDom(text: string): Dom {
   }
 }
 
-/** Some editors mark a text as UTF-8 by it. */
+/** Some editors write a byte order mark even in UTF-8. */
 const BYTE_ORDER_MARK = /^\uFEFF/;
 
-/**
- * Reads a document. Entities that are not XML's own five are refused, and with them everything that a document type could
- * declare: nothing is expanded, nothing is fetched.
- *
- * @throws XmlError: it is not well-formed, or has a document type or a processing instruction.
- */
-export function parseDocument(text: string, prefixes: Prefixes = {}): XmlDocument {
+const DECLARED_ENCODING = /^(<\?xml\s[^>]*?encoding\s*=\s*["'])([^"']*)/;
+
+/** Decodes UTF-8, UTF-16, or a declared ISO 8859 or Windows code page (XML 1.0, appendix F). */
+export function decodeXml(bytes: Buffer): string {
+  const start = bytes.toString('hex', 0, 2);
+  if (start === 'fffe' || start === '3c00') return new TextDecoder('utf-16le').decode(bytes);
+  if (start === 'feff' || start === '003c') return new TextDecoder('utf-16be').decode(bytes);
+  const declared = DECLARED_ENCODING.exec(bytes.toString('latin1', 0, 200))?.[2] ?? '';
+  const isCodePage = /^(iso-8859-([1-9]|15)|latin1|windows-125[0-8])$/i.test(declared);
+  return new TextDecoder(isCodePage ? declared : 'utf-8').decode(bytes);
+}
+
+function parseRoot(text: string): { readonly document: Dom; readonly root: Node } {
   const document = parseDom(text.replace(BYTE_ORDER_MARK, ''));
   if (document.doctype !== null)
     throw new XmlError(document.doctype.lineNumber ?? 1, 'it has a document type (<!DOCTYPE …>)', {
@@ -142,15 +174,50 @@ export function parseDocument(text: string, prefixes: Prefixes = {}): XmlDocumen
     });
   refuseInstructions(document.childNodes);
   if (document.documentElement === null) throw new XmlError(1, 'it is empty');
+  return { document, root: document.documentElement };
+}
+
+/**
+ * Parses a document for editing. Only XML's five predefined entities are accepted, so nothing is expanded or fetched.
+ *
+ * @throws XmlError if the text is malformed or nested too deeply, or has a document type or a processing instruction.
+ */
+export function parseDocument(text: string, prefixes: Prefixes = {}): XmlDocument {
+  const { document, root } = parseRoot(text);
+  // Validate the tree now, so that the getter does not throw.
+  elementOf(root, prefixes, 1);
   return {
-    root: elementOf(document.documentElement, prefixes, 1),
-    toString: () => `${new XMLSerializer().serializeToString(document).trimEnd()}\n`,
+    get root() {
+      return elementOf(root, prefixes, 1);
+    },
+    toString: () =>
+      `${new XMLSerializer().serializeToString(document).replace(DECLARED_ENCODING, '$1UTF-8').trimEnd()}\n`,
   };
 }
 
-/** The same, of one that is only read. */
+/** Parses a document for reading. @throws XmlError as {@link parseDocument} does. */
 export function parseXml(text: string, prefixes: Prefixes = {}): Element {
-  return parseDocument(text, prefixes).root;
+  return elementOf(parseRoot(text).root, prefixes, 1);
+}
+
+/** All elements at a path of child names, such as `devices/disk`. */
+export function findAll(element: Element, path: string): Element[] {
+  return path
+    .split('/')
+    .reduce(
+      (parents, name) => parents.flatMap(({ children }) => children.filter((child) => child.name === name)),
+      [element],
+    );
+}
+
+/** The first element at a path of child names. */
+export function find(element: Element, path: string): Element | undefined {
+  return findAll(element, path)[0];
+}
+
+/** An attribute of the first element at a path of child names. */
+export function attributeAt(element: Element, path: string, name: string): string | undefined {
+  return find(element, path)?.attributes.get(name);
 }
 
 /** Every element called `name`, below `element` at any depth, in the document's order. */

@@ -1,0 +1,32 @@
+import { join } from 'node:path';
+import type { Element } from '../common/xml.js';
+import { listBridges } from './bridges.js';
+import { flashSize, listFirmware, type Firmware } from './firmware.js';
+import { readLibvirtDefinition, type LibvirtObject } from './libvirt.js';
+import { installedEmulator, isExecutable, queryCapabilities, queryCpus } from './qemu.js';
+
+/** Everything that resolving and validating a domain needs to know about a host. Probes run only when called. */
+export interface HostProbes {
+  readonly isExecutable: typeof isExecutable;
+  readonly installedEmulator: typeof installedEmulator;
+  readonly capabilities: typeof queryCapabilities;
+  readonly cpus: typeof queryCpus;
+  readonly bridges: typeof listBridges;
+  readonly flashSize: typeof flashSize;
+  readonly firmware: () => Promise<readonly Firmware[]>;
+  readonly libvirt: (kind: LibvirtObject, name: string) => Promise<Element | undefined>;
+}
+
+/** @param root the directory under which firmware and libvirt's files are looked up */
+export function hostProbes(root = '/'): HostProbes {
+  return {
+    isExecutable,
+    installedEmulator,
+    capabilities: queryCapabilities,
+    cpus: queryCpus,
+    bridges: listBridges,
+    flashSize: (path) => flashSize(join(root, path)),
+    firmware: () => listFirmware(root),
+    libvirt: (kind, name) => readLibvirtDefinition(root, kind, name),
+  };
+}
