@@ -171,6 +171,9 @@ function readRoot(place: Place, allowed: Allowed): Vm {
     hpet,
     ...parts.boot,
     ...parts.devices,
+    cdroms: [],
+    nvram: undefined,
+    guest_agent: undefined,
     qemu_arguments: qemu_arguments ?? [],
   };
 }

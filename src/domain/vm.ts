@@ -27,6 +27,13 @@ export interface Vm {
   readonly interfaces: readonly NetworkInterface[];
   /** In the order in which the guest finds them. */
   readonly disks: readonly Disk[];
+  readonly cdroms: readonly { readonly name: string; readonly medium: string | undefined }[];
+  /** The UEFI variable store. */
+  readonly nvram:
+    | { readonly path: string; readonly template: string | undefined; readonly format: DiskFormat }
+    | undefined;
+  /** The guest agent channel. `socket` is set only if the user chose the path. */
+  readonly guest_agent: { readonly socket: string | undefined } | undefined;
   /** Where the guest gets random numbers, if it has a device for that. */
   readonly rng: Rng | undefined;
   /** Its display, a standard VGA adapter, if it has one. */
