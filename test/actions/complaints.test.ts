@@ -9,11 +9,11 @@ import { isAlive } from '../../src/common/process-identity.js';
 import { eventually } from '../fixtures/eventually.js';
 import { Host, type Script } from '../fixtures/host.js';
 import { send } from '../fixtures/send.js';
+import { testWith } from '../fixtures/prerequisites.js';
 
 const inSync = { role: 'secondary', state: 'in-sync', generation: 2 };
 const receiving = { role: 'secondary', state: 'receiving', generation: 2 };
 const protectedPrimary = { role: 'primary', state: 'protected', generation: 2 };
-const isRoot = process.geteuid?.() === 0;
 
 async function started(status: Readonly<Record<string, unknown>>, more: Script = {}): Promise<Host> {
   const host = await Host.create({ ...more, status });
@@ -141,7 +141,7 @@ describe('what runs is failed, because something that only a start needs has gon
 });
 
 describe('stop claims success while the VM lives', () => {
-  test.runIf(isRoot)(
+  testWith('root')(
     'a process that outlives SIGKILL, as one that is blocked in the kernel, fails the stop',
     async () => {
       const host = await Host.create();
@@ -202,7 +202,7 @@ describe('validate-all demands what a resource that is being created does not ha
 });
 
 describe('metadata is slow, or for root only', () => {
-  test.runIf(isRoot)('nobody gets it, with no environment', async () => {
+  testWith('root')('nobody gets it, with no environment', async () => {
     await chmod(dirname(inject('kemari')), 0o755);
     const nobody = ['--reuid=65534', '--regid=65534', '--clear-groups'];
     const told = await execa('setpriv', [...nobody, process.execPath, inject('kemari'), 'meta-data'], {

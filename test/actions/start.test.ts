@@ -8,6 +8,7 @@ import { isAlive } from '../../src/common/process-identity.js';
 import { eventually } from '../fixtures/eventually.js';
 import { Host } from '../fixtures/host.js';
 import { send } from '../fixtures/send.js';
+import { testWith } from '../fixtures/prerequisites.js';
 
 const inSync = { role: 'secondary', state: 'in-sync', generation: 2 };
 
@@ -78,7 +79,7 @@ test('the supervisor keeps little memory for new objects, and hands its own sett
   expect(await options(engine?.pid)).toEqual([]);
 });
 
-test.runIf(process.geteuid?.() === 0)('start needs root, wherever its folders are', async () => {
+testWith('root')('start needs root, wherever its folders are', async () => {
   const host = await Host.create();
   // A user namespace without a mapping: the user in it is nobody.
   const started = await execa('unshare', ['--user', process.execPath, inject('kemari'), 'start'], {

@@ -4,6 +4,7 @@ import { execa } from 'execa';
 import { expect, inject, test } from 'vitest';
 import { INSTALLED_DTD, OWN_DTD } from '../fixtures/own-dtd.js';
 import { parameterList } from '../../src/pacemaker/parameters.js';
+import { testWith } from '../fixtures/prerequisites.js';
 
 /** As pcs asks for it: no environment at all. */
 async function metadata(): Promise<string> {
@@ -30,7 +31,7 @@ const xmllint = '/usr/bin/xmllint';
 /** What OCF 1.1 has more than 1.0. */
 const LATER = `<!ATTLIST action name CDATA #REQUIRED>
   <!ATTLIST parameter unique-group CDATA #IMPLIED reloadable (0|1) #IMPLIED>`;
-test.runIf(existsSync(`${dtd}/ra-api-1.dtd`) && existsSync(xmllint)).for([
+testWith(`${dtd}/ra-api-1.dtd`, xmllint).for([
   ['its own DTD', `SYSTEM "${fileURLToPath(OWN_DTD)}"`],
   ['that of OCF 1.0, but for what 1.1 has added', `SYSTEM "ra-api-1.dtd" [${LATER}]`],
 ])('metadata is valid by %s', async ([, declared = '']) => {
@@ -52,16 +53,16 @@ async function complaintsBy(schema: string, xml: string): Promise<string> {
 }
 
 // The standard's own schema is in no package of Debian 12; Pacemaker 3 has a copy of it.
-const schemas = ['/usr/share/pcs/data/ocf-1.1.rng', '/usr/share/pacemaker/api/ocf-ra-1.1.rng'].filter(
+const PCS_SCHEMA = '/usr/share/pcs/data/ocf-1.1.rng';
+const schemas = [PCS_SCHEMA, '/usr/share/pacemaker/api/ocf-ra-1.1.rng'].filter(
   (schema, index) => index === 0 || existsSync(schema),
 );
-test.for(schemas)('metadata is valid by the OCF 1.1 schema %s', async (schema, { skip }) => {
-  skip(!existsSync(schema) || !existsSync(xmllint), `${schema} or ${xmllint} is missing`);
+testWith(PCS_SCHEMA, xmllint).for(schemas)('metadata is valid by the OCF 1.1 schema %s', async (schema) => {
   expect(await complaintsBy(schema, await metadata())).toBe('');
 });
 
 const ofAgents = `${dtd}/metadata.rng`;
-test.runIf(existsSync(ofAgents) && existsSync(xmllint))(
+testWith(ofAgents, xmllint)(
   'metadata is valid by the schema of resource-agents, but for the word that OCF 1.1 has added',
   async () => {
     const xml = await metadata();

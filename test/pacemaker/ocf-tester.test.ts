@@ -1,14 +1,12 @@
-import { existsSync } from 'node:fs';
 import { chmod, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { execa } from 'execa';
-import { expect, inject, test } from 'vitest';
+import { expect, inject } from 'vitest';
 import { Host } from '../fixtures/host.js';
 import { writeCatalog } from '../fixtures/own-dtd.js';
+import { testWith } from '../fixtures/prerequisites.js';
 
-const possible = existsSync('/usr/sbin/ocf-tester') && process.getuid?.() === 0;
-
-test.runIf(possible)(
+testWith('root', '/usr/sbin/ocf-tester')(
   'the agent passes ocf-tester',
   async () => {
     const host = await Host.create({ demoted: 'parked' });

@@ -4,7 +4,7 @@ import { scriptNeeds, suiteNeeds } from './needs.js';
 import { UsageError, longSuites } from './select.js';
 import { fastStages, stagesOf } from './stages.js';
 import { DEFAULT_SUITE, LONG_SUITES, type Suite } from './suites.js';
-import { requireSkipReasons, summary } from './tally.js';
+import { failUnexpectedSkips, summary } from './tally.js';
 
 const [command, script = '', ...args] = process.argv.slice(2);
 
@@ -21,7 +21,7 @@ async function runTests(): Promise<void> {
   for (const { name, run } of fast ? fastStages() : selectedSuites().flatMap(stagesOf)) {
     console.log(`\n=== ${name} (${seconds()} s)`);
     const count = await run();
-    counts.push({ name, ...(fast ? count : requireSkipReasons(count)) });
+    counts.push({ name, ...(fast ? count : failUnexpectedSkips(count)) });
   }
   console.log(`\n${summary(counts, seconds()).join('\n')}`);
   process.exitCode = counts.every(({ failed }) => failed === 0) ? 0 : 1;

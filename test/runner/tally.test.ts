@@ -1,6 +1,6 @@
 // The summary must count and name every failure and every skip.
 import { expect, test } from 'vitest';
-import { countCargo, countLint, countVitest, requireSkipReasons, summary } from './tally.js';
+import { countCargo, countLint, countVitest, failUnexpectedSkips, summary } from './tally.js';
 
 test('each lint tool is one check, and one that fails is named', () => {
   const output = '== eslint\n== tsc\n\nsrc/a.ts(1,2): error TS1\nmore\n== shellcheck\nlint failed: tsc\n';
@@ -161,7 +161,7 @@ test('what was not run is counted and named', () => {
 });
 
 test('a skip without a reason fails a suite', () => {
-  const strict = requireSkipReasons(countVitest(skipped, true));
+  const strict = failUnexpectedSkips(countVitest(skipped, true));
   expect(strict).toMatchObject({ passed: 1, failed: 2, skips: [] });
   expect(summary([{ name: 'unit tests', ...strict }], 7)).toEqual([
     'unit tests: 1 passed, 2 failed',
@@ -171,5 +171,18 @@ test('a skip without a reason fails a suite', () => {
     ),
     expect.stringContaining('the agent sings'),
     '1 passed, 2 failed',
+  ]);
+});
+
+test('a Rust test that skips at run time counts as skipped, with its reason', () => {
+  const output = [
+    '     Running tests/qemu/main.rs (target/debug/deps/qemu-1)',
+    'test kvm::clock ... SKIPPED: kvm::clock: no KVM: permission denied',
+    'ok',
+    'test result: ok. 2 passed; 0 failed; 0 ignored',
+  ].join('\n');
+  expect(summary([{ name: 'qemu', ...failUnexpectedSkips(countCargo(output, true)) }], 7).slice(2)).toEqual([
+    'skipped: qemu > tests/qemu/main.rs > kvm::clock\n        no KVM: permission denied',
+    '1 passed, 0 failed, 1 skipped',
   ]);
 });

@@ -32,15 +32,24 @@ function count(passed: number, failed: number, ok: boolean, failures: Failure[],
   return { passed, failed: Math.max(failed, named.length), failures: named, skips };
 }
 
-/** Turns each skip without a reason into a failure. Such a skip usually means that the suite lacks a package. */
-export function requireSkipReasons({ passed, failed, failures, skips }: Count): Count {
-  const error = 'skipped without a reason; add what it needs to test/runner/suites.ts, or call skip(reason)';
-  const unexplained = skips.filter(({ reason }) => reason === undefined);
+export const MISSING_PREREQUISITE = 'missing prerequisite';
+
+/** Turns a skip into a failure if it has no reason, or if the suite should have installed what the test lacks. */
+export function failUnexpectedSkips({ passed, failed, failures, skips }: Count): Count {
+  const unexpected = ({ reason }: Skip) => reason === undefined || reason.startsWith(MISSING_PREREQUISITE);
+  const added = skips.filter(unexpected).map(({ file, test, reason }) => ({
+    file,
+    test,
+    error:
+      reason === undefined
+        ? 'skipped without a reason; check for a failed setup hook, or call skip(reason)'
+        : `${reason}; add its package to test/runner/suites.ts`,
+  }));
   return {
     passed,
-    failed: failed + unexplained.length,
-    failures: [...failures, ...unexplained.map(({ file, test }) => ({ file, test, error }))],
-    skips: skips.filter(({ reason }) => reason !== undefined),
+    failed: failed + added.length,
+    failures: [...failures, ...added],
+    skips: skips.filter((skip) => !unexpected(skip)),
   };
 }
 

@@ -7,6 +7,7 @@ import { pathsOf, type ResourcePaths } from '../../src/common/paths.js';
 import type { OwnCopies } from '../../src/config/copied-disks.js';
 import { eventually } from '../fixtures/eventually.js';
 import { Host } from '../fixtures/host.js';
+import { testWith } from '../fixtures/prerequisites.js';
 
 const uuid = '6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f';
 const state: DurableState = { ...initialState(uuid), generation: 3, owner: 'n1', sync: 'solo' };
@@ -95,8 +96,6 @@ test('start refuses a damaged state, starts no engine, and keeps the file', asyn
   expect(await readFile(host.paths.state, 'utf8')).toBe('{"version":1,');
 });
 
-const isRoot = process.getuid?.() === 0;
-
 /** A state folder of 32 KiB. */
 async function tinyDisk(host: Host): Promise<string> {
   const folder = host.env['KEMARI_STATE_DIR'] ?? '';
@@ -112,7 +111,7 @@ async function fill(folder: string): Promise<void> {
   await writeFile(`${folder}/ballast`, Buffer.alloc(1 << 20)).catch(() => undefined);
 }
 
-test.runIf(isRoot)('a full state folder refuses the start before any engine', async () => {
+testWith('root')('a full state folder refuses the start before any engine', async () => {
   const host = await Host.create();
   await fill(await tinyDisk(host));
   const started = await host.run('start');
@@ -125,28 +124,25 @@ test.runIf(isRoot)('a full state folder refuses the start before any engine', as
 const orders = async (host: Host) =>
   (await host.journal()).filter((line) => !line.includes('take-over-disks'));
 
-test.runIf(isRoot)(
-  'a state folder that fills up refuses the promotion before the guest goes on',
-  async () => {
-    const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
-    const folder = await tinyDisk(host);
-    await host.run('start');
-    await host.awaitState('protected', 2);
-    await host.awaitScore('1000');
-    await fill(folder);
-    const promoted = await host.run('promote', { OCF_RESKEY_CRM_meta_timeout: '12000' });
-    expect(promoted.code).toBe(1);
-    expect(promoted.reason).toContain('ENOSPC');
-    expect(await orders(host)).toEqual(['start']);
-    expect(await host.attribute('master-vm1')).toBeUndefined();
-    expect(await host.state()).toMatchObject({ generation: 2, sync: 'protected' });
-    // The farewell would say "outdated", and no disk holds that word: no farewell.
-    expect(await host.run('stop')).toMatchObject({ code: 0 });
-    expect(await orders(host)).toEqual(['start']);
-  },
-);
+testWith('root')('a state folder that fills up refuses the promotion before the guest goes on', async () => {
+  const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
+  const folder = await tinyDisk(host);
+  await host.run('start');
+  await host.awaitState('protected', 2);
+  await host.awaitScore('1000');
+  await fill(folder);
+  const promoted = await host.run('promote', { OCF_RESKEY_CRM_meta_timeout: '12000' });
+  expect(promoted.code).toBe(1);
+  expect(promoted.reason).toContain('ENOSPC');
+  expect(await orders(host)).toEqual(['start']);
+  expect(await host.attribute('master-vm1')).toBeUndefined();
+  expect(await host.state()).toMatchObject({ generation: 2, sync: 'protected' });
+  // The farewell would say "outdated", and no disk holds that word: no farewell.
+  expect(await host.run('stop')).toMatchObject({ code: 0 });
+  expect(await orders(host)).toEqual(['start']);
+});
 
-test.runIf(isRoot)('a replica on a full state folder has no score until there is space again', async () => {
+testWith('root')('a replica on a full state folder has no score until there is space again', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   const folder = await tinyDisk(host);
   await host.run('start');
@@ -162,7 +158,7 @@ test.runIf(isRoot)('a replica on a full state folder has no score until there is
   await host.awaitScore('1000');
 });
 
-test.runIf(isRoot)('a promotion waits for space, and has its score when it answers', async () => {
+testWith('root')('a promotion waits for space, and has its score when it answers', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   const folder = await tinyDisk(host);
   await host.run('start');
@@ -179,7 +175,7 @@ test.runIf(isRoot)('a promotion waits for space, and has its score when it answe
   expect(await host.state()).toMatchObject({ generation: 3, owner: 'n1', sync: 'solo' });
 });
 
-test.runIf(isRoot)('a stop does not wait for a promotion that waits for space', async () => {
+testWith('root')('a stop does not wait for a promotion that waits for space', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   const folder = await tinyDisk(host);
   await host.run('start');
@@ -192,7 +188,7 @@ test.runIf(isRoot)('a stop does not wait for a promotion that waits for space', 
   expect(await orders(host)).toEqual(['start']);
 });
 
-test.runIf(isRoot)('a guest that runs keeps its score on a full disk', async () => {
+testWith('root')('a guest that runs keeps its score on a full disk', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'solo', generation: 2 } });
   const folder = await tinyDisk(host);
   await host.run('start');
@@ -207,7 +203,7 @@ test.runIf(isRoot)('a guest that runs keeps its score on a full disk', async () 
   expect((await host.status())['failure']).toBeNull();
 });
 
-test.runIf(isRoot)('a read-only state folder refuses the start', async () => {
+testWith('root')('a read-only state folder refuses the start', async () => {
   const host = await Host.create();
   const folder = await tinyDisk(host);
   await mkdir(host.paths.state_dir);
