@@ -120,6 +120,18 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: scenarios('ceph'),
   },
   {
+    name: 'libvirt',
+    description: 'A Debian guest from virt-install, with BIOS and UEFI, under the short pcs command',
+    packages: [
+      ...CLUSTER,
+      ...['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients', 'virtinst', 'ovmf'],
+      ...['debootstrap', 'e2fsprogs', 'fdisk', 'dosfstools', 'mtools', 'openssh-client'],
+    ],
+    images: ['guest-libvirt'],
+    memory_mib: 3600,
+    vitest: ['test/scenarios/libvirt/'],
+  },
+  {
     name: 'debian-13',
     description: 'Failover on Debian 13 hosts (Pacemaker 3, QEMU 10)',
     packages: [...CLUSTER, 'debootstrap'],
