@@ -17,6 +17,7 @@ pub fn run(data: &[u8]) {
     if let Ok(blocks) = ram_blocks::parse(&text) {
         for video in [0, 16 << 20] {
             let own = Own {
+                nvram: video > 0,
                 ram: 256 << 20,
                 video,
             };

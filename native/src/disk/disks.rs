@@ -14,6 +14,7 @@ use super::bitmap::Bitmap;
 use super::carry_out::{LostWrite, Stores, carry_on, carry_out};
 use super::copies::{Copies, Identity, Marked, Rest, Stored};
 use super::device::Device;
+use super::flash::{self, Flash, FlashImage};
 use super::lock::Others;
 use super::receiving::Receiving;
 use super::sending::{Sending, Tidied, marked};
@@ -88,6 +89,17 @@ impl Disks {
         })
     }
 
+    /// Makes disk `number` the flash chip of the UEFI variables. Call this before the disks are opened or served.
+    pub fn use_as_flash(&self, number: usize) {
+        let bytes = self.shared.stores[number].bytes();
+        self.shared.lock().flash = Some(FlashImage::placeholder(number, bytes));
+    }
+
+    /// The contents of the flash chip, if there is one. They are a placeholder until the disks are opened or taken over.
+    pub fn flash_contents(&self) -> Option<Vec<u8>> {
+        Some(self.shared.lock().flash.as_ref()?.contents().to_vec())
+    }
+
     /// One as QEMU has it.
     #[cfg(test)]
     pub(in crate::disk) fn device(&self, number: usize) -> Device<'_> {
@@ -160,7 +172,8 @@ impl Disks {
     /// A [`StoreError`] that names it.
     pub fn open(&self, others: Others) -> Result<(), StoreError> {
         let mut stores = self.shared.stores.iter();
-        stores.try_for_each(|store| store.open(others))
+        stores.try_for_each(|store| store.open(others))?;
+        flash::load(&self.shared)
     }
 
     /// What their stores are doing.
@@ -176,7 +189,11 @@ impl Disks {
         let shared = Arc::clone(&self.shared);
         let server = thread::Builder::new().name(format!("disk-{number}"));
         server.spawn(move || {
-            if let Err(error) = serve(&socket, &Device::new(&shared, number)) {
+            let served = match Flash::new(&shared, number) {
+                Some(flash) => serve(&socket, &flash),
+                None => serve(&socket, &Device::new(&shared, number)),
+            };
+            if let Err(error) = served {
                 tracing::warn!(
                     disk = number,
                     error = report::chain(&error),
@@ -209,8 +226,12 @@ impl Storage for Disks {
             // The guest is to be booted anew: a copy that was begun is of no use.
             Others::Live => self.finish_receiving(DISK_PATIENCE)?,
         }
-        let open = self.open(others).map_err(TakeOverError::from);
-        let taken = open.and_then(|()| Ok(carry_on(&self.shared.stores, last, Stores::All)?));
+        let stores = &self.shared.stores;
+        let opened = stores.iter().try_for_each(|store| store.open(others));
+        let taken = opened.map_err(TakeOverError::from).and_then(|()| {
+            carry_on(stores, last, Stores::All)?;
+            Ok(flash::load(&self.shared)?)
+        });
         if taken.is_err() {
             self.leave();
         }
@@ -228,7 +249,7 @@ impl Storage for Disks {
     }
 
     fn seal(&self, epoch: u64) -> Arc<Writes> {
-        self.shared.lock().backlog.seal(epoch)
+        self.shared.lock().complete_backlog().seal(epoch)
     }
 
     fn unseal(&self) {
@@ -243,7 +264,7 @@ impl Storage for Disks {
     fn let_through(&self, permit: &Solo) {
         let mut state = self.shared.lock();
         state.mode = Mode::Through;
-        state.backlog.settle_all(permit);
+        state.complete_backlog().settle_all(permit);
         drop(state);
         self.shared.changed.notify_all();
     }

@@ -13,6 +13,7 @@ mod daemon;
 mod device;
 mod disks;
 mod extents;
+mod flash;
 mod lock;
 mod mark;
 mod marks;

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::backlog::Backlog;
 use super::carry_out::LostWrite;
+use super::flash::FlashImage;
 use super::store::Store;
 use crate::limits::STORE_AGAIN_AFTER;
 use crate::wake::Wake;
@@ -53,6 +54,8 @@ pub struct State {
     pub mode: Mode,
     /// What waits.
     pub backlog: Backlog,
+    /// The UEFI variables, if the guest has any.
+    pub flash: Option<FlashImage>,
     /// Bytes that may wait while the guest runs.
     pub bound_bytes: usize,
     /// QEMU waits for all answers: nobody is held up.
@@ -75,6 +78,14 @@ pub struct State {
 }
 
 impl State {
+    /// Returns the write buffer after adding the pending changes of the UEFI variables to it.
+    pub fn complete_backlog(&mut self) -> &mut Backlog {
+        if let Some(flash) = &mut self.flash {
+            flash.move_changes_to(&mut self.backlog);
+        }
+        &mut self.backlog
+    }
+
     /// Whether a change has to wait.
     pub fn holds_up(&self) -> bool {
         match self.mode {
@@ -124,6 +135,7 @@ impl Shared {
             state: Mutex::new(State {
                 mode: Mode::Through,
                 backlog: Backlog::new(stores.len()),
+                flash: None,
                 bound_bytes,
                 is_drained: false,
                 is_unbounded: false,

@@ -8,6 +8,16 @@ use super::lock::User;
 /// Why a store cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
+    /// The store cannot be a flash chip.
+    #[error(
+        "the NVRAM file {store} has {bytes} bytes, more than a flash chip holds: correct the path in <nvram>"
+    )]
+    FlashSize {
+        /// Its name.
+        store: String,
+        /// Its size.
+        bytes: u64,
+    },
     /// It is not there, or cannot be looked at.
     #[error("cannot find the disk {store}")]
     Find {

@@ -7,6 +7,7 @@ use crate::guest::error::{GuestError, call};
 use crate::guest::identity;
 use crate::guest::monitor::Monitor;
 use crate::guest::ram_blocks::{self, Own};
+use crate::guest::stores::is_flash;
 use crate::spec::Machine;
 use crate::sys::memory::MemoryFile;
 
@@ -41,6 +42,7 @@ pub(super) fn memory(
     let own = Own {
         ram: machine.ram_bytes() as u64,
         video: machine.video_bytes() as u64,
+        nvram: machine.disks.iter().any(is_flash),
     };
     ram_blocks::check(&blocks, own, &pci)?;
     // That the blocks are there does not say that they are made of our file.

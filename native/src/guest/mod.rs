@@ -13,6 +13,7 @@ mod incoming;
 mod launch;
 mod medium;
 pub mod monitor;
+mod nvram;
 mod output;
 pub mod pages;
 mod patience;

@@ -94,12 +94,19 @@ impl Monitor {
         (self.patience.as_ref()).is_some_and(|patience| patience.lasts(since))
     }
 
-    /// Runs any other command.
+    /// Runs any other command. QEMU cannot answer during a write to the UEFI variables, so this also waits for slow disks.
     ///
     /// # Errors
     /// A [`QmpError`].
     pub fn execute(&mut self, command: &'static str, arguments: &Value) -> Result<Value, QmpError> {
-        self.talk.execute(command, arguments)
+        let asked_at = Instant::now();
+        let ticket = self.talk.fire(command, arguments)?;
+        loop {
+            match self.talk.wait(ticket, command) {
+                Err(QmpError::Silent { .. }) if self.waits_on(asked_at) => {}
+                answer => return answer,
+            }
+        }
     }
 
     /// Asks whether QEMU lives, and does not wait.

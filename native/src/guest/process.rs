@@ -28,6 +28,7 @@ use crate::guest::identity::Identity;
 use crate::guest::incoming::Incoming;
 use crate::guest::launch;
 use crate::guest::monitor::{Monitor, StateEnding};
+use crate::guest::nvram::NvramMemory;
 use crate::guest::output::last_line;
 use crate::guest::pages::PageSet;
 use crate::guest::patience::Patience;
@@ -40,7 +41,7 @@ use crate::guest::successor::NextGuest;
 use crate::guest::vm::Meanwhile;
 use crate::guest::vnc;
 use crate::interfaces::Interfaces;
-use crate::limits::{DISK_HOLD_BYTES, PAGE_BYTES};
+use crate::limits::PAGE_BYTES;
 use crate::report;
 use crate::spec::{Spec, Vnc};
 use crate::sys::memory::{MemoryFile, SharedMapping};
@@ -69,6 +70,7 @@ pub struct Guest {
     net: Interfaces<OwnedFd>,
     /// Its disks.
     pub disks: Disks,
+    nvram: Option<NvramMemory>,
     ram_file: MemoryFile,
     /// Guest RAM, as QEMU maps it too.
     pub ram: SharedMapping,
@@ -131,12 +133,7 @@ impl Guest {
                 Compare::new(&ram_file).map_err(|source| GuestError::Copy { mib, source })?,
             )),
         };
-        let disks = Disks::new(
-            stores::stores(spec, &platform.marks)?,
-            DISK_HOLD_BYTES,
-            wake,
-        );
-        let disks = disks.map_err(call("starting a thread"))?;
+        let disks = stores::disks(spec, &platform.marks, wake)?;
         if how == Start::Cold {
             // Until a guest runs here, another host may write to them.
             disks.open(Others::Live)?;
@@ -169,6 +166,7 @@ impl Guest {
             monitor: launched.monitor.with_patience(patience),
             net: Interfaces::new(launched.nets).map_err(call("epoll_create"))?,
             disks,
+            nvram: None,
             ram_file,
             ram,
             gate,
@@ -186,6 +184,10 @@ impl Guest {
         guest.identity.disk_bytes = guest.disks.sizes();
         checks::state(&mut guest.monitor)?;
         checks::memory(&mut guest.monitor, machine, &guest.ram_file, pid)?;
+        if let Some(served) = guest.disks.flash_contents() {
+            let memory = NvramMemory::locate(&mut guest.monitor, pid, &machine.firmware, &served)?;
+            guest.nvram = Some(memory);
+        }
         tracing::info!(pid, accel = accel.name(), version = guest.identity.version, build = guest.identity.build, start = ?how, elapsed = ?started.elapsed(), "QEMU is up");
         Ok(guest)
     }
@@ -311,7 +313,7 @@ impl Guest {
     }
 
     /// Loads a device state into a QEMU that was started with [`Start::Incoming`], whose RAM holds the replica. When it runs,
-    /// the guest's clocks have moved on since the capture.
+    /// the guest's clocks have moved on since the capture. Take over the disks first: the UEFI variables come from there.
     ///
     /// # Errors
     /// A [`GuestError`]; the guest is unusable then.
@@ -320,6 +322,9 @@ impl Guest {
         let incoming = self.incoming.take().ok_or(GuestError::Load {
             output: "this QEMU was not started to receive a state".to_owned(),
         })?;
+        if let Some((memory, contents)) = self.nvram.as_ref().zip(self.disks.flash_contents()) {
+            memory.write(&contents)?;
+        }
         incoming.load(&mut self.monitor, device_state, &self.output)
     }
 

@@ -19,6 +19,9 @@ const REBUILT: [&str; 7] = [
     "/rom@etc/table-loader",
 ];
 
+/// The flash chip that holds the UEFI variables.
+pub(super) const NVRAM_BLOCK: &str = "system.flash1";
+
 /// Why a machine's memory cannot be protected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RamBlockError {
@@ -134,6 +137,8 @@ pub struct Own {
     pub ram: u64,
     /// The display's, bytes; 0 if it has none.
     pub video: u64,
+    /// Whether the engine restores the UEFI variables from their disk.
+    pub nvram: bool,
 }
 
 /// Checks that nothing but what is our own and what QEMU makes itself is there; `pci` is QEMU's answer to `query-pci`, to name
@@ -157,6 +162,7 @@ pub fn check(blocks: &[RamBlock], own: Own, pci: &Value) -> Result<(), RamBlockE
     }
     let is_known = |block: &RamBlock| {
         REBUILT.contains(&block.name.as_str())
+            || (own.nvram && block.name == NVRAM_BLOCK)
             || (own.video > 0 && (is_video(block) || is_video_firmware(block)))
     };
     match others.into_iter().find(|block| !is_known(block)) {
@@ -224,7 +230,7 @@ fn remedy(block: &str) -> &'static str {
     if name.contains("vga") || name.contains("vram") || name.contains("qxl") {
         "give it a display of <model type='vga'/> or none; the guest has a serial console"
     } else if name.contains("flash") {
-        "give it read-only firmware in one file; a writable flash cannot be protected"
+        "declare the writable flash with <nvram>"
     } else if name.contains("pmem") || name.contains("nvdimm") || name.contains("mem") {
         "give the guest all of its memory as memory_mib, and no further memory device"
     } else if name.rsplit_once('.').is_some_and(|(_, kind)| kind == "rom") {
@@ -267,7 +273,15 @@ mod tests {
         let pci = json!([{"bus": 0, "devices": [
             {"bus": 0, "slot": 1, "function": 0, "class_info": {"desc": "ISA bridge"}},
             {"bus": 0, "slot": 2, "function": 0, "class_info": {"desc": "VGA controller"}}]}]);
-        check(&parse(text)?, Own { ram: RAM, video }, &pci)
+        check(
+            &parse(text)?,
+            Own {
+                ram: RAM,
+                video,
+                nvram: false,
+            },
+            &pci,
+        )
     }
 
     #[test]

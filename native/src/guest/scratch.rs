@@ -13,14 +13,14 @@ use std::process::Child;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread;
 
-use crate::disk::{Store, server::serve};
+use crate::disk::Storage;
 use crate::guest::accel::Accel;
 use crate::guest::command::{Descriptors, Purpose};
 use crate::guest::error::{GuestError, call};
 use crate::guest::incoming::{Incoming, words};
 use crate::guest::launch::{disk_sockets, ends, network, qemu_command};
 use crate::guest::monitor::Monitor;
-use crate::guest::stores::stores;
+use crate::guest::stores;
 use crate::limits::QEMU_START_TIMEOUT;
 use crate::qmp::{Events, Qmp, QmpError};
 use crate::report;
@@ -60,10 +60,9 @@ impl Scratch {
         // Nobody is at the other end of its network.
         let (_, nets) = network(spec).map_err(call("socketpair"))?;
         let net_numbers: Vec<i32> = nets.iter().map(AsRawFd::as_raw_fd).collect();
-        let disks = stores(spec, &[])?;
+        let disks = stores::disks(spec, &[], wake.clone())?;
         let (disk_sockets, qemu_disks) = disk_sockets(spec).map_err(call("socketpair"))?;
-        let sizes: Vec<u64> = disks.iter().map(Store::bytes).collect();
-        let disk_ends = ends(&qemu_disks, &sizes);
+        let disk_ends = ends(&qemu_disks, &disks.sizes());
         let (talk, qemu_talk) = UnixStream::pair().map_err(call("socketpair"))?;
         let (orders, qemu_orders) = UnixStream::pair().map_err(call("socketpair"))?;
         let (incoming, qemu_incoming) = UnixStream::pair().map_err(call("socketpair"))?;
@@ -85,9 +84,11 @@ impl Scratch {
         ];
         inherit.extend(nets.iter().map(AsFd::as_fd));
         inherit.extend(qemu_disks.iter().map(AsFd::as_fd));
-        for (disk, socket) in disks.into_iter().zip(disk_sockets) {
-            // It is told their sizes, and reads nothing: they are not open.
-            thread::spawn(move || serve(&socket, &disk));
+        for (number, socket) in disk_sockets.into_iter().enumerate() {
+            // The stores stay closed. QEMU gets their sizes and a placeholder for the UEFI variables.
+            disks
+                .serve(number, socket)
+                .map_err(call("starting a thread"))?;
         }
         let child = spawn_bound(qemu, &inherit).map_err(|source| GuestError::Start {
             output: format!("cannot run {}", spec.machine.qemu.display()),

@@ -10,12 +10,37 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::disk::{Bitmap, Contents, Former, Image, Known, Place, Store, StoreError, is_named};
-use crate::guest::error::GuestError;
-use crate::spec::{Disk, DiskFormat, DiskSource, Spec};
+use crate::disk::{
+    Bitmap, Contents, Disks, Former, Image, Known, Place, Store, StoreError, is_named,
+};
+use crate::guest::error::{GuestError, call};
+use crate::limits::DISK_HOLD_BYTES;
+use crate::spec::{Disk, DiskBus, DiskFormat, DiskSource, Spec};
+use crate::wake::Wake;
 
-/// All of them, none of which is opened; `marks` are those of copies.
-pub(super) fn stores(spec: &Spec, marks: &[Option<Arc<Bitmap>>]) -> Result<Vec<Store>, GuestError> {
+/// QEMU's limit for all flash chips of an x86 machine.
+const FLASH_MAX_BYTES: u64 = 8 << 20;
+
+/// Creates the guest's disks without opening their stores. `marks` are the dirty bitmaps of the replicated ones.
+pub(super) fn disks(
+    spec: &Spec,
+    marks: &[Option<Arc<Bitmap>>],
+    wake: Wake,
+) -> Result<Disks, GuestError> {
+    let disks = Disks::new(stores(spec, marks)?, DISK_HOLD_BYTES, wake)
+        .map_err(call("starting a thread"))?;
+    if let Some(number) = spec.machine.disks.iter().position(is_flash) {
+        disks.use_as_flash(number);
+    }
+    Ok(disks)
+}
+
+/// Whether `disk` holds the UEFI variables.
+pub(super) fn is_flash(disk: &Disk) -> bool {
+    disk.bus == DiskBus::Pflash
+}
+
+fn stores(spec: &Spec, marks: &[Option<Arc<Bitmap>>]) -> Result<Vec<Store>, GuestError> {
     let marks = marks.iter().cloned().chain(iter::repeat(None));
     let disks = spec.machine.disks.iter().zip(marks);
     let found = disks.map(|(disk, marks)| {
@@ -99,7 +124,12 @@ fn find(spec: &Spec, disk: &Disk) -> Result<Store, StoreError> {
             node: node(disk),
         }),
     };
-    Store::find(place, disk.read_only)
+    let store = Store::find(place, disk.read_only)?;
+    if is_flash(disk) && store.bytes() > FLASH_MAX_BYTES {
+        let (store, bytes) = (store.name(), store.bytes());
+        return Err(StoreError::FlashSize { store, bytes });
+    }
+    Ok(store)
 }
 
 /// The disk as QEMU is told of one.

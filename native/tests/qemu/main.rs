@@ -22,6 +22,7 @@ mod kvm;
 mod large;
 mod link;
 mod modes;
+mod nvram;
 mod output_commit;
 mod proof;
 mod refusals;
