@@ -43,11 +43,16 @@ async function files(): Promise<string[]> {
   return (await readdir(source, { recursive: true })).filter((file) => file.endsWith('.ts'));
 }
 
+/** Subfolders belong to the layer of their top-level folder. */
+function layerOf(file: string): string {
+  return dirname(file).split('/')[0] ?? '.';
+}
+
 test('imports go one way', async () => {
   for (const file of await files()) {
-    const folder = dirname(file);
+    const folder = layerOf(file);
     for (const { target } of (await importsOf(file)).filter((one) => one.target.startsWith('.'))) {
-      const to = dirname(relative(source, join(source, folder, target)));
+      const to = layerOf(relative(source, join(source, dirname(file), target)));
       expect([file, [folder, ...(allowed[folder] ?? [])]]).toEqual([file, expect.arrayContaining([to])]);
     }
   }

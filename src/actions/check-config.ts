@@ -2,8 +2,8 @@ import { nameOfSource } from '../domain/disk-source.js';
 import { readConfigFile } from '../config/read-config.js';
 import { qemuOf } from '../config/engine-spec.js';
 import { shellWord } from '../common/shell-word.js';
-import { judgeDomain, type Allowed } from '../domain/read-domain.js';
-import type { Complaint } from '../domain/place.js';
+import { inspectDomain, parseDomain, type Allowed } from '../domain/read-domain.js';
+import type { Finding } from '../domain/finding.js';
 import type { Vm } from '../domain/vm.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeAll } from '../common/write-all.js';
@@ -18,21 +18,21 @@ export async function checkConfig({
   readonly json: boolean;
   readonly allowed: Allowed;
 }): Promise<number> {
-  const judged = judgeDomain(await readConfigFile(file), file, allowed);
-  if ('complaints' in judged) {
-    const complaints = judged.complaints.map(({ line, text }) => ({ line, text }));
+  const judged = inspectDomain(parseDomain(await readConfigFile(file), file).root, allowed);
+  if (!judged.vm) {
+    const complaints = judged.refusals.map(({ line, text }) => ({ line, text }));
     writeAll(1, json ? `${JSON.stringify({ file, complaints })}\n` : listed(file, complaints));
     return exitCode.arguments;
   }
   writeAll(
     1,
-    json ? `${JSON.stringify({ file, complaints: [], vm: judged.value })}\n` : describeVm(judged.value),
+    json ? `${JSON.stringify({ file, complaints: [], vm: judged.vm })}\n` : describeVm(judged.vm),
   );
   return exitCode.ok;
 }
 
 /** One line for each, as compilers write them. */
-export function listed(file: string, complaints: readonly Complaint[]): string {
+export function listed(file: string, complaints: readonly Finding[]): string {
   return complaints.map(({ line, text }) => `${file}:${line}: ${text}\n`).join('');
 }
 

@@ -3,20 +3,21 @@ import { join } from 'node:path';
 import * as v from 'valibot';
 import type { ResourcePaths } from '../common/paths.js';
 import { epochLimits, tuning, type Tuning } from '../common/tuning.js';
-import type { Vm } from '../domain/vm.js';
+import type { Cdrom, Vm } from '../domain/vm.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { copiedDisks, isAssumedShared } from './copied-disks.js';
+import { machineSpec, type MachineSpec } from './machine-spec.js';
 import type { SyncEnds } from './sync-ends.js';
 
 const MIB = 1 << 20;
 /** Microseconds. */
 const MS = 1000;
-/** Of a standard VGA adapter. */
+/** The BIOS of the standard VGA adapter. */
 export const VIDEO_FIRMWARE = '/usr/share/seabios/vgabios-stdvga.bin';
 
 const endpoint = { address: v.string(), port: v.number() };
 
-/** What the engine is started with (`kemari-engine --spec FILE`); the golden sample is test/contract/spec/engine.json. */
+/** The engine's configuration (`kemari-engine --spec FILE`). The golden sample is test/contract/spec/engine.json. */
 export const engineSpec = v.strictObject({
   version: v.literal(1),
   resource: v.string(),
@@ -31,65 +32,15 @@ export const engineSpec = v.strictObject({
   control_socket: v.string(),
   supervisor: v.nullable(v.strictObject({ arguments: v.array(v.string()), log: v.string() })),
   preload: v.string(),
-  machine: v.strictObject({
-    uuid: v.string(),
-    qemu: v.string(),
-    storage_daemon: v.string(),
-    type: v.string(),
-    cpu: v.string(),
-    hpet: v.boolean(),
-    accel: v.picklist(['auto', 'kvm', 'tcg']),
-    tracker: v.picklist(['auto', 'pagemap-scan', 'compare']),
-    memory_mib: v.number(),
-    vcpus: v.number(),
-    topology: v.nullable(
-      v.strictObject({ sockets: v.number(), dies: v.number(), cores: v.number(), threads: v.number() }),
-    ),
-    firmware: v.string(),
-    kernel: v.nullable(v.string()),
-    initrd: v.nullable(v.string()),
-    cmdline: v.string(),
-    console_log: v.string(),
-    interfaces: v.array(
-      v.strictObject({
-        mac: v.string(),
-        model: v.picklist(['virtio', 'e1000']),
-        tap: v.string(),
-        bridge: v.string(),
-      }),
-    ),
-    disks: v.array(
-      v.strictObject({
-        source: v.variant('kind', [
-          v.strictObject({ kind: v.literal('local'), path: v.string() }),
-          v.strictObject({ kind: v.literal('nbd'), host: v.string(), port: v.number(), export: v.string() }),
-        ]),
-        format: v.picklist(['raw', 'qcow2']),
-        read_only: v.boolean(),
-        serial: v.nullable(v.string()),
-        boot_order: v.nullable(v.number()),
-        marks: v.nullable(v.string()),
-        assumed_shared: v.boolean(),
-      }),
-    ),
-    rng: v.nullable(
-      v.strictObject({
-        source: v.picklist(['urandom', 'random', 'builtin']),
-        rate: v.nullable(v.strictObject({ bytes: v.number(), period_ms: v.number() })),
-      }),
-    ),
-    video: v.nullable(v.strictObject({ memory_mib: v.number(), firmware: v.string() })),
-    vnc: v.nullable(v.strictObject({ address: v.string(), port: v.nullable(v.number()) })),
-    qemu_arguments: v.array(v.string()),
-  }),
+  machine: machineSpec,
   tuning,
   limits: epochLimits,
 });
 export type EngineSpec = v.InferOutput<typeof engineSpec>;
 
 /**
- * The TAP device of a VM's interface of this number. Its name has at most 15 characters: a resource name that does not fit, and
- * any of a further interface, which could be another resource's, is shortened to a hash of it.
+ * The name of an interface's TAP device, which is limited to 15 characters. A long resource name is hashed. So is the
+ * name of each further interface, because a numeric suffix could collide with another resource.
  */
 export function tapName(resource: string, number: number): string {
   const plain = `k${resource}`;
@@ -99,12 +50,74 @@ export function tapName(resource: string, number: number): string {
   return `k${createHash('sha256').update(hashed).digest('hex').slice(0, 10)}`;
 }
 
-/** What reads the images that only QEMU can read. */
+/** Serves qcow2 images and NBD exports to the engine. */
 export const STORAGE_DAEMON = '/usr/bin/qemu-storage-daemon';
 
 /** QEMU's executable on this host. */
 export function qemuOf(vm: Vm): string {
   return vm.emulator ?? '/usr/bin/qemu-system-x86_64';
+}
+
+/** QEMU uses the same drive devices for SATA and IDE. */
+const DRIVE_BUS = { scsi: 'scsi', sata: 'ide', ide: 'ide' } as const;
+
+function cdromOf({ bus, medium, boot_order, properties }: Cdrom): NonNullable<MachineSpec['cdroms']>[number] {
+  return {
+    bus: DRIVE_BUS[bus],
+    medium: medium ?? null,
+    properties: { ...properties, ...(boot_order !== undefined && { bootindex: String(boot_order) }) },
+  };
+}
+
+/** Unused optional fields are left out, so the spec of a basic domain stays readable for older releases. */
+function machineOf(vm: Vm, values: ParameterValues, paths: ResourcePaths): MachineSpec {
+  const copied = copiedDisks(vm, values);
+  return {
+    uuid: vm.uuid,
+    qemu: qemuOf(vm),
+    storage_daemon: STORAGE_DAEMON,
+    type: vm.machine,
+    cpu: vm.cpu,
+    hpet: vm.hpet,
+    accel: vm.accel,
+    tracker: values.tracker,
+    memory_mib: vm.memory_mib,
+    vcpus: vm.vcpus,
+    topology: vm.topology ?? null,
+    firmware: vm.firmware ?? '/usr/share/seabios/bios-256k.bin',
+    kernel: vm.kernel ?? null,
+    initrd: vm.initrd ?? null,
+    cmdline: vm.cmdline,
+    console_log: vm.console_log ?? paths.console_log,
+    interfaces: vm.interfaces.map(({ tap, ...nic }, number) => ({
+      ...nic,
+      tap: tap ?? tapName(paths.resource, number),
+    })),
+    disks: vm.disks.map(({ name, bus, serial, boot_order, ...disk }) => ({
+      ...disk,
+      ...(bus && { bus: DRIVE_BUS[bus] }),
+      serial: serial ?? null,
+      boot_order: boot_order ?? null,
+      marks: copied.has(name) ? join(paths.state_dir, `${name}.marks`) : null,
+      assumed_shared: isAssumedShared(name, values),
+    })),
+    rng: vm.rng ? { ...vm.rng, rate: vm.rng.rate ?? null } : null,
+    video: vm.video ? { ...vm.video, firmware: VIDEO_FIRMWARE } : null,
+    vnc: vm.vnc ? { address: vm.vnc.address, port: vm.vnc.port ?? null } : null,
+    qemu_arguments: [...vm.qemu_arguments],
+    ...(vm.max_vcpus !== undefined && { max_vcpus: vm.max_vcpus }),
+    ...(vm.cdroms.length > 0 && { cdroms: vm.cdroms.map(cdromOf) }),
+    ...(vm.devices.length > 0 && { devices: [...vm.devices] }),
+    ...(vm.options.length > 0 && { options: [...vm.options] }),
+    ...(vm.guest_agent && {
+      guest_agent: {
+        ...vm.guest_agent,
+        socket: vm.guest_agent.socket ?? join(paths.run_dir, 'guest-agent.sock'),
+      },
+    }),
+    ...(vm.on_watchdog && { on_watchdog: vm.on_watchdog }),
+    ...(vm.on_crash && { on_crash: vm.on_crash }),
+  };
 }
 
 export interface Description {
@@ -121,7 +134,6 @@ export function translate(
   paths: ResourcePaths,
   libraryDir: string,
 ): EngineSpec {
-  const copied = copiedDisks(vm, values);
   return {
     version: 1,
     resource: paths.resource,
@@ -133,41 +145,7 @@ export function translate(
     control_socket: paths.engine_socket,
     supervisor: { arguments: [...supervisor], log: paths.log },
     preload: join(libraryDir, 'libkemari_preload.so'),
-    machine: {
-      uuid: vm.uuid,
-      qemu: qemuOf(vm),
-      storage_daemon: STORAGE_DAEMON,
-      type: vm.machine,
-      cpu: vm.cpu,
-      hpet: vm.hpet,
-      accel: vm.accel,
-      tracker: values.tracker,
-      memory_mib: vm.memory_mib,
-      vcpus: vm.vcpus,
-      topology: vm.topology ?? null,
-      firmware: vm.firmware ?? '/usr/share/seabios/bios-256k.bin',
-      kernel: vm.kernel ?? null,
-      initrd: vm.initrd ?? null,
-      cmdline: vm.cmdline,
-      console_log: vm.console_log ?? paths.console_log,
-      interfaces: vm.interfaces.map(({ mac, model, bridge, tap }, number) => ({
-        mac,
-        model,
-        tap: tap ?? tapName(paths.resource, number),
-        bridge,
-      })),
-      disks: vm.disks.map(({ name, source, format, read_only, serial, boot_order }) => ({
-        ...{ source, format, read_only },
-        serial: serial ?? null,
-        boot_order: boot_order ?? null,
-        marks: copied.has(name) ? join(paths.state_dir, `${name}.marks`) : null,
-        assumed_shared: isAssumedShared(name, values),
-      })),
-      rng: vm.rng ? { source: vm.rng.source, rate: vm.rng.rate ?? null } : null,
-      video: vm.video ? { ...vm.video, firmware: VIDEO_FIRMWARE } : null,
-      vnc: vm.vnc ? { address: vm.vnc.address, port: vm.vnc.port ?? null } : null,
-      qemu_arguments: [...vm.qemu_arguments],
-    },
+    machine: machineOf(vm, values, paths),
     tuning: tuningOf(values),
     limits: {
       max_epoch_age_ms: values.epoch_age / MS,
@@ -180,7 +158,7 @@ export function translate(
   };
 }
 
-/** What a running engine can be told anew. */
+/** The settings that a running engine can reload. */
 export function tuningOf(values: ParameterValues): Tuning {
   return {
     sync_mode: values.sync_mode,

@@ -1,12 +1,11 @@
-/** Where the bytes of a disk are. */
+/** The storage back end of a disk. */
 export type DiskSource =
   | { readonly kind: 'local'; readonly path: string }
   | { readonly kind: 'nbd'; readonly host: string; readonly port: number; readonly export: string };
 
-/** How they are to be read there: one after the other, or as an image of QEMU's own. */
 export type DiskFormat = 'raw' | 'qcow2';
 
-/** Whether the engine reads and writes it by itself. */
+/** Whether the engine accesses the disk directly, without qemu-storage-daemon. */
 export function isRaw({
   source,
   format,
@@ -17,7 +16,7 @@ export function isRaw({
   return source.kind === 'local' && format === 'raw';
 }
 
-/** As people write it, and QEMU's tools take it. */
+/** The path or URL of the source, as QEMU's tools accept it. */
 export function nameOfSource(source: DiskSource): string {
   if (source.kind === 'local') return source.path;
   const host = source.host.includes(':') ? `[${source.host}]` : source.host;

@@ -1,15 +1,12 @@
-import { isPrintable, printable } from '../common/printable.js';
-import type { Place } from './place.js';
+import { isPrintable } from '../common/printable.js';
+import { excerpt, type ElementReader } from './element-reader.js';
 
 /**
- * What a description may add to QEMU's command line is told by a list of what is taken, not of what is refused: each QEMU has
- * options that the one before did not have, and many are a way into the guest or out of it that nobody holds. `-only-migratable` does
- * not make up for it: QEMU refuses a device that it knows cannot be carried, but one without a description of its state (`edu`) just
- * arrives empty. So a device is here if `qemu-system-x86_64 -dump-vmstate` has its state, or it has none to lose (`pvpanic`), and if
- * it has neither memory nor a back end. The engine looks at the machine that comes of it as at any other: its RAM blocks, and
- * whether both hosts have the same.
+ * Arguments are checked against allow lists, because each QEMU release adds options and many of them bypass output commit.
+ * `-only-migratable` is not enough: a device without a state description (`edu`) passes it and loses its state.
+ * A device is listed if `-dump-vmstate` shows its state or it has none (`pvpanic`), and it has no memory and no back end.
  */
-const DEVICES: readonly string[] = [
+export const DEVICES: readonly string[] = [
   'i6300esb',
   'ib700',
   'pvpanic',
@@ -31,7 +28,7 @@ const DEVICES: readonly string[] = [
   'pci-bridge',
 ];
 
-/** Properties that say where a device is; others may name a back end. */
+/** Address properties only. Other properties may name a back end. */
 const DEVICE_PROPERTIES: readonly string[] = [
   'id',
   'bus',
@@ -46,7 +43,7 @@ const DEVICE_PROPERTIES: readonly string[] = [
   'p3',
 ];
 
-/** No file: only the arguments are compared between the nodes. */
+/** `file` is excluded: the nodes compare only the arguments. */
 const SMBIOS_PROPERTIES: readonly string[] = [
   'type',
   'vendor',
@@ -65,11 +62,11 @@ const SMBIOS_PROPERTIES: readonly string[] = [
   'value',
 ];
 
-/** `pause` and `debug` would end the guest without its power being off. */
+/** `pause` and `debug` would leave the guest stuck but powered on. */
 const WATCHDOG_ACTIONS: readonly string[] = ['reset', 'shutdown', 'poweroff', 'inject-nmi', 'none'];
 
-/** Of what has no element, and does not belong to a device that has one. */
-const GLOBALS: readonly string[] = [
+/** Chipset properties that do not affect replication. */
+export const GLOBALS: readonly string[] = [
   'ICH9-LPC.disable_s3',
   'ICH9-LPC.disable_s4',
   'ICH9-LPC.noreboot',
@@ -94,16 +91,16 @@ function properties(value: string, first: string): readonly Property[] {
     });
 }
 
-/** @returns what is wrong with the value of an option, and what to write instead. */
-type Judge = (value: string) => string | undefined;
+/** @returns the problem with an option's value and its remedy, if there is one. */
+type Check = (value: string) => string | undefined;
 
-/** Options that are taken; each has a value. */
-const OPTIONS: Readonly<Record<string, Judge>> = {
+/** The allowed options. Each takes a value. */
+const OPTIONS: Readonly<Record<string, Check>> = {
   device(value) {
     const [[name, kind] = ['', ''], ...more] = properties(value, 'driver');
     if (name !== 'driver' || !DEVICES.includes(kind))
-      return `has the device "${shown(kind)}", whose state, memory or outputs nobody holds: write one of ${DEVICES.join(', ')}`;
-    return judgeNames('a device', DEVICE_PROPERTIES, more);
+      return `has the device "${excerpt(kind)}", whose state or output Kemari cannot protect: write one of ${DEVICES.join(', ')}`;
+    return checkNames('a device', DEVICE_PROPERTIES, more);
   },
   fw_cfg(value) {
     const given = properties(value, 'name');
@@ -111,50 +108,52 @@ const OPTIONS: Readonly<Record<string, Judge>> = {
     const isKnown = given.every(([name]) => name === 'name' || name === 'string');
     return isKnown && names.length === 1 && names[0]?.startsWith('opt/') === true
       ? undefined
-      : `has "${shown(value)}": write name=opt/NAME,string=TEXT; a file might be another one on the other node`;
+      : `has "${excerpt(value)}": write name=opt/NAME,string=TEXT; a file might differ between the nodes`;
   },
-  smbios: (value) => judgeNames('-smbios', SMBIOS_PROPERTIES, properties(value, 'type')),
+  smbios: (value) => checkNames('-smbios', SMBIOS_PROPERTIES, properties(value, 'type')),
   rtc(value) {
     const isKnown = properties(value, 'base').every(
       ([name, text]) =>
         (name === 'base' && /^(utc|\d{4}-\d\d-\d\d(T\d\d:\d\d:\d\d)?)$/.test(text)) ||
         (name === 'driftfix' && ['none', 'slew'].includes(text)),
     );
-    return isKnown ? undefined : `has "${shown(value)}": write base=utc or a date, and driftfix=none or slew`;
+    return isKnown
+      ? undefined
+      : `has "${excerpt(value)}": write base=utc or a date, and driftfix=none or slew`;
   },
   action(value) {
-    // Unlike others it has no name that may be left out.
+    // This option has no implied first property.
     const isKnown = properties(value, '').every(
       ([name, text]) => name === 'watchdog' && WATCHDOG_ACTIONS.includes(text),
     );
     return isKnown
       ? undefined
-      : `has "${shown(value)}": write watchdog= and one of ${WATCHDOG_ACTIONS.join(', ')}`;
+      : `has "${excerpt(value)}": write watchdog= and one of ${WATCHDOG_ACTIONS.join(', ')}`;
   },
   global(value) {
     const at = Math.max(0, value.indexOf('='));
     const name = value.slice(0, at);
     if (!GLOBALS.includes(name))
-      return `has "${shown(value)}": write NAME=VALUE with one of ${GLOBALS.join(', ')}`;
+      return `has "${excerpt(value)}": write NAME=VALUE with one of ${GLOBALS.join(', ')}`;
     return /\.disable_s[34]$/.test(name) && value.slice(at + 1) !== '1'
-      ? `has "${shown(value)}": write ${name}=1; a guest that suspends itself is one that does not answer`
+      ? `has "${excerpt(value)}": write ${name}=1; a suspended guest cannot be checkpointed`
       : undefined;
   },
 };
 
-function judgeNames(of: string, known: readonly string[], given: readonly Property[]): string | undefined {
+function checkNames(of: string, known: readonly string[], given: readonly Property[]): string | undefined {
   const other = given.find(([name]) => !known.includes(name))?.[0];
   return other === undefined
     ? undefined
-    : `has the property "${shown(other)}" of ${of}: write one of ${known.join(', ')}`;
+    : `has the property "${excerpt(other)}" of ${of}: write one of ${known.join(', ')}`;
 }
 
-const TAKEN = Object.keys(OPTIONS)
+const ALLOWED_OPTIONS = Object.keys(OPTIONS)
   .map((name) => `-${name}`)
   .join(', ');
 
-const INSTEAD: readonly (readonly [options: readonly string[], instead: string])[] = [
-  [['netdev', 'nic', 'net'], "write an <interface type='bridge'>: what leaves by any other is not held"],
+const ALTERNATIVES: readonly (readonly [options: readonly string[], instead: string])[] = [
+  [['netdev', 'nic', 'net'], "write an <interface type='bridge'>: other back ends bypass output commit"],
   [
     [
       'drive',
@@ -171,11 +170,11 @@ const INSTEAD: readonly (readonly [options: readonly string[], instead: string])
       'mtdblock',
       'snapshot',
     ],
-    'what is written to it would not be on the other node: write a <disk>',
+    'its writes would not be replicated: write a <disk>',
   ],
   [
     ['chardev', 'serial', 'parallel', 'monitor', 'mon', 'qmp', 'qmp-pretty', 'gdb', 's', 'debugcon'],
-    "write <serial type='pty'/> or <serial type='file'>; nobody but the engine speaks to QEMU",
+    "write <serial type='pty'/> or <serial type='file'>; only the engine may control QEMU",
   ],
   [['m', 'mem-path', 'mem-prealloc', 'numa'], "write <memory>: the engine shares the guest's RAM with QEMU"],
   [['machine', 'M', 'bios', 'kernel', 'initrd', 'append', 'no-acpi', 'dtb'], 'write it in <os>'],
@@ -189,7 +188,7 @@ const INSTEAD: readonly (readonly [options: readonly string[], instead: string])
   [['object'], 'write the element that needs it'],
   [
     ['incoming', 'S', 'loadvm', 'only-migratable', 'preconfig', 'no-reboot', 'no-shutdown'],
-    'the engine starts the guest, stops it and carries it to the other node',
+    'the engine starts, stops and replicates the guest',
   ],
   [
     [
@@ -204,77 +203,69 @@ const INSTEAD: readonly (readonly [options: readonly string[], instead: string])
       'readconfig',
       'add-fd',
     ],
-    'the engine runs QEMU, and knows all that it is given',
+    'the engine manages the QEMU process',
   ],
 ];
 
-/** The option that a word is, without its dashes: QEMU takes one or two. */
-function optionOf(word: string): string | undefined {
-  return /^--?(?=.)/.test(word) ? word.replace(/^--?/, '') : undefined;
+/** The option's name without its dashes. QEMU accepts one or two. */
+function optionOf(argument: string): string | undefined {
+  return /^--?(?=.)/.test(argument) ? argument.replace(/^--?/, '') : undefined;
 }
 
-/** Characters of a word that a sentence repeats. */
-const SHOWN = 60;
-
-function shown(word: string): string {
-  return printable(word.length <= SHOWN ? word : `${word.slice(0, SHOWN)}…`);
-}
-
-function refusalOf(word: string, option: string): string {
-  const instead = INSTEAD.find(([options]) => options.includes(option))?.[1];
+function refusalOf(argument: string, option: string): string {
+  const instead = ALTERNATIVES.find(([options]) => options.includes(option))?.[1];
   return instead === undefined
-    ? `${shown(word)} is not taken: remove it; ${TAKEN} are`
-    : `${shown(word)} is not taken: remove it; ${instead}`;
+    ? `${excerpt(argument)} is not allowed: remove it; the allowed options are ${ALLOWED_OPTIONS}`
+    : `${excerpt(argument)} is not allowed: remove it; ${instead}`;
 }
 
-const WORDS_MAX = 64;
+const ARGUMENTS_MAX = 64;
 const BYTES_MAX = 1024;
 
-interface Word {
+interface Argument {
+  readonly element: ElementReader;
   readonly text: string;
-  complain(why: string): void;
 }
 
-function readWord(place: Place): Word {
-  const text = place.required('value', '-device');
-  if (Buffer.byteLength(text) > BYTES_MAX || !isPrintable(text))
-    return place.refuse(
-      `has a value of more than ${BYTES_MAX} bytes, or with control characters: write one line of text`,
-    );
-  return {
-    text,
-    complain: (why) => {
-      place.complain(why);
-    },
-  };
+function readArgument(element: ElementReader): Argument[] {
+  const text = element.required('value', '-device');
+  if (text === undefined) return [];
+  if (Buffer.byteLength(text) <= BYTES_MAX && isPrintable(text)) return [{ element, text }];
+  element.invalid(
+    `has a value of more than ${BYTES_MAX} bytes, or with control characters: write one line of text`,
+  );
+  return [];
 }
 
-/** `<qemu:commandline>`, where it is allowed. @returns what QEMU is given behind the engine's own arguments. */
-export function readQemuArguments(place: Place): readonly string[] {
-  const words = place.all('qemu:arg', readWord);
-  const count = place.count('qemu:arg');
-  if (count > WORDS_MAX) return place.refuse(`has ${count} arguments: at most ${WORDS_MAX} are possible`);
-  // With one missing that was refused, nobody knows what belongs together.
-  if (words.length < count) return [];
-  for (let index = 0; index < words.length; index += 1) {
-    const word = words[index];
-    if (word === undefined) break;
-    const option = optionOf(word.text);
-    if (option === undefined) {
-      word.complain(`${shown(word.text)} is no option, so QEMU would take it for a disk: remove it`);
-      continue;
-    }
-    const judge = Object.hasOwn(OPTIONS, option) ? OPTIONS[option] : undefined;
-    const next = words[index + 1];
-    const value = next !== undefined && optionOf(next.text) === undefined ? next : undefined;
-    if (judge === undefined) word.complain(refusalOf(word.text, option));
-    else if (value === undefined)
-      word.complain(`${shown(word.text)} lacks its value: add it as the next <qemu:arg>`);
-    else {
-      const wrong = judge(value.text);
-      if (wrong !== undefined) value.complain(wrong);
-    }
-    if (value !== undefined) index += 1;
+function checkOption({ element, text }: Argument, option: string, value: Argument | undefined): void {
+  const check = Object.hasOwn(OPTIONS, option) ? OPTIONS[option] : undefined;
+  if (!check) element.invalid(refusalOf(text, option));
+  else if (!value) element.invalid(`${excerpt(text)} lacks its value: add it as the next <qemu:arg>`);
+  else {
+    const problem = check(value.text);
+    if (problem !== undefined) value.element.invalid(problem);
   }
-  return words.map(({ text }) => text);
+}
+
+/** Reads <qemu:commandline>. The engine appends the result to its own arguments. */
+export function readQemuArguments(commandLine: ElementReader): readonly string[] {
+  const elements = commandLine.children('qemu:arg');
+  const list = elements.flatMap(readArgument);
+  if (elements.length > ARGUMENTS_MAX) {
+    commandLine.invalid(`has ${elements.length} arguments: at most ${ARGUMENTS_MAX} are possible`);
+    return [];
+  }
+  // After a refused argument, options and values cannot be paired.
+  if (list.length < elements.length) return [];
+  const options = list.map(({ text }) => optionOf(text));
+  for (const [index, argument] of list.entries()) {
+    const option = options[index];
+    if (option !== undefined)
+      checkOption(argument, option, options[index + 1] === undefined ? list[index + 1] : undefined);
+    else if (options[index - 1] === undefined)
+      argument.element.invalid(
+        `${excerpt(argument.text)} is not an option, so QEMU would treat it as a disk: remove it`,
+      );
+  }
+  return list.map(({ text }) => text);
 }

@@ -1,69 +1,134 @@
-import type { Place } from './place.js';
+// Parsers for attribute values and element text. Each returns undefined if the value is absent or was refused.
+import { isPrintable } from '../common/printable.js';
+import { excerpt, type ElementReader } from './element-reader.js';
+import type { Properties } from './vm.js';
 
-/** Bytes of libvirt's units of memory; `K`, `M` … are powers of 1024 there. */
-const UNITS: Readonly<Record<string, bigint>> = {
-  b: 1n,
-  bytes: 1n,
-  KB: 1000n,
-  k: 1n << 10n,
-  K: 1n << 10n,
-  KiB: 1n << 10n,
-  MB: 1_000_000n,
-  M: 1n << 20n,
-  MiB: 1n << 20n,
-  GB: 1_000_000_000n,
-  G: 1n << 30n,
-  GiB: 1n << 30n,
-  TB: 1_000_000_000_000n,
-  T: 1n << 40n,
-  TiB: 1n << 40n,
-};
-const MEMORY_MAX_MIB = 1024 * 1024;
-const MEMORY_LEAST_MIB = 32;
+type Text = string | undefined;
+type Range = readonly [least: number, most: number];
 
-/** The whole number that an element's text or an attribute holds. */
-export function wholeNumber(place: Place, value: string, what: string, least: number, most: number): number {
-  const number = /^\d{1,9}$/.test(value) ? Number(value) : Number.NaN;
-  if (!(number >= least && number <= most))
-    return place.refuse(`has ${what} "${value}": write a whole number from ${least} to ${most}`);
-  return number;
+const MIB = 1n << 20n;
+
+export const ON_OFF = ['on', 'off'] as const;
+export const YES_NO = ['yes', 'no'] as const;
+
+export function matching(element: ElementReader, value: Text, pattern: RegExp, expected: string): Text {
+  if (value === undefined || pattern.test(value)) return value;
+  element.invalid(`has "${excerpt(value)}": write ${expected}`);
+  return undefined;
 }
 
-/** An amount of RAM; KiB where there is no unit. @returns MiB. */
-export function memoryMib(place: Place): number {
-  const unit = place.attribute('unit') ?? 'KiB';
-  const text = place.text();
-  const scale = Object.hasOwn(UNITS, unit) ? UNITS[unit] : undefined;
-  if (scale === undefined || !/^\d{1,15}$/.test(text))
-    return place.refuseText("write a whole number with a unit, such as <memory unit='MiB'>2048</memory>");
-  const bytes = BigInt(text) * scale;
-  const mib = Number(bytes >> 20n);
-  if (bytes % (1n << 20n) !== 0n || mib < MEMORY_LEAST_MIB || mib > MEMORY_MAX_MIB) {
-    return place.refuse(
-      `is ${bytes} bytes: write a whole number of MiB, from ${MEMORY_LEAST_MIB} to ${MEMORY_MAX_MIB}`,
-    );
+/** Parses a decimal or 0x-prefixed number. */
+export function wholeNumber(
+  element: ElementReader,
+  value: Text,
+  what: string,
+  [least, most]: Range,
+): number | undefined {
+  if (value === undefined) return undefined;
+  const number = /^(\d{1,15}|0x[0-9a-f]{1,8})$/i.test(value) ? Number(value) : Number.NaN;
+  if (number >= least && number <= most) return number;
+  const expected = least === most ? least : `a whole number from ${least} to ${most}`;
+  element.invalid(`has ${what} "${excerpt(value)}": write ${expected}`);
+  return undefined;
+}
+
+export function numberAttribute(
+  element: ElementReader | undefined,
+  name: string,
+  range: Range,
+): number | undefined {
+  return element && wholeNumber(element, element.attribute(name), name, range);
+}
+
+export function requiredNumber(
+  element: ElementReader | undefined,
+  name: string,
+  range: Range,
+  example = range[0],
+): number | undefined {
+  return element && wholeNumber(element, element.required(name, String(example)), name, range);
+}
+
+/** In libvirt, K and KiB are 1024 bytes and KB is 1000 bytes. Case does not matter. */
+function bytesPerUnit(unit: string): bigint | undefined {
+  if (/^(b|bytes?)$/.test(unit)) return 1n;
+  const [, prefix, suffix] = /^([kmgt])(b|ib)?$/.exec(unit) ?? [];
+  if (prefix === undefined) return undefined;
+  return (suffix === 'b' ? 1000n : 1024n) ** BigInt('kmgt'.indexOf(prefix) + 1);
+}
+
+/** Parses a memory size and rounds it up to whole MiB, as libvirt does. */
+export function sizeMib(
+  element: ElementReader | undefined,
+  [least, most]: Range,
+  defaultUnit = 'KiB',
+): number | undefined {
+  if (!element) return undefined;
+  const scale = bytesPerUnit((element.attribute('unit') ?? defaultUnit).toLowerCase());
+  const text = element.text();
+  if (scale === undefined || !/^\d{1,15}$/.test(text)) {
+    element.invalid(`has "${excerpt(text)}": write a whole number with a unit, such as unit='MiB'`);
+    return undefined;
   }
-  return mib;
+  const bytes = BigInt(text) * scale;
+  const mib = Number((bytes + MIB - 1n) / MIB);
+  if (mib >= least && mib <= most) return mib;
+  element.invalid(`is ${bytes} bytes: write a size from ${least} to ${most} MiB`);
+  return undefined;
 }
 
-/** A file. Without what QEMU's options are separated by. */
-export function absolutePath(place: Place, path: string): string {
-  if (/^\/[^\p{Cc},]{1,1023}$/u.test(path)) return path;
-  return place.refuse(
-    `has "${path.slice(0, 100)}": write an absolute path of at most 1024 characters, without commas`,
+/** Commas are excluded because they separate QEMU's options. */
+export function absolutePath(element: ElementReader, path: Text): Text {
+  return matching(
+    element,
+    path,
+    /^\/[^\p{Cc},]{1,1023}$/u,
+    'an absolute path of at most 1024 characters, without commas',
   );
 }
 
-/** IFNAMSIZ is 16 with its terminator. */
-export function interfaceName(place: Place, name: string): string {
-  if (/^[A-Za-z0-9][A-Za-z0-9_.-]{0,14}$/.test(name)) return name;
-  return place.refuse(
-    `has "${name.slice(0, 100)}": write the name of a network interface of at most 15 characters`,
+/** Parses the text of an element as a path. */
+export function pathText(element: ElementReader | undefined): Text {
+  return element && absolutePath(element, element.text());
+}
+
+export function singleLine(element: ElementReader | undefined, lengthMax: number): Text {
+  if (!element) return undefined;
+  const text = element.text();
+  if (!isPrintable(text)) element.invalid('has a line break or a control character: write one line of text');
+  else if (text.length > lengthMax) element.invalid(`has more than ${lengthMax} characters: shorten it`);
+  else return text;
+  return undefined;
+}
+
+/** Parses the name of a domain, CPU model, CPU feature or machine type. */
+export function qemuName(element: ElementReader, name: Text, example: string): Text {
+  return matching(
+    element,
+    name,
+    /^[A-Za-z0-9][\w.+-]{0,63}$/,
+    `a name of at most 64 letters, digits and "_.+-", such as ${example}`,
   );
 }
 
-/** What QEMU calls something: a CPU model, a feature, a machine type. */
-export function qemuName(place: Place, name: string, example: string): string {
-  if (/^[A-Za-z0-9][A-Za-z0-9_.+-]{0,63}$/.test(name)) return name;
-  return place.refuse(`has "${name.slice(0, 100)}": write a name that QEMU knows, such as ${example}`);
+/** Converts values to QEMU properties and leaves out the undefined ones. */
+export function properties(values: Readonly<Record<string, string | number | undefined>>): Properties {
+  return Object.fromEntries(
+    Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]])),
+  );
+}
+
+/** Refuses each item whose description, such as "boot order 1", equals that of an earlier item. */
+export function refuseDuplicates<T extends { readonly element: ElementReader }>(
+  items: readonly T[],
+  describe: (item: T) => Text,
+): void {
+  const lines = new Map<string, number>();
+  for (const item of items.toSorted((one, other) => one.element.line - other.element.line)) {
+    const description = describe(item);
+    if (!description) continue;
+    const line = lines.get(description);
+    if (line === undefined) lines.set(description, item.element.line);
+    else item.element.invalid(`repeats the ${description} of line ${line}: change one of them`);
+  }
 }

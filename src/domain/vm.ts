@@ -1,47 +1,76 @@
 import type { DiskFormat, DiskSource } from './disk-source.js';
 
-/** A virtual machine as its domain description says: the same on both nodes. */
+export const NIC_MODELS = ['virtio', 'e1000', 'e1000e', 'rtl8139'] as const;
+export const WATCHDOG_ACTIONS = ['reset', 'shutdown', 'poweroff', 'pause', 'inject-nmi', 'none'] as const;
+export const CRASH_ACTIONS = ['destroy', 'restart', 'preserve'] as const;
+
+/** The virtual machine that a domain XML defines. `check-config --json` prints it, so field names are public. */
 export interface Vm {
   readonly name: string;
   readonly uuid: string;
   readonly memory_mib: number;
-  /** domain type='kvm' takes KVM where it works; type='qemu' is software. */
+  /** `auto` uses KVM where it works, and TCG elsewhere. */
   readonly accel: 'auto' | 'tcg';
-  /** QEMU's executable, if the description names one. */
+  /** The QEMU executable, if the XML names one. */
   readonly emulator: string | undefined;
   readonly machine: string;
+  /** The number of online vCPUs. */
   readonly vcpus: number;
+  /** The number of possible vCPUs, if it exceeds `vcpus`. */
+  readonly max_vcpus: number | undefined;
   readonly topology: Topology | undefined;
-  /** For QEMU's -cpu. */
+  /** The value of QEMU's -cpu option. */
   readonly cpu: string;
-  /** Whether it has a high precision event timer, as QEMU's machines have by themselves. */
   readonly hpet: boolean;
-  /** Read-only firmware, if it is not the default. */
+  /** The read-only firmware image. The default is SeaBIOS. */
   readonly firmware: string | undefined;
-  /** Without one the guest boots from its disks. */
+  readonly nvram: Nvram | undefined;
+  /** Without a kernel, the guest boots from its drives. */
   readonly kernel: string | undefined;
   readonly initrd: string | undefined;
   readonly cmdline: string;
-  /** File of the serial console, if the description names one. */
+  /** The log file of the serial console, if the XML names one. */
   readonly console_log: string | undefined;
   readonly interfaces: readonly NetworkInterface[];
-  /** In the order in which the guest finds them. */
+  /** Grouped by bus and sorted by name. */
   readonly disks: readonly Disk[];
-  readonly cdroms: readonly { readonly name: string; readonly medium: string | undefined }[];
-  /** The UEFI variable store. */
-  readonly nvram:
-    | { readonly path: string; readonly template: string | undefined; readonly format: DiskFormat }
-    | undefined;
-  /** The guest agent channel. `socket` is set only if the user chose the path. */
-  readonly guest_agent: { readonly socket: string | undefined } | undefined;
-  /** Where the guest gets random numbers, if it has a device for that. */
+  readonly cdroms: readonly Cdrom[];
   readonly rng: Rng | undefined;
-  /** Its display, a standard VGA adapter, if it has one. */
-  readonly video: { readonly memory_mib: number } | undefined;
-  /** Where its display can be seen by VNC, on the node that runs it. Without a port, the first one that is free from 5900 on. */
+  /** A standard VGA adapter. */
+  readonly video: ({ readonly memory_mib: number } & Pick<Attachment, 'properties'>) | undefined;
+  /** The VNC listener on the primary. Without a port, it uses the first free port from 5900. */
   readonly vnc: { readonly address: string; readonly port: number | undefined } | undefined;
-  /** What QEMU is given behind the arguments that all of this makes. */
+  readonly guest_agent: GuestAgent | undefined;
+  /** Defined if the guest has a watchdog. */
+  readonly on_watchdog: (typeof WATCHDOG_ACTIONS)[number] | undefined;
+  /** Defined if the guest has a panic device. */
+  readonly on_crash: (typeof CRASH_ACTIONS)[number] | undefined;
+  /** Devices without a back end, in creation order. */
+  readonly devices: readonly Device[];
+  readonly options: readonly QemuOption[];
+  /** The arguments of <qemu:commandline>. */
   readonly qemu_arguments: readonly string[];
+}
+
+/** QEMU properties by name. The engine escapes the values. */
+export type Properties = Readonly<Record<string, string>>;
+
+export type Virtio = 'legacy' | 'transitional' | 'modern';
+
+/** How a device is connected. Without these fields, QEMU picks the slot and virtio is legacy. */
+export interface Attachment {
+  readonly virtio?: Virtio;
+  readonly properties?: Properties;
+}
+
+export interface Device extends Attachment {
+  readonly driver: string;
+  readonly properties: Properties;
+}
+
+export interface QemuOption {
+  readonly name: 'machine' | 'global' | 'rtc' | 'smbios' | 'boot' | 'action';
+  readonly properties: Properties;
 }
 
 export interface Topology {
@@ -51,29 +80,53 @@ export interface Topology {
   readonly threads: number;
 }
 
-export interface NetworkInterface {
-  readonly mac: string;
-  readonly bridge: string;
-  /** Name of the TAP device, if the description names one. */
-  readonly tap: string | undefined;
-  readonly model: 'virtio' | 'e1000';
+/** The UEFI variable store. */
+export interface Nvram {
+  readonly path: string;
+  readonly template: string | undefined;
+  readonly format: DiskFormat;
 }
 
-/** A disk of the guest, under the same source on both nodes. */
-export interface Disk {
-  /** As the description calls it: vda. */
+export interface NetworkInterface extends Attachment {
+  readonly mac: string;
+  readonly bridge: string;
+  /** The name of the TAP device, if the XML names one. */
+  readonly tap: string | undefined;
+  readonly model: (typeof NIC_MODELS)[number];
+  readonly mtu?: number;
+}
+
+export interface Disk extends Attachment {
+  /** The target name, such as vda. */
   readonly name: string;
+  /** Absent for virtio. */
+  readonly bus?: 'scsi' | 'sata' | 'ide';
   readonly source: DiskSource;
   readonly format: DiskFormat;
   readonly read_only: boolean;
-  /** What udev in the guest names it after. */
   readonly serial: string | undefined;
-  /** The firmware tries the lowest number first, and leaves out who has none. */
+  /** The firmware tries the lowest number first. */
   readonly boot_order: number | undefined;
 }
 
-export interface Rng {
+export interface Cdrom {
+  readonly name: string;
+  readonly bus: 'scsi' | 'sata' | 'ide';
+  /** The path of the image. An empty drive has none. */
+  readonly medium: string | undefined;
+  readonly boot_order: number | undefined;
+  readonly properties: Properties;
+}
+
+export interface Rng extends Attachment {
   readonly source: 'urandom' | 'random' | 'builtin';
-  /** At most so many bytes in each period. */
+  /** The guest gets at most this many bytes per period. */
   readonly rate: { readonly bytes: number; readonly period_ms: number } | undefined;
+}
+
+export interface GuestAgent {
+  /** The host socket, if the user chose its path. */
+  readonly socket: string | undefined;
+  /** The properties of the virtserialport device. */
+  readonly properties: Properties;
 }

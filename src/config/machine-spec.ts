@@ -1,0 +1,84 @@
+// The `machine` part of engine.json. The agent decides the hardware, and the engine adds the back ends.
+import * as v from 'valibot';
+import { CRASH_ACTIONS, NIC_MODELS, WATCHDOG_ACTIONS } from '../domain/vm.js';
+
+const properties = v.record(v.string(), v.string());
+const virtio = v.optional(v.picklist(['legacy', 'transitional', 'modern']));
+const attachment = { virtio, properties: v.optional(properties) };
+const format = v.picklist(['raw', 'qcow2']);
+
+export const machineSpec = v.strictObject({
+  uuid: v.string(),
+  qemu: v.string(),
+  storage_daemon: v.string(),
+  type: v.string(),
+  cpu: v.string(),
+  hpet: v.boolean(),
+  accel: v.picklist(['auto', 'kvm', 'tcg']),
+  tracker: v.picklist(['auto', 'pagemap-scan', 'compare']),
+  memory_mib: v.number(),
+  vcpus: v.number(),
+  max_vcpus: v.optional(v.number()),
+  topology: v.nullable(
+    v.strictObject({ sockets: v.number(), dies: v.number(), cores: v.number(), threads: v.number() }),
+  ),
+  firmware: v.string(),
+  kernel: v.nullable(v.string()),
+  initrd: v.nullable(v.string()),
+  cmdline: v.string(),
+  console_log: v.string(),
+  interfaces: v.array(
+    v.strictObject({
+      mac: v.string(),
+      model: v.picklist(NIC_MODELS),
+      mtu: v.optional(v.number()),
+      ...attachment,
+      tap: v.string(),
+      bridge: v.string(),
+    }),
+  ),
+  disks: v.array(
+    v.strictObject({
+      source: v.variant('kind', [
+        v.strictObject({ kind: v.literal('local'), path: v.string() }),
+        v.strictObject({ kind: v.literal('nbd'), host: v.string(), port: v.number(), export: v.string() }),
+      ]),
+      format,
+      bus: v.optional(v.picklist(['virtio', 'scsi', 'ide', 'pflash'])),
+      ...attachment,
+      read_only: v.boolean(),
+      serial: v.nullable(v.string()),
+      boot_order: v.nullable(v.number()),
+      marks: v.nullable(v.string()),
+      assumed_shared: v.boolean(),
+    }),
+  ),
+  rng: v.nullable(
+    v.strictObject({
+      source: v.picklist(['urandom', 'random', 'builtin']),
+      ...attachment,
+      rate: v.nullable(v.strictObject({ bytes: v.number(), period_ms: v.number() })),
+    }),
+  ),
+  video: v.nullable(
+    v.strictObject({ memory_mib: v.number(), firmware: v.string(), properties: v.optional(properties) }),
+  ),
+  vnc: v.nullable(v.strictObject({ address: v.string(), port: v.nullable(v.number()) })),
+  cdroms: v.optional(
+    v.array(v.strictObject({ bus: v.picklist(['scsi', 'ide']), medium: v.nullable(v.string()), properties })),
+  ),
+  devices: v.optional(v.array(v.strictObject({ driver: v.string(), virtio, properties }))),
+  options: v.optional(
+    v.array(
+      v.strictObject({
+        name: v.picklist(['machine', 'global', 'rtc', 'smbios', 'boot', 'action']),
+        properties,
+      }),
+    ),
+  ),
+  guest_agent: v.optional(v.strictObject({ socket: v.string(), properties })),
+  on_watchdog: v.optional(v.picklist(WATCHDOG_ACTIONS)),
+  on_crash: v.optional(v.picklist(CRASH_ACTIONS)),
+  qemu_arguments: v.array(v.string()),
+});
+export type MachineSpec = v.InferOutput<typeof machineSpec>;

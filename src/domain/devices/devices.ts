@@ -1,0 +1,112 @@
+import type { ElementReader } from '../element-reader.js';
+import type { BootDevice } from '../machine/os.js';
+import type { Settings } from '../machine/settings.js';
+import { readBridge } from '../pci/bridges.js';
+import type { PciDevice } from '../pci/device.js';
+import { attach, layOutPci, type Unplaced } from '../pci/layout.js';
+import type { Platform } from '../platform.js';
+import { pathText } from '../values.js';
+import type { Attachment, Vm } from '../vm.js';
+import { readChannels } from './channels.js';
+import { listControllers } from './controller-list.js';
+import { readController } from './controllers.js';
+import { readStorage } from './disks.js';
+import { readGraphics } from './graphics.js';
+import { readInputs } from './input.js';
+import { readInterfaces } from './interfaces.js';
+import { readBalloons, readSoundCards } from './omitted.js';
+import { readRng } from './rng.js';
+import { readConsoleLog } from './serial.js';
+import { readUsb } from './usb.js';
+import { readVideo } from './video.js';
+import { readPanicDevices, readWatchdogs } from './watchdog.js';
+
+export interface Hardware {
+  readonly vm: Pick<
+    Vm,
+    | 'emulator'
+    | 'console_log'
+    | 'interfaces'
+    | 'disks'
+    | 'cdroms'
+    | 'rng'
+    | 'video'
+    | 'vnc'
+    | 'guest_agent'
+    | 'on_watchdog'
+  >;
+  readonly settings: Settings;
+}
+
+function pciOf(...devices: readonly (Unplaced<Attachment> | undefined)[]): PciDevice[] {
+  return devices.flatMap((device) => device?.pci ?? []);
+}
+
+export function readDevices(
+  devices: ElementReader,
+  platform: Platform,
+  bootDevices: readonly BootDevice[],
+): Hardware {
+  const interfaces = readInterfaces(devices);
+  const { drives, disks, cdroms } = readStorage(devices, platform, bootDevices);
+  const channels = readChannels(devices);
+  const inputs = readInputs(devices);
+  const rng = readRng(devices.child('rng'));
+  const video = readVideo(devices, platform);
+  const watchdogs = readWatchdogs(devices, platform);
+  const panic = readPanicDevices(devices);
+
+  const driveAddresses = drives.flatMap(({ element, address }) => (address ? [{ ...address, element }] : []));
+  const listed = listControllers(devices, [
+    // libvirt adds a USB controller by default.
+    ...(platform.isBasic ? [] : [{ element: devices, type: 'usb', index: 0 } as const]),
+    ...driveAddresses.map(({ element, type, controller }) => ({ element, type, index: controller })),
+    ...channels.controllers,
+  ]);
+  const usb = readUsb(listed, inputs.usb, platform);
+  const bridges = listed
+    .filter(({ type }) => type === 'pci')
+    .flatMap(({ element, index }) => readBridge(element, index, platform.isQ35) ?? []);
+  const controllers = listed
+    .filter(({ type }) => type !== 'pci')
+    .flatMap(
+      (one) =>
+        (one.type === 'usb'
+          ? usb.controllers.get(one)
+          : readController(one, platform, driveAddresses, channels.agentPort)) ?? [],
+    );
+
+  // libvirt assigns missing addresses in this order.
+  const pciDevices = [
+    ...pciOf(...interfaces),
+    ...readSoundCards(devices, platform),
+    ...pciOf(...controllers, ...disks),
+    ...readBalloons(devices),
+    ...pciOf(rng, ...watchdogs.devices, video.primary),
+    ...video.omitted,
+    ...pciOf(...inputs.virtio, ...panic.devices),
+  ];
+  const layout = layOutPci(bridges, pciDevices, platform);
+  const withoutBackend = [...controllers, ...watchdogs.devices, ...inputs.virtio, ...panic.devices]
+    .filter(({ pci }) => !pci?.isOmitted)
+    .map((device) => attach(device, layout));
+  return {
+    vm: {
+      emulator: pathText(devices.child('emulator')),
+      console_log: readConsoleLog(devices),
+      interfaces: interfaces.map((one) => attach(one, layout)),
+      disks: disks.map((one) => attach(one, layout)),
+      cdroms,
+      rng: rng && attach(rng, layout),
+      video: video.primary && attach(video.primary, layout),
+      vnc: readGraphics(devices, video.primary !== undefined),
+      guest_agent: channels.agent,
+      on_watchdog: watchdogs.action,
+    },
+    settings: {
+      devices: [...layout.devices, ...withoutBackend, ...usb.devices],
+      options: watchdogs.options,
+      cpuFlags: panic.cpuFlags,
+    },
+  };
+}

@@ -1,0 +1,63 @@
+import type { DiskFormat, DiskSource } from '../disk-source.js';
+import type { ElementReader } from '../element-reader.js';
+import { absolutePath, matching, numberAttribute } from '../values.js';
+
+const NBD_PORT = 10_809;
+const HOST_EXAMPLE = "<host name='10.0.0.9' port='10809'/>";
+const LOCAL_SOURCES = {
+  file: { attribute: 'file', example: '/srv/vm1.img' },
+  block: { attribute: 'dev', example: '/dev/vg0/vm1' },
+};
+
+function readNetworkSource(source: ElementReader): DiskSource | undefined {
+  if (source.attribute('protocol') !== 'nbd') {
+    source.refuse('storage-protocol', ['protocol']);
+    source.skipRest();
+    return undefined;
+  }
+  source.choice('tls', ['no']);
+  const name = matching(source, source.attribute('name'), /^[\w./-]{0,255}$/, 'letters, digits and "_./-"');
+  const server = source.requiredChild('host', HOST_EXAMPLE);
+  if (!server) return undefined;
+  server.choice('transport', ['tcp']);
+  const host = matching(
+    server,
+    server.required('name', '10.0.0.9'),
+    /^[A-Za-z0-9][A-Za-z0-9.:-]{0,254}$/,
+    'a host name or an address',
+  );
+  const port = numberAttribute(server, 'port', [1, 65_535]) ?? NBD_PORT;
+  return host === undefined ? undefined : { kind: 'nbd', host, port, export: name ?? '' };
+}
+
+/** libvirt writes an empty drive without a <source>, or with one that names nothing. */
+export function isEmptyDrive(disk: ElementReader): boolean {
+  const source = disk.child('source');
+  return ['file', 'dev', 'dir', 'protocol', 'volume'].every((name) => !source?.attribute(name));
+}
+
+/** Returns undefined after a refusal. */
+export function readSource(disk: ElementReader): DiskSource | undefined {
+  const type = disk.attribute('type') ?? 'file';
+  if (type === 'network') {
+    const source = disk.requiredChild('source', `<source protocol='nbd' name='vm1'>${HOST_EXAMPLE}</source>`);
+    return source && readNetworkSource(source);
+  }
+  if (type !== 'file' && type !== 'block') {
+    disk.refuse(type === 'volume' ? 'storage-volume' : 'storage-protocol', ['type']);
+    disk.child('source')?.skipRest();
+    return undefined;
+  }
+  const { attribute, example } = LOCAL_SOURCES[type];
+  const source = disk.requiredChild('source', `<source ${attribute}='${example}'/>`);
+  const path = source && absolutePath(source, source.required(attribute, example));
+  return path === undefined ? undefined : { kind: 'local', path };
+}
+
+export function readFormat(disk: ElementReader, formats: readonly DiskFormat[]): DiskFormat {
+  const driver = disk.child('driver');
+  driver?.choice('name', ['qemu']);
+  const format = formats.find((one) => one === (driver?.attribute('type') ?? 'raw'));
+  if (!format) driver?.refuse('image-format', ['type']);
+  return format ?? 'raw';
+}

@@ -1,0 +1,177 @@
+import { nameOfSource } from '../disk-source.js';
+import type { ElementReader } from '../element-reader.js';
+import type { BootDevice } from '../machine/os.js';
+import { readVirtioDevice, VIRTIO_MODELS } from '../pci/device.js';
+import type { Unplaced } from '../pci/layout.js';
+import type { Platform } from '../platform.js';
+import { matching, properties, refuseDuplicates, requiredNumber } from '../values.js';
+import type { Cdrom, Disk } from '../vm.js';
+import { isEmptyDrive, readFormat, readSource } from './disk-backend.js';
+import {
+  driveAddressProperties,
+  driveNumber,
+  formatDriveAddress,
+  readDriveAddress,
+  type DriveAddress,
+} from './drive-address.js';
+import { readDriveIdentity } from './drive-identity.js';
+
+const BOOT_ORDER_MAX = 999;
+
+/** What disks and CD-ROM drives have in common. */
+export interface Drive {
+  readonly element: ElementReader;
+  readonly kind: BootDevice;
+  readonly name: string;
+  /** A virtio disk has none. */
+  readonly address: DriveAddress | undefined;
+  readonly boot_order: number | undefined;
+}
+
+export interface Storage {
+  readonly drives: readonly Drive[];
+  readonly disks: readonly Unplaced<Disk>[];
+  readonly cdroms: readonly Cdrom[];
+}
+
+function readTarget(disk: ElementReader, { isQ35 }: Platform): Pick<Drive, 'name' | 'address'> {
+  const target = disk.requiredChild('target', "<target dev='vda' bus='virtio'/>");
+  const name =
+    (target &&
+      matching(
+        target,
+        target.required('dev', 'vda'),
+        /^(vd|sd|hd|xvd)[a-z]{1,2}$/,
+        'a name such as vda, sdb or hdc',
+      )) ??
+    '';
+  const bus = target?.attribute('bus') ?? { hd: 'ide', sd: 'scsi', xv: 'xen' }[name.slice(0, 2)] ?? 'virtio';
+  if (bus === 'virtio') return { name, address: undefined };
+  if (bus !== 'scsi' && bus !== 'sata' && bus !== 'ide') {
+    target?.refuse('disk-bus', ['dev', 'bus']);
+    return { name, address: undefined };
+  }
+  const address = readDriveAddress(disk, bus, name);
+  if (bus === 'ide' && (isQ35 || address.controller > 0))
+    target?.invalid(
+      "needs an IDE port that this machine type lacks: write bus='sata', and remove any <address>",
+    );
+  return { name, address };
+}
+
+function readDrive(element: ElementReader, platform: Platform): Drive[] {
+  const device = element.choice('device', ['disk', 'cdrom', 'floppy', 'lun']);
+  if (device === 'floppy') {
+    if (isEmptyDrive(element)) element.adapt('empty-floppy', ['device']);
+    else element.refuse('floppy', ['device']);
+    element.skipRest();
+    return [];
+  }
+  if (device === 'lun') element.refuse('scsi-passthrough', ['device']);
+  const boot_order = requiredNumber(element.child('boot'), 'order', [1, BOOT_ORDER_MAX]);
+  return [
+    { element, kind: device === 'cdrom' ? 'cdrom' : 'hd', ...readTarget(element, platform), boot_order },
+  ];
+}
+
+/** libvirt keeps the buses in order of appearance, and sorts the drives of each bus by name. */
+function sorted(drives: readonly Drive[]): Drive[] {
+  const rank = ({ address }: Drive): number =>
+    drives.findIndex((other) => other.address?.type === address?.type);
+  return drives.toSorted(
+    (one, other) => rank(one) - rank(other) || driveNumber(one.name) - driveNumber(other.name),
+  );
+}
+
+/** Each <os><boot dev> selects the first drive of its kind. Per-device boot orders take precedence. */
+function withBootOrder(drives: readonly Drive[], bootDevices: readonly BootDevice[]): readonly Drive[] {
+  if (drives.some(({ boot_order }) => boot_order !== undefined)) return drives;
+  const firstOfEach = (kinds: readonly BootDevice[]): Drive[] =>
+    [...new Set(kinds)].flatMap((kind) => drives.find((drive) => drive.kind === kind) ?? []);
+  const selected = firstOfEach(bootDevices);
+  const order = selected.length > 0 ? selected : firstOfEach(['hd', 'cdrom']).slice(0, 1);
+  return drives.map((drive) =>
+    order.includes(drive) ? { ...drive, boot_order: order.indexOf(drive) + 1 } : drive,
+  );
+}
+
+function readDisk({ element, name, address, boot_order }: Drive, { isQ35 }: Platform): Unplaced<Disk> {
+  const identity = readDriveIdentity(element, address);
+  const readOnly = element.child('readonly');
+  if (address && address.type !== 'scsi')
+    readOnly?.invalid("is not possible for an IDE or SATA disk: remove it, or write bus='virtio'");
+  const all = { ...(address && driveAddressProperties(address, isQ35)), ...identity.properties };
+  return {
+    pci: address ? undefined : readVirtioDevice(element, element.choice('model', VIRTIO_MODELS)),
+    value: {
+      name,
+      source: readSource(element) ?? { kind: 'local', path: '' },
+      format: readFormat(element, ['raw', 'qcow2']),
+      read_only: readOnly !== undefined,
+      serial: identity.serial,
+      boot_order,
+      ...(address && { bus: address.type }),
+      ...(Object.keys(all).length > 0 && { properties: all }),
+    },
+  };
+}
+
+function readMedium(drive: ElementReader): string | undefined {
+  if (isEmptyDrive(drive)) {
+    drive.attribute('type');
+    for (const name of ['source', 'driver']) drive.child(name)?.skipRest();
+    return undefined;
+  }
+  readFormat(drive, ['raw']);
+  if (drive.attribute('type') === 'network') {
+    const source = drive.child('source');
+    source?.refuse('network-medium', ['protocol']);
+    source?.skipRest();
+    return undefined;
+  }
+  const source = readSource(drive);
+  return source && nameOfSource(source);
+}
+
+function readCdrom({ element, name, address, boot_order }: Drive, { isQ35 }: Platform): Cdrom[] {
+  // A CD-ROM is always read-only, so sharing it is safe.
+  for (const flag of ['readonly', 'shareable']) element.child(flag);
+  const medium = readMedium(element);
+  const { serial, properties: identity } = readDriveIdentity(element, address);
+  if (address)
+    return [
+      {
+        name,
+        bus: address.type,
+        medium,
+        boot_order,
+        properties: properties({ ...driveAddressProperties(address, isQ35), ...identity, serial }),
+      },
+    ];
+  element.invalid("is a CD-ROM drive on an unsuitable bus: write bus='sata' in <target>");
+  element.child('address')?.skipRest();
+  return [];
+}
+
+export function readStorage(
+  devices: ElementReader,
+  platform: Platform,
+  bootDevices: readonly BootDevice[],
+): Storage {
+  const drives = withBootOrder(
+    sorted(devices.children('disk').flatMap((disk) => readDrive(disk, platform))),
+    bootDevices,
+  );
+  const disks = drives
+    .filter(({ kind }) => kind === 'hd')
+    .map((drive) => ({ element: drive.element, ...readDisk(drive, platform) }));
+  const cdroms = drives.filter(({ kind }) => kind === 'cdrom').flatMap((drive) => readCdrom(drive, platform));
+  refuseDuplicates(drives, ({ name }) => name && `target ${name}`);
+  refuseDuplicates(drives, ({ address }) => address && `drive address ${formatDriveAddress(address)}`);
+  refuseDuplicates(drives, ({ boot_order }) => (boot_order ? `boot order ${boot_order}` : undefined));
+  refuseDuplicates(
+    disks,
+    ({ value: { source } }) => nameOfSource(source) && `source ${nameOfSource(source)}`,
+  );
+  return { drives, disks, cdroms };
+}

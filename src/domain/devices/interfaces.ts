@@ -1,0 +1,96 @@
+import type { ElementReader } from '../element-reader.js';
+import { readPciDevice, readVirtioDevice, VIRTIO_MODELS, type PciDevice } from '../pci/device.js';
+import type { Unplaced } from '../pci/layout.js';
+import { matching, refuseDuplicates, requiredNumber } from '../values.js';
+import { NIC_MODELS, type NetworkInterface } from '../vm.js';
+
+const INTERFACES_MAX = 8;
+const MTU_RANGE = [68, 65_521] as const;
+const MAC_EXAMPLE = '52:54:00:6b:00:01';
+
+/** IFNAMSIZ is 16 bytes including the terminator. */
+function interfaceName(element: ElementReader, name: string | undefined): string | undefined {
+  return matching(
+    element,
+    name,
+    /^[A-Za-z0-9][\w.-]{0,14}$/,
+    'the name of a network interface of at most 15 characters',
+  );
+}
+
+function readMac(element: ElementReader): string | undefined {
+  const mac = element.child('mac');
+  if (!mac) element.refuseMissing('missing-mac', '<mac>');
+  const unicast = /^[0-9a-f][02468ace](:[0-9a-f]{2}){5}$/i;
+  return (
+    mac &&
+    matching(
+      mac,
+      mac.required('address', MAC_EXAMPLE),
+      unicast,
+      `a unicast MAC address such as ${MAC_EXAMPLE}`,
+    )?.toLowerCase()
+  );
+}
+
+function readBridgeName(element: ElementReader): string | undefined {
+  const type = element.required('type', 'bridge') ?? 'bridge';
+  // A live dump names the bridge of a libvirt network.
+  if (type === 'bridge' || (type === 'network' && element.child('source')?.attribute('bridge'))) {
+    const source = element.requiredChild('source', "<source bridge='br0'/>");
+    if (type === 'network') source?.adapt('network-bridge', ['network', 'bridge']);
+    return source && interfaceName(source, source.required('bridge', 'br0'));
+  }
+  if (type === 'network') element.refuseMissing('libvirt-network', 'a bridge');
+  else element.refuse(type === 'hostdev' ? 'hostdev' : 'interface-type', ['type']);
+  element.child('source')?.skipRest();
+  return undefined;
+}
+
+function readTap(target: ElementReader | undefined): string | undefined {
+  const name = target && interfaceName(target, target.required('dev', 'vm1-net'));
+  // libvirt generates these names, and also ignores them in its input.
+  return /^vnet\d+$/.test(name ?? '') ? undefined : name;
+}
+
+function readModel(element: ElementReader): { model: NetworkInterface['model']; pci: PciDevice } {
+  const child = element.child('model');
+  // rtl8139 is libvirt's default.
+  const name = child?.required('type', 'virtio')?.toLowerCase() ?? 'rtl8139';
+  const virtio = VIRTIO_MODELS.find((one) => one === name);
+  if (virtio) return { model: 'virtio', pci: readVirtioDevice(element, virtio) };
+  const model = NIC_MODELS.find((one) => one === name);
+  if (!model) child?.refuse('nic-model', ['type']);
+  return {
+    model: model ?? 'e1000',
+    pci: readPciDevice(element, model === 'e1000e' ? 'express' : 'conventional'),
+  };
+}
+
+function readInterface(element: ElementReader): Unplaced<NetworkInterface> {
+  const { model, pci } = readModel(element);
+  const mtu = requiredNumber(element.child('mtu'), 'size', MTU_RANGE, 1500);
+  const link = element.child('link');
+  if (link?.choice('state', ['up', 'down']) === 'down') link.refuse('link-down', ['state']);
+  const port = element.child('port');
+  if (port?.choice('isolated', ['yes', 'no']) === 'yes') port.refuse('port-isolation', ['isolated']);
+  return {
+    pci,
+    value: {
+      mac: readMac(element) ?? '',
+      bridge: readBridgeName(element) ?? '',
+      model,
+      tap: readTap(element.child('target')),
+      ...(mtu !== undefined && { mtu }),
+    },
+  };
+}
+
+export function readInterfaces(devices: ElementReader): Unplaced<NetworkInterface>[] {
+  const interfaces = devices.children('interface').map((element) => ({ element, ...readInterface(element) }));
+  if (interfaces.length < 1 || interfaces.length > INTERFACES_MAX)
+    devices.invalid(`has ${interfaces.length} interfaces: a VM has 1 to ${INTERFACES_MAX}`);
+  refuseDuplicates(interfaces, ({ value: { mac } }) => mac && `MAC address ${mac}`);
+  refuseDuplicates(interfaces, ({ value: { tap } }) => tap && `target ${tap}`);
+  return interfaces;
+}

@@ -1,0 +1,189 @@
+import { printable } from '../common/printable.js';
+import type { Element } from '../common/xml.js';
+import type { Findings } from './finding.js';
+import { ADAPTED, type AdaptedFeature } from './support/adapted.js';
+import { REFUSED, type RefusedFeature } from './support/refused.js';
+import { classify, DROPPABLE } from './support/table.js';
+
+/** Lengths in characters. */
+const MESSAGE_MAX = 600;
+const EXCERPT_MAX = 60;
+
+/** Shortens a name or value from the document for use in a message. */
+export function excerpt(text: string): string {
+  return text.length <= EXCERPT_MAX ? text : `${text.slice(0, EXCERPT_MAX)}…`;
+}
+
+/** Keeps the end of a long message, because the end holds the remedy. */
+function bounded(text: string): string {
+  const line = printable(text);
+  return line.length <= MESSAGE_MAX
+    ? line
+    : `${line.slice(0, MESSAGE_MAX / 2)}…${line.slice(-MESSAGE_MAX / 2)}`;
+}
+
+/**
+ * Reads one element and records which parts of it were read. `finish` classifies every other part with the
+ * support table, so no setting is lost silently.
+ *
+ * No method throws. After a refusal the caller continues with a placeholder, so one run finds every problem.
+ */
+export class ElementReader {
+  readonly #element: Element;
+  readonly #findings: Findings;
+  /** The path below <domain>, such as devices/disk. */
+  readonly #path: string;
+  readonly #children: readonly ElementReader[];
+  readonly #readAttributes = new Set<string>();
+  #state: 'unread' | 'open' | 'skipped' = 'unread';
+  #isTextRead = false;
+
+  constructor(element: Element, findings: Findings, path = '') {
+    this.#element = element;
+    this.#findings = findings;
+    this.#path = path;
+    this.#children = element.children.map(
+      (child) => new ElementReader(child, findings, this.#pathOf(child.name)),
+    );
+  }
+
+  get name(): string {
+    return this.#element.name;
+  }
+
+  get line(): number {
+    return this.#element.line;
+  }
+
+  attribute(name: string): string | undefined {
+    this.#readAttributes.add(name);
+    return this.#element.attributes.get(name);
+  }
+
+  /** Reads an attribute that must be present and not empty. */
+  required(name: string, example: string): string | undefined {
+    const value = this.attribute(name);
+    if (value) return value;
+    this.invalid(`lacks the attribute ${name}: write ${name}='${example}'`);
+    return undefined;
+  }
+
+  /** Reads an attribute that has one of these values, if it is present. */
+  choice<const T extends string>(name: string, values: readonly T[]): T | undefined {
+    const value = this.attribute(name);
+    const known = values.find((one) => one === value);
+    if (value !== undefined && known === undefined)
+      this.invalid(`has ${name}='${excerpt(value)}': write ${values.map((one) => `'${one}'`).join(' or ')}`);
+    return known;
+  }
+
+  text(): string {
+    this.#isTextRead = true;
+    return this.#element.text;
+  }
+
+  children(name: string): ElementReader[] {
+    const found = this.#children.filter((child) => child.name === name);
+    for (const child of found) if (child.#state === 'unread') child.#state = 'open';
+    return found;
+  }
+
+  /** Reads a child that may appear at most once. */
+  child(name: string): ElementReader | undefined {
+    const [first, ...duplicates] = this.children(name);
+    for (const duplicate of duplicates.filter((one) => one.#state !== 'skipped')) {
+      duplicate.invalid('appears more than once: remove the duplicate');
+      duplicate.skipRest();
+    }
+    return first;
+  }
+
+  requiredChild(name: string, example: string): ElementReader | undefined {
+    const child = this.child(name);
+    if (!child) this.invalid(`lacks <${name}>: add ${example}`);
+    return child;
+  }
+
+  /** Excludes the unread parts from `finish`, because a finding covers the whole element. */
+  skipRest(): void {
+    this.#state = 'skipped';
+  }
+
+  /** Refuses a malformed or contradictory value. The message is `<name> ${problem}`. */
+  invalid(problem: string): void {
+    this.#findings.refusals.push({ line: this.line, text: bounded(`${this.#tag()} ${problem}`) });
+  }
+
+  /** Adds a notice that shows the given attributes. */
+  adapt(feature: AdaptedFeature, shown: readonly string[] = [], detail?: string): void {
+    const text = `${this.#tag(shown)}: ${ADAPTED[feature].effect}${detail ? ` (${detail})` : ''}`;
+    this.#findings.notices.push({ line: this.line, text: bounded(text), feature });
+  }
+
+  /** Adds a notice that covers the element and all its contents. */
+  omit(feature: AdaptedFeature, shown: readonly string[] = []): void {
+    this.adapt(feature, shown);
+    this.skipRest();
+  }
+
+  /** Refuses the element and shows the given attributes. `--drop` removes the element. */
+  refuse(feature: RefusedFeature, shown: readonly string[] = []): void {
+    this.#refuse(feature, `${this.#tag(shown)} is not supported`, () => {
+      this.#element.remove();
+    });
+  }
+
+  /** Refuses the element because it lacks a value that `kemari import` can supply. */
+  refuseMissing(feature: RefusedFeature, missing: string): void {
+    this.#refuse(feature, `${this.#tag()} lacks ${missing}`);
+  }
+
+  /** Classifies everything in this element that was not read. */
+  finish(): void {
+    this.#finishAttributes();
+    if (!this.#isTextRead && this.#element.text !== '')
+      this.invalid(`has text ("${excerpt(this.#element.text)}"): remove it`);
+    for (const child of this.#children) {
+      if (child.#state === 'open') child.finish();
+      if (child.#state !== 'unread') continue;
+      const row = classify(child.#path);
+      if (row.class === 'adapted') child.adapt(row.feature);
+      if (row.class === 'refused') child.refuse(row.feature);
+    }
+  }
+
+  #finishAttributes(): void {
+    const adapted = new Map<AdaptedFeature, string[]>();
+    for (const name of this.#element.attributes.keys()) {
+      if (this.#readAttributes.has(name)) continue;
+      const row = classify(this.#pathOf(`@${name}`));
+      if (row.class === 'adapted') adapted.set(row.feature, [...(adapted.get(row.feature) ?? []), name]);
+      // The message omits the value, which may be a password.
+      if (row.class === 'refused')
+        this.#refuse(row.feature, `attribute ${excerpt(name)} of ${this.#tag()} is not supported`, () => {
+          this.#element.removeAttribute(name);
+        });
+    }
+    for (const [feature, names] of adapted) this.adapt(feature, names);
+  }
+
+  #refuse(feature: RefusedFeature, problem: string, drop?: () => void): void {
+    const { consequence, remedy } = REFUSED[feature];
+    const isDroppable = drop !== undefined && DROPPABLE.includes(feature);
+    const option = isDroppable ? ` (kemari import --drop ${feature})` : '';
+    const text = bounded(`${problem}: ${consequence}; ${remedy}${option}`);
+    this.#findings.refusals.push({ line: this.line, text, feature, ...(isDroppable && { drop }) });
+  }
+
+  #tag(shown: readonly string[] = []): string {
+    const attributes = shown.map((name) => {
+      const value = this.#element.attributes.get(name);
+      return value === undefined ? '' : ` ${excerpt(name)}='${excerpt(value)}'`;
+    });
+    return `<${excerpt(this.name)}${attributes.join('')}>`;
+  }
+
+  #pathOf(name: string): string {
+    return this.#path === '' ? name : `${this.#path}/${name}`;
+  }
+}

@@ -1,0 +1,43 @@
+import type { Element } from '../common/xml.js';
+import { isBasicDomain } from './basic-domain.js';
+
+/** Facts about the whole domain that decide how single elements are translated. */
+export interface Platform {
+  /** Otherwise the chipset is i440FX. */
+  readonly isQ35: boolean;
+  readonly isWindows: boolean;
+  /** See basic-domain.ts. */
+  readonly isBasic: boolean;
+  /** The buses that devices in <qemu:commandline> use, such as pci.7. Their controllers are not omitted. */
+  readonly busesInArguments: ReadonlySet<string>;
+}
+
+function childOf(element: Element | undefined, name: string): Element | undefined {
+  return element?.children.find((child) => child.name === name);
+}
+
+/** virt-install records the operating system as a libosinfo id. */
+function namesWindows({ attributes, children }: Element): boolean {
+  return (attributes.get('id') ?? '').startsWith('http://microsoft.com/win') || children.some(namesWindows);
+}
+
+function busesOf(commandLine: Element | undefined): string[] {
+  const values = (commandLine?.children ?? []).map(({ attributes }) => attributes.get('value') ?? '');
+  const buses = values.flatMap(
+    (value) => /,bus=([^,]+)/.exec(value)?.[1] ?? (/^(driver=)?usb-(?!ehci)/.test(value) ? 'usb.0' : []),
+  );
+  // The arguments may create their own USB controller.
+  return values.some((value) => /^[^,]*hci\b/.test(value)) ? buses.filter((bus) => bus !== 'usb.0') : buses;
+}
+
+export function platformOf(root: Element): Platform {
+  const machine = childOf(childOf(root, 'os'), 'type')?.attributes.get('machine') ?? '';
+  const metadata = childOf(root, 'metadata');
+  const hasHyperv = childOf(childOf(root, 'features'), 'hyperv') !== undefined;
+  return {
+    isQ35: machine.includes('q35'),
+    isWindows: hasHyperv || (metadata !== undefined && namesWindows(metadata)),
+    isBasic: isBasicDomain(root),
+    busesInArguments: new Set(busesOf(childOf(root, 'qemu:commandline'))),
+  };
+}

@@ -1,0 +1,177 @@
+import type { AdaptedRow } from './row.js';
+
+/** Settings that Kemari changes or ignores. Each gives a notice. */
+export const ADAPTED = {
+  'host-tuning': {
+    xml: "`<vcpu placement='auto'>`",
+    paths: `cputune numatune memtune blkiotune resource perf iothreads iothreadids defaultiothread throttlegroups vcpu/@cpuset
+      features/{hap,ioapic,msrs,tcg,async-teardown} features/kvm/{hint-dedicated,dirty-ring}
+      devices/{interface,controller,rng,video,input}/driver devices/controller/{@vectors,@ports,target,pcihole64} devices/controller/target/*
+      devices/interface/{tune,coalesce,backend,@trustGuestRxFilters} devices/interface/source/@macTableManager`,
+    effect: 'ignored: Kemari does not apply host tuning',
+  },
+  'rate-limit': {
+    paths: 'devices/disk/{iotune,throttlefilters} devices/interface/bandwidth',
+    effect: 'ignored: the guest runs without this rate limit',
+  },
+  'disk-tuning': {
+    paths: 'devices/disk/driver/* devices/disk/source/{reconnect,timeout,readahead}',
+    effect:
+      'ignored: the engine controls caching and queues, passes discards on, and reports I/O errors to the guest',
+  },
+  'drive-detail': {
+    paths: 'devices/disk/geometry devices/disk/target/{@tray,@removable,@dpofua}',
+    effect: 'ignored: the drive uses its default',
+  },
+  'startup-policy': {
+    paths: 'devices/disk/source/@startupPolicy',
+    effect: 'ignored: the source must exist when the guest starts',
+  },
+  'memory-backing': {
+    paths: 'memoryBacking',
+    effect: 'ignored: guest RAM is shared memory without huge pages',
+  },
+  'security-label': {
+    paths: 'seclabel devices/*/source/seclabel os/nvram/source/seclabel',
+    effect:
+      "ignored: QEMU runs as root in a seccomp sandbox, without libvirt's SELinux or AppArmor confinement",
+  },
+  lease: {
+    paths: 'devices/lease on_lockfailure',
+    effect: 'ignored: cluster fencing prevents a second running copy',
+  },
+  hotplug: { paths: 'maxMemory vcpus', effect: 'ignored: Kemari has no CPU or memory hotplug' },
+  numa: { paths: 'cpu/numa', effect: 'ignored: the guest has one NUMA node with all its vCPUs and memory' },
+  balloon: {
+    xml: '`<memballoon>`, a smaller `<currentMemory>`',
+    effect: 'the balloon device is omitted, and the guest keeps all of its memory',
+  },
+  'nested-virtualization': {
+    xml: 'CPU features `vmx` and `svm`, and those that depend on them',
+    paths: 'features/hyperv/{evmcs,emsr_bitmap,reenlightenment} features/hyperv/tlbflush/direct',
+    effect: 'disabled: a checkpoint does not contain the state of nested guests',
+  },
+  'hyperv-synic': {
+    paths: 'features/hyperv/{synic,stimer}',
+    effect: 'disabled: the pages of the synthetic interrupt controller are not replicated',
+  },
+  'host-cpu-detail': {
+    xml: "`migratable='off'`, `match='minimum'`, `invtsc`, `<maxphysaddr mode='passthrough'>`",
+    paths: 'cpu/cache',
+    effect: "ignored: the guest's CPU must be the same on both nodes",
+  },
+  'no-acpi': {
+    xml: 'No `<acpi/>` in `<features>`',
+    effect: 'ACPI is off, so the guest has no power button; for a clean stop, add <acpi/> to <features>',
+  },
+  suspend: {
+    xml: "`<pm>` with `enabled='yes'`",
+    effect: 'disabled: a suspended guest cannot be checkpointed',
+  },
+  'lifecycle-action': {
+    xml: 'Other lifecycle actions, watchdog action `dump`',
+    effect: 'Kemari uses the closest supported action',
+  },
+  ib700: {
+    xml: "`<watchdog model='ib700'>`",
+    effect: "the duration of a failover counts against this watchdog's timeout; prefer i6300esb",
+  },
+  'clock-adjustment': {
+    xml: '`<clock>` with `adjustment` or `timezone`',
+    effect: "ignored: the clock starts at the host's UTC or local time",
+  },
+  'timer-detail': {
+    xml: 'Other tick policies',
+    paths: 'clock/timer/{@track,@mode,@present,@tickpolicy,catchup}',
+    effect: "ignored: the timer uses QEMU's default",
+  },
+  'volatile-variables': {
+    xml: 'A `pflash` loader without `<nvram>`',
+    effect: 'UEFI variables are lost at power-off; add <nvram> to keep them',
+  },
+  'legacy-virtio': {
+    xml: 'Model `virtio`',
+    effect:
+      "uses legacy virtio, which shortens checkpoint pauses; model 'virtio-non-transitional' selects modern virtio",
+  },
+  'io-ports': {
+    xml: 'Virtio devices behind more than 8 root ports',
+    effect: 'uses modern virtio because the I/O port space is full; checkpoint pauses are longer',
+  },
+  'assigned-address': {
+    xml: '`<interface>` without `<address>`',
+    effect: "gets the PCI address that libvirt would assign; the guest's interface name depends on it",
+  },
+  'unused-controller': {
+    xml: 'Controllers and trailing root ports without a device',
+    effect: 'omitted to shorten checkpoint pauses: no device uses it',
+  },
+  placeholder: {
+    xml: 'A PCI slot whose function 0 is omitted',
+    effect:
+      'an empty virtio-serial controller fills function 0 of this slot, so that the guest finds the device',
+  },
+  'virtio-serial-ports': {
+    xml: "`<controller type='virtio-serial'>`",
+    effect: "virtio-serial ports after the guest agent's are omitted to shorten checkpoint pauses",
+  },
+  'network-bridge': {
+    xml: "`<interface type='network'>` with a bridge",
+    effect:
+      'uses the bridge directly; it must reach the same LAN on both nodes, because connections through NAT do not survive a failover',
+  },
+  'option-rom': { paths: 'devices/interface/rom', effect: 'ignored: network interfaces have no option ROM' },
+  video: {
+    xml: 'Video models `qxl`, `virtio`, `cirrus`, `bochs`, `vmvga`, `ramfb`; other memory sizes',
+    paths: 'devices/video/model/*',
+    effect: 'the guest gets a standard VGA adapter with one head and no acceleration',
+  },
+  spice: { xml: "`<graphics type='spice'>`", effect: 'served as VNC on loopback' },
+  'loopback-only': {
+    xml: '`<graphics>` that listens on all addresses',
+    effect: 'listens on loopback only; connect through ssh -L',
+  },
+  'no-listener': {
+    xml: 'Any other `<graphics>`: no port, TLS only, a socket, a network, another address, or a second display',
+    effect: "nothing listens for this display; Kemari offers one <graphics type='vnc' listen='127.0.0.1'/>",
+  },
+  'display-option': {
+    paths: 'devices/graphics/*',
+    effect: "ignored: Kemari's VNC server does not have this option",
+  },
+  sound: { xml: '`<sound>`, `<audio>`', effect: 'omitted: the guest has no sound' },
+  'usb-redirection': {
+    paths: 'devices/{redirdev,redirfilter}',
+    effect: 'omitted: USB redirection is not available',
+  },
+  channel: {
+    xml: 'Other `<channel>` devices',
+    effect: "omitted: only the guest agent channel of type 'unix' is available",
+  },
+  'extra-console': {
+    xml: 'Further serial ports, virtio consoles',
+    effect: 'omitted: the guest has only the first ISA serial port',
+  },
+  'console-backend': {
+    xml: "A console of type `unix`, `null`, `stdio` or `vc`; `append='off'`",
+    paths: 'devices/{serial,console}/{log,protocol,address}',
+    effect: 'the console is the standard COM1 port, and only appends to one log file',
+  },
+  'empty-floppy': {
+    xml: "An empty floppy drive, `<boot dev='fd'>`",
+    effect: 'omitted: the guest has no floppy drive',
+  },
+  'minor-device': {
+    xml: "Further video adapters, `<vmport state='on'>`",
+    paths: 'genid devices/parallel',
+    effect: 'omitted: the guest runs without this device',
+  },
+  'no-effect': {
+    xml: '`<cmdline>` without a kernel, an unused `<sysinfo>`',
+    paths:
+      'os/dtb features/{viridian,privnet} qemu:{capabilities,deprecation} devices/interface/guest devices/interface/target/@managed',
+    effect: 'has no effect',
+  },
+} as const satisfies Record<string, AdaptedRow>;
+
+export type AdaptedFeature = keyof typeof ADAPTED;

@@ -1,0 +1,275 @@
+import type { RefusedRow } from './row.js';
+
+/** Settings that Kemari cannot protect, or that it cannot ignore without harm. */
+export const REFUSED = {
+  tpm: {
+    paths: 'devices/tpm',
+    consequence: 'its state is not replicated, and without it the guest loses its sealed keys',
+    remedy: 'turn off TPM disk unlocking in the guest (BitLocker, LUKS), then remove it',
+    isDroppable: true,
+  },
+  hostdev: {
+    xml: 'Passthrough `<interface>` and `<input>`',
+    paths: 'devices/hostdev',
+    consequence: 'a host device cannot fail over',
+    remedy: 'remove it if the guest can run without the device',
+    isDroppable: true,
+  },
+  filesystem: {
+    paths: 'devices/filesystem',
+    consequence: 'virtiofs and 9p keep state on the host, which is not replicated',
+    remedy: 'mount the files over NFS or SMB in the guest, then remove it',
+    isDroppable: true,
+  },
+  smartcard: {
+    paths: 'devices/smartcard',
+    consequence: 'the card cannot fail over',
+    remedy: 'remove it if the guest can run without the card',
+    isDroppable: true,
+  },
+  shmem: {
+    paths: 'devices/shmem',
+    consequence: 'memory shared with the host is not replicated',
+    remedy: 'remove it if no guest program uses it',
+    isDroppable: true,
+  },
+  vsock: {
+    paths: 'devices/vsock',
+    consequence: 'its connections bypass output commit and end at a failover',
+    remedy: 'move its services to TCP, then remove it',
+    isDroppable: true,
+  },
+  'memory-device': {
+    paths: 'devices/memory',
+    consequence: 'memory modules are not replicated',
+    remedy: 'save any NVDIMM data, count all RAM in <memory>, then remove it',
+    isDroppable: true,
+  },
+  'other-device': {
+    paths: 'devices/{iommu,crypto,pstore,nvram}',
+    consequence: 'Kemari cannot replicate this device',
+    remedy: 'remove it if the guest can run without the device',
+    isDroppable: true,
+  },
+  'launch-security': {
+    paths: 'launchSecurity keywrap',
+    consequence: 'encrypted RAM cannot be replicated',
+    remedy: 'remove it to run the guest with unencrypted RAM',
+    isDroppable: true,
+  },
+  serial: {
+    xml: 'A serial port of type `tcp`, `udp`, `dev` or `pipe`',
+    consequence: 'its data would bypass output commit',
+    remedy: "write <serial type='pty'/> to log the output, or remove it",
+    isDroppable: true,
+  },
+  'graphics-password': {
+    paths: 'devices/graphics/{@passwd,@passwdValidTo}',
+    consequence: "Kemari's VNC server has no password, so every local user could open the display",
+    remedy: 'remove <graphics>, or accept that and remove the attribute',
+    isDroppable: true,
+  },
+  'network-boot': {
+    xml: "`<boot dev='network'>`",
+    paths: 'devices/interface/boot',
+    consequence: 'network boot needs an option ROM, which is not replicated',
+    remedy: 'boot from a disk or an iPXE CD-ROM image, and remove it',
+    isDroppable: true,
+  },
+  filterref: {
+    paths: 'devices/interface/filterref',
+    consequence: "the guest's traffic would be unfiltered",
+    remedy: 'add equivalent nftables rules on both nodes, then remove it',
+    isDroppable: true,
+  },
+  'port-isolation': {
+    xml: "`<port isolated='yes'>`",
+    consequence: 'the guest would reach other isolated guests',
+    remedy: 'add equivalent nftables rules on both nodes, then remove it',
+    isDroppable: true,
+  },
+  vlan: {
+    paths: 'devices/interface/vlan',
+    consequence: "the guest's traffic would be untagged",
+    remedy: 'use a bridge on that VLAN, then remove it',
+    isDroppable: true,
+  },
+  virtualport: {
+    paths: 'devices/interface/virtualport',
+    consequence: 'Kemari cannot attach to Open vSwitch or 802.1Qb ports',
+    remedy: 'use a Linux bridge, then remove it',
+    isDroppable: true,
+  },
+  'interface-setup': {
+    paths: 'devices/interface/{script,downscript,ip,route,portForward,teaming}',
+    consequence: 'Kemari only adds a TAP device to a bridge',
+    remedy: 'configure the network on both nodes, then remove it',
+    isDroppable: true,
+  },
+  'link-down': {
+    xml: "`<link state='down'>`",
+    consequence: 'the interface would be connected',
+    remedy: 'remove the interface, or accept that and remove <link>',
+    isDroppable: true,
+  },
+  'interface-type': {
+    xml: 'Other interface types, such as `direct` and `user`',
+    consequence: 'output commit needs a TAP device on a bridge',
+    remedy: "write type='bridge' and <source bridge='br0'/>",
+  },
+  'nic-model': {
+    xml: 'Other interface models',
+    consequence: 'Kemari cannot replicate this model',
+    remedy: "write type='virtio' or type='e1000', and adjust the guest's network configuration",
+  },
+  'storage-protocol': {
+    xml: 'Other disk types and protocols, such as `rbd` and `iscsi`',
+    consequence: 'the engine opens only files, block devices and NBD exports',
+    remedy:
+      "map it on both nodes (rbd map, iscsiadm), and write <disk type='block'> with <source dev='PATH'/>",
+  },
+  'storage-access': {
+    paths: 'devices/disk/{auth,encryption} devices/disk/source/{auth,encryption,slices,dataStore}',
+    consequence: 'the engine cannot open the storage this way',
+    remedy:
+      'open it on both nodes (cryptsetup, rbd map, losetup), use that block device as the source, and remove this element',
+  },
+  'image-format': {
+    xml: 'Other image formats; a firmware image that is not raw',
+    consequence: 'the engine cannot read this format here',
+    remedy: "run qemu-img convert -O raw OLD NEW, then write the new path and 'raw'",
+  },
+  'disk-bus': {
+    xml: 'Other disk buses, such as `usb` and `nvme`',
+    consequence: 'Kemari cannot replicate a drive on this bus',
+    remedy: "write bus='sata', and remove any <address>",
+  },
+  'scsi-model': {
+    xml: 'A drive on another SCSI controller model; the default is `lsilogic`',
+    consequence: 'only virtio-scsi is replicated',
+    remedy: "install its driver in the guest, and write <controller type='scsi' model='virtio-scsi'/>",
+  },
+  'scsi-passthrough': {
+    xml: "`<disk device='lun'>`",
+    paths: 'devices/disk/{@sgio,@rawio} devices/disk/source/reservations',
+    consequence: 'SCSI commands would bypass output commit',
+    remedy: "write device='disk' without sgio, rawio and <reservations>",
+  },
+  shareable: {
+    paths: 'devices/disk/shareable',
+    consequence: 'the engine delays writes, so a second VM would corrupt the disk',
+    remedy: 'remove it if no other VM writes to the disk',
+    isDroppable: true,
+  },
+  transient: {
+    paths: 'devices/disk/transient',
+    consequence: "the guest's writes would be permanent",
+    remedy: 'use a copy of the image, then remove it',
+    isDroppable: true,
+  },
+  'block-job': {
+    paths: 'devices/disk/mirror',
+    consequence: 'a block job is changing the source of the disk',
+    remedy: 'finish it with virsh blockjob, and dump the XML again',
+  },
+  floppy: {
+    xml: 'A floppy drive with a medium',
+    consequence: 'floppy disks are not replicated',
+    remedy: 'move the files to a CD-ROM image, then remove it',
+    isDroppable: true,
+  },
+  'network-medium': {
+    xml: 'A CD-ROM with a network source',
+    consequence: 'the nodes must compare the image',
+    remedy: 'use a local copy on both nodes, or remove it to empty the drive',
+    isDroppable: true,
+  },
+  'rng-backend': {
+    xml: 'Other `<rng>` back ends',
+    consequence: 'this entropy source belongs to one host',
+    remedy: "write <backend model='random'>/dev/urandom</backend>",
+  },
+  'pci-expander': {
+    xml: 'PCI expander buses',
+    consequence: 'the guest has only one PCI root bus',
+    remedy: 'remove it and each <address> on its bus, and expect new device names in the guest',
+  },
+  'host-smbios': {
+    xml: "`<smbios mode='host'>`",
+    consequence: 'the values differ between the nodes',
+    remedy: "copy them to <sysinfo> and write mode='sysinfo', or remove it",
+    isDroppable: true,
+  },
+  fwcfg: {
+    xml: "`<sysinfo type='fwcfg'>`",
+    consequence: 'the guest would not find these entries',
+    remedy: 'pass them with -fw_cfg in <qemu:commandline> if the guest still needs them, then remove it',
+    isDroppable: true,
+  },
+  'boot-file': {
+    paths: 'bootloader bootloader_args os/{acpi,shim}',
+    consequence: 'the guest would boot without this host file',
+    remedy: 'remove it if the guest can boot without the file',
+    isDroppable: true,
+  },
+  'hyperv-passthrough': {
+    xml: "`<hyperv mode='passthrough'>`",
+    consequence: 'the enlightenments would depend on the host',
+    remedy: "write mode='custom' and list them",
+  },
+  'qemu-commandline': {
+    paths: 'qemu:commandline',
+    consequence: 'extra arguments need permission',
+    remedy: 'set allow_qemu_commandline=true (check-config --allow-qemu-commandline), or remove it',
+    isDroppable: true,
+  },
+  'qemu-override': {
+    paths: 'qemu:override qemu:commandline/qemu:env',
+    consequence: 'the engine controls the devices and environment of QEMU',
+    remedy: 'remove it',
+    isDroppable: true,
+  },
+  'machine-alias': {
+    xml: 'A machine type without a version',
+    consequence: 'the hardware would change with QEMU',
+    remedy: 'run kemari import to pin a version',
+  },
+  'host-model': {
+    xml: 'CPU modes `host-model` and `maximum`, if unresolved',
+    consequence: 'the CPU depends on the host',
+    remedy: 'run kemari import to pin a model',
+  },
+  'firmware-autoselection': {
+    xml: 'UEFI without firmware paths, if unresolved',
+    consequence: 'the firmware depends on the host',
+    remedy: 'run kemari import to select it',
+  },
+  'libvirt-network': {
+    xml: 'A libvirt network, if unresolved',
+    consequence: 'the network depends on the host',
+    remedy: 'run kemari import --bridge NAME',
+  },
+  'storage-volume': {
+    xml: "`<disk type='volume'>`, if unresolved",
+    consequence: 'the pool depends on the host',
+    remedy: "write type='file' and <source file='PATH'/> with the path from virsh vol-path",
+  },
+  'missing-uuid': {
+    xml: 'No `<uuid>`',
+    consequence: 'both nodes need the same UUID',
+    remedy: 'run kemari import to generate one',
+  },
+  'missing-mac': {
+    xml: 'No `<mac>`',
+    consequence: 'both nodes need the same address',
+    remedy: 'run kemari import to generate one',
+  },
+  unknown: {
+    xml: 'Anything else',
+    consequence: 'Kemari does not know its effect on the guest',
+    remedy: 'correct or remove it',
+    isDroppable: true,
+  },
+} as const satisfies Record<string, RefusedRow>;
+
+export type RefusedFeature = keyof typeof REFUSED;
