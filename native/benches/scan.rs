@@ -29,15 +29,18 @@ fn scan(criterion: &mut Criterion) {
         let (mut tracker, mut ram, mut found) = tracked(mib);
         let pages = (mib << 20) / PAGE_BYTES;
         let name = BenchmarkId::new(format!("{mib} MiB"), format!("{written} written"));
+        // The tracker guarantees only changed pages, so every write stores a new, non-zero value.
+        let mut stamp = 0u64;
         group.bench_function(name, |bencher| {
             // The writing itself is not measured.
             bencher.iter_custom(|times| {
                 let mut total = std::time::Duration::ZERO;
-                for time in 0..times {
+                for _ in 0..times {
+                    stamp += 1;
                     for page in 0..written {
                         // In runs of eight.
                         let place = page / 8 * (pages * 8 / written) + page % 8;
-                        ram.copy_in(place * PAGE_BYTES, &time.to_le_bytes());
+                        ram.copy_in(place * PAGE_BYTES, &stamp.to_le_bytes());
                     }
                     found.clear();
                     let begin = std::time::Instant::now();

@@ -37,7 +37,8 @@ fn without_a_mapping_left_written_pages_are_found_all_the_same() {
         // Without mappings from the beginning of a place on, and then with them again.
         let places = &written[..if round < 20 { 18 } else { written.len() }];
         for &page in places {
-            guest.copy_in(page * PAGE_BYTES, &[round]);
+            // The tracker guarantees only changed pages, so every write stores a new, non-zero value.
+            guest.copy_in(page * PAGE_BYTES, &[round + 1]);
         }
         tracker.collect(&mut found, &mut || ()).expect("collect");
         if round == 40 {

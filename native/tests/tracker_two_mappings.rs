@@ -40,12 +40,13 @@ impl Part {
         }
     }
 
-    fn write(&self, page: usize, byte: u8) {
+    fn write(&self, page: usize, value: usize) {
         // SAFETY: inside of the mapping, as the caller has chosen the part by the page.
         unsafe {
             self.start
                 .add((page - self.first) * PAGE_BYTES + 77)
-                .write_volatile(byte);
+                .cast::<[u8; 8]>()
+                .write_volatile(value.to_le_bytes());
         }
     }
 }
@@ -65,10 +66,10 @@ fn both_are_tracked(accel: Accel) {
         if round > ROUNDS / 2 {
             written.retain(|page| page.is_multiple_of(3));
         }
-        let byte = u8::try_from(round % 251).expect("small");
+        // The tracker guarantees only changed pages, so every write stores a new, non-zero value.
         for &page in &written {
             let part = if page < CUT { &ram } else { &video };
-            part.write(page, byte);
+            part.write(page, round + 1);
         }
         let mut found = PageSet::new(PAGES);
         tracker.collect(&mut found, &mut || ()).expect("collect");

@@ -23,6 +23,8 @@ pub struct Scan {
     ram: SharedMapping,
     hot: Vec<usize>,
     found: PageSet,
+    /// The last value written. It never repeats, because the tracker guarantees only changed pages.
+    stamp: u64,
 }
 
 impl Scan {
@@ -44,6 +46,7 @@ impl Scan {
             ram,
             hot,
             found: PageSet::new(pages),
+            stamp: 0,
         })
     }
 
@@ -60,8 +63,10 @@ impl Scan {
     fn round(&mut self, scans: usize) -> Outcome<Times> {
         let mut times_us = Vec::with_capacity(scans);
         for number in 0..scans + WARM_UP {
+            self.stamp += 1;
             for &page in &self.hot {
-                self.ram.copy_in(page * PAGE_BYTES, &number.to_le_bytes());
+                self.ram
+                    .copy_in(page * PAGE_BYTES, &self.stamp.to_le_bytes());
             }
             self.found.clear();
             let begin = Instant::now();

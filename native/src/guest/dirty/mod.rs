@@ -1,7 +1,14 @@
-//! Which pages of guest RAM were written since the last look, whoever in QEMU wrote them: vCPUs, devices, firmware.
+//! Dirty page tracking for guest RAM. It covers every writer in QEMU: vCPUs, devices and firmware.
 //!
-//! Two trackers behind one face. [`page_tables`] asks the kernel (Linux 6.7), [`compare`] works everywhere and is slow;
-//! [`choice`] decides which. Both are held to the same tests.
+//! # Contract
+//! [`Tracker::collect`] reports every *changed* page. If the caller captures each reported page, its copy equals guest RAM after a
+//! collection with the guest paused.
+//!
+//! A write that leaves a page's contents unchanged may or may not be reported. [`compare`] never sees such a write.
+//! [`page_tables`] can miss it while a chunk turns hot or cold, because it compares contents during that transition. A test that
+//! expects a dirty page must therefore write new data. Fresh memory already contains zeros.
+//!
+//! [`page_tables`] needs Linux 6.7. [`compare`] works on any kernel but is slow. [`choice`] selects one of them.
 
 mod answerer;
 pub mod choice;
@@ -60,7 +67,7 @@ impl TrackerError {
     }
 }
 
-/// Finds the pages that were written.
+/// Finds the changed pages.
 #[derive(Debug)]
 pub enum Tracker {
     /// By QEMU's page tables.
@@ -104,7 +111,7 @@ impl Tracker {
         Ok(())
     }
 
-    /// Adds every page written since the last call to `pages`. The guest may run. Calls `meanwhile` every few milliseconds.
+    /// Adds every page changed since the last call to `pages`. The guest may run. Calls `meanwhile` every few milliseconds.
     ///
     /// The caller must not lose `pages` afterwards: nobody else knows of them any more (I5). It captures them after this,
     /// not before.

@@ -176,6 +176,24 @@ fn exactly_the_written_pages_are_seen_and_only_once() {
 }
 
 #[test]
+fn changed_pages_are_reported_among_pages_rewritten_with_the_same_data() {
+    Rig::each(|mut rig| {
+        // The chunks turn hot during the first rounds.
+        for round in 0..10 {
+            let changed: Vec<usize> = (1..200).step_by(2).collect();
+            for &page in &changed {
+                rig.guest.store((page - 1) * PAGE_BYTES, 0);
+                rig.write(page);
+            }
+            let mut reported = rig.collect();
+            reported.retain(|page| page % 2 == 1 || *page >= 200);
+            assert_eq!(reported, changed, "{}, round {round}", rig.name);
+            assert_eq!(rig.missed(), Vec::<usize>::new(), "{}", rig.name);
+        }
+    });
+}
+
+#[test]
 fn more_pages_than_one_look_can_report_are_all_seen() {
     Rig::each(|mut rig| {
         let written: Vec<usize> = (0..PAGES).step_by(2).collect();
