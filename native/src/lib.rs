@@ -28,3 +28,6 @@ pub mod wire;
 
 #[cfg(test)]
 mod simulation;
+#[cfg(test)]
+#[path = "../tests/common/skip.rs"]
+mod skip;

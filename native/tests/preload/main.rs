@@ -4,6 +4,8 @@
 
 #[path = "../common/built.rs"]
 mod built;
+#[path = "../common/skip.rs"]
+mod skip;
 mod with_kvm;
 mod with_tap;
 
@@ -33,7 +35,7 @@ fn main() {
     match arguments.get(1).map(String::as_str) {
         Some("child") => child(&arguments[2]),
         _ => {
-            for (name, test) in [
+            let tests = [
                 (
                     "a guest that stood still goes on as if it had not",
                     stopped_and_started as fn(),
@@ -55,10 +57,14 @@ fn main() {
                     "kvmclock and the TSC of a loaded state are set forward",
                     kvm,
                 ),
-            ] {
-                test();
+            ];
+            // Name the threads and print the summary as the standard harness does; `skip` and the test runner rely on both.
+            for (name, test) in tests {
+                let thread = thread::Builder::new().name(name.to_owned()).spawn(test);
+                thread.expect("spawn the test thread").join().expect(name);
                 println!("test {name} ... ok");
             }
+            println!("test result: ok. {} passed; 0 failed", tests.len());
         }
     }
 }
@@ -304,9 +310,12 @@ fn crashes() {
 }
 
 fn kvm() {
-    if !std::path::Path::new("/dev/kvm").exists() {
-        let what = "kvmclock and the TSC of a loaded state";
-        return built::not_tried(what, "there is no /dev/kvm here");
+    if let Err(error) = std::fs::File::options()
+        .read(true)
+        .write(true)
+        .open("/dev/kvm")
+    {
+        return skip::skip(&format!("failed to open /dev/kvm: {error}"));
     }
     let (output, _) = run("kvm", u64::MAX);
     let [loaded_ns, ticks_ns, read_ns, set_ns, unchanged] = numbers(&output)[..] else {

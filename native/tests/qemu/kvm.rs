@@ -1,13 +1,14 @@
-//! What can be tried of KVM with the real QEMU on a machine whose KVM runs firmware and no more: written pages, and the guest's
-//! time. Where it does not run even that, the output says that nothing was tried.
+//! Dirty page tracking and guest time under KVM. The guest runs only firmware, because some nested hosts cannot boot a kernel.
 
+use std::io::Write;
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::engine::bare_spec;
 use crate::common::guest::{start, track};
 use crate::common::random::Random;
-use crate::common::{Lab, in_lab, not_tried};
+use crate::common::{Lab, in_lab, skip};
 use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::choice::Kind;
 use kemari_engine::guest::pages::PageSet;
@@ -16,40 +17,60 @@ use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
 use kemari_engine::report::chain;
 use serde_json::json;
 
-/// How long the guest stands still each time.
-const STOOD: Duration = Duration::from_millis(400);
-/// Two clocks of one host that run at different rates for a second.
-const APART: Duration = Duration::from_millis(20);
+/// Length of each pause.
+const PAUSE: Duration = Duration::from_millis(400);
+/// Allowed drift between kvmclock and the monotonic clock.
+const DRIFT: Duration = Duration::from_millis(20);
 
-/// A guest that has nothing but firmware; `None` if there can be none here, which the output says.
-fn under_kvm(lab: &Lab, kind: Kind, test: &str) -> Option<Guest> {
+/// Checks that plain QEMU starts with KVM. The probe uses no Kemari code, so an engine bug cannot cause a skip.
+fn probe_kvm() -> Result<(), String> {
+    let (commands, mut monitor) = std::io::pipe().expect("create a pipe");
+    monitor.write_all(b"quit\n").expect("write to the pipe");
+    let output = Command::new("qemu-system-x86_64")
+        .args("-accel kvm -nodefaults -display none -S -monitor stdio".split(' '))
+        .stdin(commands)
+        .stdout(Stdio::null())
+        .output()
+        .expect("failed to run QEMU; install qemu-system-x86");
+    if output.status.success() {
+        return Ok(());
+    }
+    let error = String::from_utf8_lossy(&output.stderr);
+    Err(format!(
+        "QEMU cannot use KVM on this host: {}",
+        error.trim()
+    ))
+}
+
+fn in_kvm_lab(test: impl FnOnce(&Lab) + Send) {
+    match probe_kvm() {
+        Ok(()) => in_lab(test),
+        Err(reason) => skip(&reason),
+    }
+}
+
+fn firmware_guest(lab: &Lab, kind: Kind) -> Guest {
     let mut spec = bare_spec(lab, 1);
     spec["machine"]["memory_mib"] = json!(64);
     match start(lab, &spec, Accel::Kvm, kind) {
-        Ok((guest, _)) => Some(guest),
-        Err(error) => {
-            not_tried(test, &format!("KVM runs no guest here: {}", chain(&error)));
-            None
-        }
+        Ok((guest, _)) => guest,
+        Err(error) => panic!("failed to start the guest under KVM: {}", chain(&error)),
     }
 }
 
 #[test]
 fn no_page_that_the_firmware_writes_is_missed() {
-    in_lab(|lab| {
+    in_kvm_lab(|lab| {
         for kind in [Kind::PageTables, Kind::Compare] {
-            let test = "written pages under KVM";
-            let Some(mut guest) = under_kvm(lab, kind, test) else {
-                return;
-            };
+            let mut guest = firmware_guest(lab, kind);
             let seen = follow(&mut guest);
-            println!("{kind:?}: {seen} pages seen to be written");
+            println!("{kind:?}: {seen} dirty pages");
             assert!(seen > 0, "the firmware writes");
         }
     });
 }
 
-/// Runs a guest in pieces and keeps a copy of its RAM up to date by what the tracker says; returns how many pages that were.
+/// Runs the guest in short intervals and copies its dirty pages to a replica. Returns the number of pages copied.
 fn follow(guest: &mut Guest) -> usize {
     let mut random = Random::new();
     let mut replica = vec![0; guest.pages() * PAGE_BYTES];
@@ -80,37 +101,32 @@ fn follow(guest: &mut Guest) -> usize {
     seen
 }
 
-/// QEMU sets kvmclock to what it read at the stop. A guest's time that went on is one that was set forward on the way.
+/// On resume, QEMU restores the kvmclock value from the start of the pause. The preload library must advance it.
 #[test]
-fn kvmclock_goes_on_while_the_guest_stands_still() {
-    in_lab(|lab| {
-        let test = "KVM_SET_CLOCK of the real QEMU";
-        let Some(mut guest) = under_kvm(lab, Kind::PageTables, test) else {
-            return;
-        };
+fn kvmclock_advances_while_the_guest_is_paused() {
+    in_kvm_lab(|lab| {
+        let mut guest = firmware_guest(lab, Kind::PageTables);
         let mut earlier: Option<(Instant, Instant, Duration)> = None;
         for round in 0..4 {
             guest.resume().expect("resume");
             let before = Instant::now();
             guest.pause().expect("pause");
             let after = Instant::now();
-            let Some(clock) = kvmclock(&mut guest) else {
-                return not_tried(test, "this QEMU's machine has no kvmclock");
-            };
+            let clock = kvmclock(&mut guest).expect("kvmclock section in the device state");
             if let Some((earlier_before, earlier_after, earlier_clock)) = earlier {
                 let passed = clock.checked_sub(earlier_clock).expect("never back");
                 println!("round {round}: {passed:?}");
-                assert!(passed + APART >= before - earlier_after, "{passed:?}");
-                assert!(passed <= after - earlier_before + APART, "{passed:?}");
-                assert!(passed >= STOOD);
+                assert!(passed + DRIFT >= before - earlier_after, "{passed:?}");
+                assert!(passed <= after - earlier_before + DRIFT, "{passed:?}");
+                assert!(passed >= PAUSE);
             }
             earlier = Some((before, after, clock));
-            thread::sleep(STOOD);
+            thread::sleep(PAUSE);
         }
     });
 }
 
-/// The clock that QEMU has read and will set again, out of the state that it saves: the first field of the section
+/// Reads kvmclock from the saved device state. It is the first field of its section
 /// (`kvmclock_vmsd`, hw/i386/kvm/clock.c).
 fn kvmclock(guest: &mut Guest) -> Option<Duration> {
     /// Its length and its name, then its instance and its version.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::common::engine::{Engine, spec};
 use crate::common::guest::{emulated, track};
 use crate::common::pair::survives_while_it_writes;
-use crate::common::{Lab, PATIENCE, alone_in_guest_lab, available_mib, eventually, not_tried};
+use crate::common::{Lab, PATIENCE, alone_in_guest_lab, available_mib, eventually, skip};
 use kemari_engine::guest::pages::PageSet;
 use kemari_engine::guest::{AfterSave, Guest};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
@@ -82,13 +82,14 @@ impl Followed {
     }
 }
 
-/// Runs `test` if this machine has as much memory when nobody else uses it. Says so if it has not.
-fn with_memory(what: &str, needed_mib: u64, test: impl FnOnce(&Lab) + Send) {
+/// Runs `test` while no other guest runs, or skips it if the host has too little memory.
+fn with_memory(needed_mib: u64, test: impl FnOnce(&Lab) + Send) {
     alone_in_guest_lab(|lab| {
         let available = available_mib();
         if available < needed_mib {
-            let why = format!("it needs {needed_mib} MiB of memory and {available} are available");
-            not_tried(what, &why);
+            skip(&format!(
+                "needs {needed_mib} MiB of memory, but only {available} MiB are available"
+            ));
         } else {
             test(lab);
         }
@@ -97,7 +98,7 @@ fn with_memory(what: &str, needed_mib: u64, test: impl FnOnce(&Lab) + Send) {
 
 #[test]
 fn of_16_gib_all_that_is_written_is_found_and_a_look_follows_what_is_written_often() {
-    with_memory("a guest of 16 GiB", NEEDED_MIB, |lab| {
+    with_memory(NEEDED_MIB, |lab| {
         let mut spec = spec(lab, 1);
         spec["machine"]["memory_mib"] = json!(MEMORY_MIB);
         spec["machine"]["vcpus"] = json!(2);
@@ -152,7 +153,7 @@ fn of_16_gib_all_that_is_written_is_found_and_a_look_follows_what_is_written_oft
 
 #[test]
 fn a_guest_of_16_gib_survives_its_host() {
-    with_memory("a guest of 16 GiB with a replica", PAIR_NEEDED_MIB, |lab| {
+    with_memory(PAIR_NEEDED_MIB, |lab| {
         let [first, second] = [1, 2].map(|node| {
             let mut spec = spec(lab, node);
             spec["machine"]["memory_mib"] = json!(MEMORY_MIB);

@@ -1,5 +1,4 @@
 use std::fs;
-use std::io::Write;
 
 use proptest::prelude::*;
 
@@ -225,17 +224,30 @@ fn what_the_file_has_is_on_its_disk() {
     let unwritten = || unwritten_pages(&file).expect("cachestat");
     file.write_all_at(&[0], 4096).expect("written");
     if unwritten() == 0 {
-        // As that of a container: what is below it has them.
-        let why = "this file system does not say what its disk has yet to get";
-        return writeln!(
-            io::stderr(),
-            "NOT TRIED: marks are on their disk, because {why}"
-        )
-        .expect("standard error");
+        // On overlayfs, the dirty pages belong to the underlying file.
+        return crate::skip::skip("cachestat reports no dirty pages on this file system");
     }
     file.sync_data().expect("synced");
     let _first = bitmap.write(&range(&(5..6))).expect("marked");
     assert_eq!(unwritten(), 0, "a mark, before its write");
     bitmap.note_content().expect("noted");
     assert_eq!(unwritten(), 0, "the header");
+}
+
+/// The store digest depends on the original image file, so this test decodes the bitmaps without `Bitmap::find`.
+#[test]
+fn released_bitmaps_still_load() {
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../test/fixtures/released");
+    for (node, dirty_parts) in [("n1", 256), ("n2", 0)] {
+        let file = fs::read(released.join(node).join("vda.marks")).expect("read the fixture");
+        let (page, bits) = file.split_first_chunk().expect("header page");
+        let header = decode_header(page).expect("valid header");
+        assert_eq!((header.bytes, parts(header.bytes)), (16 << 20, 256));
+        assert_eq!(
+            header.copy.id.to_string(),
+            "6a21f4a0-34c9-422f-9d51-802db7936089"
+        );
+        assert!(header.copy.is_whole && header.has_content);
+        assert_eq!(decode_bits(bits, 256).count_ones(..), dirty_parts);
+    }
 }

@@ -26,6 +26,8 @@ pub mod recorder;
 pub mod screen;
 pub mod shell;
 pub mod side;
+#[path = "../../common/skip.rs"]
+mod skip;
 pub mod sniffer;
 pub mod stranger;
 
@@ -36,10 +38,11 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-pub use built::{measure, not_tried, preload};
+pub use built::{measure, preload};
 use rustix::fs::FlockOperation;
 use rustix::mount::{MountPropagationFlags, mount_change};
 use rustix::thread::{UnshareFlags, unshare_unsafe};
+pub use skip::skip;
 use tempfile::TempDir;
 
 /// Longest wait for anything: generous, because the machine is shared.
@@ -72,8 +75,10 @@ pub fn in_lab(test: impl FnOnce(&Lab) + Send) {
         folder: tempfile::tempdir().expect("a folder for the test"),
     };
     let outcome = thread::scope(|scope| {
-        scope
-            .spawn(|| {
+        // `skip` takes the name of the test from the thread.
+        thread::Builder::new()
+            .name(thread::current().name().unwrap_or_default().to_owned())
+            .spawn_scoped(scope, || {
                 // SAFETY: only what this thread sees of the network and of mounts changes, no memory or descriptor table.
                 unsafe { unshare_unsafe(UnshareFlags::NEWNET | UnshareFlags::NEWNS) }
                     .expect("namespaces need root: run the tests as root");
@@ -96,6 +101,7 @@ pub fn in_lab(test: impl FnOnce(&Lab) + Send) {
                 key::make(lab.folder());
                 test(&lab);
             })
+            .expect("spawn the test thread")
             .join()
     });
     if let Err(panic) = outcome {
