@@ -40,12 +40,11 @@ export function formatAddress({ bus, slot, function: number }: PciAddress): stri
   return `${[bus, slot].map((part) => part.toString(16).padStart(2, '0')).join(':')}.${number}`;
 }
 
-/** Returns the <address> of a device, and refuses one of another type. */
+/** Returns the <address> of a device, unless it has another type. */
 export function addressOfType(device: ElementReader, type: string): ElementReader | undefined {
   const address = device.child('address');
   if (!address || address.attribute('type') === type) return address;
-  address.invalid(`must have type='${type}' for this device: correct or remove the address`);
-  address.skipRest();
+  address.omit('address-type', ['type']);
   return undefined;
 }
 

@@ -35,7 +35,7 @@ function adaptAll(devices: readonly PciDevice[], feature: AdaptedFeature): void 
     (one, other) => one.line - other.line,
   );
   const lines = more.map(({ line }) => line).join(', ');
-  first?.adapt(feature, [], lines && `also ${more.length === 1 ? 'line' : 'lines'} ${lines}`);
+  first?.adapt(feature, ['model'], lines && `also ${more.length === 1 ? 'line' : 'lines'} ${lines}`);
 }
 
 function addressProperties({ device, address }: Placed, all: readonly Placed[], isQ35: boolean): Properties {
