@@ -2,6 +2,8 @@ import { mkdir, open } from 'node:fs/promises';
 import { monotonic } from '../common/clock.js';
 import { copiedDisks, lookAtCopies, sharedDisks } from '../config/copied-disks.js';
 import { translate } from '../config/engine-spec.js';
+import { prepareNvram } from '../config/nvram-file.js';
+import { locateNvram, withNvram, type NvramStore } from '../config/nvram.js';
 import { readVm } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
 import { syncEnds } from '../config/sync-ends.js';
@@ -14,7 +16,8 @@ import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { libraryDir, type Environment, type ResourcePaths } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
-import { createRunDir } from '../supervise/launch.js';
+import { DurableStore } from '../supervise/durable-state.js';
+import { createRunDir, type Launch } from '../supervise/launch.js';
 import { readProcessRecord } from '../supervise/process-record.js';
 import { startSupervisor, supervisorCommand } from '../supervise/start-supervisor.js';
 import { sweep } from '../supervise/sweep.js';
@@ -62,14 +65,17 @@ export async function start(env: Environment): Promise<number> {
   const peers = spec.peers.map((peer) => peer.node);
   const { allow_unfenced, boot_elsewhere } = values;
   const copied = copiedDisks(vm, values);
+  const nvram = await locateNvram(vm, values);
+  const sharedNvram = nvram && nvram.mode !== 'replicated' ? [nvram.path] : [];
   const launch = {
     version: 1,
     ...{ resource, node, peers, vm_uuid, log_level },
     ...{ allow_unfenced, boot_elsewhere },
     copies: await lookAtCopies(vm, copied),
-    shared_disks: sharedDisks(vm, copied),
+    shared_disks: sharedDisks(vm, copied).concat(sharedNvram),
+    nvram: nvram && (await setUpNvram(nvram, paths)),
   } as const;
-  await createRunDir(paths, launch, spec);
+  await createRunDir(paths, launch, withNvram(spec, nvram, paths.state_dir));
   try {
     const child = await startSupervisor(paths, env);
     const status = await awaitSupervisor(paths, child, deadline - monotonic());
@@ -114,6 +120,13 @@ async function runsAlready(paths: ResourcePaths, env: Environment, deadline: num
     throw new AgentError('refused', `${paths.resource} is being stopped: start it when that is done`);
   await sweep(paths, undefined);
   return false;
+}
+
+/** Creates the NVRAM file if necessary. Only a replicated file restricts where the guest may boot. */
+async function setUpNvram(nvram: NvramStore, paths: ResourcePaths): Promise<Launch['nvram']> {
+  const summary = await prepareNvram(nvram, paths.state_dir);
+  if (nvram.mode !== 'replicated') return undefined;
+  return { summary, generation: (await new DurableStore(paths).load())?.generation ?? 0 };
 }
 
 async function createLogDir(path: string): Promise<void> {

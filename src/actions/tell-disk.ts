@@ -6,6 +6,8 @@ import { bounded } from '../common/bounded.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { copiedDisks, lookAtCopies, type OwnCopies } from '../config/copied-disks.js';
+import { summarizeNvram, type NvramSummary } from '../config/nvram-file.js';
+import { locateNvram } from '../config/nvram.js';
 import { readVm } from '../config/read-config.js';
 import { decideScore } from '../supervise/decide-score.js';
 import {
@@ -62,7 +64,13 @@ async function tell(
   }
   // A host that is not whole yet may have copies still.
   const known = durable ?? initialState('', await copiesHere(env).catch(() => 'written' as const));
-  await setPrivateAttribute(diskAttribute(paths.resource), node, formatDiskWord(known, 'stopped'));
+  // After a guest has run, a stop must not touch its storage, which may hang.
+  const nvram = when === 'probe' || isNew(known) ? await nvramHere(env).catch(() => undefined) : undefined;
+  await setPrivateAttribute(
+    diskAttribute(paths.resource),
+    node,
+    formatDiskWord(known, 'stopped', false, nvram),
+  );
   if (isNew(known)) return;
   const parameters = readParameters(env);
   const peers = (await nodesOf(parameters)).filter((name) => name !== node);
@@ -82,6 +90,13 @@ async function copiesHere(env: Environment): Promise<OwnCopies> {
   if (!modes.includes('replicated')) return 'none';
   const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
   return await lookAtCopies(vm, copiedDisks(vm, values));
+}
+
+async function nvramHere(env: Environment): Promise<NvramSummary | undefined> {
+  const values = readParameters(env);
+  const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  const nvram = await locateNvram(vm, values);
+  return nvram?.mode === 'replicated' ? await summarizeNvram(nvram) : undefined;
 }
 
 /**

@@ -11,7 +11,11 @@ export async function writeDurably(path: string, content: string, mode: number):
 }
 
 /** The same for a file that must not be there yet. @returns false if it is, also since a moment ago: nothing is written then */
-export async function createDurably(path: string, content: string, mode: number): Promise<boolean> {
+export async function createDurably(
+  path: string,
+  content: string | Uint8Array,
+  mode: number,
+): Promise<boolean> {
   const aside = `${path}.${process.pid}.new`;
   let isNew = true;
   await write(path, aside, content, mode, async () => {
@@ -27,7 +31,7 @@ export async function createDurably(path: string, content: string, mode: number)
 async function write(
   path: string,
   aside: string,
-  content: string,
+  content: string | Uint8Array,
   mode: number,
   arrive: () => Promise<void>,
 ): Promise<void> {

@@ -5,25 +5,30 @@ import type { Disk, Vm } from '../domain/vm.js';
 import { isUnwritten } from '../host/images.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 
+/** The name of the UEFI variable store in `disk_mode`. The store does not count as a disk here; see nvram.ts. */
+export const NVRAM_NAME = 'nvram';
+
 /**
- * Names of the disks of which each node has a copy that the guest writes to.
+ * Names of the writable disks that are replicated.
  * @throws AgentError bad-parameter
  */
 export function copiedDisks(
-  { disks }: Pick<Vm, 'disks'>,
+  { disks, nvram }: Pick<Vm, 'disks'> & Partial<Pick<Vm, 'nvram'>>,
   { config, disk_mode, boot_elsewhere }: Pick<ParameterValues, 'config' | 'disk_mode' | 'boot_elsewhere'>,
 ): ReadonlySet<string> {
   const named = typeof disk_mode === 'string' ? [] : [...disk_mode.keys()];
-  const unknown = named.find((name) => !disks.some((disk) => disk.name === name));
+  const known = [...disks.map(({ name }) => name), ...(nvram ? [NVRAM_NAME] : [])];
+  const unknown = named.find((name) => !known.includes(name));
   if (unknown !== undefined) {
-    const names = disks.map(({ name }) => name).join(', ');
+    const names = known.join(', ');
     throw new AgentError(
       'bad-parameter',
       `parameter disk_mode names ${unknown}, and ${config} has ${names === '' ? 'no disk' : names}: remove it`,
     );
   }
-  const modeOf = (name: string) => (typeof disk_mode === 'string' ? disk_mode : disk_mode.get(name));
-  const copied = disks.filter(({ name, read_only }) => !read_only && modeOf(name) === 'replicated');
+  const copied = disks.filter(
+    ({ name, read_only }) => !read_only && diskModeOf(name, { disk_mode }) === 'replicated',
+  );
   if (boot_elsewhere && copied[0])
     throw new AgentError(
       'bad-parameter',
@@ -32,21 +37,28 @@ export function copiedDisks(
   return new Set(copied.map(({ name }) => name));
 }
 
-/** Whether nobody has said that all nodes reach the disk of that name. */
-export function isAssumedShared(name: string, { disk_mode }: Pick<ParameterValues, 'disk_mode'>): boolean {
-  return (typeof disk_mode === 'string' ? disk_mode : (disk_mode.get(name) ?? 'auto')) === 'auto';
+export function diskModeOf(
+  name: string,
+  { disk_mode }: Pick<ParameterValues, 'disk_mode'>,
+): 'auto' | 'shared' | 'replicated' {
+  return typeof disk_mode === 'string' ? disk_mode : (disk_mode.get(name) ?? 'auto');
 }
 
-/** Where those are that all nodes reach, and the guest writes to. */
+/** Whether the disk is shared only by default, so that the engine must verify it. */
+export function isAssumedShared(name: string, { disk_mode }: Pick<ParameterValues, 'disk_mode'>): boolean {
+  return diskModeOf(name, { disk_mode }) === 'auto';
+}
+
+/** Locations of the writable disks that are shared. */
 export function sharedDisks({ disks }: Pick<Vm, 'disks'>, copied: ReadonlySet<string>): string[] {
   const shared = disks.filter(({ name, read_only }) => !read_only && !copied.has(name));
   return shared.map(({ source }) => nameOfSource(source));
 }
 
-/** Where every partition table, file system and volume that a guest could know leaves something. */
+/** Every partition table, file system and volume has metadata within this many bytes of the start. */
 const BEGINNING_BYTES = 1 << 20;
 
-/** What a node has of the disks that each node has for itself; `blank`: nobody has ever put anything on any of them. */
+/** The state of this node's replicated disks. `blank`: none of them has ever been written. */
 export type OwnCopies = 'none' | 'blank' | 'written';
 
 export async function lookAtCopies(

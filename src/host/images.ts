@@ -15,3 +15,13 @@ export async function isUnwritten(image: string, format: DiskFormat, bytes: numb
   });
   return v.parse(extents, JSON.parse(stdout)).every(({ zero }) => zero);
 }
+
+/** Copies a small image into another format. */
+export async function convertImage(
+  source: string,
+  from: DiskFormat,
+  target: string,
+  to: DiskFormat,
+): Promise<void> {
+  await execa('qemu-img', ['convert', '-f', from, '-O', to, source, target], { timeout: limits.mounts_ms });
+}

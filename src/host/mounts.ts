@@ -1,4 +1,8 @@
+import { stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { execa } from 'execa';
+import * as v from 'valibot';
+import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 
 /** What a tool of util-linux prints, line by line; nothing if it is not installed, or does not answer. */
@@ -23,4 +27,33 @@ export async function mountsOf(path: string, isFile: boolean): Promise<readonly 
   return devices.length === 0
     ? []
     : await lines('lsblk', ['--noheadings', '--output', 'MOUNTPOINT', ...devices]);
+}
+
+const mount = v.object({ target: v.string(), fstype: v.string() });
+const findmntOutput = v.object({ filesystems: v.array(mount) });
+
+/** Whether this is the type of a network or cluster file system. */
+export function isSharedFileSystem(fstype: string): boolean {
+  return /^(nfs4?|cifs|smb3|ceph|gfs2|ocfs2|gpfs|lustre|beegfs|fuse\.(glusterfs|ceph(-fuse)?|mfs))$/.test(
+    fstype,
+  );
+}
+
+/**
+ * Finds the mount that holds `path`, or that would hold it once it is created.
+ * @throws AgentError missing-requirement
+ */
+export async function mountContaining(path: string): Promise<v.InferOutput<typeof mount>> {
+  let existing = path;
+  while (existing !== dirname(existing) && !(await stat(existing).catch(() => undefined)))
+    existing = dirname(existing);
+  try {
+    const words = ['--json', '--list', '--output', 'TARGET,FSTYPE', '--target', existing];
+    const { stdout } = await execa('findmnt', words, { timeout: limits.mounts_ms });
+    // The last of stacked mounts is the visible one, such as NFS over autofs.
+    return v.parse(mount, v.parse(findmntOutput, JSON.parse(stdout)).filesystems.at(-1));
+  } catch (error) {
+    const message = `findmnt failed on ${existing}: check the mount and util-linux (${messageOf(error)})`;
+    throw new AgentError('missing-requirement', message, { cause: error });
+  }
 }

@@ -1,9 +1,10 @@
 import type { EngineStatus } from '../engine/messages.js';
+import { nvramRefusal, type NvramEvidence } from './decide-nvram.js';
 import type { DiskWords } from './disk-word.js';
 import { decideScore, isNewer, mayHaveForgotten, mayLackTheGuest } from './decide-score.js';
 import type { DurableState } from './durable-state.js';
 
-export interface PromotionEvidence {
+export interface PromotionEvidence extends NvramEvidence {
   readonly resource: string;
   readonly me: string;
   readonly engine: EngineStatus;
@@ -109,6 +110,8 @@ function coldRefusal(evidence: PromotionEvidence): string {
     const others = [...peer_disks].filter(([, disk]) => disk?.sync !== 'blank').map(([peer]) => peer);
     return `nothing is on the disks of ${resource} on ${me}, and something may be on those of ${others.join(' and ')}: start it there first`;
   }
+  const nvramReason = nvramRefusal(evidence, resource, me);
+  if (nvramReason !== undefined) return nvramReason;
   const stranger = [...peer_disks.keys()].find((peer) => mayHaveForgotten(peer, me, durable, peer_disks));
   if (stranger !== undefined) return unclear(stranger, me);
   const [[stopped, disk] = []] = [...peer_disks];

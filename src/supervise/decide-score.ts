@@ -1,9 +1,10 @@
 import type { EngineRole, EngineState } from '../engine/messages.js';
+import { peerWithBetterNvram, type NvramEvidence } from './decide-nvram.js';
 import type { DiskWord, DiskWords } from './disk-word.js';
 import type { DurableState } from './durable-state.js';
 import { isNew } from './durable-transition.js';
 
-export interface ScoreEvidence {
+export interface ScoreEvidence extends NvramEvidence {
   readonly me: string;
   /** undefined: no engine, or it is lost. */
   readonly engine:
@@ -71,7 +72,7 @@ function scoreOf(evidence: ScoreEvidence): Score {
  */
 function coldStartScore(evidence: ScoreEvidence): Score {
   const { me, durable, peer_disks, boot_elsewhere = false } = evidence;
-  if (mayLackTheGuest(evidence)) return null;
+  if (mayLackTheGuest(evidence) || peerWithBetterNvram(evidence) !== undefined) return null;
   // A copy in memory has what no disk has.
   const isThere = [...peer_disks.values()].some((one) => one?.role === 'primary' || one?.role === 'replica');
   if (isThere) return null;

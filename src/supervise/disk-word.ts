@@ -1,6 +1,7 @@
+import type { NvramSummary } from '../config/nvram-file.js';
 import type { DurableState, SyncWord } from './durable-state.js';
 
-/** What a supervisor tells the other one about its disk, as a node attribute: `GENERATION:OWNER|-:SYNC:ROLE`. */
+/** The node state attribute: `GENERATION:OWNER|-:SYNC:ROLE[:NVRAM]`. */
 export interface DiskWord {
   readonly generation: number;
   readonly owner: string | null;
@@ -11,6 +12,8 @@ export interface DiskWord {
    * newer one.
    */
   readonly role: 'primary' | 'replica' | 'secondary' | 'stopped';
+  /** Only for a VM with replicated UEFI variables: `CONTENTS,MTIME,DIGEST`. */
+  readonly nvram?: NvramSummary;
 }
 
 export function diskAttribute(resource: string): string {
@@ -26,8 +29,10 @@ export function formatDiskWord(
   { generation, owner, sync }: DurableState,
   role: DiskWord['role'],
   blank_disks = false,
+  nvram?: NvramSummary,
 ): string {
-  return `${generation}:${owner ?? '-'}:${blank_disks && sync === 'none' ? 'blank' : sync}:${role}`;
+  const suffix = nvram ? `:${nvram.contents},${nvram.modified_s},${nvram.digest}` : '';
+  return `${generation}:${owner ?? '-'}:${blank_disks && sync === 'none' ? 'blank' : sync}:${role}${suffix}`;
 }
 
 /** What other nodes have said of their disks; undefined: nothing is known of that one. */
@@ -36,14 +41,18 @@ export type DiskWords = ReadonlyMap<string, DiskWord | undefined>;
 /** @returns undefined when it is not such a word: then nothing is known about the other disk. */
 export function parseDiskWord(text: string | undefined): DiskWord | undefined {
   const match =
-    /^(\d{1,15}):([^:]+):(none|blank|unknown|protected|solo|outdated|clean):(primary|replica|secondary|stopped)$/.exec(
+    /^(\d{1,15}):([^:]+):(none|blank|unknown|protected|solo|outdated|clean):(primary|replica|secondary|stopped)(?::(template|variables|boot-entries),(\d{1,15}),([0-9a-f]{1,16}))?$/.exec(
       text ?? '',
     );
   if (!match) return undefined;
+  const [contents, modified, digest] = match.slice(5);
   return {
     generation: Number(match[1]),
     owner: match[2] === '-' ? null : (match[2] ?? null),
     sync: match[3] as DiskWord['sync'],
     role: match[4] as DiskWord['role'],
+    ...(digest !== undefined && {
+      nvram: { contents: contents as NvramSummary['contents'], modified_s: Number(modified), digest },
+    }),
   };
 }

@@ -2,6 +2,7 @@ import { mkdir, readFile, readdir, rename, rm, writeFile } from 'node:fs/promise
 import { join, basename, dirname } from 'node:path';
 import * as v from 'valibot';
 import { engineSpec, type EngineSpec } from '../config/engine-spec.js';
+import { nvramSummary } from '../config/nvram-file.js';
 import { logLevels, type LogLevel } from '../common/log-level.js';
 import type { Tuning } from '../common/tuning.js';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
@@ -26,6 +27,8 @@ const launchRecord = v.strictObject({
   blank_disks: v.optional(v.boolean()),
   /** Paths and NBD addresses of the disks that all nodes reach and the guest writes to. */
   shared_disks: v.optional(v.array(v.string()), []),
+  /** This node's copy of replicated UEFI variables at start, and the generation in state.json at that time. */
+  nvram: v.optional(v.strictObject({ summary: nvramSummary, generation: v.number() })),
 });
 export type Launch = v.InferOutput<typeof launchRecord>;
 

@@ -3,6 +3,7 @@ import { monotonic } from '../common/clock.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
+import { currentNvram } from './decide-nvram.js';
 import { decidePromotion, type Begun, type Promotion } from './decide-promotion.js';
 import type { DurableState } from './durable-state.js';
 import type { EngineSession } from './engine-session.js';
@@ -87,6 +88,7 @@ export class Promoter {
     const { resource, node: me, boot_elsewhere, copies } = this.#parts.launch;
     return decidePromotion({
       ...{ resource, me, engine, durable, boot_elsewhere, blank_disks: copies === 'blank' },
+      nvram: currentNvram(this.#parts.launch, durable),
       peer_disks: this.#publisher.peerDisks,
     });
   }

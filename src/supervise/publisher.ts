@@ -6,6 +6,7 @@ import { queryAttributes } from '../pacemaker/tools.js';
 import { limits } from '../common/limits.js';
 import type { AttributeKeeper } from './attribute-keeper.js';
 import type { Phase } from './decide-monitor.js';
+import { currentNvram } from './decide-nvram.js';
 import { decideScore } from './decide-score.js';
 import { decideShown, FrozenSince } from './decide-shown.js';
 import { diskAttribute, formatDiskWord, parseDiskWord, type DiskWord, type DiskWords } from './disk-word.js';
@@ -91,6 +92,7 @@ export class Publisher {
     const alive = phase === 'running' ? engine : undefined;
     if (alive) this.#frozen.see(alive.state, wallClock());
     const blank_disks = launch.copies === 'blank';
+    const nvram = currentNvram(launch, durable);
     const wanted = decideScore({
       me: launch.node,
       engine: alive,
@@ -100,10 +102,11 @@ export class Publisher {
       host_trouble: this.hostTrouble !== null,
       boot_elsewhere: launch.boot_elsewhere,
       blank_disks,
+      nvram,
     });
     score.want(wanted === null ? null : String(wanted));
     const role = mayRun ? 'primary' : roleOf(alive);
-    disk.want(formatDiskWord(durable, role, blank_disks));
+    disk.want(formatDiskWord(durable, role, blank_disks, nvram));
     generation.want(alive && role !== 'secondary' ? String(alive.generation) : null);
     const lacks_disks = this.#diskTrouble !== null;
     const { since: frozen_since } = this.#frozen;

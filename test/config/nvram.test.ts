@@ -1,0 +1,100 @@
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readFile, rm, truncate, utimes, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { execa } from 'execa';
+import { expect, onTestFinished, test } from 'vitest';
+import { copiedDisks } from '../../src/config/copied-disks.js';
+import { prepareNvram, summarizeNvram } from '../../src/config/nvram-file.js';
+import { locateNvram, type NvramStore } from '../../src/config/nvram.js';
+import type { Disk } from '../../src/domain/vm.js';
+import { isSharedFileSystem } from '../../src/host/mounts.js';
+import { readParameters } from '../../src/pacemaker/parameters.js';
+
+const TEMPLATE = Buffer.alloc(4096, 'template');
+const BOOTABLE = Buffer.alloc(4096, '\\EFI\\debian\\shimx64.efi', 'utf16le');
+
+async function setUp(name = 'vm1_VARS.fd') {
+  const folder = await mkdtemp(join(tmpdir(), 'kemari-nvram-test-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const template = join(folder, 'template.fd');
+  await writeFile(template, TEMPLATE);
+  const nvram: NvramStore = { path: join(folder, name), template, format: 'raw', mode: 'replicated' };
+  return { folder, template, nvram };
+}
+
+const parameters = (disk_mode: string) =>
+  readParameters({ OCF_RESKEY_config: '/etc/kemari/vm1.xml', OCF_RESKEY_disk_mode: disk_mode });
+
+test.each([
+  ['auto', '/dev/vg/vm1', 'replicated'],
+  ['shared', '/dev/vg/vm1', 'replicated'],
+  ['auto', tmpdir(), 'auto'],
+  ['replicated', tmpdir(), 'replicated'],
+  ['nvram:shared', '/dev/vg/vm1', 'shared'],
+  ['vda:shared;nvram:replicated', tmpdir(), 'replicated'],
+])('with disk_mode=%s and a disk on %s, the store is %s', async (disk_mode, path, mode) => {
+  const { nvram } = await setUp('missing/vm1_VARS.fd');
+  const disk = { name: 'vda', source: { kind: 'local', path }, read_only: false } as Disk;
+  const [vm, values] = [{ nvram, disks: [disk] }, parameters(disk_mode)];
+  expect(await locateNvram(vm, values)).toMatchObject({ mode });
+  expect(copiedDisks(vm, values).has('nvram')).toBe(false);
+});
+
+test('disk_mode cannot name the store of a VM that has none', () => {
+  expect(() => copiedDisks({ disks: [] }, parameters('nvram:shared'))).toThrow(/names nvram/);
+});
+
+test('network and cluster file systems are shared', () => {
+  const types = ['ext4', 'nfs4', 'xfs', 'gfs2', 'fuseblk', 'fuse.glusterfs'];
+  expect(types.filter(isSharedFileSystem)).toEqual(['nfs4', 'gfs2', 'fuse.glusterfs']);
+});
+
+test('a missing file is created, and stays the oldest copy after a firmware update', async () => {
+  const { folder, template, nvram } = await setUp('missing/vm1_VARS.fd');
+  expect(await prepareNvram(nvram, folder)).toMatchObject({ contents: 'template' });
+  expect(await readFile(nvram.path)).toEqual(TEMPLATE);
+  await writeFile(template, Buffer.alloc(4096, 'updated'));
+  expect(await summarizeNvram(nvram)).toMatchObject({ contents: 'variables', modified_s: 1 });
+});
+
+test.each([0, 4096, 8192])(
+  'a blank file of %i bytes gets the template and loses its bitmap',
+  async (bytes) => {
+    const { folder, nvram } = await setUp();
+    await writeFile(nvram.path, Buffer.alloc(bytes));
+    await writeFile(join(folder, 'nvram.marks'), '');
+    await prepareNvram(nvram, folder);
+    expect(await readFile(nvram.path)).toEqual(TEMPLATE);
+    expect(existsSync(join(folder, 'nvram.marks'))).toBe(false);
+  },
+);
+
+test('a raw template is converted for a qcow2 store', async () => {
+  const { folder, template, nvram } = await setUp();
+  expect(await prepareNvram({ ...nvram, format: 'qcow2' }, folder)).toMatchObject({ contents: 'template' });
+  const { stdout } = await execa('qemu-img', ['compare', '-f', 'qcow2', '-F', 'raw', nvram.path, template]);
+  expect(stdout).toContain('identical');
+});
+
+test('a used file is kept and backed up once', async () => {
+  const { folder, nvram } = await setUp();
+  await writeFile(nvram.path, BOOTABLE);
+  await utimes(nvram.path, 500, 500);
+  expect(await prepareNvram(nvram, folder)).toMatchObject({ contents: 'boot-entries', modified_s: 500 });
+  expect(await readFile(nvram.path)).toEqual(BOOTABLE);
+  await writeFile(nvram.path, Buffer.alloc(4096, 'synced'));
+  await prepareNvram(nvram, folder);
+  expect(await readFile(`${nvram.path}.before-kemari`)).toEqual(BOOTABLE);
+});
+
+test('an unusable path or template is refused with a remedy', async () => {
+  const { folder, template, nvram } = await setUp();
+  await expect(prepareNvram({ ...nvram, template: undefined }, folder)).rejects.toThrow(
+    /set <nvram template/,
+  );
+  await truncate(template, 1 << 30);
+  await expect(prepareNvram(nvram, folder)).rejects.toThrow(/template.fd is not a flash image/);
+  await mkdir(nvram.path);
+  await expect(prepareNvram(nvram, folder)).rejects.toThrow(/VARS.fd is not a flash image/);
+});
