@@ -5,6 +5,7 @@ mod allocations;
 mod common;
 
 mod bounds;
+mod buses;
 mod capture_allocation;
 mod convergence;
 mod death;
