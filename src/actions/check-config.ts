@@ -1,14 +1,14 @@
 import { nameOfSource } from '../domain/disk-source.js';
-import { readConfigFile } from '../config/read-config.js';
+import { inspectConfig } from '../config/read-config.js';
 import { qemuOf } from '../config/engine-spec.js';
 import { shellWord } from '../common/shell-word.js';
-import { inspectDomain, parseDomain, type Allowed } from '../domain/read-domain.js';
+import type { Allowed } from '../domain/read-domain.js';
 import type { Finding } from '../domain/finding.js';
 import type { Vm } from '../domain/vm.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeAll } from '../common/write-all.js';
 
-/** `kemari check-config FILE`: what the VM will look like, or all that is wrong with its description. */
+/** `kemari check-config FILE`: prints the VM or all refusals, and the notices. */
 export async function checkConfig({
   file,
   json,
@@ -18,22 +18,22 @@ export async function checkConfig({
   readonly json: boolean;
   readonly allowed: Allowed;
 }): Promise<number> {
-  const judged = inspectDomain(parseDomain(await readConfigFile(file), file).root, allowed);
-  if (!judged.vm) {
-    const complaints = judged.refusals.map(({ line, text }) => ({ line, text }));
-    writeAll(1, json ? `${JSON.stringify({ file, complaints })}\n` : listed(file, complaints));
-    return exitCode.arguments;
+  const { vm, refusals, notices } = await inspectConfig(file, allowed);
+  if (json) {
+    const plain = (findings: readonly Finding[]) => findings.map(({ line, text }) => ({ line, text }));
+    writeAll(1, `${JSON.stringify({ file, complaints: plain(refusals), notices: plain(notices), vm })}\n`);
+  } else {
+    const labelled = notices.map(({ line, text }) => ({ line, text: `notice: ${text}` }));
+    // Refusals come last, where a long list of notices cannot hide them.
+    const lines = [...(vm ? describeVm(vm) : []), ...formatFindings(file, [...labelled, ...refusals])];
+    writeAll(1, `${lines.join('\n')}\n`);
   }
-  writeAll(
-    1,
-    json ? `${JSON.stringify({ file, complaints: [], vm: judged.vm })}\n` : describeVm(judged.vm),
-  );
-  return exitCode.ok;
+  return vm ? exitCode.ok : exitCode.arguments;
 }
 
-/** One line for each, as compilers write them. */
-export function listed(file: string, complaints: readonly Finding[]): string {
-  return complaints.map(({ line, text }) => `${file}:${line}: ${text}\n`).join('');
+/** Formats findings as compilers do: `FILE:LINE: text`. */
+export function formatFindings(file: string, findings: readonly Finding[]): string[] {
+  return findings.map(({ line, text }) => `${file}:${line}: ${text}`);
 }
 
 function entropyOf({ rng }: Vm): string {
@@ -50,9 +50,9 @@ function displayOf({ video, vnc }: Vm): string {
 
 type Row = readonly [string, string];
 
-/** Its disks by their names, in the order in which the firmware tries them. */
-function bootOrder({ disks }: Vm): string {
-  const tried = disks.flatMap(({ name, boot_order }) =>
+/** The drive names, in the order in which the firmware tries them. */
+function bootOrder({ disks, cdroms }: Vm): string {
+  const tried = [...disks, ...cdroms].flatMap(({ name, boot_order }) =>
     boot_order === undefined ? [] : [{ name, boot_order }],
   );
   return tried
@@ -67,15 +67,19 @@ function bootRows(vm: Vm): readonly Row[] {
   return [['kernel', vm.kernel], ...initrd, ['cmdline', vm.cmdline]];
 }
 
-function diskRow({ name, source, format, serial, read_only }: Vm['disks'][number]): Row {
+function diskRow({ name, source, format, serial, read_only, bus }: Vm['disks'][number]): Row {
   const known = serial === undefined ? '' : `, serial number ${serial}`;
   return [
     `disk ${name}`,
-    `${nameOfSource(source)}${format === 'raw' ? '' : `, ${format}`}${known}${read_only ? ', read-only' : ''}`,
+    `${nameOfSource(source)}${format === 'raw' ? '' : `, ${format}`}${bus ? `, ${bus === 'ide' ? 'SATA/IDE' : bus.toUpperCase()}` : ''}${known}${read_only ? ', read-only' : ''}`,
   ];
 }
 
-function describeVm(vm: Vm): string {
+function optionalRow(name: string, value: string | undefined): Row[] {
+  return value ? [[name, value]] : [];
+}
+
+function describeVm(vm: Vm): string[] {
   const { sockets = 0, dies = 0, cores = 0, threads = 0 } = vm.topology ?? {};
   const topology = vm.topology
     ? ` (${sockets} sockets of ${dies} dies of ${cores} cores of ${threads} threads)`
@@ -83,24 +87,29 @@ function describeVm(vm: Vm): string {
   const rows: readonly Row[] = [
     ['uuid', vm.uuid],
     ['memory', `${vm.memory_mib} MiB`],
-    ['vCPUs', `${vm.vcpus}${topology}`],
+    ['vCPUs', `${vm.vcpus}${vm.max_vcpus ? ` of ${vm.max_vcpus}` : ''}${topology}`],
     ['CPU model', vm.cpu],
     ['machine', vm.machine],
     ['accelerator', vm.accel === 'auto' ? 'KVM, or emulation where it cannot be used' : 'emulation'],
     ['QEMU', qemuOf(vm)],
     ['firmware', vm.firmware ?? 'SeaBIOS'],
+    ...optionalRow('NVRAM', vm.nvram?.path),
     ...bootRows(vm),
     ...vm.disks.map(diskRow),
+    ...vm.cdroms.map(({ name, medium }): Row => [`CD-ROM ${name}`, medium ?? 'empty']),
     ...vm.interfaces.map(
-      ({ mac, bridge, tap, model }) =>
-        ['network', `${mac}, ${model}, bridge ${bridge}${tap === undefined ? '' : `, TAP ${tap}`}`] as const,
+      ({ mac, bridge, tap, model, mtu }) =>
+        [
+          'network',
+          `${mac}, ${model}, bridge ${bridge}${tap === undefined ? '' : `, TAP ${tap}`}${mtu ? `, MTU ${mtu}` : ''}`,
+        ] as const,
     ),
     ['entropy', entropyOf(vm)],
     ['display', displayOf(vm)],
     ['console', vm.console_log ?? '/var/log/kemari/RESOURCE.console'],
-    ...(vm.qemu_arguments.length === 0
-      ? []
-      : [['arguments', vm.qemu_arguments.map(shellWord).join(' ')] as const]),
+    ...optionalRow('guest agent', vm.guest_agent && (vm.guest_agent.socket ?? 'yes')),
+    ...optionalRow('watchdog', vm.on_watchdog),
+    ...optionalRow('arguments', vm.qemu_arguments.map(shellWord).join(' ')),
   ];
-  return `${vm.name}\n${rows.map(([name, value]) => `  ${name.padEnd(12)} ${value}\n`).join('')}`;
+  return [vm.name, ...rows.map(([name, value]) => `  ${name.padEnd(12)} ${value}`)];
 }

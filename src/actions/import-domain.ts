@@ -1,116 +1,136 @@
-import { nameOfSource } from '../domain/disk-source.js';
 import { mkdir } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { createDurably, writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { shellWord } from '../common/shell-word.js';
 import { writeAll } from '../common/write-all.js';
+import { missingOnHost } from '../config/host-support.js';
 import { readConfigFile } from '../config/read-config.js';
-import { convertDomain } from '../domain/convert-domain.js';
-import { nameOf, readDomain, type Allowed } from '../domain/read-domain.js';
+import { nameOfSource } from '../domain/disk-source.js';
+import type { Refusal } from '../domain/finding.js';
+import { nameOf, parseDomain, type Allowed } from '../domain/read-domain.js';
 import type { Vm } from '../domain/vm.js';
-import { createCommand } from '../pacemaker/create-command.js';
+import { hostProbes } from '../host/probes.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { parameters } from '../pacemaker/parameters.js';
-import { newSyncPort } from '../pacemaker/tools.js';
-import { listed } from './check-config.js';
+import { resolveForImport } from '../resolve/resolve-domain.js';
+import { formatFindings } from './check-config.js';
+import { parseBridges, parseDrops } from './import-options.js';
 
 export interface ImportOptions {
-  /** What virsh dumpxml wrote. */
   readonly file: string;
-  /** Where Kemari's description goes. */
   readonly output: string | undefined;
   readonly force: boolean;
-  /** What the resource will allow, too. */
   readonly allowed: Allowed;
+  /** The values of `--bridge` and `--drop`, as typed. */
+  readonly bridge: readonly string[];
+  readonly drop: readonly string[];
 }
 
-/** Characters of a resource's name. */
+/** Maximum length of a resource name. */
 const RESOURCE_MAX = 64;
 
-/** `kemari import FILE [OUTPUT]`: makes Kemari's description of a VM of ocf:heartbeat:VirtualDomain, and says what to type. */
-export async function importDomain({ file, output, force, allowed }: ImportOptions): Promise<number> {
+/** Matches display passwords, and credentials in disk sources, SMBIOS strings or metadata. */
+const SECRET = /passw|passphrase|secret|credential|<cookie/i;
+
+/** `kemari import FILE [OUTPUT]`: writes a resolved copy of a libvirt domain and prints the next steps. */
+export async function importDomain(options: ImportOptions): Promise<number> {
+  const { file, allowed } = options;
+  const choices = { allowed, bridges: parseBridges(options.bridge), drop: parseDrops(options.drop) };
   const text = await readConfigFile(file);
+  const document = parseDomain(text, file);
+  const host = hostProbes();
+  const { vm, changes, notices, refusals } = await resolveForImport(document, choices, host);
   const name = nameOf(text, file) ?? 'vm1';
-  const path = resolve(output ?? `/etc/kemari/${name}.xml`);
-  const { text: converted, changes, left } = convertDomain(text, file, allowed);
-  await write(path, converted, force);
+  const path = resolve(options.output ?? defaultPath(name));
+  await write(path, document.toString(), options.force);
+  const paragraphs = [
+    section('Changes:', formatFindings(file, changes)),
+    section('Notices:', formatFindings(file, notices)),
+    section('Problems:', formatFindings(file, refusals)),
+    [`wrote ${path}`],
+    section('Warnings about this host:', vm ? await missingOnHost(vm, host) : []),
+    vm ? nextSteps(vm, resourceOf(name), path, allowed) : remedies(refusals, path, options),
+  ];
   writeAll(
     1,
-    [
-      ...(changes.length === 0
-        ? []
-        : ['changed, by the lines of the original:', indented(listed(file, changes))]),
-      `wrote ${path}`,
-      ...(left.length === 0
-        ? [
-            '',
-            ...commands(
-              readDomain(converted, path, allowed),
-              path,
-              allowed,
-              await newSyncPort().catch(() => undefined),
-            ),
-          ]
-        : [
-            '',
-            'not to be run yet; decide about each of these, and look again with',
-            `  kemari check-config ${allowed.qemu_commandline === true ? '--allow-qemu-commandline ' : ''}${shellWord(path)}`,
-            '',
-            indented(listed(path, left)),
-          ]),
-      '',
-    ].join('\n'),
+    paragraphs
+      .filter((lines) => lines.length > 0)
+      .map((lines) => `${lines.join('\n')}\n`)
+      .join('\n'),
   );
-  return left.length === 0 ? exitCode.ok : exitCode.arguments;
+  return vm ? exitCode.ok : exitCode.arguments;
 }
 
-function indented(lines: string): string {
-  return lines.replace(/^(?=.)/gm, '  ');
+function section(title: string, lines: readonly string[]): string[] {
+  return lines.length === 0 ? [] : [title, ...lines.map((line) => `  ${line}`)];
 }
 
-/** An id of the cluster's configuration, an XML name, begins with a letter; the name of a VM may begin with a digit. */
+function defaultPath(name: string): string {
+  return `/etc/kemari/${name}.xml`;
+}
+
+/** A CIB id starts with a letter, but a domain name may start with a digit. */
 function resourceOf(name: string): string {
   return /^[A-Za-z]/.test(name) ? name : `vm-${name}`.slice(0, RESOURCE_MAX);
 }
 
-/** `port`: one that no VM of the cluster has, if the cluster was there to say so. */
-function commands(vm: Vm, path: string, allowed: Allowed, port: number | undefined): string[] {
-  const create = createCommand(resourceOf(vm.name), [
-    `config=${shellWord(path)}`,
-    "sync_address='NODE1:ADDRESS;NODE2:ADDRESS'",
-    `sync_port=${port ?? parameters.sync_port.fallback}`,
-    ...(allowed.qemu_commandline === true ? ['allow_qemu_commandline=true'] : []),
-  ]);
+function remedies(refusals: readonly Refusal[], path: string, options: ImportOptions): string[] {
+  const allow = options.allowed.qemu_commandline === true ? ['--allow-qemu-commandline'] : [];
+  const kinds = new Set(
+    refusals.flatMap(({ drop, feature }) => (drop && feature !== undefined ? [feature] : [])),
+  );
+  const needsBridge = refusals.some(({ text }) => text.includes('--bridge'));
+  const added = [
+    ...(needsBridge ? ['--bridge', 'NAME'] : []),
+    ...[...kinds].flatMap((kind) => ['--drop', kind]),
+  ];
+  const given = [
+    ...options.bridge.flatMap((value) => ['--bridge', value]),
+    ...options.drop.flatMap((value) => ['--drop', value]),
+  ];
+  const command = (...words: string[]) => ['kemari', ...words, ...allow].map(shellWord).join(' ');
   return [
-    port === undefined
-      ? 'Each VM needs a sync_port of its own: the cluster was not there to say which are in use.'
-      : `Each VM needs a sync_port of its own: no VM that this cluster has now uses ${port}.`,
+    ...section('The VM cannot run yet. Correct the problems in the new file, then check it:', [
+      command('check-config', path),
+    ]),
+    ...section(
+      'To apply the options suggested above, with their consequences, import again:',
+      added.length === 0 ? [] : [command('import', options.file, path, '--force', ...given, ...added)],
+    ),
+  ];
+}
+
+function nextSteps(vm: Vm, resource: string, path: string, allowed: Allowed): string[] {
+  const parameters = [
+    ...(path === defaultPath(resource) ? [] : [`config=${shellWord(path)}`]),
+    ...(allowed.qemu_commandline === true ? ['allow_qemu_commandline=true'] : []),
+  ];
+  const files = [vm.firmware, vm.kernel, vm.initrd, ...vm.cdroms.map(({ medium }) => medium)];
+  return [
     ...vm.disks.map(
       ({ source }) =>
         `Both nodes must reach the same disk at ${nameOfSource(source)}, or have a copy each (disk_mode=replicated).`,
     ),
-    'Stop the VM as it runs today (pcs resource disable RESOURCE), copy the file and the boot files that it names to the other node, then:',
-    '',
+    ...files.filter((file) => file !== undefined).map((file) => `Both nodes need an identical ${file}.`),
+    'Shut the VM down, and disable its libvirt autostart or delete its VirtualDomain resource. Then run:',
     `  scp -p ${shellWord(path)} root@OTHER-NODE:${shellWord(path)}`,
-    indented(create),
+    `  ${['pcs resource create', resource, 'ocf:kemari:vm', ...parameters, 'promotable'].join(' ')}`,
   ];
 }
 
-/** Whole or not at all: a file that is replaced is there until the new one is. */
+/** Writes atomically, so that a failed import leaves an existing file intact. */
 async function write(path: string, text: string, force: boolean): Promise<void> {
+  const mode = SECRET.test(text) ? 0o600 : 0o644;
   try {
     await mkdir(dirname(path), { recursive: true });
-    if (force) await writeDurably(path, text, 0o644);
-    else if (!(await createDurably(path, text, 0o644)))
+    if (force) await writeDurably(path, text, mode);
+    else if (!(await createDurably(path, text, mode)))
       throw new AgentError(
         'refused',
-        `${path} is there already: name another file, or replace it with --force`,
+        `${path} already exists: name another file, or overwrite it with --force`,
       );
   } catch (error) {
     if (error instanceof AgentError) throw error;
-    throw new AgentError('state-unusable', `${path} cannot be written: ${messageOf(error)}`, {
-      cause: error,
-    });
+    throw new AgentError('state-unusable', `failed to write ${path}: ${messageOf(error)}`, { cause: error });
   }
 }

@@ -1,7 +1,9 @@
 import { existsSync } from 'node:fs';
+import { checkHostSupport } from '../config/host-support.js';
 import { readVm } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
 import { syncEnds } from '../config/sync-ends.js';
+import { hostProbes } from '../host/probes.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { checkLevel } from '../pacemaker/environment.js';
@@ -13,8 +15,8 @@ import { contextOf } from './context.js';
 import { addressesOf } from './sync-addresses.js';
 
 /**
- * Level 0 judges the parameters, which are the same everywhere: the tool that creates the resource may run on a node
- * without the VM's files. Level 10 judges this host too. Neither asks for meta attributes: they come after creation.
+ * Level 0 checks only the parameters, because pcs may run on a node without the VM's files. Level 10 also checks the
+ * domain and this host. Neither level checks meta attributes, which do not exist until the resource is created.
  */
 export async function validateAll(env: Environment): Promise<number> {
   try {
@@ -28,19 +30,18 @@ export async function validateAll(env: Environment): Promise<number> {
 
 async function validate(env: Environment): Promise<number> {
   const values = readParameters(env);
-  // Whoever asks before there is a resource gives no name.
+  // The name is empty when the resource does not exist yet.
   if ((env['OCF_RESOURCE_INSTANCE'] ?? '') !== '') contextOf(env);
   if (checkLevel(env) < 10) return exitCode.ok;
-  await checkRequirements(
-    await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline }),
-    values,
-  );
+  const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  await checkRequirements(vm, values);
+  await checkHostSupport(vm, hostProbes());
   const libraries = libraryDir(env);
   for (const file of ['kemari-engine', 'libkemari_preload.so']) {
     if (!existsSync(join(libraries, file))) {
       throw new AgentError(
         'missing-requirement',
-        `${join(libraries, file)} does not exist: install kemari again`,
+        `${join(libraries, file)} does not exist: reinstall Kemari`,
       );
     }
   }

@@ -179,6 +179,19 @@ export const commands: readonly Command[] = [
       { name: 'file', required: true, summary: 'Output of virsh dumpxml' },
       { name: 'output', required: false, summary: 'File to write (default: /etc/kemari/NAME.xml)' },
     ],
+    options: [
+      {
+        name: 'bridge',
+        value: '[OLD=]NAME',
+        summary:
+          'Connect interfaces that have no bridge to bridge NAME. With OLD, connect only those on that network, bridge or device. Repeatable.',
+      },
+      {
+        name: 'drop',
+        value: 'KIND[,KIND]',
+        summary: 'Remove a refused feature, such as tpm or hostdev. Each refusal names its kind. Repeatable.',
+      },
+    ],
     switches: [
       {
         name: 'allow-qemu-commandline',
@@ -188,11 +201,14 @@ export const commands: readonly Command[] = [
     ],
     examples: [
       ['kemari import /etc/libvirt/qemu/db.xml', 'Write /etc/kemari/db.xml and print the next steps'],
+      ['kemari import db.xml --bridge br0 --drop tpm', 'Move the guest to bridge br0 and remove its TPM'],
     ],
     run: async (_env, given) =>
       (await import('../actions/import-domain.js')).importDomain({
         file: given.arguments[0] ?? '',
         output: given.arguments[1],
+        bridge: given.options.get('bridge') ?? [],
+        drop: given.options.get('drop') ?? [],
         force: given.switches.has('force'),
         allowed: { qemu_commandline: given.switches.has('allow-qemu-commandline') },
       }),

@@ -2,14 +2,17 @@ import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
-import { readDomain, type Allowed } from '../domain/read-domain.js';
+import { decodeXml } from '../common/xml.js';
+import { parseDomain, requireVm, type Allowed, type DomainReport } from '../domain/read-domain.js';
 import type { Vm } from '../domain/vm.js';
+import { hostProbes } from '../host/probes.js';
+import { resolveForStart } from '../resolve/resolve-domain.js';
 
-/** @throws AgentError bad-config: it cannot be read, or is no file of a sensible size. */
+/** @throws AgentError bad-config if the path is unreadable, not a regular file, or too large. */
 export async function readConfigFile(path: string): Promise<string> {
   let file;
   try {
-    // Without O_NONBLOCK whoever opens a FIFO waits for a writer, for ever.
+    // Without O_NONBLOCK, opening a FIFO blocks until it has a writer.
     file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
   } catch (error) {
     const why =
@@ -32,13 +35,23 @@ export async function readConfigFile(path: string): Promise<string> {
         `${path} has ${stat.size} bytes: a domain XML has at most ${limits.config_bytes}`,
       );
     }
-    return await file.readFile('utf8');
+    return decodeXml(await file.readFile());
   } finally {
     await file.close();
   }
 }
 
-/** @throws AgentError bad-config: one sentence that names the file, the line and what to do. */
+/**
+ * Reads a domain XML file and resolves its host-dependent settings in memory. This may run QEMU, so the monitor
+ * action must not call it.
+ *
+ * @throws AgentError bad-config if the file is unreadable or malformed.
+ */
+export async function inspectConfig(path: string, allowed: Allowed): Promise<DomainReport> {
+  return await resolveForStart(parseDomain(await readConfigFile(path), path), allowed, hostProbes());
+}
+
+/** Like {@link inspectConfig}. @throws AgentError bad-config with the first refusal. */
 export async function readVm(path: string, allowed: Allowed): Promise<Vm> {
-  return readDomain(await readConfigFile(path), path, allowed);
+  return requireVm(await inspectConfig(path, allowed), path);
 }

@@ -4,13 +4,16 @@ import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { isRaw } from '../domain/disk-source.js';
 import type { Disk, Vm } from '../domain/vm.js';
 import { mountsOf } from '../host/mounts.js';
+import { installedEmulator, isExecutable } from '../host/qemu.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { copiedDisks } from './copied-disks.js';
 import { STORAGE_DAEMON, VIDEO_FIRMWARE, qemuOf } from './engine-spec.js';
 import { checkSyncKey } from './sync-key.js';
 
-/** @throws AgentError missing-requirement: a file that the VM names is not on this host, or the key open to others. */
+/** @throws AgentError missing-requirement if this host lacks a file that the VM needs, or the key is not private. */
 export async function checkRequirements(vm: Vm, values: ParameterValues): Promise<void> {
+  await checkEmulator(vm);
+  for (const cdrom of vm.cdroms) await checkMedium(cdrom);
   const readable = { loader: vm.firmware, kernel: vm.kernel, initrd: vm.initrd };
   for (const [name, file] of Object.entries(readable)) {
     if (file === undefined) continue;
@@ -28,7 +31,31 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
   if (vm.video) await checkVideoFirmware();
   for (const script of [...values.monitor_scripts, ...values.host_scripts]) await checkScript(script);
   if (values.transport === 'tls') await checkSyncKey(values.key);
-  await checkProgram(qemuOf(vm), 'qemu-system-x86');
+}
+
+async function checkEmulator(vm: Vm): Promise<void> {
+  if (await isExecutable(qemuOf(vm))) return;
+  const installed = await installedEmulator();
+  const remedy =
+    installed === undefined ? 'install QEMU (apt-get install qemu-system-x86)' : `set it to ${installed}`;
+  throw new AgentError(
+    'missing-requirement',
+    `<emulator> ${qemuOf(vm)} cannot be run on this host: ${remedy}`,
+  );
+}
+
+async function checkMedium({ name, medium }: Vm['cdroms'][number]): Promise<void> {
+  if (medium === undefined) return;
+  try {
+    if ((await stat(medium)).isDirectory()) throw new Error('it is a directory');
+    await access(medium, constants.R_OK);
+  } catch (error) {
+    throw new AgentError(
+      'missing-requirement',
+      `CD-ROM ${name}: cannot read ${medium} (${systemCodeOf(error) ?? messageOf(error)}): copy it here or remove <source>`,
+      { cause: error },
+    );
+  }
 }
 
 async function checkProgram(program: string, debianPackage: string): Promise<void> {
@@ -41,7 +68,7 @@ async function checkProgram(program: string, debianPackage: string): Promise<voi
   });
 }
 
-/** How to make a store for a copy of a disk. */
+/** Explains how to create the storage for a disk replica. */
 function howToMake(path: string, format: Disk['format']): string {
   if (path.startsWith('/dev/'))
     return `make a volume of the same size as on the other node (lvcreate), and empty it (blkdiscard -z ${path})`;
@@ -49,13 +76,13 @@ function howToMake(path: string, format: Disk['format']): string {
   return `make an empty one of the same size as on the other node (${command})`;
 }
 
-/** Only looks at it: the other host may be writing to it. */
+/** Does not open the disk, because the peer may be writing to it. */
 async function checkDisk(
   { name, source, format, read_only }: Disk,
   config: string,
   isCopied: boolean,
 ): Promise<void> {
-  // A server is asked by the engine.
+  // The engine checks NBD exports.
   if (source.kind === 'nbd') return;
   const { path } = source;
   const complain = (why: string, cause?: unknown): AgentError =>

@@ -1,0 +1,55 @@
+import { AgentError } from '../common/error.js';
+import type { Vm } from '../domain/vm.js';
+import type { HostProbes } from '../host/probes.js';
+import type { QemuCapabilities } from '../host/qemu.js';
+import { attempt } from '../resolve/resolution.js';
+import { qemuOf } from './engine-spec.js';
+
+function missingInQemu(vm: Vm, { machines, cpu_models, cpu_properties }: QemuCapabilities): string[] {
+  const [model = '', ...settings] = vm.cpu.split(',');
+  const missing = (what: string, option: string) =>
+    `unknown ${what}: choose one from ${qemuOf(vm)} ${option} help`;
+  const hasMachine = machines.some(({ name, alias }) => name === vm.machine || alias === vm.machine);
+  return [
+    ...(hasMachine ? [] : [missing(`machine type '${vm.machine}'`, '-machine')]),
+    ...(model === 'host' || cpu_models.has(model) ? [] : [missing(`CPU model '${model}'`, '-cpu')]),
+    ...settings
+      .map((setting) => setting.replace(/=.*/, ''))
+      // QEMU reads an underscore in a flag as a hyphen.
+      .filter((flag) => !cpu_properties.has(flag.replaceAll('_', '-')))
+      .map((flag) => missing(`CPU flag '${flag}'`, '-cpu')),
+  ];
+}
+
+function missingBridges({ interfaces }: Vm, present: readonly string[]): string[] {
+  return [...new Set(interfaces.map(({ bridge }) => bridge))]
+    .filter((bridge) => !present.includes(bridge))
+    .map((bridge) => {
+      const remedy = bridge.startsWith('virbr') ? 'start its network (virsh net-start)' : 'create it';
+      return `this host has no bridge ${bridge}: ${remedy} or name another in <interface>`;
+    });
+}
+
+/** One message for each machine type, CPU model, CPU flag or bridge of the VM that this host lacks. */
+export async function missingOnHost(vm: Vm, host: HostProbes): Promise<string[]> {
+  const [qemu, bridges] = await Promise.all([
+    attempt(host.capabilities(qemuOf(vm))),
+    attempt(host.bridges()),
+  ]);
+  return [
+    ...(qemu instanceof AgentError
+      ? [`${qemu.message}: install QEMU or correct the path`]
+      : missingInQemu(vm, qemu)),
+    ...(bridges instanceof AgentError ? [bridges.message] : missingBridges(vm, bridges)),
+  ];
+}
+
+/**
+ * The start action omits these probes, because QEMU and the engine report the same errors when they start.
+ *
+ * @throws AgentError missing-requirement with everything that {@link missingOnHost} finds.
+ */
+export async function checkHostSupport(vm: Vm, host: HostProbes): Promise<void> {
+  const missing = await missingOnHost(vm, host);
+  if (missing.length > 0) throw new AgentError('missing-requirement', missing.join('; '));
+}

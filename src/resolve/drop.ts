@@ -1,0 +1,40 @@
+import type { XmlDocument } from '../common/xml.js';
+import type { Finding } from '../domain/finding.js';
+import { inspectDomain, type Allowed } from '../domain/read-domain.js';
+import type { RefusedFeature } from '../domain/support/refused.js';
+
+/** What the removal of a feature means, where that is more than a missing device or setting. */
+const EFFECTS: Readonly<Record<string, string>> = {
+  tpm: 'the guest loses its TPM and all keys sealed in it; before the first boot, turn off TPM disk unlocking (BitLocker, LUKS) or have the recovery key ready',
+  filesystem: 'the guest can no longer mount the share; remove it from its /etc/fstab',
+  vsock: "the guest's vsock services are no longer reachable",
+  'memory-device': 'the guest loses the module and any data stored on it',
+  'launch-security': "the guest's RAM is no longer encrypted",
+  'graphics-password': 'everyone who can reach the display can now open it without a password',
+  'network-boot': 'the guest no longer boots from the network',
+  filterref: "the guest's traffic is no longer filtered",
+  'port-isolation': 'the guest can now reach other isolated guests',
+  vlan: "the guest's traffic is now untagged",
+  virtualport: 'the interface now needs a Linux bridge',
+  'interface-setup': 'the host no longer applies this network setup',
+  'link-down': 'the interface is now connected',
+  shareable: 'another VM that writes to this disk will corrupt it',
+  transient: "the guest's writes to this disk are now permanent",
+  'network-medium': 'the drive is now empty',
+  'host-smbios': "the guest now sees QEMU's default SMBIOS values",
+  unknown: 'Kemari does not know how this affects the guest',
+} satisfies Partial<Record<RefusedFeature, string>>;
+
+/** Removes the refused settings of the given kinds. @returns one change for each, with its consequence. */
+export function dropFeatures(document: XmlDocument, kinds: readonly string[], allowed: Allowed): Finding[] {
+  const changes: Finding[] = [];
+  for (const { line, text, feature, drop } of inspectDomain(document.root, allowed).refusals) {
+    if (!drop || feature === undefined || !kinds.includes(feature)) continue;
+    drop();
+    const subject = /^(.*?) is not supported/.exec(text)?.[1] ?? feature;
+    const effect = EFFECTS[feature] ?? 'the guest now runs without it';
+    changes.push({ line, text: `removed ${subject} (--drop ${feature}): ${effect}` });
+  }
+  // A removal can expose another refusal, such as the next boot device.
+  return changes.length === 0 ? [] : [...changes, ...dropFeatures(document, kinds, allowed)];
+}

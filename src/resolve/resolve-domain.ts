@@ -1,0 +1,86 @@
+// Resolvers edit the parsed document, and the pure reader in src/domain then reads the result.
+import type { XmlDocument } from '../common/xml.js';
+import type { Finding } from '../domain/finding.js';
+import { inspectDomain, type Allowed, type DomainReport } from '../domain/read-domain.js';
+import type { HostProbes } from '../host/probes.js';
+import { resolveCpu } from './cpu.js';
+import { dropFeatures } from './drop.js';
+import { resolveEmulator } from './emulator.js';
+import { replaceForeignLoader, selectFirmware } from './firmware.js';
+import { resolveMacAddresses, resolveUuid } from './identity.js';
+import { resolveMachine } from './machine.js';
+import { assignBridges, resolveNetworks, type BridgeOption } from './network.js';
+import { reportMissingNvram, resolveNvram } from './nvram.js';
+import { Resolution, type Resolver } from './resolution.js';
+import { resolveVolumes } from './volume.js';
+
+/** What libvirt resolves each time it starts a domain. An inactive dump leaves these settings open. */
+const AT_START = [resolveCpu, selectFirmware, resolveNvram, resolveNetworks, resolveVolumes];
+
+/** What must be decided once for all nodes. The emulator comes first, because later resolvers query it. */
+const AT_IMPORT = [resolveEmulator, resolveMachine, replaceForeignLoader, resolveUuid, resolveMacAddresses];
+
+export interface ImportChoices {
+  readonly allowed: Allowed;
+  readonly bridges: readonly BridgeOption[];
+  /** Features of the support table to remove. */
+  readonly drop: readonly string[];
+}
+
+export interface ImportReport extends DomainReport {
+  readonly changes: readonly Finding[];
+}
+
+function byLine<T extends Finding>(...lists: readonly (readonly T[])[]): T[] {
+  return lists.flat().sort((one, other) => one.line - other.line);
+}
+
+async function run(
+  document: XmlDocument,
+  resolvers: readonly Resolver[],
+  host: HostProbes,
+): Promise<Resolution> {
+  const result = new Resolution();
+  if (document.root.name === 'domain')
+    for (const resolver of resolvers) await resolver(document.root, result, host);
+  return result;
+}
+
+function inspect(document: XmlDocument, allowed: Allowed, { failures, notices }: Resolution): DomainReport {
+  const report = inspectDomain(document.root, allowed);
+  const explained = new Set(failures.map(({ feature }) => feature));
+  return {
+    vm: failures.length === 0 ? report.vm : undefined,
+    refusals: byLine(
+      failures,
+      report.refusals.filter(({ feature }) => !explained.has(feature)),
+    ),
+    notices: byLine(notices, report.notices),
+  };
+}
+
+/** Reads a domain as this host would run it. The resolved settings are reported as notices. */
+export async function resolveForStart(
+  document: XmlDocument,
+  allowed: Allowed,
+  host: HostProbes,
+): Promise<DomainReport> {
+  const result = await run(document, AT_START, host);
+  const report = inspect(document, allowed, result);
+  return { ...report, notices: byLine(result.changes, report.notices) };
+}
+
+/** Edits the document so that it means the same on every node. */
+export async function resolveForImport(
+  document: XmlDocument,
+  { allowed, bridges, drop }: ImportChoices,
+  host: HostProbes,
+): Promise<ImportReport> {
+  const result = await run(
+    document,
+    [...AT_IMPORT, assignBridges(bridges), ...AT_START, reportMissingNvram],
+    host,
+  );
+  const dropped = dropFeatures(document, drop, allowed);
+  return { ...inspect(document, allowed, result), changes: byLine(result.changes, dropped) };
+}
