@@ -189,11 +189,11 @@ impl Disks {
         let shared = Arc::clone(&self.shared);
         let server = thread::Builder::new().name(format!("disk-{number}"));
         server.spawn(move || {
-            let served = match Flash::new(&shared, number) {
+            let outcome = match Flash::new(&shared, number) {
                 Some(flash) => serve(&socket, &flash),
                 None => serve(&socket, &Device::new(&shared, number)),
             };
-            if let Err(error) = served {
+            if let Err(error) = outcome {
                 tracing::warn!(
                     disk = number,
                     error = report::chain(&error),
