@@ -4,9 +4,10 @@ import { copiedDisks, lookAtCopies, sharedDisks } from '../config/copied-disks.j
 import { translate } from '../config/engine-spec.js';
 import { prepareNvram } from '../config/nvram-file.js';
 import { locateNvram, withNvram, type NvramStore } from '../config/nvram.js';
-import { readVm } from '../config/read-config.js';
+import { inspectConfig } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
 import { syncEnds } from '../config/sync-ends.js';
+import { requireVm } from '../domain/read-domain.js';
 import { actionBudget, isOfCluster } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { readParameters } from '../pacemaker/parameters.js';
@@ -24,6 +25,7 @@ import { sweep } from '../supervise/sweep.js';
 import { engineLives, strayReason, straysOf } from './absence.js';
 import { awaitSupervisor, reviveSupervisor } from './await-supervisor.js';
 import { contextOf, wasStarted } from './context.js';
+import { logNotices } from './log-notices.js';
 import { nodeOf } from './node.js';
 import { patiently } from './patiently.js';
 import { addressesOf } from './sync-addresses.js';
@@ -47,7 +49,8 @@ export async function start(env: Environment): Promise<number> {
     if (strays.length > 0) throw new AgentError('engine-failed', strayReason(paths, strays));
   }
 
-  const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  const vm = requireVm(report, values.config);
   await checkRequirements(vm, values);
   if (!values.allow_unfenced) await requireFencing(env, deadline);
   const { node, ends } = await patiently(async () => {
@@ -59,6 +62,7 @@ export async function start(env: Environment): Promise<number> {
 
   // Two starts at once meet at the supervisor's lock; what is written is the same for both.
   await createLogDir(paths.log_dir);
+  logNotices(paths, values, report.notices);
   await createConsoleLog(spec.machine.console_log);
   const { uuid: vm_uuid } = vm;
   const { log_level } = values;

@@ -43,6 +43,8 @@ async function write(
       mode,
     );
     try {
+      // A file left by an interrupted write keeps its mode, which may be too open for this content.
+      if (((await file.stat()).mode & 0o077 & ~mode) !== 0) await file.chmod(mode);
       await file.writeFile(content);
       await file.sync();
     } finally {
