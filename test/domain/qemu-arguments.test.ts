@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { describe, expect, test } from 'vitest';
 import { readDomain } from '../../src/domain/read-domain.js';
-import { inspect } from './descriptions.js';
+import { inspect } from './domains.js';
 
 const example = await readFile(new URL('../../ocf/examples/vm1.xml', import.meta.url), 'utf8');
 const NAMESPACE = 'http://libvirt.org/schemas/domain/qemu/1.0';
@@ -36,8 +36,7 @@ const harmless: readonly string[] = [
 test('words are taken as they are and in their order, if that is allowed', () => {
   const text = withWords(...harmless);
   expect(readDomain(text, 'vm1.xml', { qemu_commandline: true }).qemu_arguments).toEqual(harmless);
-  const refusal =
-    /^vm1\.xml:\d+: <qemu:commandline> is not supported: .* allow_qemu_commandline/;
+  const refusal = /^vm1\.xml:\d+: <qemu:commandline> is not supported: .* allow_qemu_commandline/;
   expect(() => readDomain(text, 'vm1.xml')).toThrow(refusal);
   expect(() => readDomain(text, 'vm1.xml', { qemu_commandline: false })).toThrow(refusal);
 });
@@ -77,7 +76,11 @@ describe('what would leave the hold on the guest is refused by name and line, al
     ['-readconfig', '/x', 'the engine manages the QEMU process'],
     ['-vnc', ':0', 'write it in <video> and <graphics>'],
     ['-name', 'other', 'write it in <name> and <uuid>'],
-    ['-no-such-thing-yet', undefined, 'the allowed options are -device, -fw_cfg, -smbios, -rtc, -action, -global'],
+    [
+      '-no-such-thing-yet',
+      undefined,
+      'the allowed options are -device, -fw_cfg, -smbios, -rtc, -action, -global',
+    ],
   ])('%s %s', (option, value, instead) => {
     for (const written of [option, `-${option}`])
       expect(refusals('-rtc', 'base=utc', written, ...(value === undefined ? [] : [value]))).toEqual([
@@ -137,9 +140,7 @@ describe('what would leave the hold on the guest is refused by name and line, al
   test('too much, too long, not a line of text, and no word at all', () => {
     expect(refusals(...Array<string>(65).fill('-S')).at(0)).toContain('has 65 arguments: at most 64');
     for (const word of ['x'.repeat(1025), 'ä'.repeat(600), 'base=utc&#10;', 'base=utc&#27;'])
-      expect(refusals('-rtc', word)).toEqual([
-        expect.stringContaining('1: <qemu:arg> has a value of more'),
-      ]);
+      expect(refusals('-rtc', word)).toEqual([expect.stringContaining('1: <qemu:arg> has a value of more')]);
     const report = inspect(withElements('<qemu:arg/>'), { qemu_commandline: true });
     expect(report).toMatchObject({
       refusals: [{ text: expect.stringContaining('lacks the attribute value') as string }],

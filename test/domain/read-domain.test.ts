@@ -1,10 +1,9 @@
-// What is read from a description.
 import { describe, expect, test } from 'vitest';
 import { readDomain } from '../../src/domain/read-domain.js';
 import type { Vm } from '../../src/domain/vm.js';
-import { FILE, least, second, usual } from './descriptions.js';
+import { FILE, least, second, usual } from './domains.js';
 
-test('a description with nothing but what is needed', () => {
+test('a minimal domain', () => {
   expect(readDomain(least, FILE)).toEqual({
     name: 'vm1',
     uuid: '6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f',
@@ -26,11 +25,14 @@ test('a description with nothing but what is needed', () => {
     rng: undefined,
     video: undefined,
     vnc: undefined,
+    cdroms: [],
+    devices: [],
+    options: [],
     qemu_arguments: [],
   });
 });
 
-test('a description as libvirt writes it', () => {
+test('a live dump', () => {
   expect(readDomain(usual, FILE)).toEqual({
     name: 'db-1',
     uuid: '6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f',
@@ -52,11 +54,14 @@ test('a description as libvirt writes it', () => {
     rng: { source: 'urandom', rate: { bytes: 4096, period_ms: 2000 } },
     video: { memory_mib: 16 },
     vnc: { address: '127.0.0.1', port: undefined },
+    cdroms: [],
+    devices: [],
+    options: [{ name: 'rtc', properties: { driftfix: 'slew' } }],
     qemu_arguments: [],
   });
 });
 
-describe('devices that are not needed, as they are written', () => {
+describe('optional devices', () => {
   const vmWith = (from: string, to: string): Vm => {
     expect(least).toContain(from);
     return readDomain(least.replace(from, to), FILE);
@@ -64,7 +69,7 @@ describe('devices that are not needed, as they are written', () => {
   const rng = (inside: string, model = 'virtio'): Vm['rng'] =>
     vmWith('</devices>', `<rng model='${model}'>${inside}</rng></devices>`).rng;
 
-  test('a network device of a real machine', () => {
+  test('an emulated NIC', () => {
     const vm = vmWith("<model type='virtio'/>", "<model type='e1000'/>");
     expect(vm.interfaces).toMatchObject([{ model: 'e1000' }]);
   });
@@ -83,12 +88,21 @@ describe('devices that are not needed, as they are written', () => {
     expect(vm).toMatchObject({ video: { memory_mib: 8 }, vnc });
   });
 
-  test('a display that nobody sees, and none', () => {
+  test('video without graphics, and no video', () => {
     expect(vmWith('</devices>', "<video><model type='vga'/></video></devices>")).toMatchObject({
       video: { memory_mib: 16 },
       vnc: undefined,
     });
     expect(vmWith('</devices>', "<video><model type='none'/></video></devices>").video).toBeUndefined();
+  });
+
+  test.each([
+    ['/run/vm1-agent.sock', '/run/vm1-agent.sock'],
+    ['/run/libvirt/qemu/channel/3-vm1/org.qemu.guest_agent.0', undefined],
+    ['/var/lib/libvirt/qemu/channel/target/domain-3-vm1/org.qemu.guest_agent.0', undefined],
+  ])('the guest agent socket %s is kept unless libvirt generated it', (path, socket) => {
+    const channel = `<channel type='unix'><source mode='bind' path='${path}'/><target type='virtio' name='org.qemu.guest_agent.0'/></channel>`;
+    expect(vmWith('</devices>', `${channel}</devices>`).guest_agent).toMatchObject({ socket });
   });
 
   test('random numbers', () => {

@@ -1,7 +1,7 @@
 // Descriptions that are not XML, or more than that.
 import { describe, expect, test } from 'vitest';
 import { readDomain } from '../../src/domain/read-domain.js';
-import { FILE, least, refusalOf, usual } from './descriptions.js';
+import { FILE, least, refusalOf, usual } from './domains.js';
 
 describe('what is not XML, or more than XML', () => {
   test.each([
@@ -33,8 +33,8 @@ describe('what is not XML, or more than XML', () => {
 
   test('a mark of the byte order in front says nothing, and no line is another for it', () => {
     expect(readDomain(`\uFEFF${usual}`, FILE)).toEqual(readDomain(usual, FILE));
-    expect(refusalOf(`\uFEFF${least.replace('<acpi/>', '<acpi/><hyperv/>')}`)).toContain(
-      'vm1.xml:11: <hyperv>',
+    expect(refusalOf(`\uFEFF${least.replace('<acpi/>', '<acpi/><gadget/>')}`)).toContain(
+      'vm1.xml:11: <gadget>',
     );
   });
 
@@ -51,7 +51,7 @@ describe('what is not XML, or more than XML', () => {
   test('a prefix is known by its namespace, and a namespace by any prefix', () => {
     const inside = (uri: string): string =>
       refusalOf(least.replace('</domain>', `<qemu:commandline xmlns:qemu='${uri}'/></domain>`));
-    expect(inside('http://evil')).toContain('<{http://evil}commandline> is not supported: remove it');
+    expect(inside('http://evil')).toContain('<{http://evil}commandline> is not supported');
     expect(inside('http://libvirt.org/schemas/domain/qemu/1.0')).toContain('<qemu:commandline> is not supp');
   });
 

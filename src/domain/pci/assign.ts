@@ -139,7 +139,11 @@ export function assignAddresses(
   isQ35: boolean,
 ): PciTree {
   const bridges = fillGaps(declared, devices, isQ35);
-  checkGivenAddresses([...bridges, ...devices.filter(({ isOmitted }) => !isOmitted)], busTypes(bridges, isQ35), isQ35);
+  checkGivenAddresses(
+    [...bridges, ...devices.filter(({ isOmitted }) => !isOmitted)],
+    busTypes(bridges, isQ35),
+    isQ35,
+  );
   // Bridges take their addresses first, so each new bridge restarts the assignment.
   for (;;) {
     const all = [...bridges, ...devices];

@@ -1,7 +1,7 @@
 import type { Platform } from '../platform.js';
 import type { AdaptedFeature } from '../support/adapted.js';
 import type { Attachment, Device, Properties } from '../vm.js';
-import { assignAddresses, PIIX_USB_ADDRESS } from './assign.js';
+import { assignAddresses, PIIX_USB_ADDRESS, type PciTree } from './assign.js';
 import { bridgeDefaults, type Bridge } from './bridges.js';
 import { formatAddress, type PciDevice } from './device.js';
 import { hiddenSlots, isSameSlot, neededBridges, withAddresses, type Placed } from './prune.js';
@@ -38,8 +38,10 @@ function adaptAll(devices: readonly PciDevice[], feature: AdaptedFeature): void 
   first?.adapt(feature, ['model'], lines && `also ${more.length === 1 ? 'line' : 'lines'} ${lines}`);
 }
 
-function addressProperties({ device, address }: Placed, all: readonly Placed[], isQ35: boolean): Properties {
-  const hasSiblings = all.some((other) => other.address.function > 0 && isSameSlot(other.address, address));
+function addressProperties({ device, address }: Placed, tree: PciTree, isQ35: boolean): Properties {
+  const hasSiblings = [...tree.addresses.values()].some(
+    (other) => other.function > 0 && isSameSlot(other, address),
+  );
   return {
     ...device.properties,
     bus: isQ35 && address.bus === 0 ? 'pcie.0' : `pci.${address.bus}`,
@@ -95,7 +97,7 @@ export function layOutPci(
       const virtio = byDevice.get(placed.device);
       return [
         placed.device,
-        { ...(virtio && { virtio }), properties: addressProperties(placed, all, isQ35) },
+        { ...(virtio && { virtio }), properties: addressProperties(placed, tree, isQ35) },
       ];
     }),
   );

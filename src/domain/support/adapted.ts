@@ -102,7 +102,10 @@ export const ADAPTED = {
     xml: '`<interface>` without `<address>`',
     effect: "gets the PCI address that libvirt would assign; the guest's interface name depends on it",
   },
-  'address-type': { xml: '`<address>` of the wrong type', effect: 'ignored: the device is on another kind of bus, and gets its default address' },
+  'address-type': {
+    xml: '`<address>` of the wrong type',
+    effect: 'ignored: the device is on another kind of bus, and gets its default address',
+  },
   'unused-controller': {
     xml: 'Controllers and trailing root ports without a device',
     effect: 'omitted to shorten checkpoint pauses: no device uses it',

@@ -115,7 +115,7 @@ export const REFUSED = {
   'interface-type': {
     xml: 'Other interface types, such as `direct` and `user`',
     consequence: 'output commit needs a TAP device on a bridge',
-    remedy: "write type='bridge' and <source bridge='br0'/>",
+    remedy: "run kemari import --bridge NAME, or write type='bridge' and <source bridge='br0'/>",
   },
   'nic-model': {
     xml: 'Other interface models',

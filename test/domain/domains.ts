@@ -1,7 +1,14 @@
-// Descriptions of virtual machines, and what is said of one that is refused.
+// Sample domains, and helpers that read them.
+import { readdirSync, readFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import { AgentError } from '../../src/common/error.js';
-import { readDomain } from '../../src/domain/read-domain.js';
+import {
+  inspectDomain,
+  parseDomain,
+  readDomain,
+  type Allowed,
+  type DomainReport,
+} from '../../src/domain/read-domain.js';
 
 export const FILE = '/etc/kemari/vm1.xml';
 
@@ -26,7 +33,7 @@ export const least = `<domain type='kvm'>
 </domain>
 `;
 
-/** As virsh dumpxml has it, with what says nothing of the machine. */
+/** A live dump, with metadata and aliases. */
 export const usual = `<?xml version='1.0' encoding='UTF-8'?>
 <!-- edited by hand -->
 <domain type='qemu' id='7' xmlns:q='http://libvirt.org/schemas/domain/qemu/1.0'>
@@ -108,6 +115,42 @@ export function second(last: string, more = ''): string {
   return `<interface type='bridge'><mac address='52:54:00:6b:00:${last}'/><source bridge='br1'/><model type='e1000'/>${more}</interface>`;
 }
 
+export function disk(name: string, inside = '', path = `/srv/${name}.img`): string {
+  return `<disk type='file'><source file='${path}'/><target dev='${name}'/>${inside}</disk>`;
+}
+
+/** In the minimal domain, the new devices are on line 18. */
+export function withDevices(devices: string, text = least): string {
+  return text.replace('</devices>', `${devices}\n</devices>`);
+}
+
+const FIXTURES = new URL('../fixtures/domains/', import.meta.url);
+
+export function fixture(name: string): string {
+  return readFileSync(new URL(name, FIXTURES), 'utf8');
+}
+
+/** `folder` ends with a slash. */
+export function fixtureNames(folder = ''): string[] {
+  return readdirSync(new URL(folder, FIXTURES))
+    .filter((name) => name.endsWith('.xml'))
+    .map((name) => folder + name)
+    .sort();
+}
+
+export function inspect(text: string, allowed: Allowed = {}): DomainReport {
+  return inspectDomain(parseDomain(text, FILE).root, allowed);
+}
+
+export function refusalsOf(text: string): string[] {
+  return inspect(text).refusals.map((refusal) => refusal.text);
+}
+
+/** The features of the notices. */
+export function noticesOf(text: string): (string | undefined)[] {
+  return inspect(text).notices.map(({ feature }) => feature);
+}
+
 export function refusalOf(text: string): string {
   try {
     readDomain(text, FILE);
@@ -116,10 +159,10 @@ export function refusalOf(text: string): string {
     expect(error.code).toBe('bad-config');
     return error.message;
   }
-  throw new Error('the description was taken');
+  throw new Error('the domain was accepted');
 }
 
-/** What is said of the small description with `from` replaced; `from` has to be in it. */
+/** The error for the minimal domain with `from` replaced by `to`. */
 export function refusedWith(from: string, to: string): string {
   expect(least).toContain(from);
   return refusalOf(least.replace(from, to));
