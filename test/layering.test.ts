@@ -3,7 +3,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 
-/** What each folder of src may import from, beside itself: one way, as ARCHITECTURE.md draws it. */
+/** What each folder of src may import from, beside itself: one way, as docs/architecture.md draws it. */
 const allowed: Readonly<Record<string, readonly string[]>> = {
   common: [],
   pacemaker: ['common'],

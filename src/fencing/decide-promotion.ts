@@ -109,7 +109,7 @@ export function decideColdStart(evidence: Evidence, resource: string, generation
   }
   if (claim && claim.owner !== me) {
     if (evidence.others.get(claim.owner)?.has_forgotten === true) {
-      const reason = `${claim.owner} has claimed generation ${claim.generation} of ${resource} and has lost what it knew of it: see Troubleshooting in the README`;
+      const reason = `${claim.owner} has claimed generation ${claim.generation} of ${resource} and has lost what it knew of it: see docs/troubleshooting.md`;
       return { kind: 'refuse', reason };
     }
     return {

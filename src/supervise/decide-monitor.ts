@@ -128,7 +128,7 @@ function judge(evidence: MonitorEvidence): MonitorVerdict {
       if (engine.half_copies)
         return plain(
           exitCode.ok,
-          'no replica yet, and a disk here is no whole copy: if no other node runs the guest, see Troubleshooting in the README',
+          'no replica yet, and a disk here is no whole copy: if no other node runs the guest, see docs/troubleshooting.md',
         );
       return plain(
         exitCode.ok,

@@ -89,7 +89,7 @@ function newestGeneration({ engine, durable, peer_disks }: PromotionEvidence): n
 function coldRefusal(evidence: PromotionEvidence): string {
   const { resource, me, engine, durable, peer_disks } = evidence;
   if (engine.half_copies)
-    return `a disk of ${resource} on ${me} is no whole copy: the guest is booted where there is one. If it is not, see Troubleshooting in the README`;
+    return `a disk of ${resource} on ${me} is no whole copy: the guest is booted where there is one. If it is not, see docs/troubleshooting.md`;
   for (const [peer, disk] of peer_disks) {
     if (disk?.role === 'primary')
       return `${peer} runs the guest of ${resource}: a cold start on ${me} would make a second one`;
@@ -99,7 +99,7 @@ function coldRefusal(evidence: PromotionEvidence): string {
       return `${peer} has a complete replica of the guest of ${resource}: promote ${peer}, a cold start on ${me} would lose it`;
   }
   const unclear = (whose: string, than: string) =>
-    `nothing tells whether the disks of ${resource} on ${whose} are newer than those on ${than}: see Troubleshooting in the README`;
+    `nothing tells whether the disks of ${resource} on ${whose} are newer than those on ${than}: see docs/troubleshooting.md`;
   for (const [peer, disk] of peer_disks) {
     if (!disk || !isNewer(disk, durable, me)) continue;
     return durable.sync === 'unknown'

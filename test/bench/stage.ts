@@ -106,8 +106,8 @@ export class Stage {
   }
 
   /**
-   * Under emulation the network of a guest with one vCPU that nobody checkpoints can stand still for good (ARCHITECTURE.md,
-   * on barriers): it gets another boot if it has.
+   * Reboots the guest if its network has stalled. Under TCG this can happen to an unprotected guest with one vCPU
+   * (docs/limitations.md).
    */
   async #revived(what: string, address: string, reboot: () => Promise<void>): Promise<boolean> {
     if (await guestAnswers(this.yard, address, SILENCE_MS)) return false;
