@@ -1,20 +1,21 @@
 //! The real outside of the roles: QEMU, TCP, the TAP device and the host's clock.
 
+use std::cell::RefCell;
 use std::io;
 use std::os::fd::BorrowedFd;
-use std::time::Duration;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::clock::HostClock;
 use crate::guest::{Guest, GuestError, NextGuest, Platform, Scratch, Start};
-use crate::interfaces::Interfaces;
 use crate::limits::HEARTBEAT;
 use crate::link::{Channel, Dialer, Listener};
+use crate::release::{AgentServer, HostDevice};
 use crate::role::{Fatal, Kit, Measures, Ports};
 use crate::spec::Spec;
 use crate::sys::bridge;
-use crate::sys::interface::Tap;
 use crate::wake::Wake;
 use crate::wire::Fingerprint;
 
@@ -25,12 +26,14 @@ pub struct Host {
     pub platform: Platform,
     /// Rung for orders, callers and results of dialing.
     pub wake: Wake,
+    /// The guest agent socket.
+    pub agent: Rc<RefCell<AgentServer>>,
 }
 
 impl Ports for Host {
     type Vm = Guest;
     type Clock = HostClock;
-    type Device = Interfaces<Tap>;
+    type Device = HostDevice;
     type Transport = Channel;
     type Dialer = Dialer;
     type Door = Listener;
@@ -54,6 +57,10 @@ impl Ports for Host {
     ) -> Result<NextGuest<Kit>, GuestError> {
         let kit = || Kit::new(measures);
         guest.begin_successor(spec, &self.platform, wanted, kit, self.wake.clone())
+    }
+
+    fn request_agent_shutdown(&self) {
+        self.agent.borrow_mut().request_shutdown(Instant::now());
     }
 
     fn forget_addresses(&self, bridge: &str) -> io::Result<()> {

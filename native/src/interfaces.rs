@@ -4,6 +4,8 @@
 //! order in which they were taken, whichever interface they belong to. What QEMU and the TAP device have of it follows: a
 //! `virtio_net_hdr`, and the Ethernet frame. The header says what is still to be done before the frame is one that a wire could
 //! carry: a checksum, or cutting it into segments. Who sends it to another guest or network of this host need never do that.
+//!
+//! The output of the guest agent channel is part of the same stream. Its packets are arbitrary pieces of a byte stream.
 
 use std::cell::Cell;
 use std::io;
@@ -14,6 +16,13 @@ use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
 
 /// Bytes of an interface's number.
 const NUMBER_BYTES: usize = 1;
+/// The interface number of the guest agent channel.
+const AGENT_NUMBER: u8 = u8::MAX;
+
+/// The payload of `packet`, if it belongs to the guest agent channel.
+pub fn agent_bytes(packet: &[u8]) -> Option<&[u8]> {
+    packet.strip_prefix(&[AGENT_NUMBER])
+}
 
 /// The number of the interface and the Ethernet frame of `packet`; `None` if it is too short to have both.
 pub fn frame_of(packet: &[u8]) -> Option<(usize, &[u8])> {
@@ -25,6 +34,8 @@ pub fn frame_of(packet: &[u8]) -> Option<(usize, &[u8])> {
 #[derive(Debug)]
 pub struct Interfaces<T> {
     members: Vec<T>,
+    /// The guest agent channel, which is only read here.
+    agent: Option<T>,
     /// Becomes readable when one of several does.
     gathered: Option<OwnedFd>,
     /// Where the next look begins: nobody who sends a lot keeps the others from being heard.
@@ -40,12 +51,17 @@ impl<T: AsFd> Interfaces<T> {
     /// # Panics
     /// If there is none.
     pub fn new(members: Vec<T>) -> io::Result<Self> {
+        Self::with_agent(members, None)
+    }
+
+    /// Like [`Self::new`], and also receives from the guest agent channel.
+    pub(crate) fn with_agent(members: Vec<T>, agent: Option<T>) -> io::Result<Self> {
         assert!(!members.is_empty(), "a specification has an interface");
         // One alone is waited for itself.
-        let gathered = (members.len() > 1)
+        let gathered = (members.len() > 1 || agent.is_some())
             .then(|| {
                 let gathered = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-                for member in &members {
+                for member in members.iter().chain(&agent) {
                     let data = epoll::EventData::new_u64(0);
                     epoll::add(&gathered, member, data, epoll::EventFlags::IN)?;
                 }
@@ -54,6 +70,7 @@ impl<T: AsFd> Interfaces<T> {
             .transpose()?;
         Ok(Self {
             members,
+            agent,
             gathered,
             next: Cell::new(0),
         })
@@ -68,13 +85,17 @@ impl<T: AsFd> Interfaces<T> {
         into: &mut [u8],
         read: impl Fn(&T, &mut [u8]) -> io::Result<Option<usize>>,
     ) -> io::Result<Option<usize>> {
-        let count = self.members.len();
+        let count = self.members.len() + usize::from(self.agent.is_some());
         let (number_at, rest) = into.split_at_mut(NUMBER_BYTES);
         for tried in 0..count {
             let number = (self.next.get() + tried) % count;
-            if let Some(length) = read(&self.members[number], rest)? {
+            let (member, label) = match &self.agent {
+                Some(agent) if number == self.members.len() => (agent, usize::from(AGENT_NUMBER)),
+                _ => (&self.members[number], number),
+            };
+            if let Some(length) = read(member, rest)? {
                 self.next.set((number + 1) % count);
-                number_at[0] = u8::try_from(number).map_err(io::Error::other)?;
+                number_at[0] = u8::try_from(label).map_err(io::Error::other)?;
                 return Ok(Some(NUMBER_BYTES + length));
             }
         }

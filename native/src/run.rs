@@ -1,7 +1,9 @@
 //! Start of the engine: everything that can be missing is found out before the control socket says that we are ready.
 
+use std::cell::RefCell;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use uuid::Uuid;
 
@@ -18,7 +20,7 @@ use crate::host::Host;
 use crate::interfaces::Interfaces;
 use crate::limits::Sizes;
 use crate::link::{Dialer, Key, KeyError, ListenError, Listener};
-use crate::release::Outlet;
+use crate::release::{AgentServer, HostDevice, Outlet};
 use crate::report;
 use crate::role::{Engine, Fatal, Next, Secondary};
 use crate::spec::{Spec, SpecError, TransportChoice};
@@ -157,17 +159,23 @@ pub fn engine(
         })?;
     let dialer = Dialer::start(&spec, wake.clone()).map_err(EngineError::Setup)?;
     let tuning = spec.tuning;
+    let agent_socket = (spec.machine.guest_agent.as_ref()).map(|agent| agent.socket.clone());
+    let agent = Rc::new(RefCell::new(AgentServer::new(agent_socket)));
     let mut engine = Engine {
         spec,
         id,
-        ports: Host { platform, wake },
+        ports: Host {
+            platform,
+            wake,
+            agent: agent.clone(),
+        },
         clock: HostClock,
         kernel: release_of_kernel().map_err(EngineError::Setup)?,
         sizes: Sizes::FULL,
         board,
         events,
         orders,
-        outlet: Outlet::new(taps),
+        outlet: Outlet::new(HostDevice { taps, agent }),
         dialer,
         listener,
         tuning,

@@ -1,5 +1,6 @@
 //! The engine's specification: written by the supervisor, parsed into types here and checked against its bounds.
 
+mod actions;
 mod check;
 mod check_devices;
 mod devices;
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+pub use self::actions::{CrashAction, WatchdogAction};
 use self::check_devices::parse_mac;
 pub use self::devices::{
     Cdrom, CdromBus, Disk, DiskBus, DiskFormat, DiskSource, GuestAgent, Interface, InterfaceModel,
@@ -204,6 +206,10 @@ pub struct Machine {
     pub options: Vec<MachineOption>,
     /// The guest agent channel.
     pub guest_agent: Option<GuestAgent>,
+    /// The response to a watchdog timeout.
+    pub on_watchdog: Option<WatchdogAction>,
+    /// The response to a panic that the guest reports through a panic device.
+    pub on_crash: Option<CrashAction>,
     /// Where the guest gets random numbers, if it has a device for that.
     pub rng: Option<Rng>,
     /// Its display, if it has one.

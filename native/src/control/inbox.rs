@@ -65,6 +65,8 @@ pub enum OrderCommand {
     },
     /// Ask the guest to power itself off.
     PressPowerButton,
+    /// Shut the guest down through its agent.
+    AgentShutdown,
     /// End the guest as if it had powered itself off.
     EndGuest,
     /// Ask QEMU how the guest is.

@@ -13,7 +13,7 @@ pub mod board;
 mod client;
 mod inbox;
 pub mod limits;
-mod listener;
+pub(crate) mod listener;
 pub mod messages;
 pub mod server;
 #[cfg(test)]

@@ -269,6 +269,7 @@ impl<W: AsFd> Room<W> {
             Command::RestartStatistics {} => OrderCommand::RestartStatistics,
             Command::Configure { tuning } => OrderCommand::Configure { tuning },
             Command::PressPowerButton {} => OrderCommand::PressPowerButton,
+            Command::AgentShutdown {} => OrderCommand::AgentShutdown,
             Command::EndGuest {} => OrderCommand::EndGuest,
             Command::CheckGuest {} => OrderCommand::CheckGuest,
             Command::Stop {} => OrderCommand::Stop,

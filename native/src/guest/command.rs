@@ -18,6 +18,8 @@ pub struct Descriptors<'a> {
     pub nets: &'a [i32],
     /// The guest's disks.
     pub disks: &'a [DiskEnd],
+    /// The guest agent channel, if the machine has one: a stream socket.
+    pub agent: Option<i32>,
     /// QMP: a stream socket.
     pub talk: i32,
     /// QMP again. A socket of packets, which the preload library gives QEMU in place of a UDP socket; in a QEMU without it,
@@ -198,6 +200,7 @@ mod tests {
         ram: 3,
         nets: &[4],
         disks: &[],
+        agent: None,
         talk: 5,
         orders: 6,
         incoming: 7,

@@ -87,6 +87,12 @@ pub fn of(
     if let Some(video) = &machine.video {
         value("display's firmware", &digest(&video.firmware)?);
     }
+    if let Some(action) = machine.on_watchdog {
+        value("watchdog action", &format!("{action:?}"));
+    }
+    if let Some(action) = machine.on_crash {
+        value("crash action", &format!("{action:?}"));
+    }
     if !machine.qemu_arguments.is_empty() {
         // The options below are a set; of these the order and the number count too.
         value("QEMU's further arguments", &words(&machine.qemu_arguments));
@@ -177,6 +183,7 @@ fn arguments(
         ram: 0,
         nets: &[0; INTERFACES_MAX],
         disks: &disks,
+        agent: Some(0),
         talk: 0,
         orders: 0,
         incoming: 0,

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::disk::{Disks, Storage};
 use crate::guest::accel::Accel;
+use crate::guest::agent_port::AgentPort;
 use crate::guest::clock::GuestClock;
 use crate::guest::command::{self, Descriptors, DiskEnd, Purpose};
 use crate::guest::dirty::choice::Kind;
@@ -42,6 +43,7 @@ pub(super) struct Launched {
 pub(super) struct Parts<'a> {
     pub(super) ram: &'a MemoryFile,
     pub(super) disks: &'a Disks,
+    pub(super) agent: Option<&'a AgentPort>,
     pub(super) state: &'a StateGate,
     pub(super) clock: &'a GuestClock,
     /// Takes what QEMU says.
@@ -58,6 +60,7 @@ pub(super) fn launch(
     let Parts {
         ram,
         disks,
+        agent,
         state,
         clock,
         output,
@@ -81,6 +84,7 @@ pub(super) fn launch(
         ram: ram.as_fd().as_raw_fd(),
         nets: &qemu_numbers,
         disks: &disk_ends,
+        agent: agent.map(AgentPort::qemu_descriptor),
         talk: qemu_talk.as_raw_fd(),
         orders: qemu_orders.as_raw_fd(),
         incoming: qemu_incoming.as_raw_fd(),
@@ -116,6 +120,7 @@ pub(super) fn launch(
         clock.as_fd(),
     ];
     inherit.extend(qemu_nets.iter().map(AsFd::as_fd));
+    inherit.extend(agent.iter().map(|port| port.qemu_end.as_fd()));
     inherit.extend(qemu_disks.iter().map(AsFd::as_fd));
     // QEMU speaks to them before it answers anything.
     for (number, socket) in disk_sockets.into_iter().enumerate() {

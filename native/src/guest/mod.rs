@@ -1,6 +1,7 @@
 //! The guest: its RAM, its QEMU, and the tracker of the pages that it writes.
 
 pub mod accel;
+mod agent_port;
 mod checks;
 pub mod clock;
 pub mod command;

@@ -41,8 +41,6 @@ pub struct Monitor {
     orders: Qmp,
     /// Where to save.
     save_arguments: Value,
-    /// The same for a guest that is stopped already, whose block devices QEMU would take to be given away.
-    save_stopped_arguments: Value,
     running: bool,
     /// The save whose end QEMU has not been asked for.
     saving: Option<Ticket>,
@@ -70,8 +68,9 @@ impl Monitor {
         Ok(Self {
             talk,
             orders,
-            save_arguments: json!({"filename": state_path}),
-            save_stopped_arguments: json!({"filename": state_path, "live": false}),
+            // A live save of a stopped guest inactivates its block devices, and a second one aborts QEMU. The guest can stop
+            // at any time: by a panic, a watchdog timeout or a suspend.
+            save_arguments: json!({"filename": state_path, "live": false}),
             running: false,
             saving: None,
             stop_heard: false,
@@ -165,14 +164,10 @@ impl Monitor {
     /// # Errors
     /// A [`QmpError`].
     pub fn stop_and_save(&mut self, after: AfterSave, gate: &StateGate) -> Result<(), QmpError> {
-        let arguments = match after {
-            AfterSave::RunOn => &self.save_arguments,
-            AfterSave::Stay => {
-                self.stop()?;
-                &self.save_stopped_arguments
-            }
-        };
-        self.saving = Some(self.orders.fire_and_forget(SAVE, arguments)?);
+        if after == AfterSave::Stay {
+            self.stop()?;
+        }
+        self.saving = Some(self.orders.fire_and_forget(SAVE, &self.save_arguments)?);
         self.wait_at(gate)?;
         // QEMU told first what it has met with while it stopped, and that it did.
         self.orders.pump()?;

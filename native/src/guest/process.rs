@@ -18,6 +18,7 @@ use serde_json::json;
 use self::network::receive;
 use crate::disk::{Disks, Others, Storage};
 use crate::guest::accel::Accel;
+use crate::guest::agent_port::AgentPort;
 use crate::guest::checks;
 use crate::guest::clock::{CapturedAt, GuestClock};
 use crate::guest::dirty::choice::Kind;
@@ -68,6 +69,7 @@ pub struct Guest {
     /// QEMU's control connections.
     pub monitor: Monitor,
     net: Interfaces<OwnedFd>,
+    agent: Option<AgentPort>,
     /// Its disks.
     pub disks: Disks,
     nvram: Option<NvramMemory>,
@@ -138,6 +140,7 @@ impl Guest {
             // Until a guest runs here, another host may write to them.
             disks.open(Others::Live)?;
         }
+        let agent = AgentPort::create(&spec.machine).map_err(call("socketpair"))?;
         let gate = StateGate::create().map_err(call("pipe2"))?;
         let clock = GuestClock::create(spec.time_catch_up_max()).map_err(call("memfd_create"))?;
         let started = Instant::now();
@@ -145,6 +148,7 @@ impl Guest {
         let parts = launch::Parts {
             ram: &ram_file,
             disks: &disks,
+            agent: agent.as_ref(),
             state: &gate,
             clock: &clock,
             output: &output,
@@ -164,7 +168,8 @@ impl Guest {
             child: launched.child,
             pidfd,
             monitor: launched.monitor.with_patience(patience),
-            net: Interfaces::new(launched.nets).map_err(call("epoll_create"))?,
+            net: network::gather(launched.nets, agent.as_ref()).map_err(call("epoll_create"))?,
+            agent,
             disks,
             nvram: None,
             ram_file,

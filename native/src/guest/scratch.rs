@@ -15,6 +15,7 @@ use std::thread;
 
 use crate::disk::Storage;
 use crate::guest::accel::Accel;
+use crate::guest::agent_port::AgentPort;
 use crate::guest::command::{Descriptors, Purpose};
 use crate::guest::error::{GuestError, call};
 use crate::guest::incoming::{Incoming, words};
@@ -63,6 +64,7 @@ impl Scratch {
         let disks = stores::disks(spec, &[], wake.clone())?;
         let (disk_sockets, qemu_disks) = disk_sockets(spec).map_err(call("socketpair"))?;
         let disk_ends = ends(&qemu_disks, &disks.sizes());
+        let agent = AgentPort::create(&spec.machine).map_err(call("socketpair"))?;
         let (talk, qemu_talk) = UnixStream::pair().map_err(call("socketpair"))?;
         let (orders, qemu_orders) = UnixStream::pair().map_err(call("socketpair"))?;
         let (incoming, qemu_incoming) = UnixStream::pair().map_err(call("socketpair"))?;
@@ -70,6 +72,7 @@ impl Scratch {
             ram: ram.as_fd().as_raw_fd(),
             nets: &net_numbers,
             disks: &disk_ends,
+            agent: agent.as_ref().map(AgentPort::qemu_descriptor),
             talk: qemu_talk.as_raw_fd(),
             orders: qemu_orders.as_raw_fd(),
             incoming: qemu_incoming.as_raw_fd(),
@@ -83,6 +86,7 @@ impl Scratch {
             qemu_incoming.as_fd(),
         ];
         inherit.extend(nets.iter().map(AsFd::as_fd));
+        inherit.extend(agent.iter().map(|port| port.qemu_end.as_fd()));
         inherit.extend(qemu_disks.iter().map(AsFd::as_fd));
         for (number, socket) in disk_sockets.into_iter().enumerate() {
             // The stores stay closed. QEMU gets their sizes and a placeholder for the UEFI variables.

@@ -100,6 +100,8 @@ pub trait Vm {
     fn offloads(&self, _interface: usize) -> u32 {
         0
     }
+    /// See [`Guest::discard_agent_input`].
+    fn discard_agent_input(&self) {}
     /// Stops the vCPUs and saves the device state.
     fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError>;
     /// Lets a guest that was saved run on, if it was to.
@@ -152,6 +154,10 @@ pub trait Vm {
     fn stopped_at(&self) -> Option<SystemTime>;
     /// Asks the guest to power itself off, as the button of a machine does. It may not listen.
     fn press_power_button(&mut self) -> Result<(), GuestError>;
+    /// Resets the paused machine. Called only after [`GuestEvent::Panicked`].
+    fn reset(&mut self) -> Result<(), GuestError> {
+        Ok(())
+    }
     /// See [`Guest::run_state`].
     fn run_state(&mut self) -> Result<RunState, GuestError>;
     /// See [`Guest::knock`].
@@ -292,6 +298,16 @@ impl Vm for Guest {
 
     fn press_power_button(&mut self) -> Result<(), GuestError> {
         Self::press_power_button(self)
+    }
+
+    fn reset(&mut self) -> Result<(), GuestError> {
+        self.monitor
+            .execute("system_reset", &serde_json::Value::Null)?;
+        Ok(())
+    }
+
+    fn discard_agent_input(&self) {
+        Self::discard_agent_input(self);
     }
 
     fn run_state(&mut self) -> Result<RunState, GuestError> {

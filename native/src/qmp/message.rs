@@ -14,6 +14,12 @@ pub enum GuestEvent {
     PoweredOff,
     /// The machine was reset; it runs on by itself.
     Reset,
+    /// The watchdog expired.
+    Watchdog,
+    /// The guest reported a panic, and QEMU is pausing it.
+    Panicked,
+    /// The guest reported a panic that it handles itself, with a crash kernel.
+    CrashLoaded,
     /// The vCPUs stand still since this time of the host's clock (since 1970).
     Stopped(Duration),
     /// The vCPUs run again since this time of the host's clock (since 1970).
@@ -130,6 +136,9 @@ fn event(
         "STOP" => at.map(GuestEvent::Stopped),
         "RESUME" => at.map(GuestEvent::Resumed),
         "RESET" => Some(GuestEvent::Reset),
+        "WATCHDOG" => Some(GuestEvent::Watchdog),
+        "GUEST_PANICKED" => Some(GuestEvent::Panicked),
+        "GUEST_CRASHLOADED" => Some(GuestEvent::CrashLoaded),
         "MIGRATION" => {
             let told: Telling<Migration<'_>> = serde_json::from_slice(line)?;
             match &*told.data.status {

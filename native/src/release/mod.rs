@@ -1,7 +1,11 @@
 //! The only way out: packets reach the world here, and only for one who can show a permit.
 
+mod guest_agent;
+mod host_device;
 mod outlet;
 mod permit;
 
+pub use guest_agent::AgentServer;
+pub use host_device::HostDevice;
 pub use outlet::{Device, Outlet};
 pub use permit::{Acked, Awaited, PeerOutdated, Promoted, Solo};

@@ -5,8 +5,6 @@ use std::os::fd::{AsFd, BorrowedFd};
 
 use super::permit::{Acked, Promoted, Solo};
 use crate::hold::{Hold, PacketLog};
-use crate::interfaces::Interfaces;
-use crate::sys::interface::Tap;
 
 /// What carries packets ([`crate::interfaces`]): a TAP device for each interface, or a simulated one. Neither call blocks.
 pub trait Device {
@@ -31,31 +29,6 @@ pub trait Device {
     /// Whatever the device reports.
     fn set_offloads(&self, _offloads: &dyn Fn(usize) -> u32) -> io::Result<()> {
         Ok(())
-    }
-}
-
-impl Device for Interfaces<Tap> {
-    fn name(&self, packet: &[u8]) -> &str {
-        let tap = self.address(packet).map(|(tap, _)| tap);
-        tap.unwrap_or(self.first()).name()
-    }
-
-    fn send(&self, packet: &[u8]) -> io::Result<()> {
-        match self.address(packet) {
-            Some((tap, frame)) => tap.send(frame),
-            // The greeting has seen that both hosts have the same interfaces.
-            None => Err(io::ErrorKind::NotFound.into()),
-        }
-    }
-
-    fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
-        self.receive(into, Tap::receive)
-    }
-
-    fn set_offloads(&self, offloads: &dyn Fn(usize) -> u32) -> io::Result<()> {
-        self.iter()
-            .enumerate()
-            .try_for_each(|(number, tap)| tap.set_offloads(offloads(number)))
     }
 }
 

@@ -256,12 +256,16 @@ impl<P: Ports> Engine<P> {
 
 /// Answers whether QEMU finds its guest well. That it answers at all says the most.
 fn check_guest<V: Vm>(guest: &mut V, reply: ReplyHandle) -> Result<(), Fatal> {
-    match guest.run_state()? {
+    report_run_state(guest.run_state()?, reply);
+    Ok(())
+}
+
+fn report_run_state(state: RunState, reply: ReplyHandle) {
+    match state {
         RunState::Sound => reply.ok(OkBody::Empty),
         RunState::Broken(word) => reply.error(
             ErrorCode::GuestBroken,
             format!("QEMU has stopped the guest for good ({word}): see its log"),
         ),
     }
-    Ok(())
 }

@@ -55,6 +55,9 @@ pub trait Ports {
         measures: Measures,
     ) -> Result<Self::Successor, GuestError>;
 
+    /// Asks the guest agent to power the guest off. Called only if the machine has the channel.
+    fn request_agent_shutdown(&self) {}
+
     /// Makes `bridge` forget behind which of its ports which address is.
     ///
     /// # Errors

@@ -83,6 +83,8 @@ pub enum Command {
     },
     /// Ask the guest to power itself off.
     PressPowerButton {},
+    /// Ask the guest agent to power the guest off. If that fails, press the power button.
+    AgentShutdown {},
     /// End the guest as if it had powered itself off: no replica of it goes on.
     EndGuest {},
     /// Ask QEMU how the guest is; an answer without an error says that it is well.

@@ -38,6 +38,14 @@ pub fn options(
     if let Some(video) = &machine.video {
         list.push(("-device", video_device(video)));
     }
+    if let (Some(agent), Some(socket)) = (&machine.guest_agent, fds.agent) {
+        list.push(("-chardev", format!("socket,id=guest-agent,fd={socket}")));
+        let port = format!("virtserialport,chardev=guest-agent{}", agent.properties);
+        list.push(("-device", port));
+    }
+    if let Some(action) = machine.on_watchdog {
+        list.push(("-action", format!("watchdog={}", action.qemu_name())));
+    }
     if machine.vnc.is_some() {
         // Where it listens it is told when the guest runs here: the other host's QEMU has nothing to show.
         list.push(("-vnc", "none".to_owned()));

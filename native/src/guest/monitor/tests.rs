@@ -74,7 +74,7 @@ fn a_power_off_that_comes_while_the_state_is_saved_is_known_when_it_is() {
     monitor.finish_save(None).expect("whole");
     drop(monitor);
     let (heard, _) = qemu.join().expect("qemu");
-    let save = r#"{"execute":"xen-save-devices-state","arguments":{"filename":"9"}}"#;
+    let save = r#"{"execute":"xen-save-devices-state","arguments":{"filename":"9","live":false}}"#;
     let wanted = [r#"{"execute":"cont"}"#, save];
     assert_eq!(heard[1..], wanted);
 }

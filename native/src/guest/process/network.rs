@@ -2,10 +2,12 @@
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::net::UnixStream;
 
 use rustix::net::{RecvFlags, SendFlags};
 
 use super::Guest;
+use crate::guest::agent_port::AgentPort;
 use crate::interfaces::Interfaces;
 
 impl Guest {
@@ -41,6 +43,18 @@ impl Guest {
         }
     }
 
+    /// The socket that carries input to the guest agent, if the machine has the channel.
+    pub fn agent_port(&self) -> Option<&UnixStream> {
+        self.agent.as_ref().map(|port| &port.engine_end)
+    }
+
+    /// Discards the input for the guest agent that QEMU has not read yet.
+    pub fn discard_agent_input(&self) {
+        if let Some(port) = &self.agent {
+            port.discard_input();
+        }
+    }
+
     /// Whether QEMU has taken enough of the packets that it was given.
     pub fn has_room(&self) -> bool {
         self.net.has_room()
@@ -50,6 +64,15 @@ impl Guest {
     pub fn offloads(&self, interface: usize) -> u32 {
         self.clock.page().offloads(interface)
     }
+}
+
+/// Combines the output of the NICs and of the guest agent channel into one packet stream.
+pub(super) fn gather(
+    nets: Vec<OwnedFd>,
+    agent: Option<&AgentPort>,
+) -> io::Result<Interfaces<OwnedFd>> {
+    let agent = agent.map(|port| port.engine_end.try_clone()).transpose()?;
+    Interfaces::with_agent(nets, agent.map(OwnedFd::from))
 }
 
 /// See [`Guest::receive`]; for whoever has the rest of the guest in use.

@@ -122,6 +122,7 @@ impl<P: Ports> Primary<P> {
             policy: Policy::new(engine.tuning, engine.spec.epoch_bounds(), now),
             standing: Standing::default(),
             halt: None,
+            crash: None,
             last_acked: false,
             pause: None,
             stood_still_at: None,

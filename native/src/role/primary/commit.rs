@@ -131,6 +131,9 @@ impl<P: Ports> Primary<P> {
             // The last checkpoint: the guest does not run on here.
             self.halt.get_or_insert(Halt::Demoted);
         }
+        if self.halt.is_some() {
+            self.guest.discard_agent_input();
+        }
         // The guest has run through a baseline before.
         let is_first = fallback.is_some();
         let awaited = Awaited {
@@ -176,7 +179,9 @@ impl<P: Ports> Primary<P> {
             writes,
             fallback,
             // What the hold had no room for goes with one more.
-            last: self.halt.is_some() && (all_taken || makes(Fault::LastAlthoughOutputsWait)),
+            last: self.halt.is_some()
+                && !self.agent_may_send_more()
+                && (all_taken || makes(Fault::LastAlthoughOutputsWait)),
             begins_at: self
                 .link
                 .as_ref()
@@ -293,7 +298,11 @@ impl<P: Ports> Primary<P> {
     /// The guest is about to run again: how long it was paused is known when QEMU says since when. One that is to stand still for
     /// long has been stopped for something else.
     pub(super) fn time_pause(&mut self, paused_at: SystemTime, stopwatch: Stopwatch) {
-        if self.halt.is_none() && !self.standing.for_hold && !self.standing.for_freeze {
+        if self.halt.is_none()
+            && self.crash.is_none()
+            && !self.standing.for_hold
+            && !self.standing.for_freeze
+        {
             self.pause = Some((paused_at, stopwatch));
         }
     }

@@ -31,7 +31,9 @@ impl<P: Ports> Primary<P> {
         let paused_for = self.halt.map_or_else(|| self.standing.shown(), |_| None);
         let guest = match &self.mode {
             Mode::Ended => GuestState::Ended,
-            _ if self.halt.is_some() || paused_for.is_some() => GuestState::Paused,
+            _ if self.halt.is_some() || self.crash.is_some() || paused_for.is_some() => {
+                GuestState::Paused
+            }
             _ => GuestState::Running,
         };
         engine.show(Face {

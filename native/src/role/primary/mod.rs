@@ -16,10 +16,12 @@ mod calls;
 mod commit;
 mod connection;
 mod convergence;
+mod crash;
 mod demotion;
 mod encoding;
 mod ending;
 mod face;
+mod guest_agent;
 mod orders;
 mod packets;
 mod patience;
@@ -39,6 +41,7 @@ use self::baseline::Baseline;
 pub use self::beginning::{Beginning, Kept};
 use self::calls::Calls;
 use self::commit::InFlight;
+use self::crash::Crash;
 use self::demotion::Demotion;
 use self::encoding::Measured;
 use self::patience::Patience;
@@ -127,6 +130,8 @@ pub struct Primary<P: Ports> {
     standing: Standing,
     /// Why the guest is stopped for good, if it is.
     halt: Option<Halt>,
+    /// The watchdog timeout or panic that keeps the guest paused.
+    crash: Option<Crash>,
     /// The secondary has acknowledged the state in which the guest was stopped for good.
     last_acked: bool,
     /// When we asked for the stop whose end QEMU has not told yet, by the clock of QEMU's events, and what was done since.
@@ -193,6 +198,7 @@ impl<P: Ports> Primary<P> {
             self.guest.pump_events()?;
         }
         self.take_events(engine);
+        self.handle_crash(engine)?;
         if ready.orders
             && let Some(next) = self.obey(engine)?
         {
@@ -251,6 +257,11 @@ impl<P: Ports> Primary<P> {
                 }
                 GuestEvent::Resumed(at) => self.note_pause(engine, at),
                 GuestEvent::Reset => tracing::info!("the guest was reset"),
+                GuestEvent::Watchdog => self.note_watchdog(engine),
+                GuestEvent::Panicked => self.note_panic(engine),
+                GuestEvent::CrashLoaded => {
+                    tracing::warn!("the guest panicked and is starting its crash kernel")
+                }
                 GuestEvent::Loaded | GuestEvent::LoadFailed => {}
             }
         }

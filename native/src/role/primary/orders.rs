@@ -6,16 +6,22 @@ use super::demotion::Demotion;
 use super::{Engine, Fatal, Mode, Next, PeerCaller, Ports, Primary};
 use crate::control::{ErrorCode, OkBody, Order, OrderCommand, PromoteMode, ReplyHandle};
 use crate::disk::{Others, Storage, Writes};
-use crate::guest::Vm;
+use crate::guest::{RunState, Vm};
 use crate::link::Door;
 use crate::link::LinkError;
 use crate::release::{PeerOutdated, Promoted, Solo};
 use crate::report;
 use crate::role::admission::{Ourselves, identify};
-use crate::role::check_guest;
+use crate::role::{check_guest, report_run_state};
 use crate::wire::RefuseCode;
 
 const IS_HERE: &str = "this engine holds the guest already";
+
+#[derive(Clone, Copy)]
+enum ShutdownMode {
+    Acpi,
+    Agent,
+}
 
 impl<P: Ports> Primary<P> {
     /// Serves everybody who has rung.
@@ -80,9 +86,19 @@ impl<P: Ports> Primary<P> {
                     self.show(engine);
                     reply.configured(configured);
                 }
-                OrderCommand::PressPowerButton => self.press_power_button(reply)?,
+                OrderCommand::PressPowerButton => {
+                    self.shut_down(engine, ShutdownMode::Acpi, reply)?
+                }
+                OrderCommand::AgentShutdown => {
+                    self.shut_down(engine, ShutdownMode::Agent, reply)?
+                }
                 OrderCommand::EndGuest => self.end_guest(engine, reply)?,
-                OrderCommand::CheckGuest => check_guest(&mut self.guest, reply)?,
+                OrderCommand::CheckGuest => match self.crash {
+                    Some(crash) => {
+                        report_run_state(RunState::Broken(crash.run_state.to_owned()), reply)
+                    }
+                    None => check_guest(&mut self.guest, reply)?,
+                },
                 OrderCommand::Stop => {
                     reply.ok(OkBody::Empty);
                     return Ok(Some(Next::Stopped));
@@ -144,13 +160,31 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    fn press_power_button(&mut self, reply: ReplyHandle) -> Result<(), Fatal> {
+    fn shut_down(
+        &mut self,
+        engine: &mut Engine<P>,
+        mode: ShutdownMode,
+        reply: ReplyHandle,
+    ) -> Result<(), Fatal> {
+        if self.crash.is_some() {
+            // The paused guest cannot react to a request.
+            return self.end_guest(engine, reply);
+        }
         if self.halt.is_some() || matches!(self.mode, Mode::Parked | Mode::Ended) {
             reply.error(ErrorCode::WrongRole, "the guest does not run here any more");
             return Ok(());
         }
         self.standing.leaves = true;
-        self.guest.press_power_button()?;
+        match (mode, &engine.spec.machine.guest_agent) {
+            (ShutdownMode::Agent, Some(_)) => engine.ports.request_agent_shutdown(),
+            (ShutdownMode::Agent, None) => {
+                tracing::warn!(
+                    "shutdown_mode is agent, but the domain XML has no guest agent channel; pressing the ACPI power button"
+                );
+                self.guest.press_power_button()?;
+            }
+            (ShutdownMode::Acpi, _) => self.guest.press_power_button()?,
+        }
         reply.ok(OkBody::Empty);
         Ok(())
     }
@@ -249,7 +283,9 @@ impl<P: Ports> Primary<P> {
             self.halt = None;
             self.standing.leaves = false;
             self.mode = Mode::Solo(Solo::promoted(Promoted::ordered(generation)));
-            self.guest.resume()?;
+            if self.crash.is_none() {
+                self.guest.resume()?;
+            }
             self.show(engine);
             reply.promoted(PromoteMode::Hot);
         }

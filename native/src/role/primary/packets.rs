@@ -8,6 +8,7 @@ use crate::clock::Clock;
 use crate::fault::{Fault, makes};
 use crate::guest::{GuestError, Vm};
 use crate::hold::Hold;
+use crate::interfaces::agent_bytes;
 use crate::limits::{
     GIVEN_AT_ONCE_BYTES, HEARTBEAT, MIRRORED_INPUTS_MAX_BYTES, MIRRORED_PACKET_MAX_BYTES,
     MIRRORING_BACKLOG_MAX_BYTES, NET_SOCKET_BYTES, PACKETS_PER_TURN, ROOM_LOOK,
@@ -54,6 +55,15 @@ impl<P: Ports> Primary<P> {
         };
         self.count_outputs(engine, before);
         Ok(all_taken)
+    }
+
+    /// Whether the sealed epoch contains guest agent output. QEMU continues a blocked write to the channel even while the guest is
+    /// stopped, and that modifies guest RAM. Such an epoch therefore cannot be the final one.
+    pub(super) fn agent_may_send_more(&self) -> bool {
+        self.hold
+            .sealed()
+            .iter()
+            .any(|packet| agent_bytes(packet).is_some())
     }
 
     fn count_outputs(&mut self, engine: &Engine<P>, before: usize) {

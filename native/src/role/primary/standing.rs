@@ -241,7 +241,10 @@ impl<P: Ports> Primary<P> {
     pub(super) fn run_on(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         let goes_on = self.halt.is_none() || makes(Fault::RunOnAlthoughHalted);
         if goes_on && !self.standing.still() {
-            self.guest.resume()?;
+            // Checkpoints of a crashed guest continue at the normal rate.
+            if self.crash.is_none() {
+                self.guest.resume()?;
+            }
             self.policy.resumed(engine.now());
         }
         Ok(())

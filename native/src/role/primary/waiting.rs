@@ -25,6 +25,7 @@ impl Primary<Host> {
     /// [`Fatal`] if the guest is lost.
     pub fn run(mut self, engine: &mut Engine<Host>) -> Result<Next<Host>, Fatal> {
         let outcome = self.live(engine);
+        engine.ports.agent.borrow_mut().close();
         engine.handle_memory();
         let fatal = match outcome {
             Ok(next @ Next::Replica(_)) => {
@@ -51,6 +52,7 @@ impl Primary<Host> {
         let mut alertness = Alertness::new(engine.spec.limits.wake_latency_us, Instant::now());
         let mut apart = None;
         loop {
+            self.update_agent(engine)?;
             let ready = self.wait(engine)?;
             if let Some(next) = self.turn(engine, ready)? {
                 return Ok(next);
@@ -92,7 +94,9 @@ impl Primary<Host> {
         let net = (!self.hold.is_full()).then(|| self.guest.net());
         let world = (!self.inputs_wait()).then(|| engine.outlet.as_fd());
         let wake = &engine.ports.wake;
-        let [link, guest, world, orders, news, death] = host::wait(
+        let mut agent = engine.ports.agent.borrow_mut();
+        let [client, port] = agent.interests(self.agent_port());
+        let [link, guest, world, orders, news, death, client, port] = host::wait(
             wake,
             [
                 (
@@ -104,9 +108,14 @@ impl Primary<Host> {
                 (Some(wake.as_fd()), PollFlags::IN),
                 (Some(self.guest.monitor.as_fd()), PollFlags::IN),
                 (Some(self.guest.pidfd()), PollFlags::IN),
+                client,
+                port,
             ],
             timeout,
         )?;
+        if client || port {
+            agent.serve(self.agent_port());
+        }
         if orders {
             wake.hush();
         }

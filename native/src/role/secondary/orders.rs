@@ -57,6 +57,7 @@ impl<P: Ports> Secondary<P> {
             | OrderCommand::EnterSolo { .. }
             | OrderCommand::AdmitReplica { .. }
             | OrderCommand::PressPowerButton
+            | OrderCommand::AgentShutdown
             | OrderCommand::EndGuest
             | OrderCommand::RestartStatistics => order.reply.error(
                 ErrorCode::WrongRole,
