@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use kemari_engine::interfaces::frame_of;
+use kemari_engine::interfaces::{agent_bytes, frame_of};
 use kemari_engine::wire::Packets;
 
 use super::GUEST_MACS;
@@ -18,6 +18,7 @@ impl Outputs {
     /// The payload of an `Outputs` frame was carried.
     pub fn sent(&mut self, epoch: u64, payload: &[u8]) {
         let packets = Packets::decode(payload).expect("the primary's");
+        let packets = packets.filter(|packet| agent_bytes(packet).is_none());
         self.waiting
             .extend(packets.map(|packet| (epoch, ethernet(packet).to_vec())));
     }
