@@ -11,6 +11,7 @@ import { absenceError, engineLives } from './absence.js';
 import { endHungSupervisor, reviveSupervisor } from './await-supervisor.js';
 import { contextOf, wasStarted } from './context.js';
 import { isForced } from './force-stop.js';
+import { withShutdownMode } from './shutdown-mode.js';
 
 /** A guest that is dead is demoted: saying so is what lets Pacemaker promote the other node at once. */
 export async function demote(env: Environment): Promise<number> {
@@ -47,5 +48,7 @@ async function order(env: Environment, paths: ResourcePaths, deadline: number): 
   const shutdown_ms = isForced(env)
     ? 0
     : Math.max(timeout_ms - limits.end_guest_reserve_ms, Math.floor(timeout_ms / 2));
-  await askSupervisor(paths.supervisor_socket, { command: 'demote', timeout_ms, shutdown_ms }, left);
+  await withShutdownMode(env, (mode) =>
+    askSupervisor(paths.supervisor_socket, { command: 'demote', timeout_ms, shutdown_ms, ...mode }, left),
+  );
 }

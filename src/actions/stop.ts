@@ -17,6 +17,7 @@ import { pathsIfStartable, wasStarted } from './context.js';
 import { isForced } from './force-stop.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
+import { shutdownMode, withShutdownMode } from './shutdown-mode.js';
 import { startSettler } from './state-process.js';
 import { tellDisk } from './tell-disk.js';
 
@@ -37,7 +38,7 @@ export async function stop(env: Environment): Promise<number> {
   try {
     await stopInOrder(paths, env, plan, began);
   } catch {
-    if (!isForced(env)) await powerOffAlone(paths, began + plan.orderly_until_ms).catch(() => undefined);
+    if (!isForced(env)) await powerOffAlone(paths, env, began + plan.orderly_until_ms).catch(() => undefined);
     await stopAlone(paths, env, began + plan.kill_at_ms).catch((error: unknown) => {
       writeAll(2, `stop goes on without an orderly end of the engine: ${messageOf(error)}\n`);
     });
@@ -57,7 +58,9 @@ async function stopInOrder(
   await awake(paths, env, plan.revive_ms);
   const left = began + plan.orderly_until_ms - monotonic();
   const shutdown_ms = isForced(env) ? 0 : shutdownTime(plan, left);
-  await askSupervisor(paths.supervisor_socket, { command: 'stop', shutdown_ms }, left);
+  await withShutdownMode(env, (mode) =>
+    askSupervisor(paths.supervisor_socket, { command: 'stop', shutdown_ms, ...mode }, left),
+  );
   const { supervisor } = await readProcessRecord(paths);
   if (supervisor)
     await awaitEnd([supervisor], Math.min(limits.status_ms, began + plan.kill_at_ms - monotonic()));
@@ -79,11 +82,11 @@ async function awake(paths: ResourcePaths, env: Environment, budgetMs: number): 
 }
 
 /** Without a supervisor: a guest whose engine answers still ends in order, if there is time. */
-async function powerOffAlone(paths: ResourcePaths, deadline: number): Promise<void> {
+async function powerOffAlone(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
   const left = deadline - monotonic();
   if (left < limits.shutdown_least_ms) return;
   const asked = withEngine(paths.engine_socket, async (engine) => {
-    if (await askToPowerOff(engine)) await hasPoweredOff(engine, deadline);
+    if (await askToPowerOff(engine, shutdownMode(env))) await hasPoweredOff(engine, deadline);
   });
   await bounded('the end of the guest', asked, left);
 }

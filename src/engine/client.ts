@@ -145,6 +145,11 @@ export class EngineClient {
     await this.#ask({ command: 'press-power-button' }, emptyReply, limits.engine_command_ms);
   }
 
+  /** Requests a shutdown through the guest agent. The engine falls back to the power button. */
+  async agentShutdown(): Promise<void> {
+    await this.#ask({ command: 'agent-shutdown' }, emptyReply, limits.engine_command_ms);
+  }
+
   /** Ends the guest as if it had powered itself off: no replica of it goes on. Its state becomes `ended` some time later. */
   async endGuest(): Promise<void> {
     await this.#ask({ command: 'end-guest' }, emptyReply, limits.engine_command_ms);

@@ -180,6 +180,7 @@ export const engineRequest = v.variant('command', [
   v.strictObject({ ...command('configure'), tuning: tuningChange }),
   v.strictObject({ ...command('log-level'), level: v.picklist(logLevels) }),
   v.strictObject(command('press-power-button')),
+  v.strictObject(command('agent-shutdown')),
   v.strictObject(command('end-guest')),
   v.strictObject(command('check-guest')),
   v.strictObject(command('stop')),

@@ -1,26 +1,44 @@
-// A guest that is asked to power itself off, as the button of a machine does.
+// Graceful shutdown of a guest, by ACPI or through the guest agent.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
+import { EngineRefusal } from './client.js';
 import { standsFrozen, type EngineState, type EngineStatus, type TuningChange } from './messages.js';
 
-/** Whoever can be told what to do with the guest. */
+export type ShutdownMode = 'acpi' | 'agent';
+
+/** The engine commands that a shutdown needs. */
 export interface GuestOwner {
   status(): Promise<EngineStatus>;
   configure(change: TuningChange): Promise<void>;
   pressPowerButton(): Promise<void>;
+  agentShutdown(): Promise<void>;
 }
 
 /** The guest runs here. */
 const RUNNING: readonly EngineState[] = ['solo', 'syncing', 'protected', 'frozen'];
 
+/** Sends the shutdown request and does not wait for the guest. */
+export async function requestShutdown(
+  owner: Pick<GuestOwner, 'pressPowerButton' | 'agentShutdown'>,
+  mode: ShutdownMode,
+): Promise<void> {
+  try {
+    await (mode === 'agent' ? owner.agentShutdown() : owner.pressPowerButton());
+  } catch (error) {
+    // An engine of an older release does not know agent-shutdown.
+    if (!(error instanceof EngineRefusal) || error.engine_code !== 'bad-request') throw error;
+    await owner.pressPowerButton();
+  }
+}
+
 /** Asks a guest that runs here. @returns false if none does */
-export async function askToPowerOff(owner: GuestOwner): Promise<boolean> {
+export async function askToPowerOff(owner: GuestOwner, mode: ShutdownMode): Promise<boolean> {
   const engine = await owner.status();
   if (!RUNNING.includes(engine.state)) return false;
   // One that is paused because nobody acknowledges its outputs would not hear it.
   if (standsFrozen(engine)) await owner.configure({ freeze_timeout_ms: 0, commit: 'pipelined' });
-  await owner.pressPowerButton();
+  await requestShutdown(owner, mode);
   return true;
 }
 

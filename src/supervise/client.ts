@@ -2,13 +2,19 @@ import { LineChannel } from '../common/line-channel.js';
 import type { LogLevel } from '../common/log-level.js';
 import type { Message } from '../common/message.js';
 import type { Tuning } from '../common/tuning.js';
+import type { ShutdownMode } from '../engine/power-off.js';
 import { readAnswer, readStatus, type SupervisorStatus } from './read-status.js';
 
 type Command =
   | { readonly command: 'ping' | 'status' | 'fencing' }
-  | { readonly command: 'stop'; readonly shutdown_ms: number }
+  | { readonly command: 'stop'; readonly shutdown_ms: number; readonly shutdown_mode?: ShutdownMode }
   | { readonly command: 'promote' | 'check'; readonly timeout_ms: number }
-  | { readonly command: 'demote'; readonly timeout_ms: number; readonly shutdown_ms: number }
+  | {
+      readonly command: 'demote';
+      readonly timeout_ms: number;
+      readonly shutdown_ms: number;
+      readonly shutdown_mode?: ShutdownMode;
+    }
   | { readonly command: 'health'; readonly sick: string | null }
   | { readonly command: 'host'; readonly trouble: string | null }
   | { readonly command: 'unheeded'; readonly why: string }

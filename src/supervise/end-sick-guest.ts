@@ -4,10 +4,12 @@ import { monotonic } from '../common/clock.js';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
+import { requestShutdown, type ShutdownMode } from '../engine/power-off.js';
 import type { EngineSession } from './engine-session.js';
 
-/** Until when. */
+/** How to stop an unhealthy guest, and the deadlines. */
 export interface EndOfGuest {
+  readonly mode: ShutdownMode;
   /** It may power itself off. */
   readonly shutdown: number;
   /** It has ended, one way or the other. */
@@ -23,11 +25,11 @@ export interface EndOfGuest {
 export async function endSickGuest(
   session: EngineSession,
   log: Logger,
-  { shutdown, end }: EndOfGuest,
+  { mode, shutdown, end }: EndOfGuest,
 ): Promise<EngineStatus | undefined> {
   try {
     if (monotonic() < shutdown) {
-      await session.pressPowerButton();
+      await requestShutdown(session, mode);
       const ended = await awaitEnded(session, shutdown);
       if (ended) return ended;
       log.warn('the sick guest did not power itself off in time: it is ended like by a power cut');

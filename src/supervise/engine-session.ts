@@ -144,6 +144,10 @@ export class EngineSession {
     return this.#run((engine) => engine.pressPowerButton());
   }
 
+  agentShutdown(): Promise<void> {
+    return this.#run((engine) => engine.agentShutdown());
+  }
+
   /** Ends the guest as if it had powered itself off. */
   endGuest(): Promise<void> {
     return this.#run((engine) => engine.endGuest());

@@ -5,6 +5,10 @@ import { tuning } from '../common/tuning.js';
 
 /** supervisor.sock, version 1: what the actions of the same installation ask. */
 const timeout = v.pipe(v.number(), v.integer(), v.minValue(1));
+const shutdown = {
+  shutdown_ms: v.pipe(v.number(), v.integer(), v.minValue(0)),
+  shutdown_mode: v.optional(v.picklist(['acpi', 'agent'])),
+};
 const envelope = { v: v.literal(1), id: v.pipe(v.number(), v.integer()) };
 
 export const supervisorRequest = v.variant('command', [
@@ -18,7 +22,7 @@ export const supervisorRequest = v.variant('command', [
     ...envelope,
     command: v.literal('demote'),
     timeout_ms: timeout,
-    shutdown_ms: v.pipe(v.number(), v.integer(), v.minValue(0)),
+    ...shutdown,
   }),
   /** What is known of the other node, and what follows from it. */
   v.strictObject({ ...envelope, command: v.literal('fencing') }),
@@ -53,7 +57,7 @@ export const supervisorRequest = v.variant('command', [
   v.strictObject({
     ...envelope,
     command: v.literal('stop'),
-    shutdown_ms: v.pipe(v.number(), v.integer(), v.minValue(0)),
+    ...shutdown,
   }),
 ]);
 export type SupervisorRequest = v.InferOutput<typeof supervisorRequest>;

@@ -77,7 +77,7 @@ async function perform(supervisor: Supervisor, request: SupervisorRequest): Prom
     case 'promote':
       return { promoted: await supervisor.promote(request.timeout_ms) };
     case 'demote':
-      await supervisor.demote(request.timeout_ms, request.shutdown_ms);
+      await supervisor.demote(request.timeout_ms, request.shutdown_ms, request.shutdown_mode ?? 'acpi');
       return {};
     case 'fencing':
       return { ...(await supervisor.fencing()) };
@@ -97,7 +97,7 @@ async function perform(supervisor: Supervisor, request: SupervisorRequest): Prom
       await supervisor.reload(request);
       return {};
     case 'stop':
-      await supervisor.stop(request.shutdown_ms);
+      await supervisor.stop(request.shutdown_ms, request.shutdown_mode ?? 'acpi');
       return {};
   }
 }

@@ -3,7 +3,7 @@ import { monotonic } from '../common/clock.js';
 import { messageOf } from '../common/error.js';
 import { EngineRefusal } from '../engine/client.js';
 import type { EngineState, EngineStatus } from '../engine/messages.js';
-import { askToPowerOff, hasPoweredOff } from '../engine/power-off.js';
+import { askToPowerOff, hasPoweredOff, type ShutdownMode } from '../engine/power-off.js';
 import { nextGeneration } from './decide-promotion.js';
 import type { EngineSession } from './engine-session.js';
 import { goOnHere } from './go-on-here.js';
@@ -16,9 +16,9 @@ import type { Ledger } from './ledger.js';
 const HERE_ALONE: readonly EngineState[] = ['parked', 'handed-over'];
 
 /** Asks a guest that runs here to power itself off, and nothing else. @returns whether it was asked */
-export async function askEarly(session: EngineSession, log: Logger): Promise<boolean> {
+export async function askEarly(session: EngineSession, log: Logger, mode: ShutdownMode): Promise<boolean> {
   try {
-    const isAsked = await askToPowerOff(session);
+    const isAsked = await askToPowerOff(session, mode);
     if (isAsked) log.info('the guest has been asked to power itself off, beside what is under way');
     return isAsked;
   } catch (error) {
@@ -43,6 +43,7 @@ export async function shutDownGuest(
   { ledger, log, hasLeft }: ShutdownParts,
   deadline: number,
   isAsked: boolean,
+  mode: ShutdownMode = 'acpi',
 ): Promise<void> {
   try {
     const engine = await session.status();
@@ -57,7 +58,7 @@ export async function shutDownGuest(
       });
     }
     if (!isAsked) {
-      if (!(await askToPowerOff(session))) return;
+      if (!(await askToPowerOff(session, mode))) return;
       log.info('the guest has been asked to power itself off');
     }
     // Pacemaker stops both nodes at the same time: what the guest says last waits for nobody who has gone.

@@ -1,5 +1,6 @@
 import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
+import type { ShutdownMode } from '../engine/power-off.js';
 import type { LocalEngine } from './local-engine.js';
 import type { Mailbox } from './mailbox.js';
 import type { PublisherParts } from './publisher.js';
@@ -42,15 +43,15 @@ export class Stopper {
    * Ends engine and guest in order if they take it, by SIGKILL if not: a guest whose only copy is here is asked to power
    * itself off first, for `shutdownMs`. Never fails for the disk's or cluster's sake. Who asks later waits for the same end.
    */
-  stop(shutdownMs: number): Promise<void> {
-    this.#stopped ??= this.#stop(shutdownMs).catch((error: unknown) => {
+  stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
+    this.#stopped ??= this.#stop(shutdownMs, mode).catch((error: unknown) => {
       this.#stopped = undefined;
       throw error;
     });
     return this.#stopped;
   }
 
-  #stop(shutdownMs: number): Promise<void> {
+  #stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
     const deadline = monotonic() + shutdownMs;
     // What an earlier stop does is no command to be given up for this one.
     if (!this.#isWanted) this.#local.session?.abandonCommand();
@@ -60,7 +61,8 @@ export class Stopper {
     let asked = Promise.resolve(false);
     const early = setTimeout(() => {
       const { session } = this.#local;
-      if (this.#node.isRunning() && session && shutdownMs > 0) asked = askEarly(session, this.#parts.log);
+      if (this.#node.isRunning() && session && shutdownMs > 0)
+        asked = askEarly(session, this.#parts.log, mode);
     }, limits.patience_ms);
     return this.#mailbox.run(async () => {
       clearTimeout(early);
@@ -70,7 +72,7 @@ export class Stopper {
       if (session) {
         if (shutdownMs > 0 && !wasLost) {
           const { hasLeft } = this.#node;
-          await shutDownGuest(session, { ...this.#parts, hasLeft }, deadline, isAsked);
+          await shutDownGuest(session, { ...this.#parts, hasLeft }, deadline, isAsked, mode);
         }
         const { survivors, in_order } = await stopEngine(session, this.#parts, this.#local);
         if (in_order) this.#local.noteAnswered();

@@ -3,6 +3,7 @@ import type { EngineStatus } from '../engine/messages.js';
 import { AgentError, messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { forgetDegraded } from '../pacemaker/degraded-monitors.js';
+import type { ShutdownMode } from '../engine/power-off.js';
 import { decideMonitor, type MonitorVerdict, type Phase } from './decide-monitor.js';
 import { Demoter } from './demoter.js';
 import { describe } from './describe.js';
@@ -207,9 +208,9 @@ export class Supervisor {
   }
 
   /** `shutdownMs`: how long a guest that is not handed over, as one that is sick, has to power itself off. */
-  demote(timeoutMs: number, shutdownMs: number): Promise<void> {
+  demote(timeoutMs: number, shutdownMs: number, mode: ShutdownMode): Promise<void> {
     const now = monotonic();
-    return this.#demoter.demote({ shutdown: now + shutdownMs, end: now + timeoutMs });
+    return this.#demoter.demote({ mode, shutdown: now + shutdownMs, end: now + timeoutMs });
   }
 
   async #beginDemotion(): Promise<EngineSession | undefined> {
@@ -259,8 +260,8 @@ export class Supervisor {
   }
 
   /** See {@link Stopper.stop}. */
-  stop(shutdownMs: number): Promise<void> {
-    return this.#stopper.stop(shutdownMs);
+  stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
+    return this.#stopper.stop(shutdownMs, mode);
   }
 
   #beginStop(): boolean {

@@ -139,6 +139,10 @@ test('a sick guest fails its monitor, is ended on both nodes by the demote, and 
 test('a sick guest that hears no power button is ended all the same; with force_stop it is not asked', async () => {
   for (const [env, expected] of [
     [{ OCF_RESKEY_CRM_meta_timeout: '10000' }, ['press-power-button', 'end-guest']],
+    [
+      { OCF_RESKEY_CRM_meta_timeout: '10000', OCF_RESKEY_shutdown_mode: 'agent' },
+      ['agent-shutdown', 'end-guest'],
+    ],
     [{ OCF_RESKEY_force_stop: 'true' }, ['end-guest']],
   ] as const) {
     const host = await started(protectedPrimary, { deaf: true });

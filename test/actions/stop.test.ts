@@ -62,6 +62,17 @@ async function unsupervised(flock: string): Promise<Host> {
   return host;
 }
 
+test('shutdown_mode=agent uses the guest agent, with and without a supervisor', async () => {
+  const supervised = await Host.create({ status: protectedPrimary });
+  await supervised.run('start');
+  await supervised.awaitScore('10000');
+  for (const host of [supervised, await unsupervised('#!/bin/sh\nexit 1\n')]) {
+    const env = { OCF_RESKEY_shutdown_mode: 'agent', OCF_RESKEY_CRM_meta_timeout: '60000' };
+    expect(await host.run('stop', env)).toMatchObject({ code: 0 });
+    expect(await orders(host)).toEqual(['agent-shutdown', 'stop']);
+  }
+});
+
 test('a guest ends in order although no supervisor can be started', async () => {
   const host = await unsupervised('#!/bin/sh\nexit 1\n');
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '60000' })).toMatchObject({ code: 0 });
