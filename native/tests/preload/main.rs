@@ -32,41 +32,39 @@ fn main() {
     if arguments.iter().any(|argument| argument == "--list") {
         return;
     }
-    match arguments.get(1).map(String::as_str) {
-        Some("child") => child(&arguments[2]),
-        _ => {
-            let tests = [
-                (
-                    "a guest that stood still goes on as if it had not",
-                    stopped_and_started as fn(),
-                ),
-                (
-                    "a bound of nothing gives nothing back",
-                    nothing_is_given_back,
-                ),
-                ("a crash is a crash", crashes),
-                (
-                    "the first UDP socket is the one that was handed over",
-                    first_udp_socket,
-                ),
-                (
-                    "a socket is a TAP device that takes unfinished packets",
-                    tap_device,
-                ),
-                (
-                    "kvmclock and the TSC of a loaded state are set forward",
-                    kvm,
-                ),
-            ];
-            // Name the threads and print the summary as the standard harness does; `skip` and the test runner rely on both.
-            for (name, test) in tests {
-                let thread = thread::Builder::new().name(name.to_owned()).spawn(test);
-                thread.expect("spawn the test thread").join().expect(name);
-                println!("test {name} ... ok");
-            }
-            println!("test result: ok. {} passed; 0 failed", tests.len());
-        }
+    if arguments.get(1).is_some_and(|word| word == "child") {
+        return child(&arguments[2]);
     }
+    let tests = [
+        (
+            "a guest that stood still goes on as if it had not",
+            stopped_and_started as fn(),
+        ),
+        (
+            "a bound of nothing gives nothing back",
+            nothing_is_given_back,
+        ),
+        ("a crash is a crash", crashes),
+        (
+            "the first UDP socket is the one that was handed over",
+            first_udp_socket,
+        ),
+        (
+            "a socket is a TAP device that takes unfinished packets",
+            tap_device,
+        ),
+        (
+            "kvmclock and the TSC of a loaded state are set forward",
+            kvm,
+        ),
+    ];
+    // Name the threads and print the summary as the standard harness does; `skip` and the test runner rely on both.
+    for (name, test) in tests {
+        let thread = thread::Builder::new().name(name.to_owned()).spawn(test);
+        thread.expect("spawn the test thread").join().expect(name);
+        println!("test {name} ... ok");
+    }
+    println!("test result: ok. {} passed; 0 failed", tests.len());
 }
 
 fn child(scenario: &str) {
