@@ -1,16 +1,16 @@
-import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, symlink } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { Host } from '../fixtures/host.js';
+import { testWith } from '../fixtures/prerequisites.js';
 
 const executable = fileURLToPath(new URL('../../dist/kemari', import.meta.url));
 
 // `npm run build` comes before every test command; a developer's quick run may go without.
-test.runIf(existsSync(executable))(
+testWith(executable)(
   'the executable runs as Pacemaker runs it: by a link, with nothing around it',
   async () => {
     const folder = await mkdtemp('/tmp/kemari-executable-');
@@ -29,8 +29,7 @@ test.runIf(existsSync(executable))(
     const probe = await run(['monitor'], { OCF_RESOURCE_INSTANCE: 'vm1', KEMARI_RUN_DIR: folder });
     expect(probe).toMatchObject({ exitCode: 7, stdout: '', stderr: '' });
     const help = await run(['--help']);
-    for (const word of ['promote', 'kemari status', 'man ocf_kemari_vm'])
-      expect(help.stdout).toContain(word);
+    for (const word of ['promote', 'kemari status', 'man ocf_kemari_vm']) expect(help.stdout).toContain(word);
   },
 );
 
@@ -70,7 +69,7 @@ async function evaluated(command: string): Promise<string[]> {
   return [...scripts].sort();
 }
 
-test.runIf(existsSync(executable))(
+testWith(executable)(
   'what Pacemaker runs all the time evaluates the small file of the executable alone',
   async () => {
     expect(await evaluated('monitor')).toEqual(['kemari.cjs']);
@@ -79,7 +78,7 @@ test.runIf(existsSync(executable))(
   },
 );
 
-test.runIf(existsSync(executable))('what the executable writes to the log is lines of JSON', async () => {
+testWith(executable)('what the executable writes to the log is lines of JSON', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   const run = (action: string) =>
     execa(executable, [action], { extendEnv: false, env: host.env, reject: false });

@@ -1,15 +1,15 @@
-import { existsSync } from 'node:fs';
 import { execa } from 'execa';
 import { describe, expect, inject, test } from 'vitest';
 import { commands } from '../../src/cli/commands.js';
 import { parameterList } from '../../src/pacemaker/parameters.js';
+import { testWith } from '../fixtures/prerequisites.js';
 
 async function page(name: string): Promise<string> {
   return (await execa(process.execPath, [inject('kemari'), 'man', name])).stdout;
 }
 
 describe.each(['agent', 'program'])('the manual page of the %s', (name) => {
-  test.runIf(existsSync('/usr/bin/groff'))('is taken by groff without a warning', async () => {
+  testWith('/usr/bin/groff')('is taken by groff without a warning', async () => {
     const input = `${await page(name)}\n`;
     const shown = await execa('groff', ['-man', '-ww', '-Tutf8', '-rLL=100n', '-'], { input, reject: false });
     expect(shown).toMatchObject({ exitCode: 0, stderr: '' });
