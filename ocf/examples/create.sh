@@ -1,12 +1,14 @@
 #!/bin/sh
-# Creates the resource of vm1.xml on a running two-node cluster with fencing. Run it once, on one node.
+# Creates the resource vm1 with the recommended production settings. Run it once, on one node of a cluster with fencing.
+# The minimal form is: pcs resource create vm1 ocf:kemari:vm promotable
 set -eu
 
-# The same file on both nodes: /etc/kemari/vm1.xml. Fencing must work before anything is protected.
+# /etc/kemari/vm1.xml and /etc/kemari/sync.key must be identical on both nodes.
 pcs property set stonith-enabled=true
 
-# Two instances: the promoted one runs the guest, the other holds the replica. Without notify=true: with it every
-# failover waits for five notifications between fencing and promote. The priority is for priority-fencing-delay (README).
+# sync_address keeps checkpoints off the Corosync links.
+# on-fail=demote speeds up failover from a hung primary, and keeps the replica after a failed promote.
+# notify=true would delay every failover. priority is used by priority-fencing-delay (docs/fencing.md).
 pcs resource create vm1 ocf:kemari:vm \
   config=/etc/kemari/vm1.xml \
   sync_address='n1:10.77.2.1;n2:10.77.2.2' \
@@ -19,7 +21,7 @@ pcs resource create vm1 ocf:kemari:vm \
   op monitor interval=31s timeout=30s role=Promoted OCF_CHECK_LEVEL=20 \
   promotable promoted-max=1 clone-max=2 interleave=true notify=false priority=1
 
-# What it does now, and how to move the guest by hand:
+# To check the VM and to switch it over:
 #   crm_mon -1A           scores and states
-#   kemari status vm1     what the engine says
+#   kemari status vm1     replication status
 #   pcs resource move vm1-clone --promoted

@@ -2,30 +2,41 @@ import { existsSync } from 'node:fs';
 import { resourceName } from '../pacemaker/environment.js';
 import { isFolderName, pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
 
-/** What every action on a resource starts from. */
 export interface ActionContext {
   readonly env: Environment;
   readonly resource: string;
   readonly paths: ResourcePaths;
 }
 
-/** @throws AgentError bad-parameter: a name that no start takes */
+/** @throws AgentError bad-parameter: the resource name is invalid */
 export function contextOf(env: Environment): ActionContext {
   const resource = resourceName(env);
   return { env, resource, paths: pathsOf(resource, env) };
 }
 
 /**
- * For a probe and a stop, which Pacemaker orders of whatever somebody has called a resource, and fences a node for if they fail.
+ * For probe and stop, which must succeed for any resource name: Pacemaker fences a node after a failed stop.
  *
- * @returns undefined: a name that no start takes, so nothing of it can run
+ * @returns undefined if `start` rejects the name, so that no instance can be running
  */
 export function pathsIfStartable(env: Environment): ResourcePaths | undefined {
   const resource = resourceName(env);
   return isFolderName(resource) ? pathsOf(resource, env) : undefined;
 }
 
-/** No run folder: nothing was started here since the boot, or somebody has taken it away. */
+/** Whether the run directory exists. It is created by `start`, and removed by `stop` or a reboot. */
 export function wasStarted(paths: ResourcePaths): boolean {
   return existsSync(paths.run_dir);
+}
+
+/**
+ * Maps a command-line argument to a resource name. `pcs status` shows vm1 as vm1-clone, vm1-master or vm1:0.
+ * A resource on this node that has exactly the given name takes precedence.
+ */
+export function resourceOfArgument(argument: string, env: Environment): string {
+  const name = argument.trim().replace(/:\d+$/, '');
+  const primitive = name.replace(/(?<=.)-(?:clone|master)$/, '');
+  if (primitive === name || !isFolderName(name)) return primitive;
+  const paths = pathsOf(name, env);
+  return wasStarted(paths) || existsSync(paths.state_dir) ? name : primitive;
 }

@@ -1,5 +1,5 @@
 import { addressesOf } from './sync-addresses.js';
-import type { Environment } from '../common/paths.js';
+import { runningInstanceReport } from './sync-reports.js';
 import { writeAll } from '../common/write-all.js';
 import { examine } from '../doctor/examine.js';
 import type { DoctorEvidence, Finding } from '../doctor/finding.js';
@@ -9,17 +9,17 @@ import { readParameters } from '../pacemaker/parameters.js';
 import { cib, clusterStatus, corosyncMap, fencersOf, fencingRecords } from '../pacemaker/tools.js';
 
 /**
- * `kemari doctor`: what in the setting of this cluster would make a fault worse than it has to be.
- * @returns 0 when there is nothing to mend, else 1
- * @throws AgentError when the cluster on this node does not say
+ * `kemari doctor`: checks the cluster for settings that prevent or delay a failover.
+ * @returns 0 if all checks pass, otherwise 1
+ * @throws AgentError if the cluster does not answer
  */
 export async function doctor({ json }: { readonly json: boolean }): Promise<number> {
-  const findings = examine(await look());
+  const findings = examine(await collectEvidence());
   writeAll(1, json ? `${JSON.stringify(findings)}\n` : `${findings.map(describe).join('\n')}\n`);
   return findings.every(({ verdict }) => verdict === 'good') ? 0 : 1;
 }
 
-async function look(): Promise<DoctorEvidence> {
+async function collectEvidence(): Promise<DoctorEvidence> {
   const settings = readSettings(await cib());
   const [status, corosync, records, fencers, sync] = await Promise.all([
     clusterStatus(),
@@ -28,16 +28,25 @@ async function look(): Promise<DoctorEvidence> {
     Promise.all(settings.nodes.map(async (node) => [node, await fencersOf(node)] as const)),
     Promise.all(settings.vms.map(syncAddressesOf)),
   ]);
-  return { settings, status, corosync, records, fencers: new Map(fencers), sync: new Set(sync.flat()) };
+  return {
+    settings,
+    status,
+    corosync,
+    records,
+    fencers: new Map(fencers),
+    sync: new Set(sync.flatMap(({ addresses }) => addresses)),
+    default_links: new Map(sync.flatMap(({ id, link }) => (link === undefined ? [] : [[id, link]]))),
+  };
 }
 
-/** What is wrong with them is said by the resource's own start. */
-async function syncAddressesOf({ environment }: VmSettings): Promise<readonly string[]> {
+/** Ignores invalid addresses: the start action reports them. */
+async function syncAddressesOf({ id, environment }: VmSettings) {
   try {
-    const { addresses } = await addressesOf(readParameters(environment satisfies Environment));
-    return [...addresses.values()].map(({ address }) => address);
+    const running = await runningInstanceReport(id);
+    const { addresses, corosync_link } = await addressesOf(readParameters(environment), running?.link);
+    return { id, addresses: [...addresses.values()].map(({ address }) => address), link: corosync_link };
   } catch {
-    return [];
+    return { id, addresses: [], link: undefined };
   }
 }
 

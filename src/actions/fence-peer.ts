@@ -6,7 +6,7 @@ import { writeAll } from '../common/write-all.js';
 import { outcomeCode, outcomeMeanings, type Outcome } from '../fencing/outcome.js';
 import { askSupervisor } from '../supervise/client.js';
 import { absenceError } from './absence.js';
-import { wasStarted } from './context.js';
+import { resourceOfArgument, wasStarted } from './context.js';
 
 export interface FencePeerOptions {
   readonly resource: string;
@@ -21,7 +21,7 @@ export interface FencePeerOptions {
  * @throws AgentError when nobody can say anything
  */
 export async function fencePeer({ resource, dry_run }: FencePeerOptions, env: Environment): Promise<number> {
-  const paths = pathsOf(resource, env);
+  const paths = pathsOf(resourceOfArgument(resource, env), env);
   if (!wasStarted(paths)) throw await absenceError(paths);
   const socket = paths.supervisor_socket;
   const deadline = monotonic() + limits.fence_peer_ms;

@@ -1,69 +1,88 @@
 import { lookup } from 'node:dns/promises';
+import { isIP } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AgentError, messageOf, systemCodeOf, type ErrorCode } from '../common/error.js';
 import { limits } from '../common/limits.js';
-import type { SyncAddress, SyncAddresses } from '../pacemaker/parameter-kinds.js';
+import { isWildcard, type SyncAddress, type SyncAddresses } from '../pacemaker/sync-address.js';
 
-/** Host name to address, as this host sees it: /etc/hosts, then DNS. */
-type LookUp = (name: string) => Promise<{ readonly address: string }>;
+type Resolver = (name: string) => Promise<{ readonly address: string }>;
 
-/** There is no such name. */
 const NOT_FOUND = 'ENOTFOUND';
 
-/** Whether it is a name's that does not exist, as far as whoever was asked knows. */
+/** Whether the resolver reported that a host name does not exist. */
 export function isNotFound(error: unknown): boolean {
   return error instanceof AgentError && systemCodeOf(error.cause) === NOT_FOUND;
 }
 
-/** As ocf:heartbeat:VirtualDomain makes the names of its migration network: before the first period, if there is one. */
+/** Inserts the suffix before the first period, as ocf:heartbeat:VirtualDomain does. */
 export function hostNameOf(node: string, suffix: string): string {
   return node.replace(/^[^.]+/, (first) => `${first}${suffix}`);
 }
 
-/**
- * The addresses of the nodes' host names on the sync network. Bounded: a name server that is down must not hold up a start for
- * longer than that.
- *
- * @throws AgentError bad-config: a name has no address here, or one that no other node can reach; unavailable: nobody says
- */
-export async function lookUpNodes(
+/** Resolves the host names that migration_network_suffix produces, each to its first address. @throws AgentError as `resolveHosts` */
+export function lookUpNodes(
   nodes: readonly string[],
   suffix: string,
-  lookUp: LookUp = lookup,
-  boundMs: number = limits.look_up_ms,
+  resolve: Resolver = lookup,
+  timeout_ms?: number,
 ): Promise<SyncAddresses> {
-  const found = nodes.map(async (node): Promise<[string, SyncAddress]> => {
-    const name = hostNameOf(node, suffix);
-    const complain = (what: string, code: ErrorCode, cause?: unknown): AgentError =>
-      new AgentError(
-        code,
-        `the host name ${name} (node ${node}, parameter migration_network_suffix) ${what}: put it into /etc/hosts on each node`,
-        { cause },
-      );
+  const hosts = new Map(nodes.map((node) => [node, { address: hostNameOf(node, suffix), port: undefined }]));
+  return resolveHosts(hosts, resolve, timeout_ms);
+}
+
+/** Picks one of a host's addresses regardless of the resolver's order, so that all nodes pick the same one. Prefers IPv4. */
+export function preferredAddress(addresses: readonly string[]): string | undefined {
+  return addresses
+    .toSorted()
+    .sort((a, b) => Number(isLocalOnly(a)) - Number(isLocalOnly(b)) || isIP(a) - isIP(b))[0];
+}
+
+async function resolvePreferred(name: string): ReturnType<Resolver> {
+  const all = await lookup(name, { all: true });
+  // lookup() rejects instead of returning an empty list.
+  return { address: preferredAddress(all.map(({ address }) => address)) ?? '' };
+}
+
+/**
+ * Replaces host names with IP addresses.
+ *
+ * @throws AgentError bad-config: a name has no address that other nodes can reach; unavailable: the resolver does not answer
+ */
+export async function resolveHosts(
+  hosts: SyncAddresses,
+  resolve: Resolver = resolvePreferred,
+  timeout_ms: number = limits.look_up_ms,
+): Promise<SyncAddresses> {
+  const lookups = [...hosts].map(async ([node, { address: name, port }]): Promise<[string, SyncAddress]> => {
+    if (isIP(name) !== 0) return [node, { address: name, port }];
+    const failure = (what: string, code: ErrorCode, cause?: unknown): AgentError =>
+      new AgentError(code, `the host name ${name} (node ${node}) ${what}: fix /etc/hosts or DNS`, { cause });
     const answer = await Promise.race([
-      lookUp(name).catch((error: unknown) => {
-        const why = systemCodeOf(error) ?? messageOf(error);
-        // All else is a resolver in trouble: getaddrinfo(3) says EAI_AGAIN without a name server.
-        const code = why === NOT_FOUND ? 'bad-config' : 'unavailable';
-        throw complain(`cannot be looked up here (${why})`, code, error);
+      resolve(name).catch((error: unknown) => {
+        const reason = systemCodeOf(error) ?? messageOf(error);
+        // Other errors may be temporary: getaddrinfo(3) returns EAI_AGAIN while the name server is down.
+        throw failure(
+          `cannot be resolved (${reason})`,
+          reason === NOT_FOUND ? 'bad-config' : 'unavailable',
+          error,
+        );
       }),
-      sleep(boundMs, undefined, { ref: false }),
+      sleep(timeout_ms, undefined, { ref: false }),
     ]);
-    if (answer === undefined) throw complain(`was looked up for ${boundMs} ms in vain`, 'unavailable');
-    if (isLoopback(answer.address))
-      throw complain(`is ${answer.address}, which only this host can reach`, 'bad-config');
-    return [node, { address: answer.address, port: undefined }];
+    if (answer === undefined) throw failure(`was not resolved within ${timeout_ms} ms`, 'unavailable');
+    if (isLocalOnly(answer.address))
+      throw failure(`resolves to ${answer.address}, which other nodes cannot reach`, 'bad-config');
+    return [node, { address: answer.address, port }];
   });
-  // All are waited for: of several without an address the first one is named, whichever was refused first.
-  const settled = await Promise.allSettled(found);
+  // Wait for all lookups, so that the reported error does not depend on timing.
   return new Map(
-    settled.map((outcome) => {
+    (await Promise.allSettled(lookups)).map((outcome) => {
       if (outcome.status === 'rejected') throw outcome.reason;
       return outcome.value;
     }),
   );
 }
 
-function isLoopback(address: string): boolean {
-  return address.startsWith('127.') || address === '::1';
+function isLocalOnly(address: string): boolean {
+  return /^(?:127\.|::1$|fe80:)/.test(address) || isWildcard(address);
 }

@@ -6,15 +6,13 @@ import { prepareNvram } from '../config/nvram-file.js';
 import { locateNvram, withNvram, type NvramStore } from '../config/nvram.js';
 import { inspectConfig } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
-import { syncEnds } from '../config/sync-ends.js';
 import { requireVm } from '../domain/read-domain.js';
-import { actionBudget, isOfCluster } from '../pacemaker/environment.js';
+import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { readParameters } from '../pacemaker/parameters.js';
-import { whyUnfenced } from '../pacemaker/tools.js';
+import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
-import { limits } from '../common/limits.js';
 import { libraryDir, type Environment, type ResourcePaths } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { DurableStore } from '../supervise/durable-state.js';
@@ -24,11 +22,12 @@ import { startSupervisor, supervisorCommand } from '../supervise/start-superviso
 import { sweep } from '../supervise/sweep.js';
 import { engineLives, strayReason, straysOf } from './absence.js';
 import { awaitSupervisor, reviveSupervisor } from './await-supervisor.js';
+import { cibIfAvailable, notPromotableReason, requireFencing } from './cluster-checks.js';
 import { contextOf, wasStarted } from './context.js';
 import { logNotices } from './log-notices.js';
-import { nodeOf } from './node.js';
 import { patiently } from './patiently.js';
-import { addressesOf } from './sync-addresses.js';
+import { chooseEndpoints } from './sync-endpoints.js';
+import { writeSyncRecord } from './sync-record.js';
 import { tellDisk } from './tell-disk.js';
 import { awaitTeller } from './teller.js';
 import { tellUtilization } from './utilization.js';
@@ -44,7 +43,7 @@ export async function start(env: Environment): Promise<number> {
   if (wasStarted(paths)) {
     if (await runsAlready(paths, env, deadline)) return exitCode.ok;
   } else {
-    // Beside one that has lost its folder a second engine would be started.
+    // Do not start a second engine next to one whose run directory was deleted.
     const strays = await straysOf(paths);
     if (strays.length > 0) throw new AgentError('engine-failed', strayReason(paths, strays));
   }
@@ -52,15 +51,23 @@ export async function start(env: Environment): Promise<number> {
   const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
   const vm = requireVm(report, values.config);
   await checkRequirements(vm, values);
-  if (!values.allow_unfenced) await requireFencing(env, deadline);
-  const { node, ends } = await patiently(async () => {
-    const name = await nodeOf(env);
-    return { node: name, ends: syncEnds(await addressesOf(values), values.sync_port, name) };
-  }, deadline);
+  const cib = await cibIfAvailable(env, deadline);
+  const notPromotable = cib && notPromotableReason(cib, env);
+  if (notPromotable !== undefined) {
+    // This code stops the resource on every node. That is harmless here, because no guest can be running.
+    writeExitReason(notPromotable);
+    return exitCode.configured;
+  }
+  if (cib && !values.allow_unfenced) requireFencing(cib);
+  const {
+    node,
+    ends,
+    corosync_link = null,
+  } = await patiently(() => chooseEndpoints(env, values, cib), deadline);
   const supervisor = supervisorCommand(paths);
   const spec = translate({ vm, values, node, ends, supervisor }, paths, libraryDir(env));
 
-  // Two starts at once meet at the supervisor's lock; what is written is the same for both.
+  // Concurrent starts write the same files. The supervisor's lock lets only one of them proceed.
   await createLogDir(paths.log_dir);
   logNotices(paths, values, report.notices);
   await createConsoleLog(spec.machine.console_log);
@@ -81,10 +88,11 @@ export async function start(env: Environment): Promise<number> {
   } as const;
   await createRunDir(paths, launch, withNvram(spec, nvram, paths.state_dir));
   try {
+    await writeSyncRecord(paths, { ...ends.listen, corosync_link });
     const child = await startSupervisor(paths, env);
     const status = await awaitSupervisor(paths, child, deadline - monotonic());
     if (status.phase === 'running') {
-      // The guest is more than what the scheduler counts it as.
+      // A failure to set the utilization must not fail the start.
       const left = Math.max(deadline - monotonic(), 1);
       await bounded('the utilization of the node', tellUtilization(resource, vm, values), left).catch(
         (error: unknown) => {
@@ -104,8 +112,8 @@ export async function start(env: Environment): Promise<number> {
 }
 
 /**
- * @returns false after taking away what an earlier life has left, whose guest is gone.
- * @throws AgentError a guest may run that nobody can speak for, or is just being stopped: only a stop may end it
+ * @returns false after cleaning up an earlier instance that no longer runs
+ * @throws AgentError the instance is stopping, or runs without a supervisor; only `stop` may terminate it
  */
 async function runsAlready(paths: ResourcePaths, env: Environment, deadline: number): Promise<boolean> {
   let status;
@@ -143,7 +151,7 @@ async function createLogDir(path: string): Promise<void> {
   }
 }
 
-/** QEMU would make it readable for everybody, and a console shows what is typed. One that is there stays as it is. */
+/** QEMU would create the log world-readable, and a console echoes its input. An existing log is left unchanged. */
 async function createConsoleLog(path: string): Promise<void> {
   try {
     await (await open(path, 'ax', 0o600)).close();
@@ -153,17 +161,6 @@ async function createConsoleLog(path: string): Promise<void> {
       cause: error,
     });
   }
-}
-
-/**
- * Without it nobody can say that the other host is dead. By hand and under ocf-tester there may be no cluster to ask. One that stays
- * silent does not hold up the replica.
- */
-async function requireFencing(env: Environment, deadline: number): Promise<void> {
-  const last = isOfCluster(env) ? Math.min(deadline, monotonic() + limits.fencing_answer_ms) : 0;
-  const why = await patiently(whyUnfenced, last).catch(() => undefined);
-  if (why !== undefined)
-    throw new AgentError('bad-parameter', `${why}, or set allow_unfenced=true for a test`);
 }
 
 function requireRoot(): void {

@@ -6,6 +6,8 @@ import { pathsOf, runRoot, type Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { supervisorStatus } from '../supervise/client.js';
 import { shownMoment } from '../supervise/decide-shown.js';
+import { resourceOfArgument } from './context.js';
+import { readSyncRecord } from './sync-record.js';
 
 export interface StatusOptions {
   readonly resource: string | undefined;
@@ -17,12 +19,13 @@ export async function status({ resource, json }: StatusOptions, env: Environment
   const resources =
     resource === undefined
       ? (await readdir(runRoot(env)).catch(() => [])).filter((name) => !name.startsWith('.'))
-      : [resource];
+      : [resourceOfArgument(resource, env)];
   const all: Record<string, unknown>[] = [];
   for (const name of resources.sort()) {
     try {
-      const { details } = await supervisorStatus(pathsOf(name, env).supervisor_socket, limits.monitor_ms);
-      all.push(details);
+      const paths = pathsOf(name, env);
+      const { details } = await supervisorStatus(paths.supervisor_socket, limits.monitor_ms);
+      all.push({ ...details, sync_endpoint: await readSyncRecord(paths) });
     } catch (error) {
       all.push({ resource: name, phase: 'none', failure: { message: messageOf(error) } });
     }
@@ -122,6 +125,13 @@ export function describe(one: Fields): string {
   } else {
     rows.push(['state', one['phase'] === 'none' ? 'not running' : show(one['phase'])]);
   }
+  const endpoint = fieldsOf(one['sync_endpoint']);
+  if (endpoint) rows.push(['sync address', `${show(endpoint['address'])} port ${show(endpoint['port'])}`]);
+  if (typeof endpoint?.['corosync_link'] === 'number')
+    rows.push([
+      'warning',
+      `checkpoints share Corosync link ${endpoint['corosync_link']} and can delay cluster traffic: set sync_address to a dedicated network`,
+    ]);
   if (durable)
     rows.push([
       'on disk',

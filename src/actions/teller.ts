@@ -8,6 +8,7 @@ import { awaitEnd, identify } from '../common/process-identity.js';
 import { selfCommand } from '../common/self-command.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { contextOf } from './context.js';
+import { reportPortsAfterProbe } from './sync-endpoints.js';
 import { tellDisk } from './tell-disk.js';
 
 const identity = v.object({ pid: v.number(), start_time: v.number() });
@@ -43,7 +44,10 @@ export async function leaveTeller(paths: ResourcePaths, env: Environment): Promi
 
 /** What the process of {@link leaveTeller} does. */
 export async function tellDiskCommand(env: Environment): Promise<number> {
-  await tellDisk(contextOf(env).paths, env, 'probe', monotonic() + actionBudget(env));
+  await Promise.all([
+    tellDisk(contextOf(env).paths, env, 'probe', monotonic() + actionBudget(env)),
+    reportPortsAfterProbe(env),
+  ]);
   return 0;
 }
 

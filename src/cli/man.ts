@@ -37,8 +37,7 @@ function page(
 export function agentPage(): string {
   const parameters = parameterList.map(([name, { kind, fallback, reloadable = false, long }]) => {
     const words = kind.words === undefined ? (kind.noun ?? kind.type) : kind.words.join(' | ');
-    const otherwise =
-      fallback === undefined ? 'required' : fallback === '' ? 'optional' : `default ${fallback}`;
+    const otherwise = fallback === '' ? 'optional' : `default ${fallback}`;
     return item(name, `(${words}; ${otherwise}${reloadable ? '; reloadable' : ''})`, long);
   });
   const actions = advice.map(({ name, timeout, interval, role, depth, on_fail }) =>

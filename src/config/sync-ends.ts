@@ -1,7 +1,8 @@
 import { AgentError } from '../common/error.js';
-import type { SyncAddresses } from '../pacemaker/parameter-kinds.js';
+import { FIRST_SYNC_PORT } from '../pacemaker/parameters.js';
+import type { SyncAddresses } from '../pacemaker/sync-address.js';
 
-/** The engine takes no more: a cluster of Corosync has 32 nodes at most. */
+/** The engine's limit. A Corosync cluster has at most 32 nodes. */
 const PEERS_MAX = 31;
 
 interface Endpoint {
@@ -9,23 +10,32 @@ interface Endpoint {
   readonly port: number;
 }
 
-/** Where a node waits for the others, and where they wait for it. */
+/** The endpoints on which this node and its peers listen. */
 export interface SyncEnds {
   readonly listen: Endpoint;
   readonly peers: readonly (Endpoint & { readonly node: string })[];
 }
 
-/** Where the nodes are, and who says so, as a part of a sentence. */
 export interface KnownAddresses {
   readonly addresses: SyncAddresses;
+  /** The source of the addresses, for error messages. */
   readonly from: string;
+  /** Set if the source is a Corosync link. */
+  readonly corosync_link?: number;
 }
 
-/** @throws AgentError bad-config: the addresses do not name this node and others, each at an address of its own. */
-export function syncEnds({ addresses, from }: KnownAddresses, port: number, node: string): SyncEnds {
+/**
+ * @param port undefined selects the first port of the automatic range
+ * @throws AgentError bad-config: this node has no address, there is no peer, or two nodes share an endpoint
+ */
+export function syncEnds(
+  { addresses, from }: KnownAddresses,
+  port: number | undefined,
+  node: string,
+): SyncEnds {
   const endpoint = (name: string): Endpoint | undefined => {
     const found = addresses.get(name);
-    return found && { address: found.address, port: found.port ?? port };
+    return found && { address: found.address, port: found.port ?? port ?? FIRST_SYNC_PORT };
   };
   const names = [...addresses.keys()];
   const listen = endpoint(node);
@@ -54,7 +64,7 @@ export function syncEnds({ addresses, from }: KnownAddresses, port: number, node
   if (peers.length === 0) {
     throw new AgentError(
       'bad-config',
-      `only ${node} has a sync address: name at least one other node, which takes the replica`,
+      `only ${node} has a sync address: add at least one other node to hold the replica`,
     );
   }
   if (peers.length > PEERS_MAX) {

@@ -1,24 +1,22 @@
-/** What of Corosync matters to who may go on when the hosts lose each other. */
+import { parseCmap } from '../pacemaker/corosync-links.js';
+
+/** The Corosync settings that decide the outcome of a network partition. */
 export interface CorosyncSettings {
   /** One of two nodes has quorum. */
   readonly two_node: boolean;
-  /** Nobody has quorum after a boot before all were there. */
+  /** After a cluster start, quorum requires that all nodes have joined once. */
   readonly wait_for_all: boolean;
-  /** A vote that no node has. */
+  /** A quorum device is configured. */
   readonly qdevice: boolean;
   /** The addresses of each node, one per link. */
   readonly links: readonly (readonly string[])[];
-  /** From the last word of a node until the others go on without it, ms. */
+  /** Time until a failed node is removed from the membership. */
   readonly detection_ms: number | undefined;
 }
 
-/** Reads what `corosync-cmapctl` prints: `quorum.two_node (u8) = 1`. Pure. */
+/** Parses the output of `corosync-cmapctl`. */
 export function readCorosync(output: string): CorosyncSettings {
-  const map = new Map<string, string>();
-  for (const line of output.split('\n')) {
-    const [, key, value] = /^(\S+) \(\w+\) = (.*)$/.exec(line) ?? [];
-    if (key !== undefined && value !== undefined) map.set(key, value.trim());
-  }
+  const map = parseCmap(output);
   const isOn = (...keys: readonly string[]) => keys.some((key) => map.get(key) === '1');
   const nodes = new Map<string, string[]>();
   for (const [key, value] of map) {
@@ -30,7 +28,7 @@ export function readCorosync(output: string): CorosyncSettings {
   const detection_ms = times.reduce((sum, one) => sum + one, 0);
   return {
     two_node,
-    // two_node brings it, if nobody turns it off.
+    // two_node enables wait_for_all by default.
     wait_for_all: isOn('quorum.wait_for_all') || (two_node && map.get('quorum.wait_for_all') !== '0'),
     qdevice: map.has('quorum.device.model'),
     links: [...nodes.values()],

@@ -1,10 +1,10 @@
 import { and, fencersElsewhere, fencersOf, type DoctorEvidence, type Finding } from './finding.js';
 
-/** Management controllers that live on the power of the host that they switch. */
+/** Management controllers that share the power supply of their host. */
 const OWN_POWER =
   /^(?:fence_(?:ipmilan|ipmilanplus|idrac|drac\w*|ilo\w*|imm|redfish|rsa|rsb|cisco_ucs_imc)|external\/ipmi)$/;
 
-/** Whether each node can be fenced: after the loss of a host nothing is promoted before that. Pure. */
+/** Checks that each node can be fenced, which every failover requires. */
 export function examineFencing(evidence: DoctorEvidence): readonly Finding[] {
   const { fencing, unfit_fencing: unfit } = evidence.settings;
   if (fencing && unfit !== undefined)
@@ -12,8 +12,8 @@ export function examineFencing(evidence: DoctorEvidence): readonly Finding[] {
       {
         about: 'fencing',
         verdict: 'bad',
-        says: `${unfit} may be all that fences a host, and leaves it running: the guest would go on there while it is promoted elsewhere, so nothing is promoted`,
-        remedy: `put it into one level with a device that switches hosts off, for each node by its name: pcs stonith level add 1 NODE SWITCH,${unfit}`,
+        says: `${unfit} may be the only device that fences a node, and it does not power the node off. The guest could keep running there, so Kemari refuses to fail over`,
+        remedy: `for each node, combine it with a power fencing device in one level: pcs stonith level add 1 NODE POWER-DEVICE,${unfit}`,
       },
     ];
   if (fencing)
@@ -26,7 +26,7 @@ export function examineFencing(evidence: DoctorEvidence): readonly Finding[] {
     {
       about: 'fencing',
       verdict: 'bad',
-      says: 'fencing is turned off: when a host is lost its guest is lost, because nobody can know that it does not run there any more',
+      says: 'fencing is turned off: a guest cannot fail over, because the cluster cannot confirm that the failed node is down',
       remedy: 'set up a fencing device for each node, then: pcs property set stonith-enabled=true',
     },
   ];
@@ -40,7 +40,7 @@ function examineNode(
   if (devices.length === 0)
     return {
       verdict: 'bad',
-      says: `no device can fence ${node}: when it is lost its guest stays down until a person confirms that it is off`,
+      says: `no device can fence ${node}: if it fails, its guests stay down until an administrator confirms that it is off`,
       remedy: `pcs stonith create fence-${node} AGENT pcmk_host_list=${node} …`,
     };
   const record = records.get(node);
@@ -48,24 +48,24 @@ function examineNode(
     return {
       verdict: 'bad',
       says: `the last fencing of ${node} failed${record.reason === undefined ? '' : ` (${record.reason})`}`,
-      remedy: `mend the device, and try it when that host may reboot: pcs stonith fence ${node}`,
+      remedy: `repair the device, then test it (this reboots the node): pcs stonith fence ${node}`,
     };
   const known = devices.flatMap((id) => settings.devices.get(id) ?? []);
-  // One that is no resource, such as SBD's watchdog, needs nobody to run it.
+  // A device that is not a resource, such as the SBD watchdog, does not need to be started.
   const runs = devices.filter(
     (id) => !settings.devices.has(id) || status.instances.some((one) => one.resource === id && !one.failed),
   );
   if (runs.length === 0)
     return {
       verdict: 'bad',
-      says: `what would fence ${node} has failed, or is stopped: ${and(devices)}`,
-      remedy: `see why (pcs stonith status), then: pcs stonith cleanup ${devices[0] ?? ''}`,
+      says: `every fencing device for ${node} has failed or is stopped: ${and(devices)}`,
+      remedy: `find the cause with pcs stonith status, then run: pcs stonith cleanup ${devices[0] ?? ''}`,
     };
   if (known.length === devices.length && known.every(({ agent }) => OWN_POWER.test(agent)))
     return {
       verdict: 'weak',
-      says: `only its own management controller can fence ${node} (${and(new Set(known.map(({ agent }) => agent)))}), and has no power either when ${node} has none: its guest stays down then until a person confirms that it is off`,
-      remedy: `a second way with other power, such as a switched power strip or SBD: pcs stonith level add 2 ${node} DEVICE`,
+      says: `only its own management controller (${and(new Set(known.map(({ agent }) => agent)))}) can fence ${node}. If ${node} loses power, fencing fails and its guests stay down until an administrator confirms that it is off`,
+      remedy: `add a device with independent power, such as a switched PDU or SBD: pcs stonith level add 2 ${node} DEVICE`,
     };
   return { verdict: 'good', says: `${and(devices)} can fence ${node}` };
 }

@@ -3,17 +3,17 @@ import { and, seconds, type DoctorEvidence, type Finding } from './finding.js';
 import type { ClusterSettings } from './settings.js';
 
 const CONF = 'in the quorum section of /etc/corosync/corosync.conf, on every node';
-const THIRD = 'pcs quorum device add model net host=THIRD-HOST algorithm=ffsplit';
+const ADD_QDEVICE = 'pcs quorum device add model net host=THIRD-HOST algorithm=ffsplit';
 
-/** Who may go on when the hosts lose each other, and how easily they do. Pure. */
+/** Checks the quorum settings and the redundancy of the Corosync links. */
 export function examineQuorum({ settings, corosync, sync }: DoctorEvidence): readonly Finding[] {
   if (corosync) return [...examineVotes(settings, corosync), ...examineLinks(corosync, sync)];
   return [
     {
       about: 'quorum',
       verdict: 'weak',
-      says: 'Corosync does not say how it is set up: quorum and links were not looked at',
-      remedy: 'corosync-cmapctl on this node, as root, says why',
+      says: 'failed to read the Corosync configuration: quorum and links were not checked',
+      remedy: 'run corosync-cmapctl as root on this node to see the error',
     },
   ];
 }
@@ -24,33 +24,34 @@ function examineVotes(settings: ClusterSettings, corosync: CorosyncSettings): re
   const wrong: Omit<Finding, 'about' | 'verdict'>[] = [];
   if (nodes.length < 2)
     wrong.push({
-      says: 'the cluster has one node: nobody holds a replica',
+      says: 'the cluster has only one node: a replica needs a second node',
       remedy: 'pcs cluster node add NODE',
     });
   if (no_quorum_policy === 'ignore')
     wrong.push({
-      says: 'no-quorum-policy is ignore: a node that has lost the others fences them, and takes what they run',
+      says: 'no-quorum-policy is ignore: an isolated node fences the other nodes and takes over their resources',
       remedy: 'pcs property set no-quorum-policy=stop',
     });
   if (isPair && !corosync.two_node)
     wrong.push({
-      says: 'two_node is not set: one of two nodes has no quorum without the other, and promotes nothing',
-      remedy: `two_node: 1 ${CONF}`,
+      says: 'two_node is not set: if one node fails, the other loses quorum and cannot promote its replica',
+      remedy: `set two_node: 1 ${CONF}`,
     });
   if (isPair && corosync.two_node && !corosync.wait_for_all)
     wrong.push({
-      says: 'wait_for_all is off: while the hosts cannot reach each other whoever has been fenced boots and fences the other, in turns',
-      remedy: `wait_for_all: 1 ${CONF}`,
+      says: 'wait_for_all is off: during a network partition, the nodes can fence each other in a loop',
+      remedy: `set wait_for_all: 1 ${CONF}`,
     });
   if (isPair && diskless)
     wrong.push({
-      says: 'SBD has no disk, and there are two votes: when the hosts lose each other both have quorum, none ends itself, and each believes that the other has',
-      remedy: `a third vote (${THIRD}), a shared disk for SBD, or another fencing device`,
+      says: 'SBD has no disk and the cluster has only two votes: in a network partition, both nodes keep running and each assumes that the other has reset',
+      remedy: `add a quorum device (${ADD_QDEVICE}), a shared disk for SBD, or another fencing device`,
     });
   if (wrong.length > 0) return wrong.map((one) => ({ about: 'quorum', verdict: 'bad', ...one }));
   const votes = `${nodes.length} nodes${corosync.qdevice ? ' and a quorum device' : ''}`;
   const { detection_ms } = corosync;
-  const after = detection_ms === undefined ? '' : `; a lost host is missed after ${seconds(detection_ms)}`;
+  const after =
+    detection_ms === undefined ? '' : `; a node failure is detected after ${seconds(detection_ms)}`;
   return [
     { about: 'quorum', verdict: 'good', says: `${votes}${isPair ? ', two_node, wait_for_all' : ''}${after}` },
   ];
@@ -58,7 +59,7 @@ function examineVotes(settings: ClusterSettings, corosync: CorosyncSettings): re
 
 function examineLinks({ links }: CorosyncSettings, sync: ReadonlySet<string>): readonly Finding[] {
   const shared = links.flat().filter((address) => sync.has(address));
-  // What is left to Corosync alone, on the node that has the fewest.
+  // The lowest number of links without checkpoint traffic on any node.
   const own = Math.min(...links.map((addresses) => addresses.filter((one) => !sync.has(one)).length));
   const total = Math.min(...links.map((addresses) => addresses.length));
   if (total < 2)
@@ -66,8 +67,8 @@ function examineLinks({ links }: CorosyncSettings, sync: ReadonlySet<string>): r
       {
         about: 'links',
         verdict: 'weak',
-        says: 'Corosync has one link: when its cable or switch fails, two healthy hosts lose each other and one is fenced',
-        remedy: 'a second one, on another network: pcs cluster link add NODE=ADDRESS NODE=ADDRESS',
+        says: `Corosync has one link: if its cable or switch fails, a healthy node is fenced${shared.length > 0 ? '. Checkpoints share this link' : ''}`,
+        remedy: 'add a link on another network: pcs cluster link add NODE=ADDRESS NODE=ADDRESS',
       },
     ];
   if (own < 1)
@@ -75,8 +76,8 @@ function examineLinks({ links }: CorosyncSettings, sync: ReadonlySet<string>): r
       {
         about: 'links',
         verdict: 'weak',
-        says: `all links of Corosync carry checkpoints, too (${and(shared)}): a busy guest delays its token`,
-        remedy: 'give the checkpoints a network of their own (parameter sync_address)',
+        says: `all Corosync links also carry checkpoints (${and(shared)}): a busy guest can delay cluster traffic`,
+        remedy: 'set the parameter sync_address to a dedicated network',
       },
     ];
   return [

@@ -1,11 +1,9 @@
 import { fencersElsewhere, fencersOf, seconds, type DoctorEvidence, type Finding } from './finding.js';
 
-const THIRD = 'or a third vote, which avoids the race and costs no time (pcs quorum device add)';
+const BREAK_TIE =
+  'set pcmk_delay_base=2s on one of the two fencing devices, or avoid the race without a delay: pcs quorum device add';
 
-/**
- * When two hosts lose each other both have quorum, and each has the other fenced. The guest goes on whoever wins, but somebody has
- * to: if both go down it is lost. Pure.
- */
+/** In a two-node partition, each node tries to fence the other. The guest survives unless both succeed. */
 export function examineRace(evidence: DoctorEvidence): readonly Finding[] {
   const { settings, corosync } = evidence;
   if (settings.nodes.length !== 2 || !settings.fencing || !corosync || corosync.qdevice) return [];
@@ -19,41 +17,41 @@ function judge(evidence: DoctorEvidence): Omit<Finding, 'about'> {
     return (known.length > 0 ? known : fencersElsewhere(evidence)).flatMap((id) => devices.get(id) ?? []);
   };
   const [one = 0, other = 0] = nodes.map((node) => devicesOf(node)[0]?.delayOf(node) ?? 0);
-  const lot_ms = Math.max(0, ...nodes.flatMap(devicesOf).map(({ delay_max_ms }) => delay_max_ms));
-  const isTie = one === other && lot_ms === 0;
+  const random_ms = Math.max(0, ...nodes.flatMap(devicesOf).map(({ delay_max_ms }) => delay_max_ms));
+  const isTie = one === other && random_ms === 0;
   if (delay_ms > 0) {
     if (vms.length > 0 && vms.every(({ priority }) => priority === 0))
       return {
         verdict: 'weak',
-        says: 'priority-fencing-delay is set, but no VM has a priority: it does nothing',
+        says: 'priority-fencing-delay has no effect, because no VM has a priority',
         remedy: `pcs resource meta ${vms[0]?.id ?? ''} priority=1`,
       };
-    if (delay_ms < 2 * lot_ms)
+    if (delay_ms < 2 * random_ms)
       return {
         verdict: 'weak',
-        says: `priority-fencing-delay is ${seconds(delay_ms)}, and pcmk_delay_max, ${seconds(lot_ms)}, may make up for it: the host with the guest may be fenced first`,
-        remedy: `pcs property set priority-fencing-delay=${Math.ceil((2 * lot_ms) / 1000)}s`,
+        says: `priority-fencing-delay (${seconds(delay_ms)}) is less than twice pcmk_delay_max (${seconds(random_ms)}): the primary may be fenced first`,
+        remedy: `pcs property set priority-fencing-delay=${Math.ceil((2 * random_ms) / 1000)}s`,
       };
     if (vms.length > 1 && isTie)
       return {
         verdict: 'weak',
-        says: 'both hosts may be fenced at once when they lose each other while each has as many guests: priority-fencing-delay is for neither then',
-        remedy: `pcmk_delay_base=2s for one of the two fencing devices; ${THIRD}`,
+        says: 'priority-fencing-delay does not apply when both nodes have the same total priority: in a network partition, both may be fenced',
+        remedy: BREAK_TIE,
       };
     return {
       verdict: 'good',
-      says: `when the hosts lose each other, the one with the guest is fenced last; every failover waits ${seconds(delay_ms)} for that`,
+      says: `in a network partition, the primary is fenced last; this delays every failover by ${seconds(delay_ms)}`,
     };
   }
   if (isTie)
     return {
       verdict: 'weak',
-      says: 'when the hosts lose each other they fence each other at the same moment: both may go down, and the guest with them',
-      remedy: `pcmk_delay_base=2s for one of the two fencing devices; ${THIRD}`,
+      says: 'in a network partition, the nodes fence each other at the same time: both may go down, and the guest is then lost',
+      remedy: BREAK_TIE,
     };
   const last = one > other ? nodes[0] : nodes[1];
   return {
     verdict: 'good',
-    says: `when the hosts lose each other, ${one === other ? 'the lot (pcmk_delay_max) decides who is fenced' : `${last ?? ''} is fenced last (pcmk_delay_base)`}`,
+    says: `in a network partition, ${one === other ? 'a random delay (pcmk_delay_max) decides which node is fenced' : `${last ?? ''} is fenced last (pcmk_delay_base)`}`,
   };
 }

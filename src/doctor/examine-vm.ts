@@ -2,41 +2,62 @@ import { shownAttribute, type FailedOperation } from '../pacemaker/cluster-statu
 import type { DoctorEvidence, Finding } from './finding.js';
 import type { VmSettings } from './settings.js';
 
-/** What a resource's own settings cost it, and what keeps it from having a replica. Pure. */
-export function examineVm(vm: VmSettings, { status }: DoctorEvidence): readonly Finding[] {
-  const { id, notify, on_fail } = vm;
-  const wrong: Omit<Finding, 'about'>[] = status.failures.filter((one) => isOf(one, id)).map(tellFailure);
+/** Checks the configuration and the state of one VM. */
+export function examineVm(vm: VmSettings, { status, default_links }: DoctorEvidence): readonly Finding[] {
+  const { id, notify, on_fail, promote, make_promotable } = vm;
+  const problems: Omit<Finding, 'about'>[] = status.failures
+    .filter((one) => isOf(one, id))
+    .map(failureFinding);
   const shown = status.attributes.filter(({ name }) => name === shownAttribute(id));
   for (const { node, value } of shown.filter((one) => one.value.startsWith('frozen')))
-    wrong.push({
+    problems.push({
       verdict: 'bad',
-      says: `nobody hears its guest on ${node} (${value}): its replica is out of reach, and not proven to be outdated`,
-      remedy: `kemari fence-peer ${id} --dry-run, on ${node}, says what it waits for`,
+      says: `guest output is suspended on ${node} (${value}): the replica is unreachable and not confirmed outdated`,
+      remedy: `to see the cause, run on ${node}: kemari fence-peer ${id} --dry-run`,
+    });
+  if (make_promotable !== undefined)
+    problems.push({
+      verdict: 'bad',
+      says: 'the resource is not a promotable clone: its guest never boots',
+      remedy: make_promotable,
+    });
+  const link = default_links.get(id);
+  if (link !== undefined)
+    problems.push({
+      verdict: 'weak',
+      says: `checkpoints share Corosync link ${link}: a busy guest can delay cluster traffic and cause fencing`,
+      remedy: `use a dedicated network (this restarts the guest): pcs resource update ${id} sync_address='NODE1:ADDRESS;NODE2:ADDRESS'`,
     });
   if (on_fail !== 'demote')
-    wrong.push({
+    problems.push({
       verdict: 'weak',
-      says: `the monitor of its Promoted role has ${on_fail === undefined ? 'no on-fail' : `on-fail=${on_fail}`}: a guest that hangs is stopped and started before its replica is promoted`,
+      says: `the monitor of the Promoted role has ${on_fail === undefined ? 'no on-fail' : `on-fail=${on_fail}`}: failover from a hung primary waits until that instance has restarted`,
       remedy: `pcs resource update ${id} op monitor interval=5s role=Promoted timeout=20s on-fail=demote`,
     });
+  if (promote.on_fail === undefined)
+    problems.push({
+      verdict: 'weak',
+      says: 'the promote operation has no on-fail: if a promotion fails, Pacemaker discards the replica, which may be the last copy of the guest',
+      remedy: `pcs resource update ${id} op promote timeout=${promote.timeout ?? '120s'} on-fail=demote`,
+    });
   if (notify)
-    wrong.push({
+    problems.push({
       verdict: 'weak',
       says: 'notify is true: every failover waits for five notifications between fencing and promote',
       remedy: `pcs resource meta ${vm.clone ?? id} notify=false`,
     });
   const about = `resource ${id}`;
-  if (wrong.length > 0) return wrong.map((one) => ({ about, ...one }));
+  if (problems.length > 0) return problems.map((one) => ({ about, ...one }));
   return [
     {
       about,
       verdict: 'good',
-      says: 'its settings have a replica promoted as soon as the other host is fenced',
+      says: 'the replica is promoted as soon as a failed primary is fenced',
     },
   ];
 }
 
-/** What a monitor says of a guest without a replica is no failure. */
+/** The monitor result for a guest without a replica. It is not a failure. */
 const DEGRADED = 191;
 
 function isOf({ operation, exit_code }: FailedOperation, id: string): boolean {
@@ -44,10 +65,10 @@ function isOf({ operation, exit_code }: FailedOperation, id: string): boolean {
   return resource === id && exit_code !== DEGRADED;
 }
 
-function tellFailure({ operation, node, exit_reason }: FailedOperation): Omit<Finding, 'about'> {
+function failureFinding({ operation, node, exit_reason }: FailedOperation): Omit<Finding, 'about'> {
   return {
     verdict: 'weak',
     says: `${operation} failed on ${node}${exit_reason === '' ? '' : `: ${exit_reason}`}`,
-    remedy: `mend that; then, so that the cluster forgets it: pcs resource cleanup ${operation.replace(/(?::\d+)?_[a-z]+_\d+$/, '')}`,
+    remedy: `fix the cause, then clear the failure: pcs resource cleanup ${operation.replace(/(?::\d+)?_[a-z]+_\d+$/, '')}`,
   };
 }

@@ -5,7 +5,7 @@ import { examineRace } from './examine-race.js';
 import { examineVm } from './examine-vm.js';
 import type { DoctorEvidence, Finding } from './finding.js';
 
-/** All that decides how a fault will end, and can be known before. Pure. */
+/** Runs all checks. Pure. */
 export function examine(evidence: DoctorEvidence): readonly Finding[] {
   return [
     ...examineNodes(evidence),
@@ -17,18 +17,19 @@ export function examine(evidence: DoctorEvidence): readonly Finding[] {
   ];
 }
 
-/** Who could take a guest at this moment. */
+/** Reports nodes that cannot run a guest at the moment. */
 function examineNodes({ status }: DoctorEvidence): readonly Finding[] {
   return status.nodes.flatMap((node) => {
     const why = awayBecause(node);
     if (!why) return [];
-    const says = `${node.name} is ${why.what}: it takes no guest now`;
+    const says = `${node.name} is ${why.what}: guests cannot fail over to it`;
     return [{ about: `node ${node.name}`, verdict: 'weak', says, remedy: why.remedy }];
   });
 }
 
 function awayBecause({ name, online, standby, maintenance }: NodeStatus) {
-  if (!online) return { what: 'offline', remedy: `see why on ${name}; then: pcs cluster start ${name}` };
+  if (!online)
+    return { what: 'offline', remedy: `find the cause on ${name}, then run: pcs cluster start ${name}` };
   if (standby) return { what: 'in standby', remedy: `pcs node unstandby ${name}` };
   return maintenance ? { what: 'in maintenance', remedy: `pcs node unmaintenance ${name}` } : undefined;
 }
@@ -39,7 +40,7 @@ function examineRecords({ settings }: DoctorEvidence): readonly Finding[] {
     {
       about: 'record-pending',
       verdict: 'weak',
-      says: 'record-pending is false: the cluster cannot prove that a replica has ended, and a guest that has lost it waits until that host is fenced',
+      says: 'record-pending is false: the cluster cannot confirm that a replica has stopped, so the primary holds guest output until that node is fenced',
       remedy: 'pcs resource op defaults update record-pending=true',
     },
   ];

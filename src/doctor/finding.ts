@@ -3,40 +3,42 @@ import type { FencingRecord } from '../pacemaker/fencing-history.js';
 import type { CorosyncSettings } from './corosync.js';
 import type { ClusterSettings } from './settings.js';
 
-/** What was found about one thing. */
+/** The result of one check. */
 export interface Finding {
-  /** Stays the same between versions, for programs. */
+  /** Identifies the check. Stable across releases. */
   readonly about: string;
   readonly verdict:
     | 'good'
-    /** What is rare, or two faults at once, costs more than it has to. */
+    /** A rare fault or a double fault causes avoidable damage. */
     | 'weak'
-    /** A single fault ends the guest's service, or its data are at risk. */
+    /** A single fault interrupts the guest or puts its data at risk. */
     | 'bad';
   readonly says: string;
-  /** A command, or what to change where. */
+  /** A command or a configuration change. */
   readonly remedy?: string;
 }
 
 export interface DoctorEvidence {
   readonly settings: ClusterSettings;
   readonly status: ClusterStatus;
-  /** undefined: Corosync's tool does not say. */
+  /** Undefined if corosync-cmapctl failed. */
   readonly corosync: CorosyncSettings | undefined;
-  /** The devices that the fencer of this node would use, by node: it knows none that may not run here. */
+  /** Fencing devices by target node. The local fencer omits devices that are banned from this node. */
   readonly fencers: ReadonlyMap<string, readonly string[]>;
   readonly records: ReadonlyMap<string, FencingRecord>;
-  /** Addresses at which the nodes take each other's checkpoints. */
+  /** The sync addresses of all VMs. */
   readonly sync: ReadonlySet<string>;
+  /** The Corosync link of each VM that has no configured sync address. */
+  readonly default_links: ReadonlyMap<string, number>;
 }
 
-/** The devices that fence a node, as far as this node knows, or as they are set up to. */
+/** The devices that can fence a node, according to the local fencer or their configuration. */
 export function fencersOf({ settings, fencers }: DoctorEvidence, node: string): readonly string[] {
   const said = [...settings.devices.values()].filter(({ hosts }) => hosts?.has(node)).map(({ id }) => id);
   return [...new Set([...(fencers.get(node) ?? []), ...said])];
 }
 
-/** Devices that find out by themselves whom they fence, and may not run here: the fencers of other nodes know. */
+/** Devices with a dynamic target list that only the fencers on other nodes know. */
 export function fencersElsewhere({ settings, fencers }: DoctorEvidence): readonly string[] {
   const known = new Set([...fencers.values()].flat());
   return [...settings.devices.values()]

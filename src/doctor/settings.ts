@@ -1,17 +1,24 @@
 import { descendants, type Element } from '../common/xml.js';
 import { isNo, isUnfenced, isYes } from '../pacemaker/cib.js';
-import { time } from '../pacemaker/parameter-kinds.js';
+import { time } from '../pacemaker/quantities.js';
+import {
+  makePromotableCommand,
+  pairsOf,
+  parentOf,
+  vmResources,
+  type VmResource,
+} from '../pacemaker/resources.js';
 import { unfitFencing } from '../pacemaker/unfit-fencing.js';
 
 export interface FencingDevice {
   readonly id: string;
   /** `fence_ipmilan`. */
   readonly agent: string;
-  /** What it is said to fence; undefined: it knows by itself. */
+  /** The configured targets. Undefined if the device discovers them. */
   readonly hosts: ReadonlySet<string> | undefined;
-  /** How long it waits before it fences a node, ms, as Pacemaker has it: one time for all, or one for each. */
+  /** pcmk_delay_base for a target node, in milliseconds. */
   readonly delayOf: (node: string) => number;
-  /** What is drawn by lot and added to that, at most, ms. */
+  /** pcmk_delay_max, the limit of the random delay. */
   readonly delay_max_ms: number;
 }
 
@@ -19,49 +26,41 @@ export interface VmSettings {
   readonly id: string;
   /** Its clone's id. */
   readonly clone: string | undefined;
+  /** Set if the resource is not a promotable clone: the command that fixes this. */
+  readonly make_promotable: string | undefined;
+  readonly promote: { readonly timeout: string | undefined; readonly on_fail: string | undefined };
   readonly priority: number;
   readonly notify: boolean;
-  /** What follows when the monitor finds the promoted one failed. */
+  /** on-fail of the level 0 monitor of the Promoted role. */
   readonly on_fail: string | undefined;
   /** Its parameters, as the agent gets them. */
   readonly environment: Readonly<Record<string, string>>;
 }
 
-/** What the administrator has set in the CIB, as far as it decides how a failover ends. */
+/** The CIB settings that affect a failover. */
 export interface ClusterSettings {
-  /** With a vote: no remote ones. */
+  /** Cluster nodes, excluding remote nodes. */
   readonly nodes: readonly string[];
   readonly fencing: boolean;
-  /** The agent of a fencing device that leaves running what it fences. */
+  /** The agent of a fencing device that does not power its target off. */
   readonly unfit_fencing: string | undefined;
   readonly no_quorum_policy: string | undefined;
-  /** A node that has lost the others is believed to have ended itself, with nothing but its own watchdog for it. */
+  /** The cluster relies on watchdog-only SBD. */
   readonly diskless: boolean;
-  /** How much longer the node with the higher priority lives when two lose each other, ms. */
+  /** priority-fencing-delay. */
   readonly priority_delay_ms: number;
   readonly record_pending: boolean;
   readonly devices: ReadonlyMap<string, FencingDevice>;
   readonly vms: readonly VmSettings[];
 }
 
-/** Longer than anybody would wait for a fencing. */
+/** Accepts up to one day. */
 const TIME = time(1, 0, 86_400_000_000);
 
-/** Milliseconds; 0 for what is no time, or is not there. */
+/** Returns milliseconds, or 0 if the value is missing or invalid. */
 function timeOf(text: string | undefined): number {
   const parsed = TIME.parse((text ?? '').trim());
   return 'value' in parsed ? parsed.value / 1000 : 0;
-}
-
-/** The first of a name counts, as for Pacemaker; sets with rules are taken as if they held. */
-function pairsOf(element: Element, set?: string): Map<string, string> {
-  const places = set === undefined ? [element] : element.children.filter(({ name }) => name === set);
-  const pairs = new Map<string, string>();
-  for (const { attributes } of places.flatMap((place) => descendants(place, 'nvpair'))) {
-    const [name, value] = [attributes.get('name'), attributes.get('value')];
-    if (name !== undefined && value !== undefined && !pairs.has(name)) pairs.set(name, value);
-  }
-  return pairs;
 }
 
 /** Reads the CIB, of Pacemaker 2.1 and 3.0. Pure. */
@@ -80,7 +79,7 @@ export function readSettings(cib: Element): ClusterSettings {
     fencing: properties === undefined || !isUnfenced(properties),
     unfit_fencing: unfitFencing(cib),
     no_quorum_policy: values.get('no-quorum-policy'),
-    // A negative one is reckoned by Pacemaker.
+    // A negative value makes Pacemaker calculate the timeout.
     diskless: isYes(values.get('have-watchdog')) && (watchdog.startsWith('-') || timeOf(watchdog) > 0),
     priority_delay_ms: timeOf(values.get('priority-fencing-delay')),
     record_pending: !defaults || !isNo(pairsOf(defaults).get('record-pending')),
@@ -90,17 +89,8 @@ export function readSettings(cib: Element): ClusterSettings {
         .map(readDevice)
         .map((device) => [device.id, device]),
     ),
-    vms: primitives.filter(isVm).map((primitive) => {
-      const clone = [...descendants(cib, 'clone'), ...descendants(cib, 'master')].find((one) =>
-        descendants(one, 'primitive').includes(primitive),
-      );
-      return readVm(primitive, clone, section('rsc_defaults'));
-    }),
+    vms: vmResources(cib).map((vm) => readVm(cib, vm)),
   };
-}
-
-function isVm({ attributes }: Element): boolean {
-  return attributes.get('provider') === 'kemari' && attributes.get('type') === 'vm';
 }
 
 function wordsOf(text = ''): string[] {
@@ -127,29 +117,32 @@ function readDevice(primitive: Element): FencingDevice {
   };
 }
 
-/** Its name since Pacemaker 2.1, and before. */
+/** Pacemaker 2.1 renamed Master to Promoted. */
 const PROMOTED: readonly string[] = ['Promoted', 'Master'];
 
-/** A meta attribute of the primitive goes before that of its clone, and that before the default. */
-function readVm(primitive: Element, clone: Element | undefined, defaults: Element | undefined): VmSettings {
+/** Meta attributes of the primitive override those of the clone, which override the defaults. */
+function readVm(cib: Element, { id, primitive, parameters }: VmResource): VmSettings {
+  const clone = parentOf(cib, primitive, 'clone', 'master');
+  const [defaults] = descendants(cib, 'rsc_defaults');
   const meta = [primitive, ...(clone ? [clone] : [])].map((place) => pairsOf(place, 'meta_attributes'));
   if (defaults) meta.push(pairsOf(defaults));
   const valueOf = (name: string) => meta.map((one) => one.get(name)).find((value) => value !== undefined);
-  // One with a level looks deeper, and what that finds is mended in another way.
+  // Deeper monitors need the default recovery, which reboots the guest.
   const monitor = descendants(primitive, 'op').find(
     (op) =>
       op.attributes.get('name') === 'monitor' &&
       PROMOTED.includes(op.attributes.get('role') ?? '') &&
-      !pairsOf(op).has('OCF_CHECK_LEVEL'),
+      Number(pairsOf(op).get('OCF_CHECK_LEVEL') ?? 0) === 0,
   );
+  const promote = descendants(primitive, 'op').find((op) => op.attributes.get('name') === 'promote');
   return {
-    id: primitive.attributes.get('id') ?? '',
+    id,
+    make_promotable: makePromotableCommand(cib, primitive),
+    promote: { timeout: promote?.attributes.get('timeout'), on_fail: promote?.attributes.get('on-fail') },
     clone: clone?.attributes.get('id'),
     priority: Number.parseInt(valueOf('priority') ?? '', 10) || 0,
     notify: isYes(valueOf('notify')),
     on_fail: monitor?.attributes.get('on-fail'),
-    environment: Object.fromEntries(
-      [...pairsOf(primitive, 'instance_attributes')].map(([name, value]) => [`OCF_RESKEY_${name}`, value]),
-    ),
+    environment: Object.fromEntries([...parameters].map(([name, value]) => [`OCF_RESKEY_${name}`, value])),
   };
 }

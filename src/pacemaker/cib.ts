@@ -45,6 +45,16 @@ export function namesOfNodes(nodes: Element): string[] {
   return descendants(nodes, 'node').flatMap(({ attributes }) => attributes.get('uname') ?? []);
 }
 
+/** Node names by Corosync node id. */
+export function nodeNamesById(nodes: Element): Map<string, string> {
+  return new Map(
+    descendants(nodes, 'node').map(({ attributes }) => [
+      attributes.get('id') ?? '',
+      attributes.get('uname') ?? '',
+    ]),
+  );
+}
+
 /** The value of a permanent attribute, by node, from the CIB's section of nodes. */
 export function attributesOfNodes(nodes: Element, name: string): Map<string, string> {
   const found = new Map<string, string>();

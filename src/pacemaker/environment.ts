@@ -42,3 +42,13 @@ export function checkLevel(env: Environment): number {
   const level = Number(env['OCF_CHECK_LEVEL'] ?? 0);
   return Number.isFinite(level) ? level : 0;
 }
+
+/** Reads a meta attribute of the resource. Pacemaker replaces the hyphens in its name with underscores. */
+export function metaAttribute(env: Environment, name: string): string | undefined {
+  return env[`OCF_RESKEY_CRM_meta_${name.replaceAll('-', '_')}`];
+}
+
+/** Whether Pacemaker runs the action for an instance of a clone. */
+export function isCloneInstance(env: Environment): boolean {
+  return metaAttribute(env, 'clone') !== undefined;
+}

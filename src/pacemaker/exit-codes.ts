@@ -25,7 +25,7 @@ export const exitMeanings: Readonly<Record<ExitCode, string>> = {
   3: 'No such action.',
   4: 'start: the effective user is not root.',
   5: 'A program, file or ability of this host is missing; start: a parameter is wrong, or fencing is turned off.',
-  6: "validate-all: a parameter, or the resource's name, is wrong.",
+  6: 'validate-all: a parameter or the resource name is invalid; start: the resource is not a promotable clone.',
   7: 'Nothing runs here, a start failed, a replica was lost, or the guest has powered itself off.',
   8: 'monitor: promoted, the guest is protected, or its outputs are held (frozen).',
   9: 'monitor: promoted, the guest is lost or sick, or its engine hangs or does not answer.',
@@ -34,7 +34,7 @@ export const exitMeanings: Readonly<Record<ExitCode, string>> = {
 
 /**
  * Pacemaker tries again elsewhere after 2, 4 and 5 (hard: this node only), and here after 1 (soft). After 6 (fatal: every node) it
- * would stop the guest that runs elsewhere, and that because a replica could not be started: only validate-all says it.
+ * would stop the guest that runs elsewhere, and that because a replica could not be started: no error maps to 6.
  */
 export const exitCodeOf: Readonly<Record<ErrorCode, ExitCode>> = {
   'bad-parameter': exitCode.installed,

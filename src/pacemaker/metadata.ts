@@ -12,11 +12,11 @@ interface ActionAdvice {
 }
 
 /**
- * start never waits for a sync; demote may have to finish one. The monitors differ in their intervals, as Pacemaker demands.
+ * pcs copies these operations into a new resource, except for on-fail, which metadata cannot express. Start never waits for a sync,
+ * but demote may have to finish one. Pacemaker requires a different interval for each monitor.
  *
- * on-fail=demote, where Pacemaker would stop and start what failed before it promotes anything: a primary that hangs is demoted and
- * the replica promoted, and after a promote that failed the replica, which may be the last copy, stays for another try. Not for
- * level 20: what that finds sick is to be booted anew.
+ * By default, Pacemaker restarts a failed instance before it promotes any instance. on-fail=demote skips the restart. That speeds up
+ * failover from a hung primary, and keeps the replica after a failed promote. The level 20 monitor needs the restart.
  */
 export const advice: readonly ActionAdvice[] = [
   { name: 'start', timeout: '90s' },
@@ -32,9 +32,9 @@ export const advice: readonly ActionAdvice[] = [
   { name: 'validate-all', timeout: '20s' },
 ];
 
-export const longDescription = `Runs a virtual machine on the promoted node and keeps a copy of it on the other one, so close behind
-that nothing the outside world has seen is missing from it. When the promoted node is lost, Pacemaker fences it and
-promotes the copy; TCP connections of the guest live on. Use it as a promotable clone with two instances, with fencing.`;
+export const longDescription = `Runs a virtual machine on the promoted node and replicates it continuously to another node.
+Guest output is held until the replica has the state that produced it. If the promoted node fails, Pacemaker fences it and
+promotes the replica. The guest keeps its TCP connections. The resource must be a promotable clone, and fencing must be enabled.`;
 
 function escape(text: string): string {
   return text
@@ -57,9 +57,7 @@ function sentence(text: string): string {
 
 function parameterXml([name, one]: (typeof parameterList)[number]): string {
   const { kind, fallback, reloadable = false, short, long } = one;
-  const required = fallback === undefined;
-  const flags = { name, required: required ? '1' : '0', reloadable: reloadable ? '1' : '0' };
-  // One that is nowhere if it is left out has no default.
+  const flags = { name, required: '0', reloadable: reloadable ? '1' : '0' };
   const content = { type: kind.type, default: fallback === '' ? undefined : fallback };
   return `    <parameter${attributes(flags)}>
       <longdesc lang="en">${sentence(long)}</longdesc>

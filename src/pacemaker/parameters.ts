@@ -1,29 +1,33 @@
 import { AgentError } from '../common/error.js';
 import { logLevels } from '../common/log-level.js';
 import type { Environment } from '../common/paths.js';
+import { resourceName } from './environment.js';
 import {
   diskModes,
   flag,
-  hostNamePart,
+  hostNameSuffix,
   oneOf,
   oneOfKnown,
+  optional,
   path,
   paths,
-  syncAddresses,
-  time,
-  whole,
   type Kind,
 } from './parameter-kinds.js';
+import { mebibytes, mebibytesPerSecond, percent, time, whole } from './quantities.js';
+import { syncAddresses } from './sync-address.js';
+
+/** The range from which a VM without sync_port gets its port. */
+export const FIRST_SYNC_PORT = 7900;
+export const LAST_SYNC_PORT = 7999;
 
 /** A parameter of the agent. */
 export interface Parameter<T = unknown> {
   readonly kind: Kind<T>;
-  /** What it is if it is left out; a parameter without it must be given. */
-  readonly fallback?: string;
-  /** A running VM takes another value as it is (reload-agent); any other parameter restarts it. */
+  /** The default value. Empty if there is none, or if it is determined at run time. */
+  readonly fallback: string;
+  /** Whether reload-agent applies a change to the running VM. Changing any other parameter restarts the VM. */
   readonly reloadable?: boolean;
   readonly short: string;
-  /** Whole sentences; what it may be, and what that means. */
   readonly long: string;
 }
 
@@ -34,288 +38,308 @@ function parameter<T>(one: Parameter<T>): Parameter<T> {
 const MS = 1000;
 const S = 1_000_000;
 
-/** The one table of the OCF parameters: validation, metadata and help are made from it. */
+/** The OCF parameters. Validation, metadata, help, the man page and docs/parameters.md are generated from this table. */
 export const parameters = {
   config: parameter({
-    kind: path('/etc/kemari/vm1.xml'),
-    short: 'libvirt domain XML of the VM',
-    long: `Path of the libvirt domain XML that describes the virtual machine, the same file on every node. kemari check-config FILE
-says what the VM will look like, or what of the description is not supported and what to write instead.`,
+    kind: optional(path('/etc/kemari/vm1.xml')),
+    fallback: '',
+    short: 'Path of the libvirt domain XML',
+    long: `Path of the libvirt domain XML file that defines the VM. The file must be identical on every node. The
+default is /etc/kemari/RESOURCE.xml, where RESOURCE is the resource name. Run "kemari check-config FILE" to check the
+file.`,
   }),
   sync_address: parameter({
     kind: syncAddresses,
     fallback: '',
-    short: 'Addresses of the nodes on the sync network',
-    long: `All nodes that may run the VM or hold its replica, as crm_node -l names them, and their addresses on the network that
-checkpoints travel on: "n1:10.0.0.1;n2:10.0.0.2". A port after an address ("n1:10.0.0.1:7901", "n1:[fd00::1]:7901") is used in place of sync_port.`,
+    short: 'Node addresses for replication',
+    long: `The nodes that may run the VM or hold its replica, each with its IP address or host name on the replication
+network: "n1:10.0.0.1;n2:10.0.0.2". Use the node names that "crm_node -l" shows. A port after an address
+("n1:10.0.0.1:7901", "n1:[fd00::1]:7901") overrides sync_port for that node. If this parameter is not set, the agent
+uses migration_network_suffix, then the node attribute kemari-sync-address, then the Corosync addresses. It prefers a
+standby Corosync link. Use a dedicated network in production, because checkpoints can delay cluster traffic.`,
   }),
   migration_network_suffix: parameter({
-    kind: hostNamePart,
+    kind: hostNameSuffix,
     fallback: '',
-    short: 'What makes a host name on the sync network of the name of a node',
-    long: `Without sync_address: the address of each node of the cluster on the sync network is that of the host name which is made by
-putting this after the node's name, or before its first period. -sync: n1-sync, or n1-sync.example.org. A start looks all of them up.`,
+    short: 'Host name suffix for the replication network',
+    long: `Suffix that turns a node name into its host name on the replication network. The agent inserts it before
+the first period: with "-sync", n1 becomes n1-sync and n1.example.org becomes n1-sync.example.org. The names of all
+cluster nodes must resolve when the resource starts. Ignored if sync_address is set.`,
   }),
   sync_port: parameter({
-    kind: whole(1, 65_535),
-    fallback: '7900',
-    short: 'TCP port of the sync network',
-    long: 'TCP port on which the nodes take checkpoints of this VM. Each VM of a node needs one of its own.',
+    kind: optional(whole(1, 65_535)),
+    fallback: '',
+    short: 'TCP port for replication',
+    long: `TCP port on which the nodes receive the checkpoints of this VM. Each VM needs its own port. By default, the
+first start selects the lowest free port from ${FIRST_SYNC_PORT} to ${LAST_SYNC_PORT} and stores it in the meta
+attribute kemari-sync-port. The VM keeps that port until the resource is deleted.`,
   }),
   transport: parameter({
     kind: oneOf('tls', 'plain'),
     fallback: 'tls',
-    short: 'How checkpoints travel',
-    long: `tls: TLS 1.3 between hosts that have the same key. plain: as they are, for a network that nobody else can reach; whoever
-reaches it can read and change the guest.`,
+    short: 'Encryption of replication traffic',
+    long: `With "tls", the nodes use TLS 1.3 and authenticate each other with the shared key. With "plain", traffic is
+neither encrypted nor authenticated. Use "plain" only on an isolated network: anyone with access to that network can
+read and modify the guest.`,
   }),
   key: parameter({
     kind: path('/etc/kemari/sync.key'),
     fallback: '/etc/kemari/sync.key',
-    short: 'Key of the sync network',
-    long: 'Path of the key that kemari keygen has made, the same on every node and of root alone.',
+    short: 'Path of the shared key',
+    long: `Path of the key that "kemari keygen" created. The file must be identical on every node and accessible only
+to root.`,
   }),
   sync_mode: parameter({
     kind: oneOf('adaptive', 'event', 'interval'),
     fallback: 'adaptive',
     reloadable: true,
-    short: 'When a checkpoint is made',
-    long: `event: each output of the guest asks for a checkpoint, at once. adaptive: the same, but outputs that are about to follow
-are waited for. interval: the clock asks.`,
+    short: 'Checkpoint trigger',
+    long: `Determines when the primary takes a checkpoint. With "event", any guest output triggers a checkpoint
+immediately. With "adaptive", the primary waits up to latency_budget if it expects more output. With "interval", a
+timer triggers checkpoints.`,
   }),
   commit: parameter({
     kind: oneOf('pipelined', 'sync'),
     fallback: 'pipelined',
     reloadable: true,
-    short: 'What the guest does until a checkpoint is acknowledged',
-    long: `pipelined: the guest runs on as soon as it is captured, and its outputs wait. sync: it stands still until the other node
-has acknowledged the checkpoint; without a link to it (frozen), until it does so again, which can take a whole new copy, or the guest may go on alone.`,
+    short: 'Whether the guest waits for each acknowledgement',
+    long: `With "pipelined", the guest resumes as soon as a checkpoint is captured, and only its output waits for the
+acknowledgement. With "sync", the guest stays paused until the secondary acknowledges the checkpoint. If the link
+fails in "sync" mode, the guest stays paused until it may run unprotected or replication recovers. Recovery can
+require a full resync.`,
   }),
   latency_budget: parameter({
     kind: time(MS, 0, S),
     fallback: '5ms',
     reloadable: true,
-    short: 'Longest wait of an output for others',
-    long: 'Longest time for which the mode adaptive makes an output wait for others.',
+    short: 'Maximum delay for batching output',
+    long: `Maximum time for which sync_mode=adaptive delays a checkpoint to collect more output.`,
   }),
   interval: parameter({
     kind: time(MS, MS, 10 * S),
     fallback: '20ms',
     reloadable: true,
-    short: 'Time between checkpoints in the mode interval',
-    long: 'Time between two checkpoints in the mode interval.',
+    short: 'Checkpoint interval',
+    long: `Time between checkpoints with sync_mode=interval.`,
   }),
   paused_max: parameter({
-    kind: whole(10, 100),
+    kind: percent(10, 100),
     fallback: '75',
     reloadable: true,
-    short: 'Largest share of time for checkpoints (percent)',
-    long: `Largest share of the guest's time that checkpoints may take, in percent; beyond it they come later, but never later than
-epoch_age and epoch_mib allow. 100: no bound.`,
+    short: 'Maximum share of time paused for checkpoints (percent)',
+    long: `Maximum percentage of time that the guest spends paused for checkpoints. The primary delays checkpoints to
+stay within this limit, but epoch_age and epoch_mib take precedence. 100 disables the limit.`,
   }),
   compression: parameter({
     kind: oneOf('auto', 'off', 'lz4', 'zstd'),
     fallback: 'auto',
     reloadable: true,
-    short: 'Compression of checkpoints',
-    long: `off, lz4, zstd: what travels is packed by that, if it gets shorter. auto: by what is measured to be fastest over this
-network.`,
+    short: 'Checkpoint compression',
+    long: `Compression algorithm for checkpoints. Data that does not shrink is sent uncompressed. With "auto", the
+primary measures which choice is fastest on this network.`,
   }),
   epoch_age: parameter({
     kind: time(MS, 5 * MS, 10 * S),
     fallback: '100ms',
-    short: 'Longest time between checkpoints',
-    long: `A checkpoint is made at least this often, whatever the mode. While the last one is on its way the guest stands still at
-this bound.`,
+    short: 'Maximum time between checkpoints',
+    long: `Maximum time between checkpoints in any sync_mode. If the previous checkpoint is still unacknowledged at
+this limit, the primary pauses the guest.`,
   }),
   epoch_mib: parameter({
-    kind: whole(1, 1024),
+    kind: mebibytes(1, 1024),
     fallback: '16',
-    short: 'Most that the guest writes between checkpoints (MiB)',
-    long: `A checkpoint is made when the guest has written this much since the last one, in MiB. Without the other node it may write
-sixteen times as much and stands still then.`,
+    short: 'Maximum data written between checkpoints (MiB)',
+    long: `The primary takes a checkpoint when the guest has written this many MiB since the previous one. While the
+secondary is unreachable, the guest may write 16 times this amount before it is paused.`,
   }),
   hold_mib: parameter({
-    kind: whole(1, 256),
+    kind: mebibytes(1, 256),
     fallback: '4',
-    short: 'Most outputs that wait (MiB)',
-    long: `Outputs that may wait for their checkpoint, in MiB; at half of it the guest is paused until they are acknowledged. None is
-dropped.`,
+    short: 'Size of the output buffer (MiB)',
+    long: `Size in MiB of the buffer that holds guest output until its checkpoint is acknowledged. When the buffer is
+half full, the primary pauses the guest until the acknowledgement arrives. No output is dropped.`,
   }),
   ack_timeout: parameter({
     kind: time(MS, 100 * MS, 60 * S),
     fallback: '3s',
-    short: 'When the other node counts as lost',
-    long: 'The other node counts as lost when it has not acknowledged a checkpoint for this long.',
+    short: 'Checkpoint acknowledgement timeout',
+    long: `The primary considers the secondary unreachable if a checkpoint is not acknowledged within this time.`,
   }),
   freeze_timeout: parameter({
     kind: time(MS, 0, 86_400 * S),
     fallback: '60s',
     reloadable: true,
-    short: 'When a frozen guest is paused',
-    long: `A guest whose outputs have waited for this long because the other node, or the word that it is outdated, does not come
-(frozen) stands still until they may go. It runs on by itself then. 0: never.`,
+    short: 'Time until a guest with suspended output is paused',
+    long: `How long the guest keeps running with its output held after the secondary becomes unreachable (state
+"frozen"). The primary then pauses the guest. The guest resumes when replication recovers or the secondary is
+confirmed outdated, stopped or fenced. 0 disables this timeout; the buffer limits can still pause the guest.`,
   }),
   disk_mode: parameter({
     kind: diskModes,
     fallback: 'auto',
-    short: 'Whether the nodes share the disks or have copies',
-    long: `shared: the disks of the VM are stores that all nodes reach, as a LUN or a file on a shared mount. auto: the same, and a VM does
-not start where nothing tells whether a disk is the same on all nodes, as of a device without WWID or an NBD server of the node's own.
-replicated: each node has a copy of its own under the same path and of the same size, and what the guest writes goes to both.
-"vda:replicated;vdb:shared": disk by disk. What the guest only reads must be the same on all nodes. The VM counts as protected when the copies are equal, too; after an outage only what differs is copied.`,
+    short: 'Shared or replicated disks',
+    long: `With "shared", all nodes access the same storage, such as a LUN or a file on a shared mount. "auto" is like
+"shared", but the start fails if the agent cannot identify the storage. Examples are a device without a WWID and a
+local NBD server. With "replicated", each node has its own copy with the same path and size, and Kemari writes to both
+copies. The VM is protected only when the copies are in sync. After an outage, Kemari copies only the differences. To
+set the mode per disk, use "vda:replicated;vdb:shared". Read-only disks must be identical on all nodes.
+The UEFI NVRAM file is shared if it is on shared storage, and replicated otherwise. To override this, add
+"nvram:shared" or "nvram:replicated" to the list.`,
   }),
   flush: parameter({
     kind: oneOf('strict', 'memory'),
     fallback: 'strict',
     reloadable: true,
-    short: 'When what the guest has flushed to its disks counts as safe',
-    long: `strict: nobody hears from the guest of a write that it has flushed before the disk has it for good, and both copies if there are
-two. A power failure of both nodes at once takes back only what nobody has heard of; what the guest has flushed since its last outputs left
-may be among that. memory: when both nodes have it in memory, which spares answers the wait for the disk. Such a power failure may then take
-back what others have heard of, too: what the guest wrote in its last epoch, flushed or not, all of it or the later part: as much as in
-epoch_age, in the time that the disk took for the epoch before, or since a link was lost that has just come back. One word for all disks: the
-guest's packets wait for the last of them.`,
+    short: 'Durability of flushed disk writes',
+    long: `With "strict", output that follows a flush is held until the flushed data is on stable storage, on both
+nodes if the disk is replicated. If both nodes lose power, only writes after the last released output can be lost,
+even if the guest flushed them. With "memory", output is released once both nodes have the data in memory, which
+reduces latency. If both nodes lose power, some or all writes of the last epoch can then be lost, including those
+confirmed to clients. That epoch can span epoch_age, the time needed to store the previous epoch, or a link outage
+that has just ended. The setting applies to all disks, because output waits for the slowest one.`,
   }),
   resync_rate: parameter({
-    kind: whole(0, 100_000),
+    kind: mebibytesPerSecond(0, 100_000),
     fallback: '0',
     reloadable: true,
-    short: 'Most that is copied of a disk in a second (MiB)',
-    long: `Most that is copied in a second, in MiB, to bring the other node's copy of a disk (disk_mode replicated) up to date, which leaves
-the rest of the disks and the network to others. 0: as fast as both disks and the network can.`,
+    short: 'Maximum disk resync rate (MiB/s)',
+    long: `Maximum rate in MiB/s for resynchronizing a replicated disk. Set it to leave disk and network bandwidth for
+other uses. 0 means unlimited.`,
   }),
   time_catch_up: parameter({
     kind: time(MS, 0, 86_400 * S),
     fallback: '15s',
-    short: "By how much the guest's clocks are set forward",
-    long: `By how much the clocks of a guest that stood still are set forward at once, at most; 0: they stand still with it. Linux
-without KVM takes 20 s for a lockup.`,
+    short: 'Maximum guest clock step after a pause',
+    long: `Maximum step by which Kemari advances the guest clocks after a pause. With 0, the clocks stop while the
+guest is paused. Without KVM, a Linux guest reports a step of 20 seconds as a lockup.`,
   }),
   wake_latency: parameter({
     kind: time(1, 0, 2000 * S),
     fallback: '0',
-    short: 'How long processors may take to wake up',
-    long: `How long the processors of both nodes may take to wake up while more than a hundred checkpoints a second are made. 0 keeps
-them from sleeping, which halves what a checkpoint adds to an answer and costs power; 2000s leaves them alone.`,
+    short: 'CPU wake-up latency limit',
+    long: `Maximum CPU wake-up latency that Kemari requests on both nodes while it takes more than 100 checkpoints per
+second. 0 keeps the CPUs out of sleep states, which reduces response times but uses more power. 2000s leaves power
+management unchanged.`,
   }),
   tracker: parameter({
     kind: oneOf('auto', 'pagemap-scan', 'compare'),
     fallback: 'auto',
-    short: 'How written pages are found',
-    long: `pagemap-scan: the kernel is asked (Linux 6.7 or later). compare: all RAM is compared with its last copy, with any kernel;
-that takes as much memory again, and about 0.1 s for each GiB in each checkpoint. auto: compare only if it must be.`,
+    short: 'Dirty page tracking method',
+    long: `"pagemap-scan" queries the kernel for dirty pages and requires Linux 6.7 or later. "compare" compares all
+guest RAM with a copy and works with any kernel. It doubles memory use and adds about 0.1 seconds per GiB to each
+checkpoint. "auto" uses "compare" only if "pagemap-scan" is unavailable.`,
   }),
   allow_unfenced: parameter({
     kind: flag,
     fallback: 'false',
-    short: 'Run in a cluster without fencing',
-    long: `true: a VM is started although fencing is turned off in the cluster. A host that only seems dead may then run the guest a
-second time: for tests, never for what matters.`,
+    short: 'Allow a cluster without fencing',
+    long: `If true, the VM starts even if fencing is disabled. Two nodes can then run the guest at the same time and
+corrupt its data. Use this only for tests.`,
   }),
   allow_qemu_commandline: parameter({
     kind: flag,
     fallback: 'false',
-    short: "Take arguments for QEMU from the VM's description",
-    long: `true: the arguments that qemu:commandline of the description has are given to QEMU, on every node. Only those are taken
-that leave the guest's RAM, state and outputs where they are held: -device of some kinds, -fw_cfg, -smbios, -rtc and few others. kemari
-check-config --allow-qemu-commandline FILE names what of it is refused. false: all of it is.`,
+    short: 'Allow QEMU arguments in the domain XML',
+    long: `If true, the agent passes the arguments in the qemu:commandline element to QEMU on every node. It accepts
+only arguments that cannot bypass replication, such as -fw_cfg, -smbios, -rtc and some -device types. Run "kemari
+check-config --allow-qemu-commandline FILE" to list the rejected arguments. If false, the agent rejects the element.`,
   }),
   boot_elsewhere: parameter({
     kind: flag,
     fallback: 'false',
-    short: 'Boot a guest that was lost with its node on another one',
-    long: `Of a guest that ran without a replica nothing is left when its node dies but what is on its disks, which all nodes reach. false: it
-is booted anew where it ran last, once that node is back. true: on another node, as soon as the dead one is fenced.`,
+    short: 'Boot an unprotected guest on another node after a failure',
+    long: `Determines where a guest restarts if its node fails while it has no replica. Its memory is lost, so it
+boots from its disks. If false, the guest boots on the failed node when that node returns. If true, it boots on
+another node once the failed node is fenced. This requires shared storage.
+With a replicated NVRAM file, the other node boots with the UEFI variables of its last complete sync.`,
   }),
   monitor_scripts: parameter({
     kind: paths('/etc/kemari/vm1-web /etc/kemari/vm1-db', 16),
     fallback: '',
     reloadable: true,
-    short: 'Scripts that say whether the guest is well',
-    long: `Absolute paths of programs, with spaces between, that a monitor with OCF_CHECK_LEVEL=20 runs where the guest runs, one after
-the other, within its time-out. One that fails says that the guest is sick: it is ended on both nodes and booted anew. A promote that
-boots it is done when all of them succeed.`,
+    short: 'Guest health check programs',
+    long: `Space-separated absolute paths of programs that check the guest. A monitor with OCF_CHECK_LEVEL=20 runs
+them in sequence on the primary, within its timeout. If a program fails, the cluster stops the guest, discards its
+replica and boots it again. A promote that boots the guest completes only when all programs succeed.`,
   }),
   host_scripts: parameter({
     kind: paths('/etc/kemari/disks-are-well', 16),
     fallback: '',
     reloadable: true,
-    short: 'Scripts that say whether the host is well',
-    long: `Absolute paths of programs, with spaces between, that a monitor with OCF_CHECK_LEVEL=20 runs beside its own look at the memory
-controllers, machine checks and temperatures of the host, and at what its disks say of themselves where smartctl is installed. One that fails says that this host may be about to fail: a guest that is protected moves to the
-other node before that, without losing anything.`,
+    short: 'Host health check programs',
+    long: `Space-separated absolute paths of programs that check the host. A monitor with OCF_CHECK_LEVEL=20 runs them
+in addition to its built-in checks. Those cover memory errors, machine checks, temperatures and, if smartctl is
+installed, disk health. If a program fails, a protected guest switches over to the secondary without losing state.`,
   }),
   autoset_utilization_cpu: parameter({
     kind: flag,
     fallback: 'true',
     reloadable: true,
-    short: 'Tell the cluster how many vCPUs the VM has',
-    long: `true: start sets the resource's utilization attribute cpu to the number of vCPUs, for clusters that place resources by
-utilization. Both instances count: a replica takes its host's processors when it is promoted.`,
+    short: 'Set the cpu utilization attribute',
+    long: `If true, the agent sets the utilization attribute "cpu" of the resource to the number of vCPUs. The value
+also applies to the secondary, which needs the CPUs after a failover.`,
   }),
   autoset_utilization_hv_memory: parameter({
     kind: flag,
     fallback: 'true',
     reloadable: true,
-    short: 'Tell the cluster how much RAM the VM has',
-    long: "true: start sets the resource's utilization attribute hv_memory to the VM's RAM in MiB, which both instances take.",
+    short: 'Set the hv_memory utilization attribute',
+    long: `If true, the agent sets the utilization attribute "hv_memory" of the resource to the guest RAM in MiB. Both
+the primary and the secondary use this much memory.`,
   }),
   force_stop: parameter({
     kind: flag,
     fallback: 'false',
     reloadable: true,
-    short: 'End the guest without asking it',
-    long: `false: a stop asks the guest to power itself off (ACPI), and ends it like a power cut only when the operation's time-out
-comes near. true: like a power cut, at once.`,
+    short: 'Stop the guest without a graceful shutdown',
+    long: `If false, the stop action asks the guest to shut down (see shutdown_mode). It forces the guest off shortly
+before the operation times out. If true, it forces the guest off immediately.`,
   }),
   shutdown_mode: parameter({
     kind: oneOfKnown(
-      ['acpi'],
-      ['agent', 'initctl', 'signal', 'paravirt'],
-      'which Kemari has no way into the guest for: write acpi, or force_stop=true for a guest that does not listen to it',
+      ['acpi', 'agent'],
+      ['initctl', 'signal', 'paravirt'],
+      'which Kemari does not support: use acpi or agent',
     ),
     fallback: 'acpi',
     reloadable: true,
-    short: 'How a guest is asked to power itself off',
-    long: 'acpi: by the power button. The other modes of virsh shutdown need a program in the guest that Kemari does not talk to.',
+    short: 'How to request a guest shutdown',
+    long: `"acpi" presses the ACPI power button. "agent" sends guest-shutdown to the QEMU guest agent. It falls back to
+"acpi" if the domain has no agent channel, or if the guest agent fails or does not reply within 5 seconds.`,
   }),
   log_level: parameter({
     kind: oneOf(...logLevels),
     fallback: 'info',
     reloadable: true,
     short: 'Log level',
-    long: `What goes to /var/log/kemari: ${logLevels.join(', ')}.`,
+    long: `Minimum severity of the messages written to /var/log/kemari: ${logLevels.join(', ')}.`,
   }),
 } as const;
 
 export type ParameterName = keyof typeof parameters;
-export type ParameterValues = {
+type ParsedValues = {
   readonly [Name in ParameterName]: (typeof parameters)[Name] extends Parameter<infer T> ? T : never;
 };
+export type ParameterValues = ParsedValues & { readonly config: string };
 
-/** Every parameter with its name, in the order in which people read them. */
+/** The parameters and their names, in documentation order. */
 export const parameterList: readonly (readonly [ParameterName, Parameter])[] = Object.entries(parameters) as [
   ParameterName,
   Parameter,
 ][];
 
-/** @throws AgentError bad-parameter: wrong on every node. */
+/** @throws AgentError bad-parameter: a value is invalid on every node */
 export function readParameters(env: Environment): ParameterValues {
-  return Object.fromEntries(
+  const values = Object.fromEntries(
     parameterList.map(([name, one]) => [name, valueOf(name, one, env[`OCF_RESKEY_${name}`] ?? '')]),
-  ) as unknown as ParameterValues;
+  ) as unknown as ParsedValues;
+  // A tool may validate the parameters before the resource has a name.
+  const resource = env['OCF_RESOURCE_INSTANCE'] ? resourceName(env) : 'RESOURCE';
+  return { ...values, config: values.config ?? `/etc/kemari/${resource}.xml` };
 }
 
-function valueOf(name: string, { kind, fallback, short }: Parameter, given: string): unknown {
-  const text = given === '' ? fallback : given;
-  if (text === undefined) {
-    throw new AgentError(
-      'bad-parameter',
-      `parameter ${name} is missing: set it to the ${short} (pcs resource update RESOURCE ${name}=...)`,
-    );
-  }
-  const parsed = kind.parse(text);
+function valueOf(name: string, { kind, fallback }: Parameter, given: string): unknown {
+  const parsed = kind.parse(given.trim() === '' ? fallback : given);
   if ('complaint' in parsed) throw new AgentError('bad-parameter', `parameter ${name} ${parsed.complaint}`);
   return parsed.value;
 }

@@ -2,11 +2,9 @@ import { execa } from 'execa';
 import { AgentError, quote } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { descendants, type Element } from '../common/xml.js';
-import { attributesOfNodes, isUnfenced, namesOfNodes, parseCib } from './cib.js';
+import { parseCib } from './cib.js';
 import { readClusterStatus, type ClusterStatus } from './cluster-status.js';
 import { fencedNodes, lastFencings, type FencingRecord } from './fencing-history.js';
-import { freeSyncPort } from './sync-ports.js';
-import { fencingBar, unfitFencing } from './unfit-fencing.js';
 import { confirmFenced, viewCluster, type ClusterView } from './cluster-view.js';
 
 /** There is no such program, or none that can be run. */
@@ -53,15 +51,20 @@ export function readNodeName(output: string): string {
   return name;
 }
 
-/** A permanent node attribute, by node. @throws AgentError when the cluster on this node does not say. */
-export async function nodeAttributes(name: string): Promise<Map<string, string>> {
-  const section = await tool('cibadmin', ['--query', '--scope', 'nodes']);
-  return attributesOfNodes(parseCib(section), name);
+/** The nodes section of the CIB. @throws AgentError if the cluster does not answer */
+export async function cibNodes(): Promise<Element> {
+  return parseCib(await tool('cibadmin', ['--query', '--scope', 'nodes']));
 }
 
-/** All nodes of the cluster. @throws AgentError when the cluster on this node does not say. */
-export async function nodeNames(): Promise<readonly string[]> {
-  return namesOfNodes(parseCib(await tool('cibadmin', ['--query', '--scope', 'nodes'])));
+/** Merges `xml` into the element that `xpath` selects. @throws AgentError if nothing matches or the cluster rejects the update */
+export async function modifyCib({
+  xpath,
+  xml,
+}: {
+  readonly xpath: string;
+  readonly xml: string;
+}): Promise<undefined> {
+  await tool('cibadmin', ['--modify', '--xpath', xpath, '--xml-text', xml]);
 }
 
 /**
@@ -85,19 +88,6 @@ export async function clusterView(
     peers.some((peer) => (view.nodes.get(peer)?.role ?? 'unknown') === 'unknown');
   if (!isInDoubt) return view;
   return confirmFenced(view, await fencingHistory().then(fencedNodes, () => new Map<string, never>()));
-}
-
-/** A port for the checkpoints of one more VM. @throws AgentError when the cluster on this node does not say. */
-export async function newSyncPort(): Promise<number> {
-  const section = await tool('cibadmin', ['--query', '--scope', 'resources'], limits.cib_bytes);
-  return freeSyncPort(parseCib(section));
-}
-
-/** Why fencing proves nothing in this cluster, if it does not. @throws AgentError when the cluster on this node does not say. */
-export async function whyUnfenced(): Promise<string | undefined> {
-  const root = await cib();
-  const [properties] = descendants(root, 'crm_config');
-  return fencingBar(properties === undefined || !isUnfenced(properties), unfitFencing(root));
 }
 
 /** A utilization attribute of a resource; written only if it is another one. @throws AgentError when the cluster does not take it. */

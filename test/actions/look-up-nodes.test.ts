@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { hostNameOf, lookUpNodes } from '../../src/actions/look-up-nodes.js';
+import { hostNameOf, lookUpNodes, preferredAddress, resolveHosts } from '../../src/actions/look-up-nodes.js';
 import { Host } from '../fixtures/host.js';
 
 const hosts = new Map([
@@ -33,8 +33,8 @@ test('each node has the address of its name', async () => {
 });
 
 test.each([
-  ['n3', 'n3-sync (node n3, parameter migration_network_suffix) cannot be looked up here (ENOTFOUND)'],
-  ['home', 'is 127.0.1.1, which only this host can reach'],
+  ['n3', 'n3-sync (node n3) cannot be resolved (ENOTFOUND)'],
+  ['home', 'resolves to 127.0.1.1, which other nodes cannot reach'],
 ])('%s is refused', async (node, sentence) => {
   await expect(lookUpNodes(['n1', node], '-sync', lookUp)).rejects.toThrow(sentence);
 });
@@ -51,7 +51,7 @@ test('a name server that does not answer holds nothing up', async () => {
   const silent = () => new Promise<never>(() => undefined);
   await expect(lookUpNodes(['n1', 'n2'], '-sync', silent, 10)).rejects.toMatchObject({
     code: 'unavailable',
-    message: expect.stringContaining('was looked up for 10 ms in vain') as string,
+    message: expect.stringContaining('was not resolved within 10 ms') as string,
   });
 });
 
@@ -77,4 +77,22 @@ test.each([
 ])('%s (%s) is %s', async (_, code, expected) => {
   const refuse = () => Promise.reject(Object.assign(new Error(code), { code }));
   await expect(lookUpNodes(['n1'], '-sync', refuse)).rejects.toMatchObject({ code: expected });
+});
+
+test('host names are resolved, and IP addresses and ports are kept', async () => {
+  const given = new Map([
+    ['n1', { address: 'n1-sync', port: 7950 }],
+    ['n2', { address: '10.0.0.2', port: undefined }],
+  ]);
+  expect([...(await resolveHosts(given, lookUp)).values()]).toEqual([
+    { address: '10.0.0.1', port: 7950 },
+    { address: '10.0.0.2', port: undefined },
+  ]);
+});
+
+test("the choice among a host's addresses does not depend on the resolver's order", () => {
+  const addresses = ['127.0.1.1', 'fe80::1', 'fd00::1', '192.0.2.2', '192.0.2.1'];
+  expect(preferredAddress(addresses)).toBe('192.0.2.1');
+  expect(preferredAddress(addresses.toReversed())).toBe('192.0.2.1');
+  expect(preferredAddress(addresses.slice(0, 3))).toBe('fd00::1');
 });

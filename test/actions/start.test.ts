@@ -120,12 +120,10 @@ test('the addresses of the sync network may be attributes of the nodes', async (
         )
         .join('')}</nodes>`,
     );
-  await nodes([]);
-  expect((await host.run('start', unset)).reason).toContain('no node has the attribute kemari-sync-address');
   await nodes(['10.0.0.1']);
-  expect((await host.run('start', unset)).reason).toContain('only n1 has the attribute');
-  await nodes(['10.0.0.1', 'host']);
-  expect((await host.run('start', unset)).reason).toContain('of n2 is "host": write an address');
+  expect((await host.run('start', unset)).reason).toContain('only n1 has a sync address');
+  await nodes(['10.0.0.1', '0.0.0.0']);
+  expect((await host.run('start', unset)).reason).toContain('of n2 is "0.0.0.0": use an address');
   await nodes(['10.0.0.1:7901', '10.0.0.2']);
   expect(await host.run('start', { ...unset, OCF_RESKEY_sync_port: '7902' })).toMatchObject({ code: 0 });
   expect(JSON.parse(await readFile(host.paths.spec, 'utf8'))).toMatchObject({

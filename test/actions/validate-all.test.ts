@@ -11,7 +11,7 @@ test('level 0 judges the parameters alone: the tool that creates a resource may 
 });
 
 test.each([
-  ['no config', { OCF_RESKEY_config: '' }, 'parameter config is missing'],
+  ['a wildcard address', { OCF_RESKEY_sync_address: 'n1:0.0.0.0;n2:10.0.0.2' }, 'wildcard address 0.0.0.0'],
   ['a relative config', { OCF_RESKEY_config: 'vm1.xml' }, 'parameter config must be an absolute path'],
   [
     'a log level that is none',
@@ -25,7 +25,7 @@ test.each([
     'must be a time from 0 to 1s in whole ms',
   ],
   ['a port that is none', { OCF_RESKEY_sync_port: '0' }, 'must be a whole number from 1 to 65535'],
-  ['one address', { OCF_RESKEY_sync_address: 'n1:10.0.0.1' }, 'must be those of both nodes'],
+  ['one address', { OCF_RESKEY_sync_address: 'n1:10.0.0.1' }, 'must be a list of at least two nodes'],
   ['a relative key', { OCF_RESKEY_key: 'sync.key' }, 'must be an absolute path'],
 ])('%s is wrong on every node, which no start says', async (_, env, reason) => {
   const host = await Host.create();

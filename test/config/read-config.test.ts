@@ -7,7 +7,7 @@ import { checkRequirements } from '../../src/config/requirements.js';
 import { syncEnds } from '../../src/config/sync-ends.js';
 import type { AgentError } from '../../src/common/error.js';
 import { hangingFile } from '../fixtures/fifo.js';
-import type { SyncAddress } from '../../src/pacemaker/parameter-kinds.js';
+import type { SyncAddress } from '../../src/pacemaker/sync-address.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
 
 let folder: string;

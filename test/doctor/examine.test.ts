@@ -8,7 +8,10 @@ import type { DoctorEvidence } from '../../src/doctor/finding.js';
 import { readSettings } from '../../src/doctor/settings.js';
 import { readClusterStatus } from '../../src/pacemaker/cluster-status.js';
 
-const CIB = readFileSync(new URL('../fixtures/cib/protected.xml', import.meta.url), 'utf8');
+const CIB = readFileSync(new URL('../fixtures/cib/protected.xml', import.meta.url), 'utf8').replace(
+  '<op name="promote"',
+  '<op on-fail="demote" name="promote"',
+);
 const property = (name: string, value: string) =>
   `<nvpair id="extra-${name}" name="${name}" value="${value}"/>`;
 
@@ -59,6 +62,7 @@ const good: DoctorEvidence = {
   ]),
   records: new Map(),
   sync: new Set(['10.77.2.1', '10.77.2.2']),
+  default_links: new Map(),
 };
 const found = (change: Partial<DoctorEvidence> = {}) => examine({ ...good, ...change });
 
@@ -66,10 +70,10 @@ test('in a cluster that is set up well there is nothing to mend, and it is said 
   expect(found().map(({ about, verdict, says }) => [about, verdict, says])).toEqual([
     ['fencing of n1', 'good', 'fence-n1 can fence n1'],
     ['fencing of n2', 'good', 'fence-n2 can fence n2'],
-    ['quorum', 'good', '2 nodes, two_node, wait_for_all; a lost host is missed after 2.2 s'],
+    ['quorum', 'good', '2 nodes, two_node, wait_for_all; a node failure is detected after 2.2 s'],
     ['links', 'good', 'Corosync has 2 links, 2 of them without checkpoints'],
-    ['fencing race', 'good', 'when the hosts lose each other, n1 is fenced last (pcmk_delay_base)'],
-    ['resource vm1', 'good', 'its settings have a replica promoted as soon as the other host is fenced'],
+    ['fencing race', 'good', 'in a network partition, n1 is fenced last (pcmk_delay_base)'],
+    ['resource vm1', 'good', 'the replica is promoted as soon as a failed primary is fenced'],
   ]);
 });
 
@@ -116,14 +120,14 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     },
     'resource vm1',
     'bad',
-    /^nobody hears its guest on n1 \(frozen since 2026/,
+    /^guest output is suspended on n1 \(frozen since 2026/,
   ],
   [
     'what is fenced runs on',
     { settings: device('fence_scsi') },
     'fencing',
     'bad',
-    /^fence_scsi may be all that fences a host, and leaves it running/,
+    /^fence_scsi may be the only device that fences a node, and it does not power the node off/,
   ],
   [
     'nobody fences n2',
@@ -140,14 +144,14 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     { status: status(running('fence-n1', true) + running('fence-n2')) },
     'fencing of n1',
     'bad',
-    /has failed, or is stopped: fence-n1/,
+    /has failed or is stopped: fence-n1/,
   ],
   [
     'a device does not run',
     { status: status(running('fence-n2')) },
     'fencing of n1',
     'bad',
-    /has failed, or is stopped/,
+    /has failed or is stopped/,
   ],
   [
     'the last fencing failed',
@@ -165,7 +169,7 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     { settings: device('fence_ipmilan') },
     'fencing of n1',
     'weak',
-    /has no power either when n1 has none/,
+    /If n1 loses power, fencing fails/,
   ],
   ['one of two without two_node', { corosync: corosync(LINKS) }, 'quorum', 'bad', /two_node is not set/],
   [
@@ -195,7 +199,7 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     'bad',
     /no-quorum-policy is ignore/,
   ],
-  ['Corosync says nothing', { corosync: undefined }, 'quorum', 'weak', /does not say/],
+  ['Corosync says nothing', { corosync: undefined }, 'quorum', 'weak', /failed to read the Corosync/],
   [
     'one link',
     {
@@ -214,7 +218,7 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     { sync: new Set(['10.77.0.1', '10.77.1.1', '10.77.0.2', '10.77.1.2']) },
     'links',
     'weak',
-    /carry checkpoints, too/,
+    /also carry checkpoints/,
   ],
   ['both are fenced at once', { settings: withoutTie }, 'fencing race', 'weak', /both may go down/],
   [
@@ -229,7 +233,7 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     { settings: cib(property('priority-fencing-delay', '5s'), ADVISED[0], priority, lot) },
     'fencing race',
     'weak',
-    /may make up for it/,
+    /less than twice pcmk_delay_max/,
   ],
   [
     'nothing is pending on record',
@@ -242,6 +246,27 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     'record-pending',
     'weak',
     /record-pending is false/,
+  ],
+  [
+    'a default sync address',
+    { default_links: new Map([['vm1', 1]]) },
+    'resource vm1',
+    'weak',
+    /share Corosync link 1/,
+  ],
+  [
+    'a clone that is not promotable',
+    { settings: cib('', ...ADVISED, ['name="promotable"', 'name="other"']) },
+    'resource vm1',
+    'bad',
+    /not a promotable clone/,
+  ],
+  [
+    'no on-fail for promote',
+    { settings: cib('', ...ADVISED, ['<op on-fail="demote"', '<op']) },
+    'resource vm1',
+    'weak',
+    /promote operation has no on-fail/,
   ],
   ['no on-fail', { settings: cib('', ADVISED[1]) }, 'resource vm1', 'weak', /has no on-fail/],
   [
@@ -290,7 +315,7 @@ test('who is away is named', () => {
   expect(found({ status: away })[0]).toEqual({
     about: 'node n2',
     verdict: 'weak',
-    says: 'n2 is in standby: it takes no guest now',
+    says: 'n2 is in standby: guests cannot fail over to it',
     remedy: 'pcs node unstandby n2',
   });
 });

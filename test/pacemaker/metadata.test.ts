@@ -82,5 +82,5 @@ test('what a running VM takes as it is, is reloadable; what it is, is not', asyn
     expect(xml).toContain(`<parameter name="${name}" required="0" reloadable="1">`);
   for (const name of ['sync_address', 'key', 'transport'])
     expect(xml).toContain(`<parameter name="${name}" required="0" reloadable="0">`);
-  expect(xml).toContain('<parameter name="config" required="1" reloadable="0">');
+  expect(xml).toContain('<parameter name="config" required="0" reloadable="0">');
 });

@@ -136,6 +136,7 @@ parser('what the tools of the cluster say to the doctor', async () => {
       fencers: new Map<string, never>(),
       records,
       sync: new Set(''),
+      default_links: new Map<string, never>(),
     };
     const document = parseCib(mutant.startsWith('<') ? mutant : cib);
     examine({ ...seen, settings: readSettings(document), status: readClusterStatus(document) });

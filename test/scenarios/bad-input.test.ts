@@ -78,10 +78,17 @@ test('addresses that do not name the nodes', async () => {
   expect(exit_reason).toMatch(/sync_address names a and b, but this node is n\d/);
 });
 
-test('no addresses at all', async () => {
+test('a sync address attribute on only one node', async () => {
   await writeDomain(hosts.lab, 'lonely', domainXml());
-  const { exit_reason } = await failureOf('lonely', { sync_address: '' });
-  expect(exit_reason).toMatch(/no node has the attribute kemari-sync-address/);
+  const set = (value: string): Promise<string> =>
+    hosts.lab.node('n1').run(['pcs', 'node', 'attribute', 'n1', `kemari-sync-address=${value}`]);
+  await set('10.77.2.1');
+  try {
+    const { exit_reason } = await failureOf('lonely', { sync_address: '' });
+    expect(exit_reason).toMatch(/only n1 has a sync address.*kemari-sync-address=ADDRESS$/);
+  } finally {
+    await set('');
+  }
 });
 
 test('a cluster that has fencing turned off', async () => {

@@ -49,7 +49,7 @@ test('metadata needs no rights, no environment and no program', async () => {
 
 test.each([
   ['what is needed', [`config=${domainPath('vm1')}`], '0', 0, ''],
-  ['nothing', [], '0', 6, 'parameter config is missing'],
+  ['nothing', [], '0', 0, ''],
   ['a wrong parameter', [`config=${domainPath('vm1')}`, 'sync_mode=never'], '0', 6, 'must be one of'],
   ['a description that is not there', ['config=/etc/kemari/none.xml'], '0', 0, ''],
   [
@@ -123,5 +123,5 @@ test('kemari doctor finds what is weak in this cluster, and does not once it is 
   expect(await weak()).toEqual(['links']);
   const { stdout } = await type('kemari', 'doctor');
   expect(stdout).toMatch(/^ok {4}fencing of n1: fence-n1 can fence n1$/m);
-  expect(stdout).toMatch(/^WEAK {2}links: Corosync has one link: .+\n {6}do: a second one/m);
+  expect(stdout).toMatch(/^WEAK {2}links: Corosync has one link: .+\n {6}do: add a link/m);
 });

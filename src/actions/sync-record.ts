@@ -1,0 +1,25 @@
+// `start` records the sync endpoint in the run directory, so that `status` can show it without querying the cluster.
+import { readFile, writeFile } from 'node:fs/promises';
+import * as v from 'valibot';
+import type { ResourcePaths } from '../common/paths.js';
+
+const syncRecord = v.object({
+  address: v.string(),
+  port: v.number(),
+  /** Null unless the address defaults to a Corosync link. */
+  corosync_link: v.nullable(v.number()),
+});
+export type SyncRecord = v.InferOutput<typeof syncRecord>;
+
+const fileOf = ({ run_dir }: ResourcePaths): string => `${run_dir}/sync.json`;
+
+export async function writeSyncRecord(paths: ResourcePaths, record: SyncRecord): Promise<void> {
+  await writeFile(fileOf(paths), `${JSON.stringify(record)}\n`, { mode: 0o600 });
+}
+
+/** Returns null if there is no record, as for an instance that release 0.1.0 started. */
+export async function readSyncRecord(paths: ResourcePaths): Promise<SyncRecord | null> {
+  const text = await readFile(fileOf(paths), 'utf8').catch(() => '');
+  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), syncRecord), text);
+  return parsed.success ? parsed.output : null;
+}

@@ -1,0 +1,69 @@
+// Each node publishes a private node attribute from which the other nodes choose a matching port and Corosync link.
+import { setTimeout as sleep } from 'node:timers/promises';
+import * as v from 'valibot';
+import { monotonic } from '../common/clock.js';
+import { limits } from '../common/limits.js';
+import { listeningPorts } from '../host/listening-ports.js';
+import { FIRST_SYNC_PORT, LAST_SYNC_PORT } from '../pacemaker/parameters.js';
+import { queryAttributes, setPrivateAttribute } from '../pacemaker/tools.js';
+import { diskAttribute, parseDiskWord } from '../supervise/disk-word.js';
+
+const portNumber = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535));
+const syncReport = v.object({
+  /** Before the start: the ports of the automatic range that are in use on the node. */
+  busy: v.optional(v.array(portNumber)),
+  /** After the start: the port and the Corosync link of the instance. */
+  port: v.optional(portNumber),
+  link: v.optional(v.number()),
+});
+type SyncReport = v.InferOutput<typeof syncReport>;
+
+const attributeOf = (resource: string): string => `kemari-endpoint-${resource}`;
+
+/** Reports are advisory, so a failed write does not fail the action. */
+export async function publishReport(resource: string, node: string, report: SyncReport): Promise<void> {
+  await setPrivateAttribute(attributeOf(resource), node, JSON.stringify(report)).catch(() => undefined);
+}
+
+async function readReports(resource: string): Promise<ReadonlyMap<string, SyncReport>> {
+  const reports = new Map<string, SyncReport>();
+  for (const [node, text] of await queryAttributes(attributeOf(resource))) {
+    const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), syncReport), text);
+    if (parsed.success) reports.set(node, parsed.output);
+  }
+  return reports;
+}
+
+/** Returns the report of a running instance, or undefined if none runs. */
+export async function runningInstanceReport(
+  resource: string,
+  exceptNode?: string,
+): Promise<SyncReport | undefined> {
+  const running = [...(await queryAttributes(diskAttribute(resource)))].filter(
+    ([peer, state]) => peer !== exceptNode && (parseDiskWord(state)?.role ?? 'stopped') !== 'stopped',
+  );
+  if (running.length === 0) return undefined;
+  const reports = await readReports(resource);
+  // Release 0.1.0 publishes no report and defaults to the first port.
+  return running.map(([peer]) => reports.get(peer)).find(Boolean) ?? { port: FIRST_SYNC_PORT };
+}
+
+/** Publishes and returns the ports of the automatic range that are in use on this node's sync address. */
+export async function publishBusyPorts(resource: string, node: string, address: string): Promise<number[]> {
+  const busy = (await listeningPorts(address)).filter(
+    (port) => port >= FIRST_SYNC_PORT && port <= LAST_SYNC_PORT,
+  );
+  await publishReport(resource, node, { busy });
+  return busy;
+}
+
+/** Returns the ports that are in use on the peers. Waits briefly, because a probe publishes them in the background. */
+export async function busyPortsOf(resource: string, peers: readonly string[]): Promise<number[]> {
+  const deadline = monotonic() + limits.disk_words_ms;
+  for (;;) {
+    const reports = await readReports(resource);
+    if (peers.every((peer) => reports.has(peer)) || monotonic() >= deadline)
+      return peers.flatMap((peer) => reports.get(peer)?.busy ?? []);
+    await sleep(limits.shutdown_poll_ms);
+  }
+}

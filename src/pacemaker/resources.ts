@@ -1,0 +1,57 @@
+// Reads resource definitions from the CIB.
+import { descendants, type Element } from '../common/xml.js';
+import { isYes } from './cib.js';
+
+/**
+ * Returns the name/value pairs of an element, or only those in its sets of the given type.
+ * The first pair of a name wins. Rules are not evaluated.
+ */
+export function pairsOf(element: Element, set?: string): Map<string, string> {
+  const sets = set === undefined ? [element] : element.children.filter(({ name }) => name === set);
+  const pairs = new Map<string, string>();
+  for (const { attributes } of sets.flatMap((one) => descendants(one, 'nvpair'))) {
+    const [name, value] = [attributes.get('name'), attributes.get('value')];
+    if (name !== undefined && value !== undefined && !pairs.has(name)) pairs.set(name, value);
+  }
+  return pairs;
+}
+
+export function idOf({ attributes }: Element): string {
+  return attributes.get('id') ?? '';
+}
+
+export interface VmResource {
+  readonly id: string;
+  readonly primitive: Element;
+  /** Includes the parameters inherited from a resource template. */
+  readonly parameters: ReadonlyMap<string, string>;
+}
+
+/** Lists the ocf:kemari:vm resources in CIB order. */
+export function vmResources(cib: Element): VmResource[] {
+  const templates = descendants(cib, 'template');
+  return descendants(cib, 'primitive').flatMap((primitive) => {
+    const base = templates.find((one) => idOf(one) === primitive.attributes.get('template')) ?? primitive;
+    if (base.attributes.get('provider') !== 'kemari' || base.attributes.get('type') !== 'vm') return [];
+    const parameters = new Map([base, primitive].flatMap((one) => [...pairsOf(one, 'instance_attributes')]));
+    return [{ id: idOf(primitive), primitive, parameters }];
+  });
+}
+
+/** Finds the element of one of the given types that contains the primitive. */
+export function parentOf(cib: Element, primitive: Element, ...types: readonly string[]): Element | undefined {
+  return types
+    .flatMap((type) => descendants(cib, type))
+    .find((one) => descendants(one, 'primitive').includes(primitive));
+}
+
+/** Returns the command that makes the resource a promotable clone, or undefined if it already is one. */
+export function makePromotableCommand(cib: Element, primitive: Element): string | undefined {
+  const clone = parentOf(cib, primitive, 'clone', 'master');
+  if (!clone) return `pcs resource promotable ${idOf(parentOf(cib, primitive, 'group') ?? primitive)}`;
+  const promotable = [clone, ...descendants(cib, 'rsc_defaults')]
+    .map((one) => pairsOf(one, 'meta_attributes').get('promotable'))
+    .find((value) => value !== undefined);
+  if (clone.name === 'master' || isYes(promotable)) return undefined;
+  return `pcs resource meta ${idOf(clone)} promotable=true`;
+}

@@ -1,0 +1,38 @@
+// Generates docs/parameters.md from the parameter table and checks that the file is current.
+import { expect, test } from 'vitest';
+import { parameterList } from '../../src/pacemaker/parameters.js';
+
+const HEADER = `# Resource parameters
+
+<!-- Generated from src/pacemaker/parameters.ts. To update: npx vitest run test/pacemaker/parameter-reference.test.ts --update -->
+
+All parameters of \`ocf:kemari:vm\` are optional. Change one with \`pcs resource update vm1 NAME=VALUE\`.
+The agent applies a reloadable parameter to the running VM. **Changing any other parameter restarts the guest.**
+
+- Keywords and units are case-insensitive. Surrounding spaces are ignored. An empty value selects the default.
+- A time takes the unit \`us\`, \`ms\`, \`s\`, \`min\` or \`h\`, as in \`1.5s\`. A number without a unit is in seconds.
+- A size takes the unit \`K\`, \`M\` or \`G\`, as in \`100M\`, \`100MB\` or \`100MiB\`. All are powers of 1024. A number without a unit is in MiB.
+- A rate is a size with an optional \`/s\`. Bit rates such as \`100Mb/s\` are rejected.
+- A percentage may end in \`%\`.
+- A boolean is \`true\`, \`yes\`, \`on\`, \`y\` or \`1\`, or \`false\`, \`no\`, \`off\`, \`n\` or \`0\`.
+`;
+
+function section([
+  name,
+  { kind, fallback, reloadable = false, long },
+]: (typeof parameterList)[number]): string {
+  const values = kind.words?.map((word) => `\`${String(word)}\``).join(', ') ?? kind.noun ?? kind.type;
+  const facts = [
+    `Value: ${values}.`,
+    ...(fallback === '' ? [] : [`Default: \`${fallback}\`.`]),
+    ...(reloadable ? ['Reloadable.'] : []),
+  ];
+  const description = long.replaceAll('\n', ' ').replaceAll('"', '`');
+  return `## ${name}\n\n${facts.join(' ')}\n\n${description}\n`;
+}
+
+test('docs/parameters.md matches the parameter table', async () => {
+  await expect([HEADER, ...parameterList.map(section)].join('\n')).toMatchFileSnapshot(
+    '../../docs/parameters.md',
+  );
+});
