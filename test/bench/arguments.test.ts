@@ -39,7 +39,7 @@ describe('the command line of the benchmark', () => {
 
   test.each([
     [['--fast'], /does not know --fast; usage: npm run bench/],
-    [['--only'], /--only needs one of: scan, pause, echo/],
+    [['--only'], /--only needs one of: scan, layout, pause, echo/],
     [['--only', 'ech'], /--only needs one of: scan/],
     [['--only', 'echo', '--cluster'], /--only needs one of: cluster-failover, cluster-move/],
     [['--agent', '--sync-mode', 'event'], /--agent measures no modes of the engine: leave out --sync-mode/],

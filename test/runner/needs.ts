@@ -57,7 +57,7 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
         ? withGuests([...CLUSTER, ...libvirt], ['build'], memory_mib)
         : withGuests(
             [...bootstrap, 'redis-tools', 'wrk'],
-            ['build', 'guest-debian', 'guest-disk', 'measures'],
+            ['build', 'guest-pc', 'guest-debian', 'guest-disk', 'measures'],
             memory_mib,
           );
     }

@@ -5,6 +5,7 @@ import { dirty } from './dirty.js';
 import { copiedDisk, resync, sharedDisk } from './disks.js';
 import { echo } from './echo.js';
 import { interval, intervalServices } from './interval.js';
+import { layout } from './layout.js';
 import { modes, servicesInModes } from './modes.js';
 import type { GuestMeasure, OwnMeasure } from './measure.js';
 import { pause } from './pause.js';
@@ -12,7 +13,7 @@ import { promote } from './promote.js';
 import { scan } from './scan.js';
 import { bulkTransfer, http, redis } from './services.js';
 
-export const OWN: readonly OwnMeasure[] = [scan];
+export const OWN: readonly OwnMeasure[] = [scan, layout];
 export const ON_SMALL: readonly GuestMeasure[] = [pause, echo, cpu, interval, dirty, modes, promote];
 export const ON_DEBIAN: readonly GuestMeasure[] = [
   bulkTransfer,

@@ -21,6 +21,7 @@ export const FIELD_NAMES = [
   'floor_p50_ms',
   'pause_64_p50_ms',
   'pause_2500_p50_ms',
+  'layout_pause_ratio',
   'echo1_ratio',
   'echo16_ratio',
   'cpu_ratio',
@@ -72,6 +73,13 @@ export const FIELDS: readonly Field[] = [
   {
     ...{ name: 'pause_2500_p50_ms', title: 'pause, 2,500 dirty pages', unit: 'ms', measure: 'pause' },
     target: { most: 3 },
+  },
+  {
+    name: 'layout_pause_ratio',
+    title: "pause with virt-install's devices",
+    unit: 'times a minimal q35',
+    measure: 'layout',
+    target: { most: 1.5 },
   },
   {
     ...{ name: 'echo1_ratio', title: 'echo rate, 1 connection', unit: times, measure: 'echo' },

@@ -6,6 +6,7 @@ import * as v from 'valibot';
 import { engineSpec, type EngineSpec } from '../../../src/config/engine-spec.js';
 import { PROJECT } from '../../lab/project.js';
 import type { SyncMode } from '../arguments.js';
+import { withLayout } from './layout.js';
 
 export interface Machine {
   /** At most 8 characters: network interfaces are named after it. */
@@ -18,6 +19,8 @@ export interface Machine {
   readonly number: number;
   /** Its system is on a disk, which both hosts reach or have a copy of. */
   readonly disk_mode?: 'shared' | 'replicated';
+  /** The file in test/bench/layouts that defines its devices. */
+  readonly layout?: string;
 }
 
 /** The same guest, whose engine has no peer. */
@@ -88,7 +91,7 @@ export async function specOf({ machine, host, run, sync_mode }: SpecOptions): Pr
     marks: machine.disk_mode === 'replicated' ? join(run, `${machine.name}-${host}.marks`) : null,
     assumed_shared: false,
   };
-  return v.parse(engineSpec, {
+  const spec = v.parse(engineSpec, {
     ...golden,
     resource: machine.name,
     node: host,
@@ -112,4 +115,5 @@ export async function specOf({ machine, host, run, sync_mode }: SpecOptions): Pr
       interfaces: [{ ...first, mac: macOf(machine.number), tap: `k${machine.name}`, bridge: 'br0' }],
     },
   });
+  return machine.layout ? withLayout(spec, machine.layout, diskOf(run, machine, host)) : spec;
 }
