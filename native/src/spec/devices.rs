@@ -42,6 +42,8 @@ pub enum InterfaceModel {
     E1000e,
     /// Realtek RTL8139C+.
     Rtl8139,
+    /// AMD Am79C970A.
+    Pcnet,
 }
 
 impl InterfaceModel {
@@ -52,6 +54,7 @@ impl InterfaceModel {
             Self::E1000 => "e1000",
             Self::E1000e => "e1000e",
             Self::Rtl8139 => "rtl8139",
+            Self::Pcnet => "pcnet",
         }
     }
 }
@@ -107,8 +110,10 @@ pub enum DiskBus {
 pub struct Cdrom {
     /// How the drive is attached.
     pub bus: CdromBus,
-    /// A raw image with the same contents on both hosts; `None` for an empty drive.
+    /// An image with the same contents on both hosts; `None` for an empty drive.
     pub medium: Option<PathBuf>,
+    /// Format of the medium. Defaults to raw.
+    pub format: Option<DiskFormat>,
     /// Additional device properties, such as the address.
     #[serde(default)]
     pub properties: Properties,

@@ -1,6 +1,7 @@
 //! Each disk bus and NIC model keeps working through a failover, a switchover and a guest reboot.
 
 use std::fs;
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
@@ -76,10 +77,22 @@ fn root_port(number: u8) -> Value {
 }
 
 /// A disk, a CD-ROM drive with a medium and an empty drive, at the three `addresses` of one bus type.
-fn drives_survive(module: &str, bus: &str, addresses: &[Value; 3], configure: fn(&mut Value)) {
+fn drives_survive(
+    module: &str,
+    bus: &str,
+    format: &str,
+    addresses: &[Value; 3],
+    configure: fn(&mut Value),
+) {
     in_guest_lab(|lab| {
         let medium = lab.folder().join("seed,1.iso");
-        fs::write(&medium, "cd-data\n".repeat(1 << 17)).expect("medium");
+        let contents = lab.folder().join("contents");
+        fs::write(&contents, "cd-data\n".repeat(1 << 17)).expect("contents");
+        let converted = Command::new("qemu-img")
+            .args(["convert", "-O", format])
+            .args([&contents, &medium])
+            .status();
+        assert!(converted.expect("qemu-img").success());
         survives(
             lab,
             &format!("kemari.modules=sd_mod,sr_mod,{module} kemari.ledger=/dev/sda"),
@@ -88,7 +101,7 @@ fn drives_survive(module: &str, bus: &str, addresses: &[Value; 3], configure: fn
                 machine["disks"][0]["bus"] = json!(bus);
                 machine["disks"][0]["properties"] = addresses[0].clone();
                 machine["cdroms"] = json!([
-                    {"bus": bus, "medium": medium, "properties": addresses[1]},
+                    {"bus": bus, "medium": medium, "format": format, "properties": addresses[1]},
                     {"bus": bus, "properties": addresses[2]},
                 ]);
             },
@@ -107,7 +120,7 @@ fn drives_survive(module: &str, bus: &str, addresses: &[Value; 3], configure: fn
 fn virtio_scsi_drives_survive() {
     let addresses =
         ["0", "1", "2"].map(|lun| json!({"bus": "scsi0.0", "scsi-id": "0", "lun": lun}));
-    drives_survive("virtio_scsi", "scsi", &addresses, |machine| {
+    drives_survive("virtio_scsi", "scsi", "raw", &addresses, |machine| {
         let properties = json!({"id": "scsi0", "num_queues": "1"});
         machine["devices"] =
             json!([{"driver": "virtio-scsi-pci", "virtio": "legacy", "properties": properties}]);
@@ -117,7 +130,7 @@ fn virtio_scsi_drives_survive() {
 #[test]
 fn sata_drives_survive() {
     let addresses = ["ide.0", "ide.1", "ide.2"].map(|bus| json!({"bus": bus}));
-    drives_survive("ahci", "ide", &addresses, |machine| {
+    drives_survive("ahci", "ide", "raw", &addresses, |machine| {
         machine["type"] = json!("pc-q35-7.2");
     });
 }
@@ -126,7 +139,7 @@ fn sata_drives_survive() {
 fn ide_drives_survive() {
     let addresses = [("ide.0", "0"), ("ide.1", "0"), ("ide.1", "1")];
     let addresses = addresses.map(|(bus, unit)| json!({"bus": bus, "unit": unit}));
-    drives_survive("ata_piix", "ide", &addresses, |_| ());
+    drives_survive("ata_piix", "ide", "qcow2", &addresses, |_| ());
 }
 
 fn nic_survives(model: &str, driver: &str) {
@@ -153,6 +166,11 @@ fn an_e1000e_survives() {
 #[test]
 fn an_rtl8139_survives() {
     nic_survives("rtl8139", "8139cp");
+}
+
+#[test]
+fn a_pcnet_survives() {
+    nic_survives("pcnet", "pcnet32");
 }
 
 #[test]
@@ -207,9 +225,7 @@ fn a_tap_device_inherits_the_mtu_of_its_bridge() {
     in_guest_lab(|lab| {
         ip("link set br0 mtu 9000");
         let _engine = Engine::start(&pc_spec(lab, 1));
-        let link = std::process::Command::new("ip")
-            .args(["link", "show", "kt1"])
-            .output();
+        let link = Command::new("ip").args(["link", "show", "kt1"]).output();
         let link = String::from_utf8(link.expect("ip").stdout).expect("text");
         assert!(link.contains(" mtu 9000 "), "{link}");
     });

@@ -3,7 +3,7 @@
 use super::devices::transport;
 use super::{DiskEnd, escaped};
 use crate::guest::accel::Accel;
-use crate::spec::{Cdrom, CdromBus, Disk, DiskBus, Machine};
+use crate::spec::{Cdrom, CdromBus, Disk, DiskBus, DiskFormat, Machine};
 
 /// The back end and the device of each disk, then of each CD-ROM drive.
 pub fn options(machine: &Machine, accel: Accel, ends: &[DiskEnd]) -> Vec<(&'static str, String)> {
@@ -63,9 +63,13 @@ fn cdrom_drive(number: usize, cdrom: &Cdrom) -> Vec<(&'static str, String)> {
     let Some(medium) = &cdrom.medium else {
         return vec![("-device", device)];
     };
+    let format = match cdrom.format {
+        None | Some(DiskFormat::Raw) => "raw",
+        Some(DiskFormat::Qcow2) => "qcow2",
+    };
     // Unlike -blockdev, -drive accepts both an image file and a block device.
     let drive = format!(
-        "if=none,id=cdrom-medium{number},media=cdrom,format=raw,readonly=on,file={}",
+        "if=none,id=cdrom-medium{number},media=cdrom,format={format},readonly=on,file={}",
         escaped(medium)
     );
     let device = format!("{device},drive=cdrom-medium{number}");
