@@ -1,5 +1,5 @@
 // What run.sh installs and builds before each npm script.
-import { CLUSTER, type Suite } from './suites.js';
+import { CLUSTER, NBD_CLIENTS, type Suite } from './suites.js';
 
 export interface Needs {
   /** Free memory for guests. 0 means that the script runs no guest and needs no test cluster. */
@@ -39,7 +39,7 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
   const bootstrap = [...CLUSTER, 'debootstrap', 'e2fsprogs'];
   switch (script) {
     case 'test-fast':
-      return { memory_mib: 0, packages: [...COMPILER, 'qemu-utils'], targets: ['build'] };
+      return { memory_mib: 0, packages: [...COMPILER, ...NBD_CLIENTS], targets: ['build'] };
     case 'fuzz':
       // libFuzzer is written in C++.
       return { memory_mib: 0, packages: [...COMPILER, 'g++'], targets: ['fuzz'] };

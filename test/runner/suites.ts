@@ -29,6 +29,9 @@ export const CLUSTER = [
   ...['pcs', 'resource-agents', 'libxml2-utils'],
 ];
 
+/** The Rust unit tests also use these clients. */
+export const NBD_CLIENTS = ['qemu-utils', 'libnbd-bin', 'python3-libnbd'];
+
 const modules = (...names: string[]) => names.map((name) => `${name}::`);
 const scenarios = (...names: string[]) => names.map((name) => `test/scenarios/${name}.test.ts`);
 
@@ -36,7 +39,7 @@ const scenarios = (...names: string[]) => names.map((name) => `test/scenarios/${
 export const DEFAULT_SUITE: Suite = {
   name: 'default',
   description: 'Lint, unit and model tests, and the core guarantees on QEMU and a cluster',
-  packages: [...CLUSTER, 'shellcheck', 'groff-base', 'e2fsprogs'],
+  packages: [...CLUSTER, ...NBD_CLIENTS, 'shellcheck', 'groff-base', 'e2fsprogs'],
   checks: ['lint', 'cargo', 'preload'],
   qemu: [...modules('output_commit', 'failover', 'swap'), 'disks::each_host_has_a_copy'],
   vitest: ['test/', ...scenarios('failover', 'fencing', 'short-command')],
@@ -63,7 +66,7 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'engine-disks',
     description: "The engine's NBD server, shared and replicated disks, storage back ends",
-    packages: ['libnbd-bin', 'python3-libnbd', 'nbdkit', 'tgt', 'qemu-block-extra'],
+    packages: [...NBD_CLIENTS, 'nbdkit', 'tgt', 'qemu-block-extra'],
     qemu: modules('disks', 'disk_server', 'stores'),
   },
   {
