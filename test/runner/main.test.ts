@@ -45,8 +45,17 @@ async function runner(...args: string[]) {
   const entryPoints = [join(PROJECT, 'test/runner/main.ts')];
   await build({ entryPoints, outfile, bundle: true, platform: 'node', format: 'esm', packages: 'external' });
   const env = { PATH: `${root}/bin:/usr/bin:/bin`, CALLS: join(root, 'cache/reports/calls') };
-  const result = await execa(process.execPath, [outfile, ...args], { env, reject: false });
-  return { ...result, total: result.stdout.split('\n').at(-1), calls: await readFile(env.CALLS, 'utf8') };
+  const { exitCode, stdout, stderr } = await execa(process.execPath, [outfile, ...args], {
+    env,
+    reject: false,
+  });
+  return {
+    exitCode,
+    stdout,
+    stderr,
+    total: stdout.split('\n').at(-1),
+    calls: await readFile(env.CALLS, 'utf8'),
+  };
 }
 
 test('npm test runs only the default suite, and fails on a skip without a reason', async () => {

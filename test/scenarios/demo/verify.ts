@@ -1,5 +1,7 @@
 // Runs the demo scenario as a test.
 import { expect, onTestFinished } from 'vitest';
+import { lostFields, released } from '../../fixtures/released.js';
+import { resourceStatus } from '../../lab/kemari/status.js';
 import { Lab } from '../../lab/lab.js';
 import { Narrator } from './narrator.js';
 import { promises } from './result.js';
@@ -21,5 +23,17 @@ export async function verifyDemo(debian: string | undefined, pacemaker: string):
   // Pacemaker logs an assertion when it rejects the agent's metadata.
   const log = await lab.node(survivor).run(['cat', '/var/log/pacemaker/pacemaker.log']);
   expect(log.split('\n').filter((line) => line.includes('assertion'))).toEqual([]);
+  for (const node of lab.nodes) {
+    await expectReleasedFields(lab, node, node === survivor ? 'secondary' : 'primary');
+  }
   failed = false;
+}
+
+/** `kemari status --json` has every field that the last release printed. */
+async function expectReleasedFields(lab: Lab, node: string, role: string): Promise<void> {
+  const status = await resourceStatus(lab, node, 'vm1');
+  expect(status.engine?.role).toBe(role);
+  const lost = lostFields(JSON.parse(released(`status-${role}.json`)), status);
+  // The keys of peer_disks are node names, not fields.
+  expect(lost.filter((path) => !/^\.peer_disks\.\w+$/.test(path))).toEqual([]);
 }

@@ -1,0 +1,88 @@
+// Checks the suite table against the test sources.
+import { existsSync, readFileSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { PROJECT } from '../lab/project.js';
+import { suiteNeeds } from './needs.js';
+import { PROJECTS, filesOf } from './projects.js';
+import { SUITES, longSuites, suiteOf } from './select.js';
+import { stagesOf } from './stages.js';
+import { DEFAULT_SUITE, LONG_SUITES } from './suites.js';
+
+const read = (file: string) => readFileSync(join(PROJECT, file), 'utf8');
+const modules = readdirSync(join(PROJECT, 'native/tests/qemu'))
+  .filter((file) => file.endsWith('.rs') && file !== 'main.rs')
+  .map((file) => file.replace(/\.rs$/, ''));
+
+/** Each test with its source, including the helpers but not the imports or other tests of its module. */
+const qemuTests = modules.flatMap((module) => {
+  const pattern = /^#\[test\]\n[^]*?^fn (\w+)[^]*?^\}/gm;
+  const text = read(`native/tests/qemu/${module}.rs`);
+  const helpers = text.replace(pattern, '').replace(/^use [^;]*;/gm, '');
+  return [...text.matchAll(pattern)].map(([body, name = '']) => ({
+    name: `${module}::${name}`,
+    source: helpers + body,
+  }));
+});
+const vitestFiles = PROJECTS.flatMap(filesOf).map((name) => ({ name, source: read(name) }));
+const TESTS = { qemu: qemuTests, vitest: vitestFiles };
+const KINDS = ['qemu', 'vitest'] as const;
+
+test.for(KINDS)('every %s test belongs to exactly one suite', (kind) => {
+  expect(TESTS[kind].length).toBeGreaterThan(50);
+  expect(TESTS[kind].filter(({ name }) => suiteOf(kind, name) === undefined)).toEqual([]);
+  const prefixes = SUITES.flatMap((suite) => suite[kind] ?? []);
+  expect(prefixes).toEqual([...new Set(prefixes)]);
+});
+
+test.for(KINDS)('every %s prefix matches a test', (kind) => {
+  const prefixes = SUITES.flatMap((suite) => suite[kind] ?? []);
+  expect(prefixes.filter((prefix) => !TESTS[kind].some(({ name }) => name.startsWith(prefix)))).toEqual([]);
+});
+
+test('every QEMU test file is compiled', () => {
+  const main = read('native/tests/qemu/main.rs');
+  expect(modules.filter((module) => !main.includes(`\nmod ${module};`))).toEqual([]);
+});
+
+test('every check runs in exactly one suite', () => {
+  const checks = SUITES.flatMap((suite) => suite.checks ?? []);
+  expect(checks.sort()).toEqual(['benches', 'cargo', 'fuzz-seeds', 'lint', 'preload']);
+});
+
+test.for(SUITES)('suite $name has a unique name, a stage and buildable images', (suite) => {
+  expect(SUITES.filter(({ name }) => name === suite.name)).toHaveLength(1);
+  expect(stagesOf(suite)).not.toEqual([]);
+  const guests = suiteNeeds([suite]).targets.filter((target) => target.startsWith('guest'));
+  expect(guests.filter((guest) => !existsSync(join(PROJECT, 'test', guest, 'build.sh')))).toEqual([]);
+});
+
+// A missing entry would otherwise show only on a freshly installed host.
+test.for([
+  ['guest-pc', /\bpc_spec\b/],
+  ['guest-debian', /\bdebian_spec\b/],
+  ['guest-disk', /\bcreateWithDatabases\b/],
+  ['debian-13', /'trixie'/],
+  ['ovmf', /\/usr\/share\/OVMF/],
+  ['nbdkit', /\bnbdkit\b/],
+  ['crmsh', /'crm'|\bSHELLS\b/],
+] as const)('the suites that use %s provide it', ([need, pattern]) => {
+  const users = KINDS.flatMap((kind) =>
+    TESTS[kind]
+      .filter(({ name, source }) => (kind === 'qemu' || name.includes('/scenarios/')) && pattern.test(source))
+      .map(({ name }) => ({ name, suite: suiteOf(kind, name) })),
+  );
+  expect(users).not.toEqual([]);
+  for (const { name, suite } of users) expect([suite?.packages, suite?.images].flat(), name).toContain(need);
+});
+
+test('npm test builds only the small guest, and an engine suite needs no release build or cluster', () => {
+  expect(suiteNeeds([DEFAULT_SUITE]).targets).toEqual(['guest', 'build']);
+  const engine = suiteNeeds(longSuites(['engine']));
+  expect(engine.targets).toEqual(['guest']);
+  expect(engine.packages).not.toContain('pacemaker');
+});
+
+test('test:long without arguments selects every long suite', () => {
+  expect(longSuites([])).toEqual(LONG_SUITES);
+});
