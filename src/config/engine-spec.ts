@@ -61,10 +61,17 @@ export function qemuOf(vm: Vm): string {
 /** QEMU uses the same drive devices for SATA and IDE. */
 const DRIVE_BUS = { scsi: 'scsi', sata: 'ide', ide: 'ide' } as const;
 
-function cdromOf({ bus, medium, boot_order, properties }: Cdrom): NonNullable<MachineSpec['cdroms']>[number] {
+function cdromOf({
+  bus,
+  medium,
+  format,
+  boot_order,
+  properties,
+}: Cdrom): NonNullable<MachineSpec['cdroms']>[number] {
   return {
     bus: DRIVE_BUS[bus],
     medium: medium ?? null,
+    ...(format !== 'raw' && { format }),
     properties: { ...properties, ...(boot_order !== undefined && { bootindex: String(boot_order) }) },
   };
 }

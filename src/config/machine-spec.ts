@@ -65,7 +65,14 @@ export const machineSpec = v.strictObject({
   ),
   vnc: v.nullable(v.strictObject({ address: v.string(), port: v.nullable(v.number()) })),
   cdroms: v.optional(
-    v.array(v.strictObject({ bus: v.picklist(['scsi', 'ide']), medium: v.nullable(v.string()), properties })),
+    v.array(
+      v.strictObject({
+        bus: v.picklist(['scsi', 'ide']),
+        medium: v.nullable(v.string()),
+        format: v.optional(format),
+        properties,
+      }),
+    ),
   ),
   devices: v.optional(v.array(v.strictObject({ driver: v.string(), virtio, properties }))),
   options: v.optional(

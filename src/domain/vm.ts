@@ -1,6 +1,6 @@
 import type { DiskFormat, DiskSource } from './disk-source.js';
 
-export const NIC_MODELS = ['virtio', 'e1000', 'e1000e', 'rtl8139'] as const;
+export const NIC_MODELS = ['virtio', 'e1000', 'e1000e', 'rtl8139', 'pcnet'] as const;
 export const WATCHDOG_ACTIONS = ['reset', 'shutdown', 'poweroff', 'pause', 'inject-nmi', 'none'] as const;
 export const CRASH_ACTIONS = ['destroy', 'restart', 'preserve'] as const;
 
@@ -114,6 +114,7 @@ export interface Cdrom {
   readonly bus: 'scsi' | 'sata' | 'ide';
   /** The path of the image. An empty drive has none. */
   readonly medium: string | undefined;
+  readonly format: DiskFormat;
   readonly boot_order: number | undefined;
   readonly properties: Properties;
 }

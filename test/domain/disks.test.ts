@@ -130,14 +130,15 @@ test('a virt-install domain keeps its disks and its empty drive', async () => {
 });
 
 test('<boot dev> orders the first drive of each kind', () => {
-  const cdrom = "<disk device='cdrom'><source file='/a.iso'/><target dev='hdc'/></disk>";
+  const cdrom =
+    "<disk device='cdrom'><driver type='qcow2'/><source file='/a.iso'/><target dev='hdc'/></disk>";
   const text = withDevices(disk('vda') + cdrom, kernelless).replace(
     '</os>',
     "<boot dev='cdrom'/><boot dev='hd'/></os>",
   );
   expect(machineOf(text)).toMatchObject({
     disks: [{ boot_order: 2 }],
-    cdroms: [{ properties: { bootindex: '1' } }],
+    cdroms: [{ format: 'qcow2', properties: { bootindex: '1' } }],
   });
 });
 

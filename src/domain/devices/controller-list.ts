@@ -3,7 +3,7 @@ import type { ElementReader } from '../element-reader.js';
 import { numberAttribute, refuseDuplicates } from '../values.js';
 import { CONTROLLER_INDEX_MAX } from './drive-address.js';
 
-const TYPES = ['pci', 'usb', 'scsi', 'sata', 'ide', 'virtio-serial', 'fdc', 'ccid'] as const;
+const TYPES = ['pci', 'usb', 'scsi', 'sata', 'ide', 'virtio-serial', 'fdc', 'ccid', 'nvme'] as const;
 
 export interface ControllerReference {
   /** The <controller>, or the device that needs the controller. */

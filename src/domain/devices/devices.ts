@@ -1,7 +1,7 @@
 import type { ElementReader } from '../element-reader.js';
 import type { BootDevice } from '../machine/os.js';
 import type { Settings } from '../machine/settings.js';
-import { readBridge } from '../pci/bridges.js';
+import { readBridges } from '../pci/bridges.js';
 import type { PciDevice } from '../pci/device.js';
 import { attach, layOutPci, type Unplaced } from '../pci/layout.js';
 import type { Platform } from '../platform.js';
@@ -64,9 +64,6 @@ export function readDevices(
     ...channels.controllers,
   ]);
   const usb = readUsb(listed, inputs.usb, platform);
-  const bridges = listed
-    .filter(({ type }) => type === 'pci')
-    .flatMap(({ element, index }) => readBridge(element, index, platform.isQ35) ?? []);
   const controllers = listed
     .filter(({ type }) => type !== 'pci')
     .flatMap(
@@ -86,6 +83,11 @@ export function readDevices(
     ...video.omitted,
     ...pciOf(...inputs.virtio, ...panic.devices),
   ];
+  const bridges = readBridges(
+    listed.filter(({ type }) => type === 'pci'),
+    pciDevices,
+    platform.isQ35,
+  );
   const layout = layOutPci(bridges, pciDevices, platform);
   const withoutBackend = [...controllers, ...watchdogs.devices, ...inputs.virtio, ...panic.devices]
     .filter(({ pci }) => !pci?.isOmitted)

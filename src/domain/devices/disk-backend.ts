@@ -2,6 +2,7 @@ import type { DiskFormat, DiskSource } from '../disk-source.js';
 import type { ElementReader } from '../element-reader.js';
 import { absolutePath, matching, numberAttribute } from '../values.js';
 
+const FORMATS = ['raw', 'qcow2'] as const;
 const NBD_PORT = 10_809;
 const HOST_EXAMPLE = "<host name='10.0.0.9' port='10809'/>";
 const LOCAL_SOURCES = {
@@ -54,10 +55,10 @@ export function readSource(disk: ElementReader): DiskSource | undefined {
   return path === undefined ? undefined : { kind: 'local', path };
 }
 
-export function readFormat(disk: ElementReader, formats: readonly DiskFormat[]): DiskFormat {
+export function readFormat(disk: ElementReader): DiskFormat {
   const driver = disk.child('driver');
   driver?.choice('name', ['qemu']);
-  const format = formats.find((one) => one === (driver?.attribute('type') ?? 'raw'));
+  const format = FORMATS.find((one) => one === (driver?.attribute('type') ?? 'raw'));
   if (!format) driver?.refuse('image-format', ['type']);
   return format ?? 'raw';
 }

@@ -34,6 +34,12 @@ export interface Storage {
   readonly cdroms: readonly Cdrom[];
 }
 
+/** Without a bus attribute, the prefix of the target name decides. */
+function busOf(target: ElementReader | undefined): string {
+  const prefix = target?.attribute('dev')?.slice(0, 2) ?? '';
+  return target?.attribute('bus') ?? { hd: 'ide', sd: 'scsi', xv: 'xen' }[prefix] ?? 'virtio';
+}
+
 function readTarget(disk: ElementReader, { isQ35 }: Platform): Pick<Drive, 'name' | 'address'> {
   const target = disk.requiredChild('target', "<target dev='vda' bus='virtio'/>");
   const name =
@@ -45,7 +51,7 @@ function readTarget(disk: ElementReader, { isQ35 }: Platform): Pick<Drive, 'name
         'a name such as vda, sdb or hdc',
       )) ??
     '';
-  const bus = target?.attribute('bus') ?? { hd: 'ide', sd: 'scsi', xv: 'xen' }[name.slice(0, 2)] ?? 'virtio';
+  const bus = busOf(target);
   if (bus === 'virtio') return { name, address: undefined };
   if (bus !== 'scsi' && bus !== 'sata' && bus !== 'ide') {
     target?.refuse('disk-bus', ['dev', 'bus']);
@@ -59,11 +65,17 @@ function readTarget(disk: ElementReader, { isQ35 }: Platform): Pick<Drive, 'name
   return { name, address };
 }
 
-function readDrive(element: ElementReader, platform: Platform): Drive[] {
+function readDrive(element: ElementReader, platform: Platform, hasVirtioScsi: boolean): Drive[] {
   const device = element.choice('device', ['disk', 'cdrom', 'floppy', 'lun']);
+  const bus = busOf(element.child('target'));
+  const isUnavailable =
+    device === 'floppy' || (device === 'cdrom' && (bus === 'usb' || (bus === 'scsi' && !hasVirtioScsi)));
+  if (isUnavailable && isEmptyDrive(element)) {
+    element.omit('empty-drive', ['device']);
+    return [];
+  }
   if (device === 'floppy') {
-    if (isEmptyDrive(element)) element.adapt('empty-floppy', ['device']);
-    else element.refuse('floppy', ['device']);
+    element.refuse('floppy', ['device']);
     element.skipRest();
     return [];
   }
@@ -106,7 +118,7 @@ function readDisk({ element, name, address, boot_order }: Drive, { isQ35 }: Plat
     value: {
       name,
       source: readSource(element) ?? { kind: 'local', path: '' },
-      format: readFormat(element, ['raw', 'qcow2']),
+      format: readFormat(element),
       read_only: readOnly !== undefined,
       serial: identity.serial,
       boot_order,
@@ -122,7 +134,6 @@ function readMedium(drive: ElementReader): string | undefined {
     for (const name of ['source', 'driver']) drive.child(name)?.skipRest();
     return undefined;
   }
-  readFormat(drive, ['raw']);
   if (drive.attribute('type') === 'network') {
     const source = drive.child('source');
     source?.refuse('network-medium', ['protocol']);
@@ -137,6 +148,7 @@ function readCdrom({ element, name, address, boot_order }: Drive, { isQ35 }: Pla
   // A CD-ROM is always read-only, so sharing it is safe.
   for (const flag of ['readonly', 'shareable']) element.child(flag);
   const medium = readMedium(element);
+  const format = isEmptyDrive(element) ? 'raw' : readFormat(element);
   const { serial, properties: identity } = readDriveIdentity(element, address);
   if (address)
     return [
@@ -144,6 +156,7 @@ function readCdrom({ element, name, address, boot_order }: Drive, { isQ35 }: Pla
         name,
         bus: address.type,
         medium,
+        format,
         boot_order,
         properties: properties({ ...driveAddressProperties(address, isQ35), ...identity, serial }),
       },
@@ -158,8 +171,11 @@ export function readStorage(
   platform: Platform,
   bootDevices: readonly BootDevice[],
 ): Storage {
+  const hasVirtioScsi = devices
+    .children('controller')
+    .some((one) => one.attribute('type') === 'scsi' && one.attribute('model')?.startsWith('virtio'));
   const drives = withBootOrder(
-    sorted(devices.children('disk').flatMap((disk) => readDrive(disk, platform))),
+    sorted(devices.children('disk').flatMap((disk) => readDrive(disk, platform, hasVirtioScsi))),
     bootDevices,
   );
   const disks = drives

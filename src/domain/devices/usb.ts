@@ -59,11 +59,10 @@ function controllerId(index: number): string {
 
 function readModel(controller: Controller, { isQ35 }: Platform): HostController[] {
   const { declaration } = controller;
-  const name =
-    declaration?.choice('model', [...MODELS.keys(), 'none']) ??
-    (isQ35 && !declaration ? 'qemu-xhci' : 'piix3-uhci');
+  const name = declaration?.attribute('model') ?? (isQ35 && !declaration ? 'qemu-xhci' : 'piix3-uhci');
   const model = MODELS.get(name);
   if (!model) {
+    if (name !== 'none') declaration?.adapt('minor-device', ['type', 'model']);
     declaration?.skipRest();
     return [];
   }

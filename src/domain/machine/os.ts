@@ -43,7 +43,7 @@ export function readBootDevices(os: ElementReader | undefined): BootDevice[] {
   return (os?.children('boot') ?? []).flatMap((boot) => {
     const device = boot.required('dev', 'hd') && boot.choice('dev', ['hd', 'cdrom', 'fd', 'network']);
     if (device === 'network') boot.refuse('network-boot', ['dev']);
-    if (device === 'fd') boot.adapt('empty-floppy', ['dev']);
+    if (device === 'fd') boot.adapt('empty-drive', ['dev']);
     return device === 'hd' || device === 'cdrom' ? [device] : [];
   });
 }

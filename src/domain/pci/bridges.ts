@@ -68,14 +68,9 @@ export function implicitBridge(element: ElementReader, index: number, model: Bri
 }
 
 /** Returns undefined for the root bus and for a refused controller. */
-export function readBridge(element: ElementReader, index: number, isQ35: boolean): Bridge | undefined {
+function readBridge(element: ElementReader, index: number, isQ35: boolean): Bridge | undefined {
   const name = element.attribute('model');
   if (name === 'pci-root' || name === 'pcie-root' || (name === undefined && index === 0)) return undefined;
-  if (name?.endsWith('-expander-bus')) {
-    element.refuse('pci-expander', ['model']);
-    element.skipRest();
-    return undefined;
-  }
   if (index === 0) {
     element.invalid("has index='0', which is the root bus: write an unused index");
     element.skipRest();
@@ -104,6 +99,27 @@ export function readBridge(element: ElementReader, index: number, isQ35: boolean
     }),
   });
   return { ...bridge, properties: { ...device.properties, ...given } };
+}
+
+/** Reads the PCI controllers. An expander bus is omitted if it is empty, and refused otherwise. */
+export function readBridges(
+  controllers: readonly Pick<Bridge, 'element' | 'index'>[],
+  devices: readonly PciDevice[],
+  isQ35: boolean,
+): Bridge[] {
+  const expanders = controllers.filter(({ element }) =>
+    element.attribute('model')?.endsWith('-expander-bus'),
+  );
+  const bridges = controllers
+    .filter((one) => !expanders.includes(one))
+    .flatMap(({ element, index }) => readBridge(element, index, isQ35) ?? []);
+  for (const { element, index } of expanders) {
+    if ([...bridges, ...devices].some(({ address }) => address?.bus === index))
+      element.refuse('pci-expander', ['model']);
+    else element.adapt('unused-controller', ['model']);
+    element.skipRest();
+  }
+  return bridges;
 }
 
 /** The id, and the values that libvirt uses where <target> has none. */

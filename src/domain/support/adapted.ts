@@ -161,12 +161,12 @@ export const ADAPTED = {
     paths: 'devices/{serial,console}/{log,protocol,address}',
     effect: 'the console is the standard COM1 port, and only appends to one log file',
   },
-  'empty-floppy': {
-    xml: "An empty floppy drive, `<boot dev='fd'>`",
-    effect: 'omitted: the guest has no floppy drive',
+  'empty-drive': {
+    xml: "An empty floppy drive; an empty CD-ROM drive on USB or on an emulated SCSI controller; `<boot dev='fd'>`",
+    effect: 'omitted: Kemari does not have this kind of drive',
   },
   'minor-device': {
-    xml: "Further video adapters, `<vmport state='on'>`",
+    xml: "Further video adapters, other USB controller models, `<vmport state='on'>`",
     paths: 'genid devices/parallel',
     effect: 'omitted: the guest runs without this device',
   },

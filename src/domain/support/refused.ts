@@ -190,7 +190,7 @@ export const REFUSED = {
     remedy: "write <backend model='random'>/dev/urandom</backend>",
   },
   'pci-expander': {
-    xml: 'PCI expander buses',
+    xml: 'A PCI expander bus with a device',
     consequence: 'the guest has only one PCI root bus',
     remedy: 'remove it and each <address> on its bus, and expect new device names in the guest',
   },
