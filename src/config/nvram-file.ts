@@ -7,6 +7,7 @@ import { buffer } from 'node:stream/consumers';
 import * as v from 'valibot';
 import { createDurably } from '../common/durable-file.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
+import type { Nvram } from '../domain/vm.js';
 import { convertImage } from '../host/images.js';
 import { isDevice, nvramBitmap, type NvramStore } from './nvram.js';
 
@@ -59,20 +60,40 @@ export async function prepareNvram(nvram: NvramStore, stateDir: string): Promise
       await createDurably(`${path}.before-kemari`, image, 0o600);
     return summary;
   } catch (error) {
-    if (error instanceof AgentError) throw error;
-    const message = `failed to prepare the NVRAM file (${systemCodeOf(error) ?? messageOf(error)}): check ${path} and its template`;
-    throw new AgentError('missing-requirement', message, { cause: error });
+    throw accessError(path, error);
   }
+}
+
+/**
+ * Checks that this node has the store or its template. Changes nothing.
+ * @throws AgentError missing-requirement
+ */
+export async function checkNvram(nvram: Nvram): Promise<void> {
+  try {
+    // The template cannot replace a missing device.
+    if (isDevice(nvram.path)) await stat(nvram.path);
+    else if (!(await readImage(nvram.path))) await requireTemplate(nvram);
+  } catch (error) {
+    throw accessError(nvram.path, error);
+  }
+}
+
+function accessError(path: string, error: unknown): AgentError {
+  if (error instanceof AgentError) return error;
+  const message = `failed to access the NVRAM file (${systemCodeOf(error) ?? messageOf(error)}): check ${path} and its template`;
+  return new AgentError('missing-requirement', message, { cause: error });
+}
+
+async function requireTemplate(nvram: Nvram): Promise<Buffer> {
+  const template = await readTemplate(nvram);
+  if (template) return template;
+  const message = `no NVRAM file or template: set <nvram template='FILE'>, or copy ${nvram.path} to this node`;
+  throw new AgentError('missing-requirement', message);
 }
 
 async function initialize(nvram: NvramStore, exists: boolean): Promise<void> {
   const { path } = nvram;
-  const template = await readTemplate(nvram);
-  if (!template)
-    throw new AgentError(
-      'missing-requirement',
-      `no NVRAM file or template: copy ${path} to this node, or set <nvram template='FILE'>`,
-    );
+  const template = await requireTemplate(nvram);
   await mkdir(dirname(path), { recursive: true, mode: 0o755 });
   // Two nodes may initialize a shared file at once. Neither may replace the inode that the other has seen.
   if (exists) {
@@ -84,7 +105,7 @@ async function initialize(nvram: NvramStore, exists: boolean): Promise<void> {
 }
 
 /** Reads the template in the format of the store. */
-async function readTemplate({ template, format }: NvramStore): Promise<Buffer | undefined> {
+async function readTemplate({ template, format }: Nvram): Promise<Buffer | undefined> {
   if (template === undefined) return undefined;
   const image = await readImage(template);
   const found = image?.toString('latin1', 0, QCOW2_MAGIC.length) === QCOW2_MAGIC ? 'qcow2' : 'raw';

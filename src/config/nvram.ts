@@ -1,12 +1,12 @@
 import { join } from 'node:path';
-import type { Vm } from '../domain/vm.js';
+import type { Nvram, Vm } from '../domain/vm.js';
 import { isSharedFileSystem, mountContaining } from '../host/mounts.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { NVRAM_NAME, copiedDisks, diskModeOf } from './copied-disks.js';
 import type { EngineSpec } from './engine-spec.js';
 
 /** The UEFI variable store, and how the nodes reach it. `auto`: shared, if the engine can verify that. */
-export type NvramStore = NonNullable<Vm['nvram']> & { readonly mode: 'auto' | 'shared' | 'replicated' };
+export type NvramStore = Nvram & { readonly mode: 'auto' | 'shared' | 'replicated' };
 
 type Storage = Pick<Vm, 'nvram' | 'disks'>;
 type Parameters = Pick<ParameterValues, 'config' | 'disk_mode' | 'boot_elsewhere'>;

@@ -8,6 +8,7 @@ import { installedEmulator, isExecutable } from '../host/qemu.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { copiedDisks } from './copied-disks.js';
 import { STORAGE_DAEMON, VIDEO_FIRMWARE, qemuOf } from './engine-spec.js';
+import { checkNvram } from './nvram-file.js';
 import { checkSyncKey } from './sync-key.js';
 
 /** @throws AgentError missing-requirement if this host lacks a file that the VM needs, or the key is not private. */
@@ -27,7 +28,9 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
   }
   const copied = copiedDisks(vm, values);
   for (const disk of vm.disks) await checkDisk(disk, values.config, copied.has(disk.name));
-  if (!vm.disks.every(isRaw)) await checkProgram(STORAGE_DAEMON, 'qemu-utils');
+  if (!vm.disks.every(isRaw) || vm.nvram?.format === 'qcow2')
+    await checkProgram(STORAGE_DAEMON, 'qemu-utils');
+  if (vm.nvram) await checkNvram(vm.nvram);
   if (vm.video) await checkVideoFirmware();
   for (const script of [...values.monitor_scripts, ...values.host_scripts]) await checkScript(script);
   if (values.transport === 'tls') await checkSyncKey(values.key);

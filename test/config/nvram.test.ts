@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { copiedDisks } from '../../src/config/copied-disks.js';
-import { prepareNvram, summarizeNvram } from '../../src/config/nvram-file.js';
+import { checkNvram, prepareNvram, summarizeNvram } from '../../src/config/nvram-file.js';
 import { locateNvram, type NvramStore } from '../../src/config/nvram.js';
 import type { Disk } from '../../src/domain/vm.js';
 import { isSharedFileSystem } from '../../src/host/mounts.js';
@@ -86,6 +86,17 @@ test('a used file is kept and backed up once', async () => {
   await writeFile(nvram.path, Buffer.alloc(4096, 'synced'));
   await prepareNvram(nvram, folder);
   expect(await readFile(`${nvram.path}.before-kemari`)).toEqual(BOOTABLE);
+});
+
+test('validation needs the file or its template, and creates nothing', async () => {
+  const { template, nvram } = await setUp();
+  await checkNvram(nvram);
+  expect(existsSync(nvram.path)).toBe(false);
+  await expect(checkNvram({ ...nvram, path: '/dev/kemari-missing' })).rejects.toThrow(/ENOENT/);
+  await rm(template);
+  await expect(checkNvram(nvram)).rejects.toThrow(/no NVRAM file or template/);
+  await writeFile(nvram.path, BOOTABLE);
+  await checkNvram(nvram);
 });
 
 test('an unusable path or template is refused with a remedy', async () => {
