@@ -1,0 +1,71 @@
+import { existsSync, readFileSync, readdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+
+const root = fileURLToPath(new URL('..', import.meta.url));
+const read = (path: string) => readFileSync(join(root, path), 'utf8');
+const exists = (path: string) => existsSync(join(root, path));
+const captures = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, one = '']) => one);
+
+function filesIn(directory: string): string[] {
+  const names = readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' });
+  return names.map((name) => join(directory, name));
+}
+
+const manual = filesIn('docs').filter((path) => path.endsWith('.md'));
+const pages = ['README.md', ...manual];
+
+/** The text of a page without its code blocks. */
+const prose = (page: string) => read(page).replace(/```.*?```/gs, '');
+const relativeLinks = (page: string) => captures(prose(page), /\]\((?![a-z]+:)([^)]+)\)/g);
+
+/** The anchors that GitHub generates for the headings of a page. */
+function anchors(page: string): string[] {
+  const headings = captures(prose(page).toLowerCase(), /^#+ (.+)$/gm);
+  return headings.map((heading) => heading.replace(/[^\w -]/g, '').replaceAll(' ', '-'));
+}
+
+/** The code of a source file without comment lines and inline Rust tests. Joins continued lines. */
+function code(path: string): string {
+  return read(path)
+    .replace(/^#\[cfg\(test\)\]\nmod \w+ \{.*/ms, '')
+    .replace(/^\s*(?:\/\/|\/?\*|# ).*$/gm, '')
+    .replace(/\\\n\s*/g, '');
+}
+
+test.each(pages)('relative links in %s resolve', (page) => {
+  const broken = relativeLinks(page).filter((link) => {
+    const [path = '', anchor] = link.split('#');
+    const target = path === '' ? page : join(dirname(page), path);
+    return !exists(target) || (anchor !== undefined && !anchors(target).includes(anchor));
+  });
+  expect(broken).toEqual([]);
+});
+
+test('the README links to every page of the manual', () => {
+  expect(relativeLinks('README.md')).toEqual(expect.arrayContaining(manual));
+});
+
+test('source paths in the manual exist', () => {
+  const sourcePath = /`((?:src|native|test|packaging)\/[\w./-]+|[\w/]+\.rs)`/g;
+  const paths = pages.flatMap((page) => captures(prose(page), sourcePath));
+  expect(paths).not.toEqual([]);
+  expect(paths.filter((path) => !exists(path) && !exists(join('native/src', path)))).toEqual([]);
+});
+
+test('messages in the troubleshooting tables exist in the source', () => {
+  const sources = [...filesIn('src'), ...filesIn('native/src')]
+    .filter((path) => /\.(?:ts|rs)$/.test(path) && !/\/tests[/.]/.test(path))
+    .concat('test/runner/requirements.sh')
+    .map(code);
+  const messages = captures(read('docs/troubleshooting.md'), /^## Messages$(.*?)^## /gms)
+    .flatMap((section) => captures(section, /^\|([^|]+)\|/gm))
+    .flatMap((firstCell) => captures(firstCell, /`([^`]+)`/g));
+  const missing = messages.filter((message) => {
+    const fixedParts = message.split('…').map((part) => part.trim());
+    return !sources.some((source) => fixedParts.every((part) => source.includes(part)));
+  });
+  expect(messages).not.toEqual([]);
+  expect(missing).toEqual([]);
+});
