@@ -62,6 +62,7 @@ export const LONG_SUITES: readonly Suite[] = [
       ...modules('devices', 'interfaces', 'buses', 'nvram', 'guest_agent', 'watchdog'),
       'output_commit::outputs_of_an_e1000',
     ],
+    vitest: scenarios('domains'),
   },
   {
     name: 'engine-disks',
