@@ -15,6 +15,14 @@ pub enum Accel {
 }
 
 impl Accel {
+    /// The `-cpu` value for `cpu`. The `host` model requires KVM, and `max` is its equivalent under TCG.
+    pub fn cpu(self, cpu: &str) -> String {
+        if self == Self::Tcg && cpu.split(',').next() == Some("host") {
+            return cpu.replacen("host", "max", 1);
+        }
+        cpu.to_owned()
+    }
+
     /// QEMU's word for it.
     pub fn name(self) -> &'static str {
         match self {

@@ -91,7 +91,7 @@ pub fn arguments(
         }
         .into(),
     );
-    add("-cpu", machine.cpu.clone().into());
+    add("-cpu", accel.cpu(&machine.cpu).into());
     add("-smp", processors(machine).into());
     add("-m", format!("{memory}M").into());
     add(
@@ -238,6 +238,14 @@ mod tests {
         assert!(
             list(&machine).contains(" -smp cpus=2,sockets=1,dies=1,cores=2,threads=2,maxcpus=4 ")
         );
+    }
+
+    #[test]
+    fn the_host_cpu_model_becomes_max_under_tcg_only() {
+        let mut machine = machine();
+        machine.cpu = "host,vmx=off".to_owned();
+        assert!(list(&machine).contains(" -cpu max,vmx=off "));
+        assert_eq!(Accel::Kvm.cpu(&machine.cpu), machine.cpu);
     }
 
     #[test]

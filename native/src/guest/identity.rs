@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
+use crate::guest::accel::Accel;
 use crate::guest::error::{GuestError, call};
 use crate::guest::executable;
 use crate::guest::monitor::Monitor;
@@ -46,7 +47,12 @@ impl Identity {
     /// # Errors
     /// [`GuestError::MachineAlias`] if its machine type is one that means something else with another QEMU; else what went
     /// wrong.
-    pub fn ask(monitor: &mut Monitor, pid: u32, machine: &Machine) -> Result<Self, GuestError> {
+    pub fn ask(
+        monitor: &mut Monitor,
+        pid: u32,
+        machine: &Machine,
+        accel: Accel,
+    ) -> Result<Self, GuestError> {
         let machines = monitor.execute("query-machines", &Value::Null)?;
         if let Some(name) = name_behind_alias(&machines, &machine.machine_type) {
             return Err(GuestError::MachineAlias {
@@ -54,7 +60,8 @@ impl Identity {
                 name,
             });
         }
-        let model = json!({"type": "full", "model": {"name": model_name(&machine.cpu)}});
+        let model =
+            json!({"type": "full", "model": {"name": model_name(&accel.cpu(&machine.cpu))}});
         let expansion = monitor.execute("query-cpu-model-expansion", &model)?;
         let answers = Answers {
             expansion,

@@ -185,7 +185,7 @@ impl Guest {
             identity: Identity::default(),
             output,
         };
-        guest.identity = Identity::ask(&mut guest.monitor, pid, machine)?;
+        guest.identity = Identity::ask(&mut guest.monitor, pid, machine, platform.accel.accel)?;
         guest.identity.disk_bytes = guest.disks.sizes();
         checks::state(&mut guest.monitor)?;
         checks::memory(&mut guest.monitor, machine, &guest.ram_file, pid)?;

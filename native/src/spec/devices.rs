@@ -42,7 +42,7 @@ pub enum InterfaceModel {
     E1000e,
     /// Realtek RTL8139C+.
     Rtl8139,
-    /// AMD Am79C970A.
+    /// AMD 79C970A.
     Pcnet,
 }
 
