@@ -15,10 +15,13 @@ pub enum Accel {
 }
 
 impl Accel {
-    /// The `-cpu` value for `cpu`. The `host` model requires KVM, and `max` is its equivalent under TCG.
+    /// The `-cpu` value for `cpu`. The `host` model and the Hyper-V enlightenments require KVM.
+    /// Under TCG the model becomes `max` and the enlightenments are left out.
     pub fn cpu(self, cpu: &str) -> String {
-        if self == Self::Tcg && cpu.split(',').next() == Some("host") {
-            return cpu.replacen("host", "max", 1);
+        if self == Self::Tcg {
+            let parts = cpu.split(',').filter(|part| !part.starts_with("hv-"));
+            let parts = parts.map(|part| if part == "host" { "max" } else { part });
+            return parts.collect::<Vec<_>>().join(",");
         }
         cpu.to_owned()
     }

@@ -241,9 +241,9 @@ mod tests {
     }
 
     #[test]
-    fn the_host_cpu_model_becomes_max_under_tcg_only() {
+    fn cpu_settings_that_require_kvm_are_adapted_for_tcg() {
         let mut machine = machine();
-        machine.cpu = "host,vmx=off".to_owned();
+        machine.cpu = "host,hv-vpindex=on,vmx=off".to_owned();
         assert!(list(&machine).contains(" -cpu max,vmx=off "));
         assert_eq!(Accel::Kvm.cpu(&machine.cpu), machine.cpu);
     }

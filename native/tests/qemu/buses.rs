@@ -177,7 +177,7 @@ fn a_pcnet_survives() {
 fn the_guest_keeps_its_pci_addresses_mtu_smbios_vcpus_and_tablet() {
     let configure = |machine: &mut Value| {
         machine["type"] = json!("pc-q35-7.2");
-        machine["cpu"] = json!("host,svm=off,vmx=off,hv-relaxed=on,hv-time=on");
+        machine["cpu"] = json!("host,svm=off,vmx=off,hv-relaxed=on,hv-vpindex=on");
         machine["max_vcpus"] = json!(4);
         machine["options"] =
             json!([{"name": "smbios", "properties": {"type": "1", "manufacturer": "Acme, Inc."}}]);
