@@ -1,37 +1,36 @@
-//! How large the running epoch is: what was found when somebody looked, and what follows from it. Times are those for which the
-//! guest has run in the epoch.
+//! Estimates the size of the current epoch from dirty-page scans. Times count only the guest's run time in the epoch.
 
 use std::time::Duration;
 
 use super::policy::believe;
 use crate::limits::{LOOK_MAX, LOOK_MIN};
 
-/// How fast a change of the rate is believed.
+/// Weight of a new dirty rate sample.
 const BELIEVE: f64 = 0.25;
-/// A look takes at most one part in so many of the guest's time.
+/// The minimum scan interval as a multiple of the scan time. This limits the scan overhead.
 const LOOKS_SHARE: u32 = 20;
-/// And of that of a guest which may reach the bound before: a slow look must not let it write several times as much.
+/// The multiple used if the guest may reach the limit sooner. A slow scan must not let it overshoot the limit several times.
 const LOOKS_SHARE_AT_BOUND: u32 = 4;
-/// Longest time that is told apart from longer ones.
+/// Upper limit for predicted times.
 const FOREVER: Duration = Duration::from_secs(3600);
 
-/// What is known of it.
+/// The measured size and dirty rate of the current epoch.
 #[derive(Debug)]
 pub(super) struct Growth {
-    /// Pages that it may have.
+    /// Maximum number of dirty pages.
     bound: u64,
-    /// Pages that it had at the last look.
+    /// Dirty pages at the last scan.
     found: u64,
-    /// When that was.
+    /// Guest run time at the last scan.
     found_after: Duration,
-    /// Pages that the running guest writes in a second.
+    /// Estimated dirty rate.
     pages_per_s: f64,
-    /// What a look costs.
+    /// Duration of a scan.
     look: Duration,
 }
 
 impl Growth {
-    /// Of a guest of which nothing is known; an epoch may have `bound` pages.
+    /// Creates an estimator with a limit of `bound` pages per epoch.
     pub(super) fn new(bound: u64) -> Self {
         Self {
             bound,
@@ -42,26 +41,26 @@ impl Growth {
         }
     }
 
-    /// From now on an epoch may have `bound` pages.
+    /// Changes the page limit.
     pub(super) fn rebound(&mut self, bound: u64) {
         self.bound = bound;
     }
 
-    /// An epoch has ended with `pages` after `ran`, and another one begins. It took `scan` to find them.
+    /// Starts a new epoch. The previous one dirtied `pages` in `ran`, and its final scan took `scan`.
     pub(super) fn captured(&mut self, pages: usize, ran: Duration, scan: Duration) {
         let seen = rate(pages as u64, ran);
         believe(&mut self.pages_per_s, seen, BELIEVE);
         (self.found, self.found_after, self.look) = (0, Duration::ZERO, scan);
     }
 
-    /// It has `pages` after `ran`.
+    /// Records a scan that found `pages` after a run time of `ran`.
     pub(super) fn looked(&mut self, pages: usize, ran: Duration) {
         let pages = pages as u64;
         let seen = rate(
             pages.saturating_sub(self.found),
             ran.saturating_sub(self.found_after),
         );
-        // One that begins to write must not be believed late.
+        // Adopt a higher rate immediately to catch a write burst.
         let weight = if seen > self.pages_per_s {
             1.0
         } else {
@@ -71,13 +70,13 @@ impl Growth {
         (self.found, self.found_after) = (pages, ran);
     }
 
-    /// When it has as many pages as it may have, by the rate so far.
+    /// Predicts the run time at which the epoch reaches the page limit.
     pub(super) fn full_after(&self) -> Duration {
         self.found_after + self.until_full()
     }
 
-    /// When to look: half-way to the bound, and so often that a guest which begins to write is found out; but not so often that
-    /// looking costs more than it is worth.
+    /// Returns the run time of the next scan, normally halfway to the limit. A maximum interval catches write bursts. A
+    /// minimum interval limits the scan overhead.
     pub(super) fn next_look(&self) -> Duration {
         let full = self.until_full();
         let cheap = self.look * LOOKS_SHARE;
@@ -85,7 +84,8 @@ impl Growth {
         self.found_after + (full / 2).min(LOOK_MAX).max(least.max(LOOK_MIN))
     }
 
-    /// Whether it has, or will have before the next look can be, as many pages as it may have. An estimate alone is not enough.
+    /// Whether the epoch reaches the page limit before the next possible scan. The prediction counts only if a scan has
+    /// found at least half the limit.
     pub(super) fn is_full(&self) -> bool {
         let soon = as_f64(self.found) + self.pages_per_s * LOOK_MIN.as_secs_f64();
         self.found >= self.bound / 2 && soon >= as_f64(self.bound)
@@ -99,7 +99,7 @@ impl Growth {
     }
 }
 
-/// Pages in a second. The first pages of an epoch are those that are written all the time: they say little about the rest.
+/// Computes pages per second. The duration has a floor, because hot pages inflate the rate at the start of an epoch.
 fn rate(pages: u64, ran: Duration) -> f64 {
     as_f64(pages) / ran.max(LOOK_MIN).as_secs_f64()
 }
@@ -118,7 +118,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     #[test]
-    fn an_estimate_asks_for_a_look_and_only_what_was_found_is_a_bound() {
+    fn prediction_schedules_scan_but_does_not_mark_epoch_full() {
         let mut growth = Growth::new(BOUND);
         assert_eq!(growth.next_look(), LOOK_MAX);
         growth.captured(4000, MS, Duration::ZERO);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn looks_that_cost_much_are_rare() {
+    fn slow_scans_run_less_often() {
         let mut growth = Growth::new(BOUND);
         growth.captured(400, 100 * MS, 40 * MS);
         growth.captured(400, 100 * MS, 40 * MS);
@@ -143,11 +143,11 @@ mod tests {
     }
 
     #[test]
-    fn looks_that_cost_much_are_less_rare_where_the_bound_comes_first() {
+    fn slow_scans_run_more_often_near_limit() {
         let mut growth = Growth::new(BOUND);
         growth.captured(4000, MS, 40 * MS);
         assert_eq!(growth.next_look(), 160 * MS);
-        // It is reached in 100 ms or so.
+        // The guest reaches the limit in about 100 ms.
         for _ in 0..40 {
             growth.captured(4096, 100 * MS, 2 * MS);
         }
@@ -155,9 +155,9 @@ mod tests {
     }
 
     proptest! {
-        /// However it changes its ways: what it writes between two looks is all that an epoch can have too many.
+        /// For any write pattern, an epoch exceeds its limit by at most the pages dirtied between two scans.
         #[test]
-        fn an_epoch_is_found_full_in_time(
+        fn detects_full_epoch_in_time(
             // Pages written in each millisecond.
             writes in prop::collection::vec(prop_oneof![Just(0u64), 0u64..20, 0u64..1000], 1..400),
         ) {
@@ -169,10 +169,10 @@ mod tests {
                 unseen += written;
                 ran += MS;
                 if ran >= growth.next_look() {
-                    growth.looked(usize::try_from(pages).expect("few"), ran);
+                    growth.looked(usize::try_from(pages).expect("value fits the integer type"), ran);
                     unseen = 0;
                     if growth.is_full() {
-                        growth.captured(usize::try_from(pages).expect("few"), ran, Duration::ZERO);
+                        growth.captured(usize::try_from(pages).expect("value fits the integer type"), ran, Duration::ZERO);
                         (pages, ran) = (0, Duration::ZERO);
                     }
                 }

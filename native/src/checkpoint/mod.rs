@@ -1,4 +1,4 @@
-//! The capture of an epoch: when, what happens while the guest is paused, and the staging area that it is copied into.
+//! Checkpoint scheduling, staging, encoding selection and statistics.
 
 mod encoding;
 mod growth;

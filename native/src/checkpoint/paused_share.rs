@@ -1,18 +1,18 @@
-//! Which share of the last seconds the guest stood still.
+//! The fraction of recent time for which the guest was paused.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use crate::limits::{PAUSED_SHARE_SAMPLES, PAUSED_SHARE_WINDOW};
 
-/// Made of samples of how long it has stood still altogether.
+/// A sliding window over samples of the cumulative pause time.
 #[derive(Debug, Default)]
 pub struct PausedShare {
     samples: VecDeque<(Instant, Duration)>,
 }
 
 impl PausedShare {
-    /// By `now` it has stood still for `stood` altogether.
+    /// Records the cumulative pause time at `now`.
     pub fn note(&mut self, now: Instant, stood: Duration) {
         while self.samples.len() > 1
             && (self.samples.len() == PAUSED_SHARE_SAMPLES
@@ -23,7 +23,7 @@ impl PausedShare {
         self.samples.push_back((now, stood));
     }
 
-    /// The share, percent; `None` before there are two samples.
+    /// The paused percentage, or `None` with fewer than two samples.
     pub fn percent(&self) -> Option<u8> {
         let (since, stood_before) = self.samples.front()?;
         let (now, stood) = self.samples.back()?;
@@ -41,7 +41,7 @@ mod tests {
     const TENTH: Duration = Duration::from_millis(100);
 
     #[test]
-    fn it_is_that_of_the_window_and_forgets_what_was_before() {
+    fn percentage_covers_only_the_window() {
         let (mut now, mut stood) = (Instant::now(), Duration::ZERO);
         let mut share = PausedShare::default();
         share.note(now, stood);
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn samples_that_come_fast_are_bounded_and_a_total_that_shrinks_is_no_pause() {
+    fn bounds_sample_count_and_ignores_decreasing_total() {
         let now = Instant::now();
         let mut share = PausedShare::default();
         for number in 0..10_000 {

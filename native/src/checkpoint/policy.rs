@@ -1,36 +1,36 @@
-//! When a checkpoint is due: pure, so that every mode can be tested with a clock of the test's own.
+//! Decides when a checkpoint is due. The caller supplies the time, so tests can use a fake clock.
 //!
-//! The mode `adaptive` waits for outputs that are about to follow, because a checkpoint costs the same for one as for many.
-//! How many follow, the past tells: those that had come when an epoch was released were answers to nothing in it, so they
-//! would have come anyway. A guest with one client has none of those, and is never made to wait.
+//! The `adaptive` mode waits for the rest of an output burst, because a checkpoint costs the same for one output as for
+//! many. It estimates the burst size from the outputs produced by the time an epoch is released. Those cannot depend on
+//! replies to that epoch, so one checkpoint could have covered them. A guest with one client produces no such extra output
+//! and never waits.
 //!
-//! An epoch has two bounds that hold in every mode: for how long the guest may run in it, and how much it may write. The clock
-//! and what was found written tell when they are reached; estimates only make checkpoints come earlier. While no checkpoint can
-//! be made, the guest stands still at a bound.
+//! Every mode limits an epoch's run time and dirty pages. The clock and dirty-page scans determine when a limit is reached.
+//! Estimates only bring a checkpoint forward. A guest that reaches a limit stays paused until a checkpoint is possible.
 
 use std::time::{Duration, Instant};
 
 use super::growth::Growth;
 use super::{SyncMode, Tuning};
 
-/// Outputs of one burst that are told apart from more.
+/// Upper limit of the burst size estimate, in outputs.
 const BURST_MAX: f64 = 4096.0;
-/// How fast a larger, and a smaller, burst is believed.
+/// Weights of a burst size sample above and below the current estimate.
 const RISE: f64 = 0.5;
 const FALL: f64 = 0.25;
-/// How fast a change of the other measures is believed.
+/// Weight of a new sample in the other moving averages.
 const BELIEVE: f64 = 0.25;
-/// Silence, in mean distances of two outputs, after which no more are expected.
+/// Idle time that ends a burst, as a multiple of the mean gap between outputs.
 const SILENCE_GAPS: f64 = 3.0;
-/// Shortest such silence: what the engine itself needs to see an output.
+/// Minimum idle time that ends a burst. The engine needs this long to detect an output.
 const SILENCE_MIN: Duration = Duration::from_micros(50);
 
-/// What bounds every mode.
+/// Epoch limits that apply in every mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochBounds {
-    /// For how long the guest may run in one epoch.
+    /// Maximum guest run time.
     pub age: Duration,
-    /// Pages that it may write in one; more by what it writes between two looks.
+    /// Maximum number of dirty pages. Writes between two scans may overshoot it.
     pub pages: u64,
 }
 
@@ -50,25 +50,25 @@ pub struct Policy {
     open: Option<Open>,
     sealed: u32,
     last_capture: Instant,
-    /// When the guest began to run last.
+    /// When the guest last resumed.
     runs_since: Instant,
-    /// Whether it runs.
+    /// Whether the guest is running.
     runs: bool,
-    /// How long it had run in the running epoch before that.
+    /// Run time in this epoch before the last resume.
     ran: Duration,
     growth: Growth,
-    /// Since when the guest is paused for a capture, and for nothing else.
+    /// Start of the current pause, if a capture is its only reason.
     paused_since: Option<Instant>,
-    /// Outputs of a burst, as far as is known.
+    /// Estimated number of outputs per burst.
     burst: f64,
-    /// Between two outputs of a burst (seconds).
+    /// Mean gap between outputs of a burst, in seconds.
     gap_s: f64,
-    /// Length of a pause (seconds).
+    /// Mean checkpoint pause, in seconds.
     pause_s: f64,
 }
 
 impl Policy {
-    /// For a guest that runs since `now`.
+    /// Creates a policy for a guest that starts running at `now`.
     pub fn new(tuning: Tuning, bounds: EpochBounds, now: Instant) -> Self {
         Self {
             tuning,
@@ -92,12 +92,12 @@ impl Policy {
         &self.tuning
     }
 
-    /// Takes other settings, at once.
+    /// Applies new settings immediately.
     pub fn retune(&mut self, tuning: Tuning) {
         self.tuning = tuning;
     }
 
-    /// `count` outputs have joined the running epoch.
+    /// Records `count` new outputs in the current epoch.
     pub fn output(&mut self, count: u32, now: Instant) {
         if count == 0 {
             return;
@@ -121,10 +121,10 @@ impl Policy {
         }
     }
 
-    /// The epoch has been captured, with `pages` that took `scan` to find, of a guest that is stopped since `stopped_at`: its
-    /// outputs are sealed. Returns how long the guest ran in it.
+    /// Records a capture and seals the epoch's outputs. The guest was paused at `stopped_at`, and finding the dirty `pages`
+    /// took `scan`. Returns the guest's run time in the epoch.
     pub fn captured(&mut self, pages: usize, scan: Duration, stopped_at: Instant) -> Duration {
-        // One that stood still anyway says nothing about the pauses of checkpoints.
+        // Do not measure the pause if the guest was already paused for another reason.
         self.paused_since = self.runs.then_some(stopped_at);
         self.stands(stopped_at);
         let ran = std::mem::take(&mut self.ran);
@@ -134,7 +134,7 @@ impl Policy {
         ran
     }
 
-    /// The guest stands still since `now` for another reason than a capture: how long says nothing about checkpoints.
+    /// Records a pause for a reason other than a capture. The pause estimate excludes it.
     pub fn interrupted(&mut self, now: Instant) {
         self.paused_since = None;
         self.stands(now);
@@ -147,7 +147,7 @@ impl Policy {
         }
     }
 
-    /// The guest runs since `now`.
+    /// Records that the guest resumed at `now`.
     pub fn resumed(&mut self, now: Instant) {
         if let Some(since) = self.paused_since.take() {
             let pause_s = now.saturating_duration_since(since).as_secs_f64();
@@ -160,32 +160,32 @@ impl Policy {
         self.runs = true;
     }
 
-    /// An epoch may have `times` as many pages as its bounds say.
+    /// Sets the page limit to `times` the configured value.
     pub fn stretch(&mut self, times: u64) {
         self.growth.rebound(self.bounds.pages.saturating_mul(times));
     }
 
-    /// When somebody should look how much has been written; never while the guest stands still.
+    /// When the next dirty-page scan is due, or `None` while the guest is paused.
     pub fn look_due(&self) -> Option<Instant> {
         self.runs.then(|| self.when_run(self.growth.next_look()))
     }
 
-    /// The running epoch has `pages` by now.
+    /// Records a scan that found `pages` dirty pages in the current epoch.
     pub fn looked(&mut self, pages: usize, now: Instant) {
         self.growth.looked(pages, self.run_by(now));
     }
 
-    /// Whether the running epoch has reached a bound: the guest must not run on in it.
+    /// Whether the epoch has reached a limit. If so, the guest must not run until the next capture.
     pub fn is_full(&self, now: Instant) -> bool {
         self.run_by(now) >= self.bounds.age || self.is_large()
     }
 
-    /// The same of its pages alone.
+    /// Whether the epoch has reached the page limit.
     pub fn is_large(&self) -> bool {
         self.growth.is_full()
     }
 
-    /// When the running epoch reaches a bound, if the guest runs until then.
+    /// When the epoch reaches a limit if the guest keeps running.
     pub fn full_at(&self) -> Option<Instant> {
         self.runs.then(|| self.bound_reached())
     }
@@ -198,7 +198,7 @@ impl Policy {
         }
     }
 
-    /// How long the guest has run in the running epoch by `now`.
+    /// The guest's run time in the current epoch at `now`.
     fn run_by(&self, now: Instant) -> Duration {
         if self.runs {
             self.ran + now.saturating_duration_since(self.runs_since)
@@ -207,12 +207,12 @@ impl Policy {
         }
     }
 
-    /// When it has run for so long in it, if it runs on.
+    /// When the epoch reaches the given run time if the guest keeps running.
     fn when_run(&self, long: Duration) -> Instant {
         self.runs_since + long.saturating_sub(self.ran)
     }
 
-    /// The sealed outputs have been released.
+    /// Records the release of the sealed outputs and updates the burst size estimate.
     pub fn released(&mut self) {
         let came = f64::from(self.sealed) + self.open.map_or(0.0, |open| f64::from(open.count));
         if self.sealed > 0 {
@@ -223,7 +223,7 @@ impl Policy {
         self.sealed = 0;
     }
 
-    /// The transaction failed: the sealed outputs wait for the next one.
+    /// Returns the sealed outputs to the current epoch after a failed transaction.
     pub fn unsealed(&mut self, now: Instant) {
         let again = std::mem::take(&mut self.sealed);
         if again > 0 {
@@ -241,8 +241,8 @@ impl Policy {
         self.last_capture
     }
 
-    /// When the next checkpoint is due; in the past if it is overdue. The bounds of the epoch go before the share of the time
-    /// that checkpoints may take.
+    /// When the next checkpoint is due, which may be in the past. The epoch limits take precedence over
+    /// `paused_max_percent`.
     pub fn due(&self) -> Instant {
         let too_old = self.last_capture + self.bounds.age;
         let too_large = self.when_run(self.growth.full_after().min(self.bounds.age));
@@ -267,7 +267,7 @@ impl Policy {
         (open.last.max(self.runs_since) + silence).min(open.first + self.tuning.latency_budget())
     }
 
-    /// How long the guest must run between two pauses so that their share is within its bound.
+    /// The minimum run time between pauses that satisfies `paused_max_percent`.
     fn least_run(&self) -> Duration {
         let most = f64::from(self.tuning.paused_max_percent.clamp(1, 100));
         Duration::from_secs_f64(self.pause_s * (100.0 - most) / most)

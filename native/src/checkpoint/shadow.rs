@@ -1,9 +1,8 @@
-//! What the secondary has of the pages that are written again and again, and of the device state, so that only the changes
-//! are sent.
+//! The delta cache: the secondary's committed versions of hot pages and of the device state.
 //!
-//! A page is noted with what the acknowledged transaction says of it. There is one at a time, and the next is made only
-//! after its ack: when a base is used, the secondary has committed it. A transaction that fails takes its connection with
-//! it, and every connection begins with nothing noted.
+//! The primary updates the cache from each acknowledged transaction. Only one transaction is in flight at a time, so the
+//! secondary has committed every base that the next one uses. A failed transaction closes the connection. Each connection
+//! starts with an empty cache.
 
 use std::io;
 
@@ -11,18 +10,18 @@ use crate::limits::{PAGE_BYTES, Sizes};
 use crate::sys::memory::PrefaultedBuffer;
 use crate::wire::{Base, CapturedRun, DeviceBase, device_state_hash, page_hash};
 
-/// Places that a page can be in.
+/// Associativity of the cache.
 const WAYS: usize = 4;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Entry {
     page: Option<u64>,
     hash: u64,
-    /// The epoch's number here in which it was written last.
+    /// Value of the cache's epoch counter when the page was last written.
     noted_at: u64,
 }
 
-/// A bounded cache of pages; the ones that were not written for longest give way.
+/// A set-associative page cache that evicts the least recently written page.
 #[derive(Debug)]
 pub struct Shadow {
     contents: PrefaultedBuffer,
@@ -33,10 +32,10 @@ pub struct Shadow {
 }
 
 impl Shadow {
-    /// Takes its memory.
+    /// Allocates the cache.
     ///
     /// # Errors
-    /// If that is not to be had.
+    /// If the allocation fails.
     pub fn new(sizes: Sizes) -> io::Result<Self> {
         let pages = sizes.shadow_pages;
         Ok(Self {
@@ -48,13 +47,13 @@ impl Shadow {
         })
     }
 
-    /// Forgets everything: the secondary may have something else.
+    /// Clears the cache. Call this whenever the secondary's contents may differ from it.
     pub fn forget(&mut self) {
         self.forget_pages();
         self.device_state_hash = None;
     }
 
-    /// Forgets the pages.
+    /// Clears the cached pages.
     pub fn forget_pages(&mut self) {
         if self.now > 0 {
             self.entries.fill(Entry::default());
@@ -62,7 +61,7 @@ impl Shadow {
         }
     }
 
-    /// What the secondary has as device state, if that is known.
+    /// The secondary's committed device state, if cached.
     pub fn device_state(&self) -> Option<DeviceBase<'_>> {
         self.device_state_hash.map(|hash| DeviceBase {
             bytes: &self.device_state,
@@ -70,14 +69,14 @@ impl Shadow {
         })
     }
 
-    /// Notes the device state of the transaction that has just been acknowledged.
+    /// Caches the device state of the transaction that was just acknowledged.
     pub fn note_device_state(&mut self, state: &[u8]) {
         self.device_state.clear();
         self.device_state.extend_from_slice(state);
         self.device_state_hash = Some(device_state_hash(state));
     }
 
-    /// What the secondary has of `page`, if that is known.
+    /// The secondary's committed version of `page`, if cached.
     pub fn base(&self, page: u64) -> Option<Base<'_>> {
         let place = self.find(page)?;
         let (pages, _) = self.contents.as_chunks::<PAGE_BYTES>();
@@ -87,11 +86,11 @@ impl Shadow {
         })
     }
 
-    /// Notes all pages of the transaction that was made from `runs` of `body` and has just been acknowledged.
+    /// Caches the pages of the transaction that was just acknowledged. `runs` locates them in `body`.
     pub fn note(&mut self, body: &[u8], runs: &[CapturedRun]) {
         self.now += 1;
         let total: usize = runs.iter().map(|run| run.pages as usize).sum();
-        // Pages of an epoch that is larger would push each other out.
+        // A large epoch would thrash the cache, so it only invalidates its pages.
         let is_small = total <= self.entries.len() / 2;
         for run in runs {
             let (pages, _) = body[run.body_offset..][..run.pages as usize * PAGE_BYTES]
@@ -124,13 +123,13 @@ impl Shadow {
     fn oldest(&self, page: u64) -> usize {
         self.places(page)
             .min_by_key(|&place| self.entries[place].noted_at)
-            .expect("a page has places")
+            .expect("a cache set is never empty")
     }
 
-    /// Neighbours, which are often written together, do not compete.
+    /// Returns the slots of the page's set. Adjacent pages, which are often written together, map to different sets.
     fn places(&self, page: u64) -> std::ops::Range<usize> {
         let sets = (self.entries.len() / WAYS) as u64;
-        let first = usize::try_from(page % sets).expect("small") * WAYS;
+        let first = usize::try_from(page % sets).expect("value fits the integer type") * WAYS;
         first..first + WAYS
     }
 }
@@ -158,10 +157,10 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, cases: 64, ..ProptestConfig::default() })]
-        /// A base is what was noted last, or there is none.
+        /// A lookup returns the latest contents or nothing.
         #[test]
-        fn a_base_is_never_older_than_the_last_note(epochs in vec(vec((0..6000u64, any::<u8>()), 1..40), 1..40)) {
-            let (mut shadow, mut model) = (Shadow::new(Sizes::FULL).expect("memory"), BTreeMap::new());
+        fn cached_base_is_never_stale(epochs in vec(vec((0..6000u64, any::<u8>()), 1..40), 1..40)) {
+            let (mut shadow, mut model) = (Shadow::new(Sizes::FULL).expect("allocate the delta cache"), BTreeMap::new());
             for epoch in epochs {
                 let epoch: BTreeMap<u64, u8> = epoch.into_iter().collect();
                 let pages: Vec<_> = epoch.into_iter().collect();
@@ -178,8 +177,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_in_every_epoch_stays_whatever_else_is_written() {
-        let mut shadow = Shadow::new(Sizes::FULL).expect("memory");
+    fn hot_pages_are_not_evicted() {
+        let mut shadow = Shadow::new(Sizes::FULL).expect("allocate the delta cache");
         for epoch in 0..100u8 {
             let other = 10_000 + u64::from(epoch) * 200;
             let mut pages = vec![(5, epoch), (6, epoch)];
@@ -192,12 +191,12 @@ mod tests {
     }
 
     #[test]
-    fn the_device_state_is_a_base_until_it_is_forgotten() {
-        let mut shadow = Shadow::new(Sizes::FULL).expect("memory");
+    fn device_state_is_cached_until_cleared() {
+        let mut shadow = Shadow::new(Sizes::FULL).expect("allocate the delta cache");
         assert!(shadow.device_state().is_none());
         for state in [&[1; 900][..], &[2; 300]] {
             shadow.note_device_state(state);
-            let base = shadow.device_state().expect("noted");
+            let base = shadow.device_state().expect("cached device state");
             assert_eq!((base.bytes, base.hash), (state, device_state_hash(state)));
         }
         shadow.forget();
@@ -205,8 +204,8 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_too_large_to_note_makes_what_is_noted_of_its_pages_worthless() {
-        let mut shadow = Shadow::new(Sizes::FULL).expect("memory");
+    fn large_epoch_invalidates_its_cached_pages() {
+        let mut shadow = Shadow::new(Sizes::FULL).expect("allocate the delta cache");
         note(&mut shadow, &[(5, 1), (60_000, 1)]);
         let large: Vec<_> = (0..Sizes::FULL.shadow_pages as u64)
             .map(|page| (page, 2))

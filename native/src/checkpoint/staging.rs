@@ -1,5 +1,5 @@
-//! Where captured pages and the device state lie until the secondary has them. Allocated once and touched at the start:
-//! nothing is allocated while the guest is paused.
+//! Holds captured pages and device state until the secondary has them. The buffer is allocated and prefaulted at startup, so
+//! a capture allocates nothing while the guest is paused.
 
 use std::io;
 use std::ops::Range;
@@ -10,7 +10,7 @@ use crate::limits::{PAGE_BYTES, Sizes};
 use crate::sys::memory::PrefaultedBuffer;
 use crate::wire::CapturedRun;
 
-/// The staging area; frames on the wire refer to it, so it must not change while any of them is unsent.
+/// The staging buffer. Queued frames refer to it, so it must not change until they are sent.
 #[derive(Debug)]
 pub struct Staging {
     buffer: PrefaultedBuffer,
@@ -20,10 +20,10 @@ pub struct Staging {
 }
 
 impl Staging {
-    /// Allocates it.
+    /// Allocates the buffer.
     ///
     /// # Errors
-    /// If the memory is not to be had.
+    /// If the allocation fails.
     pub fn new(sizes: Sizes) -> io::Result<Self> {
         let pages = sizes.staging_pages;
         Ok(Self {
@@ -34,16 +34,16 @@ impl Staging {
         })
     }
 
-    /// Pages that it can hold.
+    /// Capacity, in pages.
     pub fn pages(&self) -> usize {
         self.pages
     }
 
-    /// Has `capture` copy pages of `pages` from number `from` on, at most `most` of them, to the start of the area; returns
-    /// the page after the last one copied, or `None` if there was none to copy. `capture` is given an offset in RAM.
+    /// Copies up to `most` of `pages`, starting at page `from`, to the start of the buffer. `capture` reads from a byte
+    /// offset in guest RAM. Returns the page number after the last one copied, or `None` if nothing was copied.
     ///
     /// # Panics
-    /// If `most` is beyond [`Staging::pages`].
+    /// If `most` exceeds [`Staging::pages`].
     pub fn copy(
         &mut self,
         mut capture: impl FnMut(usize, &mut [u8]),
@@ -76,15 +76,15 @@ impl Staging {
         last
     }
 
-    /// What was copied last.
+    /// The runs of the most recent copy.
     pub fn runs(&self) -> &[CapturedRun] {
         &self.runs
     }
 
-    /// Reads the device state that QEMU has saved; returns where it lies in the body.
+    /// Reads the device state that QEMU has saved. Returns its range in the buffer.
     ///
     /// # Errors
-    /// A [`GuestError`]; so is a state beyond [`Sizes::device_state_bytes`].
+    /// [`GuestError`] if the read fails or the state exceeds [`Sizes::device_state_bytes`].
     pub fn read_device_state(&mut self, guest: &mut impl Vm) -> Result<Range<usize>, GuestError> {
         let start = self.pages * PAGE_BYTES;
         let length = guest.read_device_state(&mut self.buffer[start..])?;
@@ -126,7 +126,9 @@ mod tests {
             for run in staging.runs() {
                 for index in 0..run.pages as usize {
                     let at = run.body_offset + index * PAGE_BYTES;
-                    let page = usize::try_from(run.first_page).expect("small") + index;
+                    let page = usize::try_from(run.first_page)
+                        .expect("value fits the integer type")
+                        + index;
                     assert!(
                         staging.body()[at..at + PAGE_BYTES]
                             .iter()

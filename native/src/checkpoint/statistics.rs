@@ -1,35 +1,35 @@
-//! How long the guest was paused, on what, and how much it had written, as quantiles in constant memory.
+//! Quantiles of checkpoint pause times and sizes, kept in constant memory.
 
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
-/// Largest time that is told apart from larger ones: a minute of microseconds.
+/// Histogram limit for durations: one minute, in microseconds.
 const LARGEST_US: u64 = 60_000_000;
-/// The same for pages, of the largest guest.
+/// Histogram limit for page counts: the RAM of the largest guest.
 const LARGEST_PAGES: u64 = 1 << 28;
-/// The same for bytes, of a transaction of all of them.
+/// Histogram limit for transaction sizes: the same amount in bytes.
 const LARGEST_BYTES: u64 = 1 << 40;
 
-/// What a pause is spent on, one after the other.
+/// The phases of a checkpoint pause, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// Until the vCPUs stand still.
+    /// Stop the vCPUs.
     Stop,
-    /// Until QEMU has saved the state of CPUs and devices.
+    /// Save the CPU and device state in QEMU.
     Save,
-    /// Until the last outputs have been taken over.
+    /// Collect the remaining output.
     Drain,
-    /// Until the written pages are known.
+    /// Find the dirty pages.
     Scan,
-    /// Until they have been copied; with more of them than can be staged, until they have been sent.
+    /// Copy the dirty pages. Includes sending them if they exceed the staging buffer.
     Copy,
-    /// Until the vCPUs run again.
+    /// Resume the vCPUs.
     Cont,
 }
 
 impl Part {
-    /// All of them, in order.
+    /// All phases, in order.
     pub const ALL: [Self; 6] = [
         Self::Stop,
         Self::Save,
@@ -40,7 +40,7 @@ impl Part {
     ];
 }
 
-/// Times one pause by its parts.
+/// Times the phases of one pause.
 #[derive(Debug, Clone, Copy)]
 pub struct Stopwatch {
     since: Instant,
@@ -48,7 +48,7 @@ pub struct Stopwatch {
 }
 
 impl Stopwatch {
-    /// The pause begins at `now`.
+    /// Starts timing a pause at `now`.
     pub fn start(now: Instant) -> Self {
         Self {
             since: now,
@@ -56,18 +56,18 @@ impl Stopwatch {
         }
     }
 
-    /// `part` ends at `now`, and the next one begins.
+    /// Ends phase `part` at `now` and starts the next.
     pub fn lap(&mut self, part: Part, now: Instant) {
         self.parts[part as usize] += now.saturating_duration_since(self.since);
         self.since = now;
     }
 
-    /// What `part` took so far.
+    /// Time spent in `part` so far.
     pub fn part(&self, part: Part) -> Duration {
         self.parts[part as usize]
     }
 
-    /// The pause took `whole`: what no other part has taken was the last one's.
+    /// Attributes the unaccounted remainder of the pause time `whole` to the last phase.
     fn finish(mut self, whole: Duration) -> [Duration; Part::ALL.len()] {
         let others = self.parts.iter().sum();
         self.parts[Part::Cont as usize] += whole.saturating_sub(others);
@@ -75,7 +75,7 @@ impl Stopwatch {
     }
 }
 
-/// Statistics since they were last restarted.
+/// Checkpoint counters and histograms.
 #[derive(Debug)]
 pub struct Statistics {
     checkpoints: u64,
@@ -88,11 +88,11 @@ pub struct Statistics {
     transaction_bytes: Histogram<u32>,
 }
 
-/// Quantiles of one measure: median, 99th percentile, largest.
+/// Median, 99th percentile and maximum.
 pub type Quantiles = (u64, u64, u64);
 
 impl Statistics {
-    /// Empty ones.
+    /// Creates empty statistics.
     pub fn new() -> Self {
         Self {
             checkpoints: 0,
@@ -106,7 +106,7 @@ impl Statistics {
         }
     }
 
-    /// Empties the quantiles; what is counted from the engine's start goes on.
+    /// Resets the histograms and keeps the cumulative counters.
     pub fn restart(&mut self) {
         let parts = self.parts_us.iter_mut();
         let others = [
@@ -118,25 +118,25 @@ impl Statistics {
         parts.chain(others).for_each(Histogram::reset);
     }
 
-    /// A checkpoint of `pages` pages was made.
+    /// Records a checkpoint of `pages` pages.
     pub fn record_checkpoint(&mut self, pages: usize) {
         self.checkpoints += 1;
         self.pages += pages as u64;
         self.dirty_pages.saturating_record(pages as u64);
     }
 
-    /// The guest ran for so long between a checkpoint and the one before.
+    /// Records the guest's run time between two checkpoints.
     pub fn record_epoch(&mut self, ran: Duration) {
         self.epoch_us.saturating_record(microseconds(ran));
     }
 
-    /// All of it came to `bytes` on the wire.
+    /// Records a transaction's size on the wire.
     pub fn record_transaction(&mut self, bytes: u64) {
         self.bytes += bytes;
         self.transaction_bytes.saturating_record(bytes);
     }
 
-    /// The guest was paused for `pause`, which `stopwatch` has followed until the guest was told to run.
+    /// Records a pause. `stopwatch` covers it up to the resume command.
     pub fn record_pause(&mut self, pause: Duration, stopwatch: Stopwatch) {
         self.pause_us.saturating_record(microseconds(pause));
         for (histogram, part) in self.parts_us.iter_mut().zip(stopwatch.finish(pause)) {
@@ -149,12 +149,12 @@ impl Statistics {
         self.checkpoints
     }
 
-    /// Their pages.
+    /// Total pages in all checkpoints.
     pub fn pages(&self) -> u64 {
         self.pages
     }
 
-    /// Their bytes on the wire.
+    /// Total bytes of all checkpoints on the wire.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -164,12 +164,12 @@ impl Statistics {
         quantiles(&self.pause_us)
     }
 
-    /// One part of the pauses in microseconds; `None` before the first.
+    /// Duration of one pause phase in microseconds, or `None` before the first pause.
     pub fn part_us(&self, part: Part) -> Option<Quantiles> {
         quantiles(&self.parts_us[part as usize])
     }
 
-    /// For how long the guest ran in an epoch, in microseconds; `None` before the second.
+    /// Guest run time per epoch in microseconds, or `None` before the second checkpoint.
     pub fn epoch_us(&self) -> Option<Quantiles> {
         quantiles(&self.epoch_us)
     }
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_parts_of_a_pause_add_up_to_it() {
+    fn phases_add_up_to_pause_time() {
         let begin = Instant::now();
         let at = |us| begin + Duration::from_micros(us);
         let mut stopwatch = Stopwatch::start(begin);
@@ -234,13 +234,13 @@ mod tests {
         let medians = Part::ALL.map(|part| median(part).expect("recorded"));
         assert_eq!(medians, [10, 40, 1, 20, 9, 20]);
         assert_eq!(statistics.pause_us(), Some((100, 100, 100)));
-        // By two clocks, a pause can be shorter than the sum of its parts.
+        // The pause and its phases use different clocks, so the pause can be shorter than their sum.
         statistics.record_pause(Duration::from_micros(60), stopwatch);
         assert_eq!(statistics.part_us(Part::Cont), Some((0, 20, 20)));
     }
 
     #[test]
-    fn a_restart_empties_the_quantiles_and_no_count() {
+    fn restart_resets_histograms_and_keeps_counters() {
         let mut statistics = Statistics::new();
         statistics.record_checkpoint(7);
         statistics.record_transaction(9000);

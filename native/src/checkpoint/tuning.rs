@@ -1,162 +1,163 @@
-//! How a running guest is kept in step: chosen by the user, changeable at any time.
+//! Replication settings that the user can change at run time.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// What asks for a checkpoint, beside the age and the size of the epoch, which bound every mode.
+/// The checkpoint trigger. The epoch age and size limits also apply in every mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SyncMode {
-    /// Every output, at once: the shortest latency for a guest that does one thing at a time.
+    /// Checkpoint immediately on output. This gives the lowest latency for a sequential workload.
     Event,
-    /// The clock: the least cost for a guest whose outputs may wait.
+    /// Checkpoint periodically. This gives the lowest overhead if output can wait.
     Interval,
-    /// Outputs, but those that are about to follow are waited for, within the latency budget.
+    /// Checkpoint on output, but wait for the rest of a burst within the latency budget.
     Adaptive,
 }
 
-/// When the guest runs on.
+/// When the guest resumes after a checkpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Commit {
-    /// When it has been captured; only its outputs wait for the ack.
+    /// Resume after the capture. Only the output waits for the ack.
     Pipelined,
-    /// When the secondary has acknowledged, the original Kemari's way. Without a link it stands still: no more is lost at a
-    /// failover than what ran since the last ack.
+    /// Resume after the ack, as the original Kemari did. The guest stays paused while the link is down. A failover loses
+    /// only the execution since the last ack.
     Sync,
 }
 
-/// Whether what travels is packed.
+/// Compression on the sync link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Compression {
-    /// Never.
+    /// No compression.
     Off,
-    /// By LZ4, whatever gets shorter.
+    /// Use LZ4 for payloads that it shrinks.
     Lz4,
-    /// By Zstandard, whatever gets shorter.
+    /// Use Zstandard for payloads that it shrinks.
     Zstd,
-    /// By what is measured to be fastest over this link.
+    /// Select the fastest option from measurements.
     Auto,
 }
 
-/// When what the guest has flushed to its disks counts as safe.
+/// When a guest disk flush counts as durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Flush {
-    /// When their stores have it for good: nobody hears of a flush that a power failure of both hosts would undo.
+    /// When the data is on stable storage. No client observes a flush that a power failure of both hosts could undo.
     Strict,
-    /// When both hosts have it in memory. If both lose their power at once, the disks lack the last epoch.
+    /// When both hosts have the data in memory. If both lose power at once, the disks lack the last epoch.
     Memory,
 }
 
-/// The settings of a guest's synchronization.
+/// The replication settings of a guest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tuning {
-    /// What asks for a checkpoint.
+    /// The checkpoint trigger.
     pub sync_mode: SyncMode,
-    /// When the guest runs on.
+    /// When the guest resumes after a checkpoint.
     pub commit: Commit,
-    /// Time between two checkpoints in the mode `interval`, milliseconds.
+    /// Time between two checkpoints in the mode `interval`, in milliseconds.
     pub interval_ms: u32,
-    /// Longest time that an output waits for others before its checkpoint begins, milliseconds.
+    /// Longest time that an output waits for others before its checkpoint begins, in milliseconds.
     pub latency_budget_ms: u32,
-    /// Largest share of its time that checkpoints may keep the guest paused for; 100: no bound. The bounds of an epoch go
-    /// before it, and so does what brakes a guest that writes faster than its baseline is carried.
+    /// Maximum percentage of time that checkpoints may pause the guest. 100 disables the limit. The epoch limits and the
+    /// auto-converge throttle take precedence.
     pub paused_max_percent: u8,
-    /// Whether what travels is packed.
+    /// Compression on the sync link.
     pub compression: Compression,
-    /// A guest that is frozen for so long stands still until its outputs may go again, milliseconds; 0: it runs on.
+    /// Time in state `frozen` after which the guest is paused until output can be released, in milliseconds. 0 disables the
+    /// timeout.
     pub freeze_timeout_ms: u32,
-    /// What packets wait for that may speak of what was flushed.
+    /// The durability that a flush needs before subsequent packets are released.
     pub flush: Flush,
-    /// Most that is copied in a second to bring a copy of a disk up to date, MiB; 0: as fast as it goes.
+    /// Disk resync rate limit, in MiB/s. 0 disables the limit.
     pub resync_mib_per_s: u32,
 }
 
-/// A change of some of the settings.
+/// A partial update of the settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TuningChange {
-    /// See [`Tuning`], as all of these.
+    /// See [`Tuning`] for this and all other fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_mode: Option<SyncMode>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[expect(missing_docs, reason = "said at the first field")]
+    #[expect(missing_docs, reason = "documented on the first field")]
     pub commit: Option<Commit>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[expect(missing_docs, reason = "said at the first field")]
+    #[expect(missing_docs, reason = "documented on the first field")]
     pub interval_ms: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[expect(missing_docs, reason = "said at the first field")]
+    #[expect(missing_docs, reason = "documented on the first field")]
     pub latency_budget_ms: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[expect(missing_docs, reason = "said at the first field")]
+    #[expect(missing_docs, reason = "documented on the first field")]
     pub paused_max_percent: Option<u8>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[expect(missing_docs, reason = "said at the first field")]
+    #[expect(missing_docs, reason = "documented on the first field")]
     pub compression: Option<Compression>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[expect(missing_docs, reason = "said at the first field")]
+    #[expect(missing_docs, reason = "documented on the first field")]
     pub freeze_timeout_ms: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[expect(missing_docs, reason = "said at the first field")]
+    #[expect(missing_docs, reason = "documented on the first field")]
     pub flush: Option<Flush>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[expect(missing_docs, reason = "said at the first field")]
+    #[expect(missing_docs, reason = "documented on the first field")]
     pub resync_mib_per_s: Option<u32>,
 }
 
-/// A setting that is out of its bounds.
+/// A setting is out of range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{field} is {value}: {expected}")]
 pub struct TuningError {
-    /// Which.
+    /// Name of the setting.
     pub field: &'static str,
-    /// What was wanted.
+    /// The rejected value.
     pub value: u32,
-    /// What is possible.
+    /// Description of the valid range.
     pub expected: &'static str,
 }
 
 impl Tuning {
-    /// Checks the bounds.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// The first setting that is out of them.
+    /// The first setting that is out of range.
     pub fn check(&self) -> Result<(), TuningError> {
         for (field, value, range, expected) in [
             (
                 "interval_ms",
                 self.interval_ms,
                 1..=10_000,
-                "1 to 10000 are possible",
+                "expected 1 to 10000",
             ),
             (
                 "latency_budget_ms",
                 self.latency_budget_ms,
                 0..=1000,
-                "0 to 1000 are possible",
+                "expected 0 to 1000",
             ),
             (
                 "paused_max_percent",
                 u32::from(self.paused_max_percent),
                 10..=100,
-                "10 to 100 are possible; 100 is no bound",
+                "expected 10 to 100 (100 disables the limit)",
             ),
             (
                 "freeze_timeout_ms",
                 self.freeze_timeout_ms,
                 0..=86_400_000,
-                "0 to 86400000 are possible; 0 is never",
+                "expected 0 to 86400000 (0 disables the timeout)",
             ),
             (
                 "resync_mib_per_s",
                 self.resync_mib_per_s,
                 0..=100_000,
-                "0 to 100000 are possible; 0 is no bound",
+                "expected 0 to 100000 (0 disables the limit)",
             ),
         ] {
             if !range.contains(&value) {
@@ -170,10 +171,10 @@ impl Tuning {
         Ok(())
     }
 
-    /// These settings with the change.
+    /// Returns these settings with `change` applied.
     ///
     /// # Errors
-    /// If that is out of the bounds.
+    /// If a resulting setting is out of range.
     pub fn with(&self, change: &TuningChange) -> Result<Self, TuningError> {
         let changed = Self {
             sync_mode: change.sync_mode.unwrap_or(self.sync_mode),
@@ -199,14 +200,14 @@ impl Tuning {
         Duration::from_millis(u64::from(self.latency_budget_ms))
     }
 
-    /// How long copying `bytes` of a disk takes at least, by [`Tuning::resync_mib_per_s`].
+    /// The minimum time to resync `bytes` under [`Tuning::resync_mib_per_s`].
     pub fn resync_time(&self, bytes: u64) -> Duration {
         let most = u64::from(self.resync_mib_per_s) << 20;
         let micros = bytes.saturating_mul(1_000_000).checked_div(most);
         Duration::from_micros(micros.unwrap_or(0))
     }
 
-    /// [`Tuning::freeze_timeout_ms`]; nothing if a frozen guest is never stopped.
+    /// [`Tuning::freeze_timeout_ms`], or `None` if the timeout is disabled.
     pub fn freeze_timeout(&self) -> Option<Duration> {
         (self.freeze_timeout_ms > 0)
             .then(|| Duration::from_millis(u64::from(self.freeze_timeout_ms)))
@@ -230,7 +231,7 @@ mod tests {
     };
 
     #[test]
-    fn a_resync_takes_as_long_as_its_bound_says() {
+    fn resync_time_follows_rate_limit() {
         let bounded = |resync_mib_per_s| Tuning {
             resync_mib_per_s,
             ..TUNING
@@ -240,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_leaves_what_it_does_not_name() {
+    fn partial_update_keeps_other_settings() {
         let change = TuningChange {
             commit: Some(Commit::Sync),
             ..TuningChange::default()
@@ -256,24 +257,27 @@ mod tests {
     }
 
     #[test]
-    fn what_is_out_of_bounds_is_named_and_changes_nothing() {
+    fn out_of_range_error_names_the_setting() {
         for (change, sentence) in [
-            (r#"{"interval_ms":0}"#, "interval_ms is 0: 1 to 10000"),
+            (
+                r#"{"interval_ms":0}"#,
+                "interval_ms is 0: expected 1 to 10000",
+            ),
             (
                 r#"{"latency_budget_ms":1001}"#,
-                "latency_budget_ms is 1001: 0 to",
+                "latency_budget_ms is 1001: expected 0 to",
             ),
             (
                 r#"{"paused_max_percent":9}"#,
-                "paused_max_percent is 9: 10 to",
+                "paused_max_percent is 9: expected 10 to",
             ),
             (
                 r#"{"freeze_timeout_ms":86400001}"#,
-                "freeze_timeout_ms is 86400001: 0 to",
+                "freeze_timeout_ms is 86400001: expected 0 to",
             ),
             (
                 r#"{"resync_mib_per_s":100001}"#,
-                "resync_mib_per_s is 100001: 0 to",
+                "resync_mib_per_s is 100001: expected 0 to",
             ),
         ] {
             let change: TuningChange = serde_json::from_str(change).expect("well-formed");

@@ -1,4 +1,4 @@
-//! What carries a link's bytes.
+//! The sync link's byte stream: plain TCP or TLS.
 
 use std::io::{self, IoSlice, Read, Write};
 use std::net::TcpStream;
@@ -13,14 +13,14 @@ use super::secure::SecureStream;
 /// A connection to the other engine.
 #[derive(Debug)]
 pub enum Channel {
-    /// Open to everybody on the way.
+    /// Unencrypted, unauthenticated TCP.
     Plain(TcpStream),
     /// TLS.
     Secure(Box<SecureStream>),
 }
 
 impl Channel {
-    /// The TCP connection under it.
+    /// The underlying TCP socket.
     pub fn socket(&self) -> &TcpStream {
         match self {
             Self::Plain(socket) => socket,
@@ -28,7 +28,7 @@ impl Channel {
         }
     }
 
-    /// Ends the greeting, in which reads and writes block.
+    /// Switches the socket to nonblocking mode after the handshake.
     pub(super) fn establish(&self) -> io::Result<()> {
         let socket = self.socket();
         socket.set_read_timeout(None)?;
@@ -39,11 +39,11 @@ impl Channel {
     }
 }
 
-/// An epoch is one burst on a link of its own, and outputs wait for its end: a congestion control that paces (BBR, which some
-/// hosts have as default) spreads it over the round trips that it has measured.
+/// Selects CUBIC congestion control. A checkpoint is one burst on a dedicated link, and output waits until it arrives. A
+/// pacing algorithm such as BBR, the default on some hosts, would spread the burst over several round trips.
 fn unpace(socket: &TcpStream) {
     if let Err(error) = rustix::net::sockopt::set_tcp_congestion(socket, "cubic") {
-        tracing::info!(%error, "the sync link keeps the host's congestion control");
+        tracing::info!(%error, "failed to select CUBIC congestion control for the sync link; using the host default");
     }
 }
 

@@ -1,12 +1,12 @@
-//! What is wrong with a peer, said once: the first of a kind at once, those after it only as a number, once in a while.
-//! Nobody can fill the log by calling or by answering.
+//! Rate-limits the logging of peer errors so that a peer cannot flood the log. The first error of each kind is logged
+//! immediately. Repeats are counted and reported periodically.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 use crate::limits::{COMPLAINTS_APART, COMPLAINTS_MAX};
 
-/// What was said of which kind of fault.
+/// Tracks when each kind of error was last logged.
 #[derive(Debug)]
 pub(crate) struct Complaints<K> {
     kinds: BTreeMap<K, Said>,
@@ -23,12 +23,12 @@ impl<K> Default for Complaints<K> {
 #[derive(Debug)]
 struct Said {
     at: Instant,
-    /// How often it came since then.
+    /// Number of occurrences since it was last logged.
     unsaid: u64,
 }
 
 impl<K: Ord + Clone> Complaints<K> {
-    /// Notes a fault; whether it should be said. Of a peer that always finds a new one only the first [`COMPLAINTS_MAX`] are.
+    /// Records an error and returns whether to log it now. At most [`COMPLAINTS_MAX`] kinds are tracked and logged.
     pub(crate) fn note(&mut self, kind: K, now: Instant) -> bool {
         if self.kinds.len() >= COMPLAINTS_MAX && !self.kinds.contains_key(&kind) {
             return false;
@@ -42,8 +42,8 @@ impl<K: Ord + Clone> Complaints<K> {
         is_new
     }
 
-    /// The faults that came again since they were last said, and how often. Those that did not are new when they come
-    /// back.
+    /// Returns the kinds whose summary is due, with their repeat counts. A kind without repeats expires, so its next
+    /// occurrence is logged immediately.
     pub(crate) fn due(&mut self, now: Instant) -> Vec<(K, u64)> {
         let mut due = Vec::new();
         self.kinds.retain(|kind, said| {
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_is_said_once_and_then_counted() {
+    fn logs_first_error_and_counts_repeats() {
         let start = Instant::now();
         let mut complaints = Complaints::default();
         assert!(complaints.note("key", start));
@@ -78,21 +78,30 @@ mod tests {
         let later = start + COMPLAINTS_APART;
         assert_eq!(complaints.due(later), [("key", 1000)]);
         assert!(complaints.due(later).is_empty());
-        assert!(!complaints.note("key", later), "it has not been away");
-        assert!(complaints.note("version", later), "it has");
+        assert!(
+            !complaints.note("a recurring error must stay suppressed", later),
+            "it has not been away"
+        );
+        assert!(
+            complaints.note("an expired error must be logged again", later),
+            "it has"
+        );
         assert_eq!(complaints.due(later + COMPLAINTS_APART), [("key", 1)]);
         assert!(complaints.due(later + 2 * COMPLAINTS_APART).is_empty());
         assert!(complaints.note("key", later + 2 * COMPLAINTS_APART));
     }
 
     #[test]
-    fn one_that_always_finds_a_new_fault_is_not_always_heard() {
+    fn limits_number_of_distinct_errors() {
         let start = Instant::now();
         let mut complaints = Complaints::default();
         let said = (0..1000).filter(|number| complaints.note(*number, start));
         assert_eq!(said.count(), COMPLAINTS_MAX);
         let later = start + COMPLAINTS_APART;
         complaints.due(later);
-        assert!(complaints.note(1000, later), "a while later it may be");
+        assert!(
+            complaints.note(1000, later),
+            "expiry must make room for a new kind"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! A TCP connection that leaves from our own sync address, so that the other host knows where its peer calls from.
+//! Connects from the local sync address so that the peer recognizes the source address.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -10,10 +10,10 @@ use rustix::net::{
     AddressFamily, SocketFlags, SocketType, bind, connect as begin, socket_with, sockopt,
 };
 
-/// Connects, blocking, within `patience`. `from` an unspecified address is any address of this host.
+/// Connects, blocking for at most `timeout`. If `from` is unspecified, the kernel selects the source address.
 ///
 /// # Errors
-/// Whatever the system calls report; `TimedOut` if nobody answers.
+/// Any system call error, or `TimedOut`.
 pub(super) fn connect(from: IpAddr, to: SocketAddr, patience: Duration) -> io::Result<TcpStream> {
     let family = match to {
         SocketAddr::V4(_) => AddressFamily::INET,

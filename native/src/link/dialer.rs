@@ -1,5 +1,4 @@
-//! The primary's side: tries to reach the peer until it answers, in a thread of its own so that the data thread never
-//! waits for a network.
+//! The primary's side of connection setup. A dedicated thread connects so that the data thread never blocks on the network.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -18,59 +17,59 @@ use crate::wire::{ControlKind, Frame, FrameKind, Hello, HelloError, Refuse, Welc
 /// Why the peer could not be reached.
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
-    /// No connection.
+    /// The TCP connection failed.
     #[error("cannot reach {address}")]
     Connect {
-        /// Where.
+        /// The peer address.
         address: SocketAddr,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// The greeting failed.
-    #[error("the greeting with {address} failed")]
+    /// The handshake failed.
+    #[error("handshake with {address} failed")]
     Greeting {
-        /// Where.
+        /// The peer address.
         address: SocketAddr,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: LinkError,
     },
-    /// The peer cannot be understood.
-    #[error("the answer of {address} cannot be understood")]
+    /// A handshake payload is invalid.
+    #[error("failed to parse the handshake reply from {address}")]
     Answer {
-        /// Where.
+        /// The peer address.
         address: SocketAddr,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: HelloError,
     },
-    /// The peer does not want us.
-    #[error("{address} refuses: {}", .refuse.message)]
+    /// The peer refused the handshake.
+    #[error("{address} refused the handshake: {}", .refuse.message)]
     Refused {
-        /// Where.
+        /// The peer address.
         address: SocketAddr,
-        /// Its words.
+        /// The peer's reason.
         refuse: Refuse,
     },
 }
 
-/// What an attempt to reach the peer led to.
+/// The result of a connection attempt.
 pub type Dialed<T> = Result<(Link<T>, Welcome), DialError>;
 
-/// The primary's way to its peers.
+/// Connects the primary to its peers asynchronously.
 pub trait Dial<T: Transport> {
     /// Whether an attempt is under way.
     fn is_busy(&self) -> bool;
 
-    /// Begins one attempt to reach this one of the specification's peers, with this greeting.
+    /// Starts one connection attempt. `peer` is an index into the specification's peers.
     fn dial(&mut self, peer: usize, hello: Hello);
 
-    /// The result of the attempt, once.
+    /// Takes the result of the attempt, if it has finished.
     fn result(&mut self) -> Option<Dialed<T>>;
 }
 
-/// A thread that dials when asked.
+/// A thread that makes connection attempts on request.
 #[derive(Debug)]
 pub struct Dialer {
     requests: Sender<(usize, Hello)>,
@@ -79,10 +78,10 @@ pub struct Dialer {
 }
 
 impl Dialer {
-    /// Starts the thread; it rings `wake` with each result.
+    /// Starts the thread, which signals `wake` after each attempt.
     ///
     /// # Errors
-    /// If the thread cannot be made.
+    /// If the thread cannot be spawned.
     pub fn start(spec: &Spec, wake: Wake) -> io::Result<Self> {
         let way = |peer: &Peer| Way {
             from: spec.listen.address,
@@ -134,15 +133,15 @@ impl Dial<Channel> for Dialer {
     }
 }
 
-/// The way to a peer.
+/// The connection parameters for one peer.
 pub(super) struct Way {
-    /// Our own sync address: the peer has places for those who call from it.
+    /// The local sync address. The peer reserves handshake slots for it.
     pub(super) from: IpAddr,
     pub(super) address: SocketAddr,
     pub(super) choice: TransportChoice,
 }
 
-/// One attempt.
+/// Connects and performs the handshake once.
 pub(super) fn dial(way: &Way, hello: &Hello) -> Dialed<Channel> {
     let address = way.address;
     let socket = connect(way.from, address, HANDSHAKE_TIMEOUT)
@@ -151,7 +150,7 @@ pub(super) fn dial(way: &Way, hello: &Hello) -> Dialed<Channel> {
         LinkError::Refused(refuse) => DialError::Refused { address, refuse },
         source => DialError::Greeting { address, source },
     };
-    // An epoch is one burst and its ack: waiting to fill a segment would add the peer's delayed-ack timer to each.
+    // Nagle's algorithm would add the peer's delayed-ACK timeout to every checkpoint.
     socket.set_nodelay(true).map_err(|e| failed(e.into()))?;
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     let mut opened = opening::call(socket, &way.choice, deadline).map_err(failed)?;
@@ -169,7 +168,7 @@ pub(super) fn dial(way: &Way, hello: &Hello) -> Dialed<Channel> {
     }
 }
 
-/// Introduces a primary, ready to be sent.
+/// Queues the primary's `Hello` frame.
 pub(crate) fn greet<T>(opened: &mut Opened<T>, hello: &Hello) -> Result<(), HelloError> {
     let payload = hello.to_payload()?;
     opened.direction.encoder(&mut opened.outgoing).control(
@@ -181,21 +180,21 @@ pub(crate) fn greet<T>(opened: &mut Opened<T>, hello: &Hello) -> Result<(), Hell
     Ok(())
 }
 
-/// What a secondary says to a greeting.
+/// The secondary's reply to `Hello`.
 #[derive(Debug)]
 pub enum Answer {
-    /// Come in.
+    /// The secondary accepted the connection.
     Welcome(Welcome),
-    /// Stay out.
+    /// The secondary refused the connection.
     Refuse(Refuse),
-    /// Nothing that belongs here.
+    /// The frame has an unexpected kind.
     Other,
 }
 
-/// Reads the answer to a greeting.
+/// Parses the reply to `Hello`.
 ///
 /// # Errors
-/// A [`HelloError`] if it is one that cannot be read.
+/// [`HelloError`] if the payload is invalid.
 pub fn understand(frame: Frame<'_>) -> Result<Answer, HelloError> {
     Ok(match frame.header.kind {
         FrameKind::Welcome => Answer::Welcome(Welcome::from_payload(frame.payload)?),

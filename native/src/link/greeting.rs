@@ -1,4 +1,4 @@
-//! Blocking exchange of the first frames, with one deadline for the whole of it.
+//! Blocking frame I/O for the handshake, under a single deadline.
 
 use std::io::{self, Write};
 use std::time::Instant;
@@ -15,7 +15,7 @@ pub(super) fn receive<T>(
     take: impl FnOnce(Frame<'_>) -> T,
 ) -> Result<T, LinkError> {
     loop {
-        // Asked before it is taken: a frame that is not complete yet must not be borrowed while more is read.
+        // Only a complete frame borrows the reader, so the loop can keep filling a partial one.
         if reader.buffered_bytes() > 0
             && let Some(frame) = reader.next()?
         {
@@ -38,7 +38,7 @@ pub(super) fn send(
 ) -> Result<(), LinkError> {
     channel.socket().set_write_timeout(Some(left(deadline)?))?;
     match outgoing.write_to(channel, &[])? {
-        // Too late if it would still block.
+        // The socket is blocking, so `WouldBlock` means that the deadline has passed.
         Progress::Done => Ok(channel.flush()?),
         Progress::Pending => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
     }

@@ -1,4 +1,5 @@
-//! The secondary's side: takes callers' greetings in a thread of its own; whether one is welcome the data thread says.
+//! The secondary's side of connection setup. Background threads receive each client's `Hello`. The data thread decides
+//! whether to accept it.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -39,7 +40,7 @@ impl ListenError {
             io::ErrorKind::AddrNotAvailable => {
                 "this host does not have that address; check the sync address of this node in the VM's config"
             }
-            _ => "the kernel refused",
+            _ => "failed to set up the listener",
         };
         Self {
             address,
@@ -49,30 +50,30 @@ impl ListenError {
     }
 }
 
-/// A primary that has introduced itself and waits for our answer.
+/// A primary that has sent `Hello` and awaits the reply.
 #[derive(Debug)]
 pub struct Caller<T> {
     opened: Opened<T>,
-    /// Its greeting.
+    /// The primary's handshake request.
     pub hello: Hello,
 }
 
 impl<T: Transport> Caller<T> {
-    /// One whose greeting has come.
+    /// Wraps a connection on which `hello` was received.
     pub fn new(opened: Opened<T>, hello: Hello) -> Self {
         Self { opened, hello }
     }
 
-    /// Lets it in.
+    /// Accepts the connection by sending `Welcome`.
     ///
     /// # Errors
-    /// A [`LinkError`] if it is gone.
+    /// [`LinkError`] if the reply cannot be sent.
     pub fn welcome(self, welcome: &Welcome, now: Instant) -> Result<Link<T>, LinkError> {
         let payload = welcome.to_payload().map_err(io::Error::other)?;
         Ok(Link::new(self.answer(ControlKind::Welcome, &payload)?, now))
     }
 
-    /// Turns it away; that it may be gone already does not matter.
+    /// Sends `Refuse` and closes the connection. Ignores send errors.
     pub fn refuse(self, code: RefuseCode, message: String) {
         if let Ok(payload) = (Refuse { code, message }).to_payload() {
             let _ = self.answer(ControlKind::Refuse, &payload);
@@ -90,7 +91,7 @@ impl<T: Transport> Caller<T> {
         direction
             .encoder(outgoing)
             .control(kind, generation, epoch, payload);
-        // A few hundred bytes into an empty socket: this does not wait.
+        // The reply is a few hundred bytes and the socket buffer is empty, so the write completes at once.
         match outgoing.write_to(channel, &[])? {
             Progress::Done => Ok(self.opened),
             Progress::Pending => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
@@ -98,20 +99,20 @@ impl<T: Transport> Caller<T> {
     }
 }
 
-/// The peer's way to us.
+/// A source of incoming connections.
 pub trait Door<T: Transport> {
-    /// The next caller, if one waits.
+    /// Returns the next connection that awaits a reply, if any.
     fn caller(&mut self) -> Option<Caller<T>>;
 }
 
-/// A thread that takes callers.
+/// A thread that accepts connections.
 #[derive(Debug)]
 pub struct Listener {
     callers: Receiver<Caller<Channel>>,
 }
 
 impl Listener {
-    /// Binds the sync address and starts the thread; it rings `wake` for each caller.
+    /// Binds the sync address and starts the thread, which signals `wake` for each received `Hello`.
     ///
     /// # Errors
     /// A [`ListenError`] that names the address and the remedy.
@@ -170,7 +171,7 @@ impl Doorkeeper {
         }
     }
 
-    /// Until somebody knocks, or what has been counted should be told.
+    /// Waits for a connection, or until the summary of suppressed errors is due.
     fn wait(&self) -> io::Result<()> {
         let timeout = Timespec::try_from(COMPLAINTS_APART).map_err(io::Error::other)?;
         let mut polled = [PollFd::new(&self.listener, PollFlags::IN)];
@@ -180,10 +181,10 @@ impl Doorkeeper {
         }
     }
 
-    /// One that says nothing must not keep the next one waiting, so each gets a thread; many of them get none.
+    /// Runs each handshake in its own thread so that a stalled client cannot block others. Drops connections over the limit.
     fn admit(&mut self, socket: TcpStream, address: SocketAddr) {
         let Some(place) = self.turnstile.enter(address.ip(), Instant::now()) else {
-            let many = io::Error::other("too many callers at once or in a second");
+            let many = io::Error::other("handshake concurrency or rate limit exceeded");
             self.reception.complain("many", Some(address), &many.into());
             return;
         };
@@ -201,7 +202,7 @@ impl Doorkeeper {
     }
 }
 
-/// What those at the door need to know.
+/// State shared by the handshake threads.
 #[derive(Clone)]
 struct Reception {
     choice: TransportChoice,
@@ -213,7 +214,7 @@ struct Reception {
 impl Reception {
     fn receive(&self, socket: TcpStream, address: SocketAddr) {
         match introduce(socket, &self.choice) {
-            // The data thread is gone if nobody takes it.
+            // The send fails only if the data thread has exited.
             Ok(caller) => {
                 if self.outbox.send(caller).is_ok() {
                     self.wake.ring();
@@ -230,7 +231,12 @@ impl Reception {
             .is_ok_and(|mut complaints| complaints.note(kind, Instant::now()));
         if is_new {
             let (address, error) = (address.map(|address| address.ip()), report::chain(error));
-            tracing::warn!(kind, ?address, error, "a caller was refused");
+            tracing::warn!(
+                kind,
+                ?address,
+                error,
+                "rejected an incoming sync connection"
+            );
         }
     }
 
@@ -240,18 +246,22 @@ impl Reception {
             .lock()
             .map(|mut complaints| complaints.due(Instant::now()));
         for (kind, times) in due.unwrap_or_default() {
-            tracing::warn!(kind, times, "callers were refused again");
+            tracing::warn!(
+                kind,
+                times,
+                "rejected more incoming sync connections for the same reason"
+            );
         }
     }
 }
 
-/// Hears who calls.
+/// Performs the server side of the handshake up to the client's `Hello`.
 pub(super) fn introduce(
     socket: TcpStream,
     choice: &TransportChoice,
 ) -> Result<Caller<Channel>, LinkError> {
     socket.set_nodelay(true)?;
-    // A primary whose host loses power sends no goodbye; a stale connection must not be kept for hours.
+    // A host that loses power sends no FIN. TCP keepalive eventually closes the stale connection.
     rustix::net::sockopt::set_socket_keepalive(socket.as_fd(), true).map_err(io::Error::from)?;
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     let mut opened = opening::answer(socket, choice, deadline)?;
@@ -260,7 +270,7 @@ pub(super) fn introduce(
     Ok(Caller::new(opened, hello))
 }
 
-/// Reads a greeting.
+/// Parses a `Hello` frame.
 pub(crate) fn listen_to(frame: Frame<'_>) -> io::Result<Hello> {
     if frame.header.kind == FrameKind::Hello {
         Hello::from_payload(frame.payload).map_err(io::Error::other)

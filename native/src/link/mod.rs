@@ -1,5 +1,4 @@
-//! The TCP connection to the other engine, once the greetings have been exchanged, and the two ways to get one: the
-//! primary dials, the secondary listens.
+//! The sync link: the TCP connection between the engines. The primary connects, and the secondary listens.
 
 mod channel;
 pub(crate) mod complaints;
@@ -38,74 +37,74 @@ pub use opening::{Opened, OpeningError, answer, call};
 pub use secure::{Key, KeyError, SecureError};
 pub use transport::Transport;
 
-/// Why a link came to its end.
+/// Why a link failed or was closed.
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
-    /// The peer closed it.
+    /// The peer closed the connection.
     #[error("the peer closed the connection")]
     Closed,
     /// The kernel reported a failure.
     #[error("the connection failed")]
     Io(#[from] io::Error),
-    /// The peer sent what cannot be a frame.
+    /// The peer sent an invalid frame.
     #[error("the peer sent a bad frame")]
     Frame(#[from] FrameError),
-    /// The peer sent a transaction that does not fit.
-    #[error("the peer sent a transaction that does not fit")]
+    /// The peer sent an invalid transaction.
+    #[error("the peer sent an invalid transaction")]
     Violation(#[from] crate::wire::Violation),
-    /// The peer sent baseline pages that do not fit.
-    #[error("the peer sent pages that do not fit")]
+    /// The peer sent invalid initial sync pages.
+    #[error("the peer sent invalid initial sync pages")]
     Pages(#[from] crate::wire::PagesError),
-    /// The peer sent a change of something that is not here as the peer believes.
-    #[error("{base} of the replica is not what the peer changes: the replica is discarded")]
+    /// The base of a delta does not match the replica.
+    #[error("{base} of the replica does not match the peer's delta base; discarding the replica")]
     ForeignBase {
-        /// What it is.
+        /// The mismatched base.
         base: crate::wire::Committed,
     },
-    /// The peer sent a message that cannot be read.
-    #[error("the peer sent a message that cannot be read")]
+    /// The peer sent an invalid JSON payload.
+    #[error("failed to parse a message from the peer")]
     Message(#[from] crate::wire::HelloError),
-    /// The peer sent a frame out of turn.
+    /// The peer sent a frame that is not allowed in the current state.
     #[error("the peer sent {found:?} while {state}")]
     Turn {
-        /// What it sent.
+        /// The received frame kind.
         found: crate::wire::FrameKind,
-        /// What was going on.
+        /// The current state, as a clause that follows "while".
         state: &'static str,
     },
-    /// The peer is there but does not answer.
+    /// The connection is open, but the peer is unresponsive.
     #[error("the peer has not {what} for {} ms", .waited.as_millis())]
     Silent {
-        /// What it should have done.
+        /// The expected action, as a phrase that follows "has not".
         what: &'static str,
-        /// For how long we waited.
+        /// The elapsed time.
         waited: Duration,
     },
-    /// What the peer lacks of a disk cannot be read here.
-    #[error("a disk that it is to have a copy of cannot be read")]
+    /// Reading a local disk for resync failed.
+    #[error("failed to read a local disk for resync")]
     Copy(#[source] io::Error),
-    /// The supervisor has proof that nobody is there any more.
-    #[error("the peer was silent, and is proven to be gone")]
+    /// The supervisor has confirmed that the peer is down.
+    #[error("the peer stopped responding and is confirmed down")]
     Gone,
-    /// The connection did not begin as it should.
+    /// The handshake failed.
     #[error(transparent)]
     Opening(#[from] OpeningError),
-    /// The connection could not be made a secure one.
+    /// TLS setup failed.
     #[error(transparent)]
     Secure(#[from] SecureError),
-    /// The peer does not want us.
-    #[error("the peer refuses: {}", .0.message)]
+    /// The peer refused the handshake.
+    #[error("the peer refused the handshake: {}", .0.message)]
     Refused(Refuse),
-    /// Another connection has taken its place.
-    #[error("the peer has connected anew")]
+    /// A new connection replaced this one.
+    #[error("the peer has reconnected")]
     Replaced,
-    /// The cluster was told that the replica made over it is outdated.
-    #[error("its generation is outdated here")]
+    /// This node reported the replica built over this link as outdated.
+    #[error("the replica's generation is marked outdated on this node")]
     Outdated,
 }
 
 impl LinkError {
-    /// The kind of fault, for counting.
+    /// The error category, for rate-limited logging.
     fn kind(&self) -> &'static str {
         match self {
             Self::Io(error) if opening::is_late(error) => "silent",
@@ -126,25 +125,25 @@ impl LinkError {
 #[derive(Debug)]
 pub struct Link<T> {
     transport: T,
-    /// What arrives.
+    /// The receive buffer.
     pub reader: FrameReader,
-    /// What waits to be sent.
+    /// The send queue.
     pub outgoing: Outgoing,
-    /// The peer has acknowledged something on this connection: it is really there.
+    /// Whether the peer has sent an ack on this connection, which confirms that it is alive.
     pub confirmed: bool,
     direction: Direction,
-    /// What was written, and when that was last seen to change or nothing waited.
+    /// The write position, and when it last advanced or the queue was empty.
     progress: (Written, Instant),
-    /// Reads that brought something.
+    /// Number of reads that found data.
     arrivals: u64,
     pulse: Pulse,
 }
 
-/// Bytes taken from [`Outgoing`], and whether some of them wait in the transport.
+/// Bytes written from [`Outgoing`], and whether the transport still buffers some of them.
 type Written = (u64, bool);
 
 impl<T: Transport> Link<T> {
-    /// Goes on after the greeting.
+    /// Creates a link from a completed handshake.
     pub fn new(opened: Opened<T>, now: Instant) -> Self {
         let pulse = Pulse::new(opened.outgoing.bytes_written(), now);
         Self {
@@ -159,12 +158,12 @@ impl<T: Transport> Link<T> {
         }
     }
 
-    /// Where to put frames to send.
+    /// Returns an encoder for the send queue.
     pub fn encoder(&mut self) -> Encoder<'_> {
         self.direction.encoder(&mut self.outgoing)
     }
 
-    /// Reads what has arrived; frames are then taken from [`Link::reader`].
+    /// Reads available data into [`Link::reader`]. Returns false if there was none.
     ///
     /// # Errors
     /// [`LinkError::Closed`] or [`LinkError::Io`].
@@ -179,12 +178,13 @@ impl<T: Transport> Link<T> {
         }
     }
 
-    /// Whether something waits to be written, here or in the transport: the link should be polled for it then.
+    /// Whether the send queue or the transport has unsent data. If so, poll the link for writability.
     pub fn wants_write(&self) -> bool {
         !self.outgoing.is_empty() || self.transport.wants_write()
     }
 
-    /// Writes what the connection takes. `Pending` while anything waits; the body is free when `outgoing` is empty.
+    /// Writes as much as possible. Returns `Pending` while unsent data remains. `body` may be reused once `outgoing` is
+    /// empty.
     ///
     /// # Errors
     /// [`LinkError::Io`].
@@ -200,13 +200,14 @@ impl<T: Transport> Link<T> {
         }
     }
 
-    /// How many of the bytes of [`Outgoing::bytes_written`] the peer may have, at most. What is encrypted is of no use
-    /// without its end: while some of it waits in the transport, the last byte is not there.
+    /// An upper bound on how much of [`Outgoing::bytes_written`] the peer has received. The peer cannot decrypt a partial
+    /// TLS record, so it lacks at least the last byte while the transport buffers data.
     pub fn sent_at_most(&self) -> u64 {
         self.outgoing.bytes_written() - u64::from(self.transport.wants_write())
     }
 
-    /// Tells a silent peer that we are here, if that is due. To be asked in every turn, after what has arrived was read.
+    /// Checks the peer's liveness and sends a heartbeat if one is due. Call this in every event loop iteration, after
+    /// reading.
     ///
     /// # Errors
     /// [`LinkError::Silent`] if the peer has been silent for too long.
@@ -214,10 +215,10 @@ impl<T: Transport> Link<T> {
         let said = self.outgoing.bytes_written();
         match self.pulse.look(self.arrivals, said, now) {
             Verdict::Silent(waited) => Err(LinkError::Silent {
-                what: "said anything",
+                what: "sent any data",
                 waited,
             }),
-            // What waits will be a sign of life when it gets there.
+            // Queued data makes a heartbeat unnecessary.
             Verdict::Due if !self.wants_write() => {
                 self.encoder().control(ControlKind::Heartbeat, 0, 0, &[]);
                 self.flush(&[]).map(|_| ())
@@ -226,39 +227,38 @@ impl<T: Transport> Link<T> {
         }
     }
 
-    /// Only the first half of [`Link::keep_alive`], for one that is too busy to read. A failure is found out later.
+    /// Sends a heartbeat if one is due, for callers that are too busy to read. A later operation detects any link failure.
     pub fn say_alive(&mut self, now: Instant) {
         self.say_at_work(now, 0, 0);
     }
 
-    /// The same, and that this epoch is what one is busy with.
+    /// Like [`Link::say_alive`], but the heartbeat names the epoch that is being applied.
     pub fn say_at_work(&mut self, now: Instant, generation: u64, epoch: u64) {
         if self.pulse.is_due(self.outgoing.bytes_written(), now) && !self.wants_write() {
             self.encoder()
                 .control(ControlKind::Heartbeat, generation, epoch, &[]);
             if let Err(error) = self.flush(&[]) {
-                tracing::debug!(%error, "a heartbeat could not be sent");
+                tracing::debug!(%error, "failed to send a heartbeat");
             }
         }
     }
 
-    /// For how long the peer had said nothing when [`Link::keep_alive`] was asked last.
+    /// Time without data from the peer, as of the last [`Link::keep_alive`].
     pub fn silence(&self) -> Duration {
         self.pulse.silence()
     }
 
-    /// When the peer was last heard, as [`Link::keep_alive`] found it.
+    /// When [`Link::keep_alive`] last observed data from the peer.
     pub fn heard_at(&self) -> Instant {
         self.pulse.heard_at()
     }
 
-    /// When [`Link::keep_alive`] should be asked again at the latest.
+    /// The deadline for the next [`Link::keep_alive`] call.
     pub fn next_look(&self) -> Instant {
         self.pulse.next_look()
     }
 
-    /// Writes everything, waiting for the peer to take it, but no longer than `patience` without progress; calls
-    /// `meanwhile` again and again.
+    /// Blocks until all data is written, and calls `meanwhile` periodically. Fails after `timeout` without progress.
     ///
     /// # Errors
     /// [`LinkError::Io`] or [`LinkError::Silent`].
@@ -275,7 +275,7 @@ impl<T: Transport> Link<T> {
             let waited = self.stalled(clock.now());
             if waited >= patience {
                 return Err(LinkError::Silent {
-                    what: "taken our data",
+                    what: "accepted any data",
                     waited,
                 });
             }
@@ -288,7 +288,7 @@ impl<T: Transport> Link<T> {
         (self.outgoing.bytes_written(), self.transport.wants_write())
     }
 
-    /// How long the peer has taken nothing of what waits, as far as these calls have seen: one in every turn.
+    /// How long sending has made no progress. Call this in every event loop iteration to keep the result accurate.
     pub fn stalled(&mut self, now: Instant) -> Duration {
         let written = self.written();
         if !self.wants_write() || written != self.progress.0 {

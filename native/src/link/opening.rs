@@ -1,8 +1,8 @@
-//! How a connection begins: in clear or within TLS, and then with the two frames that make its session.
+//! The connection handshake: optional TLS, followed by the two frames that establish the session.
 //!
 //! ```text
-//!  caller                                 called
-//!    │ TLS handshake (unless set to plain)  │  each shows that it has the one key
+//!  client                                 server
+//!    │ TLS handshake (unless set to plain)  │  both prove that they have the shared key
 //!    │ ◀──────────────────────────────────▶ │
 //!    │ Call                                 │
 //!    │ ───────────────────────────────────▶ │
@@ -11,8 +11,8 @@
 //!    │ Hello, and all that follows, in the session
 //! ```
 //!
-//! Whoever begins otherwise is told why, in clear if that is what it speaks, and gets no further. All of it blocks, with
-//! one deadline.
+//! The server refuses an incompatible client and sends the reason, in plaintext if the two do not both use TLS. The
+//! handshake uses blocking I/O under a single deadline.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -32,38 +32,36 @@ pub(super) const FRAME_BYTE: u8 = b'K';
 /// First byte of a TLS record with a handshake message.
 const TLS_BYTE: u8 = 0x16;
 
-/// Why a connection did not begin.
+/// Why the handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub enum OpeningError {
-    /// Ours is to be encrypted, theirs not.
+    /// This node uses TLS, but the peer does not.
     #[error("{WITHOUT_TLS}")]
     WithoutTls,
-    /// Theirs is to be encrypted, ours not.
+    /// The peer uses TLS, but this node does not.
     #[error("{WITH_TLS}")]
     WithTls,
-    /// Ours is to be encrypted, and somebody refuses us in clear: nobody knows who, so its words are not passed on.
-    #[error("whoever is there speaks without TLS and refuses us ({code:?})")]
+    /// This node uses TLS and received a plaintext refusal. The sender is unauthenticated, so its message is discarded.
+    #[error("an unauthenticated peer refused the handshake without TLS ({code:?})")]
     RefusedInClear {
-        /// Why.
+        /// The refusal code.
         code: RefuseCode,
     },
-    /// It is something else.
-    #[error("the peer is no Kemari: it begins with the byte {found:#04x}")]
+    /// The peer uses an unknown protocol.
+    #[error("the peer is not a Kemari engine: its first byte is {found:#04x}")]
     Stranger {
         /// Its first byte.
         found: u8,
     },
-    /// Our key is not usable.
+    /// The local sync key is unusable.
     #[error(transparent)]
     Key(#[from] KeyError),
 }
 
-const WITHOUT_TLS: &str = "one side of the link is set to plain TCP and the other to TLS (here): set the same \
-                           \"transport\" in the VM's config on both hosts";
-const WITH_TLS: &str = "one side of the link is set to TLS and the other to plain TCP (here): set the same \
-                        \"transport\" in the VM's config on both hosts";
+const WITHOUT_TLS: &str = "this node uses TLS but its peer uses plain TCP: set the same \"transport\" in the VM's config on both hosts";
+const WITH_TLS: &str = "this node uses plain TCP but its peer uses TLS: set the same \"transport\" in the VM's config on both hosts";
 
-/// What both sides have after the beginning.
+/// A connection and its framing state during the handshake.
 #[derive(Debug)]
 pub struct Opened<T> {
     pub(crate) channel: T,
@@ -73,12 +71,12 @@ pub struct Opened<T> {
 }
 
 impl<T> Opened<T> {
-    /// Before the first frame.
+    /// Wraps a connection that has carried no frames yet.
     pub fn new(channel: T) -> Self {
         Self::with_reader(channel, FrameReader::new())
     }
 
-    /// The same, with a reader for this connection.
+    /// Like [`Self::new`], with the given reader.
     pub fn with_reader(channel: T, reader: FrameReader) -> Self {
         Self {
             channel,
@@ -88,7 +86,7 @@ impl<T> Opened<T> {
         }
     }
 
-    /// From here on all frames bear this session.
+    /// Sets the session ID for subsequent frames in both directions.
     pub(crate) fn join(&mut self, session: u64) {
         self.direction.join(session);
         self.reader.join(session);
@@ -118,10 +116,10 @@ impl Opened<Channel> {
     }
 }
 
-/// Begins as the one who calls.
+/// Performs the client side of the session setup.
 ///
 /// # Errors
-/// A [`LinkError`], also if it is not there at the `deadline`.
+/// [`LinkError`] if the handshake fails or `deadline` passes.
 pub fn call(
     socket: TcpStream,
     choice: &TransportChoice,
@@ -153,7 +151,7 @@ pub fn call(
     Ok(opened)
 }
 
-/// What a peer that does not speak TLS says about it.
+/// Reads the refusal from a peer that does not use TLS.
 fn hear_refusal(socket: TcpStream, deadline: Instant) -> LinkError {
     let heard =
         Opened::new(Channel::Plain(socket)).hear(deadline, |frame| match frame.header.kind {
@@ -175,10 +173,10 @@ fn refused(frame: Frame<'_>) -> LinkError {
     }
 }
 
-/// Begins as the one who is called. The caller is told why not.
+/// Performs the server side of the session setup. Sends an incompatible client the reason for its refusal.
 ///
 /// # Errors
-/// A [`LinkError`], also if it is not there at the `deadline`.
+/// [`LinkError`] if the handshake fails or `deadline` passes.
 pub fn answer(
     socket: TcpStream,
     choice: &TransportChoice,
@@ -192,7 +190,7 @@ pub fn answer(
         (TransportChoice::Plain, FRAME_BYTE) => Channel::Plain(socket),
         (TransportChoice::Tls { .. }, FRAME_BYTE) => {
             let mut opened = Opened::new(Channel::Plain(socket));
-            // An older engine, perhaps: then that is what is wrong.
+            // The client may be an older engine. If so, report the version mismatch instead.
             let error = match opened.hear(deadline, |_| ()) {
                 Ok(()) => OpeningError::WithoutTls.into(),
                 Err(error) => error,
@@ -219,7 +217,7 @@ pub fn answer(
     Ok(opened)
 }
 
-/// Tells a caller what is wrong with it, and waits until it can have read that. Returns what is wrong.
+/// Sends `Refuse` for a transport or framing error and lets the client read it. Returns `error`.
 fn send_away(mut opened: Opened<Channel>, error: LinkError, deadline: Instant) -> LinkError {
     let code = match &error {
         LinkError::Opening(_) => RefuseCode::Transport,
@@ -236,7 +234,7 @@ fn send_away(mut opened: Opened<Channel>, error: LinkError, deadline: Instant) -
     error
 }
 
-/// What the peer begins with; nothing is taken.
+/// Peeks at the first byte from the peer.
 pub(super) fn first_byte(socket: &TcpStream, deadline: Instant) -> Result<u8, LinkError> {
     let mut byte = [0];
     loop {
@@ -250,8 +248,8 @@ pub(super) fn first_byte(socket: &TcpStream, deadline: Instant) -> Result<u8, Li
     }
 }
 
-/// Reads and forgets until the peer closes: a close with something unread would take back what was said last. Not beyond
-/// the `deadline`, and no more than anybody has to say who would listen.
+/// Discards input until the peer closes. Closing with unread data would reset the connection and could drop the last reply.
+/// Stops at `deadline` or after more data than a legitimate peer sends.
 pub(super) fn drain(mut socket: &TcpStream, deadline: Instant) {
     let _ = socket.flush();
     let _ = socket.shutdown(std::net::Shutdown::Write);
@@ -268,7 +266,7 @@ pub(super) fn drain(mut socket: &TcpStream, deadline: Instant) {
     }
 }
 
-/// Whether a read or a write came to nothing only because its time was over.
+/// Whether a read or write merely timed out or was interrupted.
 pub(super) fn is_late(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -279,7 +277,7 @@ pub(super) fn is_late(error: &io::Error) -> bool {
 /// The time until the deadline.
 ///
 /// # Errors
-/// `TimedOut` if there is none.
+/// `TimedOut` if the deadline has passed.
 pub(super) fn left(deadline: Instant) -> io::Result<Duration> {
     let left = deadline.saturating_duration_since(Instant::now());
     if left.is_zero() {

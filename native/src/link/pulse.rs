@@ -1,12 +1,11 @@
-//! Whether the peer lives: each side says something at least every [`SIGN_OF_LIFE_EVERY`], if only a heartbeat, and gives
-//! the link up when it has heard nothing at all for [`PEER_SILENCE`]. Every byte is a sign of life, so nothing is sent
-//! while there is traffic. Pure: the time comes from outside.
+//! Link liveness. Each node sends data or a heartbeat at least every [`SIGN_OF_LIFE_EVERY`]. It closes the link after
+//! [`PEER_SILENCE`] without input. Any traffic counts, so a busy link needs no heartbeats. The caller supplies the time.
 
 use std::time::{Duration, Instant};
 
 use crate::limits::{PEER_SILENCE, SIGN_OF_LIFE_EVERY};
 
-/// What both sides of a link have said lately.
+/// Recent activity in both directions of a link.
 #[derive(Debug)]
 pub(super) struct Pulse {
     heard: Spoken,
@@ -14,7 +13,7 @@ pub(super) struct Pulse {
     looked_at: Instant,
 }
 
-/// A count that grows, and when it was last seen to have grown.
+/// A traffic counter and the time of its last observed change.
 #[derive(Debug, Clone, Copy)]
 struct Spoken {
     count: u64,
@@ -33,10 +32,10 @@ impl Spoken {
     }
 }
 
-/// What follows from a look at the pulse.
+/// The result of a liveness check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Nothing.
+    /// No action is needed.
     Quiet,
     /// A heartbeat is due.
     Due,
@@ -45,7 +44,7 @@ pub(super) enum Verdict {
 }
 
 impl Pulse {
-    /// Of a link that has just begun; `said` counts what went before.
+    /// Starts monitoring a link. `sent` is the initial value of the send counter.
     pub(super) fn new(said: u64, now: Instant) -> Self {
         Self {
             heard: Spoken { count: 0, at: now },
@@ -57,9 +56,9 @@ impl Pulse {
         }
     }
 
-    /// Looks, after everything that has arrived was read. `heard` and `said` count whatever came and went so far.
+    /// Checks liveness from the cumulative counters `received` and `sent`. Read all available input first.
     pub(super) fn look(&mut self, heard: u64, said: u64, now: Instant) -> Verdict {
-        // For as long as nobody looked here nobody was deaf but us: the peer gets that time again.
+        // Do not count a local stall against the peer's timeout.
         let absent = now.saturating_duration_since(self.looked_at);
         if absent > 2 * SIGN_OF_LIFE_EVERY {
             self.heard.at += absent;
@@ -76,23 +75,23 @@ impl Pulse {
         }
     }
 
-    /// For how long the peer had said nothing when it was looked last.
+    /// Time without data from the peer, as of the last check.
     pub(super) fn silence(&self) -> Duration {
         self.heard.age(self.looked_at)
     }
 
-    /// When the peer was last heard, as far as it was looked.
+    /// When a check last observed data from the peer.
     pub(super) fn heard_at(&self) -> Instant {
         self.heard.at
     }
 
-    /// Whether we should say something, having said so much so far.
+    /// Whether a heartbeat is due, given the current send counter.
     pub(super) fn is_due(&mut self, said: u64, now: Instant) -> bool {
         self.said.note(said, now);
         self.said.age(now) >= SIGN_OF_LIFE_EVERY
     }
 
-    /// When it should be looked at again, if nothing happens before.
+    /// The deadline for the next check.
     pub(super) fn next_look(&self) -> Instant {
         (self.said.at + SIGN_OF_LIFE_EVERY).max(self.looked_at + SIGN_OF_LIFE_EVERY / 4)
     }
@@ -104,7 +103,7 @@ mod tests {
 
     const STEP: Duration = Duration::from_millis(50);
 
-    /// Looks every step, for a while; `heard` and `said` tell the counts after so many steps.
+    /// Runs one check per step. `received` and `sent` return the counters at a given step.
     fn run(
         steps: u32,
         mut heard: impl FnMut(u32) -> u64,
@@ -118,13 +117,13 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_sent_while_there_is_traffic() {
+    fn busy_link_needs_no_heartbeat() {
         let verdicts = run(1000, u64::from, u64::from);
         assert!(verdicts.iter().all(|verdict| *verdict == Verdict::Quiet));
     }
 
     #[test]
-    fn a_heartbeat_is_due_when_nothing_was_said_and_again_and_again() {
+    fn idle_link_sends_periodic_heartbeats() {
         let start = Instant::now();
         let (mut pulse, mut sent) = (Pulse::new(0, start), 0);
         for step in 1..=100 {
@@ -135,22 +134,22 @@ mod tests {
             assert!(pulse.next_look() > now);
             assert!(pulse.next_look() <= now + SIGN_OF_LIFE_EVERY);
         }
-        // 100 steps of 50 ms; a heartbeat, and its look, every 300 ms.
+        // 100 steps of 50 ms. A heartbeat and the check that observes it take 300 ms.
         let expected = 5000 / 300;
         assert!(
             (expected - 1..=expected + 4).contains(&sent),
-            "{sent} in five seconds"
+            "sent {sent} heartbeats in five seconds"
         );
     }
 
     #[test]
-    fn a_silent_peer_is_told_after_its_time_and_not_before() {
+    fn reports_unresponsive_peer_only_after_timeout() {
         let verdicts = run(200, |step| u64::from(step.min(20)), u64::from);
         let silent = verdicts
             .iter()
             .position(|verdict| matches!(verdict, Verdict::Silent(_)))
             .expect("silent");
-        let since = STEP * u32::try_from(silent + 1 - 20).expect("small");
+        let since = STEP * u32::try_from(silent + 1 - 20).expect("value fits the integer type");
         assert!(
             (PEER_SILENCE..PEER_SILENCE + 2 * STEP).contains(&since),
             "{since:?}"
@@ -158,14 +157,14 @@ mod tests {
     }
 
     #[test]
-    fn who_was_away_does_not_take_the_peer_for_silent() {
+    fn local_stall_does_not_time_out_peer() {
         let start = Instant::now();
         let mut pulse = Pulse::new(0, start);
         assert_eq!(pulse.look(1, 1, start + STEP), Verdict::Quiet);
         let back = start + 10 * PEER_SILENCE;
         assert_eq!(pulse.look(1, 1, back), Verdict::Due);
         assert_eq!(pulse.look(1, 2, back + STEP), Verdict::Quiet);
-        // But one that stays silent is found out.
+        // A peer that remains silent still times out.
         let verdicts: Vec<_> = (2..200)
             .map(|step| pulse.look(1, u64::from(step), back + STEP * step))
             .collect();

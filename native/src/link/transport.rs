@@ -1,17 +1,17 @@
-//! What a link asks of whatever carries its bytes: a connection to the other engine, or a simulated one.
+//! The byte stream under a link: a real or simulated connection.
 
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
-/// A byte stream in both directions whose reads and writes do not block: they report `WouldBlock` instead. So does
-/// `flush` as long as anything that was written waits within.
+/// A bidirectional, nonblocking byte stream. Reads and writes return `WouldBlock` instead of waiting. `flush` does so while
+/// the transport buffers unsent data.
 pub trait Transport: Read + Write {
-    /// Waits until something can be written, or `timeout` has passed; which of the two does not matter.
+    /// Waits until the stream is writable or `timeout` expires. Both cases return `Ok`.
     ///
     /// # Errors
-    /// Whatever waiting reports; the connection is of no more use then.
+    /// Any error from the wait. The connection is then unusable.
     fn wait_writable(&mut self, timeout: Duration) -> io::Result<()>;
 
-    /// Whether something that was written waits within, so that the peer cannot have its last byte.
+    /// Whether the transport buffers unsent data. If so, the peer cannot have received the last byte.
     fn wants_write(&self) -> bool;
 }

@@ -1,6 +1,5 @@
-//! How many callers may be introducing themselves, and how many in a second: whatever knocks, the threads and the time that
-//! it costs are bounded. Those who call from a peer's address have places of their own, so that strangers who take all of
-//! theirs do not keep it out.
+//! Limits the concurrency and rate of handshakes, which bounds their threads and CPU time. Each peer address has its own
+//! quota, so unknown clients cannot lock a peer out.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -8,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use crate::limits::{INTRODUCTIONS_MAX, INTRODUCTIONS_PER_SECOND};
 
-/// A caller's place; free again when it is dropped.
+/// A handshake slot. Dropping it frees the slot.
 #[derive(Debug)]
 pub(super) struct Place(#[expect(dead_code, reason = "counted, never read")] Arc<()>);
 
-/// Lets callers in.
+/// Assigns handshake slots by source address.
 #[derive(Debug)]
 pub(super) struct Turnstile {
     for_peers: Vec<(IpAddr, Pool)>,
@@ -22,7 +21,7 @@ pub(super) struct Turnstile {
 #[derive(Debug)]
 struct Pool {
     places: Arc<()>,
-    /// How many may enter at once, of so many a second.
+    /// Handshakes that may still start in the current second.
     credit: usize,
     credited_at: Instant,
 }
@@ -40,7 +39,7 @@ impl Turnstile {
         }
     }
 
-    /// A place for a caller, if it may have one.
+    /// Acquires a slot, or returns `None` if the address is over its quota.
     pub(super) fn enter(&mut self, from: IpAddr, now: Instant) -> Option<Place> {
         let from = from.to_canonical();
         let mut peers = self.for_peers.iter_mut();
@@ -73,20 +72,23 @@ mod tests {
     const STRANGER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 77, 2, 9));
 
     #[test]
-    fn places_are_bounded_and_free_again() {
+    fn slots_are_limited_and_freed_on_drop() {
         let now = Instant::now();
         let mut turnstile = Turnstile::new([PEER].into_iter(), now);
         let mut inside: Vec<_> = (0..INTRODUCTIONS_MAX)
-            .map(|_| turnstile.enter(STRANGER, now).expect("a place"))
+            .map(|_| turnstile.enter(STRANGER, now).expect("a free slot"))
             .collect();
         assert!(turnstile.enter(STRANGER, now).is_none());
-        assert!(turnstile.enter(PEER, now).is_some(), "it has its own");
+        assert!(
+            turnstile.enter(PEER, now).is_some(),
+            "the peer must have its own quota"
+        );
         inside.pop();
         assert!(turnstile.enter(STRANGER, now).is_some());
     }
 
     #[test]
-    fn so_many_may_enter_in_a_second_and_the_peer_whatever_strangers_do() {
+    fn rate_limit_of_unknown_clients_does_not_affect_peers() {
         let start = Instant::now();
         let mut turnstile = Turnstile::new([PEER, OTHER].into_iter(), start);
         for second in 0..10 {
@@ -99,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_peer_is_known_in_either_notation() {
+    fn recognizes_ipv4_mapped_peer_address() {
         let now = Instant::now();
         let mut turnstile = Turnstile::new([PEER].into_iter(), now);
         let IpAddr::V4(peer) = PEER else {

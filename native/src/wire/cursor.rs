@@ -1,6 +1,6 @@
-//! Reads little-endian fields off the front of a payload; every read says whether there was enough.
+//! Reads little-endian fields from a payload. A read past the end returns `None`.
 
-/// What is left of a payload.
+/// The unread part of a payload.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cursor<'a> {
     rest: &'a [u8],

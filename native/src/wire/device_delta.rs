@@ -1,10 +1,10 @@
-//! The payload of `DeviceDelta`: the device state as what has changed in it since the epoch before.
+//! The payload of `DeviceDelta`: the device state encoded as a delta against the previous epoch.
 //!
 //! ```text
 //! u64 base_hash, u32 bytes, then { u32 offset, u32 length, length bytes } any number of times, ascending
 //! ```
-//! The new state is the one before, cut or filled up with zeros to `bytes`, with the pieces put over it. `base_hash` is the
-//! xxh3-64 of the state that the secondary has committed; with another one it must not acknowledge the transaction.
+//! The secondary truncates or zero-extends the previous state to `bytes` and then applies the pieces. `base_hash` is the
+//! xxh3-64 of the state that it should have committed. On a mismatch, it must not acknowledge the transaction.
 
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
@@ -16,49 +16,51 @@ use super::patch::changes;
 const HEAD_BYTES: usize = 12;
 const PIECE_BYTES: usize = 8;
 
-/// The hash by which both sides know that they mean the same device state.
+/// Hashes a device state so that both nodes can verify a delta base.
 pub fn device_state_hash(state: &[u8]) -> u64 {
     xxh3_64(state)
 }
 
-/// What the secondary has committed as device state.
+/// The secondary's committed device state.
 #[derive(Debug, Clone, Copy)]
 pub struct DeviceBase<'a> {
-    /// Its bytes.
+    /// The serialized state.
     pub bytes: &'a [u8],
-    /// Their [`device_state_hash`].
+    /// The [`device_state_hash`] of `bytes`.
     pub hash: u64,
 }
 
-/// What is wrong with a changed device state.
+/// An invalid `DeviceDelta` payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum DeviceDeltaError {
-    /// The payload ends within its head or within a piece.
-    #[error("the change of the device state ends within its {part}")]
+    /// The header or a piece is truncated.
+    #[error("device state delta is truncated in its {part}")]
     Torn {
-        /// Which part.
+        /// The truncated part.
         part: &'static str,
     },
-    /// A state of no bytes, or of more than the bound.
-    #[error("a changed device state of {found} bytes, expected 1 to {MAX_DEVICE_STATE}")]
+    /// The resulting state would be empty or too large.
+    #[error(
+        "device state delta declares a state of {found} bytes, expected 1 to {MAX_DEVICE_STATE}"
+    )]
     Length {
-        /// The length announced, bytes.
+        /// The length announced, in bytes.
         found: u32,
     },
-    /// A piece that is empty, goes back or leaves the state.
-    #[error("a piece of the changed device state at {offset} is malformed")]
+    /// A piece is empty, out of order or out of bounds.
+    #[error("device state delta has a malformed piece at offset {offset}")]
     Piece {
-        /// Where it would go.
+        /// Offset of the piece in the state.
         offset: u32,
     },
 }
 
-/// A changed device state.
+/// A validated device state delta.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeviceDelta<'a> {
-    /// Hash of what is changed.
+    /// Hash of the base state.
     pub base_hash: u64,
-    /// Length of the new state, bytes.
+    /// Length of the new state, in bytes.
     pub bytes: usize,
     patch: &'a [u8],
 }
@@ -69,7 +71,7 @@ impl<'a> DeviceDelta<'a> {
     /// # Errors
     /// [`DeviceDeltaError`] if it is not well-formed.
     pub fn decode(payload: &'a [u8]) -> Result<Self, DeviceDeltaError> {
-        let (delta, found) = head(payload).ok_or(DeviceDeltaError::Torn { part: "head" })?;
+        let (delta, found) = head(payload).ok_or(DeviceDeltaError::Torn { part: "header" })?;
         if delta.bytes == 0 || delta.bytes > MAX_DEVICE_STATE {
             return Err(DeviceDeltaError::Length { found });
         }
@@ -87,12 +89,12 @@ impl<'a> DeviceDelta<'a> {
         Ok(delta)
     }
 
-    /// A payload that `decode` has accepted before.
+    /// Wraps a payload that `decode` has already validated.
     pub(super) fn of_checked(payload: &'a [u8]) -> Self {
-        head(payload).expect("it was accepted").0
+        head(payload).expect("payload was already validated").0
     }
 
-    /// Makes the new state of the one before.
+    /// Applies the delta to the previous state in place.
     pub fn apply(&self, state: &mut Vec<u8>) {
         state.resize(self.bytes, 0);
         let mut rest = Cursor::new(self.patch);
@@ -115,8 +117,8 @@ fn head(payload: &[u8]) -> Option<(DeviceDelta<'_>, u32)> {
     Some((delta, bytes))
 }
 
-/// Appends the payload that makes `new` of `base` to `payload`; false, and nothing is appended, if it would be more than half
-/// of `new` or than its bound.
+/// Appends the delta from `base` to `new` to `payload`. Returns false and appends nothing if the delta would exceed half the
+/// size of `new` or [`MAX_DEVICE_DELTA_PAYLOAD`].
 pub(super) fn encode(payload: &mut Vec<u8>, base: DeviceBase<'_>, new: &[u8]) -> bool {
     let start = payload.len();
     let most = (new.len() / 2).min(MAX_DEVICE_DELTA_PAYLOAD);
@@ -165,7 +167,7 @@ mod tests {
     }
 
     fn patched(payload: &[u8], before: &[u8]) -> Vec<u8> {
-        let delta = DeviceDelta::decode(payload).expect("its own");
+        let delta = DeviceDelta::decode(payload).expect("encoder output is valid");
         assert_eq!(delta.base_hash, device_state_hash(before));
         let mut state = before.to_vec();
         delta.apply(&mut state);
@@ -174,7 +176,7 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
-        /// Whatever changed, and however long it is now, the secondary gets exactly the new state, or it is sent whole.
+        /// A delta reproduces the new state exactly, even if its length changed, or the encoder produces no delta.
         #[test]
         fn a_patched_base_is_the_new_state(
             before in vec(any::<u8>(), 1..3000),
@@ -204,7 +206,7 @@ mod tests {
             let mut payload = Vec::new();
             prop_assert!(encode(&mut payload, base(&before), &after));
             let cut = &payload[..payload.len() - cut];
-            // Without any byte of the piece it is a state that has not changed.
+            // A header without pieces is valid and means that the state is unchanged.
             prop_assert_eq!(DeviceDelta::decode(cut).is_ok(), cut.len() == HEAD_BYTES);
         }
 
@@ -226,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_has_not_changed_is_a_head_alone() {
+    fn unchanged_state_encodes_as_header_only() {
         let mut payload = Vec::new();
         assert!(encode(&mut payload, base(&[7; 100]), &[7; 100]));
         assert_eq!(payload.len(), HEAD_BYTES);
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_changes_are_refused_by_name() {
+    fn malformed_deltas_return_specific_errors() {
         let list = |bytes: u32, pieces: &[(u32, u32, &[u8])]| {
             let mut payload = [&[0; 8][..], &bytes.to_le_bytes()].concat();
             for (offset, length, content) in pieces {
@@ -247,7 +249,7 @@ mod tests {
         let decode = |payload: &[u8]| DeviceDelta::decode(payload).map(|delta| delta.bytes);
         assert_eq!(decode(&list(9, &[(8, 1, &[1])])), Ok(9));
         let torn = |part| Err(DeviceDeltaError::Torn { part });
-        assert_eq!(decode(&[0; 11]), torn("head"));
+        assert_eq!(decode(&[0; 11]), torn("header"));
         assert_eq!(decode(&list(9, &[(0, 2, &[1])])), torn("pieces"));
         for found in [0, u32::try_from(MAX_DEVICE_STATE).expect("fits") + 1] {
             assert_eq!(

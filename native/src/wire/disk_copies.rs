@@ -1,8 +1,7 @@
-//! What is said of disks of which each host has a copy: the payloads of `DiskMarks` and `DiskBegin`. That of `DiskCopy` is one of
-//! `DiskWrites`.
+//! The payloads of `DiskMarks` and `DiskBegin`, used to resync replicated disks. `DiskCopy` uses the `DiskWrites` format.
 //!
 //! ```text
-//! DiskMarks  copy, and a bit for each part of the disk that may differ, lowest first
+//! DiskMarks  copy, then the dirty bitmap: one bit per disk region, lowest first
 //! DiskBegin  copy*
 //! copy       disk u8, id 16 bytes
 //! ```
@@ -11,7 +10,7 @@ use uuid::Uuid;
 
 use crate::disk::{Identity, Marked};
 
-/// Size of a copy's name, bytes.
+/// Size of an encoded disk replica identity, in bytes.
 const COPY_BYTES: usize = 17;
 
 fn put(copy: &Identity, payload: &mut Vec<u8>) {
@@ -27,7 +26,7 @@ fn read(bytes: &[u8; COPY_BYTES]) -> Identity {
     }
 }
 
-/// The payload of a `DiskMarks`.
+/// Encodes a `DiskMarks` payload.
 pub fn encode_marks(marked: &Marked) -> Vec<u8> {
     let mut payload = Vec::with_capacity(COPY_BYTES + marked.marks.len());
     put(&marked.copy, &mut payload);
@@ -35,7 +34,7 @@ pub fn encode_marks(marked: &Marked) -> Vec<u8> {
     payload
 }
 
-/// What a `DiskMarks` says; `None` if it says nothing.
+/// Decodes a `DiskMarks` payload. Returns `None` if the identity is truncated.
 pub fn decode_marks(payload: &[u8]) -> Option<Marked> {
     let (copy, marks) = payload.split_first_chunk()?;
     Some(Marked {
@@ -44,7 +43,7 @@ pub fn decode_marks(payload: &[u8]) -> Option<Marked> {
     })
 }
 
-/// The payload of a `DiskBegin`.
+/// Encodes a `DiskBegin` payload.
 pub fn encode_copies(copies: &[Identity]) -> Vec<u8> {
     let mut payload = Vec::new();
     for copy in copies {
@@ -53,7 +52,7 @@ pub fn encode_copies(copies: &[Identity]) -> Vec<u8> {
     payload
 }
 
-/// What a `DiskBegin` says; `None` if it ends within a copy.
+/// Decodes a `DiskBegin` payload. Returns `None` if an identity is truncated.
 pub fn decode_copies(payload: &[u8]) -> Option<Vec<Identity>> {
     let (copies, rest) = payload.as_chunks();
     rest.is_empty().then(|| copies.iter().map(read).collect())
@@ -64,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_said_of_copies_is_understood() {
+    fn identities_and_bitmaps_round_trip() {
         let copies = [1, 9].map(|disk| Identity {
             disk,
             id: Uuid::from_u128(disk.into()),

@@ -1,11 +1,11 @@
-//! The payload of `DiskWrites`: what the guest wrote to its disks in the epoch, and what it flushed, in order.
+//! The payload of `DiskWrites`: the guest's disk writes and flushes of one epoch, in order.
 //!
 //! ```text
 //! entry*
-//! entry  what u8, disk u8, 0 u16, length u32, offset u64, and of data so many bytes
-//! what   1 data, 2 zeroes, 3 zeroes whose room may be given back, 4 a flush of that disk (offset and length 0)
+//! entry  kind u8, disk u8, 0 u16, length u32, offset u64, then length bytes if kind is 1
+//! kind   1 data, 2 write zeroes, 3 write zeroes with unmap, 4 flush (offset and length 0)
 //! ```
-//! Long zeroes and long data are several entries.
+//! The encoder splits long data and zero ranges into several entries.
 
 use std::ops::Range;
 
@@ -16,7 +16,7 @@ use super::cursor::Cursor;
 use super::limits::DISK_WRITES_PER_FRAME;
 use crate::disk::{Buffer, Content, Writes};
 
-/// Size of an entry without its data, bytes.
+/// Size of an entry without its data, in bytes.
 const ENTRY_BYTES: usize = 16;
 
 const DATA: u8 = 1;
@@ -24,39 +24,39 @@ const ZEROES: u8 = 2;
 const UNMAPPED: u8 = 3;
 const FLUSH: u8 = 4;
 
-/// What is wrong with a list of writes.
+/// An invalid `DiskWrites` payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum DiskWritesError {
     /// The payload ends within an entry.
-    #[error("the writes end within an entry")]
+    #[error("disk write entry is truncated")]
     Torn,
-    /// An entry that this is none.
-    #[error("an entry of the writes is of kind {found}")]
+    /// An entry has an unknown kind.
+    #[error("disk write entry has unknown kind {found}")]
     Kind {
-        /// What it says.
+        /// The received kind.
         found: u8,
     },
     /// The guest has no such disk.
-    #[error("a write to disk {found}, which the guest does not have")]
+    #[error("write refers to disk {found}, which the guest does not have")]
     Disk {
         /// The number found.
         found: u8,
     },
-    /// It does not lie on the disk.
-    #[error("a write of {length} bytes at {offset} of disk {disk}, which has {bytes}")]
+    /// The write is empty or extends beyond the disk.
+    #[error("invalid write of {length} bytes at offset {offset} on disk {disk} ({bytes} bytes)")]
     Place {
-        /// Which disk.
+        /// Disk index.
         disk: u8,
-        /// Where it begins.
+        /// Start of the write, in bytes.
         offset: u64,
-        /// How long it is, bytes.
+        /// Length of the write, in bytes.
         length: u32,
-        /// Size of the disk, bytes.
+        /// Size of the disk, in bytes.
         bytes: u64,
     },
 }
 
-/// Gives `writes` to `send`, in as many payloads as it takes; what was in `payload` is lost.
+/// Encodes `writes` and calls `send` for each payload. Overwrites the scratch buffer `payload`.
 ///
 /// # Panics
 /// If the guest has more than 256 disks.
@@ -67,9 +67,9 @@ pub fn encode(writes: &Writes, payload: &mut Vec<u8>, mut send: impl FnMut(&[u8]
             send(payload);
             payload.clear();
         }
-        let length = u32::try_from(range.end - range.start).expect("cut before");
+        let length = u32::try_from(range.end - range.start).expect("long ranges were split");
         payload.push(what);
-        payload.push(u8::try_from(disk).expect("a guest has few"));
+        payload.push(u8::try_from(disk).expect("at most 256 disks"));
         payload.extend_from_slice(&[0; 2]);
         payload.extend_from_slice(&length.to_le_bytes());
         payload.extend_from_slice(&range.start.to_le_bytes());
@@ -110,10 +110,10 @@ pub fn encode(writes: &Writes, payload: &mut Vec<u8>, mut send: impl FnMut(&[u8]
     }
 }
 
-/// Adds a payload to the writes of a guest whose disks have so many bytes.
+/// Decodes a payload and appends it to `writes`. `disks` holds the size of each disk in bytes.
 ///
 /// # Errors
-/// A [`DiskWritesError`] if it is not well-formed; some of it may have been added then.
+/// [`DiskWritesError`] if the payload is malformed. `writes` may then contain part of it.
 pub fn decode(payload: &[u8], disks: &[u64], writes: &mut Writes) -> Result<(), DiskWritesError> {
     let mut cursor = Cursor::new(payload);
     while !cursor.rest().is_empty() {
@@ -128,7 +128,7 @@ pub fn decode(payload: &[u8], disks: &[u64], writes: &mut Writes) -> Result<(), 
                 let data = cursor
                     .take(entry.length as usize)
                     .ok_or(DiskWritesError::Torn)?;
-                // As a store takes it, and without all that came with it.
+                // Copy into a buffer that the storage backend accepts. This also avoids retaining the whole frame.
                 let mut own = Buffer::new(data.len());
                 own.copy_from_slice(data);
                 writes.write(disk, range.start, Bytes::from_owner(own));
@@ -175,9 +175,9 @@ impl Entry {
     }
 }
 
-/// No disk has larger blocks: pieces of data begin and end with one.
+/// Largest supported disk block size. Data is split at multiples of it.
 const BLOCK_MAX_BYTES: usize = 64 << 10;
-/// Longest zeroes of one entry.
+/// Longest zero range in one entry.
 const ZEROES_MAX_BYTES: usize = 1 << 30;
 
 #[cfg(test)]
@@ -223,7 +223,7 @@ mod tests {
         writes
     }
 
-    /// What a store would have at `range` after each flush.
+    /// Returns the disk contents and the flush flag after each segment.
     fn states(writes: &Writes, disk: usize) -> Vec<(Vec<u8>, bool)> {
         let mut state = vec![0xee; 4 << 20];
         let segments = writes.segments().iter();
@@ -239,7 +239,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(48))]
 
         #[test]
-        fn they_come_back_in_their_order(steps in steps()) {
+        fn writes_round_trip_in_order(steps in steps()) {
             let writes = written(&steps);
             let mut back = Writes::new(DISKS.len());
             let mut failed = None;
@@ -254,14 +254,14 @@ mod tests {
         }
 
         #[test]
-        fn nonsense_is_refused_or_harmless(payload in prop::collection::vec(0..6u8, 0..200)) {
+        fn random_input_does_not_panic(payload in prop::collection::vec(0..6u8, 0..200)) {
             let mut writes = Writes::new(DISKS.len());
             let _ = decode(&payload, &DISKS, &mut writes);
         }
     }
 
     #[test]
-    fn what_the_guest_does_not_have_is_refused_by_name() {
+    fn invalid_entries_return_specific_errors() {
         let decode = |bytes: &[u8]| {
             let mut writes = Writes::new(1);
             decode(bytes, &[4096], &mut writes).expect_err("malformed")

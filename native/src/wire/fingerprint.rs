@@ -1,22 +1,22 @@
-//! How a machine is built, as far as it must be the same on both hosts for one's state to be loadable on the other.
+//! The machine properties that must match for one host to load the other's guest state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-/// Elements of a list that a difference names; the rest is counted.
+/// Maximum number of set elements that a mismatch message lists. It counts the rest.
 const NAMED_MAX: usize = 8;
 
-/// What a machine is, by the words in which a person would say it.
+/// A machine's configuration, with human-readable keys and values.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprint {
-    /// Properties with one value each. The most telling one that differs is named first.
+    /// Single-valued properties. A mismatch message reports the most significant one first.
     pub values: BTreeMap<String, String>,
-    /// Properties that are sets; of those that differ, the elements are named that only one side has.
+    /// Set-valued properties. A mismatch message lists the elements that only one node has.
     pub sets: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// Properties in the order in which a difference is told: causes before what follows from them. Others come last.
+/// The order in which to report mismatches: causes before their effects. Unlisted properties come last.
 const TELLING: [&str; 8] = [
     "memory (MiB)",
     "vCPUs",
@@ -29,8 +29,7 @@ const TELLING: [&str; 8] = [
 ];
 
 impl Fingerprint {
-    /// Names what differs between the machines of two nodes, in words that follow "would not run the same machine: ";
-    /// `None` if they are the same.
+    /// Describes how two nodes' machines differ, for use after a colon in an error message. Returns `None` if they match.
     pub fn difference(&self, node: &str, theirs: &Self, their_node: &str) -> Option<String> {
         let mut names = different(&self.values, &theirs.values);
         let of_values = names.len();
@@ -65,7 +64,7 @@ impl Fingerprint {
     }
 }
 
-/// The names under which the two hold something different, the most telling first.
+/// Returns the keys whose values differ, most significant first.
 fn different<'a, T: PartialEq>(
     ours: &'a BTreeMap<String, T>,
     theirs: &'a BTreeMap<String, T>,
@@ -116,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cause_is_named_with_both_values_and_what_follows_from_it_by_name() {
+    fn reports_both_values_of_first_mismatch_and_names_the_rest() {
         let one = fingerprint(
             &[("CPU model", "qemu64"), ("vCPUs", "2"), ("kernel", "1a")],
             &[("CPU features", &["sse2"])],
@@ -153,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_long_list_only_the_first_elements_are_named() {
+    fn truncates_long_lists() {
         let many: Vec<String> = (10..30).map(|number| format!("f{number}")).collect();
         let many: Vec<&str> = many.iter().map(String::as_str).collect();
         let one = fingerprint(&[], &[("CPU features", &["mmx"])]);

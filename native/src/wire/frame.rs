@@ -1,12 +1,12 @@
-//! A frame's header: fixed, 64 bytes, little-endian.
+//! The frame header: 64 bytes, little-endian.
 //!
 //! ```text
 //!  0  magic "KMRI"      4  version u16        6  kind u16          8  packing u32      12  payload_len u32
 //! 16  generation u64   24  epoch u64         32  sequence u64     40  payload_checksum u64
 //! 48  session u64      56  header_checksum u64, xxh3-64 of the bytes before it
 //! ```
-//! `packing`: 0, or a [`Codec`]'s number in a frame whose kind may be packed. `payload_len` and `payload_checksum` are those of
-//! the payload as it travels.
+//! `packing` is 0, or a [`Codec`] number if the frame kind allows compression. `payload_len` and `payload_checksum` describe
+//! the payload after compression.
 
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
@@ -17,19 +17,19 @@ use super::packing::{Codec, PackingError};
 const MAGIC: [u8; 4] = *b"KMRI";
 const CHECKED_BYTES: usize = 56;
 
-/// What a frame says.
+/// The type of a frame. Each description begins with the sender.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u16)]
 pub enum FrameKind {
-    /// Primary: who I am, which guest, how it is built.
+    /// Primary: identifies the node and the guest, and carries the machine fingerprint.
     Hello = 1,
-    /// Secondary: welcome, this is the replica that I hold.
+    /// Secondary: accepts the connection and describes its replica.
     Welcome = 2,
-    /// Secondary: no, and why.
+    /// Secondary: refuses the connection with a reason.
     Refuse = 3,
-    /// Primary: a baseline starts; from here on the replica is worthless until the next complete transaction.
+    /// Primary: starts an initial sync. The replica is invalid until the next complete transaction.
     SyncBegin = 4,
-    /// Primary: pages of a baseline, applied directly.
+    /// Primary: initial sync pages, which the secondary applies without staging.
     SyncPages = 5,
     /// Primary: a transaction starts.
     Begin = 6,
@@ -37,63 +37,63 @@ pub enum FrameKind {
     Pages = 7,
     /// Primary: a piece of the transaction's device state.
     DeviceState = 8,
-    /// Primary: packets that the epoch wants to send and that wait for its ack.
+    /// Primary: the epoch's outgoing packets, buffered until its ack.
     Outputs = 9,
     /// Primary: the transaction is complete; counts and digest.
     Commit = 10,
-    /// Secondary: I hold all of this epoch.
+    /// Secondary: acknowledges a complete epoch.
     Ack = 12,
-    /// Primary: the last checkpoint was acked and the guest is stopped: it is yours. With the generation that you begin with it if
-    /// I keep it as your replica.
+    /// Primary: transfers the stopped guest after the last checkpoint was acknowledged. For a role reversal, the payload is
+    /// the target's new generation.
     Handover = 13,
-    /// Secondary: I have taken note that the guest is mine.
+    /// Secondary: acknowledges `Handover`.
     HandoverAck = 14,
-    /// Secondary: my replica of this generation is outdated or gone.
+    /// Secondary: declares its replica of this generation outdated or discarded.
     Farewell = 15,
-    /// Primary: the guest powered itself off; its generation is over.
+    /// Primary: the guest powered off, which ends its generation.
     End = 16,
-    /// Secondary: I will not bring it back to life.
+    /// Secondary: acknowledges `End` and will not resume the guest.
     EndAck = 17,
-    /// Primary: a packet that the guest was given since the last checkpoint.
+    /// Primary: a copy of a packet that the guest received since the last checkpoint.
     Input = 18,
-    /// Primary: pages of the transaction as their changes since the epoch before.
+    /// Primary: page deltas against the previous epoch.
     Deltas = 19,
-    /// Primary: the transaction's device state as its changes since the epoch before.
+    /// Primary: a device state delta against the previous epoch.
     DeviceDelta = 20,
-    /// Primary: I would like to talk; half of the session's number. The first frame.
+    /// Primary: the first frame, with the primary's session nonce.
     Call = 21,
-    /// Secondary: the other half; prove that you have heard it.
+    /// Secondary: its session nonce. Later frames must carry the session ID derived from both nonces.
     Challenge = 22,
-    /// Both: I am here, and have nothing else to say. Of a secondary that is applying a transaction with its generation and epoch,
-    /// otherwise without any.
+    /// Either node: shows liveness on an idle link. A secondary that is applying a transaction sets its generation and
+    /// epoch. Otherwise both are 0.
     Heartbeat = 23,
-    /// Primary: a piece of the device state that belongs to the baseline sent so far, for a trial.
+    /// Primary: a piece of device state for a test restore. It matches the initial sync pages sent so far.
     TrialState = 24,
-    /// Primary: that was all of it; try it. Until the answer no page is sent.
+    /// Primary: ends the device state and requests the test restore. No pages are sent until the result arrives.
     Trial = 25,
-    /// Secondary: whether the guest could go on here.
+    /// Secondary: the result of the test restore.
     TrialResult = 26,
-    /// Primary: what the epoch has written to the guest's disks.
+    /// Primary: the epoch's disk writes.
     DiskWrites = 27,
-    /// Primary: the guest is about to be handed over, and I could keep it as your replica: get ready for that. The payload is the
-    /// generation that the guest begins with you, as in `Handover`.
+    /// Primary: asks the secondary to prepare for a switchover with role reversal. The payload is the target's new
+    /// generation, as in `Handover`.
     Prepare = 28,
-    /// Secondary: from its first step on I know what it writes here.
+    /// Secondary: dirty tracking is active and will cover every write after the guest resumes.
     Prepared = 29,
-    /// Secondary: a copy that this host has for itself of one of the disks, and where it may differ from yours.
+    /// Secondary: the identity and dirty bitmap of one of its disk replicas.
     DiskMarks = 30,
-    /// Primary: what the copies are called from now on; they are worth nothing until an epoch comes.
+    /// Primary: assigns new identities to the disk replicas. They are inconsistent until the next epoch arrives.
     DiskBegin = 31,
-    /// Primary: contents of the copies, outside of any epoch.
+    /// Primary: disk resync data, outside any epoch.
     DiskCopy = 32,
-    /// Secondary: the oldest batch of them is on its disks for good.
+    /// Secondary: the oldest outstanding resync batch is on stable storage.
     DiskCopied = 33,
-    /// Secondary: so is what the guest has written in this epoch.
+    /// Secondary: this epoch's disk writes are on stable storage.
     DiskStored = 34,
 }
 
 impl FrameKind {
-    /// Whether an [`super::Assembly`] takes this frame.
+    /// Whether this frame is part of a transaction and goes to an [`super::Assembly`].
     pub fn is_transaction(self) -> bool {
         matches!(
             self,
@@ -108,7 +108,7 @@ impl FrameKind {
         )
     }
 
-    /// Whether its payload may travel packed: those of which there is much. Nothing is unpacked for a stranger.
+    /// Whether the payload may be compressed. Only bulk frames qualify, so handshake frames never need decompression.
     pub fn may_be_packed(self) -> bool {
         matches!(
             self,
@@ -163,25 +163,24 @@ impl FrameKind {
     }
 }
 
-/// What is wrong with a frame. After any of these the connection is of no more use.
+/// An invalid frame. Every such error is fatal to the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum FrameError {
-    /// The peer does not speak this protocol, or the stream has lost its place.
+    /// The peer uses another protocol, or the stream has lost frame alignment.
     #[error("frame starts with {found:02x?}, expected {MAGIC:02x?} (\"KMRI\")")]
     Magic {
         /// The first four bytes.
         found: [u8; 4],
     },
-    /// Another protocol version.
+    /// The peer uses a different protocol version.
     #[error(
-        "the peer speaks version {found} of the protocol, this engine version {PROTOCOL_VERSION}: install the same \
-         Kemari on both hosts"
+        "the peer uses protocol version {found}, expected {PROTOCOL_VERSION}: install the same Kemari version on both hosts"
     )]
     Version {
         /// The peer's version.
         found: u16,
     },
-    /// The header was changed on its way.
+    /// The header was corrupted in transit.
     #[error("header checksum is {found:#018x}, expected {expected:#018x}")]
     HeaderChecksum {
         /// Computed from the bytes received.
@@ -189,103 +188,103 @@ pub enum FrameError {
         /// Read from the header.
         found: u64,
     },
-    /// A kind that this version does not have.
+    /// The frame kind is unknown.
     #[error("frame kind {found} is unknown to protocol version {PROTOCOL_VERSION}")]
     Kind {
         /// The number found.
         found: u16,
     },
-    /// A packing that this version does not have, or not for this kind.
-    #[error("{kind:?} frame has packing {found}, which it cannot have")]
+    /// The codec is unknown or not allowed for this frame kind.
+    #[error("{kind:?} frame has unsupported compression codec {found}")]
     Packing {
         /// The frame's kind.
         kind: FrameKind,
         /// The number found.
         found: u32,
     },
-    /// A payload beyond the bound.
+    /// The payload exceeds the size limit.
     #[error("payload of {found} bytes, expected at most {MAX_PAYLOAD}")]
     PayloadTooLong {
-        /// The length found, bytes.
+        /// The length found, in bytes.
         found: u32,
     },
-    /// The payload was changed on its way.
+    /// The payload was corrupted in transit.
     #[error(
         "{kind:?} frame {sequence}: payload checksum is {found:#018x}, expected {expected:#018x}"
     )]
     PayloadChecksum {
         /// The frame's kind.
         kind: FrameKind,
-        /// The frame's number.
+        /// The sequence number.
         sequence: u64,
         /// Read from the header.
         expected: u64,
         /// Computed from the payload received.
         found: u64,
     },
-    /// The payload cannot be unpacked.
-    #[error("the payload of {kind:?} frame {sequence} cannot be unpacked")]
+    /// Decompression failed.
+    #[error("failed to decompress the payload of {kind:?} frame {sequence}")]
     Packed {
         /// The frame's kind.
         kind: FrameKind,
-        /// The frame's number.
+        /// The sequence number.
         sequence: u64,
-        /// Why.
+        /// The underlying error.
         source: PackingError,
     },
     /// A frame was lost, repeated or reordered.
-    #[error("{kind:?} frame has number {found}, expected {expected}")]
+    #[error("{kind:?} frame has sequence number {found}, expected {expected}")]
     Sequence {
         /// The frame's kind.
         kind: FrameKind,
-        /// The number that comes next.
+        /// The expected sequence number.
         expected: u64,
         /// Read from the header.
         found: u64,
     },
-    /// A frame of another connection.
+    /// The session ID does not match this connection.
     #[error(
-        "{kind:?} frame {sequence} belongs to another connection: it was recorded there, or went astray"
+        "{kind:?} frame {sequence} belongs to another connection: it was replayed or misrouted"
     )]
     Session {
         /// The frame's kind.
         kind: FrameKind,
-        /// The frame's number.
+        /// The sequence number.
         sequence: u64,
     },
-    /// A connection begins otherwise.
-    #[error("the connection begins with {found:?}, expected {expected:?}")]
+    /// A handshake frame has the wrong kind or nonce length.
+    #[error("invalid handshake frame {found:?}, expected {expected:?} with a 16-byte nonce")]
     Opening {
-        /// What belongs here.
+        /// The expected kind.
         expected: FrameKind,
-        /// What is here.
+        /// The received kind.
         found: FrameKind,
     },
 }
 
-/// A frame's header, without what is the same in every frame.
+/// The variable fields of a frame header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Header {
-    /// What the frame says.
+    /// The frame's kind.
     pub kind: FrameKind,
-    /// How the payload travels; as it is if `None`.
+    /// The compression codec, or `None` if uncompressed.
     pub packing: Option<Codec>,
-    /// Length of the payload as it travels, bytes.
+    /// Length of the payload on the wire, in bytes.
     pub payload_len: u32,
     /// The generation that the frame belongs to.
     pub generation: u64,
     /// The epoch that the frame belongs to.
     pub epoch: u64,
-    /// Number of the frame in this direction of this connection, from 0.
+    /// Sequence number. Each direction of a connection counts from 0.
     pub sequence: u64,
-    /// xxh3-64 of the payload as it travels.
+    /// xxh3-64 of the payload on the wire.
     pub payload_checksum: u64,
     /// The connection that the frame belongs to ([`super::session()`]).
     pub session: u64,
 }
 
 impl Header {
-    /// The header of an ack, as a test may forge one.
+    /// Builds an `Ack` header for tests.
     #[cfg(test)]
     pub(crate) fn forged_ack(generation: u64, epoch: u64) -> Self {
         Self {
@@ -300,7 +299,7 @@ impl Header {
         }
     }
 
-    /// The header as it travels. Only `wire` makes frames, so that nothing else can make an `Ack`.
+    /// Serializes the header. Only `wire` builds frames, so no other module can create an `Ack`.
     pub(crate) fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         bytes[0..4].copy_from_slice(&MAGIC);
@@ -322,7 +321,7 @@ impl Header {
     /// Reads and checks a header.
     ///
     /// # Errors
-    /// [`FrameError`] for anything that this version would not have sent.
+    /// [`FrameError`] if the header is invalid for this protocol version.
     pub fn decode(bytes: &[u8; HEADER_BYTES]) -> Result<Self, FrameError> {
         let magic = field::<4>(bytes, 0);
         if magic != MAGIC {
@@ -369,12 +368,12 @@ fn field<const N: usize>(bytes: &[u8; HEADER_BYTES], at: usize) -> [u8; N] {
     field
 }
 
-/// A whole frame whose checksums and number have been checked, its payload unpacked.
+/// A complete frame with verified checksums and sequence number.
 #[derive(Debug, Clone, Copy)]
 pub struct Frame<'a> {
     /// Its header.
     pub header: Header,
-    /// Its payload.
+    /// The decompressed payload.
     pub payload: &'a [u8],
 }
 

@@ -1,9 +1,8 @@
-//! The format itself, as it was when its version was given out: whoever changes it without a new number finds out here, and
-//! not when two hosts of "the same" version meet.
+//! Golden tests that detect a wire format change without a new protocol version.
 //!
-//! `golden/VERSION.txt` has the header of every frame of a connection; the checksum in it stands for the payload. What is JSON
-//! may say more without a new version, so its contents are not among them; neither are packed ones, which are as good in
-//! every form that the codec can read.
+//! `golden/VERSION.txt` lists the header of every frame of a sample connection. The checksum in each header covers the
+//! payload. JSON payloads are excluded because they may gain fields within a version. Compressed payloads are excluded
+//! because any encoding that the codec can read is valid.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -38,17 +37,17 @@ const CONTROLS: [ControlKind; 20] = [
     ControlKind::Call,
 ];
 
-/// Sizes of the guest's disks, bytes.
+/// Sizes of the guest's disks, in bytes.
 const DISKS: [u64; 2] = [4096, 1 << 20];
 
 fn written(outgoing: &mut Outgoing, body: &[u8]) -> Vec<u8> {
     let mut wire = Vec::new();
-    let done = outgoing.write_to(&mut wire, body).expect("memory");
+    let done = outgoing.write_to(&mut wire, body).expect("in-memory I/O");
     assert_eq!(done, Progress::Done);
     wire
 }
 
-/// One of every frame that there is.
+/// Encodes a connection that contains every frame kind.
 fn connection() -> Vec<u8> {
     let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
     let halves = [ControlKind::Call, ControlKind::Challenge];
@@ -121,7 +120,7 @@ fn marked() -> Marked {
     }
 }
 
-/// Of each kind one.
+/// Returns one disk operation of each kind.
 fn writes() -> Writes {
     let mut writes = Writes::new(DISKS.len());
     writes.write(0, 512, vec![5; 1024].into());
@@ -131,13 +130,13 @@ fn writes() -> Writes {
     writes
 }
 
-/// What the other side says to the last transaction.
+/// Encodes the secondary's ack of the last transaction.
 fn acknowledgement(wire: &[u8], direction: &mut Direction) -> Vec<u8> {
     let (mut outgoing, mut assembly) = (Outgoing::new(), Assembly::new(16, 1 << 20));
     assembly = assembly.with_disks(DISKS.to_vec());
     let mut rest = wire;
     while let Some((header, later)) = rest.split_first_chunk::<HEADER_BYTES>() {
-        let header = Header::decode(header).expect("its own");
+        let header = Header::decode(header).expect("encoder output is valid");
         let (payload, later) = later.split_at(header.payload_len as usize);
         rest = later;
         if !header.kind.is_transaction() {
@@ -146,9 +145,15 @@ fn acknowledgement(wire: &[u8], direction: &mut Direction) -> Vec<u8> {
         if header.kind == FrameKind::Begin {
             assembly.expect(header.generation, header.epoch);
         }
-        if assembly.feed(&header, payload).expect("its own") == Step::Complete {
+        if assembly
+            .feed(&header, payload)
+            .expect("encoder output is valid")
+            == Step::Complete
+        {
             let transaction = assembly.transaction().expect("complete");
-            let acknowledgement = transaction.acknowledgement(|_| true).expect("it holds all");
+            let acknowledgement = transaction
+                .acknowledgement(|_| true)
+                .expect("all delta bases match");
             if rest.is_empty() {
                 direction.encoder(&mut outgoing).ack(acknowledgement);
             }
@@ -158,22 +163,22 @@ fn acknowledgement(wire: &[u8], direction: &mut Direction) -> Vec<u8> {
     written(&mut outgoing, &[])
 }
 
-/// A line for every frame.
+/// Formats each frame header as one line.
 fn lines(wire: &[u8]) -> String {
     let (mut rest, mut text) = (wire, String::new());
     while let Some((header, later)) = rest.split_first_chunk::<HEADER_BYTES>() {
-        let decoded = Header::decode(header).expect("its own");
+        let decoded = Header::decode(header).expect("encoder output is valid");
         rest = &later[decoded.payload_len as usize..];
         for byte in header {
-            write!(text, "{byte:02x}").expect("memory");
+            write!(text, "{byte:02x}").expect("in-memory I/O");
         }
-        writeln!(text, " {:?}", decoded.kind).expect("memory");
+        writeln!(text, " {:?}", decoded.kind).expect("in-memory I/O");
     }
     text
 }
 
 #[test]
-fn the_format_of_this_version_is_what_it_was() {
+fn wire_format_matches_golden_file() {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
         .join(format!("src/wire/golden/{PROTOCOL_VERSION}.txt"));
     let found = lines(&connection());
@@ -183,22 +188,22 @@ fn the_format_of_this_version_is_what_it_was() {
             return;
         }
         panic!(
-            "nobody has written down version {PROTOCOL_VERSION} of the protocol: if it is finished, run this test once with \
-             KEMARI_GOLDEN=new, which makes {}",
+            "no golden file for protocol version {PROTOCOL_VERSION}: once the format is final, run this test with \
+         KEMARI_GOLDEN=new to create {}",
             path.display()
         );
     };
     for (found, golden) in found.lines().zip(golden.lines()) {
         assert_eq!(
             found, golden,
-            "this frame is not what version {PROTOCOL_VERSION} has been: a new format needs a new number"
+            "frame differs from protocol version {PROTOCOL_VERSION}: increase the version when the format changes"
         );
     }
     assert_eq!(found.lines().count(), golden.lines().count());
 }
 
 #[test]
-fn every_kind_of_frame_is_written_down() {
+fn golden_frames_cover_every_kind() {
     let text = lines(&connection());
     for number in 0..=u8::MAX {
         if let Some(kind) = FrameKind::from_wire(u16::from(number)) {
@@ -211,7 +216,7 @@ fn every_kind_of_frame_is_written_down() {
 }
 
 #[test]
-fn what_every_version_changed_is_written_down() {
+fn version_table_lists_every_version() {
     let rows = include_str!("mod.rs").lines().filter_map(|line| {
         let (version, changed) = line.strip_prefix("//! | ")?.split_once(" | ")?;
         assert!(changed.len() > " |".len(), "{line}");

@@ -1,4 +1,4 @@
-//! The handshake's payloads: bounded JSON. Unknown fields are ignored, so that later engines may say more.
+//! Handshake payloads, as size-limited JSON. Receivers ignore unknown fields so that newer engines can add some.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -8,36 +8,36 @@ use uuid::Uuid;
 use super::fingerprint::Fingerprint;
 use super::limits::{MAX_HELLO, WORDS_MAX};
 
-/// What is wrong with a handshake's payload.
+/// An invalid handshake payload.
 #[derive(Debug, Error)]
 pub enum HelloError {
-    /// Longer than the bound.
+    /// The payload exceeds the size limit.
     #[error("{payload} of {found} bytes, expected at most {MAX_HELLO}")]
     TooLong {
         /// Which payload.
         payload: &'static str,
-        /// Its length, bytes.
+        /// Its length, in bytes.
         found: usize,
     },
-    /// Not the JSON that is expected.
+    /// The payload is not JSON of the expected shape.
     #[error("{payload} is not well-formed")]
     Json {
         /// Which payload.
         payload: &'static str,
-        /// What the parser says.
+        /// The JSON error.
         source: serde_json::Error,
     },
 }
 
-/// What the caller of the connection is.
+/// The role of the connecting node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HelloRole {
-    /// It runs the guest.
+    /// The node runs the guest.
     Primary,
 }
 
-/// The primary's first word.
+/// The primary's handshake request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// Protocol version, as in the frame's header.
@@ -48,7 +48,7 @@ pub struct Hello {
     pub vm_uuid: Uuid,
     /// The primary's node name.
     pub node: String,
-    /// This life of the primary's engine.
+    /// Instance ID of the primary's engine process.
     pub engine_id: Uuid,
     /// Version of the primary's engine.
     pub engine_version: String,
@@ -58,19 +58,19 @@ pub struct Hello {
     pub generation: u64,
     /// The last epoch of this generation that was acked to the primary; 0 if none was.
     pub acked_epoch: u64,
-    /// What must be the same on both hosts.
+    /// The machine properties that must match on both hosts.
     pub fingerprint: Fingerprint,
     /// Release of the primary's kernel.
     #[serde(default)]
     pub kernel: Option<String>,
 }
 
-/// The secondary's consent.
+/// The secondary's reply when it accepts a connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     /// The secondary's node name.
     pub node: String,
-    /// This life of the secondary's engine.
+    /// Instance ID of the secondary's engine process.
     pub engine_id: Uuid,
     /// The replica that it holds, if it is complete.
     pub replica: Option<ReplicaHeld>,
@@ -86,23 +86,23 @@ pub struct ReplicaHeld {
     pub generation: u64,
     /// The last epoch in it.
     pub epoch: u64,
-    /// The primary engine's life that it came from.
+    /// Instance ID of the primary engine that sent the replica.
     pub primary_engine_id: Uuid,
 }
 
 /// The secondary's refusal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refuse {
-    /// Why, for the program.
+    /// Machine-readable reason.
     pub code: RefuseCode,
-    /// Why, for a person.
+    /// Human-readable reason.
     pub message: String,
 }
 
-/// What came of a trial.
+/// The result of a test restore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialResult {
-    /// Why the guest could not go on at the secondary; `None` if it could.
+    /// Why the secondary failed to restore the guest, or `None` on success.
     pub failure: Option<String>,
 }
 
@@ -110,17 +110,17 @@ pub struct TrialResult {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RefuseCode {
-    /// The hello cannot be read.
+    /// The handshake is malformed.
     BadHello,
-    /// Another protocol version.
+    /// The protocol versions differ.
     Protocol,
-    /// One side within TLS and the other not.
+    /// Only one node uses TLS.
     Transport,
-    /// Another resource.
+    /// The resource names differ.
     Resource,
-    /// Another guest.
+    /// The guest UUIDs differ.
     Guest,
-    /// The machines are not built the same way.
+    /// The machine fingerprints differ.
     Fingerprint,
     /// This engine is not a secondary.
     Role,
@@ -170,7 +170,7 @@ impl Welcome {
 }
 
 impl Refuse {
-    /// The payload of a `Refuse` frame; of a long explanation only the beginning.
+    /// Encodes a `Refuse` payload. Truncates a long message.
     ///
     /// # Errors
     /// [`HelloError`].
@@ -184,7 +184,7 @@ impl Refuse {
         )
     }
 
-    /// Reads the payload of a `Refuse` frame; of a long explanation only the beginning.
+    /// Decodes a `Refuse` payload. Truncates a long message.
     ///
     /// # Errors
     /// [`HelloError`].
@@ -197,27 +197,27 @@ impl Refuse {
     }
 }
 
-/// Its beginning, if it is long: it ends up in a log.
+/// Truncates a message, because the receiver logs it.
 fn shortened(text: &str) -> String {
     text.chars().take(WORDS_MAX).collect()
 }
 
 impl TrialResult {
-    /// The payload of a `TrialResult` frame; of a long explanation only the beginning.
+    /// Encodes a `TrialResult` payload. Truncates a long message.
     ///
     /// # Errors
     /// [`HelloError`].
     pub fn to_payload(&self) -> Result<Vec<u8>, HelloError> {
         let failure = self.failure.as_deref().map(shortened);
-        encode("result of a trial", &Self { failure })
+        encode("test restore result", &Self { failure })
     }
 
-    /// Reads the payload of a `TrialResult` frame; of a long explanation only the beginning.
+    /// Decodes a `TrialResult` payload. Truncates a long message.
     ///
     /// # Errors
     /// [`HelloError`].
     pub fn from_payload(payload: &[u8]) -> Result<Self, HelloError> {
-        let Self { failure } = decode("result of a trial", payload)?;
+        let Self { failure } = decode("test restore result", payload)?;
         let failure = failure.as_deref().map(shortened);
         Ok(Self { failure })
     }
@@ -265,9 +265,12 @@ mod tests {
     }
 
     #[test]
-    fn the_handshake_survives_the_wire() {
-        let payload = hello().to_payload().expect("short");
-        assert_eq!(Hello::from_payload(&payload).expect("its own"), hello());
+    fn handshake_payloads_round_trip() {
+        let payload = hello().to_payload().expect("within the size limit");
+        assert_eq!(
+            Hello::from_payload(&payload).expect("encoder output is valid"),
+            hello()
+        );
         let replica = ReplicaHeld {
             generation: 2,
             epoch: 9,
@@ -280,21 +283,25 @@ mod tests {
                 replica,
                 kernel: None,
             };
-            let payload = welcome.to_payload().expect("short");
-            assert_eq!(Welcome::from_payload(&payload).expect("its own"), welcome);
+            let payload = welcome.to_payload().expect("within the size limit");
+            assert_eq!(
+                Welcome::from_payload(&payload).expect("encoder output is valid"),
+                welcome
+            );
         }
         let refuse = Refuse {
             code: RefuseCode::Fingerprint,
             message: "cpu differs".to_owned(),
         };
         assert_eq!(
-            Refuse::from_payload(&refuse.to_payload().expect("short")).expect("its own"),
+            Refuse::from_payload(&refuse.to_payload().expect("within the size limit"))
+                .expect("encoder output is valid"),
             refuse
         );
     }
 
     #[test]
-    fn the_result_of_a_trial_survives_the_wire_and_is_never_too_long_for_it() {
+    fn test_restore_result_round_trips_with_truncation() {
         let long = "\u{1}".repeat(MAX_HELLO);
         for (failure, arrives) in [
             (None, None),
@@ -304,8 +311,8 @@ mod tests {
             let result = TrialResult {
                 failure: failure.map(str::to_owned),
             };
-            let payload = result.to_payload().expect("short");
-            let read = TrialResult::from_payload(&payload).expect("its own");
+            let payload = result.to_payload().expect("within the size limit");
+            let read = TrialResult::from_payload(&payload).expect("encoder output is valid");
             assert_eq!(read.failure.as_deref(), arrives);
         }
     }
@@ -320,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn payloads_beyond_the_bound_are_refused_on_both_sides() {
+    fn encode_and_decode_reject_oversized_payloads() {
         let long = Hello {
             node: "n".repeat(MAX_HELLO),
             ..hello()

@@ -2,82 +2,81 @@
 //!
 //! ```text
 //!  primary                                               secondary
-//!    │ Call {half of the session}                            │
+//!    │ Call {session nonce}                                  │
 //!    │ ────────────────────────────────────────────────────▶ │
-//!    │                        Challenge {half of the session}│
+//!    │                              Challenge {session nonce}│
 //!    │ ◀──────────────────────────────────────────────────── │
 //!    │ Hello {resource, vm, generation, fingerprint…}        │
 //!    │ ────────────────────────────────────────────────────▶ │
-//!    │            Welcome {what replica I hold} │ Refuse     │
+//!    │            Welcome {current replica} or Refuse        │
 //!    │ ◀──────────────────────────────────────────────────── │
 //!    │                                                       │
-//!    │ SyncBegin (from here the replica is worthless)        │
-//!    │ SyncPages* (baseline, applied directly)               │
-//!    │ TrialState+, Trial (load this into a scratch machine) │
+//!    │ SyncBegin (invalidates the replica)                   │
+//!    │ SyncPages* (initial sync, applied directly)           │
+//!    │ TrialState+, Trial (test restore)                     │
 //!    │ ────────────────────────────────────────────────────▶ │  no page is sent meanwhile
 //!    │                                  TrialResult          │
 //!    │ ◀──────────────────────────────────────────────────── │
-//!    │ SyncPages* (what was written meanwhile)               │
-//!    │ DiskBegin, DiskCopy*  of disks with a copy on each    │  answers: DiskMarks, DiskCopied*, and
-//!    │                       host                            │  for each epoch with writes DiskStored
+//!    │ SyncPages* (pages dirtied in the meantime)            │
+//!    │ DiskBegin, DiskCopy* (resync of replicated disks)     │  replies: DiskMarks, DiskCopied*, and
+//!    │                                                       │  DiskStored for each epoch with writes
 //!    │ ────────────────────────────────────────────────────▶ │
 //!    │                                                       │
-//!    │ Begin, Pages*, Deltas?, (DeviceState+ or DeviceDelta),│  staged: nothing of it counts
-//!    │ DiskWrites*, Outputs*, Commit                         │  before Commit has been checked
+//!    │ Begin, Pages*, Deltas?, (DeviceState+ or DeviceDelta),│  staged until Commit
+//!    │ DiskWrites*, Outputs*, Commit                         │  has been verified
 //!    │ ────────────────────────────────────────────────────▶ │
 //!    │                                      Ack (whole epoch)│
 //!    │ ◀──────────────────────────────────────────────────── │  then it is applied, in order
 //!    │                                                       │
-//!    │ Input*       what the guest was given since           │
+//!    │ Input*                     copies of inbound packets  │
 //!    │ Handover / HandoverAck     planned switchover         │
 //!    │ End / EndAck               the guest powered off      │
-//!    │              Farewell      my replica is outdated     │
-//!    │              Heartbeat     nothing else to say (both) │
+//!    │              Farewell      the replica is outdated    │
+//!    │              Heartbeat     idle link (either node)    │
 //! ```
 //!
-//! Every frame is a 64-byte [`Header`] and its payload. Each direction numbers its frames from 0, so that a lost,
-//! repeated or reordered frame is noticed; header and payload have a checksum each; `Commit` repeats the counts and a
-//! digest of the whole transaction. From `Hello` on every frame bears the connection's session ([`session()`]), so that
-//! no frame of another connection or of another life of an engine is ever taken for one of this. Whatever does not fit
-//! ends the connection and changes nothing (invariant I4).
+//! Every frame is a 64-byte [`Header`] followed by a payload, each with its own checksum. Each direction numbers its frames
+//! from 0, so the receiver detects lost, repeated and reordered frames. `Commit` carries the counts and a digest of the
+//! whole transaction. From `Hello` on, every frame carries the session ID ([`session()`]), so the receiver rejects frames of
+//! other connections or engine instances. Any violation closes the connection and changes nothing (invariant I4).
 //!
-//! Between hosts all of this travels within TLS 1.3 (`link/secure`), which keeps it secret and makes it impossible to
-//! forge; plain TCP is for those who ask for it. The checksums find what is broken, they keep out nobody.
+//! TLS 1.3 (`link/secure`) encrypts and authenticates the connection unless the user selects plain TCP. The checksums detect
+//! corruption but provide no security.
 //!
-//! `Deltas` and `DeviceDelta` change what this very connection has committed; each names the hash of that, and the secondary
-//! looks before it acknowledges. A connection begins with nothing that could be changed. Payloads of which there is much may
-//! travel packed ([`packing`]).
+//! `Deltas` and `DeviceDelta` refer only to data committed on the same connection, so a new connection has no delta bases.
+//! Each delta carries the hash of its base, which the secondary verifies before the ack. Bulk payloads may be compressed
+//! ([`packing`]).
 //!
 //! # Compatibility
-//! 1. The first six bytes of every frame (magic and version, little-endian) keep their meaning for ever. So do the
-//!    first byte's uses before the first frame: 0x4b (`K`) begins a frame, 0x16 begins TLS.
-//! 2. Everything else belongs to the version, what precedes the first frame (TLS or nothing) included. Both engines of a
-//!    resource run the same version: there is no negotiation, and no other format is ever written or read. A version, a
-//!    kind, a packing or a size that is not known ends the connection.
-//! 3. Who is called by another version answers with a `Refuse` of its own version, so that the other side can read that
-//!    number: both say which versions met. The guest and the replica are as they were; for the primary it is a lost link
-//!    as any other (frozen, or solo without a replica).
-//! 4. Only the JSON payloads of `Hello`, `Welcome` and `Refuse` may gain fields within a version. None may go or change its
-//!    meaning, and a receiver must be right without those that it does not know.
-//! 5. Any other change of bytes, or of what they mean, raises [`limits::PROTOCOL_VERSION`], and the table below says what.
-//!    Numbers of kinds that are gone are not given again. The format of QEMU's device state is no part of the version:
-//!    the fingerprint in `Hello` compares the machines.
+//! 1. The first six bytes of a frame (magic and version, little-endian) never change their meaning. Neither does the first
+//!    byte of a connection: 0x4b (`K`) starts a frame, and 0x16 starts TLS.
+//! 2. Everything else depends on the version, including the use of TLS. Both engines of a resource must use the same
+//!    version. An engine does not negotiate and supports no other format. An unknown version, kind or codec, or an invalid
+//!    size, closes the connection.
+//! 3. On a version mismatch, the listener sends a `Refuse` in its own version, so both nodes can report both versions. The
+//!    guest and the replica are unaffected. The primary treats it as any other link loss (`frozen`, or `solo` without a
+//!    replica).
+//! 4. Only the JSON payloads of `Hello`, `Welcome` and `Refuse` may gain fields within a version. No field may be removed or
+//!    change its meaning. A receiver must work correctly when it ignores unknown fields.
+//! 5. Any other change of format or meaning needs a new [`limits::PROTOCOL_VERSION`] and a row in the table below. Retired
+//!    frame kind numbers are not reused. The version does not cover QEMU's device state format, because the fingerprint in
+//!    `Hello` compares the machines.
 //!
-//! So two versions never share a guest. To install another one, upgrade the secondary's host first (the guest runs on
-//! without a replica), then end the guest, and upgrade the other host.
+//! A guest therefore cannot be replicated between two protocol versions. Upgrade the secondary's host first, while the guest
+//! runs unprotected. Then stop the guest and upgrade the other host.
 //!
 //! | version | changed |
 //! |---|---|
-//! | 1 | the first |
+//! | 1 | initial version |
 //! | 2 | `Deltas` |
-//! | 3 | `Hello` says what the machine is by value and by set; `DeviceDelta`; packed payloads; no `Cancel` (11): what has begun is all captured, so it ends with its connection only |
+//! | 3 | fingerprint values and sets in `Hello`; `DeviceDelta`; compression; `Cancel` (11) removed: only a disconnect aborts a transaction |
 //! | 4 | TLS before the first frame; `Call`, `Challenge` and a session in every header; `Heartbeat`; `TrialState`, `Trial`, `TrialResult` |
-//! | 5 | `Begin` says when the guest was stopped, and how far its clocks were behind |
+//! | 5 | `Begin` carries the capture time and the guest's clock lag |
 //! | 6 | every packet in `Outputs` and `Input` begins with the number of its interface |
-//! | 7 | a `virtio_net_hdr` follows that number; `Begin` says whether the guest had ended; a `Heartbeat` names the epoch that the secondary is applying |
+//! | 7 | a `virtio_net_hdr` follows that number; `Begin` carries the power-off flag; `Heartbeat` carries the epoch that the secondary is applying |
 //! | 8 | `DiskWrites` |
-//! | 9 | `Prepare`, `Prepared`, and the payload of `Handover`: the old host keeps the guest as its replica |
-//! | 10 | the payload of `Prepare`: the generation for which it does |
+//! | 9 | `Prepare`, `Prepared` and the `Handover` payload, for role reversal |
+//! | 10 | `Prepare` carries the new generation |
 //! | 11 | `DiskMarks`, `DiskBegin`, `DiskCopy`, `DiskCopied`, `DiskStored` |
 
 mod cursor;

@@ -1,20 +1,20 @@
-//! What a transaction begins with.
+//! The transaction header.
 
 use super::cursor::Cursor;
 
-/// Size of the payload of `Begin`, bytes.
+/// Size of the payload of `Begin`, in bytes.
 pub(super) const OPENING_BYTES: usize = 25;
 
 /// The payload of `Begin`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Opening {
-    /// The last epoch whose outputs had left the primary.
+    /// The last epoch whose output the primary has released.
     pub released_epoch: u64,
-    /// When the guest was stopped, by the primary's clock of the day: nanoseconds since 1970.
+    /// When the guest was paused, by the primary's wall clock, in nanoseconds since the Unix epoch.
     pub captured_ns: u64,
-    /// By how much the guest's clocks were behind the primary's then, nanoseconds.
+    /// How far the guest's clocks lagged behind the primary's at that time, in nanoseconds.
     pub lag_ns: u64,
-    /// The guest had powered itself off, or was ended as if it had: nobody may let it run on from here.
+    /// The guest powered off or was forced off. It must not be resumed from this checkpoint.
     pub ended: bool,
 }
 
@@ -28,7 +28,7 @@ impl Opening {
         bytes
     }
 
-    /// `None` if the payload is not exactly [`OPENING_BYTES`] long, or does not say whether the guest had ended.
+    /// Returns `None` if the length is not [`OPENING_BYTES`] or the `ended` flag is invalid.
     pub(super) fn decode(payload: &[u8]) -> Option<Self> {
         let mut cursor = Cursor::new(payload);
         let opening = Self {

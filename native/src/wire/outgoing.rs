@@ -1,4 +1,5 @@
-//! What waits to be written to the peer. Page bytes are not copied: they stay in the caller's staging area ("body").
+//! The send queue. It stores headers and small payloads in its own buffer (`head`). It refers to page data in the caller's
+//! staging buffer (`body`) without copying it.
 
 use std::io::{self, ErrorKind, IoSlice, Write};
 use std::ops::Range;
@@ -8,9 +9,9 @@ use super::limits::{OUTGOING_FORGOTTEN_MIN_BYTES, OUTGOING_RETAINED_BYTES, SEGME
 /// Whether everything has been written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Progress {
-    /// Everything; the body is free again.
+    /// All data was written. The caller may reuse the body.
     Done,
-    /// The socket is full: wait until it can be written and call again with the same body.
+    /// The socket is full. Call again with the same body when it is writable.
     Pending,
 }
 
@@ -35,7 +36,7 @@ impl Segment {
     }
 }
 
-/// Whole frames that wait to be written, in order.
+/// Complete frames queued for sending, in order.
 ///
 /// The body that frames refer to must stay unchanged and be passed to every [`Outgoing::write_to`] until that returns
 /// [`Progress::Done`]. Frames without pages or device state do not refer to it and may be added at any time.
@@ -51,32 +52,32 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    /// Nothing to write.
+    /// Creates an empty queue.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Whether nothing waits.
+    /// Whether the queue is empty.
     pub fn is_empty(&self) -> bool {
         self.pending_bytes == 0
     }
 
-    /// Bytes that wait.
+    /// Number of queued bytes.
     pub fn pending_bytes(&self) -> usize {
         self.pending_bytes
     }
 
-    /// Bytes written since this was made; `clear` does not reset it.
+    /// Total bytes written. `clear` does not reset this counter.
     pub fn bytes_written(&self) -> u64 {
         self.bytes_written
     }
 
-    /// Bytes encoded since this was made, written or not.
+    /// Total bytes written or still queued.
     pub fn bytes_encoded(&self) -> u64 {
         self.bytes_written + self.pending_bytes() as u64
     }
 
-    /// Drops what waits (the connection is gone), keeping a bounded amount of memory for the next use.
+    /// Discards the queue, for example after a disconnect. Retains a bounded amount of memory for reuse.
     pub fn clear(&mut self) {
         self.head.clear();
         self.head.shrink_to(OUTGOING_RETAINED_BYTES);
@@ -89,16 +90,16 @@ impl Outgoing {
         self.pending_bytes = 0;
     }
 
-    /// Takes the memory for `head_bytes` more in `segments` more pieces, unless it is there.
+    /// Reserves capacity for `head_bytes` more bytes and `segments` more segments.
     pub(super) fn reserve(&mut self, head_bytes: usize, segments: usize) {
         self.head.reserve(head_bytes);
         self.segments.reserve(segments);
     }
 
-    /// Writes as much as the socket takes.
+    /// Writes as much as the socket accepts.
     ///
     /// # Errors
-    /// What the socket's `write_vectored` reports, `WouldBlock` and `Interrupted` excepted; `WriteZero` if it takes nothing.
+    /// Any `write_vectored` error except `WouldBlock` and `Interrupted`. `WriteZero` if the socket accepts no bytes.
     ///
     /// # Panics
     /// If `body` is shorter than the body that the frames were made from.
@@ -129,7 +130,7 @@ impl Outgoing {
         Ok(Progress::Done)
     }
 
-    /// Gives back what has been written, when that is the larger part: what is added faster than it is written is never done.
+    /// Removes sent bytes once they fill half of `head`. Otherwise a queue that never drains would grow without limit.
     fn forget_written(&mut self) {
         let mut waiting = self.segments[self.first..].iter();
         let written = match waiting.next() {
@@ -156,21 +157,21 @@ impl Outgoing {
         }
     }
 
-    /// Everything that was added to `head` since the last call follows what waits.
+    /// Queues the bytes appended to `head` since the last call.
     pub(super) fn push_head(&mut self) {
         let range = self.head_segmented..self.head.len();
         self.head_segmented = range.end;
         self.pending_bytes += range.len();
-        // A segment that is being written may grow too: what was written of it is counted from its start.
+        // Extending a partly written segment is safe, because `first_written` is relative to its start.
         match self.segments.last_mut() {
             Some(Segment::Head(last)) if last.end == range.start => last.end = range.end,
             _ => self.segments.push(Segment::Head(range)),
         }
     }
 
-    /// A range of the body follows what waits.
+    /// Queues a range of the body.
     pub(super) fn push_body(&mut self, range: Range<usize>) {
-        debug_assert!(!range.is_empty(), "an empty piece of the body");
+        debug_assert!(!range.is_empty(), "body range is empty");
         self.pending_bytes += range.len();
         match self.segments.last_mut() {
             Some(Segment::Body(last)) if last.end == range.start => last.end = range.end,
@@ -181,7 +182,7 @@ impl Outgoing {
     fn advance(&mut self, written: usize) {
         debug_assert!(
             written <= self.pending_bytes,
-            "a socket cannot take more than it was given"
+            "socket wrote more bytes than were queued"
         );
         self.pending_bytes -= written;
         self.bytes_written += written as u64;
@@ -201,7 +202,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// Takes so many bytes, and no more.
+    /// A socket that accepts at most `room` bytes.
     struct Narrow {
         taken: Vec<u8>,
         room: usize,
@@ -223,7 +224,7 @@ mod tests {
         }
     }
 
-    /// Takes everything, and notes how many pieces it was given at once.
+    /// A socket that accepts everything and records the number of slices in each write.
     #[derive(Default)]
     struct Wide(Vec<usize>);
 
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_and_pages_are_written_together_and_pages_from_where_they_are() {
+    fn batches_headers_and_pages_in_vectored_writes() {
         let body = [7; 64];
         let mut outgoing = Outgoing::new();
         for piece in 0..SEGMENTS_PER_WRITE {
@@ -259,9 +260,9 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
-        /// Whatever is added while something waits: it arrives as it is, and what has been written takes no memory.
+        /// Data appended to a nonempty queue arrives intact, and the queue reclaims the space of sent data.
         #[test]
-        fn what_is_never_done_does_not_grow(
+        fn queue_that_never_drains_stays_bounded(
             steps in prop::collection::vec((0..60_000usize, any::<bool>(), 0..60_000usize), 1..60),
         ) {
             let body: Vec<u8> = (0..=255u8).cycle().take(60_000).collect();

@@ -1,33 +1,33 @@
-//! The payload of `Outputs`: packets that wait for their epoch's ack.
+//! The payload of `Outputs`: outgoing packets buffered until their epoch's ack.
 //!
 //! ```text
 //! u32 count, count × { u32 len, len bytes }
 //! ```
-//! What a packet holds is no matter of this format: the number of an interface and a frame ([`crate::interfaces`]).
+//! Packets are opaque to this format. Each holds an interface number and a network frame ([`crate::interfaces`]).
 
 use thiserror::Error;
 
 use super::cursor::Cursor;
 use super::limits::MAX_PACKET;
 
-/// What is wrong with a list of packets.
+/// An invalid `Outputs` payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum OutputsError {
-    /// A list of no packets.
-    #[error("outputs announce no packets")]
+    /// The list is empty.
+    #[error("output packet list is empty")]
     Empty,
-    /// A packet beyond the bound.
+    /// A packet exceeds the size limit.
     #[error("packet {index} has {found} bytes, expected at most {MAX_PACKET}")]
     PacketTooLong {
-        /// Its place in the list, from 0.
+        /// Zero-based index of the packet.
         index: u32,
-        /// Its length, bytes.
+        /// Its length, in bytes.
         found: u32,
     },
-    /// The payload ends before the announced packets do.
-    #[error("outputs end within packet {index} of {count}")]
+    /// The payload is truncated.
+    #[error("output packet list is truncated at packet {index} of {count}")]
     Torn {
-        /// The packet, from 0.
+        /// Zero-based index of the packet.
         index: u32,
         /// Packets announced.
         count: u32,
@@ -35,7 +35,7 @@ pub enum OutputsError {
     /// Bytes after the last packet.
     #[error("{found} bytes follow the last of {count} packets")]
     Trailing {
-        /// Bytes too many.
+        /// Number of trailing bytes.
         found: usize,
         /// Packets announced.
         count: u32,
@@ -77,7 +77,7 @@ impl<'a> Packets<'a> {
         }
     }
 
-    /// Packets of any number of payloads, one behind the other, that `decode` has accepted one by one.
+    /// Wraps concatenated payloads, each of which `decode` has already validated.
     pub(super) fn of_checked(payloads: &'a [u8]) -> Self {
         Self {
             rest: Cursor::new(payloads),
@@ -99,7 +99,7 @@ impl<'a> Iterator for Packets<'a> {
     }
 }
 
-/// Number of packets that a payload announces (0 if it is torn).
+/// Returns the declared packet count, or 0 if the count field is truncated.
 pub(super) fn announced(payload: &[u8]) -> u32 {
     Cursor::new(payload).u32().unwrap_or(0)
 }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn packets_come_back_in_order() {
+    fn decodes_packets_in_order() {
         let mut bytes = 2u32.to_le_bytes().to_vec();
         bytes.extend_from_slice(&[1, 0, 0, 0, 9, 2, 0, 0, 0, 8, 7]);
         let packets: Vec<_> = Packets::decode(&bytes).expect("well-formed").collect();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_lists_are_refused_by_name() {
+    fn malformed_lists_return_specific_errors() {
         let decode = |bytes: &[u8]| Packets::decode(bytes).expect_err("malformed");
         assert_eq!(decode(&[1]), OutputsError::Torn { index: 0, count: 0 });
         assert_eq!(decode(&[0; 4]), OutputsError::Empty);

@@ -1,11 +1,11 @@
-//! One `Pages` or `SyncPages` frame while it is put together.
+//! Builds a `Pages` or `SyncPages` frame.
 
 use std::ops::Range;
 
 use super::limits::{MAX_RAW_PAGES_PER_FRAME, MAX_RUNS_PER_FRAME, PAGE_BYTES};
 use super::pages::{KIND_RAW, KIND_ZERO};
 
-/// The run that still grows.
+/// The run that is being extended.
 #[derive(Debug, Clone, Copy)]
 struct OpenRun {
     first_page: u64,
@@ -13,7 +13,7 @@ struct OpenRun {
     kind: u32,
 }
 
-/// The table goes to the outgoing head as it grows; the raw pages stay in the body and are listed here.
+/// Appends the run table to the send queue's head buffer and records where the raw pages are in the body.
 #[derive(Debug, Default)]
 pub(super) struct PageFrame {
     open: Option<OpenRun>,
@@ -25,12 +25,12 @@ pub(super) struct PageFrame {
 }
 
 impl PageFrame {
-    /// Takes the memory for the most ranges, unless it is there.
+    /// Preallocates the maximum number of ranges.
     pub(super) fn reserve(&mut self) {
         self.ranges.reserve(MAX_RAW_PAGES_PER_FRAME);
     }
 
-    /// Starts over, keeping its memory.
+    /// Empties the frame and retains its memory.
     pub(super) fn restart(&mut self) {
         self.open = None;
         self.runs = 0;
@@ -53,7 +53,7 @@ impl PageFrame {
         self.runs
     }
 
-    /// Adds a page. `false`: there is no room; close this frame and add the page to the next.
+    /// Adds a page. Returns false if the frame is full. The caller must then add the page to a new frame.
     pub(super) fn add(
         &mut self,
         head: &mut Vec<u8>,
@@ -68,7 +68,7 @@ impl PageFrame {
         match &mut self.open {
             Some(run) if run.kind == kind && follows(run, page) => run.pages += 1,
             _ => {
-                // One place is kept for the run that this page opens.
+                // Reserve one table entry for the run that this page starts.
                 if self.runs as usize + 1 == MAX_RUNS_PER_FRAME {
                     return false;
                 }

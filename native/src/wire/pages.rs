@@ -3,7 +3,7 @@
 //! ```text
 //! u32 run_count, run_count × { u64 first_page, u32 pages, u32 kind (0 raw, 1 zero) }, then the raw pages in order
 //! ```
-//! A page may occur more than once in a transaction: runs are applied in order, the last one counts.
+//! A page may occur more than once in a transaction. Runs are applied in order, so the last one wins.
 
 use thiserror::Error;
 
@@ -14,24 +14,24 @@ pub(super) const KIND_RAW: u32 = 0;
 pub(super) const KIND_ZERO: u32 = 1;
 pub(super) const RUN_BYTES: usize = 16;
 
-/// What is wrong with a table of pages.
+/// An invalid `Pages` or `SyncPages` payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum PagesError {
-    /// The payload ends within its table.
+    /// The run table is truncated.
     #[error("page table of {expected} runs does not fit into the payload of {found} bytes")]
     TableTorn {
         /// Runs announced.
         expected: u32,
-        /// Length of the payload, bytes.
+        /// Length of the payload, in bytes.
         found: usize,
     },
-    /// No run, or more than the bound.
+    /// The run count is zero or exceeds the limit.
     #[error("page table has {found} runs, expected 1 to {MAX_RUNS_PER_FRAME}")]
     RunCount {
         /// Runs announced.
         found: u32,
     },
-    /// A run of no pages.
+    /// A run is empty.
     #[error("run at page {first_page} has no pages")]
     EmptyRun {
         /// First page of the run.
@@ -44,12 +44,12 @@ pub enum PagesError {
     BeyondGuest {
         /// First page of the run.
         first_page: u64,
-        /// Length of the run, pages.
+        /// Length of the run, in pages.
         pages: u32,
-        /// The guest's RAM, pages.
+        /// The guest's RAM, in pages.
         guest_pages: u64,
     },
-    /// A kind of run that this version does not have.
+    /// A run has an unknown kind.
     #[error("run at page {first_page} has kind {found}, expected 0 (raw) or 1 (zero)")]
     Kind {
         /// First page of the run.
@@ -60,30 +60,30 @@ pub enum PagesError {
     /// The contents do not match the table.
     #[error("page contents are {found} bytes, expected {expected}")]
     Contents {
-        /// Bytes that the table promises.
+        /// Data size according to the table, in bytes.
         expected: u64,
         /// Bytes that follow the table.
         found: usize,
     },
 }
 
-/// What a run's pages hold.
+/// The contents of a page run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Content<'a> {
-    /// These bytes, `pages` × 4096 of them.
+    /// Page data, `pages` × 4096 bytes.
     Raw(&'a [u8]),
-    /// Nothing but zeros.
+    /// All pages are zero.
     Zero,
 }
 
-/// Pages that follow each other in the guest's RAM.
+/// Contiguous pages of guest RAM.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PageRun<'a> {
     /// Number of the first page (offset in the RAM file / 4096).
     pub first_page: u64,
     /// Number of pages, at least 1.
     pub pages: u32,
-    /// What they hold.
+    /// Page contents.
     pub content: Content<'a>,
 }
 
@@ -98,7 +98,7 @@ impl<'a> PageRuns<'a> {
     /// Checks a payload against the size of the guest.
     ///
     /// # Errors
-    /// [`PagesError`] if the table is not well-formed, leaves the guest's RAM or does not match the contents.
+    /// [`PagesError`] if the table is malformed, refers to pages outside guest RAM or does not match the contents.
     pub fn decode(payload: &'a [u8], guest_pages: u64) -> Result<Self, PagesError> {
         let mut cursor = Cursor::new(payload);
         let torn = |expected| PagesError::TableTorn {
@@ -146,7 +146,7 @@ impl<'a> PageRuns<'a> {
         Ok(runs)
     }
 
-    /// A payload that `decode` has accepted before.
+    /// Wraps a payload that `decode` has already validated.
     pub(super) fn of_checked(payload: &'a [u8]) -> Self {
         let mut contents = Cursor::new(payload);
         let table_bytes = contents.u32().unwrap_or(0) as usize * RUN_BYTES;
@@ -185,7 +185,7 @@ fn entry(table: &mut Cursor<'_>) -> Option<(u64, u32, u32)> {
     Some((table.u64()?, table.u32()?, table.u32()?))
 }
 
-/// Whether a page holds nothing but zeros. Leaves at the first block that does not.
+/// Whether a page is all zeros. Returns at the first nonzero block.
 pub(super) fn is_zero(page: &[u8]) -> bool {
     let (blocks, rest) = page.as_chunks::<128>();
     debug_assert!(rest.is_empty(), "a page is a multiple of 128 bytes");
@@ -204,7 +204,7 @@ mod tests {
 
     fn payload(runs: &[(u64, u32, u32)], contents: usize) -> Vec<u8> {
         let mut bytes = u32::try_from(runs.len())
-            .expect("few")
+            .expect("value fits the integer type")
             .to_le_bytes()
             .to_vec();
         for (first_page, pages, kind) in runs {
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_come_back_in_order_with_their_contents() {
+    fn decodes_runs_in_order_with_contents() {
         let bytes = payload(
             &[(3, 2, KIND_RAW), (0, 3, KIND_ZERO), (4, 1, KIND_RAW)],
             3 * PAGE_BYTES,
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_may_not_leave_the_guest_not_even_by_overflow() {
+    fn rejects_runs_outside_guest_ram_including_overflow() {
         for first_page in [5, u64::MAX, u64::MAX - 1] {
             let error = PageRuns::decode(&payload(&[(first_page, 1, KIND_ZERO)], 0), 5)
                 .expect_err("outside");
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_tables_are_refused_by_name() {
+    fn malformed_tables_return_specific_errors() {
         let decode = |bytes: &[u8]| PageRuns::decode(bytes, 5).expect_err("malformed");
         assert_eq!(
             decode(&[]),

@@ -1,13 +1,13 @@
-//! Where two versions of the same bytes differ.
+//! Finds the changed ranges between two versions of a buffer.
 
 use std::ops::Range;
 
-/// What is compared at once, and the unit of a patch.
+/// Granularity of comparisons and patches, in bytes.
 const WORD: usize = 8;
 const BLOCK_WORDS: usize = 8;
 const BLOCK: usize = WORD * BLOCK_WORDS;
 
-/// Word by word, in a form that compiles to vector instructions; a comparison of arrays would be a call.
+/// XORs two blocks word by word. This form is vectorized, whereas an array comparison compiles to a function call.
 fn differences(before: &[u8; BLOCK], after: &[u8; BLOCK]) -> impl Iterator<Item = u64> {
     let (before, _) = before.as_chunks::<WORD>();
     let (after, _) = after.as_chunks::<WORD>();
@@ -17,8 +17,8 @@ fn differences(before: &[u8; BLOCK], after: &[u8; BLOCK]) -> impl Iterator<Item 
         .map(|(before, after)| u64::from_ne_bytes(*before) ^ u64::from_ne_bytes(*after))
 }
 
-/// Calls `piece` with every range in which `after` differs from `before`, ascending; pieces are whole words and lie at
-/// least two words apart. Ends early, with false, when `piece` says false.
+/// Calls `piece` for each range in which `after` differs from `before`, in ascending order. Except in a trailing partial
+/// block, ranges are whole words and at least two words apart. Stops and returns false if `piece` returns false.
 ///
 /// # Panics
 /// If the lengths differ.
@@ -28,7 +28,11 @@ pub(super) fn changes(
     after: &[u8],
     mut piece: impl FnMut(Range<usize>) -> bool,
 ) -> bool {
-    assert_eq!(before.len(), after.len(), "versions of the same bytes");
+    assert_eq!(
+        before.len(),
+        after.len(),
+        "buffers must have the same length"
+    );
     let (before_blocks, before_rest) = before.as_chunks::<BLOCK>();
     let (after_blocks, after_rest) = after.as_chunks::<BLOCK>();
     let mut open: Option<Range<usize>> = None;
@@ -42,7 +46,7 @@ pub(super) fn changes(
             }
             let at = block * BLOCK + word * WORD;
             match &mut open {
-                // A gap of one word costs about as much as the head of another piece.
+                // Merge across a one-word gap, which costs about as much as another piece header.
                 Some(range) if at <= range.end + WORD => range.end = at + WORD,
                 _ => {
                     if let Some(ended) = open.replace(at..at + WORD)
@@ -71,7 +75,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
         #[test]
-        fn the_pieces_are_all_that_differs(
+        fn ranges_cover_all_differences(
             before in vec(any::<u8>(), 0..700),
             writes in vec((any::<prop::sample::Index>(), 1..90usize, any::<u8>()), 0..8),
         ) {
@@ -96,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn it_ends_when_it_is_told_to() {
+    fn stops_when_callback_returns_false() {
         let (before, mut after) = ([0; 256], [0; 256]);
         (after[0], after[100], after[200]) = (1, 1, 1);
         let mut seen = 0;

@@ -1,4 +1,4 @@
-//! Takes frames off a nonblocking stream, without an allocation per frame.
+//! Reads frames from a nonblocking stream without allocating per frame.
 
 use std::io::{self, ErrorKind, Read};
 
@@ -10,16 +10,16 @@ use super::packing::Unpacker;
 use super::session::NO_SESSION;
 use crate::fault::{Fault, makes};
 
-/// What one [`FrameReader::fill`] did.
+/// The result of [`FrameReader::fill`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Filled {
-    /// Some bytes arrived: take the frames and fill again.
+    /// Data arrived. Consume the frames and call `fill` again.
     Progress,
     /// There is nothing to read now.
     WouldBlock,
-    /// The peer closed its side. Frames that arrived before can still be taken.
+    /// The peer closed the connection. Buffered frames remain available.
     Eof,
-    /// The buffer is as good as full of frames that have not been taken; nothing was read.
+    /// Nothing was read, because unconsumed frames leave too little buffer space.
     Full,
 }
 
@@ -47,7 +47,7 @@ impl FrameReader {
         Self::with_room(READER_BYTES)
     }
 
-    /// As [`FrameReader::new`], for a connection that has no frames of more than `bytes`.
+    /// Like [`FrameReader::new`], with a buffer of `bytes`. Every frame must fit in it.
     pub fn with_room(bytes: usize) -> Self {
         Self {
             buffer: vec![0; bytes].into_boxed_slice(),
@@ -60,20 +60,20 @@ impl FrameReader {
         }
     }
 
-    /// From here on every frame must bear this session.
+    /// Requires this session ID in all subsequent frames.
     pub fn join(&mut self, session: u64) {
         self.session = session;
     }
 
-    /// Bytes that were read and not yet taken as frames.
+    /// Number of bytes read but not yet consumed.
     pub fn buffered_bytes(&self) -> usize {
         self.end - self.start
     }
 
-    /// Reads once from `stream`, which gets room for at least [`READ_MIN_BYTES`].
+    /// Reads once from `stream` into at least [`READ_MIN_BYTES`] of buffer space.
     ///
     /// # Errors
-    /// What the stream's `read` reports, `WouldBlock` and `Interrupted` excepted.
+    /// Any `read` error except `WouldBlock` and `Interrupted`.
     pub fn fill(&mut self, stream: &mut impl Read) -> io::Result<Filled> {
         self.make_room();
         if self.buffer.len() - self.end < READ_MIN_BYTES {
@@ -93,13 +93,13 @@ impl FrameReader {
         }
     }
 
-    /// Takes the next whole frame, if it has arrived. An error is final: every later call repeats it.
+    /// Returns the next complete frame, if any. After an error, every call returns that error.
     ///
     /// # Errors
-    /// [`FrameError`] if the frame was changed, lost, repeated or reordered.
+    /// [`FrameError`] if a frame was corrupted, lost, repeated or reordered.
     #[expect(
         clippy::should_implement_trait,
-        reason = "the frame borrows the reader, which no Iterator can say"
+        reason = "Iterator cannot yield items that borrow the reader"
     )]
     pub fn next(&mut self) -> Result<Option<Frame<'_>>, FrameError> {
         if let Some(error) = self.failed {
@@ -170,7 +170,7 @@ impl FrameReader {
         Ok(Some(header))
     }
 
-    /// Moves what is left to the front, only when the largest frame would no longer fit there or little room is left.
+    /// Compacts the buffer if a maximum-size frame or a minimum-size read would no longer fit.
     fn make_room(&mut self) {
         if self.start == self.end {
             self.start = 0;
@@ -191,7 +191,7 @@ mod tests {
     use super::super::{ControlKind, Direction, Outgoing, Progress};
     use super::*;
 
-    /// Three frames that stand alone, one by one.
+    /// Encodes three control frames into separate buffers.
     fn frames() -> [Vec<u8>; 3] {
         let mut direction = Direction::new();
         [1, 2, 3].map(|epoch| {
@@ -200,7 +200,7 @@ mod tests {
                 .encoder(&mut outgoing)
                 .control(ControlKind::Farewell, 1, epoch, b"same");
             assert_eq!(
-                outgoing.write_to(&mut wire, &[]).expect("memory"),
+                outgoing.write_to(&mut wire, &[]).expect("in-memory I/O"),
                 Progress::Done
             );
             wire
@@ -212,7 +212,7 @@ mod tests {
         let wire: Vec<u8> = order.iter().flat_map(|at| frames[*at].clone()).collect();
         let mut reader = FrameReader::new();
         assert_eq!(
-            reader.fill(&mut &wire[..]).expect("memory"),
+            reader.fill(&mut &wire[..]).expect("in-memory I/O"),
             Filled::Progress
         );
         let mut epochs = Vec::new();
@@ -229,12 +229,12 @@ mod tests {
     }
 
     #[test]
-    fn frames_in_order_are_taken() {
+    fn accepts_frames_in_order() {
         assert_eq!(read(&[0, 1, 2]), (vec![1, 2, 3], None));
     }
 
     #[test]
-    fn a_lost_repeated_or_reordered_frame_is_named() {
+    fn detects_lost_repeated_and_reordered_frames() {
         let error = |expected, found| {
             let kind = FrameKind::Farewell;
             Some(FrameError::Sequence {
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_of_another_session_is_named_whatever_it_says() {
+    fn rejects_frames_of_another_session() {
         for (kind, frame_kind) in [
             (ControlKind::Input, FrameKind::Input),
             (ControlKind::Heartbeat, FrameKind::Heartbeat),
@@ -261,11 +261,11 @@ mod tests {
                 (Direction::new(), Outgoing::new(), Vec::new());
             direction.join(7);
             direction.encoder(&mut outgoing).control(kind, 1, 1, b"");
-            outgoing.write_to(&mut wire, &[]).expect("memory");
+            outgoing.write_to(&mut wire, &[]).expect("in-memory I/O");
             for (session, is_ours) in [(7, true), (8, false), (NO_SESSION, false)] {
                 let mut reader = FrameReader::new();
                 reader.join(session);
-                reader.fill(&mut &wire[..]).expect("memory");
+                reader.fill(&mut &wire[..]).expect("in-memory I/O");
                 let outcome = reader.next().map(|frame| frame.is_some());
                 let error = FrameError::Session {
                     kind: frame_kind,
@@ -277,15 +277,18 @@ mod tests {
     }
 
     #[test]
-    fn a_full_buffer_says_so_and_does_not_look_like_an_end() {
+    fn full_buffer_is_not_reported_as_eof() {
         let mut reader = FrameReader::new();
         let mut endless = io::repeat(b'K');
         while READER_BYTES - reader.buffered_bytes() >= READ_MIN_BYTES {
             assert_eq!(
-                reader.fill(&mut endless).expect("endless"),
+                reader.fill(&mut endless).expect("infinite source"),
                 Filled::Progress
             );
         }
-        assert_eq!(reader.fill(&mut endless).expect("endless"), Filled::Full);
+        assert_eq!(
+            reader.fill(&mut endless).expect("infinite source"),
+            Filled::Full
+        );
     }
 }

@@ -1,20 +1,20 @@
-//! What makes the frames of one connection fit no other: both sides give a half that nobody could know before, and every
-//! frame after these two bears what follows from them. What was recorded of another connection is told by it and refused.
+//! Session IDs bind frames to one connection. Each node sends a random nonce, and all later frames carry a hash of both. The
+//! receiver therefore rejects frames replayed from another connection.
 
 use uuid::Uuid;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::frame::{Frame, FrameError, FrameKind};
 
-/// Session of the frames that make one: `Call`, `Challenge`, and a `Refuse` before there is one.
+/// The session ID of `Call`, `Challenge`, and a `Refuse` sent before the session exists.
 pub const NO_SESSION: u64 = 0;
 
-/// One side's half, the payload of `Call` and of `Challenge`.
+/// One node's session nonce: the payload of `Call` or `Challenge`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Half([u8; 16]);
 
 impl Half {
-    /// One that was never used.
+    /// Generates a fresh nonce.
     pub fn random() -> Self {
         Self(Uuid::new_v4().into_bytes())
     }
@@ -39,7 +39,7 @@ impl Half {
     }
 }
 
-/// The session that a call and its challenge make.
+/// Derives the session ID from both nonces.
 pub fn session(call: Half, challenge: Half) -> u64 {
     let mut both = [0; 32];
     both[..16].copy_from_slice(&call.0);
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn either_half_changes_the_session() {
+    fn session_id_depends_on_both_nonces() {
         let [call, challenge, other] = [Half([1; 16]), Half([2; 16]), Half([3; 16])];
         let ours = session(call, challenge);
         assert_eq!(ours, session(call, challenge));

@@ -1,4 +1,4 @@
-//! What a transaction consists of, counted on both sides and compared at `Commit`.
+//! Transaction totals. Both nodes compute them, and the secondary compares them at `Commit`.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::cursor::Cursor;
 use super::frame::FrameKind;
 
-/// Size of the payload of `Commit`, bytes.
+/// Size of the payload of `Commit`, in bytes.
 pub(super) const TOTALS_BYTES: usize = 36;
 
 /// The payload of `Commit`.
@@ -17,7 +17,7 @@ pub struct Totals {
     pub frames: u32,
     /// Pages, zero pages included.
     pub pages: u64,
-    /// Device state, bytes.
+    /// Device state, in bytes.
     pub device_bytes: u64,
     /// Packets.
     pub packets: u64,
@@ -66,7 +66,7 @@ impl fmt::Display for Totals {
     }
 }
 
-/// Counts while the frames go by.
+/// Running totals of the current transaction.
 #[derive(Clone)]
 pub(super) struct Tally {
     pub(super) frames: u32,
@@ -93,7 +93,7 @@ impl Tally {
         }
     }
 
-    /// Starts over, for the next transaction.
+    /// Resets the totals for the next transaction.
     pub(super) fn restart(&mut self) {
         self.digest.reset();
         (self.frames, self.pages, self.device_bytes, self.packets) = (0, 0, 0, 0);

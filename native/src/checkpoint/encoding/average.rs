@@ -1,13 +1,13 @@
-//! A mean that forgets.
+//! An exponentially weighted moving average.
 
-/// How much of the newest value is taken over.
+/// Weight of a new sample.
 const SHARE: f64 = 1.0 / 16.0;
-/// The same for a time that is longer than the mean.
+/// Weight of a duration above the mean.
 const DOUBTED_SHARE: f64 = 1.0 / 128.0;
-/// A value beyond this many times the mean counts as that: a host that was busy elsewhere says little about the work.
+/// Samples are clamped to this multiple of the mean, because outliers mostly reflect unrelated host load.
 const OUTLIER: f64 = 4.0;
 
-/// Of the last values, the newest weigh most.
+/// A moving average that clamps outliers.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Average {
     mean: Option<f64>,
@@ -17,13 +17,13 @@ impl Average {
     pub(super) fn add(&mut self, value: f64) {
         self.mean = Some(match self.mean {
             None => value,
-            // From nothing a mean could never grow by bounded steps.
+            // Skip the clamp, which would keep a zero mean at zero.
             Some(mean) if mean <= 0.0 => mean + (value - mean) * SHARE,
             Some(mean) => mean + (value.min(mean * OUTLIER) - mean) * SHARE,
         });
     }
 
-    /// A time: one that a busy host has made longer is believed slowly, a shorter one at once.
+    /// Adds a duration. Durations above the mean weigh less, because host load may have inflated them.
     pub(super) fn add_time(&mut self, ns: f64) {
         match self.mean {
             Some(mean) if ns > mean => {
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_follows_a_change_and_not_one_stray_value() {
+    fn tracks_sustained_change_and_damps_outliers() {
         let mut average = Average::default();
         assert_eq!((average.is_known(), average.or(7.0).round()), (false, 7.0));
         average.add(100.0);
@@ -63,7 +63,7 @@ mod tests {
         assert!(average.or(9.0) < 1.0);
         average = Average::default();
         for _ in 0..100 {
-            // Every third one was interrupted.
+            // Every third sample simulates preemption.
             for ns in [800.0, 900.0, 5000.0] {
                 average.add_time(ns);
             }

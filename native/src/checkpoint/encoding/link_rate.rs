@@ -1,21 +1,21 @@
-//! What a link takes for a byte, from epochs of different sizes and the time to their acks.
+//! Estimates the link's transfer time per byte from checkpoint sizes and ack times.
 //!
-//! An ack takes the link's latency, the wake-up of the peer and so on, whatever the epoch's size; what a byte more adds is
-//! the slope of the line through time by size. As long as the sizes hardly differ there is no slope to see: then what was
-//! believed before (from a baseline, say) goes on being believed.
+//! An ack time includes fixed costs such as link latency and the peer's wake-up. The cost per byte is therefore the slope of
+//! a linear regression of time on size. While sizes barely vary, the estimate stays near its prior, such as the rate
+//! measured during the initial sync.
 
-/// How much of the newest epoch is taken over.
+/// Weight of the newest epoch.
 const SHARE: f64 = 1.0 / 64.0;
-/// The same for the chunks of a baseline.
+/// Weight of the newest initial sync chunk.
 const DRAIN_SHARE: f64 = 1.0 / 8.0;
-/// Sizes that differ by less than this say little, bytes.
+/// The prior dominates while the standard deviation of the sizes is below this value, in bytes.
 const TELLING_BYTES: f64 = 4.0 * 1024.0;
-/// A time beyond this many times what was to be expected counts as that.
+/// Ack times are clamped to this multiple of the predicted time.
 const OUTLIER: f64 = 4.0;
-/// Epochs after which something is to be expected.
+/// Number of epochs before clamping starts.
 const EPOCHS_TO_EXPECT: u32 = 16;
 
-/// The line through what was measured.
+/// An exponentially weighted regression of ack time on checkpoint size.
 #[derive(Debug, Clone, Copy)]
 pub struct LinkRate {
     believed: f64,
@@ -27,7 +27,7 @@ pub struct LinkRate {
 }
 
 impl LinkRate {
-    /// A link that is believed to take `ns_per_byte`.
+    /// Creates an estimator with a prior of `ns_per_byte`.
     pub fn believed(ns_per_byte: f64) -> Self {
         Self {
             believed: ns_per_byte,
@@ -39,7 +39,7 @@ impl LinkRate {
         }
     }
 
-    /// The ack of an epoch of `bytes` has come `ns` after it was sent.
+    /// Records that a checkpoint of `bytes` was acknowledged `ns` after it was sent.
     #[expect(clippy::cast_precision_loss, reason = "far below 2^52")]
     pub fn acked(&mut self, bytes: u64, ns: u64) {
         self.epochs = self.epochs.saturating_add(1);
@@ -57,19 +57,19 @@ impl LinkRate {
         self.covariance = (1.0 - share) * (self.covariance + share * more_bytes * more_ns);
     }
 
-    /// Nanoseconds for a byte more.
+    /// The marginal transfer time, in nanoseconds per byte.
     pub fn ns_per_byte(&self) -> f64 {
         if self.epochs == 0 {
             return self.believed;
         }
         let doubt = TELLING_BYTES * TELLING_BYTES;
         let slope = (self.covariance + doubt * self.believed) / (self.variance + doubt);
-        // No byte takes longer than its share of all.
+        // The marginal cost cannot exceed the average cost.
         slope.clamp(0.0, self.ns / self.bytes.max(1.0))
     }
 }
 
-/// What a link takes for a byte while there is always more to send: what was sent lately, by the time that took.
+/// The recent transfer time per byte of a saturated link.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct DrainRate {
     bytes: f64,
@@ -77,15 +77,15 @@ pub struct DrainRate {
 }
 
 impl DrainRate {
-    /// `bytes` were taken in `ns`.
+    /// Records that the socket accepted `bytes` in `ns`.
     #[expect(clippy::cast_precision_loss, reason = "far below 2^52")]
     pub fn drained(&mut self, bytes: u64, ns: u64) {
-        // What the kernel takes at once, a few MiB, says nothing about the link and is soon outweighed.
+        // The socket buffer absorbs the first few MiB at once. The decay soon removes that bias.
         self.bytes = self.bytes * (1.0 - DRAIN_SHARE) + bytes as f64;
         self.ns = self.ns * (1.0 - DRAIN_SHARE) + ns as f64;
     }
 
-    /// Nanoseconds for a byte, if anything was drained.
+    /// Nanoseconds per byte, or `None` before any data was sent.
     pub fn ns_per_byte(&self) -> Option<f64> {
         (self.bytes > 0.0).then(|| self.ns / self.bytes)
     }
@@ -99,9 +99,9 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
-        /// Whatever was believed before, and whatever the latency and its trembling.
+        /// The estimate converges for any prior, latency and jitter.
         #[test]
-        fn the_rate_of_a_link_is_found_behind_its_latency(
+        fn estimates_rate_independently_of_latency(
             believed in 0.0..100.0f64,
             rate in 1u32..100,
             latency in 0u32..2_000_000,
@@ -116,7 +116,7 @@ mod tests {
         }
 
         #[test]
-        fn epochs_of_one_size_leave_the_belief_but_for_what_is_impossible(
+        fn constant_size_keeps_prior_capped_at_average_cost(
             believed in 0.0..1000.0f64,
             bytes in 1u32..1_000_000,
             ns in 0u32..100_000_000,
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drain_is_as_fast_as_its_last_chunks() {
+    fn drain_rate_tracks_recent_chunks() {
         let mut drain = DrainRate::default();
         assert_eq!(drain.ns_per_byte(), None);
         for _ in 0..4 {
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_becomes_slow_is_noticed() {
+    fn detects_link_slowdown() {
         let mut link = LinkRate::believed(0.5);
         let epoch = |number: u64, rate: u64| {
             let bytes = 10_000 + number % 11 * 9_000;

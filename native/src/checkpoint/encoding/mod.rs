@@ -1,9 +1,8 @@
-//! How the next epoch is best sent: as whole pages, as what has changed, packed. By what each of them was measured to cost on
-//! this host, with this guest, over this link. Pure: whoever calls it takes the times.
+//! Selects whole pages or deltas, and a compression codec, from measured costs. The caller supplies all timings.
 //!
-//! The cost of a page is the time to make ready what travels of it and the time that the link takes for that. A link is
-//! known by its epochs ([`LinkRate`]) or by how fast a baseline drains. What is in use is measured by its use; what is not is
-//! tried out now and then, where nobody waits: a codec on a sample of an acknowledged epoch, changes on one epoch.
+//! The cost of a page is its encoding time plus its transfer time. The transfer time comes from [`LinkRate`] or, during an
+//! initial sync, from [`DrainRate`]. The active encoding is measured in use. Alternatives are probed periodically. A codec
+//! is probed off the critical path, on a sample of an acknowledged epoch. Deltas are probed by enabling them for one epoch.
 
 mod average;
 mod link_rate;
@@ -17,27 +16,28 @@ use super::tuning::Compression;
 use crate::limits::PAGE_BYTES;
 use crate::wire::Codec;
 
-/// Something else is chosen only if it costs less than this share of what is in use: measurements tremble.
+/// Hysteresis against noise: switch only if an alternative costs less than this fraction of the current encoding.
 const CLEARLY_LESS: f64 = 0.85;
-/// Epochs from one trial to the next.
+/// Number of epochs between probes.
 const EPOCHS_BETWEEN_TRIALS: u32 = 256;
-/// A link that is not known yet carries 10 Gbit/s: then nothing is packed without need.
+/// Assume 10 Gbit/s until the link is measured, which avoids needless compression.
 pub const UNKNOWN_LINK_NS_PER_BYTE: f64 = 0.8;
-/// What making a page ready takes as long as that is not known (xxh3 of 4 KiB; a comparison and a copy of it more).
+/// Initial estimates of the encoding time per page. A whole page needs an xxh3 of 4 KiB. A delta adds a comparison and a
+/// copy.
 const UNKNOWN_WHOLE_NS: f64 = 400.0;
 const UNKNOWN_CHANGES_NS: f64 = 1000.0;
 
 /// How an epoch is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Encoding {
-    /// Of pages that the secondary is known to have, only the changes.
+    /// Whether to send deltas for pages with a known base.
     pub changes: bool,
-    /// How all of it is packed.
+    /// The compression codec, if any.
     pub codec: Option<Codec>,
 }
 
 impl Encoding {
-    /// The word that status uses.
+    /// The name reported in the status.
     pub fn shown(self) -> EncodingName {
         match (self.codec, self.changes) {
             (Some(Codec::Lz4), _) => EncodingName::Lz4,
@@ -48,35 +48,35 @@ impl Encoding {
     }
 }
 
-/// What status says of how epochs are sent.
+/// The checkpoint encoding as reported in the status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum EncodingName {
     /// Whole pages.
     Raw,
-    /// What has changed.
+    /// Page deltas.
     Delta,
-    /// Packed by LZ4.
+    /// Compressed with LZ4.
     Lz4,
-    /// Packed by Zstandard.
+    /// Compressed with Zstandard.
     Zstd,
 }
 
-/// What was measured of making pages ready.
+/// Measured encoding time and encoded size per page.
 #[derive(Debug, Clone, Copy, Default)]
 struct PageCost {
     ns: Average,
     bytes: Average,
 }
 
-/// What was measured of a codec: both ways, by byte of what is packed.
+/// Measured compression ratio, and compression plus decompression time per input byte.
 #[derive(Debug, Clone, Copy, Default)]
 struct CodecCost {
     ns: Average,
     ratio: Average,
 }
 
-/// Measurements, and what follows from them.
+/// Collects cost measurements and selects the cheapest encoding.
 #[derive(Debug, Clone)]
 pub struct Chooser {
     compression: Compression,
@@ -91,12 +91,12 @@ pub struct Chooser {
 }
 
 impl Chooser {
-    /// For epochs, whose pages may be known to the secondary.
+    /// Creates a selector for checkpoints, which can use deltas.
     pub fn for_epochs(compression: Compression) -> Self {
         Self::new(compression, true)
     }
 
-    /// For a baseline, of which the secondary has nothing.
+    /// Creates a selector for an initial sync, which has no delta bases.
     pub fn for_baseline(compression: Compression) -> Self {
         Self::new(compression, false)
     }
@@ -123,7 +123,7 @@ impl Chooser {
         }
     }
 
-    /// The user has another wish.
+    /// Applies a new compression setting.
     pub fn wish(&mut self, compression: Compression) {
         if compression != self.compression {
             let wished = Self::new(compression, self.can_have_changes);
@@ -131,7 +131,7 @@ impl Chooser {
         }
     }
 
-    /// How the next epoch is sent: what was settled on, or changes, once, to see what they cost now.
+    /// Returns the encoding for the next epoch. Periodically enables deltas for one epoch to measure them.
     pub fn next(&self) -> Encoding {
         let is_trial = self.can_have_changes && self.epochs.is_multiple_of(EPOCHS_BETWEEN_TRIALS);
         Encoding {
@@ -140,18 +140,18 @@ impl Chooser {
         }
     }
 
-    /// What was settled on.
+    /// The selected encoding, ignoring probes.
     pub fn settled(&self) -> Encoding {
         self.settled
     }
 
-    /// The codec to be tried out with the next epoch, if it is time for one.
+    /// The codec to probe in the next epoch, if a probe is due.
     pub fn trial(&self) -> Option<Codec> {
         let (turn, rest) = (
             self.epochs / EPOCHS_BETWEEN_TRIALS,
             self.epochs % EPOCHS_BETWEEN_TRIALS,
         );
-        // All at the beginning, then one at a time.
+        // Probe every codec at the start, then one per interval.
         let early = usize::try_from(self.epochs).unwrap_or(usize::MAX);
         let due = if early < Codec::ALL.len() {
             Some(early)
@@ -162,7 +162,7 @@ impl Chooser {
             .map(|index| Codec::ALL[index])
     }
 
-    /// `pages` pages were made ready by `encoding` in `ns`; they came to `plain_bytes`, before any of it was packed.
+    /// Records that encoding `pages` pages took `ns` and produced `plain_bytes` before compression.
     pub fn encoded(&mut self, encoding: Encoding, pages: u64, plain_bytes: u64, ns: u64) {
         if pages == 0 {
             return;
@@ -173,20 +173,20 @@ impl Chooser {
             &mut self.whole
         };
         cost.bytes.add(ratio(plain_bytes, pages));
-        // Packing is not told apart from the rest.
+        // With a codec, `ns` includes the compression time, which cannot be separated.
         if encoding.codec.is_none() {
             cost.ns.add_time(ratio(ns, pages));
         }
     }
 
-    /// `pages` pages were noted for changes to come, in `ns`.
+    /// Records that adding `pages` pages to the delta cache took `ns`.
     pub fn noted(&mut self, pages: u64, ns: u64) {
         if pages > 0 {
             self.noting_ns.add_time(ratio(ns, pages));
         }
     }
 
-    /// `codec` was tried out: `plain_bytes` came to `packed_bytes`; both ways took `ns`.
+    /// Records a codec probe. `ns` covers both compression and decompression.
     pub fn tried(&mut self, codec: Codec, plain_bytes: u64, packed_bytes: u64, ns: u64) {
         if plain_bytes > 0 {
             let cost = &mut self.codecs[index(codec)];
@@ -195,12 +195,12 @@ impl Chooser {
         }
     }
 
-    /// What the link takes for a byte, nanoseconds.
+    /// Sets the link's transfer time, in nanoseconds per byte.
     pub fn link(&mut self, ns_per_byte: f64) {
         self.link_ns = Some(ns_per_byte);
     }
 
-    /// An epoch is over: settles on what is clearly cheapest now.
+    /// Ends an epoch. Switches to the cheapest encoding if it beats the hysteresis threshold.
     pub fn settle(&mut self) {
         self.epochs = self.epochs.wrapping_add(1);
         let cheapest = self
@@ -213,10 +213,10 @@ impl Chooser {
         }
     }
 
-    /// What a page costs by `encoding`, nanoseconds.
+    /// Estimates the cost of one page, in nanoseconds.
     fn cost(&self, encoding: Encoding) -> f64 {
         let (made_ready, bytes) = if encoding.changes {
-            // Noting is over before the next epoch begins, if there is time; on a busy host there is not.
+            // Count the delta cache update, because a busy host cannot finish it before the next epoch.
             let noting = self.noting_ns.or(UNKNOWN_CHANGES_NS - UNKNOWN_WHOLE_NS);
             let ns = self.changed.ns.or(UNKNOWN_WHOLE_NS) + noting;
             (ns, self.changed.bytes.or(0.0))
@@ -237,7 +237,7 @@ impl Chooser {
         }
     }
 
-    /// What the user's wish and the measurements so far leave to choose from.
+    /// The encodings that the compression setting and the available measurements allow.
     fn possible(&self) -> impl Iterator<Item = Encoding> + use<> {
         let codecs: [Option<Option<Codec>>; 3] = match self.compression {
             Compression::Off => [Some(None), None, None],

@@ -1,4 +1,4 @@
-//! What is chosen, whatever was measured.
+//! Tests of encoding selection.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -10,7 +10,7 @@ const RAW: Encoding = Encoding {
     codec: None,
 };
 
-/// One thing that was measured.
+/// One input to the selector.
 #[derive(Debug, Clone)]
 enum Measured {
     Encoded(bool, u64, u64, u64),
@@ -63,10 +63,9 @@ fn take(chooser: &mut Chooser, measured: &Measured) {
 
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 64, ..ProptestConfig::default() })]
-    /// What is settled on is never clearly more expensive than anything else, by its own measurements, and a step always
-    /// leads to something cheaper.
+    /// The selected encoding is within the hysteresis margin of the cheapest. Every switch lowers the cost.
     #[test]
-    fn nothing_is_chosen_that_was_measured_to_be_clearly_more_expensive(
+    fn selection_stays_within_hysteresis_of_cheapest(
         compression in compression(),
         epochs in any::<bool>(),
         steps in vec(measured(), 1..200),
@@ -91,9 +90,9 @@ proptest! {
         }
     }
 
-    /// Measurements that tremble by a tenth do not make it change its mind.
+    /// Measurement noise of ±5% does not cause repeated switches.
     #[test]
-    fn it_does_not_swing(noise in vec(0.95..1.05f64, 600), link in 0.1..200.0f64, bytes in 50..4096u64) {
+    fn selection_does_not_oscillate(noise in vec(0.95..1.05f64, 600), link in 0.1..200.0f64, bytes in 50..4096u64) {
         let (mut chooser, mut changes) = (Chooser::for_epochs(Compression::Auto), 0);
         for (round, noise) in noise.into_iter().enumerate() {
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "small and positive")]
@@ -111,7 +110,7 @@ proptest! {
     }
 }
 
-/// A guest like those of the tests: 60 pages an epoch, a tenth of each changed, packed to 45%.
+/// Models a test guest: 60 pages per epoch, 10% of each page changed, compressible to 45%.
 fn settle_over(link_ns_per_byte: f64, compression: Compression) -> Encoding {
     let mut chooser = Chooser::for_epochs(compression);
     for _ in 0..600 {
@@ -136,7 +135,7 @@ fn settle_over(link_ns_per_byte: f64, compression: Compression) -> Encoding {
 }
 
 #[test]
-fn a_fast_link_gets_changes_and_a_slow_one_gets_them_packed() {
+fn selects_deltas_on_fast_links_and_compression_on_slow_links() {
     let names = [0.3, 1.0, 8.0, 80.0].map(|ns| settle_over(ns, Compression::Auto).shown());
     // Memory, 8 Gbit/s, 1 Gbit/s, 100 Mbit/s.
     assert_eq!(
@@ -160,7 +159,7 @@ fn a_fast_link_gets_changes_and_a_slow_one_gets_them_packed() {
 }
 
 #[test]
-fn pages_that_are_all_new_travel_whole_and_changes_are_looked_at_again() {
+fn sends_rewritten_pages_whole_and_keeps_probing_deltas() {
     let mut chooser = Chooser::for_epochs(Compression::Off);
     let mut trials = 0;
     let epoch = |chooser: &mut Chooser, changed_bytes: u64| {
@@ -191,7 +190,7 @@ fn pages_that_are_all_new_travel_whole_and_changes_are_looked_at_again() {
 }
 
 #[test]
-fn each_codec_is_tried_at_once_and_then_now_and_then_unless_the_user_has_chosen() {
+fn probes_codecs_at_start_and_periodically_only_in_auto_mode() {
     let trials = |compression| {
         let mut chooser = Chooser::for_baseline(compression);
         (0..EPOCHS_BETWEEN_TRIALS * 4)

@@ -1,4 +1,4 @@
-//! Every mode with a clock of the test's own.
+//! Tests of every sync mode with a fake clock.
 
 use super::*;
 use crate::checkpoint::{Commit, Compression, Flush};
@@ -28,7 +28,7 @@ fn tuning(sync_mode: SyncMode) -> Tuning {
     }
 }
 
-/// What a closed loop of clients sees of a guest that serves one request after the other.
+/// The result of a closed-loop simulation of a guest that serves requests sequentially.
 struct Served {
     answers: u32,
     checkpoints: u32,
@@ -41,7 +41,7 @@ impl Served {
     }
 }
 
-/// `clients` that each ask again when they are answered; the guest computes only while it runs.
+/// Simulates `clients` that each send a new request after every response. The guest makes no progress while paused.
 fn serve(tuning: Tuning, clients: u32, rounds: u32) -> Served {
     let begin = Instant::now();
     let mut policy = Policy::new(tuning, BOUNDS, begin);
@@ -60,7 +60,7 @@ fn serve(tuning: Tuning, clients: u32, rounds: u32) -> Served {
             .into_iter()
             .flatten()
             .min()
-            .expect("something is to come");
+            .expect("an event is pending");
         if queued > 0 {
             progress += next - now;
         }
@@ -89,7 +89,7 @@ fn serve(tuning: Tuning, clients: u32, rounds: u32) -> Served {
 }
 
 #[test]
-fn one_client_never_waits_for_others_that_do_not_come() {
+fn adaptive_mode_does_not_delay_single_client() {
     let event = serve(tuning(SyncMode::Event), 1, 400);
     let adaptive = serve(tuning(SyncMode::Adaptive), 1, 400);
     assert_eq!(
@@ -118,7 +118,7 @@ fn many_clients_are_served_with_fewer_checkpoints_and_faster() {
 }
 
 #[test]
-fn clients_that_have_left_are_forgotten() {
+fn burst_estimate_decays_after_clients_leave() {
     let begin = Instant::now();
     let mut policy = Policy::new(tuning(SyncMode::Adaptive), BOUNDS, begin);
     policy.burst = 64.0;
@@ -136,7 +136,7 @@ fn clients_that_have_left_are_forgotten() {
 }
 
 #[test]
-fn the_clock_alone_asks_in_the_mode_interval() {
+fn interval_mode_ignores_output() {
     let begin = Instant::now();
     let mut policy = Policy::new(tuning(SyncMode::Interval), BOUNDS, begin);
     policy.output(9, begin);
@@ -157,12 +157,12 @@ fn an_epoch_that_grows_fast_is_kept_short() {
     let size_bound = policy.due() - now;
     assert!(
         size_bound < Duration::from_millis(12),
-        "{size_bound:?} for as many pages as are allowed in 10 ms"
+        "checkpoint is due after {size_bound:?}, but the guest reaches the page limit in 10 ms"
     );
 }
 
 #[test]
-fn a_pause_for_another_reason_is_no_measure_of_checkpoints() {
+fn pause_estimate_excludes_unrelated_pauses() {
     let begin = Instant::now();
     let bounded = Tuning {
         paused_max_percent: 50,
@@ -180,7 +180,7 @@ fn a_pause_for_another_reason_is_no_measure_of_checkpoints() {
 }
 
 #[test]
-fn what_failed_asks_again() {
+fn output_of_failed_transaction_triggers_new_checkpoint() {
     let begin = Instant::now();
     let mut policy = Policy::new(tuning(SyncMode::Event), BOUNDS, begin);
     policy.output(1, begin);
@@ -200,10 +200,10 @@ fn mode() -> impl Strategy<Value = SyncMode> {
 }
 
 #[test]
-fn an_epoch_that_is_stretched_may_have_more_pages() {
+fn page_limit_can_be_scaled() {
     let begin = Instant::now();
     let mut policy = Policy::new(tuning(SyncMode::Event), BOUNDS, begin);
-    let pages = usize::try_from(BOUNDS.pages).expect("few");
+    let pages = usize::try_from(BOUNDS.pages).expect("value fits the integer type");
     policy.stretch(4);
     for (ms, times) in [(10, 1), (40, 3)] {
         policy.looked(times * pages, begin + Duration::from_millis(ms));
@@ -214,12 +214,12 @@ fn an_epoch_that_is_stretched_may_have_more_pages() {
     policy.stretch(4);
     policy.looked(4 * pages, begin + Duration::from_millis(70));
     assert!(policy.is_large());
-    // Its age is another matter.
+    // Scaling does not affect the age limit.
     assert!(policy.is_full(begin + BOUNDS.age));
 }
 
 #[test]
-fn an_epoch_that_has_reached_its_age_is_full_and_only_the_time_that_the_guest_ran_counts() {
+fn age_limit_counts_only_guest_run_time() {
     let begin = Instant::now();
     let mut policy = Policy::new(tuning(SyncMode::Interval), BOUNDS, begin);
     let half = BOUNDS.age / 2;
@@ -236,7 +236,7 @@ fn an_epoch_that_has_reached_its_age_is_full_and_only_the_time_that_the_guest_ra
 }
 
 #[test]
-fn an_epoch_that_was_found_full_is_due_whatever_the_paused_share() {
+fn page_limit_overrides_pause_limit() {
     let begin = Instant::now();
     let bounded = Tuning {
         paused_max_percent: 10,
@@ -253,23 +253,23 @@ fn an_epoch_that_was_found_full_is_due_whatever_the_paused_share() {
 }
 
 #[test]
-fn nobody_looks_at_short_epochs() {
+fn short_epochs_need_no_extra_scan() {
     let begin = Instant::now();
     let mut policy = Policy::new(tuning(SyncMode::Event), BOUNDS, begin);
     let mut now = begin;
     for _ in 0..40 {
-        // Hot pages of a short epoch say little about what would follow.
+        // The hot pages of a short epoch do not predict the sustained dirty rate.
         now += SERVICE;
         policy.captured(150, SCAN, now);
         now += PAUSE;
         policy.resumed(now);
-        let look = policy.look_due().expect("it runs");
+        let look = policy.look_due().expect("guest is running");
         assert!(look >= now + Duration::from_millis(5), "{:?}", look - now);
     }
 }
 
 proptest! {
-    /// Whatever was learned: no output waits beyond the budget, no epoch beyond its age, and the guest gets its share.
+    /// For any history, the policy respects the latency budget, the age limit and the minimum run time.
     #[test]
     fn every_mode_keeps_its_bounds(
         mode in mode(),
@@ -283,7 +283,7 @@ proptest! {
             now += Duration::from_micros(after_us);
             policy.output(outputs, now);
             let due = policy.due();
-            let bound = policy.full_at().expect("it runs");
+            let bound = policy.full_at().expect("guest is running");
             let least = (policy.runs_since + policy.least_run()).min(bound);
             prop_assert!(due >= least);
             prop_assert!(due <= bound);
@@ -305,12 +305,12 @@ proptest! {
         }
     }
 
-    /// A guest that writes as it likes over a link that takes its time: the epoch's bounds hold, and nothing stops it for good.
+    /// For any write pattern and link delay, the epoch limits hold and the guest eventually resumes.
     #[test]
-    fn no_epoch_outgrows_its_bounds_while_the_one_before_is_on_its_way(
+    fn epoch_limits_hold_while_checkpoint_is_in_flight(
         mode in mode(),
         paused_max_percent in 10u8..=100,
-        // Of each tenth of a millisecond, repeated: pages that the guest writes, outputs.
+        // Dirty pages and outputs per 0.1 ms step, and a repeat count.
         steps in prop::collection::vec((prop_oneof![Just(0u64), 0u64..8, 0u64..200], 0u32..2, 1u32..80), 1..40),
         flights_ms in prop::collection::vec(0u64..400, 1..20),
         pauses_us in prop::collection::vec(50u64..200_000, 1..20),
@@ -339,26 +339,26 @@ proptest! {
                 policy.released();
             }
             if policy.look_due().is_some_and(|at| now >= at) {
-                policy.looked(usize::try_from(pages).expect("few"), now);
+                policy.looked(usize::try_from(pages).expect("value fits the integer type"), now);
                 (unseen, late) = (0, unseen);
             }
             let is_ready = acked_at.is_none();
             if is_ready && (stands || now >= policy.due()) {
-                prop_assert_eq!(policy.captured(usize::try_from(pages).expect("few"), SCAN, now), ran);
-                now += Duration::from_micros(*pauses.next().expect("endless"));
+                prop_assert_eq!(policy.captured(usize::try_from(pages).expect("value fits the integer type"), SCAN, now), ran);
+                now += Duration::from_micros(*pauses.next().expect("infinite source"));
                 policy.resumed(now);
-                acked_at = Some(now + Duration::from_millis(*flights.next().expect("endless")));
+                acked_at = Some(now + Duration::from_millis(*flights.next().expect("infinite source")));
                 (pages, unseen, late) = (0, 0, 0);
                 (ran, stands, stood) = (Duration::ZERO, false, Duration::ZERO);
             } else if !stands && policy.is_full(now) {
-                prop_assert!(!is_ready, "full, ready and not due");
+                prop_assert!(!is_ready, "no checkpoint is due although the epoch is full and the link is idle");
                 policy.interrupted(now);
                 stands = true;
             }
             prop_assert!(ran <= BOUNDS.age + STEP, "{:?}", ran);
             prop_assert!(pages <= BOUNDS.pages + late.max(unseen), "{} pages, {} seen late", pages, late);
             prop_assert!(unseen <= 200 * 101, "{} pages not seen", unseen);
-            prop_assert!(stood <= Duration::from_millis(401), "it stands still for ever");
+            prop_assert!(stood <= Duration::from_millis(401), "guest was not resumed");
         }
     }
 

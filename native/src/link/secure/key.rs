@@ -1,5 +1,5 @@
-//! The key that both hosts share: an Ed25519 key in one file, made by `kemari keygen` and copied to the other host, as
-//! corosync's authkey is. Whoever has the file is the other host.
+//! The shared Ed25519 sync key. `kemari keygen` creates the file, and the operator copies it to the other host, like
+//! Corosync's authkey. Anyone who has the file can authenticate as the peer.
 
 use std::io::{self, Read};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
@@ -14,24 +14,24 @@ use rustls::sign::CertifiedKey;
 use super::SUITE;
 use crate::limits::KEY_FILE_MAX_BYTES;
 
-/// Why a key file is not used.
+/// Why a key file is unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error(
-        "cannot read the sync key {path}: make it once with \"kemari keygen\" and copy the file to the other host"
+        "cannot read the sync key {path}: create it with \"kemari keygen\" and copy it to the other host"
     )]
     Read {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// Others can read it, or it is not ours.
+    /// The file has group or other permissions, or an untrusted owner.
     #[error(
-        "the sync key {path} is open to others (mode {mode:04o}, owner {owner}): chown root and chmod 600 it; make a new \
-         one if it may have been read"
+        "insecure sync key {path} (mode {mode:04o}, owner {owner}): chown root and chmod 600 it; replace it if it may have \
+         been read"
     )]
     Open {
         /// The file.
@@ -41,17 +41,17 @@ pub enum KeyError {
         /// Its owner.
         owner: u32,
     },
-    /// It is something else.
-    #[error("{path} is no sync key ({what}): make one with \"kemari keygen\"")]
+    /// The file does not contain a valid key.
+    #[error("invalid sync key {path} ({what}): create one with \"kemari keygen\"")]
     Contents {
         /// The file.
         path: PathBuf,
-        /// What is wrong; nothing of the contents.
+        /// The reason. It never includes the file's contents.
         what: &'static str,
     },
 }
 
-/// A key that was read.
+/// A loaded sync key.
 #[derive(Debug, Clone)]
 pub struct Key {
     pub(super) certified: Arc<CertifiedKey>,
@@ -72,7 +72,7 @@ impl Key {
             path: path.to_owned(),
             what,
         };
-        // Not to wait for a writer, should it be a pipe.
+        // Avoid blocking in `open` if the path is a FIFO.
         let nonblocking = rustix::fs::OFlags::NONBLOCK.bits();
         let mut options = std::fs::File::options();
         options.read(true).custom_flags(nonblocking.cast_signed());
@@ -98,10 +98,9 @@ impl Key {
         if pem.len() as u64 > KEY_FILE_MAX_BYTES {
             return Err(wrong("too long"));
         }
-        let der =
-            PrivatePkcs8KeyDer::from_pem_slice(&pem).map_err(|_| wrong("no PEM of PKCS#8"))?;
-        let signer = any_eddsa_type(&der).map_err(|_| wrong("not of the kind Ed25519"))?;
-        let public = signer.public_key().ok_or_else(|| wrong("no public half"))?;
+        let der = PrivatePkcs8KeyDer::from_pem_slice(&pem).map_err(|_| wrong("not PKCS#8 PEM"))?;
+        let signer = any_eddsa_type(&der).map_err(|_| wrong("not an Ed25519 key"))?;
+        let public = signer.public_key().ok_or_else(|| wrong("no public key"))?;
         let public = CertificateDer::from(public.as_ref().to_vec());
         Ok(Self {
             fingerprint: fingerprint(&public),
@@ -109,12 +108,12 @@ impl Key {
         })
     }
 
-    /// What names the key without giving it away: SHA-256 of its public half (DER), as `kemari keygen` prints it.
+    /// The SHA-256 of the DER public key, as `kemari keygen` prints it. It is safe to log.
     pub fn fingerprint(&self) -> &str {
         &self.fingerprint
     }
 
-    /// The public half (`SubjectPublicKeyInfo`, DER).
+    /// The public key (`SubjectPublicKeyInfo`, DER).
     pub(super) fn public(&self) -> &[u8] {
         &self.certified.cert[0]
     }
@@ -138,7 +137,7 @@ pub(super) fn fingerprint(public: &[u8]) -> String {
 pub(crate) mod tests {
     use super::*;
 
-    /// A key file of the seed repeated 32 times, as `kemari keygen` would write it.
+    /// Writes a key file in the format of `kemari keygen`. The private key is `seed` repeated 32 times.
     pub(crate) fn key_file(folder: &Path, seed: u8) -> PathBuf {
         let path = folder.join(format!("key-{seed}"));
         let mut der = vec![
@@ -172,11 +171,11 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_key_is_read_and_named_without_being_shown() {
+    fn loads_and_fingerprints_key_without_leaking_it() {
         let folder = tempfile::tempdir().expect("folder");
         let key = Key::read(&key_file(folder.path(), 7)).expect("a key");
         let other = Key::read(&key_file(folder.path(), 8)).expect("a key");
-        // test/actions/keygen.test.ts has the same.
+        // The tests of `kemari keygen` expect the same fingerprint.
         let hex = "324be2dea8bc44461b0233e51fa48902ed6b1cc671e7739af2551e0bfe68f54e";
         assert_eq!(key.fingerprint(), format!("SHA256:{hex}"));
         assert_ne!(key.fingerprint(), other.fingerprint());
@@ -198,7 +197,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_is_no_key_is_refused_by_name() {
+    fn invalid_key_files_return_specific_errors() {
         let folder = tempfile::tempdir().expect("folder");
         let path = folder.path().join("key");
         let error = Key::read(&path).expect_err("missing").to_string();
@@ -206,8 +205,8 @@ pub(crate) mod tests {
         let long = vec![b'x'; 100_000];
         let rsa = b"-----BEGIN PRIVATE KEY-----\nMAA=\n-----END PRIVATE KEY-----\n";
         for (contents, what) in [
-            (&b""[..], "no PEM"),
-            (b"secret", "no PEM"),
+            (&b"not PKCS#8 PEM"[..], "no PEM"),
+            (b"not PKCS#8 PEM", "no PEM"),
             (rsa, "Ed25519"),
             (&long, "too long"),
         ] {

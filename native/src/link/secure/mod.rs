@@ -1,7 +1,7 @@
-//! TLS 1.3 in both directions, with one key that both hosts share, and nothing to choose: one cipher, one exchange, one
-//! kind of signature, no resumption, no early data, no tickets. A session that was recorded proves nothing in another one.
+//! Mutual TLS 1.3 with a key that both hosts share. The cipher suite, key exchange and signature scheme are fixed.
+//! Resumption, early data and tickets are disabled, so a recorded session cannot be replayed.
 //!
-//! The handshake blocks, in the thread of the caller or of the dialer; after it the stream works without blocking.
+//! The handshake blocks in a listener or dialer thread. The established stream is nonblocking.
 
 mod key;
 mod pin;
@@ -32,35 +32,37 @@ pub(super) use key::tests::key_file;
 pub use key::{Key, KeyError};
 pub use stream::SecureStream;
 
-/// Why there is no secure connection.
+/// Why TLS failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SecureError {
-    /// The peer has another key.
+    /// The peer has a different key.
     #[error(
-        "the peer's sync key is {theirs}, ours is {ours}: copy the key file of one host to the other"
+        "sync keys differ: copy the key file from one host to the other (peer {theirs}, local {ours})"
     )]
     ForeignKey {
-        /// Its fingerprint.
+        /// Fingerprint of the peer's key.
         theirs: String,
-        /// Ours.
+        /// Fingerprint of the local key.
         ours: String,
     },
     /// The peer has refused our key.
-    #[error("the peer refuses our sync key {ours}: copy the key file of one host to the other")]
+    #[error(
+        "the peer rejected the local sync key: copy the key file from one host to the other (local {ours})"
+    )]
     KeyRefused {
-        /// Its fingerprint.
+        /// Fingerprint of the local key.
         ours: String,
     },
-    /// The peer left in the middle of it.
+    /// The peer disconnected during the handshake.
     #[error(
-        "the peer hung up while TLS began: it may run an older Kemari, which speaks without it, or have no key: its \
-         log says why"
+        "the peer disconnected during the TLS handshake: check its log; it may lack the sync key or run an older Kemari \
+         without TLS"
     )]
     HungUp,
-    /// The peer answers in clear.
-    #[error("the peer speaks without TLS")]
+    /// The peer replied in plaintext.
+    #[error("the peer does not use TLS")]
     WithoutTls,
-    /// Something else about TLS.
+    /// Any other TLS error.
     #[error("TLS failed")]
     Tls(#[source] Error),
 }
@@ -85,10 +87,10 @@ impl SecureError {
     }
 }
 
-/// Makes the connection that we dialed a secure one.
+/// Performs the client side of the TLS handshake.
 ///
 /// # Errors
-/// A [`LinkError`], also if it is not there at the `deadline`.
+/// [`LinkError`] if the handshake fails or `deadline` passes.
 pub fn connect(socket: &TcpStream, key: Key, deadline: Instant) -> Result<SecureStream, LinkError> {
     let provider = provider();
     let resolver = AlwaysResolvesClientRawPublicKeys::new(Arc::clone(&key.certified));
@@ -101,16 +103,16 @@ pub fn connect(socket: &TcpStream, key: Key, deadline: Instant) -> Result<Secure
         .with_client_cert_resolver(Arc::new(resolver));
     config.resumption = Resumption::disabled();
     config.enable_early_data = false;
-    // It is the key that is checked; the name is never sent, being an address.
+    // Only the key is verified. rustls sends no SNI for an IP address.
     let name = ServerName::from(IpAddr::from(Ipv4Addr::UNSPECIFIED));
     let client = ClientConnection::new(Arc::new(config), name).map_err(SecureError::Tls)?;
     shake_hands(socket, client.into(), key, deadline)
 }
 
-/// Makes a caller's connection a secure one.
+/// Performs the server side of the TLS handshake.
 ///
 /// # Errors
-/// A [`LinkError`], also if it is not there at the `deadline`.
+/// [`LinkError`] if the handshake fails or `deadline` passes.
 pub fn accept(socket: &TcpStream, key: Key, deadline: Instant) -> Result<SecureStream, LinkError> {
     let provider = provider();
     let resolver = AlwaysResolvesServerRawPublicKeys::new(Arc::clone(&key.certified));
@@ -154,7 +156,7 @@ fn shake_hands(
         if !tls.is_handshaking() {
             return Ok(SecureStream::new(socket.try_clone()?, tls, key));
         }
-        // Only what the peer begins with tells: later on any byte may come first.
+        // Only the connection's first byte identifies plaintext. Later reads can start with any byte.
         if !has_heard {
             match first_byte(socket, deadline) {
                 Ok(FRAME_BYTE) => return Err(SecureError::WithoutTls.into()),
@@ -186,8 +188,8 @@ fn or_hung_up(error: LinkError) -> LinkError {
     }
 }
 
-/// Sends the alert that tells the peer what is wrong, and waits until it can have read it: a close with something unread
-/// would take it back.
+/// Sends the pending TLS alert and drains the socket. Closing with unread data would reset the connection and could drop the
+/// alert.
 fn say_why(socket: &TcpStream, tls: &mut Connection, deadline: Instant) {
     let sent = left(deadline).and_then(|left| {
         socket.set_write_timeout(Some(left))?;

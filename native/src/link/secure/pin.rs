@@ -1,5 +1,5 @@
-//! Who is let in: the one that proves to have our own key. There are no certificates, names or dates: a raw public key
-//! (RFC 7250), and the proof that TLS 1.3 demands of both sides.
+//! Key pinning. The peer must prove possession of the shared key in the TLS 1.3 handshake. Both nodes present a raw public
+//! key (RFC 7250), so there are no certificates, names or expiry dates.
 
 use std::sync::Arc;
 
@@ -14,14 +14,14 @@ use rustls::{
 
 use super::key::{Key, fingerprint};
 
-/// The peer has another key.
+/// The peer has a different key.
 #[derive(Debug, thiserror::Error)]
-#[error("its key is {theirs}")]
+#[error("unexpected peer key {theirs}")]
 pub(super) struct ForeignKey {
     pub(super) theirs: String,
 }
 
-/// Accepts one key.
+/// A verifier that accepts only the shared key.
 #[derive(Debug)]
 pub(super) struct Pin {
     key: Key,
@@ -33,7 +33,7 @@ impl Pin {
         Self { key, algorithms }
     }
 
-    /// Both are public, so how long the comparison takes tells nothing.
+    /// Both keys are public, so the comparison need not be constant-time.
     fn check(&self, shown: &CertificateDer<'_>) -> Result<(), Error> {
         if shown.as_ref() == self.key.public() {
             return Ok(());

@@ -1,8 +1,8 @@
-//! An encrypted connection as a stream of bytes that does not block.
+//! A nonblocking TLS byte stream.
 //!
-//! What is written is encrypted at once and handed to the kernel as far as that takes it; at most one piece
-//! ([`PIECE_BYTES`]) waits here, and nothing more is taken before it has gone. What is read is decrypted at once and
-//! handed on: but for the beginning of a record nothing stays here, so that the socket's readiness tells all there is.
+//! A write encrypts its data and sends as much as the socket accepts. The stream buffers at most [`PIECE_BYTES`] and accepts
+//! no more until that is sent. A read returns all data that it can decrypt. Only a partial record stays buffered, so polling
+//! the socket is sufficient.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::TcpStream;
@@ -12,11 +12,11 @@ use rustls::Connection;
 
 use super::{Key, SecureError};
 
-/// Most plaintext taken at once: seven records. More would not stay in the allocator's pool, and not in a cache either.
+/// Maximum plaintext per write: seven records. A larger buffer would fit neither the allocator's pool nor the CPU cache.
 const PIECE_BYTES: usize = 7 << 14;
-/// Room for what one read of the socket brings.
+/// Size of the ciphertext receive buffer.
 const ARRIVED_BYTES: usize = 256 << 10;
-/// Most bytes of one record on the wire (RFC 8446, 5.2).
+/// Maximum size of a record on the wire (RFC 8446, 5.2).
 const RECORD_MAX_BYTES: usize = 5 + (1 << 14) + 256;
 
 /// A connection after its handshake.
@@ -25,9 +25,9 @@ pub struct SecureStream {
     tls: Connection,
     key: Key,
     arrived: Box<[u8]>,
-    /// Why the socket takes nothing more, to be told by the next write: what was taken before must count as taken.
+    /// A socket error deferred to the next write, because the failing write had to report the bytes that TLS accepted.
     failed: Option<io::Error>,
-    /// The peer has said that nothing follows.
+    /// Whether the peer has closed the stream.
     ended: bool,
 }
 
@@ -50,17 +50,17 @@ impl SecureStream {
         }
     }
 
-    /// What carries it.
+    /// The underlying TCP socket.
     pub fn socket(&self) -> &TcpStream {
         &self.socket
     }
 
-    /// Whether something waits here to be handed to the kernel.
+    /// Whether ciphertext is buffered for sending.
     pub fn wants_write(&self) -> bool {
         self.tls.wants_write()
     }
 
-    /// Hands to the kernel what waits.
+    /// Writes buffered ciphertext to the socket.
     fn push(&mut self) -> io::Result<()> {
         if let Some(error) = self.failed.take() {
             return Err(error);
@@ -76,7 +76,7 @@ impl SecureStream {
         Ok(())
     }
 
-    /// Moves what is decrypted.
+    /// Moves decrypted data to `into`.
     fn take(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let mut taken = 0;
         while taken < into.len() && !self.ended {
@@ -98,7 +98,7 @@ impl SecureStream {
                 bytes => read += bytes,
             }
             if let Err(error) = self.tls.process_new_packets() {
-                // The peer should hear why; that it may not changes nothing.
+                // Send the alert on a best-effort basis.
                 let _ = self.push();
                 return Err(io::Error::other(SecureError::new(error, &self.key)));
             }
@@ -109,18 +109,18 @@ impl SecureStream {
 }
 
 impl Read for SecureStream {
-    /// Reads from the socket once. `WouldBlock` also if that brought no whole record. `into` should have room for two.
+    /// Reads from the socket once. Returns `WouldBlock` if no record is complete. `into` should have room for two records.
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let waiting = self.take(into)?;
         if waiting > 0 || self.ended {
             return Ok(waiting);
         }
-        // What begins here may end a record that began before: also then there must be room for all of it.
+        // This read may complete a buffered partial record, so reserve room for one extra record.
         let room = into.len().saturating_sub(RECORD_MAX_BYTES).max(1);
         let most = room.min(self.arrived.len());
         let arrived = self.socket.read(&mut self.arrived[..most])?;
         if arrived == 0 {
-            // Without a goodbye. Frames say themselves where they end, so nothing is taken for whole that is not.
+            // EOF without `close_notify` is safe: frames carry their length, so a truncated one is never accepted.
             self.ended = true;
             return Ok(0);
         }
@@ -146,7 +146,7 @@ impl Write for SecureStream {
         Ok(taken)
     }
 
-    /// `WouldBlock` while something waits here.
+    /// Returns `WouldBlock` while ciphertext remains buffered.
     fn flush(&mut self) -> io::Result<()> {
         self.push()
     }
@@ -159,8 +159,8 @@ impl AsFd for SecureStream {
 }
 
 impl Drop for SecureStream {
-    /// Says goodbye, if that does not take any time. Not behind something that waits here: it was counted as not delivered,
-    /// and must not be after that.
+    /// Sends `close_notify` without blocking, unless data is still buffered. The caller has counted that data as
+    /// undelivered, so it must never reach the peer.
     fn drop(&mut self) {
         if !self.tls.wants_write() && self.socket.set_nonblocking(true).is_ok() {
             self.tls.send_close_notify();

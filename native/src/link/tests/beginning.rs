@@ -1,4 +1,4 @@
-//! Who does not get in, and what both sides say about it.
+//! Rejected handshakes and the errors that both nodes report.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn said(outcome: Outcome) -> String {
 }
 
 #[test]
-fn two_keys_do_not_meet_and_both_sides_name_them() {
+fn key_mismatch_reports_fingerprints_on_both_nodes() {
     let folder = folder();
     let (ours, theirs) = (tls(folder.path(), 1), tls(folder.path(), 2));
     let fingerprint = |choice: &TransportChoice| match choice {
@@ -21,12 +21,12 @@ fn two_keys_do_not_meet_and_both_sides_name_them() {
         "{caller}"
     );
     assert!(caller.contains("copy the key file"), "{caller}");
-    assert!(host.contains("refuses our sync key"), "{host}");
+    assert!(host.contains("rejected the local sync key"), "{host}");
     assert!(host.contains(&fingerprint(&theirs)), "{host}");
 }
 
 #[test]
-fn one_in_clear_and_one_within_tls_do_not_meet_and_both_sides_say_so() {
+fn transport_mismatch_is_reported_on_both_nodes() {
     let folder = folder();
     let (plain, tls) = (TransportChoice::Plain, tls(folder.path(), 1));
     let (caller, host) = meet(&plain, &tls);
@@ -35,40 +35,43 @@ fn one_in_clear_and_one_within_tls_do_not_meet_and_both_sides_say_so() {
     };
     assert_eq!(refuse.code, RefuseCode::Transport);
     for text in [said(caller), said(host)] {
-        assert!(text.contains("plain TCP and the other to TLS"), "{text}");
+        assert!(
+            text.contains("uses TLS but its peer uses plain TCP"),
+            "{text}"
+        );
     }
     let (caller, host) = meet(&tls, &plain);
-    // Nobody knows who answers in clear: what the caller says are its own words.
-    for (text, theirs) in [
-        (said(caller), "TLS (here)"),
-        (said(host), "plain TCP (here)"),
+    // A plaintext reply is unauthenticated, so the client reports its own message.
+    for (text, local, peer) in [
+        (said(caller), "TLS", "plain TCP"),
+        (said(host), "plain TCP", "TLS"),
     ] {
-        assert!(text.contains("one side of the link is set to"), "{text}");
+        assert!(text.contains(&format!("this node uses {local}")), "{text}");
         assert!(
-            text.contains(&format!("and the other to {theirs}")),
+            text.contains(&format!("but its peer uses {peer}")),
             "{text}"
         );
     }
 }
 
 #[test]
-fn a_key_that_cannot_be_used_is_told_when_it_is_needed() {
+fn missing_key_is_reported_during_handshake() {
     let folder = folder();
     let missing = TransportChoice::Tls {
         key: PathBuf::from("/nonexistent/sync.key"),
     };
     let (caller, host) = meet(&tls(folder.path(), 1), &missing);
     assert!(said(host).contains("/nonexistent/sync.key"));
-    assert!(said(caller).contains("hung up while TLS began"));
+    assert!(said(caller).contains("disconnected during the TLS handshake"));
 }
 
-/// Says `words`, and returns what it hears until the end.
+/// Sends `bytes` to a server. Returns the server's error and its complete reply.
 fn say(choice: &TransportChoice, words: &[u8], patience: Duration) -> (LinkError, Vec<u8>) {
     let (mut ours, theirs) = sockets();
     thread::scope(|scope| {
         let answer =
             scope.spawn(|| opening::answer(theirs, choice, Instant::now() + patience).map(|_| ()));
-        // It may have hung up by now.
+        // The server may already have closed the connection.
         let _ = ours.write_all(words);
         let _ = ours.shutdown(Shutdown::Write);
         let mut heard = Vec::new();
@@ -79,14 +82,14 @@ fn say(choice: &TransportChoice, words: &[u8], patience: Duration) -> (LinkError
 }
 
 #[test]
-fn another_version_is_told_ours_and_we_name_both() {
+fn version_mismatch_is_refused_with_local_version() {
     let folder = folder();
     let mut hello = Vec::new();
     let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
     direction
         .encoder(&mut outgoing)
         .control(ControlKind::Hello, 1, 1, b"{}");
-    outgoing.write_to(&mut hello, &[]).expect("memory");
+    outgoing.write_to(&mut hello, &[]).expect("in-memory I/O");
     for version in [2u16, 3, limits::PROTOCOL_VERSION + 1] {
         hello[4..6].copy_from_slice(&version.to_le_bytes());
         for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
@@ -96,8 +99,8 @@ fn another_version_is_told_ours_and_we_name_both() {
             assert_eq!(&heard[..4], b"KMRI");
             assert_eq!(heard[4..6], limits::PROTOCOL_VERSION.to_le_bytes());
             let mut reader = FrameReader::new();
-            reader.fill(&mut &heard[..]).expect("memory");
-            let frame = reader.next().expect("good").expect("whole");
+            reader.fill(&mut &heard[..]).expect("in-memory I/O");
+            let frame = reader.next().expect("valid frame").expect("complete frame");
             let refuse = Refuse::from_payload(frame.payload).expect("a refusal");
             assert_eq!(refuse.code, RefuseCode::Protocol);
             assert!(refuse.message.contains("install the same Kemari"));
@@ -106,14 +109,14 @@ fn another_version_is_told_ours_and_we_name_both() {
 }
 
 #[test]
-fn a_secondary_of_another_version_is_named_by_its_number() {
+fn client_reports_server_version_on_mismatch() {
     let (ours, mut theirs) = sockets();
     let mut refuse = Vec::new();
     let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
     direction
         .encoder(&mut outgoing)
         .control(ControlKind::Refuse, 0, 0, b"another format");
-    outgoing.write_to(&mut refuse, &[]).expect("memory");
+    outgoing.write_to(&mut refuse, &[]).expect("in-memory I/O");
     refuse[4..6].copy_from_slice(&99u16.to_le_bytes());
     theirs.write_all(&refuse).expect("write");
     let folder = folder();
@@ -124,16 +127,18 @@ fn a_secondary_of_another_version_is_named_by_its_number() {
         theirs.write_all(&refuse).expect("write");
         let outcome = opening::call(socket, &choice, Instant::now() + PATIENCE);
         let text = said(outcome);
-        assert!(text.contains("the peer speaks version 99"), "{text}");
+        assert!(text.contains("the peer uses protocol version 99"), "{text}");
     }
 }
 
 #[test]
-fn strangers_are_named_by_what_they_begin_with() {
+fn unknown_protocol_is_reported_by_first_byte() {
     let folder = folder();
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
         let (error, heard) = say(&choice, b"GET / HTTP/1.1\r\n\r\n", PATIENCE);
-        assert!(crate::report::chain(&error).contains("no Kemari: it begins with the byte 0x47"));
+        assert!(
+            crate::report::chain(&error).contains("not a Kemari engine: its first byte is 0x47")
+        );
         assert!(heard.is_empty());
         let (error, _) = say(&choice, b"", PATIENCE);
         assert!(matches!(error, LinkError::Closed));
@@ -147,7 +152,7 @@ fn strangers_are_named_by_what_they_begin_with() {
 }
 
 #[test]
-fn one_that_takes_its_time_is_given_up_however_it_dawdles() {
+fn slow_client_cannot_extend_handshake_deadline() {
     let folder = folder();
     for (choice, word) in [
         (TransportChoice::Plain, b'K'),
@@ -158,7 +163,7 @@ fn one_that_takes_its_time_is_given_up_however_it_dawdles() {
         let deadline = Instant::now() + Duration::from_millis(300);
         let error = thread::scope(|scope| {
             let answer = scope.spawn(|| opening::answer(theirs, &choice, deadline).map(|_| ()));
-            // A byte now and then, each of which proves that somebody is there.
+            // Trickle bytes so that no single read times out.
             while !answer.is_finished() {
                 let _ = ours.write_all(&[word]);
                 thread::sleep(Duration::from_millis(20));

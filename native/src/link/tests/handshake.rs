@@ -1,4 +1,4 @@
-//! What is said before and within TLS while a connection begins, and by whom it is believed.
+//! Handshake messages in plaintext and over TLS, and which of them a node trusts.
 
 use std::net::Shutdown;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,20 +10,22 @@ use crate::link::listener::introduce;
 use crate::link::secure;
 use crate::wire::{Fingerprint, Hello, HelloRole, Welcome};
 
-/// A frame before there is a session, of this version.
+/// Encodes a frame with the given protocol version and no session ID.
 fn frame(kind: ControlKind, payload: &[u8], version: u16) -> Vec<u8> {
     let (mut bytes, mut direction, mut outgoing) = (Vec::new(), Direction::new(), Outgoing::new());
     direction
         .encoder(&mut outgoing)
         .control(kind, 0, 0, payload);
-    outgoing.write_to(&mut bytes, &[]).expect("memory");
+    outgoing.write_to(&mut bytes, &[]).expect("in-memory I/O");
     bytes[4..6].copy_from_slice(&version.to_le_bytes());
     bytes
 }
 
 fn refusal(code: RefuseCode, message: &str) -> Vec<u8> {
     let message = message.to_owned();
-    let payload = (Refuse { code, message }).to_payload().expect("short");
+    let payload = (Refuse { code, message })
+        .to_payload()
+        .expect("within the size limit");
     frame(ControlKind::Refuse, &payload, limits::PROTOCOL_VERSION)
 }
 
@@ -32,20 +34,20 @@ fn deadline() -> Instant {
 }
 
 #[test]
-fn of_a_refusal_in_clear_only_the_code_is_passed_on() {
+fn plaintext_refusal_reports_only_its_code() {
     let folder = folder();
     for (code, told) in [
         (
             RefuseCode::Transport,
-            "set to plain TCP and the other to TLS (here)",
+            "this node uses TLS but its peer uses plain TCP",
         ),
         (
             RefuseCode::Protocol,
-            "speaks without TLS and refuses us (Protocol)",
+            "refused the handshake without TLS (Protocol)",
         ),
         (
             RefuseCode::Other,
-            "speaks without TLS and refuses us (Other)",
+            "refused the handshake without TLS (Other)",
         ),
     ] {
         let (ours, mut theirs) = sockets();
@@ -58,9 +60,9 @@ fn of_a_refusal_in_clear_only_the_code_is_passed_on() {
 }
 
 #[test]
-fn the_words_of_a_refusal_are_bounded_whoever_says_them() {
+fn refusal_message_is_truncated_on_send_and_receive() {
     let long = "x".repeat(60_000);
-    // As somebody would write it who does not keep to that.
+    // Build the JSON directly to simulate a peer that ignores the length limit.
     let payload = format!(r#"{{"code":"busy","message":"{long}"}}"#);
     let words = frame(
         ControlKind::Refuse,
@@ -79,24 +81,24 @@ fn the_words_of_a_refusal_are_bounded_whoever_says_them() {
     assert!(refuse.to_payload().expect("shortened").len() < 2 * limits::WORDS_MAX);
 }
 
-/// Sends `bytes` within TLS.
+/// Sends `bytes` over TLS.
 fn say_within(stream: &mut secure::SecureStream, bytes: &[u8]) {
     stream.write_all(bytes).expect("write");
     stream.flush().expect("flush");
 }
 
-/// The version of the next frame within TLS, and the refusal in it.
+/// Reads a `Refuse` frame over TLS. Returns its protocol version and payload.
 fn hear_within(stream: &mut secure::SecureStream) -> (u16, Refuse) {
     let mut bytes = Vec::new();
     loop {
         let mut room = vec![0; limits::READ_MIN_BYTES];
         match stream.read(&mut room) {
-            Ok(0) => panic!("nothing was said"),
+            Ok(0) => panic!("connection closed before a refusal arrived"),
             Ok(read) => bytes.extend_from_slice(&room[..read]),
             Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),
         }
         let mut reader = FrameReader::new();
-        reader.fill(&mut &bytes[..]).expect("memory");
+        reader.fill(&mut &bytes[..]).expect("in-memory I/O");
         if let Some(frame) = reader.next().expect("a good frame") {
             assert_eq!(frame.header.kind, FrameKind::Refuse);
             let refuse = Refuse::from_payload(frame.payload).expect("a refusal");
@@ -106,7 +108,7 @@ fn hear_within(stream: &mut secure::SecureStream) -> (u16, Refuse) {
 }
 
 #[test]
-fn a_caller_of_another_version_within_tls_is_told_ours_and_we_name_both() {
+fn version_mismatch_over_tls_is_refused_with_local_version() {
     let folder = folder();
     let choice = tls(folder.path(), 1);
     let key = Key::read(&key_file(folder.path(), 1)).expect("key");
@@ -121,7 +123,7 @@ fn a_caller_of_another_version_within_tls_is_told_ours_and_we_name_both() {
             assert_eq!(refuse.code, RefuseCode::Protocol);
             assert!(refuse.message.contains("install the same Kemari"));
             drop(stream);
-            // Whoever refuses waits until its caller hangs up.
+            // After a refusal, the server waits for the client to disconnect.
             ours.shutdown(Shutdown::Both).expect("hung up");
             answer.join().expect("thread").expect_err("refused")
         });
@@ -131,7 +133,7 @@ fn a_caller_of_another_version_within_tls_is_told_ours_and_we_name_both() {
 }
 
 #[test]
-fn a_secondary_of_another_version_within_tls_is_named_by_its_number() {
+fn client_reports_server_version_on_mismatch_over_tls() {
     let folder = folder();
     let choice = tls(folder.path(), 1);
     let key = Key::read(&key_file(folder.path(), 1)).expect("key");
@@ -146,11 +148,11 @@ fn a_secondary_of_another_version_within_tls_is_named_by_its_number() {
         call.join().expect("thread")
     });
     let text = crate::report::chain(&outcome.expect_err("refused"));
-    assert!(text.contains("the peer speaks version 99"), "{text}");
+    assert!(text.contains("the peer uses protocol version 99"), "{text}");
 }
 
-/// Carries what `from` says to `to`; true if that was cut before a `K` on the way, and `to` had nothing else to read then.
-/// When it is `over`, nobody reads any more.
+/// Relays data from `from` to `to` and splits it before a `K` byte. Returns true if `reader` drained its socket at a split,
+/// so that its next read started with `K`. `over` signals that the reader has stopped.
 fn carry(from: &mut TcpStream, to: &mut TcpStream, reader: &TcpStream, over: &AtomicBool) -> bool {
     let (mut bytes, mut is_cut) = (vec![0; 1 << 16], false);
     while let Ok(read @ 1..) = from.read(&mut bytes) {
@@ -174,11 +176,11 @@ fn carry(from: &mut TcpStream, to: &mut TcpStream, reader: &TcpStream, over: &At
 }
 
 #[test]
-fn a_handshake_that_arrives_in_pieces_is_not_taken_for_clear_text() {
+fn fragmented_tls_handshake_is_not_mistaken_for_plaintext() {
     let folder = folder();
     let choice = tls(folder.path(), 1);
     let mut cut = 0;
-    // A flight is some hundred bytes of chance.
+    // A TLS flight has a few hundred random bytes, so not every one contains a `K`.
     while cut < 5 {
         let (ours, mut near) = sockets();
         let (mut far, theirs) = sockets();
@@ -192,8 +194,15 @@ fn a_handshake_that_arrives_in_pieces_is_not_taken_for_clear_text() {
                 carry(&mut back.0, near, &reader, over)
             });
             let answer = scope.spawn(|| opening::answer(theirs, &choice, deadline()));
-            let caller = opening::call(ours, &choice, deadline()).expect("in pieces");
-            drop((caller, answer.join().expect("thread").expect("in pieces")));
+            let caller =
+                opening::call(ours, &choice, deadline()).expect("fragmented handshake succeeds");
+            drop((
+                caller,
+                answer
+                    .join()
+                    .expect("thread")
+                    .expect("fragmented handshake succeeds"),
+            ));
             over.store(true, Ordering::Relaxed);
             cut += usize::from(carried.join().expect("thread"));
         });
@@ -201,15 +210,15 @@ fn a_handshake_that_arrives_in_pieces_is_not_taken_for_clear_text() {
 }
 
 #[test]
-fn one_that_is_sent_away_is_not_listened_to_for_long() {
+fn server_drains_limited_data_from_refused_client() {
     let (mut ours, theirs) = sockets();
     let answer =
         thread::spawn(move || opening::answer(theirs, &TransportChoice::Plain, deadline()));
-    // TLS where plain is spoken, and then as much as it takes.
+    // Send TLS bytes to a plaintext server until it closes the connection.
     let mut said = 0;
     while ours.write_all(&[0x16; 4096]).is_ok() {
         said += 4096;
-        assert!(said < 1 << 30, "it is read without an end");
+        assert!(said < 1 << 30, "server never stopped reading");
     }
     assert!(said > FORGOTTEN_MAX_BYTES);
     let error = answer.join().expect("thread").expect_err("refused");
@@ -217,7 +226,7 @@ fn one_that_is_sent_away_is_not_listened_to_for_long() {
 }
 
 #[test]
-fn neither_end_waits_to_fill_a_segment() {
+fn both_ends_set_tcp_nodelay() {
     let folder = folder();
     let uuid = uuid::Uuid::nil();
     let hello = Hello {
@@ -250,8 +259,10 @@ fn neither_end_waits_to_fill_a_segment() {
         let (ours, theirs) = thread::scope(|scope| {
             let answer = scope.spawn(|| {
                 let socket = listener.accept().expect("accept").0;
-                let caller = introduce(socket, &choice).expect("a greeting");
-                caller.welcome(&welcome, Instant::now()).expect("there")
+                let caller = introduce(socket, &choice).expect("receive Hello");
+                caller
+                    .welcome(&welcome, Instant::now())
+                    .expect("send Welcome")
             });
             let caller = dial(&way, &hello).expect("a welcome").0;
             (caller, answer.join().expect("thread"))

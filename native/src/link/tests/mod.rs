@@ -1,4 +1,4 @@
-//! Connections over the loopback: how they begin, how they are refused, and that nothing stays within.
+//! Link tests over loopback: handshakes, refusals and buffering.
 
 mod beginning;
 mod handshake;
@@ -20,7 +20,7 @@ use super::*;
 use crate::spec::TransportChoice;
 use crate::wire::{FrameKind, RefuseCode, limits};
 
-/// Generous: the machine is shared.
+/// Long enough for a heavily loaded host.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 fn tls(folder: &Path, seed: u8) -> TransportChoice {
@@ -41,7 +41,7 @@ fn sockets() -> (TcpStream, TcpStream) {
 
 type Outcome = Result<Opened<Channel>, LinkError>;
 
-/// Both sides of a beginning.
+/// Runs both sides of a handshake.
 fn meet(caller: &TransportChoice, host: &TransportChoice) -> (Outcome, Outcome) {
     let (ours, theirs) = sockets();
     meet_over(ours, theirs, caller, host)
@@ -62,7 +62,7 @@ fn meet_over(
 }
 
 fn link(opened: Outcome) -> Link<Channel> {
-    let opened = opened.expect("a beginning");
+    let opened = opened.expect("handshake succeeds");
     opened.channel.establish().expect("established");
     Link::new(opened, Instant::now())
 }
@@ -87,19 +87,19 @@ fn ready_within(link: &Link<Channel>, patience: Duration) -> bool {
     poll(&mut polled, Some(&timeout)).expect("poll") > 0
 }
 
-/// The payload of the next frame, which must come.
+/// Waits for the next frame and returns its payload.
 fn next_payload(link: &mut Link<Channel>) -> Vec<u8> {
     loop {
         if let Some(frame) = link.reader.next().expect("a good frame") {
             return frame.payload.to_vec();
         }
-        assert!(ready(link), "what was sent stays somewhere");
+        assert!(ready(link), "timed out waiting for a frame");
         link.fill().expect("an open connection");
     }
 }
 
 #[test]
-fn frames_travel_both_ways_in_clear_and_within_tls() {
+fn exchanges_frames_over_tcp_and_tls() {
     let folder = folder();
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
         let (mut caller, mut host) = links(&choice);
@@ -121,7 +121,7 @@ fn frames_travel_both_ways_in_clear_and_within_tls() {
 const CROWD: usize = 4000;
 
 #[test]
-fn both_directions_full_at_once_come_to_an_end_and_nothing_stays_within() {
+fn backpressure_in_both_directions_does_not_deadlock() {
     let folder = folder();
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
         let (mut caller, mut host) = links(&choice);
@@ -132,13 +132,13 @@ fn both_directions_full_at_once_come_to_an_end_and_nothing_stays_within() {
                     .control(ControlKind::Input, 1, 1, &[7; 12 << 10]);
             }
         }
-        // Nobody reads before the sockets are full.
+        // Fill both sockets before reading.
         while caller.flush(&[]).expect("flush") == Progress::Done {}
         while host.flush(&[]).expect("flush") == Progress::Done {}
         assert!(caller.wants_write() && host.wants_write());
         assert!(
             caller.outgoing.pending_bytes() > 1 << 20,
-            "it is taken without an end"
+            "transport applied no backpressure"
         );
         while received.iter().sum::<usize>() < 2 * CROWD {
             for (side, received) in [&mut caller, &mut host].into_iter().zip(&mut received) {
@@ -160,7 +160,7 @@ fn both_directions_full_at_once_come_to_an_end_and_nothing_stays_within() {
     }
 }
 
-/// Sends until the last record of a frame waits here, with nothing behind it; how many frames that took.
+/// Sends frames until the send queue is empty but TLS still buffers the last record. Returns the frame count.
 fn fill_up(link: &mut Link<Channel>) -> usize {
     for frames in 1..100_000 {
         link.encoder()
@@ -169,10 +169,10 @@ fn fill_up(link: &mut Link<Channel>) -> usize {
             return frames;
         }
     }
-    panic!("it is never full");
+    panic!("socket never filled up");
 }
 
-/// Takes the frames that have arrived; how many there were.
+/// Consumes the buffered frames and returns their count.
 fn take_all(link: &mut Link<Channel>) -> usize {
     let mut frames = 0;
     while link.reader.next().expect("a good frame").is_some() {
@@ -182,12 +182,12 @@ fn take_all(link: &mut Link<Channel>) -> usize {
 }
 
 #[test]
-fn what_was_not_there_when_a_link_was_given_up_does_not_get_there_after_that() {
+fn dropping_link_does_not_deliver_buffered_data() {
     let folder = folder();
     let (mut caller, mut host) = links(&tls(folder.path(), 1));
     let sent = fill_up(&mut caller);
     assert!(caller.sent_at_most() < caller.outgoing.bytes_written());
-    // There is room again, which nobody has noticed when the link is given up.
+    // Make the socket writable again, then drop the link without flushing it.
     let mut frames = 0;
     while !ready_within(&caller, Duration::from_millis(10)) {
         host.fill().expect("open");
@@ -201,13 +201,13 @@ fn what_was_not_there_when_a_link_was_given_up_does_not_get_there_after_that() {
 }
 
 #[test]
-fn what_waits_encrypted_is_not_said_to_be_there() {
+fn buffered_ciphertext_does_not_count_as_sent() {
     let folder = folder();
     let (mut caller, mut host) = links(&tls(folder.path(), 1));
     let sent = fill_up(&mut caller);
     let end = caller.outgoing.bytes_written();
     assert_eq!(caller.sent_at_most(), end - 1);
-    // The peer cannot have the last frame, whatever it reads.
+    // The peer cannot receive the last frame, however much it reads.
     let mut frames = 0;
     while host.fill().expect("open") {
         frames += take_all(&mut host);
@@ -215,10 +215,10 @@ fn what_waits_encrypted_is_not_said_to_be_there() {
     assert!(frames < sent, "{frames} of {sent} frames have arrived");
     let mut last = Progress::Pending;
     while last == Progress::Pending {
-        // What was still on its way when the host found nothing may fill its buffer: there is room when it reads on.
+        // Data that was still in flight may have refilled the server's buffer, so keep reading.
         let until = Instant::now() + Duration::from_secs(60);
         while !ready_within(&caller, Duration::from_millis(10)) {
-            assert!(Instant::now() < until, "never room");
+            assert!(Instant::now() < until, "socket never became writable");
             host.fill().expect("open");
             while host.reader.next().expect("a good frame").is_some() {}
         }
@@ -228,7 +228,7 @@ fn what_waits_encrypted_is_not_said_to_be_there() {
 }
 
 #[test]
-fn a_goodbye_and_a_torn_connection_end_a_link_alike() {
+fn clean_and_abrupt_close_both_report_closed() {
     let folder = folder();
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
         let (mut caller, host) = links(&choice);
@@ -244,7 +244,7 @@ fn a_goodbye_and_a_torn_connection_end_a_link_alike() {
 }
 
 #[test]
-fn a_silent_link_beats_and_a_busy_one_does_not() {
+fn sends_heartbeats_only_when_idle_and_times_out_peer() {
     let (mut caller, mut host) = links(&TransportChoice::Plain);
     let start = Instant::now();
     let every = crate::limits::SIGN_OF_LIFE_EVERY;
@@ -252,7 +252,11 @@ fn a_silent_link_beats_and_a_busy_one_does_not() {
     let kind_of = |link: &mut Link<Channel>| {
         assert!(ready(link));
         link.fill().expect("open");
-        let frame = link.reader.next().expect("good").expect("whole");
+        let frame = link
+            .reader
+            .next()
+            .expect("valid frame")
+            .expect("complete frame");
         frame.header.kind
     };
     assert_eq!(kind_of(&mut host), FrameKind::Heartbeat);
@@ -263,14 +267,14 @@ fn a_silent_link_beats_and_a_busy_one_does_not() {
     assert_eq!(
         caller.outgoing.bytes_written(),
         written,
-        "it has just spoken"
+        "no heartbeat is due directly after a send"
     );
-    // The other side says nothing at all.
+    // The peer sends nothing.
     let silence = crate::limits::PEER_SILENCE;
     let mut now = start + every * 3 / 2;
     let error = loop {
         now += every;
-        assert!(now < start + 2 * silence, "it is never given up");
+        assert!(now < start + 2 * silence, "link never timed out");
         if let Err(error) = caller.keep_alive(now) {
             break error;
         }
@@ -278,19 +282,19 @@ fn a_silent_link_beats_and_a_busy_one_does_not() {
     assert!(now >= start + silence);
     let text = error.to_string();
     assert!(
-        text.contains("the peer has not said anything for 3"),
+        text.contains("the peer has not sent any data for 3"),
         "{text}"
     );
 }
 
 #[test]
-fn a_read_that_would_block_says_so() {
+fn empty_tls_read_returns_would_block() {
     let folder = folder();
     let (mut caller, _called) = links(&tls(folder.path(), 1));
     let mut bytes = vec![0; limits::READ_MIN_BYTES];
     let error = caller
         .transport
         .read(&mut bytes)
-        .expect_err("nothing there");
+        .expect_err("no data is available");
     assert_eq!(error.kind(), ErrorKind::WouldBlock);
 }

@@ -1,8 +1,8 @@
-//! What was recorded of one connection, or changed on its way, fits no other.
+//! Replayed and modified traffic is rejected.
 
 use super::*;
 
-/// Carries bytes between two sockets until either ends, and keeps those of the caller.
+/// Runs a session through a relay and returns the bytes that the client sent.
 fn record(choice: &TransportChoice) -> Vec<u8> {
     let (ours, near) = sockets();
     let (far, theirs) = sockets();
@@ -39,14 +39,14 @@ fn record(choice: &TransportChoice) -> Vec<u8> {
     }
     drop((caller, host));
     for thread in [there, back] {
-        thread.join().expect("carried");
+        thread.join().expect("relay thread");
     }
     let recorded = recorded.lock().expect("record");
     recorded.clone()
 }
 
 #[test]
-fn a_recorded_session_is_worth_nothing_in_another() {
+fn rejects_replayed_client_session() {
     let folder = folder();
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
         let recorded = record(&choice);
@@ -63,7 +63,7 @@ fn a_recorded_session_is_worth_nothing_in_another() {
             answer.join().expect("thread")
         });
         match choice {
-            // The call is as good as any; what follows was meant for another challenge.
+            // The replayed `Call` is valid, but later frames belong to the old challenge.
             TransportChoice::Plain => assert!(
                 matches!(
                     outcome,
@@ -74,7 +74,7 @@ fn a_recorded_session_is_worth_nothing_in_another() {
                 ),
                 "{outcome:?}"
             ),
-            // The proof was made for another handshake.
+            // The recorded TLS messages belong to another handshake.
             TransportChoice::Tls { .. } => {
                 assert!(matches!(outcome, Err(LinkError::Secure(_))), "{outcome:?}");
             }
@@ -83,19 +83,21 @@ fn a_recorded_session_is_worth_nothing_in_another() {
 }
 
 #[test]
-fn a_recorded_secondary_is_worth_nothing_to_another_call() {
-    // What a secondary said in one session: its challenge, and all that follows, in that session.
+fn rejects_replayed_server_frames() {
+    // Record a secondary's `Welcome` from one session.
     let (caller, host) = meet(&TransportChoice::Plain, &TransportChoice::Plain);
     drop(caller);
-    let mut direction = host.expect("a beginning").direction;
+    let mut direction = host.expect("handshake succeeds").direction;
     let (mut outgoing, mut recorded) = (Outgoing::new(), Vec::new());
     direction
         .encoder(&mut outgoing)
         .control(ControlKind::Welcome, 1, 1, b"recorded");
-    outgoing.write_to(&mut recorded, &[]).expect("memory");
+    outgoing
+        .write_to(&mut recorded, &[])
+        .expect("in-memory I/O");
     let (mut replayed, _) = meet(&TransportChoice::Plain, &TransportChoice::Plain);
-    let reader = &mut replayed.as_mut().expect("a beginning").reader;
-    reader.fill(&mut &recorded[..]).expect("memory");
+    let reader = &mut replayed.as_mut().expect("handshake succeeds").reader;
+    reader.fill(&mut &recorded[..]).expect("in-memory I/O");
     let error = reader.next().expect_err("another session");
     assert!(matches!(
         error,
@@ -107,10 +109,10 @@ fn a_recorded_secondary_is_worth_nothing_to_another_call() {
 }
 
 #[test]
-fn a_bit_that_was_changed_on_the_way_ends_a_secure_link() {
+fn forged_tls_record_closes_link() {
     let folder = folder();
     let (caller, mut host) = links(&tls(folder.path(), 1));
-    // As if somebody on the way had written it.
+    // Simulate a record injected on the network.
     let mut socket = caller.transport.socket().try_clone().expect("clone");
     let forged = [&[0x17, 3, 3, 0, 40][..], &[5; 40]].concat();
     socket.write_all(&forged).expect("write");

@@ -1,21 +1,21 @@
-//! One `Deltas` payload while it is put together.
+//! Builds a `Deltas` payload.
 
 use super::super::limits::{MAX_DELTAS_PAYLOAD, PAGE_BYTES, PATCH_MAX_BYTES};
 use super::super::patch::changes;
 use super::{Base, ENTRY_BYTES, PIECE_BYTES};
 
-/// How a page is best sent.
+/// How to send a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in super::super) enum Difference {
-    /// Not at all: the secondary has it.
+    /// The page is unchanged and need not be sent.
     None,
-    /// As the delta that was added.
+    /// A delta was added to the frame.
     Delta,
-    /// Whole: nearly all of it is new, or the frame is full.
+    /// Send the whole page: the patch is too large, or the frame is full.
     Whole,
 }
 
-/// One `Deltas` payload while it is put together. Its memory is taken once.
+/// A `Deltas` payload under construction. The buffer is allocated once.
 #[derive(Debug)]
 pub(in super::super) struct DeltaFrame {
     payload: Vec<u8>,
@@ -29,18 +29,18 @@ impl DeltaFrame {
         Self { payload, count: 0 }
     }
 
-    /// Starts over.
+    /// Empties the frame.
     pub(in super::super) fn restart(&mut self) {
         self.payload.truncate(4);
         self.count = 0;
     }
 
-    /// Bytes of the deltas in it.
+    /// Total size of the deltas, in bytes.
     pub(in super::super) fn bytes(&self) -> usize {
         self.payload.len() - 4
     }
 
-    /// Deltas in it.
+    /// Number of deltas.
     pub(in super::super) fn count(&self) -> u32 {
         self.count
     }
@@ -51,7 +51,7 @@ impl DeltaFrame {
         (self.count > 0).then_some(&self.payload[..])
     }
 
-    /// Adds what `bytes` differ in from `base`, if that is little.
+    /// Adds the delta from `base` to `bytes` if it is small enough.
     pub(in super::super) fn add(
         &mut self,
         page: u64,
@@ -82,7 +82,7 @@ impl DeltaFrame {
         Difference::Delta
     }
 
-    /// Appends the pieces of a patch; false if they are more than [`PATCH_MAX_BYTES`].
+    /// Appends the pieces of a patch. Returns false if they exceed [`PATCH_MAX_BYTES`].
     fn patch(&mut self, patch_at: usize, base: &[u8; PAGE_BYTES], new: &[u8; PAGE_BYTES]) -> bool {
         changes(base, new, |range| {
             let bytes = &new[range.clone()];
@@ -112,11 +112,11 @@ mod tests {
         }
     }
 
-    /// The page that a secondary with `before` gets.
+    /// Applies `payload` to `before`, as the secondary would.
     fn patched(payload: &[u8], before: &[u8; PAGE_BYTES]) -> [u8; PAGE_BYTES] {
-        let (mut deltas, count) = Deltas::decode(payload, 8).expect("its own");
+        let (mut deltas, count) = Deltas::decode(payload, 8).expect("encoder output is valid");
         assert_eq!(count, 1);
-        let delta = deltas.next().expect("one");
+        let delta = deltas.next().expect("at least one delta");
         assert_eq!((delta.page, delta.base_hash), (7, page_hash(before)));
         let mut page = *before;
         for (offset, bytes) in delta.pieces() {
@@ -126,13 +126,13 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever changed, the secondary gets exactly the new page, or it is sent whole.
+        /// A delta reproduces the new page exactly, or the encoder falls back to the whole page.
         #[test]
         fn a_patched_base_is_the_new_page(
             seed in any::<u8>(),
             writes in vec((0..PAGE_BYTES, 1..700usize, any::<u8>()), 0..12),
         ) {
-            let before: [u8; PAGE_BYTES] = std::array::from_fn(|at| u8::try_from(at % 251).expect("small") ^ seed);
+            let before: [u8; PAGE_BYTES] = std::array::from_fn(|at| u8::try_from(at % 251).expect("value fits the integer type") ^ seed);
             let mut after = before;
             for (at, length, value) in writes {
                 let end = (at + length).min(PAGE_BYTES);
@@ -145,13 +145,13 @@ mod tests {
                     prop_assert!(frame.payload().is_none());
                 }
                 Difference::Delta => {
-                    let payload = frame.payload().expect("one");
+                    let payload = frame.payload().expect("at least one delta");
                     prop_assert!(payload.len() <= 4 + ENTRY_BYTES + PATCH_MAX_BYTES);
                     prop_assert_eq!(patched(payload, &before), after);
                 }
                 Difference::Whole => {
                     let changed = before.iter().zip(&after).filter(|(a, b)| a != b).count();
-                    prop_assert!(changed * 14 > PATCH_MAX_BYTES, "{changed} bytes are little");
+                    prop_assert!(changed * 14 > PATCH_MAX_BYTES, "only {changed} bytes changed, expected a delta");
                     prop_assert!(frame.payload().is_none());
                 }
             }
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_frame_takes_no_more() {
+    fn full_frame_falls_back_to_whole_pages() {
         let (before, mut after) = ([0; PAGE_BYTES], [0; PAGE_BYTES]);
         after[..2000].fill(1);
         let mut frame = DeltaFrame::new();
@@ -167,9 +167,9 @@ mod tests {
             (0..9999).find(|&page| frame.add(page, base(&before), &after) != Difference::Delta);
         assert!(full > Some(100));
         assert_eq!(frame.add(9999, base(&before), &after), Difference::Whole);
-        let payload = frame.payload().expect("many");
+        let payload = frame.payload().expect("at least one delta");
         assert!(payload.len() <= MAX_DELTAS_PAYLOAD);
-        let (deltas, count) = Deltas::decode(payload, 9999).expect("its own");
+        let (deltas, count) = Deltas::decode(payload, 9999).expect("encoder output is valid");
         assert_eq!(deltas.count(), count as usize);
         frame.restart();
         assert_eq!(frame.add(7, base(&before), &after), Difference::Delta);

@@ -1,11 +1,11 @@
-//! The payload of `Deltas`: pages of the transaction as what has changed in them since the epoch before.
+//! The payload of `Deltas`: pages encoded as deltas against the previous epoch.
 //!
 //! ```text
 //! u32 count, count × { u64 page, u64 base_hash, u32 patch_bytes, patch }, pages ascending
 //! patch: { u16 offset, u16 length, length bytes } one or more times, ascending
 //! ```
-//! `base_hash` is the xxh3-64 of the whole page as the secondary has it. A secondary that has something else must not
-//! acknowledge the transaction: what the page would become is not the guest's.
+//! `base_hash` is the xxh3-64 of the page that the secondary should hold. On a mismatch, the secondary must not acknowledge
+//! the transaction, because the patch would corrupt the page.
 
 mod frame;
 
@@ -20,51 +20,51 @@ pub(super) use frame::{DeltaFrame, Difference};
 const ENTRY_BYTES: usize = 20;
 const PIECE_BYTES: usize = 4;
 
-/// The hash by which both sides know that they mean the same page.
+/// Hashes a page so that both nodes can verify a delta base.
 pub fn page_hash(page: &[u8; PAGE_BYTES]) -> u64 {
     xxh3_64(page)
 }
 
-/// What the secondary has of a page.
+/// The secondary's committed version of a page.
 #[derive(Debug, Clone, Copy)]
 pub struct Base<'a> {
-    /// Its contents.
+    /// Page contents.
     pub bytes: &'a [u8; PAGE_BYTES],
-    /// Their [`page_hash`].
+    /// The [`page_hash`] of `bytes`.
     pub hash: u64,
 }
 
-/// What is wrong with a list of deltas.
+/// An invalid `Deltas` payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum DeltasError {
-    /// A list of no deltas.
-    #[error("a list of deltas without a delta")]
+    /// The list is empty.
+    #[error("delta list is empty")]
     Empty,
-    /// The payload ends before the announced deltas do, or goes on after them.
-    #[error("deltas end within delta {index} of {count}, or bytes follow the last")]
+    /// The payload is truncated or has trailing bytes.
+    #[error("delta list is truncated or has trailing bytes at delta {index} of {count}")]
     Torn {
-        /// The delta, from 0.
+        /// Zero-based index of the delta.
         index: u32,
-        /// Deltas announced.
+        /// Declared number of deltas.
         count: u32,
     },
     /// A page beyond the end of the guest's RAM.
-    #[error("delta of page {page}, beyond the guest's {guest_pages} pages")]
+    #[error("delta for page {page} is outside guest RAM ({guest_pages} pages)")]
     BeyondGuest {
         /// The page.
         page: u64,
-        /// The guest's RAM, pages.
+        /// The guest's RAM, in pages.
         guest_pages: u64,
     },
-    /// Pages are not in ascending order, or one comes twice.
-    #[error("delta of page {page} after that of page {before}")]
+    /// A page is out of order or duplicated.
+    #[error("deltas are out of order: page {page} follows page {before}")]
     Order {
-        /// The page before it.
+        /// The preceding page.
         before: u64,
         /// The page.
         page: u64,
     },
-    /// A patch that changes nothing, or leaves its page, or goes back.
+    /// The patch is empty, exceeds the page, or has pieces out of order.
     #[error("the patch of page {page} is malformed")]
     Patch {
         /// The page.
@@ -72,18 +72,18 @@ pub enum DeltasError {
     },
 }
 
-/// One page's change.
+/// The delta of one page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Delta<'a> {
     /// Number of the page.
     pub page: u64,
-    /// Hash of what is changed.
+    /// Hash of the base page.
     pub base_hash: u64,
     patch: &'a [u8],
 }
 
 impl<'a> Delta<'a> {
-    /// Where in the page which bytes go.
+    /// Returns each piece of the patch as a page offset and the new bytes.
     pub fn pieces(&self) -> impl Iterator<Item = (usize, &'a [u8])> + use<'a> {
         let mut rest = Cursor::new(self.patch);
         std::iter::from_fn(move || piece(&mut rest))
@@ -126,10 +126,10 @@ pub struct Deltas<'a> {
 }
 
 impl<'a> Deltas<'a> {
-    /// Checks a payload against the size of the guest; returns the deltas and how many there are.
+    /// Validates a payload against the size of guest RAM. Returns the deltas and their count.
     ///
     /// # Errors
-    /// [`DeltasError`] if the list is not well-formed or leaves the guest's RAM.
+    /// [`DeltasError`] if the list is malformed or refers to a page outside guest RAM.
     pub fn decode(payload: &'a [u8], guest_pages: u64) -> Result<(Self, u32), DeltasError> {
         let mut rest = Cursor::new(payload);
         let count = rest.u32().filter(|&count| count > 0);
@@ -159,7 +159,7 @@ impl<'a> Deltas<'a> {
         }
     }
 
-    /// A payload that `decode` has accepted before, or none.
+    /// Wraps a payload that is empty or that `decode` has already validated.
     pub(super) fn of_checked(payload: &'a [u8]) -> Self {
         let mut rest = Cursor::new(payload);
         let _count = rest.u32();
@@ -183,7 +183,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_list_of_random_bytes_panics(payload in vec(any::<u8>(), 0..200), count in 0..3u8) {
+        fn random_input_does_not_panic(payload in vec(any::<u8>(), 0..200), count in 0..3u8) {
             let mut structured = vec![count, 0, 0, 0];
             structured.extend(&payload);
             for bytes in [payload, structured] {
@@ -197,13 +197,13 @@ mod tests {
     }
 
     fn list(page: u64, patch: &[u8]) -> Vec<u8> {
-        let length = u32::try_from(patch.len()).expect("short");
+        let length = u32::try_from(patch.len()).expect("within the size limit");
         let head = [&1u32.to_le_bytes()[..], &page.to_le_bytes(), &[0; 8]].concat();
         [&head[..], &length.to_le_bytes(), patch].concat()
     }
 
     #[test]
-    fn a_patch_may_not_leave_its_page_nor_a_delta_the_guest() {
+    fn rejects_malformed_and_out_of_bounds_deltas() {
         let decode = |payload: &[u8]| Deltas::decode(payload, 5).map(|(_, count)| count);
         assert_eq!(decode(&list(4, &[0, 0, 1, 0, 9])), Ok(1));
         assert_eq!(

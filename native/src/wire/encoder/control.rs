@@ -1,8 +1,8 @@
-//! Frames that stand alone.
+//! Control frame kinds.
 
 use super::super::frame::FrameKind;
 
-/// Frames that stand alone and need nothing proven first.
+/// Frames outside a transaction that, unlike `Ack`, need no proof token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ControlKind {
     /// See [`FrameKind::Hello`].

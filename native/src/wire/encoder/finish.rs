@@ -1,4 +1,4 @@
-//! The ends of frames: header, checksums, tally.
+//! Finalizes frames: compression, header, checksums and transaction totals.
 
 use std::mem;
 use std::ops::Range;
@@ -21,7 +21,7 @@ impl Encoder<'_> {
         at
     }
 
-    /// The changes of pages, all in one frame behind the whole pages.
+    /// Emits all page deltas in one frame, after the whole pages.
     pub(super) fn finish_deltas(&mut self, place: Place) {
         let count = u64::from(self.direction.deltas.count());
         let header_at = self.reserve_header();
@@ -42,7 +42,7 @@ impl Encoder<'_> {
         self.direction.tally.packets += u64::from(count);
     }
 
-    /// A frame of the transaction with a small payload.
+    /// Emits a small frame and counts it in the transaction totals.
     pub(super) fn counted(&mut self, kind: FrameKind, place: Place, payload: &[u8]) {
         let checksum = self.whole(kind, place, payload);
         self.direction.tally.add_frame(kind, checksum);
@@ -56,8 +56,8 @@ impl Encoder<'_> {
         checksum
     }
 
-    /// Ends a frame of which there may be much. Its payload is what follows the header in the head, and then `ranges` of the
-    /// body, which stay there unless the payload is packed.
+    /// Finalizes a bulk frame. The payload consists of the bytes after the header in the head buffer, followed by `ranges`
+    /// of `body`. The frame refers to those ranges in place unless the payload is compressed.
     pub(super) fn finish_bulk(
         &mut self,
         kind: FrameKind,
@@ -88,7 +88,7 @@ impl Encoder<'_> {
         }
     }
 
-    /// Replaces the payload by the packed one, if that is wanted and worth it; returns its checksum.
+    /// Compresses the payload if compression is enabled and saves enough. Returns the codec and the new checksum.
     fn pack(
         &mut self,
         payload_at: usize,
@@ -126,7 +126,7 @@ impl Encoder<'_> {
     ) {
         assert!(
             payload_bytes <= MAX_PAYLOAD,
-            "{kind:?} payload of {payload_bytes} bytes"
+            "{kind:?} payload is too large: {payload_bytes} bytes"
         );
         let header = Header {
             kind,

@@ -1,4 +1,4 @@
-//! Makes frames. The only way to make one, so that order, counts and digest are right by construction.
+//! The frame encoder. It builds every frame, so order, counts and digest are correct by construction.
 
 mod control;
 mod finish;
@@ -25,19 +25,19 @@ use crate::disk::{Marked, Writes};
 
 pub use control::ControlKind;
 
-/// A run in the table of a frame of pages.
+/// Size of one run in the table of a page frame.
 const RUN_BYTES: usize = 16;
-/// What a transaction begins with, and heartbeats.
+/// Space reserved for `Begin` and heartbeats.
 const SMALL_FRAMES_BYTES: usize = 16 * HEADER_BYTES;
 
-/// Pages that were captured: they follow each other both in the guest's RAM and in the body.
+/// Captured pages that are contiguous both in guest RAM and in the body buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CapturedRun {
     /// Number of the first page (offset in the RAM file / 4096).
     pub first_page: u64,
     /// Number of pages.
     pub pages: u32,
-    /// Where the first page is in the body, bytes.
+    /// Byte offset of the first page in the body buffer.
     pub body_offset: usize,
 }
 
@@ -47,8 +47,7 @@ struct Place {
     epoch: u64,
 }
 
-/// The sending side of one direction of one connection: numbers its frames and counts its transaction.
-/// A new connection needs a new one.
+/// The send state of one connection: frame sequence numbers and transaction totals. Each connection needs a new one.
 #[derive(Debug)]
 pub struct Direction {
     session: u64,
@@ -59,7 +58,7 @@ pub struct Direction {
     deltas: DeltaFrame,
     packer: Packer,
     unpacker: Unpacker,
-    /// Bytes of page frames before they were packed.
+    /// Size of all page frames before compression, in bytes.
     plain_page_bytes: u64,
 }
 
@@ -70,7 +69,7 @@ impl Default for Direction {
 }
 
 impl Direction {
-    /// A new connection: the first frame has number 0.
+    /// Creates the state for a new connection. The first sequence number is 0.
     pub fn new() -> Self {
         Self {
             session: NO_SESSION,
@@ -85,12 +84,12 @@ impl Direction {
         }
     }
 
-    /// From here on every frame bears this session.
+    /// Sets the session ID for all subsequent frames.
     pub fn join(&mut self, session: u64) {
         self.session = session;
     }
 
-    /// Adds frames to `outgoing`.
+    /// Returns an encoder that appends frames to `outgoing`.
     pub fn encoder<'a>(&'a mut self, outgoing: &'a mut Outgoing) -> Encoder<'a> {
         Encoder {
             direction: self,
@@ -102,28 +101,27 @@ impl Direction {
 /// Adds whole frames to an [`Outgoing`].
 ///
 /// # Panics
-/// Its methods panic when frames are asked for in an order that the protocol does not have, or beyond its bounds:
-/// both are mistakes of the program.
+/// The methods panic if the caller violates the protocol's frame order or size limits. Both are programming errors.
 #[derive(Debug)]
 pub struct Encoder<'a> {
     direction: &'a mut Direction,
     outgoing: &'a mut Outgoing,
 }
 
-#[expect(clippy::missing_panics_doc, reason = "said once, at the type")]
+#[expect(clippy::missing_panics_doc, reason = "documented on the type")]
 impl Encoder<'_> {
-    /// A small frame that stands alone. `payload` is at most [`MAX_HELLO`] bytes.
+    /// Encodes a control frame. `payload` is at most [`MAX_HELLO`] bytes.
     pub fn control(&mut self, kind: ControlKind, generation: u64, epoch: u64, payload: &[u8]) {
         assert!(
             payload.len() <= MAX_HELLO,
-            "{kind:?} payload of {} bytes",
+            "{kind:?} payload is too large: {} bytes",
             payload.len()
         );
         self.whole(kind.frame_kind(), Place { generation, epoch }, payload);
     }
 
-    /// Pages of a baseline, outside of any transaction; split into as many frames as it takes. Returns what they come to
-    /// before they are packed, bytes.
+    /// Encodes initial sync pages, outside any transaction, in as many frames as needed. Returns the encoded size in bytes
+    /// before compression.
     pub fn sync_pages(
         &mut self,
         generation: u64,
@@ -133,7 +131,7 @@ impl Encoder<'_> {
     ) -> u64 {
         assert!(
             self.direction.open.is_none(),
-            "baseline pages within a transaction"
+            "cannot send initial sync pages inside a transaction"
         );
         self.page_frames(
             FrameKind::SyncPages,
@@ -148,7 +146,7 @@ impl Encoder<'_> {
     pub fn begin(&mut self, generation: u64, epoch: u64, opening: &Opening) {
         assert!(
             self.direction.open.is_none(),
-            "a transaction within a transaction"
+            "a transaction is already open"
         );
         let place = Place { generation, epoch };
         self.direction.open = Some(place);
@@ -157,9 +155,9 @@ impl Encoder<'_> {
         self.counted(FrameKind::Begin, place, &opening.encode());
     }
 
-    /// Pages of the transaction; split into as many frames as it takes. Zero pages are sent as a flag, the bytes of the
-    /// others stay in `body`. `bases` says what the secondary has committed of a page: of such a page only the changes are
-    /// sent. A page is given once. Returns what they come to before they are packed, bytes.
+    /// Encodes pages of the transaction in as many frames as needed. Zero pages are sent as a flag. Other pages are
+    /// referenced in `body`. If `bases` returns the secondary's committed version of a page, the page may be sent as a
+    /// delta. Pass each page only once. Returns the encoded size in bytes before compression.
     pub fn pages<'b>(
         &mut self,
         body: &[u8],
@@ -170,12 +168,12 @@ impl Encoder<'_> {
         self.page_frames(FrameKind::Pages, place, body, runs, bases)
     }
 
-    /// Device state: the bytes of `body` in `range`, which is not empty; they stay there. If `base` says what the secondary
-    /// has committed, only the changes are sent, unless they are more than half of it.
+    /// Encodes the device state by reference to the nonempty `range` of `body`. If `base` gives the secondary's committed
+    /// state, sends a delta unless that exceeds half the state's size.
     pub fn device_state(&mut self, body: &[u8], range: Range<usize>, base: Option<DeviceBase<'_>>) {
         let place = self.place();
         self.finish_deltas(place);
-        assert!(!range.is_empty(), "no device state");
+        assert!(!range.is_empty(), "device state is empty");
         self.direction.tally.device_bytes += range.len() as u64;
         if let Some(base) = base {
             let header_at = self.reserve_header();
@@ -197,7 +195,7 @@ impl Encoder<'_> {
         }
     }
 
-    /// What the epoch has written to the guest's disks; split into as many frames as it takes.
+    /// Encodes the epoch's disk writes in as many frames as needed.
     pub fn disk_writes(&mut self, writes: &Writes) {
         let place = self.place();
         disk_writes::encode(writes, &mut Vec::new(), |payload| {
@@ -207,7 +205,7 @@ impl Encoder<'_> {
         });
     }
 
-    /// Where a copy of a disk may differ.
+    /// Encodes the dirty bitmap of a disk replica.
     pub fn disk_marks(&mut self, generation: u64, marked: &Marked) {
         let place = Place {
             generation,
@@ -217,7 +215,7 @@ impl Encoder<'_> {
         self.whole(FrameKind::DiskMarks, place, &payload);
     }
 
-    /// Contents of copies of disks, outside of any transaction; split into as many frames as it takes.
+    /// Encodes disk resync data, outside any transaction, in as many frames as needed.
     pub fn disk_copy(&mut self, generation: u64, contents: &Writes) {
         let place = Place {
             generation,
@@ -230,14 +228,14 @@ impl Encoder<'_> {
         });
     }
 
-    /// Packets that wait for this epoch's ack, at most [`MAX_PACKET`] bytes each; split into as many frames as it takes.
+    /// Encodes the epoch's buffered packets in as many frames as needed. Each is at most [`MAX_PACKET`] bytes.
     pub fn outputs<'p>(&mut self, packets: impl IntoIterator<Item = &'p [u8]>) {
         let place = self.place();
         let mut open: Option<(usize, u32)> = None;
         for packet in packets {
             assert!(
                 packet.len() <= MAX_PACKET,
-                "packet of {} bytes",
+                "packet is too large: {} bytes",
                 packet.len()
             );
             let (header_at, count) = match open.take() {
@@ -266,19 +264,19 @@ impl Encoder<'_> {
         }
     }
 
-    /// Completes the transaction: counts and digest.
+    /// Ends the transaction with a `Commit` frame that carries the counts and the digest.
     pub fn commit(&mut self) {
         let place = self.place();
         assert!(
             self.direction.tally.device_bytes > 0,
-            "a transaction without device state"
+            "cannot commit a transaction without device state"
         );
         let totals = self.direction.tally.totals();
         self.whole(FrameKind::Commit, place, &totals.encode());
         self.direction.open = None;
     }
 
-    /// Tells the primary that a whole epoch is here. Only a checked, complete transaction can be acknowledged.
+    /// Acknowledges an epoch to the primary. Only a complete, validated transaction can be acknowledged.
     pub fn ack(&mut self, acknowledgement: Acknowledgement) {
         let place = Place {
             generation: acknowledgement.generation(),
@@ -287,8 +285,8 @@ impl Encoder<'_> {
         self.whole(FrameKind::Ack, place, &[]);
     }
 
-    /// Takes all the memory that it takes to add `pages` pages, as they would be packed now, and a few small frames: none is
-    /// asked for then. Pages of which only the changes are sent are not meant.
+    /// Preallocates memory for `pages` whole pages with the current codec, plus a few small frames. Encoding those then
+    /// allocates nothing. This does not cover deltas.
     pub fn reserve_pages(&mut self, pages: usize) {
         let frames = pages / MAX_RAW_PAGES_PER_FRAME + pages / (MAX_RUNS_PER_FRAME - 1) + 2;
         let table = RUN_BYTES * (pages + frames) + frames * (HEADER_BYTES + 4);
@@ -298,7 +296,7 @@ impl Encoder<'_> {
         let frame = MAX_PAYLOAD.min(pages * PAGE_BYTES + table);
         direction.packer.reserve(frame);
         let packed = if direction.packer.wants(frame) {
-            // In its place first, and then instead.
+            // Compressed pages are stored in the head buffer instead of referenced in the body.
             pages * PAGE_BYTES
         } else {
             0
@@ -306,18 +304,18 @@ impl Encoder<'_> {
         self.outgoing.reserve(head + packed, 2 * (pages + frames));
     }
 
-    /// From now on payloads of which there is much are packed by `codec` if that shortens them, or not at all.
+    /// Selects the codec for subsequent bulk payloads. `None` disables compression.
     pub fn pack_by(&mut self, codec: Option<Codec>) {
         self.direction.packer.choose(codec);
     }
 
-    /// Keeps some of what is encoded from now on as a sample for [`Encoder::try_out`].
+    /// Starts collecting a payload sample for [`Encoder::try_out`].
     pub fn take_sample(&mut self) {
         self.direction.packer.take_sample();
     }
 
-    /// Packs and unpacks the sample, once; returns its length plain and packed (bytes), `None` if there is none. Whoever
-    /// calls this takes the time.
+    /// Compresses and decompresses the sample, consuming it. Returns its uncompressed and compressed sizes in bytes, or
+    /// `None` without a sample. The caller measures the duration.
     pub fn try_out(&mut self, codec: Codec) -> Option<(u64, u64)> {
         let Direction {
             packer, unpacker, ..

@@ -1,4 +1,4 @@
-//! Frames of pages.
+//! Encodes page frames.
 
 use std::mem;
 

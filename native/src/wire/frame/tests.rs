@@ -12,7 +12,7 @@ const HEADER: Header = Header {
 };
 
 #[test]
-fn a_header_survives_the_wire_for_every_kind() {
+fn header_round_trips_for_every_kind() {
     let kinds = (0..=u16::MAX).filter_map(FrameKind::from_wire);
     let numbers: Vec<u16> = kinds
         .map(|kind| {
@@ -21,12 +21,12 @@ fn a_header_survives_the_wire_for_every_kind() {
             kind as u16
         })
         .collect();
-    // 11 was `Cancel`.
+    // Kind 11 (`Cancel`) is retired.
     assert_eq!(numbers, (1..=34).filter(|&n| n != 11).collect::<Vec<_>>());
 }
 
 #[test]
-fn only_kinds_of_which_there_is_much_may_be_packed_and_only_by_a_known_codec() {
+fn compression_requires_bulk_kind_and_known_codec() {
     for kind in (0..=u16::MAX).filter_map(FrameKind::from_wire) {
         for codec in Codec::ALL {
             let packing = Some(codec);
@@ -65,7 +65,7 @@ fn every_single_bit_flip_of_a_header_is_refused() {
 }
 
 #[test]
-fn a_payload_beyond_the_bound_is_refused_by_length() {
+fn rejects_oversized_payload() {
     let found = u32::try_from(MAX_PAYLOAD).expect("fits") + 1;
     let bytes = Header {
         payload_len: found,
@@ -88,7 +88,7 @@ fn the_errors_name_what_was_expected_and_found() {
     assert_eq!(
         message,
         format!(
-            "the peer speaks version 99 of the protocol, this engine version {PROTOCOL_VERSION}: install the same Kemari on both hosts"
+            "the peer uses protocol version 99, expected {PROTOCOL_VERSION}: install the same Kemari version on both hosts"
         )
     );
 }

@@ -1,11 +1,11 @@
-//! Payloads that travel packed: compressed as a whole, frame by frame.
+//! Payload compression. Each frame is compressed independently.
 //!
 //! ```text
 //! u32 plain_bytes, u64 plain_checksum, the compressed payload
 //! ```
-//! The header's flags name the [`Codec`], its checksum is that of what travels and is checked before anything is unpacked.
-//! A packed payload is always shorter than the plain one, which is never longer than [`MAX_PAYLOAD`]; unpacking yields
-//! exactly `plain_bytes` with that checksum, or the frame is refused. The memory for it is bounded by that too.
+//! The frame header names the [`Codec`]. Its checksum covers the compressed bytes and is verified before decompression. A
+//! compressed payload is always shorter than the original, which is at most [`MAX_PAYLOAD`] bytes. That limit also bounds
+//! the decompression buffer. The receiver rejects the frame unless the result matches `plain_bytes` and `plain_checksum`.
 
 mod packer;
 mod unpacker;
@@ -17,9 +17,9 @@ use super::limits::MAX_PAYLOAD;
 pub(super) use packer::Packer;
 pub(super) use unpacker::Unpacker;
 
-/// Bytes before the compressed ones.
+/// Size of the header before the compressed data.
 const PACKED_HEAD_BYTES: usize = 12;
-/// How a payload is packed.
+/// A compression algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u32)]
 pub enum Codec {
@@ -30,43 +30,44 @@ pub enum Codec {
 }
 
 impl Codec {
-    /// All of them, the fastest first.
+    /// All codecs, fastest first.
     pub const ALL: [Self; 2] = [Self::Lz4, Self::Zstd];
 }
 
-/// What is wrong with a packed payload.
+/// An invalid compressed payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum PackingError {
-    /// It ends within its head.
-    #[error("packed payload of {found} bytes ends within its head")]
+    /// The compression header is truncated.
+    #[error("compressed payload of {found} bytes has a truncated header")]
     Torn {
-        /// Its length, bytes.
+        /// Its length, in bytes.
         found: usize,
     },
-    /// It stands for more than the bound, or for no more than itself.
+    /// The declared size exceeds the limit or is not larger than the compressed size.
     #[error(
-        "{packed} bytes stand for {plain}, expected more than themselves and at most {MAX_PAYLOAD}"
+        "compressed payload of {packed} bytes declares {plain} uncompressed bytes, expected a size above the compressed size \
+         and at most {MAX_PAYLOAD}"
     )]
     Length {
-        /// The packed payload's length, bytes.
+        /// Compressed size, in bytes.
         packed: usize,
-        /// The plain one's, as announced.
+        /// Declared uncompressed size, in bytes.
         plain: u32,
     },
-    /// It cannot be unpacked.
-    #[error("payload packed by {codec:?} cannot be unpacked to the {plain} bytes announced")]
+    /// Decompression failed.
+    #[error("failed to decompress {codec:?} payload to the declared {plain} bytes")]
     Corrupt {
-        /// How it is packed.
+        /// The payload's codec.
         codec: Codec,
-        /// The plain payload's length, as announced.
+        /// Declared uncompressed size, in bytes.
         plain: u32,
     },
-    /// It was unpacked to something else.
-    #[error("unpacked payload has checksum {found:#018x}, expected {expected:#018x}")]
+    /// The decompressed data has the wrong checksum.
+    #[error("decompressed payload has checksum {found:#018x}, expected {expected:#018x}")]
     Checksum {
-        /// Computed before it was packed.
+        /// Checksum before compression.
         expected: u64,
-        /// Of what came out.
+        /// Checksum after decompression.
         found: u64,
     },
 }
@@ -91,7 +92,7 @@ mod tests {
         vec(run, 0..60).prop_map(|runs| {
             let run = |(seed, length, even): (u8, usize, bool)| {
                 (0..length).map(move |at| {
-                    let noise = u8::try_from(at * at % 251).expect("small");
+                    let noise = u8::try_from(at * at % 251).expect("value fits the integer type");
                     if even { seed } else { seed ^ noise }
                 })
             };
@@ -101,9 +102,8 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
-        /// What is packed comes out the same and is shorter on its way.
         #[test]
-        fn a_packed_payload_comes_out_as_it_was(plain in payload(), codec in prop::sample::select(&Codec::ALL[..])) {
+        fn compressed_payload_is_smaller_and_round_trips(plain in payload(), codec in prop::sample::select(&Codec::ALL[..])) {
             if let Some(packed) = packed(codec, &plain) {
                 prop_assert!(packed.len() < plain.len());
                 let mut unpacker = Unpacker::default();
@@ -112,7 +112,7 @@ mod tests {
             }
         }
 
-        /// A bit that was flipped after the header's checksum was made gives the same payload or an error, never another one.
+        /// A bit flip that the frame checksum misses yields either the original payload or an error.
         #[test]
         fn a_flipped_bit_never_yields_another_payload(
             plain in payload(),
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bomb_is_refused_by_its_announcement_and_by_its_contents() {
+    fn rejects_decompression_bomb_by_declared_and_actual_size() {
         let plain = vec![0; MAX_PAYLOAD];
         for codec in Codec::ALL {
             let mut bomb = packed(codec, &plain).expect("zeros");
@@ -174,7 +174,7 @@ mod tests {
                 };
                 assert_eq!(unpacker.unpack(codec, &bomb), Err(refused));
             }
-            // More than announced, and less.
+            // Test data that is longer, then shorter, than declared.
             let announced = u32::try_from(MAX_PAYLOAD).expect("fits") - 1;
             bomb[..4].copy_from_slice(&announced.to_le_bytes());
             let corrupt = PackingError::Corrupt {
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_shrink_and_what_is_short_travels_plain() {
+    fn skips_incompressible_and_short_payloads() {
         let mut seed = 1u64;
         let noise: Vec<u8> = (0..5000)
             .map(|_| {
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_is_kept_once_and_bounded() {
+    fn sample_is_bounded_and_consumed_once() {
         let (mut packer, mut unpacker) = (Packer::default(), Unpacker::default());
         assert!(!packer.wants(1 << 20));
         assert_eq!(packer.try_out(Codec::Lz4, &mut unpacker), None);

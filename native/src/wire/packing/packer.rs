@@ -1,4 +1,4 @@
-//! Packs what is sent.
+//! Compresses outgoing payloads.
 
 use std::{fmt, mem};
 
@@ -9,20 +9,20 @@ use zstd::zstd_safe::{CCtx, CParameter};
 use super::super::limits::{PACK_MIN_BYTES, SAMPLE_BYTES};
 use super::{Codec, PACKED_HEAD_BYTES, Unpacker};
 
-/// A higher level packs several times slower for a few percent.
+/// Higher levels are several times slower and save only a few percent.
 const ZSTD_LEVEL: i32 = 1;
 
-/// Packs payloads. Its memory is taken when it is first needed, and kept.
+/// Compresses payloads. Buffers are allocated on first use and reused.
 #[derive(Default)]
 pub(in super::super) struct Packer {
     codec: Option<Codec>,
     table: Option<CompressTable>,
     zstd: Option<CCtx<'static>>,
     packed: Vec<u8>,
-    /// Where a payload that lies in pieces is put together.
+    /// Scratch buffer that makes a scattered payload contiguous.
     pub(in super::super) gathered: Vec<u8>,
     sample: Option<Vec<u8>>,
-    /// The codec that has had all of its memory.
+    /// The codec whose memory has been preallocated.
     ready: Option<Codec>,
 }
 
@@ -33,12 +33,12 @@ impl fmt::Debug for Packer {
 }
 
 impl Packer {
-    /// From now on payloads are packed by `codec`, or not.
+    /// Selects the codec. `None` disables compression.
     pub(in super::super) fn choose(&mut self, codec: Option<Codec>) {
         self.codec = codec;
     }
 
-    /// Takes all the memory that packing a payload of at most `plain_bytes` can need, unless it is there.
+    /// Preallocates all memory needed to compress a payload of up to `plain_bytes`.
     pub(in super::super) fn reserve(&mut self, plain_bytes: usize) {
         if self.codec.is_none() && self.sample.is_none() {
             return;
@@ -48,7 +48,7 @@ impl Packer {
         if let Some(codec) = self.codec
             && self.ready != self.codec
         {
-            // The codecs take theirs when they are first used, by what they are given.
+            // Codecs allocate on first use, according to the input size. Compress a dummy payload to trigger that.
             let mut gathered = mem::take(&mut self.gathered);
             gathered.resize(plain_bytes, 0);
             let _ = self.pack_by(codec, &gathered, plain_bytes);
@@ -57,7 +57,7 @@ impl Packer {
         }
     }
 
-    /// Whether a payload of this length is to be packed, or a piece of it to be kept as sample.
+    /// Whether a payload of this length should be compressed or sampled.
     pub(in super::super) fn wants(&self, plain_bytes: usize) -> bool {
         let sampling = self
             .sample
@@ -66,7 +66,7 @@ impl Packer {
         sampling || (self.codec.is_some() && plain_bytes >= PACK_MIN_BYTES)
     }
 
-    /// What of the payloads to come fits into a sample is kept for [`Packer::try_out`].
+    /// Starts collecting a sample of subsequent payloads for [`Packer::try_out`].
     pub(in super::super) fn take_sample(&mut self) {
         let mut sample = self.sample.take().unwrap_or_default();
         sample.clear();
@@ -74,7 +74,7 @@ impl Packer {
         self.sample = Some(sample);
     }
 
-    /// The payload as it is to travel, and how it is packed; `None`: as it is, it is not worth it.
+    /// Returns the codec and the compressed payload, or `None` to send the payload uncompressed.
     pub(in super::super) fn pack(&mut self, plain: &[u8]) -> Option<(Codec, &[u8])> {
         if let Some(sample) = &mut self.sample {
             let room = SAMPLE_BYTES.saturating_sub(sample.len()).min(plain.len());
@@ -84,7 +84,7 @@ impl Packer {
         if plain.len() < PACK_MIN_BYTES {
             return None;
         }
-        // Less than a sixteenth saved does not pay for unpacking it.
+        // A saving of less than 1/16 does not justify the decompression cost.
         let most = plain.len() - plain.len() / 16;
         let bytes = self.pack_by(codec, plain, most)?;
         Some((codec, &self.packed[..bytes]))
@@ -93,9 +93,9 @@ impl Packer {
     fn pack_by(&mut self, codec: Codec, plain: &[u8], most: usize) -> Option<usize> {
         let plain_bytes = u32::try_from(plain.len()).ok()?;
         let room = match codec {
-            // It does not start with less.
+            // LZ4 requires an output buffer of the worst-case size.
             Codec::Lz4 => PACKED_HEAD_BYTES + get_maximum_output_size(plain.len()),
-            // It gives up when that is full.
+            // Zstandard stops when the output buffer is full.
             Codec::Zstd => most,
         };
         if self.packed.len() < room {
@@ -111,7 +111,8 @@ impl Packer {
                 if self.zstd.is_none() {
                     self.zstd = zstd();
                 }
-                // What does not shrink is an error. One of `zstd::bulk` would take memory for each such frame, also in a pause.
+                // Incompressible input returns an error. `zstd::bulk` would allocate for each such error, even while the
+                // guest is paused.
                 self.zstd.as_mut()?.compress2(output, plain).ok()?
             }
         };
@@ -121,7 +122,8 @@ impl Packer {
         Some(PACKED_HEAD_BYTES + compressed).filter(|&bytes| bytes <= most)
     }
 
-    /// Packs and unpacks the sample; its length plain and packed, or `None` if there is none. Whoever calls it takes the time.
+    /// Compresses and decompresses the sample. Returns its uncompressed and compressed sizes, or `None` without a sample.
+    /// The caller measures the duration.
     pub(in super::super) fn try_out(
         &mut self,
         codec: Codec,
@@ -140,7 +142,7 @@ impl Packer {
     }
 }
 
-/// What packs by zstd.
+/// Creates a Zstandard compression context.
 fn zstd() -> Option<CCtx<'static>> {
     let mut context = CCtx::try_create()?;
     let level = CParameter::CompressionLevel(ZSTD_LEVEL);

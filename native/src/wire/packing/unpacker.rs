@@ -1,4 +1,4 @@
-//! Unpacks what arrives.
+//! Decompresses incoming payloads.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use super::super::cursor::Cursor;
 use super::super::limits::MAX_PAYLOAD;
 use super::{Codec, PackingError};
 
-/// Unpacks payloads. Its memory is taken when it is first needed, and kept.
+/// Decompresses payloads. Buffers are allocated on first use and reused.
 #[derive(Default)]
 pub(in super::super) struct Unpacker {
     buffer: Vec<u8>,
@@ -25,7 +25,7 @@ impl fmt::Debug for Unpacker {
 }
 
 impl Unpacker {
-    /// Unpacks one payload; it is then at [`Unpacker::plain`].
+    /// Decompresses one payload. [`Unpacker::plain`] returns the result.
     pub(in super::super) fn unpack(
         &mut self,
         codec: Codec,
@@ -67,7 +67,7 @@ impl Unpacker {
         }
     }
 
-    /// What was unpacked last.
+    /// The most recently decompressed payload.
     pub(in super::super) fn plain(&self) -> &[u8] {
         &self.buffer[..self.plain_bytes]
     }

@@ -1,4 +1,4 @@
-//! Epochs that follow each other on one connection, of whole pages and of changes.
+//! Consecutive epochs on one connection, with whole pages and deltas.
 
 use std::collections::BTreeMap;
 
@@ -39,9 +39,9 @@ impl Memory {
     }
 }
 
-/// Whichever pages have a base, and however much of them is new, the secondary gets the primary's RAM.
+/// The secondary's RAM matches the primary's for any mix of delta bases and writes.
 #[test]
-fn epochs_of_whole_pages_and_of_changes_add_up() {
+fn whole_pages_and_deltas_reproduce_guest_ram() {
     let write = (
         0..GUEST_PAGES,
         0..PAGE_BYTES,
@@ -84,10 +84,10 @@ fn epochs_of_whole_pages_and_of_changes_add_up() {
             encoder.device_state(&body, state, based.then_some(DeviceBase { bytes: &committed, hash }));
             encoder.commit();
             wire.extend(written(outgoing, &body, WHOLE));
-            prop_assert_eq!(reader.fill(&mut &wire[..]).expect("memory"), Filled::Progress);
+            prop_assert_eq!(reader.fill(&mut &wire[..]).expect("in-memory I/O"), Filled::Progress);
             wire.clear();
-            while let Some(frame) = reader.next().expect("its own") {
-                let step = assembly.feed(&frame.header, frame.payload).expect("fits");
+            while let Some(frame) = reader.next().expect("encoder output is valid") {
+                let step = assembly.feed(&frame.header, frame.payload).expect("valid frame");
                 prop_assert_eq!(step == Step::Complete, frame.header.kind == FrameKind::Commit);
             }
             let transaction = assembly.transaction().expect("complete");

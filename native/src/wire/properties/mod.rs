@@ -1,5 +1,5 @@
-//! Properties of the whole path: encoder, outgoing, wire, reader, assembly. The seed of a run is printed when it fails and can
-//! be given again in `KEMARI_TEST_SEED`.
+//! Property tests from the encoder to transaction assembly. A failing test prints its seed. Set `KEMARI_TEST_SEED` to
+//! reproduce it.
 
 mod epochs;
 mod spoiled;
@@ -12,7 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-/// How often a property is tried, and the seed from which it is.
+/// Configures the number of cases and the seed.
 fn config(cases: u32) -> ProptestConfig {
     let now = || {
         SystemTime::now()

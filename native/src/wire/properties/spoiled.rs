@@ -1,4 +1,4 @@
-//! What was spoiled on its way, belongs elsewhere or does not fit never completes.
+//! Corrupt, foreign and invalid transactions never complete.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -48,13 +48,13 @@ fn a_lost_repeated_or_swapped_frame_never_completes() {
             1 => frames.insert(to, frames[from].clone()),
             _ => frames.swap(from, to),
         }
-        // Repeating the last frame behind itself leaves a complete transaction before it.
+        // If the last frame is duplicated, the transaction completes before the duplicate.
         let complete_before = what == 1 && from == frames.len() - 2 && to == from && !hidden;
         if hidden {
             renumber(&mut frames);
         }
         let applied = receive(&mut assembly_for(&captured), &join(&frames), WHOLE);
-        // Frames of the same contents may be exchanged: that is the same transaction.
+        // Swapping identical frames yields the same transaction.
         prop_assert!(applied.is_empty() || applied == [captured.applied()]);
         prop_assert!(applied.is_empty() || hidden || complete_before);
     });
@@ -143,13 +143,13 @@ fn no_decoder_panics_on_random_bytes() {
             open(&mut assembly, kind);
             let step = assembly.feed(&header_of(kind), &bytes);
             prop_assert!(step != Ok(Step::Complete));
-            // It was looked at, and not only refused at its place.
+            // The payload must reach its decoder instead of failing the frame order check.
             prop_assert!(!matches!(step, Err(Violation::Unready { .. } | Violation::Order { .. })), "{:?}: {:?}", kind, step);
         }
     });
 }
 
-/// What a transaction consists of after its beginning.
+/// Frame kinds that may follow `Begin`.
 const PARTS: [FrameKind; 6] = [
     FrameKind::Pages,
     FrameKind::Deltas,
@@ -172,7 +172,7 @@ fn header_of(kind: FrameKind) -> Header {
     }
 }
 
-/// Begins a transaction, so far that `kind` may come next.
+/// Advances a new transaction to a phase that accepts `kind`.
 fn open(assembly: &mut Assembly, kind: FrameKind) {
     assembly.expect(1, 1);
     let opening = Opening::default().encode();
@@ -219,7 +219,7 @@ fn random_frame_orders_complete_only_by_the_grammar() {
             let found = frames.iter().find(|(header, _)| header.kind == *kind);
             let (header, payload) = found.cloned().unwrap_or_else(|| (frames[0].0, Vec::new()));
             let checksum = xxhash_rust::xxh3::xxh3_64(&payload);
-            let payload_len = u32::try_from(payload.len()).expect("short");
+            let payload_len = u32::try_from(payload.len()).expect("within the size limit");
             (Header { kind: *kind, payload_len, payload_checksum: checksum, ..header }, payload)
         }).collect();
         renumber(&mut sent);
@@ -229,11 +229,11 @@ fn random_frame_orders_complete_only_by_the_grammar() {
 }
 
 #[test]
-fn a_transaction_that_does_not_fit_the_replica_never_was() {
+fn rejected_transaction_is_discarded() {
     let model = Captured::first();
     let mut assembly = assembly_for(&model);
     for (header, payload) in split(&model.wire(&mut Direction::new(), WHOLE)) {
-        assembly.feed(&header, &payload).expect("fits");
+        assembly.feed(&header, &payload).expect("valid frame");
     }
     assembly.reject();
     assert!(assembly.transaction().is_none());
@@ -244,7 +244,7 @@ fn a_transaction_that_does_not_fit_the_replica_never_was() {
 }
 
 #[test]
-fn a_transaction_beyond_the_bound_is_refused_and_its_memory_given_back() {
+fn oversized_transaction_is_rejected_and_freed() {
     let model = Captured {
         runs: vec![(0, vec![1; 40]), (0, vec![2; 40])],
         ..Captured::first()

@@ -1,4 +1,4 @@
-//! Connections that carry a few bytes at a time, and the frames in what they carry.
+//! Mock sockets with short reads and writes, and helpers that split and join frames.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 
@@ -16,7 +16,7 @@ pub(super) fn pieces() -> impl Strategy<Value = Vec<usize>> {
     vec(1..9000usize, 1..20)
 }
 
-/// A socket that takes some bytes, then is full, then takes some more.
+/// A socket that alternates between `WouldBlock` and short writes.
 struct Throttled<'a> {
     taken: Vec<u8>,
     pieces: std::iter::Cycle<std::slice::Iter<'a, usize>>,
@@ -33,7 +33,7 @@ impl Write for Throttled<'_> {
         if self.full {
             return Err(ErrorKind::WouldBlock.into());
         }
-        let mut left = *self.pieces.next().expect("endless");
+        let mut left = *self.pieces.next().expect("infinite source");
         let before = self.taken.len();
         for slice in slices {
             let bytes = left.min(slice.len());
@@ -66,7 +66,7 @@ pub(super) fn written(mut outgoing: Outgoing, body: &[u8], pieces: &[usize]) -> 
     socket.taken
 }
 
-/// A socket that gives some bytes, then none, then some more, then ends.
+/// A socket that alternates between `WouldBlock` and short reads until EOF.
 struct Trickle<'a> {
     bytes: &'a [u8],
     pieces: std::iter::Cycle<std::slice::Iter<'a, usize>>,
@@ -79,7 +79,7 @@ impl Read for Trickle<'_> {
         if self.empty {
             return Err(ErrorKind::WouldBlock.into());
         }
-        let bytes = (*self.pieces.next().expect("endless"))
+        let bytes = (*self.pieces.next().expect("infinite source"))
             .min(buffer.len())
             .min(self.bytes.len());
         let (now, later) = self.bytes.split_at(bytes);
@@ -89,7 +89,7 @@ impl Read for Trickle<'_> {
     }
 }
 
-/// Receives a whole connection as a secondary does, up to its end or the first thing that does not fit.
+/// Receives transactions as a secondary does, until EOF or the first error.
 pub(super) fn receive(assembly: &mut Assembly, bytes: &[u8], pieces: &[usize]) -> Vec<Applied> {
     let mut socket = Trickle {
         bytes,
@@ -125,7 +125,7 @@ pub(super) fn receive(assembly: &mut Assembly, bytes: &[u8], pieces: &[usize]) -
 pub(super) fn split(mut wire: &[u8]) -> Vec<(Header, Vec<u8>)> {
     let mut frames = Vec::new();
     while let Some((header, rest)) = wire.split_first_chunk::<HEADER_BYTES>() {
-        let header = Header::decode(header).expect("its own");
+        let header = Header::decode(header).expect("encoder output is valid");
         let (payload, rest) = rest.split_at(header.payload_len as usize);
         frames.push((header, payload.to_vec()));
         wire = rest;
@@ -140,7 +140,7 @@ pub(super) fn join(frames: &[(Header, Vec<u8>)]) -> Vec<u8> {
         .collect()
 }
 
-/// As a sender would number them: what was done to the frames is then hidden from the reader.
+/// Reassigns sequence numbers so that the reader cannot detect lost, repeated or reordered frames.
 pub(super) fn renumber(frames: &mut [(Header, Vec<u8>)]) {
     for ((header, _), sequence) in frames.iter_mut().zip(0..) {
         header.sequence = sequence;

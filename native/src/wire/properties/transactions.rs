@@ -1,4 +1,4 @@
-//! What the properties send: what a checkpoint captured, how it travels, and what a secondary makes of it.
+//! Generates, encodes and applies checkpoints for the property tests.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use crate::wire::*;
 
 pub(super) const GUEST_PAGES: u64 = 64;
 pub(super) const LIMIT_BYTES: usize = 8 << 20;
-/// Sizes of the guest's disks, bytes.
+/// Sizes of the guest's disks, in bytes.
 pub(super) const DISKS: [u64; 2] = [8192, 4096];
 
-/// What a checkpoint captured. A page is made of its seed; seed 0 is a zero page.
+/// A captured checkpoint. Each page is generated from a seed. Seed 0 gives a zero page.
 #[derive(Debug, Clone)]
 pub(super) struct Captured {
     pub(super) generation: u64,
@@ -23,20 +23,20 @@ pub(super) struct Captured {
     pub(super) opening: Opening,
     pub(super) runs: Vec<(u64, Vec<u8>)>,
     pub(super) device_state: Vec<u8>,
-    /// Whether the secondary has [`committed_state`], so that only the changes are sent.
+    /// Whether the secondary has [`committed_state`] as a delta base.
     pub(super) based: bool,
     pub(super) codec: Option<Codec>,
-    /// Disk, place and byte of what was written to disks; byte 0 is a flush.
+    /// Disk index, offset and fill byte of each write. Fill byte 0 means a flush.
     pub(super) written: Vec<(usize, u64, u8)>,
     pub(super) packets: Vec<Vec<u8>>,
 }
 
-/// The device state of the epoch before.
+/// The device state of the previous epoch.
 pub(super) fn committed_state() -> Vec<u8> {
     (0..2000u32).map(|at| at.to_le_bytes()[0]).collect()
 }
 
-/// What a secondary applied.
+/// A checkpoint as applied by the secondary.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Applied {
     generation: u64,
@@ -67,7 +67,7 @@ pub(super) fn codec() -> impl Strategy<Value = Option<Codec>> {
     prop::option::of(prop::sample::select(&Codec::ALL[..]))
 }
 
-/// Anything, or the one before with a change.
+/// Generates a random state or a modified previous state.
 pub(super) fn device_state() -> impl Strategy<Value = Vec<u8>> {
     let changed =
         (0..1500usize, vec(any::<u8>(), 1..400), 1..2500usize).prop_map(|(at, change, length)| {
@@ -112,7 +112,7 @@ pub(super) fn captured() -> impl Strategy<Value = Captured> {
 }
 
 impl Captured {
-    /// The first epoch of the first guest: one page, and hardly any device state.
+    /// A minimal checkpoint: generation 1, epoch 1, one page and one byte of device state.
     pub(super) fn first() -> Self {
         Self {
             generation: 1,
@@ -142,7 +142,7 @@ impl Captured {
         let mut body = Vec::new();
         let mut runs = Vec::new();
         for (first_page, seeds) in &self.runs {
-            let pages = u32::try_from(seeds.len()).expect("few");
+            let pages = u32::try_from(seeds.len()).expect("value fits the integer type");
             runs.push(CapturedRun {
                 first_page: *first_page,
                 pages,
@@ -177,7 +177,7 @@ impl Captured {
         }
     }
 
-    /// The transaction as it travels, written in pieces of the given sizes.
+    /// Encodes the transaction and writes it in chunks of the given sizes.
     pub(super) fn wire(&self, direction: &mut Direction, pieces: &[usize]) -> Vec<u8> {
         let (mut body, runs) = self.body();
         let state = body.len()..body.len() + self.device_state.len();
@@ -221,7 +221,7 @@ pub(super) fn apply(transaction: CompleteTransaction<'_>) -> Applied {
         opening: *transaction.opening(),
         pages: pages_of(transaction),
         device_state: device_state_after(transaction, committed_state()),
-        // They are taken out of the assembly.
+        // The caller fills this in from `Assembly::reset`.
         writes: Vec::new(),
         packets: transaction.packets().map(<[u8]>::to_vec).collect(),
     }

@@ -1,4 +1,4 @@
-//! What was sent comes back as it was, however large it is and in whichever pieces it travels.
+//! Transactions round-trip at any size and with any chunking.
 
 use proptest::prelude::*;
 
@@ -25,7 +25,7 @@ fn a_transaction_survives_any_chunking_of_writes_and_reads() {
 }
 
 #[test]
-fn large_captures_are_split_and_come_back_whole() {
+fn large_checkpoints_are_split_and_reassembled() {
     let pages = 3 * MAX_RAW_PAGES_PER_FRAME + 7;
     let guest_pages = 2 * pages as u64;
     let device_bytes = (2 << 20) + 5;
@@ -34,7 +34,7 @@ fn large_captures_are_split_and_come_back_whole() {
         .collect();
     let state = body.len()..body.len() + device_bytes;
     body.resize(state.end, 0x5a);
-    // Every second page of the guest: no two captured pages follow each other.
+    // Capture every second page so that no runs can merge.
     let runs: Vec<_> = (0..pages)
         .map(|number| CapturedRun {
             first_page: 2 * number as u64,
@@ -82,7 +82,7 @@ fn an_alternation_of_zero_and_other_pages_fits_the_table() {
     let mut next = 0;
     for (header, payload) in &frames {
         assert_eq!(header.kind, FrameKind::SyncPages);
-        for run in PageRuns::decode(payload, u64::from(pages)).expect("its own") {
+        for run in PageRuns::decode(payload, u64::from(pages)).expect("encoder output is valid") {
             assert_eq!(run.first_page, next);
             assert_eq!(run.content == Content::Zero, next % 2 == 1);
             next += u64::from(run.pages);
@@ -117,13 +117,13 @@ fn an_ack_names_the_complete_transaction() {
     };
     let mut assembly = assembly_for(&model);
     for (header, payload) in split(&model.wire(&mut Direction::new(), WHOLE)) {
-        assembly.feed(&header, &payload).expect("fits");
+        assembly.feed(&header, &payload).expect("valid frame");
     }
     let proof = assembly
         .transaction()
         .expect("complete")
         .acknowledgement(|_| false)
-        .expect("it changes no page");
+        .expect("transaction has no deltas");
     let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
     direction.encoder(&mut outgoing).ack(proof);
     let frames = split(&written(outgoing, &[], WHOLE));

@@ -1,4 +1,4 @@
-//! A transaction that is all here.
+//! A fully received transaction.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use super::super::pages::{PageRun, PageRuns};
 use super::super::tally::Totals;
 use super::Assembly;
 
-/// Something that the primary believes the secondary to have committed, and that a transaction changes.
+/// A delta base that the primary expects the secondary to have committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Committed {
     /// A page.
@@ -39,13 +39,13 @@ impl fmt::Display for Committed {
 /// The device state of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeviceState<'a> {
-    /// All of it.
+    /// The full state.
     Whole(&'a [u8]),
-    /// What has changed in the one before.
+    /// A delta against the previous state.
     Delta(DeviceDelta<'a>),
 }
 
-/// A transaction that is all here and has been checked: the only thing that can be acknowledged.
+/// A fully received and validated transaction. Only this type can produce an ack.
 #[derive(Debug, Clone, Copy)]
 pub struct CompleteTransaction<'a> {
     pub(super) assembly: &'a Assembly,
@@ -62,12 +62,12 @@ impl<'a> CompleteTransaction<'a> {
         self.assembly.next_epoch
     }
 
-    /// How the primary and its guest were when it was made.
+    /// The transaction header from the `Begin` frame.
     pub fn opening(&self) -> &'a Opening {
         &self.assembly.opening
     }
 
-    /// What it consists of.
+    /// The counts and the digest.
     pub fn totals(&self) -> Totals {
         self.assembly.tally.totals()
     }
@@ -83,7 +83,7 @@ impl<'a> CompleteTransaction<'a> {
         })
     }
 
-    /// Its changed pages, to be applied after the whole ones.
+    /// The page deltas. Apply them after the whole pages.
     pub fn deltas(&self) -> Deltas<'a> {
         Deltas::of_checked(&self.assembly.staged[self.assembly.pages_end..self.assembly.deltas_end])
     }
@@ -99,16 +99,16 @@ impl<'a> CompleteTransaction<'a> {
         }
     }
 
-    /// The packets that wait for its ack on the primary, in order.
+    /// The packets that the primary buffers until the ack, in order.
     pub fn packets(&self) -> Packets<'a> {
         Packets::of_checked(&self.assembly.staged[self.assembly.device_end..])
     }
 
-    /// What [`Encoder::ack`](super::super::Encoder::ack) needs, if all that is to be changed is here as the primary believes:
-    /// `holds` says whether that is so.
+    /// Verifies every delta base and returns the token for [`Encoder::ack`](super::super::Encoder::ack). `holds` reports
+    /// whether the replica contains a given base.
     ///
     /// # Errors
-    /// The first that is not. The replica is worth nothing then.
+    /// The first base that does not match. The replica is then invalid.
     pub fn acknowledgement(
         &self,
         holds: impl Fn(Committed) -> bool,
@@ -133,7 +133,7 @@ impl<'a> CompleteTransaction<'a> {
     }
 }
 
-/// Proof that a complete transaction was here; made by [`CompleteTransaction::acknowledgement`] only.
+/// Proof that a complete transaction was received. Only [`CompleteTransaction::acknowledgement`] creates it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub struct Acknowledgement {

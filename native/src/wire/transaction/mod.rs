@@ -1,4 +1,4 @@
-//! The receiving side of transactions: pure, no I/O. Nothing of a transaction counts before `Commit` has been checked.
+//! Assembles received transactions, without I/O. A transaction has no effect until its `Commit` is verified.
 //!
 //! ```text
 //!            expect()              Begin      Pages*, Deltas?, (DeviceState+ or DeviceDelta), DiskWrites*, Outputs*
@@ -29,7 +29,7 @@ use crate::fault::{Fault, makes};
 pub use complete::{Acknowledgement, Committed, CompleteTransaction, DeviceState};
 pub use violation::Violation;
 
-/// What one frame led to.
+/// The result of feeding one frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     /// The transaction (if one is open) is not complete.
@@ -51,8 +51,8 @@ enum Phase {
     Complete,
 }
 
-/// Puts a transaction together and checks it. One reusable staging area: pages, then device state, then outputs. What was written to
-/// disks is kept for longer than the rest, and has memory of its own.
+/// Assembles and validates a transaction. One reusable staging buffer holds pages, device state and packets, in that order.
+/// Disk writes have separate buffers because they are retained for longer.
 #[derive(Debug)]
 pub struct Assembly {
     guest_pages: u64,
@@ -69,14 +69,14 @@ pub struct Assembly {
     deltas_end: usize,
     device_end: usize,
     device_is_delta: bool,
-    /// Sizes of the guest's disks, bytes.
+    /// Sizes of the guest's disks, in bytes.
     disks: Vec<u64>,
     writes: Writes,
 }
 
 impl Assembly {
-    /// For a guest of `guest_pages` pages; a transaction of more than `limit_bytes` is refused
-    /// (see [`super::limits::default_staging_bytes`]).
+    /// Creates an assembler for a guest of `guest_pages` pages. It rejects transactions larger than `limit_bytes` (see
+    /// [`super::limits::default_staging_bytes`]).
     pub fn new(guest_pages: u64, limit_bytes: usize) -> Self {
         Self {
             guest_pages,
@@ -98,7 +98,7 @@ impl Assembly {
         }
     }
 
-    /// The same for a guest whose disks have so many bytes.
+    /// Sets the sizes of the guest's disks, in bytes.
     #[must_use]
     pub fn with_disks(mut self, disks: Vec<u64>) -> Self {
         self.writes = Writes::new(disks.len());
@@ -106,17 +106,17 @@ impl Assembly {
         self
     }
 
-    /// Takes and touches memory for transactions of up to `bytes`, and keeps that much from now on.
+    /// Allocates, prefaults and retains memory for transactions of up to `bytes`.
     ///
     /// # Errors
-    /// [`Violation::NoMemory`] if there is not that much, [`Violation::TooLarge`] if it is beyond the bound.
+    /// [`Violation::NoMemory`] if the allocation fails. [`Violation::TooLarge`] if `bytes` exceeds the limit.
     ///
     /// # Panics
     /// If a transaction is staged.
     pub fn reserve(&mut self, bytes: usize) -> Result<(), Violation> {
         assert!(
             self.staged.is_empty(),
-            "memory is reserved before a transaction"
+            "cannot reserve memory while a transaction is staged"
         );
         self.grow(bytes)?;
         self.staged.resize(bytes, 0);
@@ -125,8 +125,8 @@ impl Assembly {
         Ok(())
     }
 
-    /// Says which transaction comes next: at every new connection and at every start of a baseline. What was staged and not
-    /// complete is dropped.
+    /// Sets the next expected transaction and discards any partial one. Call this for each new connection and each initial
+    /// sync.
     ///
     /// # Panics
     /// If a complete transaction has not been applied and reset: it may have been acknowledged.
@@ -141,7 +141,8 @@ impl Assembly {
         self.next_epoch = next_epoch;
     }
 
-    /// Drops what is staged and expects nothing until the next `expect` (the connection is lost, the baseline begins).
+    /// Discards staged data and rejects all frames until the next `expect`. Used on link loss and when an initial sync
+    /// starts.
     ///
     /// # Panics
     /// If a complete transaction has not been applied and reset: it may have been acknowledged.
@@ -154,10 +155,10 @@ impl Assembly {
         self.phase = Phase::Unready;
     }
 
-    /// Takes a frame whose checksums and number [`super::FrameReader`] has checked.
+    /// Processes a frame whose checksums and sequence number [`super::FrameReader`] has verified.
     ///
     /// # Errors
-    /// [`Violation`] if it does not fit; then everything staged is dropped and nothing is taken until `expect`.
+    /// [`Violation`] if the frame is invalid. This discards staged data and rejects all frames until the next `expect`.
     ///
     /// # Panics
     /// If a complete transaction has not been applied and reset.
@@ -179,8 +180,8 @@ impl Assembly {
         (self.phase == Phase::Complete).then_some(CompleteTransaction { assembly: self })
     }
 
-    /// The complete transaction has been applied: its memory is free and the next epoch is expected. Returns what it has written to
-    /// disks, which is to be kept until the next one is complete.
+    /// Releases the applied transaction and advances to the next epoch. Returns its disk writes, which the caller must keep
+    /// until the next transaction is complete.
     ///
     /// # Panics
     /// If there is no complete transaction.
@@ -196,7 +197,7 @@ impl Assembly {
         writes
     }
 
-    /// The complete transaction, which was not acknowledged, does not fit what is here: it never was.
+    /// Discards a complete but unacknowledged transaction that does not match the replica.
     ///
     /// # Panics
     /// If there is no complete transaction.

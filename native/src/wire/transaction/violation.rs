@@ -1,4 +1,4 @@
-//! Why a transaction is refused.
+//! Transaction validation errors.
 
 use thiserror::Error;
 
@@ -11,25 +11,24 @@ use super::super::outputs::OutputsError;
 use super::super::pages::PagesError;
 use super::super::tally::Totals;
 
-/// Why a frame does not fit. Everything staged has been dropped; the last complete replica is untouched; the connection
-/// is of no more use.
+/// A protocol violation, which is fatal to the connection. Staged data is discarded. The last complete replica is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Violation {
-    /// No transaction is expected: `expect` was not called, or an earlier frame did not fit.
+    /// No transaction is expected: `expect` was not called, or an earlier frame was invalid.
     #[error("{found:?} frame, but no transaction is expected")]
     Unready {
         /// The frame's kind.
         found: FrameKind,
     },
-    /// A frame at a place where the protocol does not have it.
+    /// The frame kind is not allowed in this phase.
     #[error("{found:?} frame, expected {expected}")]
     Order {
         /// The frame's kind.
         found: FrameKind,
-        /// What may come at this place.
+        /// The allowed kinds.
         expected: &'static str,
     },
-    /// A frame of another history of the guest.
+    /// The frame belongs to another generation.
     #[error("{kind:?} frame of generation {found}, expected {expected}")]
     Generation {
         /// The frame's kind.
@@ -39,7 +38,7 @@ pub enum Violation {
         /// The frame's generation.
         found: u64,
     },
-    /// A frame of another epoch than the one that comes next.
+    /// The frame does not belong to the next epoch.
     #[error("{kind:?} frame of epoch {found}, expected {expected}")]
     Epoch {
         /// The frame's kind.
@@ -50,52 +49,52 @@ pub enum Violation {
         found: u64,
     },
     /// The payload of `Begin` is malformed.
-    #[error("the beginning of the transaction is malformed")]
+    #[error("transaction header is malformed")]
     Opening,
-    /// A payload of fixed length has another one.
-    #[error("{kind:?} payload of {found} bytes does not have the right length")]
+    /// The payload length is invalid for the frame kind.
+    #[error("{kind:?} payload has an invalid length of {found} bytes")]
     PayloadLength {
         /// The frame's kind.
         kind: FrameKind,
-        /// Its length, bytes.
+        /// Its length, in bytes.
         found: usize,
     },
     /// A payload of pages is malformed.
-    #[error("pages of the transaction are malformed")]
+    #[error("transaction contains malformed pages")]
     Pages(#[from] PagesError),
-    /// A payload of changes is malformed.
-    #[error("deltas of the transaction are malformed")]
+    /// A `Deltas` payload is malformed.
+    #[error("transaction contains malformed page deltas")]
     Deltas(#[from] DeltasError),
-    /// A changed device state is malformed.
-    #[error("the change of the transaction's device state is malformed")]
+    /// A `DeviceDelta` payload is malformed.
+    #[error("transaction contains a malformed device state delta")]
     DeviceDelta(#[from] DeviceDeltaError),
-    /// More device state than a guest has.
-    #[error("device state of more than {MAX_DEVICE_STATE} bytes")]
+    /// The device state exceeds the size limit.
+    #[error("device state exceeds the limit of {MAX_DEVICE_STATE} bytes")]
     DeviceState,
-    /// A payload of writes to disks is malformed.
-    #[error("writes to disks of the transaction are malformed")]
+    /// A `DiskWrites` payload is malformed.
+    #[error("transaction contains malformed disk writes")]
     DiskWrites(#[from] DiskWritesError),
     /// A payload of packets is malformed.
-    #[error("outputs of the transaction are malformed")]
+    #[error("transaction contains malformed output packets")]
     Outputs(#[from] OutputsError),
-    /// More than the staging area may hold.
-    #[error("transaction of more than {limit} bytes")]
+    /// The transaction exceeds the staging limit.
+    #[error("transaction exceeds the limit of {limit} bytes")]
     TooLarge {
-        /// The bound, bytes.
+        /// The bound, in bytes.
         limit: usize,
     },
-    /// There is no memory for the staging area.
-    #[error("no memory to stage a transaction of {bytes} bytes")]
+    /// The staging buffer could not be allocated.
+    #[error("failed to allocate {bytes} bytes to stage a transaction")]
     NoMemory {
-        /// What would have been needed, bytes.
+        /// Requested size, in bytes.
         bytes: usize,
     },
-    /// Counts or digest differ: a frame is missing or not of this transaction.
-    #[error("transaction is {found}, but its commit says {expected}")]
+    /// The counts or the digest differ, because a frame is missing or belongs to another transaction.
+    #[error("transaction totals differ: received {found}; Commit declares {expected}")]
     Totals {
-        /// What the primary counted.
+        /// The primary's totals.
         expected: Box<Totals>,
-        /// What arrived.
+        /// The totals of the received frames.
         found: Box<Totals>,
     },
 }
