@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use super::policy::believe;
+use super::policy::update_average;
 use crate::limits::{LOOK_MAX, LOOK_MIN};
 
 /// Weight of a new dirty rate sample.
-const BELIEVE: f64 = 0.25;
+const SAMPLE_WEIGHT: f64 = 0.25;
 /// The minimum scan interval as a multiple of the scan time. This limits the scan overhead.
-const LOOKS_SHARE: u32 = 20;
+const SCAN_INTERVAL_FACTOR: u32 = 20;
 /// The multiple used if the guest may reach the limit sooner. A slow scan must not let it overshoot the limit several times.
-const LOOKS_SHARE_AT_BOUND: u32 = 4;
+const SCAN_INTERVAL_FACTOR_NEAR_LIMIT: u32 = 4;
 /// Upper limit for predicted times.
 const FOREVER: Duration = Duration::from_secs(3600);
 
@@ -26,7 +26,7 @@ pub(super) struct Growth {
     /// Estimated dirty rate.
     pages_per_s: f64,
     /// Duration of a scan.
-    look: Duration,
+    scan_time: Duration,
 }
 
 impl Growth {
@@ -37,20 +37,20 @@ impl Growth {
             found: 0,
             found_after: Duration::ZERO,
             pages_per_s: 0.0,
-            look: Duration::ZERO,
+            scan_time: Duration::ZERO,
         }
     }
 
     /// Changes the page limit.
-    pub(super) fn rebound(&mut self, bound: u64) {
+    pub(super) fn set_limit(&mut self, bound: u64) {
         self.bound = bound;
     }
 
     /// Starts a new epoch. The previous one dirtied `pages` in `ran`, and its final scan took `scan`.
     pub(super) fn captured(&mut self, pages: usize, ran: Duration, scan: Duration) {
         let seen = rate(pages as u64, ran);
-        believe(&mut self.pages_per_s, seen, BELIEVE);
-        (self.found, self.found_after, self.look) = (0, Duration::ZERO, scan);
+        update_average(&mut self.pages_per_s, seen, SAMPLE_WEIGHT);
+        (self.found, self.found_after, self.scan_time) = (0, Duration::ZERO, scan);
     }
 
     /// Records a scan that found `pages` after a run time of `ran`.
@@ -64,9 +64,9 @@ impl Growth {
         let weight = if seen > self.pages_per_s {
             1.0
         } else {
-            BELIEVE
+            SAMPLE_WEIGHT
         };
-        believe(&mut self.pages_per_s, seen, weight);
+        update_average(&mut self.pages_per_s, seen, weight);
         (self.found, self.found_after) = (pages, ran);
     }
 
@@ -77,10 +77,10 @@ impl Growth {
 
     /// Returns the run time of the next scan, normally halfway to the limit. A maximum interval catches write bursts. A
     /// minimum interval limits the scan overhead.
-    pub(super) fn next_look(&self) -> Duration {
+    pub(super) fn next_scan(&self) -> Duration {
         let full = self.until_full();
-        let cheap = self.look * LOOKS_SHARE;
-        let least = cheap.min(full.max(self.look * LOOKS_SHARE_AT_BOUND));
+        let cheap = self.scan_time * SCAN_INTERVAL_FACTOR;
+        let least = cheap.min(full.max(self.scan_time * SCAN_INTERVAL_FACTOR_NEAR_LIMIT));
         self.found_after + (full / 2).min(LOOK_MAX).max(least.max(LOOK_MIN))
     }
 
@@ -120,12 +120,12 @@ mod tests {
     #[test]
     fn prediction_schedules_scan_but_does_not_mark_epoch_full() {
         let mut growth = Growth::new(BOUND);
-        assert_eq!(growth.next_look(), LOOK_MAX);
+        assert_eq!(growth.next_scan(), LOOK_MAX);
         growth.captured(4000, MS, Duration::ZERO);
         growth.captured(4000, MS, Duration::ZERO);
         assert!(growth.full_after() < 3 * MS, "{growth:?}");
         assert!(!growth.is_full());
-        assert!(growth.next_look() < 2 * MS);
+        assert!(growth.next_scan() < 2 * MS);
         growth.looked(10, 10 * MS);
         assert!(!growth.is_full());
         growth.looked(4096, 20 * MS);
@@ -139,19 +139,19 @@ mod tests {
         let mut growth = Growth::new(BOUND);
         growth.captured(400, 100 * MS, 40 * MS);
         growth.captured(400, 100 * MS, 40 * MS);
-        assert_eq!(growth.next_look(), 800 * MS);
+        assert_eq!(growth.next_scan(), 800 * MS);
     }
 
     #[test]
     fn slow_scans_run_more_often_near_limit() {
         let mut growth = Growth::new(BOUND);
         growth.captured(4000, MS, 40 * MS);
-        assert_eq!(growth.next_look(), 160 * MS);
+        assert_eq!(growth.next_scan(), 160 * MS);
         // The guest reaches the limit in about 100 ms.
         for _ in 0..40 {
             growth.captured(4096, 100 * MS, 2 * MS);
         }
-        assert!(growth.next_look() > 39 * MS && growth.next_look() < 60 * MS);
+        assert!(growth.next_scan() > 39 * MS && growth.next_scan() < 60 * MS);
     }
 
     proptest! {
@@ -168,7 +168,7 @@ mod tests {
                 pages += written;
                 unseen += written;
                 ran += MS;
-                if ran >= growth.next_look() {
+                if ran >= growth.next_scan() {
                     growth.looked(usize::try_from(pages).expect("value fits the integer type"), ran);
                     unseen = 0;
                     if growth.is_full() {

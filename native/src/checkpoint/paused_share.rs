@@ -13,23 +13,23 @@ pub struct PausedShare {
 
 impl PausedShare {
     /// Records the cumulative pause time at `now`.
-    pub fn note(&mut self, now: Instant, stood: Duration) {
+    pub fn note(&mut self, now: Instant, paused_time: Duration) {
         while self.samples.len() > 1
             && (self.samples.len() == PAUSED_SHARE_SAMPLES
                 || now.saturating_duration_since(self.samples[1].0) >= PAUSED_SHARE_WINDOW)
         {
             self.samples.pop_front();
         }
-        self.samples.push_back((now, stood));
+        self.samples.push_back((now, paused_time));
     }
 
     /// The paused percentage, or `None` with fewer than two samples.
     pub fn percent(&self) -> Option<u8> {
-        let (since, stood_before) = self.samples.front()?;
-        let (now, stood) = self.samples.back()?;
+        let (since, paused_before) = self.samples.front()?;
+        let (now, paused_time) = self.samples.back()?;
         let window = now.saturating_duration_since(*since);
-        let stood = stood.saturating_sub(*stood_before);
-        let percent = (stood.as_nanos() * 100).checked_div(window.as_nanos())?;
+        let paused_time = paused_time.saturating_sub(*paused_before);
+        let percent = (paused_time.as_nanos() * 100).checked_div(window.as_nanos())?;
         Some(u8::try_from(percent).unwrap_or(100).min(100))
     }
 }
@@ -42,18 +42,18 @@ mod tests {
 
     #[test]
     fn percentage_covers_only_the_window() {
-        let (mut now, mut stood) = (Instant::now(), Duration::ZERO);
+        let (mut now, mut paused_time) = (Instant::now(), Duration::ZERO);
         let mut share = PausedShare::default();
-        share.note(now, stood);
+        share.note(now, paused_time);
         assert_eq!(share.percent(), None);
         for _ in 0..200 {
-            (now, stood) = (now + TENTH, stood + TENTH * 45 / 100);
-            share.note(now, stood);
+            (now, paused_time) = (now + TENTH, paused_time + TENTH * 45 / 100);
+            share.note(now, paused_time);
             assert_eq!(share.percent(), Some(45));
         }
         for _ in 0..200 {
             now += TENTH;
-            share.note(now, stood);
+            share.note(now, paused_time);
         }
         assert_eq!(share.percent(), Some(0));
         assert!(share.samples.len() <= PAUSED_SHARE_SAMPLES);

@@ -19,7 +19,7 @@ const BURST_MAX: f64 = 4096.0;
 const RISE: f64 = 0.5;
 const FALL: f64 = 0.25;
 /// Weight of a new sample in the other moving averages.
-const BELIEVE: f64 = 0.25;
+const SAMPLE_WEIGHT: f64 = 0.25;
 /// Idle time that ends a burst, as a multiple of the mean gap between outputs.
 const SILENCE_GAPS: f64 = 3.0;
 /// Minimum idle time that ends a burst. The engine needs this long to detect an output.
@@ -36,7 +36,7 @@ pub struct EpochBounds {
 
 /// Outputs of the running epoch.
 #[derive(Debug, Clone, Copy)]
-struct Open {
+struct PendingOutput {
     count: u32,
     first: Instant,
     last: Instant,
@@ -47,7 +47,7 @@ struct Open {
 pub struct Policy {
     tuning: Tuning,
     bounds: EpochBounds,
-    open: Option<Open>,
+    open: Option<PendingOutput>,
     sealed: u32,
     last_capture: Instant,
     /// When the guest last resumed.
@@ -106,13 +106,13 @@ impl Policy {
             Some(open) => {
                 if open.last >= self.runs_since {
                     let gap_s = (now - open.last).as_secs_f64() / f64::from(count);
-                    believe(&mut self.gap_s, gap_s, BELIEVE);
+                    update_average(&mut self.gap_s, gap_s, SAMPLE_WEIGHT);
                 }
                 open.count = open.count.saturating_add(count);
                 open.last = now;
             }
             None => {
-                self.open = Some(Open {
+                self.open = Some(PendingOutput {
                     count,
                     first: now,
                     last: now,
@@ -126,7 +126,7 @@ impl Policy {
     pub fn captured(&mut self, pages: usize, scan: Duration, stopped_at: Instant) -> Duration {
         // Do not measure the pause if the guest was already paused for another reason.
         self.paused_since = self.runs.then_some(stopped_at);
-        self.stands(stopped_at);
+        self.record_pause(stopped_at);
         let ran = std::mem::take(&mut self.ran);
         self.growth.captured(pages, ran, scan);
         self.sealed = self.open.take().map_or(0, |open| open.count);
@@ -137,10 +137,10 @@ impl Policy {
     /// Records a pause for a reason other than a capture. The pause estimate excludes it.
     pub fn interrupted(&mut self, now: Instant) {
         self.paused_since = None;
-        self.stands(now);
+        self.record_pause(now);
     }
 
-    fn stands(&mut self, now: Instant) {
+    fn record_pause(&mut self, now: Instant) {
         if self.runs {
             self.ran += now.saturating_duration_since(self.runs_since);
             self.runs = false;
@@ -154,7 +154,7 @@ impl Policy {
             if self.pause_s == 0.0 {
                 self.pause_s = pause_s;
             }
-            believe(&mut self.pause_s, pause_s, BELIEVE);
+            update_average(&mut self.pause_s, pause_s, SAMPLE_WEIGHT);
         }
         self.runs_since = now;
         self.runs = true;
@@ -162,22 +162,23 @@ impl Policy {
 
     /// Sets the page limit to `times` the configured value.
     pub fn stretch(&mut self, times: u64) {
-        self.growth.rebound(self.bounds.pages.saturating_mul(times));
+        self.growth
+            .set_limit(self.bounds.pages.saturating_mul(times));
     }
 
     /// When the next dirty-page scan is due, or `None` while the guest is paused.
     pub fn look_due(&self) -> Option<Instant> {
-        self.runs.then(|| self.when_run(self.growth.next_look()))
+        self.runs.then(|| self.when_run(self.growth.next_scan()))
     }
 
     /// Records a scan that found `pages` dirty pages in the current epoch.
     pub fn looked(&mut self, pages: usize, now: Instant) {
-        self.growth.looked(pages, self.run_by(now));
+        self.growth.looked(pages, self.run_time_at(now));
     }
 
     /// Whether the epoch has reached a limit. If so, the guest must not run until the next capture.
     pub fn is_full(&self, now: Instant) -> bool {
-        self.run_by(now) >= self.bounds.age || self.is_large()
+        self.run_time_at(now) >= self.bounds.age || self.is_large()
     }
 
     /// Whether the epoch has reached the page limit.
@@ -199,7 +200,7 @@ impl Policy {
     }
 
     /// The guest's run time in the current epoch at `now`.
-    fn run_by(&self, now: Instant) -> Duration {
+    fn run_time_at(&self, now: Instant) -> Duration {
         if self.runs {
             self.ran + now.saturating_duration_since(self.runs_since)
         } else {
@@ -208,17 +209,18 @@ impl Policy {
     }
 
     /// When the epoch reaches the given run time if the guest keeps running.
-    fn when_run(&self, long: Duration) -> Instant {
-        self.runs_since + long.saturating_sub(self.ran)
+    fn when_run(&self, run_time: Duration) -> Instant {
+        self.runs_since + run_time.saturating_sub(self.ran)
     }
 
     /// Records the release of the sealed outputs and updates the burst size estimate.
     pub fn released(&mut self) {
-        let came = f64::from(self.sealed) + self.open.map_or(0.0, |open| f64::from(open.count));
+        let burst_size =
+            f64::from(self.sealed) + self.open.map_or(0.0, |open| f64::from(open.count));
         if self.sealed > 0 {
-            let came = came.min(BURST_MAX);
-            let weight = if came > self.burst { RISE } else { FALL };
-            believe(&mut self.burst, came, weight);
+            let burst_size = burst_size.min(BURST_MAX);
+            let weight = if burst_size > self.burst { RISE } else { FALL };
+            update_average(&mut self.burst, burst_size, weight);
         }
         self.sealed = 0;
     }
@@ -227,7 +229,7 @@ impl Policy {
     pub fn unsealed(&mut self, now: Instant) {
         let again = std::mem::take(&mut self.sealed);
         if again > 0 {
-            let open = self.open.get_or_insert(Open {
+            let open = self.open.get_or_insert(PendingOutput {
                 count: 0,
                 first: now,
                 last: now,
@@ -255,11 +257,11 @@ impl Policy {
         wanted
             .min(too_old)
             .min(too_large)
-            .max(self.runs_since + self.least_run())
+            .max(self.runs_since + self.min_run_time())
             .min(self.bound_reached())
     }
 
-    fn burst_complete(&self, open: &Open) -> Instant {
+    fn burst_complete(&self, open: &PendingOutput) -> Instant {
         if f64::from(open.count) + 0.5 >= self.burst {
             return open.first;
         }
@@ -268,14 +270,14 @@ impl Policy {
     }
 
     /// The minimum run time between pauses that satisfies `paused_max_percent`.
-    fn least_run(&self) -> Duration {
-        let most = f64::from(self.tuning.paused_max_percent.clamp(1, 100));
-        Duration::from_secs_f64(self.pause_s * (100.0 - most) / most)
+    fn min_run_time(&self) -> Duration {
+        let max_percent = f64::from(self.tuning.paused_max_percent.clamp(1, 100));
+        Duration::from_secs_f64(self.pause_s * (100.0 - max_percent) / max_percent)
     }
 }
 
-pub(super) fn believe(known: &mut f64, seen: f64, weight: f64) {
-    *known += (seen - *known) * weight;
+pub(super) fn update_average(mean: &mut f64, sample: f64, weight: f64) {
+    *mean += (sample - *mean) * weight;
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ struct Entry {
     page: Option<u64>,
     hash: u64,
     /// Value of the cache's epoch counter when the page was last written.
-    noted_at: u64,
+    written_at: u64,
 }
 
 /// A set-associative page cache that evicts the least recently written page.
@@ -78,11 +78,11 @@ impl Shadow {
 
     /// The secondary's committed version of `page`, if cached.
     pub fn base(&self, page: u64) -> Option<Base<'_>> {
-        let place = self.find(page)?;
+        let slot = self.find(page)?;
         let (pages, _) = self.contents.as_chunks::<PAGE_BYTES>();
         Some(Base {
-            bytes: &pages[place],
-            hash: self.entries[place].hash,
+            bytes: &pages[slot],
+            hash: self.entries[slot].hash,
         })
     }
 
@@ -98,36 +98,36 @@ impl Shadow {
             for (page, bytes) in (run.first_page..).zip(pages) {
                 if is_small {
                     self.put(page, bytes);
-                } else if let Some(place) = self.find(page) {
-                    self.entries[place] = Entry::default();
+                } else if let Some(slot) = self.find(page) {
+                    self.entries[slot] = Entry::default();
                 }
             }
         }
     }
 
     fn put(&mut self, page: u64, bytes: &[u8; PAGE_BYTES]) {
-        let place = self.find(page).unwrap_or_else(|| self.oldest(page));
-        self.contents[place * PAGE_BYTES..][..PAGE_BYTES].copy_from_slice(bytes);
-        self.entries[place] = Entry {
+        let slot = self.find(page).unwrap_or_else(|| self.oldest(page));
+        self.contents[slot * PAGE_BYTES..][..PAGE_BYTES].copy_from_slice(bytes);
+        self.entries[slot] = Entry {
             page: Some(page),
             hash: page_hash(bytes),
-            noted_at: self.now,
+            written_at: self.now,
         };
     }
 
     fn find(&self, page: u64) -> Option<usize> {
-        self.places(page)
-            .find(|&place| self.entries[place].page == Some(page))
+        self.slots(page)
+            .find(|&slot| self.entries[slot].page == Some(page))
     }
 
     fn oldest(&self, page: u64) -> usize {
-        self.places(page)
-            .min_by_key(|&place| self.entries[place].noted_at)
+        self.slots(page)
+            .min_by_key(|&slot| self.entries[slot].written_at)
             .expect("a cache set is never empty")
     }
 
     /// Returns the slots of the page's set. Adjacent pages, which are often written together, map to different sets.
-    fn places(&self, page: u64) -> std::ops::Range<usize> {
+    fn slots(&self, page: u64) -> std::ops::Range<usize> {
         let sets = (self.entries.len() / WAYS) as u64;
         let first = usize::try_from(page % sets).expect("value fits the integer type") * WAYS;
         first..first + WAYS

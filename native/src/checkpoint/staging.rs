@@ -39,23 +39,23 @@ impl Staging {
         self.pages
     }
 
-    /// Copies up to `most` of `pages`, starting at page `from`, to the start of the buffer. `capture` reads from a byte
+    /// Copies up to `max_pages` of `pages`, starting at page `from`, to the start of the buffer. `capture` reads from a byte
     /// offset in guest RAM. Returns the page number after the last one copied, or `None` if nothing was copied.
     ///
     /// # Panics
-    /// If `most` exceeds [`Staging::pages`].
+    /// If `max_pages` exceeds [`Staging::pages`].
     pub fn copy(
         &mut self,
         mut capture: impl FnMut(usize, &mut [u8]),
         pages: &PageSet,
         from: usize,
-        most: usize,
+        max_pages: usize,
     ) -> Option<usize> {
-        debug_assert!(most <= self.pages);
+        debug_assert!(max_pages <= self.pages);
         self.runs.clear();
         let (mut next, mut copied, mut last) = (from, 0, None);
-        while copied < most {
-            let Some(run) = pages.next_run(next, most - copied) else {
+        while copied < max_pages {
+            let Some(run) = pages.next_run(next, max_pages - copied) else {
                 break;
             };
             let offset = copied * PAGE_BYTES;

@@ -34,14 +34,14 @@ impl Channel {
         socket.set_read_timeout(None)?;
         socket.set_write_timeout(None)?;
         socket.set_nonblocking(true)?;
-        unpace(socket);
+        disable_pacing(socket);
         Ok(())
     }
 }
 
 /// Selects CUBIC congestion control. A checkpoint is one burst on a dedicated link, and output waits until it arrives. A
 /// pacing algorithm such as BBR, the default on some hosts, would spread the burst over several round trips.
-fn unpace(socket: &TcpStream) {
+fn disable_pacing(socket: &TcpStream) {
     if let Err(error) = rustix::net::sockopt::set_tcp_congestion(socket, "cubic") {
         tracing::info!(%error, "failed to select CUBIC congestion control for the sync link; using the host default");
     }

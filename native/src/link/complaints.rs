@@ -9,7 +9,7 @@ use crate::limits::{COMPLAINTS_APART, COMPLAINTS_MAX};
 /// Tracks when each kind of error was last logged.
 #[derive(Debug)]
 pub(crate) struct Complaints<K> {
-    kinds: BTreeMap<K, Said>,
+    kinds: BTreeMap<K, Logged>,
 }
 
 impl<K> Default for Complaints<K> {
@@ -21,10 +21,10 @@ impl<K> Default for Complaints<K> {
 }
 
 #[derive(Debug)]
-struct Said {
+struct Logged {
     at: Instant,
     /// Number of occurrences since it was last logged.
-    unsaid: u64,
+    suppressed: u64,
 }
 
 impl<K: Ord + Clone> Complaints<K> {
@@ -34,11 +34,14 @@ impl<K: Ord + Clone> Complaints<K> {
             return false;
         }
         let mut is_new = false;
-        let said = self.kinds.entry(kind).or_insert_with(|| {
+        let logged = self.kinds.entry(kind).or_insert_with(|| {
             is_new = true;
-            Said { at: now, unsaid: 0 }
+            Logged {
+                at: now,
+                suppressed: 0,
+            }
         });
-        said.unsaid += u64::from(!is_new);
+        logged.suppressed += u64::from(!is_new);
         is_new
     }
 
@@ -46,16 +49,19 @@ impl<K: Ord + Clone> Complaints<K> {
     /// occurrence is logged immediately.
     pub(crate) fn due(&mut self, now: Instant) -> Vec<(K, u64)> {
         let mut due = Vec::new();
-        self.kinds.retain(|kind, said| {
-            if now.saturating_duration_since(said.at) < COMPLAINTS_APART {
+        self.kinds.retain(|kind, logged| {
+            if now.saturating_duration_since(logged.at) < COMPLAINTS_APART {
                 return true;
             }
-            let is_alive = said.unsaid > 0;
-            if is_alive {
-                due.push((kind.clone(), said.unsaid));
-                *said = Said { at: now, unsaid: 0 };
+            let has_recurred = logged.suppressed > 0;
+            if has_recurred {
+                due.push((kind.clone(), logged.suppressed));
+                *logged = Logged {
+                    at: now,
+                    suppressed: 0,
+                };
             }
-            is_alive
+            has_recurred
         });
         due
     }
@@ -95,8 +101,8 @@ mod tests {
     fn limits_number_of_distinct_errors() {
         let start = Instant::now();
         let mut complaints = Complaints::default();
-        let said = (0..1000).filter(|number| complaints.note(*number, start));
-        assert_eq!(said.count(), COMPLAINTS_MAX);
+        let logged = (0..1000).filter(|number| complaints.note(*number, start));
+        assert_eq!(logged.count(), COMPLAINTS_MAX);
         let later = start + COMPLAINTS_APART;
         complaints.due(later);
         assert!(

@@ -14,7 +14,7 @@ use rustix::net::{
 ///
 /// # Errors
 /// Any system call error, or `TimedOut`.
-pub(super) fn connect(from: IpAddr, to: SocketAddr, patience: Duration) -> io::Result<TcpStream> {
+pub(super) fn connect(from: IpAddr, to: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
     let family = match to {
         SocketAddr::V4(_) => AddressFamily::INET,
         SocketAddr::V6(_) => AddressFamily::INET6,
@@ -27,7 +27,7 @@ pub(super) fn connect(from: IpAddr, to: SocketAddr, patience: Duration) -> io::R
     match begin(&socket, &to) {
         Ok(()) => {}
         Err(Errno::INPROGRESS) => {
-            let timeout = Timespec::try_from(patience).map_err(io::Error::other)?;
+            let timeout = Timespec::try_from(timeout).map_err(io::Error::other)?;
             let mut polled = [PollFd::new(&socket, PollFlags::OUT)];
             if poll(&mut polled, Some(&timeout))? == 0 {
                 return Err(io::ErrorKind::TimedOut.into());

@@ -7,8 +7,8 @@ use std::thread;
 use std::time::Instant;
 
 use super::connect::connect;
-use super::opening::{self, Opened};
-use super::{Channel, Link, LinkError, Transport, greeting};
+use super::handshake::{self, Opened};
+use super::{Channel, Link, LinkError, Transport, handshake_io};
 use crate::limits::{HANDSHAKE_TIMEOUT, REDIAL_PAUSE};
 use crate::spec::{Peer, Spec, TransportChoice};
 use crate::wake::Wake;
@@ -83,19 +83,19 @@ impl Dialer {
     /// # Errors
     /// If the thread cannot be spawned.
     pub fn start(spec: &Spec, wake: Wake) -> io::Result<Self> {
-        let way = |peer: &Peer| Way {
+        let route = |peer: &Peer| Route {
             from: spec.listen.address,
             address: peer.socket_address(),
             choice: spec.transport.clone(),
         };
-        let ways: Vec<Way> = spec.peers.iter().map(way).collect();
+        let routes: Vec<Route> = spec.peers.iter().map(route).collect();
         let (requests, inbox) = channel::<(usize, Hello)>();
         let (outbox, results) = channel();
         thread::Builder::new()
             .name("dialer".to_owned())
             .spawn(move || {
                 while let Ok((peer, hello)) = inbox.recv() {
-                    let result = dial(&ways[peer], &hello);
+                    let result = dial(&routes[peer], &hello);
                     if result.is_err() {
                         thread::sleep(REDIAL_PAUSE);
                     }
@@ -134,7 +134,7 @@ impl Dial<Channel> for Dialer {
 }
 
 /// The connection parameters for one peer.
-pub(super) struct Way {
+pub(super) struct Route {
     /// The local sync address. The peer reserves handshake slots for it.
     pub(super) from: IpAddr,
     pub(super) address: SocketAddr,
@@ -142,9 +142,9 @@ pub(super) struct Way {
 }
 
 /// Connects and performs the handshake once.
-pub(super) fn dial(way: &Way, hello: &Hello) -> Dialed<Channel> {
-    let address = way.address;
-    let socket = connect(way.from, address, HANDSHAKE_TIMEOUT)
+pub(super) fn dial(route: &Route, hello: &Hello) -> Dialed<Channel> {
+    let address = route.address;
+    let socket = connect(route.from, address, HANDSHAKE_TIMEOUT)
         .map_err(|source| DialError::Connect { address, source })?;
     let failed = |source: LinkError| match source {
         LinkError::Refused(refuse) => DialError::Refused { address, refuse },
@@ -153,12 +153,12 @@ pub(super) fn dial(way: &Way, hello: &Hello) -> Dialed<Channel> {
     // Nagle's algorithm would add the peer's delayed-ACK timeout to every checkpoint.
     socket.set_nodelay(true).map_err(|e| failed(e.into()))?;
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
-    let mut opened = opening::call(socket, &way.choice, deadline).map_err(failed)?;
-    let understood = |source| DialError::Answer { address, source };
-    greet(&mut opened, hello).map_err(understood)?;
-    greeting::send(&mut opened.channel, &mut opened.outgoing, deadline).map_err(failed)?;
-    let answer = opened.hear(deadline, understand).map_err(failed)?;
-    match answer.map_err(understood)? {
+    let mut opened = handshake::call(socket, &route.choice, deadline).map_err(failed)?;
+    let invalid_payload = |source| DialError::Answer { address, source };
+    greet(&mut opened, hello).map_err(invalid_payload)?;
+    handshake_io::send(&mut opened.channel, &mut opened.outgoing, deadline).map_err(failed)?;
+    let answer = opened.receive(deadline, understand).map_err(failed)?;
+    match answer.map_err(invalid_payload)? {
         Answer::Welcome(welcome) => {
             opened.channel.establish().map_err(|e| failed(e.into()))?;
             Ok((Link::new(opened, Instant::now()), welcome))

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::complaints::Complaints;
-use super::opening::{self, Opened};
-use super::turnstile::Turnstile;
+use super::handshake::{self, Opened};
+use super::rate_limiter::RateLimiter;
 use super::{Channel, Link, LinkError, Transport};
 use crate::limits::{COMPLAINTS_APART, HANDSHAKE_TIMEOUT};
 use crate::report;
@@ -122,10 +122,13 @@ impl Listener {
         let listener = TcpListener::bind(address).map_err(failed)?;
         listener.set_nonblocking(true).map_err(failed)?;
         let (outbox, callers) = sync_channel(4);
-        let doorkeeper = Doorkeeper {
+        let accept_loop = AcceptLoop {
             listener,
-            turnstile: Turnstile::new(spec.peers.iter().map(|peer| peer.address), Instant::now()),
-            reception: Reception {
+            rate_limiter: RateLimiter::new(
+                spec.peers.iter().map(|peer| peer.address),
+                Instant::now(),
+            ),
+            handler: HandshakeHandler {
                 choice: spec.transport.clone(),
                 outbox,
                 wake,
@@ -134,7 +137,7 @@ impl Listener {
         };
         thread::Builder::new()
             .name("listener".to_owned())
-            .spawn(move || doorkeeper.keep())
+            .spawn(move || accept_loop.run())
             .map_err(failed)?;
         Ok(Self { callers })
     }
@@ -146,25 +149,25 @@ impl Door<Channel> for Listener {
     }
 }
 
-struct Doorkeeper {
+struct AcceptLoop {
     listener: TcpListener,
-    turnstile: Turnstile,
-    reception: Reception,
+    rate_limiter: RateLimiter,
+    handler: HandshakeHandler,
 }
 
-impl Doorkeeper {
-    fn keep(mut self) {
+impl AcceptLoop {
+    fn run(mut self) {
         loop {
-            self.reception.count();
+            self.handler.log_suppressed();
             if let Err(error) = self.wait() {
-                self.reception.complain("wait", None, &error.into());
+                self.handler.log_error("wait", None, &error.into());
                 thread::sleep(Duration::from_millis(100));
             }
             match self.listener.accept() {
                 Ok((socket, address)) => self.admit(socket, address),
-                Err(error) if opening::is_late(&error) => {}
+                Err(error) if handshake::is_timeout(&error) => {}
                 Err(error) => {
-                    self.reception.complain("accept", None, &error.into());
+                    self.handler.log_error("accept", None, &error.into());
                     thread::sleep(Duration::from_millis(100));
                 }
             }
@@ -183,48 +186,48 @@ impl Doorkeeper {
 
     /// Runs each handshake in its own thread so that a stalled client cannot block others. Drops connections over the limit.
     fn admit(&mut self, socket: TcpStream, address: SocketAddr) {
-        let Some(place) = self.turnstile.enter(address.ip(), Instant::now()) else {
+        let Some(slot) = self.rate_limiter.acquire(address.ip(), Instant::now()) else {
             let many = io::Error::other("handshake concurrency or rate limit exceeded");
-            self.reception.complain("many", Some(address), &many.into());
+            self.handler.log_error("many", Some(address), &many.into());
             return;
         };
-        let reception = self.reception.clone();
+        let handler = self.handler.clone();
         let started = thread::Builder::new()
             .name("caller".to_owned())
             .spawn(move || {
-                reception.receive(socket, address);
-                drop(place);
+                handler.receive(socket, address);
+                drop(slot);
             });
         if let Err(error) = started {
-            self.reception
-                .complain("thread", Some(address), &error.into());
+            self.handler
+                .log_error("thread", Some(address), &error.into());
         }
     }
 }
 
 /// State shared by the handshake threads.
 #[derive(Clone)]
-struct Reception {
+struct HandshakeHandler {
     choice: TransportChoice,
     outbox: SyncSender<Caller<Channel>>,
     wake: Wake,
     complaints: Arc<Mutex<Complaints<&'static str>>>,
 }
 
-impl Reception {
+impl HandshakeHandler {
     fn receive(&self, socket: TcpStream, address: SocketAddr) {
-        match introduce(socket, &self.choice) {
+        match receive_hello(socket, &self.choice) {
             // The send fails only if the data thread has exited.
             Ok(caller) => {
                 if self.outbox.send(caller).is_ok() {
                     self.wake.ring();
                 }
             }
-            Err(error) => self.complain(error.kind(), Some(address), &error),
+            Err(error) => self.log_error(error.kind(), Some(address), &error),
         }
     }
 
-    fn complain(&self, kind: &'static str, address: Option<SocketAddr>, error: &LinkError) {
+    fn log_error(&self, kind: &'static str, address: Option<SocketAddr>, error: &LinkError) {
         let is_new = self
             .complaints
             .lock()
@@ -240,7 +243,7 @@ impl Reception {
         }
     }
 
-    fn count(&self) {
+    fn log_suppressed(&self) {
         let due = self
             .complaints
             .lock()
@@ -256,7 +259,7 @@ impl Reception {
 }
 
 /// Performs the server side of the handshake up to the client's `Hello`.
-pub(super) fn introduce(
+pub(super) fn receive_hello(
     socket: TcpStream,
     choice: &TransportChoice,
 ) -> Result<Caller<Channel>, LinkError> {
@@ -264,8 +267,8 @@ pub(super) fn introduce(
     // A host that loses power sends no FIN. TCP keepalive eventually closes the stale connection.
     rustix::net::sockopt::set_socket_keepalive(socket.as_fd(), true).map_err(io::Error::from)?;
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
-    let mut opened = opening::answer(socket, choice, deadline)?;
-    let hello = opened.hear(deadline, listen_to)??;
+    let mut opened = handshake::answer(socket, choice, deadline)?;
+    let hello = opened.receive(deadline, listen_to)??;
     opened.channel.establish()?;
     Ok(Caller::new(opened, hello))
 }

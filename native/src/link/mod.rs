@@ -4,19 +4,19 @@ mod channel;
 pub(crate) mod complaints;
 mod connect;
 mod dialer;
-mod greeting;
+mod handshake;
+mod handshake_io;
+mod heartbeat;
 mod listener;
-mod opening;
-mod pulse;
+mod rate_limiter;
 pub mod secure;
 mod transport;
-mod turnstile;
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
-use self::pulse::{Pulse, Verdict};
+use self::heartbeat::{HeartbeatMonitor, Verdict};
 use crate::clock::Clock;
 use crate::limits::HEARTBEAT;
 use crate::wire::{
@@ -30,10 +30,10 @@ pub use channel::Channel;
 #[cfg(test)]
 pub(crate) use dialer::greet;
 pub use dialer::{Answer, Dial, DialError, Dialed, Dialer, understand};
+pub use handshake::{HandshakeError, Opened, answer, call};
 #[cfg(test)]
 pub(crate) use listener::listen_to;
 pub use listener::{Caller, Door, ListenError, Listener};
-pub use opening::{Opened, OpeningError, answer, call};
 pub use secure::{Key, KeyError, SecureError};
 pub use transport::Transport;
 
@@ -88,7 +88,7 @@ pub enum LinkError {
     Gone,
     /// The handshake failed.
     #[error(transparent)]
-    Opening(#[from] OpeningError),
+    Handshake(#[from] HandshakeError),
     /// TLS setup failed.
     #[error(transparent)]
     Secure(#[from] SecureError),
@@ -107,14 +107,14 @@ impl LinkError {
     /// The error category, for rate-limited logging.
     fn kind(&self) -> &'static str {
         match self {
-            Self::Io(error) if opening::is_late(error) => "silent",
+            Self::Io(error) if handshake::is_timeout(error) => "silent",
             Self::Closed => "closed",
             Self::Io(_) => "failed",
             Self::Frame(FrameError::Version { .. }) => "version",
             Self::Frame(FrameError::Session { .. }) => "session",
-            Self::Opening(OpeningError::Key(_)) => "own-key",
-            Self::Opening(_) => "transport",
-            Self::Secure(SecureError::ForeignKey { .. } | SecureError::KeyRefused { .. }) => "key",
+            Self::Handshake(HandshakeError::Key(_)) => "own-key",
+            Self::Handshake(_) => "transport",
+            Self::Secure(SecureError::KeyMismatch { .. } | SecureError::KeyRefused { .. }) => "key",
             Self::Secure(_) => "tls",
             _ => "protocol",
         }
@@ -136,7 +136,7 @@ pub struct Link<T> {
     progress: (Written, Instant),
     /// Number of reads that found data.
     arrivals: u64,
-    pulse: Pulse,
+    heartbeat: HeartbeatMonitor,
 }
 
 /// Bytes written from [`Outgoing`], and whether the transport still buffers some of them.
@@ -145,7 +145,7 @@ type Written = (u64, bool);
 impl<T: Transport> Link<T> {
     /// Creates a link from a completed handshake.
     pub fn new(opened: Opened<T>, now: Instant) -> Self {
-        let pulse = Pulse::new(opened.outgoing.bytes_written(), now);
+        let heartbeat = HeartbeatMonitor::new(opened.outgoing.bytes_written(), now);
         Self {
             transport: opened.channel,
             reader: opened.reader,
@@ -154,7 +154,7 @@ impl<T: Transport> Link<T> {
             direction: opened.direction,
             progress: ((0, false), now),
             arrivals: 0,
-            pulse,
+            heartbeat,
         }
     }
 
@@ -212,8 +212,8 @@ impl<T: Transport> Link<T> {
     /// # Errors
     /// [`LinkError::Silent`] if the peer has been silent for too long.
     pub fn keep_alive(&mut self, now: Instant) -> Result<(), LinkError> {
-        let said = self.outgoing.bytes_written();
-        match self.pulse.look(self.arrivals, said, now) {
+        let sent = self.outgoing.bytes_written();
+        match self.heartbeat.check(self.arrivals, sent, now) {
             Verdict::Silent(waited) => Err(LinkError::Silent {
                 what: "sent any data",
                 waited,
@@ -234,7 +234,7 @@ impl<T: Transport> Link<T> {
 
     /// Like [`Link::say_alive`], but the heartbeat names the epoch that is being applied.
     pub fn say_at_work(&mut self, now: Instant, generation: u64, epoch: u64) {
-        if self.pulse.is_due(self.outgoing.bytes_written(), now) && !self.wants_write() {
+        if self.heartbeat.is_due(self.outgoing.bytes_written(), now) && !self.wants_write() {
             self.encoder()
                 .control(ControlKind::Heartbeat, generation, epoch, &[]);
             if let Err(error) = self.flush(&[]) {
@@ -245,17 +245,17 @@ impl<T: Transport> Link<T> {
 
     /// Time without data from the peer, as of the last [`Link::keep_alive`].
     pub fn silence(&self) -> Duration {
-        self.pulse.silence()
+        self.heartbeat.silence()
     }
 
     /// When [`Link::keep_alive`] last observed data from the peer.
     pub fn heard_at(&self) -> Instant {
-        self.pulse.heard_at()
+        self.heartbeat.heard_at()
     }
 
     /// The deadline for the next [`Link::keep_alive`] call.
     pub fn next_look(&self) -> Instant {
-        self.pulse.next_look()
+        self.heartbeat.next_look()
     }
 
     /// Blocks until all data is written, and calls `meanwhile` periodically. Fails after `timeout` without progress.
@@ -265,7 +265,7 @@ impl<T: Transport> Link<T> {
     pub fn flush_all(
         &mut self,
         body: &[u8],
-        patience: Duration,
+        timeout: Duration,
         clock: &impl Clock,
         mut meanwhile: impl FnMut(),
     ) -> Result<(), LinkError> {
@@ -273,13 +273,13 @@ impl<T: Transport> Link<T> {
         while self.flush(body)? == Progress::Pending {
             meanwhile();
             let waited = self.stalled(clock.now());
-            if waited >= patience {
+            if waited >= timeout {
                 return Err(LinkError::Silent {
                     what: "accepted any data",
                     waited,
                 });
             }
-            self.transport.wait_writable(HEARTBEAT.min(patience))?;
+            self.transport.wait_writable(HEARTBEAT.min(timeout))?;
         }
         Ok(())
     }

@@ -35,7 +35,7 @@ pub struct DeviceBase<'a> {
 pub enum DeviceDeltaError {
     /// The header or a piece is truncated.
     #[error("device state delta is truncated in its {part}")]
-    Torn {
+    Truncated {
         /// The truncated part.
         part: &'static str,
     },
@@ -71,26 +71,26 @@ impl<'a> DeviceDelta<'a> {
     /// # Errors
     /// [`DeviceDeltaError`] if it is not well-formed.
     pub fn decode(payload: &'a [u8]) -> Result<Self, DeviceDeltaError> {
-        let (delta, found) = head(payload).ok_or(DeviceDeltaError::Torn { part: "header" })?;
+        let (delta, found) = head(payload).ok_or(DeviceDeltaError::Truncated { part: "header" })?;
         if delta.bytes == 0 || delta.bytes > MAX_DEVICE_STATE {
             return Err(DeviceDeltaError::Length { found });
         }
         let (mut rest, mut from) = (Cursor::new(delta.patch), 0);
         while !rest.rest().is_empty() {
-            let torn = DeviceDeltaError::Torn { part: "pieces" };
-            let (offset, length) = rest.u32().zip(rest.u32()).ok_or(torn)?;
+            let truncated = DeviceDeltaError::Truncated { part: "pieces" };
+            let (offset, length) = rest.u32().zip(rest.u32()).ok_or(truncated)?;
             let (start, bytes) = (offset as usize, length as usize);
             if bytes == 0 || start < from || start.saturating_add(bytes) > delta.bytes {
                 return Err(DeviceDeltaError::Piece { offset });
             }
-            rest.take(bytes).ok_or(torn)?;
+            rest.take(bytes).ok_or(truncated)?;
             from = start + bytes;
         }
         Ok(delta)
     }
 
     /// Wraps a payload that `decode` has already validated.
-    pub(super) fn of_checked(payload: &'a [u8]) -> Self {
+    pub(super) fn from_validated(payload: &'a [u8]) -> Self {
         head(payload).expect("payload was already validated").0
     }
 
@@ -121,19 +121,19 @@ fn head(payload: &[u8]) -> Option<(DeviceDelta<'_>, u32)> {
 /// size of `new` or [`MAX_DEVICE_DELTA_PAYLOAD`].
 pub(super) fn encode(payload: &mut Vec<u8>, base: DeviceBase<'_>, new: &[u8]) -> bool {
     let start = payload.len();
-    let most = (new.len() / 2).min(MAX_DEVICE_DELTA_PAYLOAD);
+    let max_bytes = (new.len() / 2).min(MAX_DEVICE_DELTA_PAYLOAD);
     let field = |number: usize| u32::try_from(number).map(u32::to_le_bytes);
     let Ok(bytes) = field(new.len()) else {
         return false;
     };
-    if new.len() > MAX_DEVICE_STATE || most < HEAD_BYTES {
+    if new.len() > MAX_DEVICE_STATE || max_bytes < HEAD_BYTES {
         return false;
     }
     payload.extend_from_slice(&base.hash.to_le_bytes());
     payload.extend_from_slice(&bytes);
     let mut push = |range: std::ops::Range<usize>| {
         let bytes = &new[range.clone()];
-        if payload.len() - start + PIECE_BYTES + bytes.len() > most {
+        if payload.len() - start + PIECE_BYTES + bytes.len() > max_bytes {
             return false;
         }
         let (Ok(offset), Ok(length)) = (field(range.start), field(bytes.len())) else {
@@ -145,12 +145,12 @@ pub(super) fn encode(payload: &mut Vec<u8>, base: DeviceBase<'_>, new: &[u8]) ->
         true
     };
     let common = new.len().min(base.bytes.len());
-    let is_little = changes(&base.bytes[..common], &new[..common], &mut push)
+    let fits = changes(&base.bytes[..common], &new[..common], &mut push)
         && (common == new.len() || push(common..new.len()));
-    if !is_little {
+    if !fits {
         payload.truncate(start);
     }
-    is_little
+    fits
 }
 
 #[cfg(test)]
@@ -248,9 +248,9 @@ mod tests {
         };
         let decode = |payload: &[u8]| DeviceDelta::decode(payload).map(|delta| delta.bytes);
         assert_eq!(decode(&list(9, &[(8, 1, &[1])])), Ok(9));
-        let torn = |part| Err(DeviceDeltaError::Torn { part });
-        assert_eq!(decode(&[0; 11]), torn("header"));
-        assert_eq!(decode(&list(9, &[(0, 2, &[1])])), torn("pieces"));
+        let truncated = |part| Err(DeviceDeltaError::Truncated { part });
+        assert_eq!(decode(&[0; 11]), truncated("header"));
+        assert_eq!(decode(&list(9, &[(0, 2, &[1])])), truncated("pieces"));
         for found in [0, u32::try_from(MAX_DEVICE_STATE).expect("fits") + 1] {
             assert_eq!(
                 decode(&list(found, &[])),

@@ -29,7 +29,7 @@ const FLUSH: u8 = 4;
 pub enum DiskWritesError {
     /// The payload ends within an entry.
     #[error("disk write entry is truncated")]
-    Torn,
+    Truncated,
     /// An entry has an unknown kind.
     #[error("disk write entry has unknown kind {found}")]
     Kind {
@@ -44,7 +44,7 @@ pub enum DiskWritesError {
     },
     /// The write is empty or extends beyond the disk.
     #[error("invalid write of {length} bytes at offset {offset} on disk {disk} ({bytes} bytes)")]
-    Place {
+    OutOfBounds {
         /// Disk index.
         disk: u8,
         /// Start of the write, in bytes.
@@ -62,13 +62,13 @@ pub enum DiskWritesError {
 /// If the guest has more than 256 disks.
 pub fn encode(writes: &Writes, payload: &mut Vec<u8>, mut send: impl FnMut(&[u8])) {
     payload.clear();
-    let mut entry = |what, disk: usize, range: Range<u64>, data: &[u8]| {
+    let mut entry = |kind, disk: usize, range: Range<u64>, data: &[u8]| {
         if payload.len() + ENTRY_BYTES + data.len() > DISK_WRITES_PER_FRAME {
             send(payload);
             payload.clear();
         }
         let length = u32::try_from(range.end - range.start).expect("long ranges were split");
-        payload.push(what);
+        payload.push(kind);
         payload.push(u8::try_from(disk).expect("at most 256 disks"));
         payload.extend_from_slice(&[0; 2]);
         payload.extend_from_slice(&length.to_le_bytes());
@@ -80,20 +80,20 @@ pub fn encode(writes: &Writes, payload: &mut Vec<u8>, mut send: impl FnMut(&[u8]
             for (range, content) in part.written.iter() {
                 match content {
                     Content::Data(bytes) => {
-                        let most = DISK_WRITES_PER_FRAME - ENTRY_BYTES;
-                        let most = most - most % BLOCK_MAX_BYTES;
+                        let max_bytes = DISK_WRITES_PER_FRAME - ENTRY_BYTES;
+                        let max_bytes = max_bytes - max_bytes % BLOCK_MAX_BYTES;
                         let mut from = range.start;
-                        for piece in bytes.chunks(most) {
+                        for piece in bytes.chunks(max_bytes) {
                             let end = from + piece.len() as u64;
                             entry(DATA, disk, from..end, piece);
                             from = end;
                         }
                     }
                     Content::Zeroes { unmap } => {
-                        let what = if *unmap { UNMAPPED } else { ZEROES };
+                        let kind = if *unmap { UNMAPPED } else { ZEROES };
                         for from in range.clone().step_by(ZEROES_MAX_BYTES) {
                             let end = range.end.min(from + ZEROES_MAX_BYTES as u64);
-                            entry(what, disk, from..end, &[]);
+                            entry(kind, disk, from..end, &[]);
                         }
                     }
                 }
@@ -117,23 +117,23 @@ pub fn encode(writes: &Writes, payload: &mut Vec<u8>, mut send: impl FnMut(&[u8]
 pub fn decode(payload: &[u8], disks: &[u64], writes: &mut Writes) -> Result<(), DiskWritesError> {
     let mut cursor = Cursor::new(payload);
     while !cursor.rest().is_empty() {
-        let entry = Entry::decode(&mut cursor).ok_or(DiskWritesError::Torn)?;
+        let entry = Entry::decode(&mut cursor).ok_or(DiskWritesError::Truncated)?;
         let disk = usize::from(entry.disk);
         let bytes = *disks
             .get(disk)
             .ok_or(DiskWritesError::Disk { found: entry.disk })?;
         let range = entry.range(bytes)?;
-        match entry.what {
+        match entry.kind {
             DATA => {
                 let data = cursor
                     .take(entry.length as usize)
-                    .ok_or(DiskWritesError::Torn)?;
+                    .ok_or(DiskWritesError::Truncated)?;
                 // Copy into a buffer that the storage backend accepts. This also avoids retaining the whole frame.
                 let mut own = Buffer::new(data.len());
                 own.copy_from_slice(data);
                 writes.write(disk, range.start, Bytes::from_owner(own));
             }
-            ZEROES | UNMAPPED => writes.zero(disk, range, entry.what == UNMAPPED),
+            ZEROES | UNMAPPED => writes.zero(disk, range, entry.kind == UNMAPPED),
             FLUSH => writes.flush(disk),
             found => return Err(DiskWritesError::Kind { found }),
         }
@@ -142,7 +142,7 @@ pub fn decode(payload: &[u8], disks: &[u64], writes: &mut Writes) -> Result<(), 
 }
 
 struct Entry {
-    what: u8,
+    kind: u8,
     disk: u8,
     length: u32,
     offset: u64,
@@ -150,12 +150,12 @@ struct Entry {
 
 impl Entry {
     fn decode(cursor: &mut Cursor<'_>) -> Option<Self> {
-        let [what, disk] = cursor.take(2)? else {
+        let [kind, disk] = cursor.take(2)? else {
             return None;
         };
         let _ = cursor.u16()?;
         Some(Self {
-            what: *what,
+            kind: *kind,
             disk: *disk,
             length: cursor.u32()?,
             offset: cursor.u64()?,
@@ -164,8 +164,8 @@ impl Entry {
 
     fn range(&self, bytes: u64) -> Result<Range<u64>, DiskWritesError> {
         let end = self.offset.checked_add(self.length.into());
-        let end = end.filter(|&end| end <= bytes && (self.length > 0 || self.what == FLUSH));
-        let end = end.ok_or(DiskWritesError::Place {
+        let end = end.filter(|&end| end <= bytes && (self.length > 0 || self.kind == FLUSH));
+        let end = end.ok_or(DiskWritesError::OutOfBounds {
             disk: self.disk,
             offset: self.offset,
             length: self.length,
@@ -266,14 +266,14 @@ mod tests {
             let mut writes = Writes::new(1);
             decode(bytes, &[4096], &mut writes).expect_err("malformed")
         };
-        let entry = |what, disk, length: u32, offset: u64| {
-            let mut bytes = vec![what, disk, 0, 0];
+        let entry = |kind, disk, length: u32, offset: u64| {
+            let mut bytes = vec![kind, disk, 0, 0];
             bytes.extend(length.to_le_bytes());
             bytes.extend(offset.to_le_bytes());
             bytes
         };
-        assert_eq!(decode(&[DATA]), DiskWritesError::Torn);
-        assert_eq!(decode(&entry(DATA, 0, 512, 0)), DiskWritesError::Torn);
+        assert_eq!(decode(&[DATA]), DiskWritesError::Truncated);
+        assert_eq!(decode(&entry(DATA, 0, 512, 0)), DiskWritesError::Truncated);
         assert_eq!(
             decode(&entry(9, 0, 512, 0)),
             DiskWritesError::Kind { found: 9 }
@@ -285,7 +285,7 @@ mod tests {
         for (length, offset) in [(512, 4096), (8192, 0), (0, 0), (512, u64::MAX)] {
             let refused = decode(&entry(ZEROES, 0, length, offset));
             assert!(
-                matches!(refused, DiskWritesError::Place { .. }),
+                matches!(refused, DiskWritesError::OutOfBounds { .. }),
                 "{refused}"
             );
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of set elements that a mismatch message lists. It counts the rest.
-const NAMED_MAX: usize = 8;
+const LISTED_MAX: usize = 8;
 
 /// A machine's configuration, with human-readable keys and values.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,7 +17,7 @@ pub struct Fingerprint {
 }
 
 /// The order in which to report mismatches: causes before their effects. Unlisted properties come last.
-const TELLING: [&str; 8] = [
+const REPORT_ORDER: [&str; 8] = [
     "memory (MiB)",
     "vCPUs",
     "machine type",
@@ -35,7 +35,7 @@ impl Fingerprint {
         let of_values = names.len();
         names.extend(different(&self.sets, &theirs.sets));
         let (first, others) = names.split_first()?;
-        let mut told = if of_values > 0 {
+        let mut message = if of_values > 0 {
             let value = |of: &Self| match of.values.get(*first) {
                 Some(value) => format!("\"{value}\""),
                 None => "nothing".to_owned(),
@@ -57,10 +57,10 @@ impl Fingerprint {
             format!("{first}: {}", sides.join("; "))
         };
         if !others.is_empty() {
-            told.push_str("; also different: ");
-            told.push_str(&others.join(", "));
+            message.push_str("; also different: ");
+            message.push_str(&others.join(", "));
         }
-        Some(told)
+        Some(message)
     }
 }
 
@@ -80,15 +80,15 @@ fn different<'a, T: PartialEq>(
 }
 
 fn rank(name: &str) -> usize {
-    TELLING
+    REPORT_ORDER
         .iter()
-        .position(|telling| *telling == name)
-        .unwrap_or(TELLING.len())
+        .position(|key| *key == name)
+        .unwrap_or(REPORT_ORDER.len())
 }
 
 fn list<'a>(elements: impl Iterator<Item = &'a String>) -> Option<String> {
     let elements: Vec<&str> = elements.map(String::as_str).collect();
-    let (named, counted) = elements.split_at(elements.len().min(NAMED_MAX));
+    let (named, counted) = elements.split_at(elements.len().min(LISTED_MAX));
     match (named, counted.len()) {
         ([], _) => None,
         (_, 0) => Some(named.join(", ")),

@@ -12,7 +12,7 @@ use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::limits::{HEADER_BYTES, MAX_PAYLOAD, PROTOCOL_VERSION};
-use super::packing::{Codec, PackingError};
+use super::packing::{Codec, CompressionError};
 
 const MAGIC: [u8; 4] = *b"KMRI";
 const CHECKED_BYTES: usize = 56;
@@ -109,7 +109,7 @@ impl FrameKind {
     }
 
     /// Whether the payload may be compressed. Only bulk frames qualify, so handshake frames never need decompression.
-    pub fn may_be_packed(self) -> bool {
+    pub fn may_be_compressed(self) -> bool {
         matches!(
             self,
             Self::SyncPages
@@ -196,7 +196,7 @@ pub enum FrameError {
     },
     /// The codec is unknown or not allowed for this frame kind.
     #[error("{kind:?} frame has unsupported compression codec {found}")]
-    Packing {
+    UnsupportedCodec {
         /// The frame's kind.
         kind: FrameKind,
         /// The number found.
@@ -224,13 +224,13 @@ pub enum FrameError {
     },
     /// Decompression failed.
     #[error("failed to decompress the payload of {kind:?} frame {sequence}")]
-    Packed {
+    Decompression {
         /// The frame's kind.
         kind: FrameKind,
         /// The sequence number.
         sequence: u64,
         /// The underlying error.
-        source: PackingError,
+        source: CompressionError,
     },
     /// A frame was lost, repeated or reordered.
     #[error("{kind:?} frame has sequence number {found}, expected {expected}")]
@@ -341,9 +341,9 @@ impl Header {
             FrameKind::from_wire(kind_number).ok_or(FrameError::Kind { found: kind_number })?;
         let packing = match u32::from_le_bytes(field(bytes, 8)) {
             0 => None,
-            1 if kind.may_be_packed() => Some(Codec::Lz4),
-            2 if kind.may_be_packed() => Some(Codec::Zstd),
-            found => return Err(FrameError::Packing { kind, found }),
+            1 if kind.may_be_compressed() => Some(Codec::Lz4),
+            2 if kind.may_be_compressed() => Some(Codec::Zstd),
+            found => return Err(FrameError::UnsupportedCodec { kind, found }),
         };
         let payload_len = u32::from_le_bytes(field(bytes, 12));
         if payload_len as usize > MAX_PAYLOAD {

@@ -50,8 +50,8 @@ fn written(outgoing: &mut Outgoing, body: &[u8]) -> Vec<u8> {
 /// Encodes a connection that contains every frame kind.
 fn connection() -> Vec<u8> {
     let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
-    let halves = [ControlKind::Call, ControlKind::Challenge];
-    for kind in halves {
+    let nonce_frames = [ControlKind::Call, ControlKind::Challenge];
+    for kind in nonce_frames {
         direction
             .encoder(&mut outgoing)
             .control(kind, 0, 0, &[3; 16]);
@@ -207,10 +207,10 @@ fn golden_frames_cover_every_kind() {
     let text = lines(&connection());
     for number in 0..=u8::MAX {
         if let Some(kind) = FrameKind::from_wire(u16::from(number)) {
-            let told = text
+            let is_listed = text
                 .lines()
                 .any(|line| line.ends_with(&format!(" {kind:?}")));
-            assert!(told, "{kind:?} is not among the golden frames");
+            assert!(is_listed, "{kind:?} is not among the golden frames");
         }
     }
 }

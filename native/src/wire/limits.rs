@@ -25,7 +25,7 @@ pub const MAX_DEVICE_STATE: usize = 4 << 20;
 /// Maximum size in bytes of a transaction's single `DeviceDelta` payload. A state with a larger delta is sent whole.
 pub const MAX_DEVICE_DELTA_PAYLOAD: usize = 1 << 20;
 /// Minimum payload size for compression, in bytes. Below it, the overhead outweighs the saving.
-pub const PACK_MIN_BYTES: usize = 512;
+pub const COMPRESS_MIN_BYTES: usize = 512;
 /// Size of the sample used to benchmark a codec, in bytes.
 pub const SAMPLE_BYTES: usize = 16 << 10;
 /// Longest packet, in bytes: 64 KiB of segmentation offload, the Ethernet header and the virtio-net header.
@@ -50,7 +50,7 @@ pub const SEGMENTS_PER_WRITE: usize = 64;
 /// Memory that an emptied [`super::Outgoing`] keeps for the next use, in bytes.
 pub const OUTGOING_RETAINED_BYTES: usize = 4 << 20;
 /// Minimum number of sent bytes before an [`super::Outgoing`] that never drains compacts its buffer.
-pub const OUTGOING_FORGOTTEN_MIN_BYTES: usize = 256 << 10;
+pub const OUTGOING_COMPACT_MIN_BYTES: usize = 256 << 10;
 /// Default memory that a reset [`super::Assembly`] retains for the next transaction, in bytes.
 pub const STAGING_RETAINED_BYTES: usize = 20 << 20;
 /// Allowance for device state, output and tables in a transaction, on top of guest RAM, in bytes. It is not preallocated.

@@ -117,7 +117,7 @@ pub use hello::{
 pub use opening::Opening;
 pub use outgoing::{Outgoing, Progress};
 pub use outputs::{OutputsError, Packets};
-pub use packing::{Codec, PackingError};
+pub use packing::{Codec, CompressionError};
 pub use pages::{Content, PageRun, PageRuns, PagesError};
 pub use reader::{Filled, FrameReader};
 pub use session::{Half, session};

@@ -3,7 +3,7 @@
 use super::cursor::Cursor;
 
 /// Size of the payload of `Begin`, in bytes.
-pub(super) const OPENING_BYTES: usize = 25;
+pub(super) const BEGIN_BYTES: usize = 25;
 
 /// The payload of `Begin`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -19,8 +19,8 @@ pub struct Opening {
 }
 
 impl Opening {
-    pub(super) fn encode(&self) -> [u8; OPENING_BYTES] {
-        let mut bytes = [0; OPENING_BYTES];
+    pub(super) fn encode(&self) -> [u8; BEGIN_BYTES] {
+        let mut bytes = [0; BEGIN_BYTES];
         bytes[0..8].copy_from_slice(&self.released_epoch.to_le_bytes());
         bytes[8..16].copy_from_slice(&self.captured_ns.to_le_bytes());
         bytes[16..24].copy_from_slice(&self.lag_ns.to_le_bytes());
@@ -28,7 +28,7 @@ impl Opening {
         bytes
     }
 
-    /// Returns `None` if the length is not [`OPENING_BYTES`] or the `ended` flag is invalid.
+    /// Returns `None` if the length is not [`BEGIN_BYTES`] or the `ended` flag is invalid.
     pub(super) fn decode(payload: &[u8]) -> Option<Self> {
         let mut cursor = Cursor::new(payload);
         let opening = Self {

@@ -4,7 +4,7 @@
 use std::io::{self, ErrorKind, IoSlice, Write};
 use std::ops::Range;
 
-use super::limits::{OUTGOING_FORGOTTEN_MIN_BYTES, OUTGOING_RETAINED_BYTES, SEGMENTS_PER_WRITE};
+use super::limits::{OUTGOING_COMPACT_MIN_BYTES, OUTGOING_RETAINED_BYTES, SEGMENTS_PER_WRITE};
 
 /// Whether everything has been written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -119,7 +119,7 @@ impl Outgoing {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(written) => self.advance(written),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    self.forget_written();
+                    self.compact();
                     return Ok(Progress::Pending);
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -131,7 +131,7 @@ impl Outgoing {
     }
 
     /// Removes sent bytes once they fill half of `head`. Otherwise a queue that never drains would grow without limit.
-    fn forget_written(&mut self) {
+    fn compact(&mut self) {
         let mut waiting = self.segments[self.first..].iter();
         let written = match waiting.next() {
             Some(Segment::Head(first)) => first.start + self.first_written,
@@ -139,7 +139,7 @@ impl Outgoing {
                 .find_map(Segment::head)
                 .map_or(self.head_segmented, |next| next.start),
         };
-        if written < OUTGOING_FORGOTTEN_MIN_BYTES || written < self.head.len() / 2 {
+        if written < OUTGOING_COMPACT_MIN_BYTES || written < self.head.len() / 2 {
             return;
         }
         self.segments.drain(..self.first);
@@ -203,12 +203,12 @@ mod tests {
     use proptest::prelude::*;
 
     /// A socket that accepts at most `room` bytes.
-    struct Narrow {
+    struct LimitedSocket {
         taken: Vec<u8>,
         room: usize,
     }
 
-    impl Write for Narrow {
+    impl Write for LimitedSocket {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             let count = bytes.len().min(self.room);
             if count == 0 {
@@ -226,9 +226,9 @@ mod tests {
 
     /// A socket that accepts everything and records the number of slices in each write.
     #[derive(Default)]
-    struct Wide(Vec<usize>);
+    struct RecordingSocket(Vec<usize>);
 
-    impl Write for Wide {
+    impl Write for RecordingSocket {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.write_vectored(&[IoSlice::new(bytes)])
         }
@@ -252,7 +252,7 @@ mod tests {
             outgoing.push_head();
             outgoing.push_body(piece % 64..piece % 64 + 1);
         }
-        let mut socket = Wide::default();
+        let mut socket = RecordingSocket::default();
         outgoing.write_to(&mut socket, &body).expect("written");
         assert_eq!(socket.0, [SEGMENTS_PER_WRITE; 2]);
     }
@@ -267,7 +267,7 @@ mod tests {
         ) {
             let body: Vec<u8> = (0..=255u8).cycle().take(60_000).collect();
             let (mut outgoing, mut wanted) = (Outgoing::new(), Vec::new());
-            let mut socket = Narrow { taken: Vec::new(), room: 0 };
+            let mut socket = LimitedSocket { taken: Vec::new(), room: 0 };
             for (added, of_body, room) in steps {
                 if of_body && added > 0 {
                     outgoing.push_body(0..added);
@@ -280,8 +280,8 @@ mod tests {
                 }
                 socket.room = room;
                 outgoing.write_to(&mut socket, &body).expect("written");
-                let most = OUTGOING_FORGOTTEN_MIN_BYTES + 60_000 + 2 * outgoing.pending_bytes();
-                prop_assert!(outgoing.head.len() <= most, "{}", outgoing.head.len());
+                let max_bytes = OUTGOING_COMPACT_MIN_BYTES + 60_000 + 2 * outgoing.pending_bytes();
+                prop_assert!(outgoing.head.len() <= max_bytes, "{}", outgoing.head.len());
             }
             socket.room = usize::MAX;
             prop_assert_eq!(outgoing.write_to(&mut socket, &body).expect("written"), Progress::Done);

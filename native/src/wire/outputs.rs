@@ -26,7 +26,7 @@ pub enum OutputsError {
     },
     /// The payload is truncated.
     #[error("output packet list is truncated at packet {index} of {count}")]
-    Torn {
+    Truncated {
         /// Zero-based index of the packet.
         index: u32,
         /// Packets announced.
@@ -58,27 +58,29 @@ impl<'a> Packets<'a> {
         let mut cursor = Cursor::new(payload);
         let count = cursor
             .u32()
-            .ok_or(OutputsError::Torn { index: 0, count: 0 })?;
+            .ok_or(OutputsError::Truncated { index: 0, count: 0 })?;
         if count == 0 {
             return Err(OutputsError::Empty);
         }
         for index in 0..count {
-            let found = cursor.u32().ok_or(OutputsError::Torn { index, count })?;
+            let found = cursor
+                .u32()
+                .ok_or(OutputsError::Truncated { index, count })?;
             if found as usize > MAX_PACKET {
                 return Err(OutputsError::PacketTooLong { index, found });
             }
             cursor
                 .take(found as usize)
-                .ok_or(OutputsError::Torn { index, count })?;
+                .ok_or(OutputsError::Truncated { index, count })?;
         }
         match cursor.rest().len() {
-            0 => Ok(Self::of_checked(payload)),
+            0 => Ok(Self::from_validated(payload)),
             found => Err(OutputsError::Trailing { found, count }),
         }
     }
 
     /// Wraps concatenated payloads, each of which `decode` has already validated.
-    pub(super) fn of_checked(payloads: &'a [u8]) -> Self {
+    pub(super) fn from_validated(payloads: &'a [u8]) -> Self {
         Self {
             rest: Cursor::new(payloads),
             left_in_payload: 0,
@@ -115,21 +117,21 @@ mod tests {
         let packets: Vec<_> = Packets::decode(&bytes).expect("well-formed").collect();
         assert_eq!(packets, [&[9][..], &[8, 7]]);
         let twice = [bytes.clone(), bytes].concat();
-        assert_eq!(Packets::of_checked(&twice).count(), 4);
+        assert_eq!(Packets::from_validated(&twice).count(), 4);
     }
 
     #[test]
     fn malformed_lists_return_specific_errors() {
         let decode = |bytes: &[u8]| Packets::decode(bytes).expect_err("malformed");
-        assert_eq!(decode(&[1]), OutputsError::Torn { index: 0, count: 0 });
+        assert_eq!(decode(&[1]), OutputsError::Truncated { index: 0, count: 0 });
         assert_eq!(decode(&[0; 4]), OutputsError::Empty);
         assert_eq!(
             decode(&[2, 0, 0, 0, 0, 0, 0, 0]),
-            OutputsError::Torn { index: 1, count: 2 }
+            OutputsError::Truncated { index: 1, count: 2 }
         );
         assert_eq!(
             decode(&[1, 0, 0, 0, 2, 0, 0, 0, 5]),
-            OutputsError::Torn { index: 0, count: 1 }
+            OutputsError::Truncated { index: 0, count: 1 }
         );
         assert_eq!(
             decode(&[1, 0, 0, 0, 0, 0, 0, 0, 5]),

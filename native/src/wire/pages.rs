@@ -19,7 +19,7 @@ pub(super) const RUN_BYTES: usize = 16;
 pub enum PagesError {
     /// The run table is truncated.
     #[error("page table of {expected} runs does not fit into the payload of {found} bytes")]
-    TableTorn {
+    TableTruncated {
         /// Runs announced.
         expected: u32,
         /// Length of the payload, in bytes.
@@ -101,15 +101,19 @@ impl<'a> PageRuns<'a> {
     /// [`PagesError`] if the table is malformed, refers to pages outside guest RAM or does not match the contents.
     pub fn decode(payload: &'a [u8], guest_pages: u64) -> Result<Self, PagesError> {
         let mut cursor = Cursor::new(payload);
-        let torn = |expected| PagesError::TableTorn {
+        let truncated = |expected| PagesError::TableTruncated {
             expected,
             found: payload.len(),
         };
-        let count = cursor.u32().ok_or(torn(0))?;
+        let count = cursor.u32().ok_or(truncated(0))?;
         if count == 0 || count as usize > MAX_RUNS_PER_FRAME {
             return Err(PagesError::RunCount { found: count });
         }
-        let table = Cursor::new(cursor.take(count as usize * RUN_BYTES).ok_or(torn(count))?);
+        let table = Cursor::new(
+            cursor
+                .take(count as usize * RUN_BYTES)
+                .ok_or(truncated(count))?,
+        );
         let runs = Self {
             table,
             contents: cursor,
@@ -147,7 +151,7 @@ impl<'a> PageRuns<'a> {
     }
 
     /// Wraps a payload that `decode` has already validated.
-    pub(super) fn of_checked(payload: &'a [u8]) -> Self {
+    pub(super) fn from_validated(payload: &'a [u8]) -> Self {
         let mut contents = Cursor::new(payload);
         let table_bytes = contents.u32().unwrap_or(0) as usize * RUN_BYTES;
         let table = contents.take(table_bytes).unwrap_or_default();
@@ -296,7 +300,7 @@ mod tests {
         let decode = |bytes: &[u8]| PageRuns::decode(bytes, 5).expect_err("malformed");
         assert_eq!(
             decode(&[]),
-            PagesError::TableTorn {
+            PagesError::TableTruncated {
                 expected: 0,
                 found: 0
             }
@@ -304,7 +308,7 @@ mod tests {
         assert_eq!(decode(&[0; 4]), PagesError::RunCount { found: 0 });
         assert_eq!(
             decode(&[1, 0, 0, 0, 9]),
-            PagesError::TableTorn {
+            PagesError::TableTruncated {
                 expected: 1,
                 found: 5
             }

@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::frame::{Frame, FrameError, Header};
 use super::limits::{HEADER_BYTES, MAX_FRAME_BYTES, READ_MIN_BYTES, READER_BYTES};
-use super::packing::Unpacker;
+use super::packing::PayloadDecompressor;
 use super::session::NO_SESSION;
 use crate::fault::{Fault, makes};
 
@@ -32,7 +32,7 @@ pub struct FrameReader {
     session: u64,
     next_sequence: u64,
     failed: Option<FrameError>,
-    unpacker: Unpacker,
+    decompressor: PayloadDecompressor,
 }
 
 impl Default for FrameReader {
@@ -56,7 +56,7 @@ impl FrameReader {
             session: NO_SESSION,
             next_sequence: 0,
             failed: None,
-            unpacker: Unpacker::default(),
+            decompressor: PayloadDecompressor::default(),
         }
     }
 
@@ -114,7 +114,7 @@ impl FrameReader {
                 self.next_sequence += 1;
                 let payload = match header.packing {
                     None => &self.buffer[from..to],
-                    Some(_) => self.unpacker.plain(),
+                    Some(_) => self.decompressor.plain(),
                 };
                 Ok(Some(Frame { header, payload }))
             }
@@ -160,8 +160,8 @@ impl FrameReader {
             });
         }
         if let Some(codec) = header.packing {
-            let unpacked = self.unpacker.unpack(codec, payload);
-            unpacked.map_err(|source| FrameError::Packed {
+            let decompressed = self.decompressor.decompress(codec, payload);
+            decompressed.map_err(|source| FrameError::Decompression {
                 kind,
                 sequence,
                 source,

@@ -29,10 +29,10 @@ impl Half {
     /// # Errors
     /// [`FrameError::Opening`].
     pub fn from_frame(frame: &Frame<'_>, kind: FrameKind) -> Result<Self, FrameError> {
-        let half = (frame.header.kind == kind)
+        let nonce = (frame.header.kind == kind)
             .then(|| frame.payload.try_into().ok())
             .flatten();
-        half.map(Self).ok_or(FrameError::Opening {
+        nonce.map(Self).ok_or(FrameError::Opening {
             expected: kind,
             found: frame.header.kind,
         })

@@ -1,9 +1,9 @@
 //! An exponentially weighted moving average.
 
 /// Weight of a new sample.
-const SHARE: f64 = 1.0 / 16.0;
+const SAMPLE_WEIGHT: f64 = 1.0 / 16.0;
 /// Weight of a duration above the mean.
-const DOUBTED_SHARE: f64 = 1.0 / 128.0;
+const SLOW_SAMPLE_WEIGHT: f64 = 1.0 / 128.0;
 /// Samples are clamped to this multiple of the mean, because outliers mostly reflect unrelated host load.
 const OUTLIER: f64 = 4.0;
 
@@ -18,8 +18,8 @@ impl Average {
         self.mean = Some(match self.mean {
             None => value,
             // Skip the clamp, which would keep a zero mean at zero.
-            Some(mean) if mean <= 0.0 => mean + (value - mean) * SHARE,
-            Some(mean) => mean + (value.min(mean * OUTLIER) - mean) * SHARE,
+            Some(mean) if mean <= 0.0 => mean + (value - mean) * SAMPLE_WEIGHT,
+            Some(mean) => mean + (value.min(mean * OUTLIER) - mean) * SAMPLE_WEIGHT,
         });
     }
 
@@ -27,7 +27,7 @@ impl Average {
     pub(super) fn add_time(&mut self, ns: f64) {
         match self.mean {
             Some(mean) if ns > mean => {
-                self.mean = Some(mean + (ns.min(mean * OUTLIER) - mean) * DOUBTED_SHARE);
+                self.mean = Some(mean + (ns.min(mean * OUTLIER) - mean) * SLOW_SAMPLE_WEIGHT);
             }
             _ => self.add(ns),
         }

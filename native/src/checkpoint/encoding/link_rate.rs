@@ -5,15 +5,15 @@
 //! measured during the initial sync.
 
 /// Weight of the newest epoch.
-const SHARE: f64 = 1.0 / 64.0;
+const SAMPLE_WEIGHT: f64 = 1.0 / 64.0;
 /// Weight of the newest initial sync chunk.
-const DRAIN_SHARE: f64 = 1.0 / 8.0;
+const DRAIN_WEIGHT: f64 = 1.0 / 8.0;
 /// The prior dominates while the standard deviation of the sizes is below this value, in bytes.
-const TELLING_BYTES: f64 = 4.0 * 1024.0;
+const SIGNIFICANT_SPREAD_BYTES: f64 = 4.0 * 1024.0;
 /// Ack times are clamped to this multiple of the predicted time.
 const OUTLIER: f64 = 4.0;
 /// Number of epochs before clamping starts.
-const EPOCHS_TO_EXPECT: u32 = 16;
+const WARMUP_EPOCHS: u32 = 16;
 
 /// An exponentially weighted regression of ack time on checkpoint size.
 #[derive(Debug, Clone, Copy)]
@@ -43,9 +43,9 @@ impl LinkRate {
     #[expect(clippy::cast_precision_loss, reason = "far below 2^52")]
     pub fn acked(&mut self, bytes: u64, ns: u64) {
         self.epochs = self.epochs.saturating_add(1);
-        let share = SHARE.max(1.0 / f64::from(self.epochs));
+        let share = SAMPLE_WEIGHT.max(1.0 / f64::from(self.epochs));
         let more_bytes = bytes as f64 - self.bytes;
-        let most = if self.epochs <= EPOCHS_TO_EXPECT {
+        let most = if self.epochs <= WARMUP_EPOCHS {
             f64::INFINITY
         } else {
             (self.ns + (self.ns_per_byte() * more_bytes).max(0.0)) * OUTLIER
@@ -62,8 +62,9 @@ impl LinkRate {
         if self.epochs == 0 {
             return self.believed;
         }
-        let doubt = TELLING_BYTES * TELLING_BYTES;
-        let slope = (self.covariance + doubt * self.believed) / (self.variance + doubt);
+        let prior_weight = SIGNIFICANT_SPREAD_BYTES * SIGNIFICANT_SPREAD_BYTES;
+        let slope =
+            (self.covariance + prior_weight * self.believed) / (self.variance + prior_weight);
         // The marginal cost cannot exceed the average cost.
         slope.clamp(0.0, self.ns / self.bytes.max(1.0))
     }
@@ -81,8 +82,8 @@ impl DrainRate {
     #[expect(clippy::cast_precision_loss, reason = "far below 2^52")]
     pub fn drained(&mut self, bytes: u64, ns: u64) {
         // The socket buffer absorbs the first few MiB at once. The decay soon removes that bias.
-        self.bytes = self.bytes * (1.0 - DRAIN_SHARE) + bytes as f64;
-        self.ns = self.ns * (1.0 - DRAIN_SHARE) + ns as f64;
+        self.bytes = self.bytes * (1.0 - DRAIN_WEIGHT) + bytes as f64;
+        self.ns = self.ns * (1.0 - DRAIN_WEIGHT) + ns as f64;
     }
 
     /// Nanoseconds per byte, or `None` before any data was sent.

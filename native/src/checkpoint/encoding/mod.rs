@@ -17,15 +17,15 @@ use crate::limits::PAGE_BYTES;
 use crate::wire::Codec;
 
 /// Hysteresis against noise: switch only if an alternative costs less than this fraction of the current encoding.
-const CLEARLY_LESS: f64 = 0.85;
+const SWITCH_THRESHOLD: f64 = 0.85;
 /// Number of epochs between probes.
-const EPOCHS_BETWEEN_TRIALS: u32 = 256;
+const EPOCHS_BETWEEN_PROBES: u32 = 256;
 /// Assume 10 Gbit/s until the link is measured, which avoids needless compression.
 pub const UNKNOWN_LINK_NS_PER_BYTE: f64 = 0.8;
 /// Initial estimates of the encoding time per page. A whole page needs an xxh3 of 4 KiB. A delta adds a comparison and a
 /// copy.
 const UNKNOWN_WHOLE_NS: f64 = 400.0;
-const UNKNOWN_CHANGES_NS: f64 = 1000.0;
+const UNKNOWN_DELTA_NS: f64 = 1000.0;
 
 /// How an epoch is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,10 +80,10 @@ struct CodecCost {
 #[derive(Debug, Clone)]
 pub struct Chooser {
     compression: Compression,
-    can_have_changes: bool,
+    deltas_allowed: bool,
     whole: PageCost,
     changed: PageCost,
-    noting_ns: Average,
+    cache_update_ns: Average,
     codecs: [CodecCost; Codec::ALL.len()],
     link_ns: Option<f64>,
     settled: Encoding,
@@ -101,7 +101,7 @@ impl Chooser {
         Self::new(compression, false)
     }
 
-    fn new(compression: Compression, can_have_changes: bool) -> Self {
+    fn new(compression: Compression, deltas_allowed: bool) -> Self {
         let codec = match compression {
             Compression::Off | Compression::Auto => None,
             Compression::Lz4 => Some(Codec::Lz4),
@@ -109,14 +109,14 @@ impl Chooser {
         };
         Self {
             compression,
-            can_have_changes,
+            deltas_allowed,
             whole: PageCost::default(),
             changed: PageCost::default(),
-            noting_ns: Average::default(),
+            cache_update_ns: Average::default(),
             codecs: [CodecCost::default(); Codec::ALL.len()],
             link_ns: None,
             settled: Encoding {
-                changes: can_have_changes,
+                changes: deltas_allowed,
                 codec,
             },
             epochs: 0,
@@ -126,16 +126,16 @@ impl Chooser {
     /// Applies a new compression setting.
     pub fn wish(&mut self, compression: Compression) {
         if compression != self.compression {
-            let wished = Self::new(compression, self.can_have_changes);
-            (self.compression, self.settled) = (compression, wished.settled);
+            let requested = Self::new(compression, self.deltas_allowed);
+            (self.compression, self.settled) = (compression, requested.settled);
         }
     }
 
     /// Returns the encoding for the next epoch. Periodically enables deltas for one epoch to measure them.
     pub fn next(&self) -> Encoding {
-        let is_trial = self.can_have_changes && self.epochs.is_multiple_of(EPOCHS_BETWEEN_TRIALS);
+        let is_probe = self.deltas_allowed && self.epochs.is_multiple_of(EPOCHS_BETWEEN_PROBES);
         Encoding {
-            changes: self.settled.changes || is_trial,
+            changes: self.settled.changes || is_probe,
             ..self.settled
         }
     }
@@ -148,8 +148,8 @@ impl Chooser {
     /// The codec to probe in the next epoch, if a probe is due.
     pub fn trial(&self) -> Option<Codec> {
         let (turn, rest) = (
-            self.epochs / EPOCHS_BETWEEN_TRIALS,
-            self.epochs % EPOCHS_BETWEEN_TRIALS,
+            self.epochs / EPOCHS_BETWEEN_PROBES,
+            self.epochs % EPOCHS_BETWEEN_PROBES,
         );
         // Probe every codec at the start, then one per interval.
         let early = usize::try_from(self.epochs).unwrap_or(usize::MAX);
@@ -182,16 +182,16 @@ impl Chooser {
     /// Records that adding `pages` pages to the delta cache took `ns`.
     pub fn noted(&mut self, pages: u64, ns: u64) {
         if pages > 0 {
-            self.noting_ns.add_time(ratio(ns, pages));
+            self.cache_update_ns.add_time(ratio(ns, pages));
         }
     }
 
     /// Records a codec probe. `ns` covers both compression and decompression.
-    pub fn tried(&mut self, codec: Codec, plain_bytes: u64, packed_bytes: u64, ns: u64) {
+    pub fn tried(&mut self, codec: Codec, plain_bytes: u64, compressed_bytes: u64, ns: u64) {
         if plain_bytes > 0 {
             let cost = &mut self.codecs[index(codec)];
             cost.ns.add_time(ratio(ns, plain_bytes));
-            cost.ratio.add(ratio(packed_bytes, plain_bytes));
+            cost.ratio.add(ratio(compressed_bytes, plain_bytes));
         }
     }
 
@@ -207,7 +207,7 @@ impl Chooser {
             .possible()
             .min_by(|a, b| self.cost(*a).total_cmp(&self.cost(*b)));
         if let Some(cheapest) = cheapest
-            && self.cost(cheapest) < self.cost(self.settled) * CLEARLY_LESS
+            && self.cost(cheapest) < self.cost(self.settled) * SWITCH_THRESHOLD
         {
             self.settled = cheapest;
         }
@@ -215,10 +215,10 @@ impl Chooser {
 
     /// Estimates the cost of one page, in nanoseconds.
     fn cost(&self, encoding: Encoding) -> f64 {
-        let (made_ready, bytes) = if encoding.changes {
+        let (encode_ns, bytes) = if encoding.changes {
             // Count the delta cache update, because a busy host cannot finish it before the next epoch.
-            let noting = self.noting_ns.or(UNKNOWN_CHANGES_NS - UNKNOWN_WHOLE_NS);
-            let ns = self.changed.ns.or(UNKNOWN_WHOLE_NS) + noting;
+            let cache_update = self.cache_update_ns.or(UNKNOWN_DELTA_NS - UNKNOWN_WHOLE_NS);
+            let ns = self.changed.ns.or(UNKNOWN_WHOLE_NS) + cache_update;
             (ns, self.changed.bytes.or(0.0))
         } else {
             #[expect(clippy::cast_precision_loss, reason = "4096")]
@@ -226,7 +226,7 @@ impl Chooser {
             let ns = self.whole.ns.or(UNKNOWN_WHOLE_NS);
             (ns, self.whole.bytes.or(page))
         };
-        made_ready + bytes * self.cost_of_byte(encoding.codec)
+        encode_ns + bytes * self.cost_of_byte(encoding.codec)
     }
 
     fn cost_of_byte(&self, codec: Option<Codec>) -> f64 {
@@ -251,11 +251,11 @@ impl Chooser {
                 [Some(None), known(Codec::Lz4), known(Codec::Zstd)]
             }
         };
-        let can_have_changes = self.can_have_changes;
+        let deltas_allowed = self.deltas_allowed;
         codecs.into_iter().flatten().flat_map(move |codec| {
             [false, true]
                 .into_iter()
-                .filter(move |changes| can_have_changes || !changes)
+                .filter(move |changes| deltas_allowed || !changes)
                 .map(move |changes| Encoding { changes, codec })
         })
     }

@@ -18,7 +18,7 @@ enum Measured {
     Tried(Codec, u64, u64, u64),
     Link(f64),
     Settle,
-    Wish(Compression),
+    SetCompression(Compression),
 }
 
 fn compression() -> impl Strategy<Value = Compression> {
@@ -40,10 +40,10 @@ fn measured() -> impl Strategy<Value = Measured> {
             .prop_map(|(changes, pages, bytes, ns)| Measured::Encoded(changes, pages, bytes, ns)),
         2 => (pages, ns.clone()).prop_map(|(pages, ns)| Measured::Noted(pages, ns)),
         2 => (codec, 0..100_000u64, 0..100_000u64, ns)
-            .prop_map(|(codec, plain, packed, ns)| Measured::Tried(codec, plain, packed, ns)),
+            .prop_map(|(codec, plain, compressed, ns)| Measured::Tried(codec, plain, compressed, ns)),
         2 => (0.0..1000.0f64).prop_map(Measured::Link),
         4 => Just(Measured::Settle),
-        1 => compression().prop_map(Measured::Wish),
+        1 => compression().prop_map(Measured::SetCompression),
     ]
 }
 
@@ -54,10 +54,12 @@ fn take(chooser: &mut Chooser, measured: &Measured) {
             chooser.encoded(Encoding { changes, codec }, pages, bytes, ns);
         }
         Measured::Noted(pages, ns) => chooser.noted(pages, ns),
-        Measured::Tried(codec, plain, packed, ns) => chooser.tried(codec, plain, packed, ns),
+        Measured::Tried(codec, plain, compressed, ns) => {
+            chooser.tried(codec, plain, compressed, ns);
+        }
         Measured::Link(ns) => chooser.link(ns),
         Measured::Settle => chooser.settle(),
-        Measured::Wish(compression) => chooser.wish(compression),
+        Measured::SetCompression(compression) => chooser.wish(compression),
     }
 }
 
@@ -81,10 +83,10 @@ proptest! {
             if matches!(step, Measured::Settle) {
                 let cost = chooser.cost(after);
                 for other in chooser.possible() {
-                    prop_assert!(cost * CLEARLY_LESS <= chooser.cost(other), "{after:?}, not {other:?}");
+                    prop_assert!(cost * SWITCH_THRESHOLD <= chooser.cost(other), "{after:?}, not {other:?}");
                 }
                 if before != after {
-                    prop_assert!(cost < chooser.cost(before) * CLEARLY_LESS);
+                    prop_assert!(cost < chooser.cost(before) * SWITCH_THRESHOLD);
                 }
             }
         }
@@ -96,12 +98,12 @@ proptest! {
         let (mut chooser, mut changes) = (Chooser::for_epochs(Compression::Auto), 0);
         for (round, noise) in noise.into_iter().enumerate() {
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "small and positive")]
-            let trembling = |value: f64| (value * noise) as u64;
+            let noisy = |value: f64| (value * noise) as u64;
             let before = chooser.settled();
-            chooser.encoded(chooser.next(), 100, bytes * 100, trembling(60_000.0));
-            chooser.noted(100, trembling(50_000.0));
-            chooser.tried(Codec::Lz4, 16_384, 7000, trembling(30_000.0));
-            chooser.tried(Codec::Zstd, 16_384, 5500, trembling(90_000.0));
+            chooser.encoded(chooser.next(), 100, bytes * 100, noisy(60_000.0));
+            chooser.noted(100, noisy(50_000.0));
+            chooser.tried(Codec::Lz4, 16_384, 7000, noisy(30_000.0));
+            chooser.tried(Codec::Zstd, 16_384, 5500, noisy(90_000.0));
             chooser.link(link * noise);
             chooser.settle();
             changes += usize::from(round > 50 && chooser.settled() != before);
@@ -122,11 +124,11 @@ fn settle_over(link_ns_per_byte: f64, compression: Compression) -> Encoding {
             chooser.noted(60, 60 * 600);
         }
         if let Some(codec) = chooser.trial() {
-            let (packed, ns) = match codec {
+            let (compressed, ns) = match codec {
                 Codec::Lz4 => (7400, 30_000),
                 Codec::Zstd => (5000, 110_000),
             };
-            chooser.tried(codec, 16_384, packed, ns);
+            chooser.tried(codec, 16_384, compressed, ns);
         }
         chooser.link(link_ns_per_byte);
         chooser.settle();
@@ -161,7 +163,7 @@ fn selects_deltas_on_fast_links_and_compression_on_slow_links() {
 #[test]
 fn sends_rewritten_pages_whole_and_keeps_probing_deltas() {
     let mut chooser = Chooser::for_epochs(Compression::Off);
-    let mut trials = 0;
+    let mut probes = 0;
     let epoch = |chooser: &mut Chooser, changed_bytes: u64| {
         let encoding = chooser.next();
         let (bytes, ns) = if encoding.changes {
@@ -179,11 +181,11 @@ fn sends_rewritten_pages_whole_and_keeps_probing_deltas() {
         epoch(&mut chooser, 4096);
     }
     assert_eq!(chooser.settled(), RAW);
-    for _ in 0..EPOCHS_BETWEEN_TRIALS * 4 {
-        trials += u32::from(epoch(&mut chooser, 4096));
+    for _ in 0..EPOCHS_BETWEEN_PROBES * 4 {
+        probes += u32::from(epoch(&mut chooser, 4096));
     }
-    assert_eq!(trials, 4);
-    for _ in 0..EPOCHS_BETWEEN_TRIALS * 60 {
+    assert_eq!(probes, 4);
+    for _ in 0..EPOCHS_BETWEEN_PROBES * 60 {
         epoch(&mut chooser, 20);
     }
     assert!(chooser.settled().changes);
@@ -191,9 +193,9 @@ fn sends_rewritten_pages_whole_and_keeps_probing_deltas() {
 
 #[test]
 fn probes_codecs_at_start_and_periodically_only_in_auto_mode() {
-    let trials = |compression| {
+    let probes = |compression| {
         let mut chooser = Chooser::for_baseline(compression);
-        (0..EPOCHS_BETWEEN_TRIALS * 4)
+        (0..EPOCHS_BETWEEN_PROBES * 4)
             .filter_map(|epoch| {
                 let trial = chooser.trial();
                 chooser.settle();
@@ -201,9 +203,9 @@ fn probes_codecs_at_start_and_periodically_only_in_auto_mode() {
             })
             .collect::<Vec<_>>()
     };
-    let between = EPOCHS_BETWEEN_TRIALS;
+    let between = EPOCHS_BETWEEN_PROBES;
     assert_eq!(
-        trials(Compression::Auto),
+        probes(Compression::Auto),
         [
             (0, Codec::Lz4),
             (1, Codec::Zstd),
@@ -213,6 +215,6 @@ fn probes_codecs_at_start_and_periodically_only_in_auto_mode() {
         ]
     );
     for chosen in [Compression::Off, Compression::Lz4, Compression::Zstd] {
-        assert_eq!(trials(chosen), []);
+        assert_eq!(probes(chosen), []);
     }
 }

@@ -263,8 +263,12 @@ fn short_epochs_need_no_extra_scan() {
         policy.captured(150, SCAN, now);
         now += PAUSE;
         policy.resumed(now);
-        let look = policy.look_due().expect("guest is running");
-        assert!(look >= now + Duration::from_millis(5), "{:?}", look - now);
+        let scan_at = policy.look_due().expect("guest is running");
+        assert!(
+            scan_at >= now + Duration::from_millis(5),
+            "{:?}",
+            scan_at - now
+        );
     }
 }
 
@@ -284,7 +288,7 @@ proptest! {
             policy.output(outputs, now);
             let due = policy.due();
             let bound = policy.full_at().expect("guest is running");
-            let least = (policy.runs_since + policy.least_run()).min(bound);
+            let least = (policy.runs_since + policy.min_run_time()).min(bound);
             prop_assert!(due >= least);
             prop_assert!(due <= bound);
             prop_assert!(bound <= policy.runs_since + BOUNDS.age);
@@ -320,16 +324,16 @@ proptest! {
         let mut now = begin;
         let (mut pages, mut unseen, mut late, mut ran) = (0, 0, 0, Duration::ZERO);
         let mut acked_at: Option<Instant> = None;
-        let mut stands = false;
+        let mut is_paused = false;
         let (mut flights, mut pauses) = (flights_ms.iter().cycle(), pauses_us.iter().cycle());
         let steps = steps.into_iter().flat_map(|(written, outputs, times)| {
             std::iter::repeat_n((written, outputs), times as usize)
         });
-        let mut stood = Duration::ZERO;
+        let mut paused_time = Duration::ZERO;
         for (written, outputs) in steps {
             now += STEP;
-            if stands {
-                stood += STEP;
+            if is_paused {
+                paused_time += STEP;
             } else {
                 (pages, unseen, ran) = (pages + written, unseen + written, ran + STEP);
                 policy.output(outputs, now);
@@ -343,31 +347,31 @@ proptest! {
                 (unseen, late) = (0, unseen);
             }
             let is_ready = acked_at.is_none();
-            if is_ready && (stands || now >= policy.due()) {
+            if is_ready && (is_paused || now >= policy.due()) {
                 prop_assert_eq!(policy.captured(usize::try_from(pages).expect("value fits the integer type"), SCAN, now), ran);
                 now += Duration::from_micros(*pauses.next().expect("infinite source"));
                 policy.resumed(now);
                 acked_at = Some(now + Duration::from_millis(*flights.next().expect("infinite source")));
                 (pages, unseen, late) = (0, 0, 0);
-                (ran, stands, stood) = (Duration::ZERO, false, Duration::ZERO);
-            } else if !stands && policy.is_full(now) {
+                (ran, is_paused, paused_time) = (Duration::ZERO, false, Duration::ZERO);
+            } else if !is_paused && policy.is_full(now) {
                 prop_assert!(!is_ready, "no checkpoint is due although the epoch is full and the link is idle");
                 policy.interrupted(now);
-                stands = true;
+                is_paused = true;
             }
             prop_assert!(ran <= BOUNDS.age + STEP, "{:?}", ran);
             prop_assert!(pages <= BOUNDS.pages + late.max(unseen), "{} pages, {} seen late", pages, late);
             prop_assert!(unseen <= 200 * 101, "{} pages not seen", unseen);
-            prop_assert!(stood <= Duration::from_millis(401), "guest was not resumed");
+            prop_assert!(paused_time <= Duration::from_millis(401), "guest was not resumed");
         }
     }
 
     #[test]
-    fn the_paused_share_stays_within_its_bound(most in 10u8..=90, clients in 1u32..20) {
-        let tuning = Tuning { paused_max_percent: most, ..tuning(SyncMode::Adaptive) };
+    fn the_paused_share_stays_within_its_bound(max_percent in 10u8..=90, clients in 1u32..20) {
+        let tuning = Tuning { paused_max_percent: max_percent, ..tuning(SyncMode::Adaptive) };
         let served = serve(tuning, clients, 200);
         let paused = PAUSE.as_secs_f64() * f64::from(served.checkpoints) / served.elapsed.as_secs_f64();
         // The last pause has no run after it.
-        prop_assert!(paused <= f64::from(most) / 100.0 + 0.01, "{paused}");
+        prop_assert!(paused <= f64::from(max_percent) / 100.0 + 0.01, "{paused}");
     }
 }

@@ -23,9 +23,9 @@ use rustls::{
     ServerConfig, ServerConnection,
 };
 
-use self::pin::{ForeignKey, Pin};
+use self::pin::{KeyMismatch, Pin};
 use super::LinkError;
-use super::opening::{FRAME_BYTE, drain, first_byte, is_late, left};
+use super::handshake::{FRAME_BYTE, drain, first_byte, is_timeout, remaining};
 
 #[cfg(test)]
 pub(super) use key::tests::key_file;
@@ -39,7 +39,7 @@ pub enum SecureError {
     #[error(
         "sync keys differ: copy the key file from one host to the other (peer {theirs}, local {ours})"
     )]
-    ForeignKey {
+    KeyMismatch {
         /// Fingerprint of the peer's key.
         theirs: String,
         /// Fingerprint of the local key.
@@ -72,11 +72,11 @@ impl SecureError {
         let ours = key.fingerprint().to_owned();
         match error {
             Error::InvalidCertificate(CertificateError::Other(other))
-                if other.0.downcast_ref::<ForeignKey>().is_some() =>
+                if other.0.downcast_ref::<KeyMismatch>().is_some() =>
             {
-                let theirs = other.0.downcast_ref::<ForeignKey>();
+                let theirs = other.0.downcast_ref::<KeyMismatch>();
                 let theirs = theirs.map(|foreign| foreign.theirs.clone());
-                Self::ForeignKey {
+                Self::KeyMismatch {
                     theirs: theirs.unwrap_or_default(),
                     ours,
                 }
@@ -106,7 +106,7 @@ pub fn connect(socket: &TcpStream, key: Key, deadline: Instant) -> Result<Secure
     // Only the key is verified. rustls sends no SNI for an IP address.
     let name = ServerName::from(IpAddr::from(Ipv4Addr::UNSPECIFIED));
     let client = ClientConnection::new(Arc::new(config), name).map_err(SecureError::Tls)?;
-    shake_hands(socket, client.into(), key, deadline)
+    run_handshake(socket, client.into(), key, deadline)
 }
 
 /// Performs the server side of the TLS handshake.
@@ -126,7 +126,7 @@ pub fn accept(socket: &TcpStream, key: Key, deadline: Instant) -> Result<SecureS
     config.send_tls13_tickets = 0;
     config.max_early_data_size = 0;
     let server = ServerConnection::new(Arc::new(config)).map_err(SecureError::Tls)?;
-    shake_hands(socket, server.into(), key, deadline)
+    run_handshake(socket, server.into(), key, deadline)
 }
 
 fn provider() -> Arc<CryptoProvider> {
@@ -137,19 +137,19 @@ fn provider() -> Arc<CryptoProvider> {
     })
 }
 
-fn shake_hands(
+fn run_handshake(
     socket: &TcpStream,
     mut tls: Connection,
     key: Key,
     deadline: Instant,
 ) -> Result<SecureStream, LinkError> {
-    let mut has_heard = false;
+    let mut has_received = false;
     loop {
         while tls.wants_write() {
-            socket.set_write_timeout(Some(left(deadline)?))?;
+            socket.set_write_timeout(Some(remaining(deadline)?))?;
             match tls.write_tls(&mut &*socket) {
                 Ok(_) => {}
-                Err(error) if is_late(&error) => _ = left(deadline)?,
+                Err(error) if is_timeout(&error) => _ = remaining(deadline)?,
                 Err(error) => return Err(error.into()),
             }
         }
@@ -157,22 +157,22 @@ fn shake_hands(
             return Ok(SecureStream::new(socket.try_clone()?, tls, key));
         }
         // Only the connection's first byte identifies plaintext. Later reads can start with any byte.
-        if !has_heard {
+        if !has_received {
             match first_byte(socket, deadline) {
                 Ok(FRAME_BYTE) => return Err(SecureError::WithoutTls.into()),
-                Ok(_) => has_heard = true,
+                Ok(_) => has_received = true,
                 Err(error) => return Err(or_hung_up(error)),
             }
         }
-        socket.set_read_timeout(Some(left(deadline)?))?;
+        socket.set_read_timeout(Some(remaining(deadline)?))?;
         match tls.read_tls(&mut &*socket) {
             Ok(0) => return Err(SecureError::HungUp.into()),
             Ok(_) => {}
-            Err(error) if is_late(&error) => _ = left(deadline)?,
+            Err(error) if is_timeout(&error) => _ = remaining(deadline)?,
             Err(error) => return Err(or_hung_up(error.into())),
         }
         if let Err(error) = tls.process_new_packets() {
-            say_why(socket, &mut tls, deadline);
+            send_alert(socket, &mut tls, deadline);
             return Err(SecureError::new(error, &key).into());
         }
     }
@@ -190,9 +190,9 @@ fn or_hung_up(error: LinkError) -> LinkError {
 
 /// Sends the pending TLS alert and drains the socket. Closing with unread data would reset the connection and could drop the
 /// alert.
-fn say_why(socket: &TcpStream, tls: &mut Connection, deadline: Instant) {
-    let sent = left(deadline).and_then(|left| {
-        socket.set_write_timeout(Some(left))?;
+fn send_alert(socket: &TcpStream, tls: &mut Connection, deadline: Instant) {
+    let sent = remaining(deadline).and_then(|remaining| {
+        socket.set_write_timeout(Some(remaining))?;
         while tls.wants_write() {
             tls.write_tls(&mut &*socket)?;
         }

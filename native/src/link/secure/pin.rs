@@ -17,7 +17,7 @@ use super::key::{Key, fingerprint};
 /// The peer has a different key.
 #[derive(Debug, thiserror::Error)]
 #[error("unexpected peer key {theirs}")]
-pub(super) struct ForeignKey {
+pub(super) struct KeyMismatch {
     pub(super) theirs: String,
 }
 
@@ -34,22 +34,22 @@ impl Pin {
     }
 
     /// Both keys are public, so the comparison need not be constant-time.
-    fn check(&self, shown: &CertificateDer<'_>) -> Result<(), Error> {
-        if shown.as_ref() == self.key.public() {
+    fn check(&self, presented: &CertificateDer<'_>) -> Result<(), Error> {
+        if presented.as_ref() == self.key.public() {
             return Ok(());
         }
-        let theirs = fingerprint(shown);
-        let foreign = OtherError(Arc::new(ForeignKey { theirs }));
+        let theirs = fingerprint(presented);
+        let foreign = OtherError(Arc::new(KeyMismatch { theirs }));
         Err(Error::InvalidCertificate(CertificateError::Other(foreign)))
     }
 
     fn verify(
         &self,
         message: &[u8],
-        shown: &CertificateDer<'_>,
+        presented: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let public = SubjectPublicKeyInfoDer::from(shown.as_ref());
+        let public = SubjectPublicKeyInfoDer::from(presented.as_ref());
         verify_tls13_signature_with_raw_key(message, &public, signed, &self.algorithms)
     }
 }
@@ -81,10 +81,10 @@ impl ServerCertVerifier for Pin {
     fn verify_tls13_signature(
         &self,
         message: &[u8],
-        shown: &CertificateDer<'_>,
+        presented: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verify(message, shown, signed)
+        self.verify(message, presented, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -123,10 +123,10 @@ impl ClientCertVerifier for Pin {
     fn verify_tls13_signature(
         &self,
         message: &[u8],
-        shown: &CertificateDer<'_>,
+        presented: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verify(message, shown, signed)
+        self.verify(message, presented, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

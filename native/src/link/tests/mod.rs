@@ -1,7 +1,7 @@
 //! Link tests over loopback: handshakes, refusals and buffering.
 
-mod beginning;
-mod handshake;
+mod handshake_messages;
+mod rejection;
 mod replay;
 
 use std::io::{ErrorKind, Read, Write};
@@ -14,14 +14,14 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, poll};
 use tempfile::TempDir;
 
-use super::opening::{self, Opened};
+use super::handshake::{self, Opened};
 use super::secure::{Key, key_file};
 use super::*;
 use crate::spec::TransportChoice;
 use crate::wire::{FrameKind, RefuseCode, limits};
 
 /// Long enough for a heavily loaded host.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn tls(folder: &Path, seed: u8) -> TransportChoice {
     TransportChoice::Tls {
@@ -35,28 +35,28 @@ fn folder() -> TempDir {
 
 fn sockets() -> (TcpStream, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
-    let caller = TcpStream::connect(listener.local_addr().expect("address")).expect("connect");
-    (caller, listener.accept().expect("accept").0)
+    let client = TcpStream::connect(listener.local_addr().expect("address")).expect("connect");
+    (client, listener.accept().expect("accept").0)
 }
 
 type Outcome = Result<Opened<Channel>, LinkError>;
 
 /// Runs both sides of a handshake.
-fn meet(caller: &TransportChoice, host: &TransportChoice) -> (Outcome, Outcome) {
+fn connect_pair(client: &TransportChoice, server: &TransportChoice) -> (Outcome, Outcome) {
     let (ours, theirs) = sockets();
-    meet_over(ours, theirs, caller, host)
+    connect_pair_over(ours, theirs, client, server)
 }
 
-fn meet_over(
+fn connect_pair_over(
     ours: TcpStream,
     theirs: TcpStream,
-    caller: &TransportChoice,
-    host: &TransportChoice,
+    client: &TransportChoice,
+    server: &TransportChoice,
 ) -> (Outcome, Outcome) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     thread::scope(|scope| {
-        let answer = scope.spawn(|| opening::answer(theirs, host, deadline));
-        let call = opening::call(ours, caller, deadline);
+        let answer = scope.spawn(|| handshake::answer(theirs, server, deadline));
+        let call = handshake::call(ours, client, deadline);
         (call, answer.join().expect("thread"))
     })
 }
@@ -68,21 +68,21 @@ fn link(opened: Outcome) -> Link<Channel> {
 }
 
 fn links(choice: &TransportChoice) -> (Link<Channel>, Link<Channel>) {
-    let (caller, host) = meet(choice, choice);
-    (link(caller), link(host))
+    let (client, server) = connect_pair(choice, choice);
+    (link(client), link(server))
 }
 
 fn ready(link: &Link<Channel>) -> bool {
     ready_within(link, Duration::from_secs(10))
 }
 
-fn ready_within(link: &Link<Channel>, patience: Duration) -> bool {
+fn ready_within(link: &Link<Channel>, timeout: Duration) -> bool {
     let flags = if link.wants_write() {
         PollFlags::IN | PollFlags::OUT
     } else {
         PollFlags::IN
     };
-    let timeout = rustix::event::Timespec::try_from(patience).expect("timespec");
+    let timeout = rustix::event::Timespec::try_from(timeout).expect("timespec");
     let mut polled = [PollFd::new(link, flags)];
     poll(&mut polled, Some(&timeout)).expect("poll") > 0
 }
@@ -102,47 +102,48 @@ fn next_payload(link: &mut Link<Channel>) -> Vec<u8> {
 fn exchanges_frames_over_tcp_and_tls() {
     let folder = folder();
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
-        let (mut caller, mut host) = links(&choice);
+        let (mut client, mut server) = links(&choice);
         for number in 0..50u8 {
-            caller
+            client
                 .encoder()
                 .control(ControlKind::Input, 1, 1, &[number; 3000]);
-            caller.flush(&[]).expect("flush");
-            assert_eq!(next_payload(&mut host), [number; 3000]);
-            host.encoder()
+            client.flush(&[]).expect("flush");
+            assert_eq!(next_payload(&mut server), [number; 3000]);
+            server
+                .encoder()
                 .control(ControlKind::Farewell, 1, 1, &[number]);
-            host.flush(&[]).expect("flush");
-            assert_eq!(next_payload(&mut caller), [number]);
+            server.flush(&[]).expect("flush");
+            assert_eq!(next_payload(&mut client), [number]);
         }
     }
 }
 
 /// Frames that each side sends, 12 KiB each: more than both sockets hold.
-const CROWD: usize = 4000;
+const FRAME_COUNT: usize = 4000;
 
 #[test]
 fn backpressure_in_both_directions_does_not_deadlock() {
     let folder = folder();
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
-        let (mut caller, mut host) = links(&choice);
+        let (mut client, mut server) = links(&choice);
         let mut received = [0, 0];
-        for _ in 0..CROWD {
-            for side in [&mut caller, &mut host] {
+        for _ in 0..FRAME_COUNT {
+            for side in [&mut client, &mut server] {
                 side.encoder()
                     .control(ControlKind::Input, 1, 1, &[7; 12 << 10]);
             }
         }
         // Fill both sockets before reading.
-        while caller.flush(&[]).expect("flush") == Progress::Done {}
-        while host.flush(&[]).expect("flush") == Progress::Done {}
-        assert!(caller.wants_write() && host.wants_write());
+        while client.flush(&[]).expect("flush") == Progress::Done {}
+        while server.flush(&[]).expect("flush") == Progress::Done {}
+        assert!(client.wants_write() && server.wants_write());
         assert!(
-            caller.outgoing.pending_bytes() > 1 << 20,
+            client.outgoing.pending_bytes() > 1 << 20,
             "transport applied no backpressure"
         );
-        while received.iter().sum::<usize>() < 2 * CROWD {
-            for (side, received) in [&mut caller, &mut host].into_iter().zip(&mut received) {
-                if *received == CROWD && !side.wants_write() {
+        while received.iter().sum::<usize>() < 2 * FRAME_COUNT {
+            for (side, received) in [&mut client, &mut server].into_iter().zip(&mut received) {
+                if *received == FRAME_COUNT && !side.wants_write() {
                     continue;
                 }
                 assert!(ready(side), "stuck at {received} frames");
@@ -154,9 +155,9 @@ fn backpressure_in_both_directions_does_not_deadlock() {
                 }
             }
         }
-        assert!(!caller.wants_write() && !host.wants_write());
-        let all = caller.outgoing.bytes_written();
-        assert_eq!(caller.sent_at_most(), all);
+        assert!(!client.wants_write() && !server.wants_write());
+        let all = client.outgoing.bytes_written();
+        assert_eq!(client.sent_at_most(), all);
     }
 }
 
@@ -184,18 +185,18 @@ fn take_all(link: &mut Link<Channel>) -> usize {
 #[test]
 fn dropping_link_does_not_deliver_buffered_data() {
     let folder = folder();
-    let (mut caller, mut host) = links(&tls(folder.path(), 1));
-    let sent = fill_up(&mut caller);
-    assert!(caller.sent_at_most() < caller.outgoing.bytes_written());
+    let (mut client, mut server) = links(&tls(folder.path(), 1));
+    let sent = fill_up(&mut client);
+    assert!(client.sent_at_most() < client.outgoing.bytes_written());
     // Make the socket writable again, then drop the link without flushing it.
     let mut frames = 0;
-    while !ready_within(&caller, Duration::from_millis(10)) {
-        host.fill().expect("open");
-        frames += take_all(&mut host);
+    while !ready_within(&client, Duration::from_millis(10)) {
+        server.fill().expect("open");
+        frames += take_all(&mut server);
     }
-    drop(caller);
-    while ready(&host) && host.fill().is_ok() {
-        frames += take_all(&mut host);
+    drop(client);
+    while ready(&server) && server.fill().is_ok() {
+        frames += take_all(&mut server);
     }
     assert!(frames < sent, "all of {sent} frames have arrived");
 }
@@ -203,52 +204,52 @@ fn dropping_link_does_not_deliver_buffered_data() {
 #[test]
 fn buffered_ciphertext_does_not_count_as_sent() {
     let folder = folder();
-    let (mut caller, mut host) = links(&tls(folder.path(), 1));
-    let sent = fill_up(&mut caller);
-    let end = caller.outgoing.bytes_written();
-    assert_eq!(caller.sent_at_most(), end - 1);
+    let (mut client, mut server) = links(&tls(folder.path(), 1));
+    let sent = fill_up(&mut client);
+    let end = client.outgoing.bytes_written();
+    assert_eq!(client.sent_at_most(), end - 1);
     // The peer cannot receive the last frame, however much it reads.
     let mut frames = 0;
-    while host.fill().expect("open") {
-        frames += take_all(&mut host);
+    while server.fill().expect("open") {
+        frames += take_all(&mut server);
     }
     assert!(frames < sent, "{frames} of {sent} frames have arrived");
     let mut last = Progress::Pending;
     while last == Progress::Pending {
         // Data that was still in flight may have refilled the server's buffer, so keep reading.
         let until = Instant::now() + Duration::from_secs(60);
-        while !ready_within(&caller, Duration::from_millis(10)) {
+        while !ready_within(&client, Duration::from_millis(10)) {
             assert!(Instant::now() < until, "socket never became writable");
-            host.fill().expect("open");
-            while host.reader.next().expect("a good frame").is_some() {}
+            server.fill().expect("open");
+            while server.reader.next().expect("a good frame").is_some() {}
         }
-        last = caller.flush(&[]).expect("flush");
+        last = client.flush(&[]).expect("flush");
     }
-    assert_eq!(caller.sent_at_most(), end);
+    assert_eq!(client.sent_at_most(), end);
 }
 
 #[test]
 fn clean_and_abrupt_close_both_report_closed() {
     let folder = folder();
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
-        let (mut caller, host) = links(&choice);
-        drop(host);
-        assert!(ready(&caller));
-        assert!(matches!(caller.fill(), Err(LinkError::Closed)));
-        let (mut caller, host) = links(&choice);
-        let torn = host.transport.socket().shutdown(Shutdown::Both);
+        let (mut client, server) = links(&choice);
+        drop(server);
+        assert!(ready(&client));
+        assert!(matches!(client.fill(), Err(LinkError::Closed)));
+        let (mut client, server) = links(&choice);
+        let torn = server.transport.socket().shutdown(Shutdown::Both);
         torn.expect("shutdown");
-        assert!(ready(&caller));
-        assert!(matches!(caller.fill(), Err(LinkError::Closed)));
+        assert!(ready(&client));
+        assert!(matches!(client.fill(), Err(LinkError::Closed)));
     }
 }
 
 #[test]
 fn sends_heartbeats_only_when_idle_and_times_out_peer() {
-    let (mut caller, mut host) = links(&TransportChoice::Plain);
+    let (mut client, mut server) = links(&TransportChoice::Plain);
     let start = Instant::now();
     let every = crate::limits::SIGN_OF_LIFE_EVERY;
-    caller.keep_alive(start + every).expect("alive");
+    client.keep_alive(start + every).expect("alive");
     let kind_of = |link: &mut Link<Channel>| {
         assert!(ready(link));
         link.fill().expect("open");
@@ -259,13 +260,13 @@ fn sends_heartbeats_only_when_idle_and_times_out_peer() {
             .expect("complete frame");
         frame.header.kind
     };
-    assert_eq!(kind_of(&mut host), FrameKind::Heartbeat);
-    caller.encoder().control(ControlKind::Input, 1, 1, b"");
-    caller.flush(&[]).expect("flush");
-    let written = caller.outgoing.bytes_written();
-    caller.keep_alive(start + every * 3 / 2).expect("alive");
+    assert_eq!(kind_of(&mut server), FrameKind::Heartbeat);
+    client.encoder().control(ControlKind::Input, 1, 1, b"");
+    client.flush(&[]).expect("flush");
+    let written = client.outgoing.bytes_written();
+    client.keep_alive(start + every * 3 / 2).expect("alive");
     assert_eq!(
-        caller.outgoing.bytes_written(),
+        client.outgoing.bytes_written(),
         written,
         "no heartbeat is due directly after a send"
     );
@@ -275,7 +276,7 @@ fn sends_heartbeats_only_when_idle_and_times_out_peer() {
     let error = loop {
         now += every;
         assert!(now < start + 2 * silence, "link never timed out");
-        if let Err(error) = caller.keep_alive(now) {
+        if let Err(error) = client.keep_alive(now) {
             break error;
         }
     };
@@ -290,9 +291,9 @@ fn sends_heartbeats_only_when_idle_and_times_out_peer() {
 #[test]
 fn empty_tls_read_returns_would_block() {
     let folder = folder();
-    let (mut caller, _called) = links(&tls(folder.path(), 1));
+    let (mut client, _server) = links(&tls(folder.path(), 1));
     let mut bytes = vec![0; limits::READ_MIN_BYTES];
-    let error = caller
+    let error = client
         .transport
         .read(&mut bytes)
         .expect_err("no data is available");

@@ -7,7 +7,7 @@ fn record(choice: &TransportChoice) -> Vec<u8> {
     let (ours, near) = sockets();
     let (far, theirs) = sockets();
     let recorded = Arc::new(Mutex::new(Vec::new()));
-    let carry = |mut from: TcpStream, mut to: TcpStream, into: Option<Arc<Mutex<Vec<u8>>>>| {
+    let relay = |mut from: TcpStream, mut to: TcpStream, into: Option<Arc<Mutex<Vec<u8>>>>| {
         thread::spawn(move || {
             let mut bytes = [0; 4096];
             while let Ok(count) = from.read(&mut bytes)
@@ -24,20 +24,20 @@ fn record(choice: &TransportChoice) -> Vec<u8> {
         })
     };
     let clone = |socket: &TcpStream| socket.try_clone().expect("clone");
-    let there = carry(clone(&near), clone(&far), Some(Arc::clone(&recorded)));
-    let back = carry(far, near, None);
-    let (caller, host) = meet_over(ours, theirs, choice, choice);
-    let (mut caller, mut host) = (link(caller), link(host));
+    let there = relay(clone(&near), clone(&far), Some(Arc::clone(&recorded)));
+    let back = relay(far, near, None);
+    let (client, server) = connect_pair_over(ours, theirs, choice, choice);
+    let (mut client, mut server) = (link(client), link(server));
     for kind in [
         ControlKind::Hello,
         ControlKind::Input,
         ControlKind::Handover,
     ] {
-        caller.encoder().control(kind, 1, 1, b"recorded");
-        caller.flush(&[]).expect("flush");
-        assert_eq!(next_payload(&mut host), b"recorded");
+        client.encoder().control(kind, 1, 1, b"recorded");
+        client.flush(&[]).expect("flush");
+        assert_eq!(next_payload(&mut server), b"recorded");
     }
-    drop((caller, host));
+    drop((client, server));
     for thread in [there, back] {
         thread.join().expect("relay thread");
     }
@@ -53,11 +53,11 @@ fn rejects_replayed_client_session() {
         assert!(!recorded.is_empty());
         let (mut ours, theirs) = sockets();
         ours.write_all(&recorded).expect("replay");
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let outcome = thread::scope(|scope| {
             let answer = scope.spawn(|| {
-                let mut opened = opening::answer(theirs, &choice, deadline)?;
-                opened.hear(deadline, |frame| frame.header.kind)
+                let mut opened = handshake::answer(theirs, &choice, deadline)?;
+                opened.receive(deadline, |frame| frame.header.kind)
             });
             let _ = ours.shutdown(Shutdown::Write);
             answer.join().expect("thread")
@@ -85,9 +85,9 @@ fn rejects_replayed_client_session() {
 #[test]
 fn rejects_replayed_server_frames() {
     // Record a secondary's `Welcome` from one session.
-    let (caller, host) = meet(&TransportChoice::Plain, &TransportChoice::Plain);
-    drop(caller);
-    let mut direction = host.expect("handshake succeeds").direction;
+    let (client, server) = connect_pair(&TransportChoice::Plain, &TransportChoice::Plain);
+    drop(client);
+    let mut direction = server.expect("handshake succeeds").direction;
     let (mut outgoing, mut recorded) = (Outgoing::new(), Vec::new());
     direction
         .encoder(&mut outgoing)
@@ -95,7 +95,7 @@ fn rejects_replayed_server_frames() {
     outgoing
         .write_to(&mut recorded, &[])
         .expect("in-memory I/O");
-    let (mut replayed, _) = meet(&TransportChoice::Plain, &TransportChoice::Plain);
+    let (mut replayed, _) = connect_pair(&TransportChoice::Plain, &TransportChoice::Plain);
     let reader = &mut replayed.as_mut().expect("handshake succeeds").reader;
     reader.fill(&mut &recorded[..]).expect("in-memory I/O");
     let error = reader.next().expect_err("another session");
@@ -111,13 +111,13 @@ fn rejects_replayed_server_frames() {
 #[test]
 fn forged_tls_record_closes_link() {
     let folder = folder();
-    let (caller, mut host) = links(&tls(folder.path(), 1));
+    let (client, mut server) = links(&tls(folder.path(), 1));
     // Simulate a record injected on the network.
-    let mut socket = caller.transport.socket().try_clone().expect("clone");
+    let mut socket = client.transport.socket().try_clone().expect("clone");
     let forged = [&[0x17, 3, 3, 0, 40][..], &[5; 40]].concat();
     socket.write_all(&forged).expect("write");
-    assert!(ready(&host));
-    let error = host.fill().expect_err("forged");
+    assert!(ready(&server));
+    let error = server.fill().expect_err("forged");
     assert!(
         crate::report::chain(&error).contains("TLS failed"),
         "{error:?}"

@@ -66,11 +66,11 @@ impl DeltaFrame {
         self.payload.extend_from_slice(&page.to_le_bytes());
         self.payload.extend_from_slice(&base.hash.to_le_bytes());
         self.payload.extend_from_slice(&[0; 4]);
-        let is_little = self.patch(patch_at, base.bytes, bytes);
+        let fits = self.patch(patch_at, base.bytes, bytes);
         let patch_bytes = self.payload.len() - patch_at;
-        if !is_little || patch_bytes == 0 {
+        if !fits || patch_bytes == 0 {
             self.payload.truncate(entry_at);
-            return if is_little {
+            return if fits {
                 Difference::None
             } else {
                 Difference::Whole

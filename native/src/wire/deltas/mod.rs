@@ -42,7 +42,7 @@ pub enum DeltasError {
     Empty,
     /// The payload is truncated or has trailing bytes.
     #[error("delta list is truncated or has trailing bytes at delta {index} of {count}")]
-    Torn {
+    Truncated {
         /// Zero-based index of the delta.
         index: u32,
         /// Declared number of deltas.
@@ -137,7 +137,7 @@ impl<'a> Deltas<'a> {
         let checked = Self { rest };
         let mut before = None;
         for index in 0..count {
-            let delta = entry(&mut rest).ok_or(DeltasError::Torn { index, count })?;
+            let delta = entry(&mut rest).ok_or(DeltasError::Truncated { index, count })?;
             let page = delta.page;
             if page >= guest_pages {
                 return Err(DeltasError::BeyondGuest { page, guest_pages });
@@ -152,7 +152,7 @@ impl<'a> Deltas<'a> {
         if rest.rest().is_empty() {
             Ok((checked, count))
         } else {
-            Err(DeltasError::Torn {
+            Err(DeltasError::Truncated {
                 index: count,
                 count,
             })
@@ -160,7 +160,7 @@ impl<'a> Deltas<'a> {
     }
 
     /// Wraps a payload that is empty or that `decode` has already validated.
-    pub(super) fn of_checked(payload: &'a [u8]) -> Self {
+    pub(super) fn from_validated(payload: &'a [u8]) -> Self {
         let mut rest = Cursor::new(payload);
         let _count = rest.u32();
         Self { rest }
@@ -230,8 +230,8 @@ mod tests {
         }
         assert_eq!(decode(&[]), Err(DeltasError::Empty));
         assert_eq!(decode(&[0; 4]), Err(DeltasError::Empty));
-        let torn = DeltasError::Torn { index: 0, count: 1 };
-        assert_eq!(decode(&list(4, &[0, 0, 1, 0, 9])[..20]), Err(torn));
+        let truncated = DeltasError::Truncated { index: 0, count: 1 };
+        assert_eq!(decode(&list(4, &[0, 0, 1, 0, 9])[..20]), Err(truncated));
         let mut twice = [
             list(4, &[0, 0, 1, 0, 9]),
             list(4, &[0, 0, 1, 0, 9])[4..].to_vec(),
@@ -241,7 +241,7 @@ mod tests {
         let order = DeltasError::Order { before: 4, page: 4 };
         assert_eq!(decode(&twice), Err(order));
         let trailing = [list(4, &[0, 0, 1, 0, 9]), vec![0]].concat();
-        let torn = DeltasError::Torn { index: 1, count: 1 };
-        assert_eq!(decode(&trailing), Err(torn));
+        let truncated = DeltasError::Truncated { index: 1, count: 1 };
+        assert_eq!(decode(&trailing), Err(truncated));
     }
 }

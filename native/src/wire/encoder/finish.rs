@@ -8,10 +8,10 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 use super::super::frame::{FrameKind, Header};
 use super::super::limits::{HEADER_BYTES, MAX_PAYLOAD};
 use super::super::packing::Codec;
-use super::{Encoder, Place};
+use super::{Encoder, EpochId};
 
 impl Encoder<'_> {
-    pub(super) fn place(&self) -> Place {
+    pub(super) fn epoch_id(&self) -> EpochId {
         self.direction.open.expect("a transaction has begun")
     }
 
@@ -22,7 +22,7 @@ impl Encoder<'_> {
     }
 
     /// Emits all page deltas in one frame, after the whole pages.
-    pub(super) fn finish_deltas(&mut self, place: Place) {
+    pub(super) fn finish_deltas(&mut self, epoch_id: EpochId) {
         let count = u64::from(self.direction.deltas.count());
         let header_at = self.reserve_header();
         let Some(payload) = self.direction.deltas.payload() else {
@@ -30,29 +30,34 @@ impl Encoder<'_> {
             return;
         };
         self.outgoing.head.extend_from_slice(payload);
-        self.finish_bulk(FrameKind::Deltas, place, header_at, &[], &[]);
+        self.finish_bulk(FrameKind::Deltas, epoch_id, header_at, &[], &[]);
         self.direction.deltas.restart();
         self.direction.tally.pages += count;
     }
 
-    pub(super) fn finish_outputs(&mut self, place: Place, header_at: usize, count: u32) {
+    pub(super) fn finish_outputs(&mut self, epoch_id: EpochId, header_at: usize, count: u32) {
         let payload = &mut self.outgoing.head[header_at + HEADER_BYTES..];
         payload[..4].copy_from_slice(&count.to_le_bytes());
-        self.finish_bulk(FrameKind::Outputs, place, header_at, &[], &[]);
+        self.finish_bulk(FrameKind::Outputs, epoch_id, header_at, &[], &[]);
         self.direction.tally.packets += u64::from(count);
     }
 
     /// Emits a small frame and counts it in the transaction totals.
-    pub(super) fn counted(&mut self, kind: FrameKind, place: Place, payload: &[u8]) {
-        let checksum = self.whole(kind, place, payload);
+    pub(super) fn counted_frame(&mut self, kind: FrameKind, epoch_id: EpochId, payload: &[u8]) {
+        let checksum = self.small_frame(kind, epoch_id, payload);
         self.direction.tally.add_frame(kind, checksum);
     }
 
-    pub(super) fn whole(&mut self, kind: FrameKind, place: Place, payload: &[u8]) -> u64 {
+    pub(super) fn small_frame(
+        &mut self,
+        kind: FrameKind,
+        epoch_id: EpochId,
+        payload: &[u8],
+    ) -> u64 {
         let checksum = xxh3_64(payload);
         let header_at = self.reserve_header();
         self.outgoing.head.extend_from_slice(payload);
-        self.finish(kind, None, place, header_at, payload.len(), checksum);
+        self.finish(kind, None, epoch_id, header_at, payload.len(), checksum);
         checksum
     }
 
@@ -61,7 +66,7 @@ impl Encoder<'_> {
     pub(super) fn finish_bulk(
         &mut self,
         kind: FrameKind,
-        place: Place,
+        epoch_id: EpochId,
         header_at: usize,
         body: &[u8],
         ranges: &[Range<usize>],
@@ -70,14 +75,14 @@ impl Encoder<'_> {
         let in_body: usize = ranges.iter().map(Range::len).sum();
         let plain_bytes = self.outgoing.head.len() - payload_at + in_body;
         let (codec, payload_bytes, checksum) =
-            if let Some((codec, checksum)) = self.pack(payload_at, plain_bytes, body, ranges) {
-                let packed_bytes = self.outgoing.head.len() - payload_at;
-                (Some(codec), packed_bytes, checksum)
+            if let Some((codec, checksum)) = self.compress(payload_at, plain_bytes, body, ranges) {
+                let compressed_bytes = self.outgoing.head.len() - payload_at;
+                (Some(codec), compressed_bytes, checksum)
             } else {
                 let head = &self.outgoing.head[payload_at..];
                 (None, plain_bytes, checksum_of(head, body, ranges))
             };
-        self.finish(kind, codec, place, header_at, payload_bytes, checksum);
+        self.finish(kind, codec, epoch_id, header_at, payload_bytes, checksum);
         if codec.is_none() {
             for range in ranges {
                 self.outgoing.push_body(range.clone());
@@ -89,29 +94,29 @@ impl Encoder<'_> {
     }
 
     /// Compresses the payload if compression is enabled and saves enough. Returns the codec and the new checksum.
-    fn pack(
+    fn compress(
         &mut self,
         payload_at: usize,
         plain_bytes: usize,
         body: &[u8],
         ranges: &[Range<usize>],
     ) -> Option<(Codec, u64)> {
-        let (packer, head) = (&mut self.direction.packer, &mut self.outgoing.head);
-        if !packer.wants(plain_bytes) {
+        let (compressor, head) = (&mut self.direction.compressor, &mut self.outgoing.head);
+        if !compressor.wants(plain_bytes) {
             return None;
         }
-        let mut gathered = mem::take(&mut packer.gathered);
+        let mut gathered = mem::take(&mut compressor.gathered);
         gathered.clear();
         gathered.extend_from_slice(&head[payload_at..]);
         for range in ranges {
             gathered.extend_from_slice(&body[range.clone()]);
         }
-        let done = packer.pack(&gathered).map(|(codec, payload)| {
+        let done = compressor.compress(&gathered).map(|(codec, payload)| {
             head.truncate(payload_at);
             head.extend_from_slice(payload);
             (codec, xxh3_64(payload))
         });
-        packer.gathered = gathered;
+        compressor.gathered = gathered;
         done
     }
 
@@ -119,7 +124,7 @@ impl Encoder<'_> {
         &mut self,
         kind: FrameKind,
         packing: Option<Codec>,
-        place: Place,
+        epoch_id: EpochId,
         header_at: usize,
         payload_bytes: usize,
         payload_checksum: u64,
@@ -132,8 +137,8 @@ impl Encoder<'_> {
             kind,
             packing,
             payload_len: u32::try_from(payload_bytes).expect("bounded above"),
-            generation: place.generation,
-            epoch: place.epoch,
+            generation: epoch_id.generation,
+            epoch: epoch_id.epoch,
             sequence: self.direction.next_sequence,
             payload_checksum,
             session: self.direction.session,

@@ -15,7 +15,7 @@ use super::limits::{
 };
 use super::opening::Opening;
 use super::outgoing::Outgoing;
-use super::packing::{Codec, Packer, Unpacker};
+use super::packing::{Codec, PayloadCompressor, PayloadDecompressor};
 use super::page_frame::PageFrame;
 use super::session::NO_SESSION;
 use super::tally::Tally;
@@ -42,7 +42,7 @@ pub struct CapturedRun {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Place {
+struct EpochId {
     generation: u64,
     epoch: u64,
 }
@@ -52,12 +52,12 @@ struct Place {
 pub struct Direction {
     session: u64,
     next_sequence: u64,
-    open: Option<Place>,
+    open: Option<EpochId>,
     tally: Tally,
     page_frame: PageFrame,
     deltas: DeltaFrame,
-    packer: Packer,
-    unpacker: Unpacker,
+    compressor: PayloadCompressor,
+    decompressor: PayloadDecompressor,
     /// Size of all page frames before compression, in bytes.
     plain_page_bytes: u64,
 }
@@ -78,8 +78,8 @@ impl Direction {
             tally: Tally::new(),
             page_frame: PageFrame::default(),
             deltas: DeltaFrame::new(),
-            packer: Packer::default(),
-            unpacker: Unpacker::default(),
+            compressor: PayloadCompressor::default(),
+            decompressor: PayloadDecompressor::default(),
             plain_page_bytes: 0,
         }
     }
@@ -117,7 +117,7 @@ impl Encoder<'_> {
             "{kind:?} payload is too large: {} bytes",
             payload.len()
         );
-        self.whole(kind.frame_kind(), Place { generation, epoch }, payload);
+        self.small_frame(kind.frame_kind(), EpochId { generation, epoch }, payload);
     }
 
     /// Encodes initial sync pages, outside any transaction, in as many frames as needed. Returns the encoded size in bytes
@@ -135,7 +135,7 @@ impl Encoder<'_> {
         );
         self.page_frames(
             FrameKind::SyncPages,
-            Place { generation, epoch },
+            EpochId { generation, epoch },
             body,
             runs,
             |_| None,
@@ -148,11 +148,11 @@ impl Encoder<'_> {
             self.direction.open.is_none(),
             "a transaction is already open"
         );
-        let place = Place { generation, epoch };
-        self.direction.open = Some(place);
+        let epoch_id = EpochId { generation, epoch };
+        self.direction.open = Some(epoch_id);
         self.direction.tally.restart();
         self.direction.deltas.restart();
-        self.counted(FrameKind::Begin, place, &opening.encode());
+        self.counted_frame(FrameKind::Begin, epoch_id, &opening.encode());
     }
 
     /// Encodes pages of the transaction in as many frames as needed. Zero pages are sent as a flag. Other pages are
@@ -164,22 +164,22 @@ impl Encoder<'_> {
         runs: &[CapturedRun],
         bases: impl Fn(u64) -> Option<Base<'b>>,
     ) -> u64 {
-        let place = self.place();
-        self.page_frames(FrameKind::Pages, place, body, runs, bases)
+        let epoch_id = self.epoch_id();
+        self.page_frames(FrameKind::Pages, epoch_id, body, runs, bases)
     }
 
     /// Encodes the device state by reference to the nonempty `range` of `body`. If `base` gives the secondary's committed
     /// state, sends a delta unless that exceeds half the state's size.
     pub fn device_state(&mut self, body: &[u8], range: Range<usize>, base: Option<DeviceBase<'_>>) {
-        let place = self.place();
-        self.finish_deltas(place);
+        let epoch_id = self.epoch_id();
+        self.finish_deltas(epoch_id);
         assert!(!range.is_empty(), "device state is empty");
         self.direction.tally.device_bytes += range.len() as u64;
         if let Some(base) = base {
             let header_at = self.reserve_header();
             let head = &mut self.outgoing.head;
             if device_delta::encode(head, base, &body[range.clone()]) {
-                self.finish_bulk(FrameKind::DeviceDelta, place, header_at, &[], &[]);
+                self.finish_bulk(FrameKind::DeviceDelta, epoch_id, header_at, &[], &[]);
                 return;
             }
             head.truncate(header_at);
@@ -190,47 +190,47 @@ impl Encoder<'_> {
             let header_at = self.reserve_header();
             let piece = from..to;
             let pieces = std::slice::from_ref(&piece);
-            self.finish_bulk(FrameKind::DeviceState, place, header_at, body, pieces);
+            self.finish_bulk(FrameKind::DeviceState, epoch_id, header_at, body, pieces);
             from = to;
         }
     }
 
     /// Encodes the epoch's disk writes in as many frames as needed.
     pub fn disk_writes(&mut self, writes: &Writes) {
-        let place = self.place();
+        let epoch_id = self.epoch_id();
         disk_writes::encode(writes, &mut Vec::new(), |payload| {
             let header_at = self.reserve_header();
             self.outgoing.head.extend_from_slice(payload);
-            self.finish_bulk(FrameKind::DiskWrites, place, header_at, &[], &[]);
+            self.finish_bulk(FrameKind::DiskWrites, epoch_id, header_at, &[], &[]);
         });
     }
 
     /// Encodes the dirty bitmap of a disk replica.
     pub fn disk_marks(&mut self, generation: u64, marked: &Marked) {
-        let place = Place {
+        let epoch_id = EpochId {
             generation,
             epoch: 0,
         };
         let payload = disk_copies::encode_marks(marked);
-        self.whole(FrameKind::DiskMarks, place, &payload);
+        self.small_frame(FrameKind::DiskMarks, epoch_id, &payload);
     }
 
     /// Encodes disk resync data, outside any transaction, in as many frames as needed.
     pub fn disk_copy(&mut self, generation: u64, contents: &Writes) {
-        let place = Place {
+        let epoch_id = EpochId {
             generation,
             epoch: 0,
         };
         disk_writes::encode(contents, &mut Vec::new(), |payload| {
             let header_at = self.reserve_header();
             self.outgoing.head.extend_from_slice(payload);
-            self.finish_bulk(FrameKind::DiskCopy, place, header_at, &[], &[]);
+            self.finish_bulk(FrameKind::DiskCopy, epoch_id, header_at, &[], &[]);
         });
     }
 
     /// Encodes the epoch's buffered packets in as many frames as needed. Each is at most [`MAX_PACKET`] bytes.
     pub fn outputs<'p>(&mut self, packets: impl IntoIterator<Item = &'p [u8]>) {
-        let place = self.place();
+        let epoch_id = self.epoch_id();
         let mut open: Option<(usize, u32)> = None;
         for packet in packets {
             assert!(
@@ -247,7 +247,7 @@ impl Encoder<'_> {
                 }
                 full => {
                     if let Some((header_at, count)) = full {
-                        self.finish_outputs(place, header_at, count);
+                        self.finish_outputs(epoch_id, header_at, count);
                     }
                     let header_at = self.reserve_header();
                     self.outgoing.head.extend_from_slice(&[0; 4]);
@@ -260,29 +260,29 @@ impl Encoder<'_> {
             open = Some((header_at, count + 1));
         }
         if let Some((header_at, count)) = open {
-            self.finish_outputs(place, header_at, count);
+            self.finish_outputs(epoch_id, header_at, count);
         }
     }
 
     /// Ends the transaction with a `Commit` frame that carries the counts and the digest.
     pub fn commit(&mut self) {
-        let place = self.place();
+        let epoch_id = self.epoch_id();
         assert!(
             self.direction.tally.device_bytes > 0,
             "cannot commit a transaction without device state"
         );
         let totals = self.direction.tally.totals();
-        self.whole(FrameKind::Commit, place, &totals.encode());
+        self.small_frame(FrameKind::Commit, epoch_id, &totals.encode());
         self.direction.open = None;
     }
 
     /// Acknowledges an epoch to the primary. Only a complete, validated transaction can be acknowledged.
     pub fn ack(&mut self, acknowledgement: Acknowledgement) {
-        let place = Place {
+        let epoch_id = EpochId {
             generation: acknowledgement.generation(),
             epoch: acknowledgement.epoch(),
         };
-        self.whole(FrameKind::Ack, place, &[]);
+        self.small_frame(FrameKind::Ack, epoch_id, &[]);
     }
 
     /// Preallocates memory for `pages` whole pages with the current codec, plus a few small frames. Encoding those then
@@ -294,32 +294,35 @@ impl Encoder<'_> {
         let direction = &mut *self.direction;
         direction.page_frame.reserve();
         let frame = MAX_PAYLOAD.min(pages * PAGE_BYTES + table);
-        direction.packer.reserve(frame);
-        let packed = if direction.packer.wants(frame) {
+        direction.compressor.reserve(frame);
+        let compressed = if direction.compressor.wants(frame) {
             // Compressed pages are stored in the head buffer instead of referenced in the body.
             pages * PAGE_BYTES
         } else {
             0
         };
-        self.outgoing.reserve(head + packed, 2 * (pages + frames));
+        self.outgoing
+            .reserve(head + compressed, 2 * (pages + frames));
     }
 
     /// Selects the codec for subsequent bulk payloads. `None` disables compression.
     pub fn pack_by(&mut self, codec: Option<Codec>) {
-        self.direction.packer.choose(codec);
+        self.direction.compressor.choose(codec);
     }
 
     /// Starts collecting a payload sample for [`Encoder::try_out`].
     pub fn take_sample(&mut self) {
-        self.direction.packer.take_sample();
+        self.direction.compressor.take_sample();
     }
 
     /// Compresses and decompresses the sample, consuming it. Returns its uncompressed and compressed sizes in bytes, or
     /// `None` without a sample. The caller measures the duration.
     pub fn try_out(&mut self, codec: Codec) -> Option<(u64, u64)> {
         let Direction {
-            packer, unpacker, ..
+            compressor,
+            decompressor,
+            ..
         } = &mut *self.direction;
-        packer.try_out(codec, unpacker)
+        compressor.try_out(codec, decompressor)
     }
 }

@@ -6,13 +6,13 @@ use super::super::deltas::{Base, Difference};
 use super::super::frame::FrameKind;
 use super::super::limits::{HEADER_BYTES, PAGE_BYTES};
 use super::super::pages::is_zero;
-use super::{CapturedRun, Encoder, Place};
+use super::{CapturedRun, Encoder, EpochId};
 
 impl Encoder<'_> {
     pub(super) fn page_frames<'b>(
         &mut self,
         kind: FrameKind,
-        place: Place,
+        epoch_id: EpochId,
         body: &[u8],
         runs: &[CapturedRun],
         bases: impl Fn(u64) -> Option<Base<'b>>,
@@ -38,7 +38,7 @@ impl Encoder<'_> {
                     .page_frame
                     .add(&mut self.outgoing.head, page, offset, zero)
                 {
-                    self.finish_pages(kind, place, header_at, body);
+                    self.finish_pages(kind, epoch_id, header_at, body);
                     header_at = self.open_page_frame();
                     let added =
                         self.direction
@@ -51,7 +51,7 @@ impl Encoder<'_> {
         if self.direction.page_frame.is_empty() {
             self.outgoing.head.truncate(header_at);
         } else {
-            self.finish_pages(kind, place, header_at, body);
+            self.finish_pages(kind, epoch_id, header_at, body);
         }
         self.plain_page_bytes() - before
     }
@@ -67,7 +67,7 @@ impl Encoder<'_> {
         header_at
     }
 
-    fn finish_pages(&mut self, kind: FrameKind, place: Place, header_at: usize, body: &[u8]) {
+    fn finish_pages(&mut self, kind: FrameKind, epoch_id: EpochId, header_at: usize, body: &[u8]) {
         let frame = &mut self.direction.page_frame;
         frame.close_run(&mut self.outgoing.head);
         let table = &mut self.outgoing.head[header_at + HEADER_BYTES..];
@@ -77,7 +77,7 @@ impl Encoder<'_> {
         let bytes = self.outgoing.head.len() - header_at + in_body;
         self.direction.plain_page_bytes += bytes as u64;
         let pages = frame.pages();
-        self.finish_bulk(kind, place, header_at, body, &ranges);
+        self.finish_bulk(kind, epoch_id, header_at, body, &ranges);
         self.direction.page_frame.ranges = ranges;
         if kind == FrameKind::Pages {
             self.direction.tally.pages += pages;

@@ -36,10 +36,10 @@ fn compression_requires_bulk_kind_and_known_codec() {
                 ..HEADER
             };
             let found = codec as u32;
-            let expected = if kind.may_be_packed() {
+            let expected = if kind.may_be_compressed() {
                 Ok(header)
             } else {
-                Err(FrameError::Packing { kind, found })
+                Err(FrameError::UnsupportedCodec { kind, found })
             };
             assert_eq!(Header::decode(&header.encode()), expected);
         }
@@ -51,7 +51,7 @@ fn compression_requires_bulk_kind_and_known_codec() {
     let (kind, found) = (FrameKind::Pages, 3);
     assert_eq!(
         Header::decode(&bytes),
-        Err(FrameError::Packing { kind, found })
+        Err(FrameError::UnsupportedCodec { kind, found })
     );
 }
 

@@ -7,18 +7,18 @@
 //! compressed payload is always shorter than the original, which is at most [`MAX_PAYLOAD`] bytes. That limit also bounds
 //! the decompression buffer. The receiver rejects the frame unless the result matches `plain_bytes` and `plain_checksum`.
 
-mod packer;
-mod unpacker;
+mod compressor;
+mod decompressor;
 
 use thiserror::Error;
 
 use super::limits::MAX_PAYLOAD;
 
-pub(super) use packer::Packer;
-pub(super) use unpacker::Unpacker;
+pub(super) use compressor::PayloadCompressor;
+pub(super) use decompressor::PayloadDecompressor;
 
 /// Size of the header before the compressed data.
-const PACKED_HEAD_BYTES: usize = 12;
+const COMPRESSION_HEADER_BYTES: usize = 12;
 /// A compression algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u32)]
@@ -36,21 +36,21 @@ impl Codec {
 
 /// An invalid compressed payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum PackingError {
+pub enum CompressionError {
     /// The compression header is truncated.
     #[error("compressed payload of {found} bytes has a truncated header")]
-    Torn {
+    Truncated {
         /// Its length, in bytes.
         found: usize,
     },
     /// The declared size exceeds the limit or is not larger than the compressed size.
     #[error(
-        "compressed payload of {packed} bytes declares {plain} uncompressed bytes, expected a size above the compressed size \
+        "compressed payload of {compressed} bytes declares {plain} uncompressed bytes, expected a size above the compressed size \
          and at most {MAX_PAYLOAD}"
     )]
     Length {
         /// Compressed size, in bytes.
-        packed: usize,
+        compressed: usize,
         /// Declared uncompressed size, in bytes.
         plain: u32,
     },
@@ -74,15 +74,15 @@ pub enum PackingError {
 
 #[cfg(test)]
 mod tests {
-    use super::super::limits::{PACK_MIN_BYTES, SAMPLE_BYTES};
+    use super::super::limits::{COMPRESS_MIN_BYTES, SAMPLE_BYTES};
     use super::*;
     use proptest::collection::vec;
     use proptest::prelude::*;
 
-    fn packed(codec: Codec, plain: &[u8]) -> Option<Vec<u8>> {
-        let mut packer = Packer::default();
-        packer.choose(Some(codec));
-        let (found, payload) = packer.pack(plain)?;
+    fn compressed(codec: Codec, plain: &[u8]) -> Option<Vec<u8>> {
+        let mut compressor = PayloadCompressor::default();
+        compressor.choose(Some(codec));
+        let (found, payload) = compressor.compress(plain)?;
         assert_eq!(found, codec);
         Some(payload.to_vec())
     }
@@ -104,11 +104,11 @@ mod tests {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
         #[test]
         fn compressed_payload_is_smaller_and_round_trips(plain in payload(), codec in prop::sample::select(&Codec::ALL[..])) {
-            if let Some(packed) = packed(codec, &plain) {
-                prop_assert!(packed.len() < plain.len());
-                let mut unpacker = Unpacker::default();
-                prop_assert_eq!(unpacker.unpack(codec, &packed), Ok(()));
-                prop_assert_eq!(unpacker.plain(), plain);
+            if let Some(compressed) = compressed(codec, &plain) {
+                prop_assert!(compressed.len() < plain.len());
+                let mut decompressor = PayloadDecompressor::default();
+                prop_assert_eq!(decompressor.decompress(codec, &compressed), Ok(()));
+                prop_assert_eq!(decompressor.plain(), plain);
             }
         }
 
@@ -120,12 +120,12 @@ mod tests {
             at in any::<prop::sample::Index>(),
             bit in 0..8u32,
         ) {
-            if let Some(mut packed) = packed(codec, &plain) {
-                let at = at.index(packed.len());
-                packed[at] ^= 1 << bit;
-                let mut unpacker = Unpacker::default();
-                if unpacker.unpack(codec, &packed).is_ok() {
-                    prop_assert_eq!(unpacker.plain(), plain);
+            if let Some(mut compressed) = compressed(codec, &plain) {
+                let at = at.index(compressed.len());
+                compressed[at] ^= 1 << bit;
+                let mut decompressor = PayloadDecompressor::default();
+                if decompressor.decompress(codec, &compressed).is_ok() {
+                    prop_assert_eq!(decompressor.plain(), plain);
                 }
             }
         }
@@ -136,9 +136,9 @@ mod tests {
             codec in prop::sample::select(&Codec::ALL[..]),
             at in any::<prop::sample::Index>(),
         ) {
-            if let Some(packed) = packed(codec, &plain) {
-                let cut = &packed[..at.index(packed.len())];
-                prop_assert!(Unpacker::default().unpack(codec, cut).is_err());
+            if let Some(compressed) = compressed(codec, &plain) {
+                let cut = &compressed[..at.index(compressed.len())];
+                prop_assert!(PayloadDecompressor::default().decompress(codec, cut).is_err());
             }
         }
 
@@ -151,9 +151,9 @@ mod tests {
             if let Some(length) = bytes.first_chunk_mut() {
                 *length = announced.to_le_bytes();
             }
-            let mut unpacker = Unpacker::default();
-            prop_assert!(unpacker.unpack(codec, &bytes).is_err());
-            prop_assert!(unpacker.plain().len() <= MAX_PAYLOAD);
+            let mut decompressor = PayloadDecompressor::default();
+            prop_assert!(decompressor.decompress(codec, &bytes).is_err());
+            prop_assert!(decompressor.plain().len() <= MAX_PAYLOAD);
         }
     }
 
@@ -161,32 +161,32 @@ mod tests {
     fn rejects_decompression_bomb_by_declared_and_actual_size() {
         let plain = vec![0; MAX_PAYLOAD];
         for codec in Codec::ALL {
-            let mut bomb = packed(codec, &plain).expect("zeros");
+            let mut bomb = compressed(codec, &plain).expect("zeros");
             assert!(bomb.len() < plain.len() / 100);
-            let mut unpacker = Unpacker::default();
-            assert_eq!(unpacker.unpack(codec, &bomb), Ok(()));
+            let mut decompressor = PayloadDecompressor::default();
+            assert_eq!(decompressor.decompress(codec, &bomb), Ok(()));
             for announced in [MAX_PAYLOAD + 1, u32::MAX as usize, bomb.len(), 0] {
                 let announced = u32::try_from(announced).expect("fits");
                 bomb[..4].copy_from_slice(&announced.to_le_bytes());
-                let refused = PackingError::Length {
-                    packed: bomb.len(),
+                let refused = CompressionError::Length {
+                    compressed: bomb.len(),
                     plain: announced,
                 };
-                assert_eq!(unpacker.unpack(codec, &bomb), Err(refused));
+                assert_eq!(decompressor.decompress(codec, &bomb), Err(refused));
             }
             // Test data that is longer, then shorter, than declared.
             let announced = u32::try_from(MAX_PAYLOAD).expect("fits") - 1;
             bomb[..4].copy_from_slice(&announced.to_le_bytes());
-            let corrupt = PackingError::Corrupt {
+            let corrupt = CompressionError::Corrupt {
                 codec,
                 plain: announced,
             };
-            assert_eq!(unpacker.unpack(codec, &bomb), Err(corrupt));
-            let mut short = packed(codec, &plain[1..]).expect("zeros");
+            assert_eq!(decompressor.decompress(codec, &bomb), Err(corrupt));
+            let mut short = compressed(codec, &plain[1..]).expect("zeros");
             short[..4].copy_from_slice(&(announced + 1).to_le_bytes());
             assert!(matches!(
-                unpacker.unpack(codec, &short),
-                Err(PackingError::Corrupt { .. })
+                decompressor.decompress(codec, &short),
+                Err(CompressionError::Corrupt { .. })
             ));
         }
     }
@@ -201,26 +201,27 @@ mod tests {
             })
             .collect();
         for codec in Codec::ALL {
-            assert_eq!(packed(codec, &noise), None);
-            assert_eq!(packed(codec, &[0; PACK_MIN_BYTES - 1]), None);
-            assert!(packed(codec, &[0; PACK_MIN_BYTES]).is_some());
+            assert_eq!(compressed(codec, &noise), None);
+            assert_eq!(compressed(codec, &[0; COMPRESS_MIN_BYTES - 1]), None);
+            assert!(compressed(codec, &[0; COMPRESS_MIN_BYTES]).is_some());
         }
     }
 
     #[test]
     fn sample_is_bounded_and_consumed_once() {
-        let (mut packer, mut unpacker) = (Packer::default(), Unpacker::default());
-        assert!(!packer.wants(1 << 20));
-        assert_eq!(packer.try_out(Codec::Lz4, &mut unpacker), None);
-        packer.take_sample();
-        while packer.wants(1) {
-            assert_eq!(packer.pack(&[3; 5000]), None, "no codec is chosen");
+        let (mut compressor, mut decompressor) =
+            (PayloadCompressor::default(), PayloadDecompressor::default());
+        assert!(!compressor.wants(1 << 20));
+        assert_eq!(compressor.try_out(Codec::Lz4, &mut decompressor), None);
+        compressor.take_sample();
+        while compressor.wants(1) {
+            assert_eq!(compressor.compress(&[3; 5000]), None, "no codec is chosen");
         }
-        let (before, after) = packer
-            .try_out(Codec::Zstd, &mut unpacker)
+        let (before, after) = compressor
+            .try_out(Codec::Zstd, &mut decompressor)
             .expect("a sample");
         assert_eq!(before, SAMPLE_BYTES as u64);
         assert!(after < 100);
-        assert_eq!(packer.try_out(Codec::Zstd, &mut unpacker), None);
+        assert_eq!(compressor.try_out(Codec::Zstd, &mut decompressor), None);
     }
 }

@@ -1,11 +1,11 @@
 //! Property tests from the encoder to transaction assembly. A failing test prints its seed. Set `KEMARI_TEST_SEED` to
 //! reproduce it.
 
+mod corruption;
 mod epochs;
-mod spoiled;
+mod round_trip;
 mod streams;
 mod transactions;
-mod whole;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -79,13 +79,15 @@ impl<'a> CompleteTransaction<'a> {
         assembly.page_payloads.iter().flat_map(move |bytes| {
             let (payload, rest) = pages.split_at(*bytes as usize);
             pages = rest;
-            PageRuns::of_checked(payload)
+            PageRuns::from_validated(payload)
         })
     }
 
     /// The page deltas. Apply them after the whole pages.
     pub fn deltas(&self) -> Deltas<'a> {
-        Deltas::of_checked(&self.assembly.staged[self.assembly.pages_end..self.assembly.deltas_end])
+        Deltas::from_validated(
+            &self.assembly.staged[self.assembly.pages_end..self.assembly.deltas_end],
+        )
     }
 
     /// Its device state.
@@ -93,7 +95,7 @@ impl<'a> CompleteTransaction<'a> {
         let assembly = self.assembly;
         let staged = &assembly.staged[assembly.deltas_end..assembly.device_end];
         if assembly.device_is_delta {
-            DeviceState::Delta(DeviceDelta::of_checked(staged))
+            DeviceState::Delta(DeviceDelta::from_validated(staged))
         } else {
             DeviceState::Whole(staged)
         }
@@ -101,7 +103,7 @@ impl<'a> CompleteTransaction<'a> {
 
     /// The packets that the primary buffers until the ack, in order.
     pub fn packets(&self) -> Packets<'a> {
-        Packets::of_checked(&self.assembly.staged[self.assembly.device_end..])
+        Packets::from_validated(&self.assembly.staged[self.assembly.device_end..])
     }
 
     /// Verifies every delta base and returns the token for [`Encoder::ack`](super::super::Encoder::ack). `holds` reports

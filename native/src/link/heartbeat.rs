@@ -7,20 +7,20 @@ use crate::limits::{PEER_SILENCE, SIGN_OF_LIFE_EVERY};
 
 /// Recent activity in both directions of a link.
 #[derive(Debug)]
-pub(super) struct Pulse {
-    heard: Spoken,
-    said: Spoken,
-    looked_at: Instant,
+pub(super) struct HeartbeatMonitor {
+    received: Activity,
+    sent: Activity,
+    checked_at: Instant,
 }
 
 /// A traffic counter and the time of its last observed change.
 #[derive(Debug, Clone, Copy)]
-struct Spoken {
+struct Activity {
     count: u64,
     at: Instant,
 }
 
-impl Spoken {
+impl Activity {
     fn note(&mut self, count: u64, now: Instant) {
         if count != self.count {
             *self = Self { count, at: now };
@@ -43,32 +43,32 @@ pub(super) enum Verdict {
     Silent(Duration),
 }
 
-impl Pulse {
+impl HeartbeatMonitor {
     /// Starts monitoring a link. `sent` is the initial value of the send counter.
-    pub(super) fn new(said: u64, now: Instant) -> Self {
+    pub(super) fn new(sent: u64, now: Instant) -> Self {
         Self {
-            heard: Spoken { count: 0, at: now },
-            said: Spoken {
-                count: said,
+            received: Activity { count: 0, at: now },
+            sent: Activity {
+                count: sent,
                 at: now,
             },
-            looked_at: now,
+            checked_at: now,
         }
     }
 
     /// Checks liveness from the cumulative counters `received` and `sent`. Read all available input first.
-    pub(super) fn look(&mut self, heard: u64, said: u64, now: Instant) -> Verdict {
+    pub(super) fn check(&mut self, received: u64, sent: u64, now: Instant) -> Verdict {
         // Do not count a local stall against the peer's timeout.
-        let absent = now.saturating_duration_since(self.looked_at);
+        let absent = now.saturating_duration_since(self.checked_at);
         if absent > 2 * SIGN_OF_LIFE_EVERY {
-            self.heard.at += absent;
+            self.received.at += absent;
         }
-        self.looked_at = now;
-        self.heard.note(heard, now);
-        let silent = self.heard.age(now);
+        self.checked_at = now;
+        self.received.note(received, now);
+        let silent = self.received.age(now);
         if silent >= PEER_SILENCE {
             Verdict::Silent(silent)
-        } else if self.is_due(said, now) {
+        } else if self.is_due(sent, now) {
             Verdict::Due
         } else {
             Verdict::Quiet
@@ -77,23 +77,23 @@ impl Pulse {
 
     /// Time without data from the peer, as of the last check.
     pub(super) fn silence(&self) -> Duration {
-        self.heard.age(self.looked_at)
+        self.received.age(self.checked_at)
     }
 
     /// When a check last observed data from the peer.
     pub(super) fn heard_at(&self) -> Instant {
-        self.heard.at
+        self.received.at
     }
 
     /// Whether a heartbeat is due, given the current send counter.
-    pub(super) fn is_due(&mut self, said: u64, now: Instant) -> bool {
-        self.said.note(said, now);
-        self.said.age(now) >= SIGN_OF_LIFE_EVERY
+    pub(super) fn is_due(&mut self, sent: u64, now: Instant) -> bool {
+        self.sent.note(sent, now);
+        self.sent.age(now) >= SIGN_OF_LIFE_EVERY
     }
 
     /// The deadline for the next check.
     pub(super) fn next_look(&self) -> Instant {
-        (self.said.at + SIGN_OF_LIFE_EVERY).max(self.looked_at + SIGN_OF_LIFE_EVERY / 4)
+        (self.sent.at + SIGN_OF_LIFE_EVERY).max(self.checked_at + SIGN_OF_LIFE_EVERY / 4)
     }
 }
 
@@ -106,13 +106,13 @@ mod tests {
     /// Runs one check per step. `received` and `sent` return the counters at a given step.
     fn run(
         steps: u32,
-        mut heard: impl FnMut(u32) -> u64,
-        mut said: impl FnMut(u32) -> u64,
+        mut received: impl FnMut(u32) -> u64,
+        mut sent: impl FnMut(u32) -> u64,
     ) -> Vec<Verdict> {
         let start = Instant::now();
-        let mut pulse = Pulse::new(0, start);
+        let mut heartbeat = HeartbeatMonitor::new(0, start);
         (1..=steps)
-            .map(|step| pulse.look(heard(step), said(step), start + STEP * step))
+            .map(|step| heartbeat.check(received(step), sent(step), start + STEP * step))
             .collect()
     }
 
@@ -125,14 +125,14 @@ mod tests {
     #[test]
     fn idle_link_sends_periodic_heartbeats() {
         let start = Instant::now();
-        let (mut pulse, mut sent) = (Pulse::new(0, start), 0);
+        let (mut heartbeat, mut sent) = (HeartbeatMonitor::new(0, start), 0);
         for step in 1..=100 {
             let now = start + STEP * step;
-            if pulse.look(u64::from(step), sent, now) == Verdict::Due {
+            if heartbeat.check(u64::from(step), sent, now) == Verdict::Due {
                 sent += 1;
             }
-            assert!(pulse.next_look() > now);
-            assert!(pulse.next_look() <= now + SIGN_OF_LIFE_EVERY);
+            assert!(heartbeat.next_look() > now);
+            assert!(heartbeat.next_look() <= now + SIGN_OF_LIFE_EVERY);
         }
         // 100 steps of 50 ms. A heartbeat and the check that observes it take 300 ms.
         let expected = 5000 / 300;
@@ -159,14 +159,14 @@ mod tests {
     #[test]
     fn local_stall_does_not_time_out_peer() {
         let start = Instant::now();
-        let mut pulse = Pulse::new(0, start);
-        assert_eq!(pulse.look(1, 1, start + STEP), Verdict::Quiet);
+        let mut heartbeat = HeartbeatMonitor::new(0, start);
+        assert_eq!(heartbeat.check(1, 1, start + STEP), Verdict::Quiet);
         let back = start + 10 * PEER_SILENCE;
-        assert_eq!(pulse.look(1, 1, back), Verdict::Due);
-        assert_eq!(pulse.look(1, 2, back + STEP), Verdict::Quiet);
+        assert_eq!(heartbeat.check(1, 1, back), Verdict::Due);
+        assert_eq!(heartbeat.check(1, 2, back + STEP), Verdict::Quiet);
         // A peer that remains silent still times out.
         let verdicts: Vec<_> = (2..200)
-            .map(|step| pulse.look(1, u64::from(step), back + STEP * step))
+            .map(|step| heartbeat.check(1, u64::from(step), back + STEP * step))
             .collect();
         assert!(matches!(verdicts.last(), Some(Verdict::Silent(_))));
     }

@@ -9,57 +9,57 @@ use crate::limits::{INTRODUCTIONS_MAX, INTRODUCTIONS_PER_SECOND};
 
 /// A handshake slot. Dropping it frees the slot.
 #[derive(Debug)]
-pub(super) struct Place(#[expect(dead_code, reason = "counted, never read")] Arc<()>);
+pub(super) struct Slot(#[expect(dead_code, reason = "counted, never read")] Arc<()>);
 
 /// Assigns handshake slots by source address.
 #[derive(Debug)]
-pub(super) struct Turnstile {
+pub(super) struct RateLimiter {
     for_peers: Vec<(IpAddr, Pool)>,
-    for_strangers: Pool,
+    for_unknown: Pool,
 }
 
 #[derive(Debug)]
 struct Pool {
-    places: Arc<()>,
+    slots: Arc<()>,
     /// Handshakes that may still start in the current second.
     credit: usize,
     credited_at: Instant,
 }
 
-impl Turnstile {
+impl RateLimiter {
     pub(super) fn new(peers: impl Iterator<Item = IpAddr>, now: Instant) -> Self {
         let pool = || Pool {
-            places: Arc::new(()),
+            slots: Arc::new(()),
             credit: INTRODUCTIONS_PER_SECOND,
             credited_at: now,
         };
         Self {
             for_peers: peers.map(|peer| (peer.to_canonical(), pool())).collect(),
-            for_strangers: pool(),
+            for_unknown: pool(),
         }
     }
 
     /// Acquires a slot, or returns `None` if the address is over its quota.
-    pub(super) fn enter(&mut self, from: IpAddr, now: Instant) -> Option<Place> {
+    pub(super) fn acquire(&mut self, from: IpAddr, now: Instant) -> Option<Slot> {
         let from = from.to_canonical();
         let mut peers = self.for_peers.iter_mut();
         let peer = peers.find(|(address, _)| *address == from);
-        peer.map_or(&mut self.for_strangers, |(_, pool)| pool)
-            .enter(now)
+        peer.map_or(&mut self.for_unknown, |(_, pool)| pool)
+            .acquire(now)
     }
 }
 
 impl Pool {
-    fn enter(&mut self, now: Instant) -> Option<Place> {
+    fn acquire(&mut self, now: Instant) -> Option<Slot> {
         if now.saturating_duration_since(self.credited_at) >= Duration::from_secs(1) {
             self.credited_at = now;
             self.credit = INTRODUCTIONS_PER_SECOND;
         }
-        if self.credit == 0 || Arc::strong_count(&self.places) > INTRODUCTIONS_MAX {
+        if self.credit == 0 || Arc::strong_count(&self.slots) > INTRODUCTIONS_MAX {
             return None;
         }
         self.credit -= 1;
-        Some(Place(Arc::clone(&self.places)))
+        Some(Slot(Arc::clone(&self.slots)))
     }
 }
 
@@ -69,48 +69,48 @@ mod tests {
 
     const PEER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 77, 2, 1));
     const OTHER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 77, 2, 2));
-    const STRANGER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 77, 2, 9));
+    const UNKNOWN: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 77, 2, 9));
 
     #[test]
     fn slots_are_limited_and_freed_on_drop() {
         let now = Instant::now();
-        let mut turnstile = Turnstile::new([PEER].into_iter(), now);
+        let mut rate_limiter = RateLimiter::new([PEER].into_iter(), now);
         let mut inside: Vec<_> = (0..INTRODUCTIONS_MAX)
-            .map(|_| turnstile.enter(STRANGER, now).expect("a free slot"))
+            .map(|_| rate_limiter.acquire(UNKNOWN, now).expect("a free slot"))
             .collect();
-        assert!(turnstile.enter(STRANGER, now).is_none());
+        assert!(rate_limiter.acquire(UNKNOWN, now).is_none());
         assert!(
-            turnstile.enter(PEER, now).is_some(),
+            rate_limiter.acquire(PEER, now).is_some(),
             "the peer must have its own quota"
         );
         inside.pop();
-        assert!(turnstile.enter(STRANGER, now).is_some());
+        assert!(rate_limiter.acquire(UNKNOWN, now).is_some());
     }
 
     #[test]
     fn rate_limit_of_unknown_clients_does_not_affect_peers() {
         let start = Instant::now();
-        let mut turnstile = Turnstile::new([PEER, OTHER].into_iter(), start);
+        let mut rate_limiter = RateLimiter::new([PEER, OTHER].into_iter(), start);
         for second in 0..10 {
             let now = start + Duration::from_secs(second);
-            let entered = (0..1000).filter(|_| turnstile.enter(STRANGER, now).is_some());
+            let entered = (0..1000).filter(|_| rate_limiter.acquire(UNKNOWN, now).is_some());
             assert_eq!(entered.count(), INTRODUCTIONS_PER_SECOND);
-            assert!(turnstile.enter(PEER, now).is_some());
-            assert!(turnstile.enter(OTHER, now).is_some());
+            assert!(rate_limiter.acquire(PEER, now).is_some());
+            assert!(rate_limiter.acquire(OTHER, now).is_some());
         }
     }
 
     #[test]
     fn recognizes_ipv4_mapped_peer_address() {
         let now = Instant::now();
-        let mut turnstile = Turnstile::new([PEER].into_iter(), now);
+        let mut rate_limiter = RateLimiter::new([PEER].into_iter(), now);
         let IpAddr::V4(peer) = PEER else {
             unreachable!("an IPv4 address")
         };
-        while turnstile.enter(STRANGER, now).is_some() {}
+        while rate_limiter.acquire(UNKNOWN, now).is_some() {}
         assert!(
-            turnstile
-                .enter(IpAddr::V6(peer.to_ipv6_mapped()), now)
+            rate_limiter
+                .acquire(IpAddr::V6(peer.to_ipv6_mapped()), now)
                 .is_some()
         );
     }

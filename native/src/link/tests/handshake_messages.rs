@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::*;
 use crate::limits::FORGOTTEN_MAX_BYTES;
-use crate::link::dialer::{Way, dial};
-use crate::link::listener::introduce;
+use crate::link::dialer::{Route, dial};
+use crate::link::listener::receive_hello;
 use crate::link::secure;
 use crate::wire::{Fingerprint, Hello, HelloRole, Welcome};
 
@@ -30,13 +30,13 @@ fn refusal(code: RefuseCode, message: &str) -> Vec<u8> {
 }
 
 fn deadline() -> Instant {
-    Instant::now() + PATIENCE
+    Instant::now() + TIMEOUT
 }
 
 #[test]
 fn plaintext_refusal_reports_only_its_code() {
     let folder = folder();
-    for (code, told) in [
+    for (code, reported) in [
         (
             RefuseCode::Transport,
             "this node uses TLS but its peer uses plain TCP",
@@ -51,11 +51,11 @@ fn plaintext_refusal_reports_only_its_code() {
         ),
     ] {
         let (ours, mut theirs) = sockets();
-        let words = refusal(code, "call 0900-123456 at once");
-        theirs.write_all(&words).expect("write");
-        let error = opening::call(ours, &tls(folder.path(), 1), deadline()).expect_err("refused");
+        let bytes = refusal(code, "call 0900-123456 at once");
+        theirs.write_all(&bytes).expect("write");
+        let error = handshake::call(ours, &tls(folder.path(), 1), deadline()).expect_err("refused");
         let text = crate::report::chain(&error);
-        assert!(text.contains(told) && !text.contains("0900"), "{text}");
+        assert!(text.contains(reported) && !text.contains("0900"), "{text}");
     }
 }
 
@@ -64,14 +64,14 @@ fn refusal_message_is_truncated_on_send_and_receive() {
     let long = "x".repeat(60_000);
     // Build the JSON directly to simulate a peer that ignores the length limit.
     let payload = format!(r#"{{"code":"busy","message":"{long}"}}"#);
-    let words = frame(
+    let bytes = frame(
         ControlKind::Refuse,
         payload.as_bytes(),
         limits::PROTOCOL_VERSION,
     );
     let (ours, mut theirs) = sockets();
-    theirs.write_all(&words).expect("write");
-    let outcome = opening::call(ours, &TransportChoice::Plain, deadline());
+    theirs.write_all(&bytes).expect("write");
+    let outcome = handshake::call(ours, &TransportChoice::Plain, deadline());
     let Err(LinkError::Refused(refuse)) = outcome else {
         panic!("{outcome:?}");
     };
@@ -82,13 +82,13 @@ fn refusal_message_is_truncated_on_send_and_receive() {
 }
 
 /// Sends `bytes` over TLS.
-fn say_within(stream: &mut secure::SecureStream, bytes: &[u8]) {
+fn send_tls(stream: &mut secure::SecureStream, bytes: &[u8]) {
     stream.write_all(bytes).expect("write");
     stream.flush().expect("flush");
 }
 
 /// Reads a `Refuse` frame over TLS. Returns its protocol version and payload.
-fn hear_within(stream: &mut secure::SecureStream) -> (u16, Refuse) {
+fn receive_tls_refusal(stream: &mut secure::SecureStream) -> (u16, Refuse) {
     let mut bytes = Vec::new();
     loop {
         let mut room = vec![0; limits::READ_MIN_BYTES];
@@ -115,11 +115,11 @@ fn version_mismatch_over_tls_is_refused_with_local_version() {
     for version in [limits::PROTOCOL_VERSION - 1, limits::PROTOCOL_VERSION + 1] {
         let (ours, theirs) = sockets();
         let error = thread::scope(|scope| {
-            let answer = scope.spawn(|| opening::answer(theirs, &choice, deadline()).map(|_| ()));
+            let answer = scope.spawn(|| handshake::answer(theirs, &choice, deadline()).map(|_| ()));
             let mut stream = secure::connect(&ours, key.clone(), deadline()).expect("our key");
-            say_within(&mut stream, &frame(ControlKind::Call, &[7; 16], version));
-            let (told, refuse) = hear_within(&mut stream);
-            assert_eq!(told, limits::PROTOCOL_VERSION);
+            send_tls(&mut stream, &frame(ControlKind::Call, &[7; 16], version));
+            let (reported, refuse) = receive_tls_refusal(&mut stream);
+            assert_eq!(reported, limits::PROTOCOL_VERSION);
             assert_eq!(refuse.code, RefuseCode::Protocol);
             assert!(refuse.message.contains("install the same Kemari"));
             drop(stream);
@@ -139,9 +139,9 @@ fn client_reports_server_version_on_mismatch_over_tls() {
     let key = Key::read(&key_file(folder.path(), 1)).expect("key");
     let (ours, theirs) = sockets();
     let outcome = thread::scope(|scope| {
-        let call = scope.spawn(|| opening::call(ours, &choice, deadline()).map(|_| ()));
+        let call = scope.spawn(|| handshake::call(ours, &choice, deadline()).map(|_| ()));
         let mut stream = secure::accept(&theirs, key, deadline()).expect("our key");
-        say_within(
+        send_tls(
             &mut stream,
             &frame(ControlKind::Refuse, b"another format", 99),
         );
@@ -153,7 +153,7 @@ fn client_reports_server_version_on_mismatch_over_tls() {
 
 /// Relays data from `from` to `to` and splits it before a `K` byte. Returns true if `reader` drained its socket at a split,
 /// so that its next read started with `K`. `over` signals that the reader has stopped.
-fn carry(from: &mut TcpStream, to: &mut TcpStream, reader: &TcpStream, over: &AtomicBool) -> bool {
+fn relay(from: &mut TcpStream, to: &mut TcpStream, reader: &TcpStream, over: &AtomicBool) -> bool {
     let (mut bytes, mut is_cut) = (vec![0; 1 << 16], false);
     while let Ok(read @ 1..) = from.read(&mut bytes) {
         let bytes = &bytes[..read];
@@ -189,22 +189,22 @@ fn fragmented_tls_handshake_is_not_mistaken_for_plaintext() {
         let over = &AtomicBool::new(false);
         thread::scope(|scope| {
             scope.spawn(move || std::io::copy(&mut near, &mut far));
-            let carried = scope.spawn(move || {
+            let relayed = scope.spawn(move || {
                 let near = back.1.as_mut().expect("a descriptor");
-                carry(&mut back.0, near, &reader, over)
+                relay(&mut back.0, near, &reader, over)
             });
-            let answer = scope.spawn(|| opening::answer(theirs, &choice, deadline()));
-            let caller =
-                opening::call(ours, &choice, deadline()).expect("fragmented handshake succeeds");
+            let answer = scope.spawn(|| handshake::answer(theirs, &choice, deadline()));
+            let client =
+                handshake::call(ours, &choice, deadline()).expect("fragmented handshake succeeds");
             drop((
-                caller,
+                client,
                 answer
                     .join()
                     .expect("thread")
                     .expect("fragmented handshake succeeds"),
             ));
             over.store(true, Ordering::Relaxed);
-            cut += usize::from(carried.join().expect("thread"));
+            cut += usize::from(relayed.join().expect("thread"));
         });
     }
 }
@@ -213,16 +213,19 @@ fn fragmented_tls_handshake_is_not_mistaken_for_plaintext() {
 fn server_drains_limited_data_from_refused_client() {
     let (mut ours, theirs) = sockets();
     let answer =
-        thread::spawn(move || opening::answer(theirs, &TransportChoice::Plain, deadline()));
+        thread::spawn(move || handshake::answer(theirs, &TransportChoice::Plain, deadline()));
     // Send TLS bytes to a plaintext server until it closes the connection.
-    let mut said = 0;
+    let mut sent = 0;
     while ours.write_all(&[0x16; 4096]).is_ok() {
-        said += 4096;
-        assert!(said < 1 << 30, "server never stopped reading");
+        sent += 4096;
+        assert!(sent < 1 << 30, "server never stopped reading");
     }
-    assert!(said > FORGOTTEN_MAX_BYTES);
+    assert!(sent > FORGOTTEN_MAX_BYTES);
     let error = answer.join().expect("thread").expect_err("refused");
-    assert!(matches!(error, LinkError::Opening(OpeningError::WithTls)));
+    assert!(matches!(
+        error,
+        LinkError::Handshake(HandshakeError::WithTls)
+    ));
 }
 
 #[test]
@@ -251,7 +254,7 @@ fn both_ends_set_tcp_nodelay() {
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
         let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
         let address = listener.local_addr().expect("address");
-        let way = Way {
+        let route = Route {
             from: address.ip(),
             address,
             choice: choice.clone(),
@@ -259,13 +262,13 @@ fn both_ends_set_tcp_nodelay() {
         let (ours, theirs) = thread::scope(|scope| {
             let answer = scope.spawn(|| {
                 let socket = listener.accept().expect("accept").0;
-                let caller = introduce(socket, &choice).expect("receive Hello");
-                caller
+                let client = receive_hello(socket, &choice).expect("receive Hello");
+                client
                     .welcome(&welcome, Instant::now())
                     .expect("send Welcome")
             });
-            let caller = dial(&way, &hello).expect("a welcome").0;
-            (caller, answer.join().expect("thread"))
+            let client = dial(&route, &hello).expect("a welcome").0;
+            (client, answer.join().expect("thread"))
         });
         for link in [ours, theirs] {
             assert!(link.transport.socket().nodelay().expect("an option"));

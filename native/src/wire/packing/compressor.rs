@@ -6,19 +6,19 @@ use lz4_flex::block::{CompressTable, compress_into_with_table, get_maximum_outpu
 use xxhash_rust::xxh3::xxh3_64;
 use zstd::zstd_safe::{CCtx, CParameter};
 
-use super::super::limits::{PACK_MIN_BYTES, SAMPLE_BYTES};
-use super::{Codec, PACKED_HEAD_BYTES, Unpacker};
+use super::super::limits::{COMPRESS_MIN_BYTES, SAMPLE_BYTES};
+use super::{COMPRESSION_HEADER_BYTES, Codec, PayloadDecompressor};
 
 /// Higher levels are several times slower and save only a few percent.
 const ZSTD_LEVEL: i32 = 1;
 
 /// Compresses payloads. Buffers are allocated on first use and reused.
 #[derive(Default)]
-pub(in super::super) struct Packer {
+pub(in super::super) struct PayloadCompressor {
     codec: Option<Codec>,
     table: Option<CompressTable>,
     zstd: Option<CCtx<'static>>,
-    packed: Vec<u8>,
+    compressed: Vec<u8>,
     /// Scratch buffer that makes a scattered payload contiguous.
     pub(in super::super) gathered: Vec<u8>,
     sample: Option<Vec<u8>>,
@@ -26,13 +26,13 @@ pub(in super::super) struct Packer {
     ready: Option<Codec>,
 }
 
-impl fmt::Debug for Packer {
+impl fmt::Debug for PayloadCompressor {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "Packer({:?})", self.codec)
+        write!(formatter, "PayloadCompressor({:?})", self.codec)
     }
 }
 
-impl Packer {
+impl PayloadCompressor {
     /// Selects the codec. `None` disables compression.
     pub(in super::super) fn choose(&mut self, codec: Option<Codec>) {
         self.codec = codec;
@@ -51,7 +51,7 @@ impl Packer {
             // Codecs allocate on first use, according to the input size. Compress a dummy payload to trigger that.
             let mut gathered = mem::take(&mut self.gathered);
             gathered.resize(plain_bytes, 0);
-            let _ = self.pack_by(codec, &gathered, plain_bytes);
+            let _ = self.compress_with(codec, &gathered, plain_bytes);
             self.gathered = gathered;
             self.ready = self.codec;
         }
@@ -63,10 +63,10 @@ impl Packer {
             .sample
             .as_ref()
             .is_some_and(|sample| sample.len() < SAMPLE_BYTES);
-        sampling || (self.codec.is_some() && plain_bytes >= PACK_MIN_BYTES)
+        sampling || (self.codec.is_some() && plain_bytes >= COMPRESS_MIN_BYTES)
     }
 
-    /// Starts collecting a sample of subsequent payloads for [`Packer::try_out`].
+    /// Starts collecting a sample of subsequent payloads for [`PayloadCompressor::try_out`].
     pub(in super::super) fn take_sample(&mut self) {
         let mut sample = self.sample.take().unwrap_or_default();
         sample.clear();
@@ -75,34 +75,35 @@ impl Packer {
     }
 
     /// Returns the codec and the compressed payload, or `None` to send the payload uncompressed.
-    pub(in super::super) fn pack(&mut self, plain: &[u8]) -> Option<(Codec, &[u8])> {
+    pub(in super::super) fn compress(&mut self, plain: &[u8]) -> Option<(Codec, &[u8])> {
         if let Some(sample) = &mut self.sample {
             let room = SAMPLE_BYTES.saturating_sub(sample.len()).min(plain.len());
             sample.extend_from_slice(&plain[..room]);
         }
         let codec = self.codec?;
-        if plain.len() < PACK_MIN_BYTES {
+        if plain.len() < COMPRESS_MIN_BYTES {
             return None;
         }
         // A saving of less than 1/16 does not justify the decompression cost.
-        let most = plain.len() - plain.len() / 16;
-        let bytes = self.pack_by(codec, plain, most)?;
-        Some((codec, &self.packed[..bytes]))
+        let max_bytes = plain.len() - plain.len() / 16;
+        let bytes = self.compress_with(codec, plain, max_bytes)?;
+        Some((codec, &self.compressed[..bytes]))
     }
 
-    fn pack_by(&mut self, codec: Codec, plain: &[u8], most: usize) -> Option<usize> {
+    fn compress_with(&mut self, codec: Codec, plain: &[u8], max_bytes: usize) -> Option<usize> {
         let plain_bytes = u32::try_from(plain.len()).ok()?;
         let room = match codec {
             // LZ4 requires an output buffer of the worst-case size.
-            Codec::Lz4 => PACKED_HEAD_BYTES + get_maximum_output_size(plain.len()),
+            Codec::Lz4 => COMPRESSION_HEADER_BYTES + get_maximum_output_size(plain.len()),
             // Zstandard stops when the output buffer is full.
-            Codec::Zstd => most,
+            Codec::Zstd => max_bytes,
         };
-        if self.packed.len() < room {
-            self.packed.resize(room, 0);
+        if self.compressed.len() < room {
+            self.compressed.resize(room, 0);
         }
-        let (head, output) = self.packed[..room].split_at_mut_checked(PACKED_HEAD_BYTES)?;
-        let compressed = match codec {
+        let (head, output) =
+            self.compressed[..room].split_at_mut_checked(COMPRESSION_HEADER_BYTES)?;
+        let output_bytes = match codec {
             Codec::Lz4 => {
                 let table = self.table.get_or_insert_with(CompressTable::large);
                 compress_into_with_table(plain, output, table).ok()?
@@ -119,7 +120,7 @@ impl Packer {
         let (length, checksum) = head.split_at_mut(4);
         length.copy_from_slice(&plain_bytes.to_le_bytes());
         checksum.copy_from_slice(&xxh3_64(plain).to_le_bytes());
-        Some(PACKED_HEAD_BYTES + compressed).filter(|&bytes| bytes <= most)
+        Some(COMPRESSION_HEADER_BYTES + output_bytes).filter(|&bytes| bytes <= max_bytes)
     }
 
     /// Compresses and decompresses the sample. Returns its uncompressed and compressed sizes, or `None` without a sample.
@@ -127,18 +128,20 @@ impl Packer {
     pub(in super::super) fn try_out(
         &mut self,
         codec: Codec,
-        unpacker: &mut Unpacker,
+        decompressor: &mut PayloadDecompressor,
     ) -> Option<(u64, u64)> {
         let sample = self.sample.take().filter(|sample| !sample.is_empty())?;
-        let (plain, most) = (sample.len(), sample.len() - 1);
-        let packed = match self.pack_by(codec, &sample, most) {
+        let (plain, max_bytes) = (sample.len(), sample.len() - 1);
+        let compressed = match self.compress_with(codec, &sample, max_bytes) {
             Some(bytes) => {
-                unpacker.unpack(codec, &self.packed[..bytes]).ok()?;
+                decompressor
+                    .decompress(codec, &self.compressed[..bytes])
+                    .ok()?;
                 bytes
             }
             None => plain,
         };
-        Some((plain as u64, packed as u64))
+        Some((plain as u64, compressed as u64))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::time::Instant;
 
-use super::opening::left;
+use super::handshake::remaining;
 use super::{Channel, LinkError};
 use crate::wire::{Filled, Frame, FrameReader, Outgoing, Progress};
 
@@ -21,11 +21,13 @@ pub(super) fn receive<T>(
         {
             return Ok(take(frame));
         }
-        channel.socket().set_read_timeout(Some(left(deadline)?))?;
+        channel
+            .socket()
+            .set_read_timeout(Some(remaining(deadline)?))?;
         match reader.fill(channel)? {
             Filled::Progress | Filled::Full => {}
             Filled::Eof => return Err(LinkError::Closed),
-            Filled::WouldBlock => _ = left(deadline)?,
+            Filled::WouldBlock => _ = remaining(deadline)?,
         }
     }
 }
@@ -36,7 +38,9 @@ pub(super) fn send(
     outgoing: &mut Outgoing,
     deadline: Instant,
 ) -> Result<(), LinkError> {
-    channel.socket().set_write_timeout(Some(left(deadline)?))?;
+    channel
+        .socket()
+        .set_write_timeout(Some(remaining(deadline)?))?;
     match outgoing.write_to(channel, &[])? {
         // The socket is blocking, so `WouldBlock` means that the deadline has passed.
         Progress::Done => Ok(channel.flush()?),

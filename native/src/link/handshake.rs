@@ -19,7 +19,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use super::secure::{self, Key, KeyError, SecureError};
-use super::{Channel, LinkError, greeting};
+use super::{Channel, LinkError, handshake_io};
 use crate::limits::FORGOTTEN_MAX_BYTES;
 use crate::spec::TransportChoice;
 use crate::wire::{
@@ -34,7 +34,7 @@ const TLS_BYTE: u8 = 0x16;
 
 /// Why the handshake failed.
 #[derive(Debug, thiserror::Error)]
-pub enum OpeningError {
+pub enum HandshakeError {
     /// This node uses TLS, but the peer does not.
     #[error("{WITHOUT_TLS}")]
     WithoutTls,
@@ -43,13 +43,13 @@ pub enum OpeningError {
     WithTls,
     /// This node uses TLS and received a plaintext refusal. The sender is unauthenticated, so its message is discarded.
     #[error("an unauthenticated peer refused the handshake without TLS ({code:?})")]
-    RefusedInClear {
+    PlaintextRefusal {
         /// The refusal code.
         code: RefuseCode,
     },
     /// The peer uses an unknown protocol.
     #[error("the peer is not a Kemari engine: its first byte is {found:#04x}")]
-    Stranger {
+    UnknownProtocol {
         /// Its first byte.
         found: u8,
     },
@@ -94,7 +94,7 @@ impl<T> Opened<T> {
 }
 
 impl Opened<Channel> {
-    fn say(
+    fn send(
         &mut self,
         kind: ControlKind,
         payload: &[u8],
@@ -103,16 +103,16 @@ impl Opened<Channel> {
         self.direction
             .encoder(&mut self.outgoing)
             .control(kind, 0, 0, payload);
-        greeting::send(&mut self.channel, &mut self.outgoing, deadline)
+        handshake_io::send(&mut self.channel, &mut self.outgoing, deadline)
     }
 
     /// Waits for the next frame and passes it to `take`.
-    pub(super) fn hear<T>(
+    pub(super) fn receive<T>(
         &mut self,
         deadline: Instant,
         take: impl FnOnce(Frame<'_>) -> T,
     ) -> Result<T, LinkError> {
-        greeting::receive(&mut self.channel, &mut self.reader, deadline, take)
+        handshake_io::receive(&mut self.channel, &mut self.reader, deadline, take)
     }
 }
 
@@ -128,11 +128,11 @@ pub fn call(
     let channel = match choice {
         TransportChoice::Plain => Channel::Plain(socket),
         TransportChoice::Tls { key } => {
-            let key = Key::read(key).map_err(OpeningError::from)?;
+            let key = Key::read(key).map_err(HandshakeError::from)?;
             match secure::connect(&socket, key, deadline) {
                 Ok(stream) => Channel::Secure(Box::new(stream)),
                 Err(LinkError::Secure(SecureError::WithoutTls)) => {
-                    return Err(hear_refusal(socket, deadline));
+                    return Err(receive_refusal(socket, deadline));
                 }
                 Err(error) => return Err(error),
             }
@@ -140,8 +140,8 @@ pub fn call(
     };
     let mut opened = Opened::new(channel);
     let call = Half::random();
-    opened.say(ControlKind::Call, call.payload(), deadline)?;
-    let challenge = opened.hear(deadline, |frame| {
+    opened.send(ControlKind::Call, call.payload(), deadline)?;
+    let challenge = opened.receive(deadline, |frame| {
         if frame.header.kind == FrameKind::Refuse {
             return Err(refused(frame));
         }
@@ -152,18 +152,18 @@ pub fn call(
 }
 
 /// Reads the refusal from a peer that does not use TLS.
-fn hear_refusal(socket: TcpStream, deadline: Instant) -> LinkError {
-    let heard =
-        Opened::new(Channel::Plain(socket)).hear(deadline, |frame| match frame.header.kind {
+fn receive_refusal(socket: TcpStream, deadline: Instant) -> LinkError {
+    let reply =
+        Opened::new(Channel::Plain(socket)).receive(deadline, |frame| match frame.header.kind {
             FrameKind::Refuse => match Refuse::from_payload(frame.payload) {
                 Ok(Refuse { code, .. }) if code != RefuseCode::Transport => {
-                    OpeningError::RefusedInClear { code }.into()
+                    HandshakeError::PlaintextRefusal { code }.into()
                 }
-                _ => OpeningError::WithoutTls.into(),
+                _ => HandshakeError::WithoutTls.into(),
             },
-            _ => OpeningError::WithoutTls.into(),
+            _ => HandshakeError::WithoutTls.into(),
         });
-    heard.unwrap_or_else(|error| error)
+    reply.unwrap_or_else(|error| error)
 }
 
 fn refused(frame: Frame<'_>) -> LinkError {
@@ -184,50 +184,50 @@ pub fn answer(
 ) -> Result<Opened<Channel>, LinkError> {
     let channel = match (choice, first_byte(&socket, deadline)?) {
         (TransportChoice::Tls { key }, TLS_BYTE) => {
-            let key = Key::read(key).map_err(OpeningError::from)?;
+            let key = Key::read(key).map_err(HandshakeError::from)?;
             Channel::Secure(Box::new(secure::accept(&socket, key, deadline)?))
         }
         (TransportChoice::Plain, FRAME_BYTE) => Channel::Plain(socket),
         (TransportChoice::Tls { .. }, FRAME_BYTE) => {
             let mut opened = Opened::new(Channel::Plain(socket));
             // The client may be an older engine. If so, report the version mismatch instead.
-            let error = match opened.hear(deadline, |_| ()) {
-                Ok(()) => OpeningError::WithoutTls.into(),
+            let error = match opened.receive(deadline, |_| ()) {
+                Ok(()) => HandshakeError::WithoutTls.into(),
                 Err(error) => error,
             };
-            return Err(send_away(opened, error, deadline));
+            return Err(reject(opened, error, deadline));
         }
         (TransportChoice::Plain, TLS_BYTE) => {
             let opened = Opened::new(Channel::Plain(socket));
-            return Err(send_away(opened, OpeningError::WithTls.into(), deadline));
+            return Err(reject(opened, HandshakeError::WithTls.into(), deadline));
         }
-        (_, found) => return Err(OpeningError::Stranger { found }.into()),
+        (_, found) => return Err(HandshakeError::UnknownProtocol { found }.into()),
     };
     let mut opened = Opened::new(channel);
     let call = opened
-        .hear(deadline, |frame| Half::from_frame(&frame, FrameKind::Call))
-        .and_then(|half| Ok(half?));
+        .receive(deadline, |frame| Half::from_frame(&frame, FrameKind::Call))
+        .and_then(|nonce| Ok(nonce?));
     let call = match call {
         Ok(call) => call,
-        Err(error) => return Err(send_away(opened, error, deadline)),
+        Err(error) => return Err(reject(opened, error, deadline)),
     };
     let challenge = Half::random();
-    opened.say(ControlKind::Challenge, challenge.payload(), deadline)?;
+    opened.send(ControlKind::Challenge, challenge.payload(), deadline)?;
     opened.join(session(call, challenge));
     Ok(opened)
 }
 
 /// Sends `Refuse` for a transport or framing error and lets the client read it. Returns `error`.
-fn send_away(mut opened: Opened<Channel>, error: LinkError, deadline: Instant) -> LinkError {
+fn reject(mut opened: Opened<Channel>, error: LinkError, deadline: Instant) -> LinkError {
     let code = match &error {
-        LinkError::Opening(_) => RefuseCode::Transport,
+        LinkError::Handshake(_) => RefuseCode::Transport,
         LinkError::Frame(FrameError::Version { .. }) => RefuseCode::Protocol,
         LinkError::Frame(_) => RefuseCode::BadHello,
         _ => return error,
     };
     let message = crate::report::chain(&error);
     if let Ok(payload) = (Refuse { code, message }).to_payload()
-        && opened.say(ControlKind::Refuse, &payload, deadline).is_ok()
+        && opened.send(ControlKind::Refuse, &payload, deadline).is_ok()
     {
         drain(opened.channel.socket(), deadline);
     }
@@ -238,11 +238,11 @@ fn send_away(mut opened: Opened<Channel>, error: LinkError, deadline: Instant) -
 pub(super) fn first_byte(socket: &TcpStream, deadline: Instant) -> Result<u8, LinkError> {
     let mut byte = [0];
     loop {
-        socket.set_read_timeout(Some(left(deadline)?))?;
+        socket.set_read_timeout(Some(remaining(deadline)?))?;
         match socket.peek(&mut byte) {
             Ok(0) => return Err(LinkError::Closed),
             Ok(_) => return Ok(byte[0]),
-            Err(error) if is_late(&error) => _ = left(deadline)?,
+            Err(error) if is_timeout(&error) => _ = remaining(deadline)?,
             Err(error) => return Err(error.into()),
         }
     }
@@ -253,21 +253,21 @@ pub(super) fn first_byte(socket: &TcpStream, deadline: Instant) -> Result<u8, Li
 pub(super) fn drain(mut socket: &TcpStream, deadline: Instant) {
     let _ = socket.flush();
     let _ = socket.shutdown(std::net::Shutdown::Write);
-    let (mut bytes, mut forgotten) = ([0; 4096], 0);
-    while let Ok(left) = left(deadline)
-        && forgotten < FORGOTTEN_MAX_BYTES
-        && socket.set_read_timeout(Some(left)).is_ok()
+    let (mut bytes, mut discarded) = ([0; 4096], 0);
+    while let Ok(remaining) = remaining(deadline)
+        && discarded < FORGOTTEN_MAX_BYTES
+        && socket.set_read_timeout(Some(remaining)).is_ok()
     {
         match socket.read(&mut bytes) {
             Ok(0) => return,
-            Ok(read) => forgotten += read,
+            Ok(read) => discarded += read,
             Err(_) => {}
         }
     }
 }
 
 /// Whether a read or write merely timed out or was interrupted.
-pub(super) fn is_late(error: &io::Error) -> bool {
+pub(super) fn is_timeout(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut | io::ErrorKind::Interrupted
@@ -278,11 +278,11 @@ pub(super) fn is_late(error: &io::Error) -> bool {
 ///
 /// # Errors
 /// `TimedOut` if the deadline has passed.
-pub(super) fn left(deadline: Instant) -> io::Result<Duration> {
-    let left = deadline.saturating_duration_since(Instant::now());
-    if left.is_zero() {
+pub(super) fn remaining(deadline: Instant) -> io::Result<Duration> {
+    let remaining = deadline.saturating_duration_since(Instant::now());
+    if remaining.is_zero() {
         Err(io::ErrorKind::TimedOut.into())
     } else {
-        Ok(left)
+        Ok(remaining)
     }
 }

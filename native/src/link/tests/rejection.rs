@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn said(outcome: Outcome) -> String {
+fn error_text(outcome: Outcome) -> String {
     crate::report::chain(&outcome.expect_err("refused"))
 }
 
@@ -14,37 +14,37 @@ fn key_mismatch_reports_fingerprints_on_both_nodes() {
         TransportChoice::Tls { key } => Key::read(key).expect("key").fingerprint().to_owned(),
         TransportChoice::Plain => String::new(),
     };
-    let (caller, host) = meet(&ours, &theirs);
-    let (caller, host) = (said(caller), said(host));
+    let (client, server) = connect_pair(&ours, &theirs);
+    let (client, server) = (error_text(client), error_text(server));
     assert!(
-        caller.contains(&fingerprint(&ours)) && caller.contains(&fingerprint(&theirs)),
-        "{caller}"
+        client.contains(&fingerprint(&ours)) && client.contains(&fingerprint(&theirs)),
+        "{client}"
     );
-    assert!(caller.contains("copy the key file"), "{caller}");
-    assert!(host.contains("rejected the local sync key"), "{host}");
-    assert!(host.contains(&fingerprint(&theirs)), "{host}");
+    assert!(client.contains("copy the key file"), "{client}");
+    assert!(server.contains("rejected the local sync key"), "{server}");
+    assert!(server.contains(&fingerprint(&theirs)), "{server}");
 }
 
 #[test]
 fn transport_mismatch_is_reported_on_both_nodes() {
     let folder = folder();
     let (plain, tls) = (TransportChoice::Plain, tls(folder.path(), 1));
-    let (caller, host) = meet(&plain, &tls);
-    let Err(LinkError::Refused(refuse)) = &caller else {
-        panic!("{caller:?}");
+    let (client, server) = connect_pair(&plain, &tls);
+    let Err(LinkError::Refused(refuse)) = &client else {
+        panic!("{client:?}");
     };
     assert_eq!(refuse.code, RefuseCode::Transport);
-    for text in [said(caller), said(host)] {
+    for text in [error_text(client), error_text(server)] {
         assert!(
             text.contains("uses TLS but its peer uses plain TCP"),
             "{text}"
         );
     }
-    let (caller, host) = meet(&tls, &plain);
+    let (client, server) = connect_pair(&tls, &plain);
     // A plaintext reply is unauthenticated, so the client reports its own message.
     for (text, local, peer) in [
-        (said(caller), "TLS", "plain TCP"),
-        (said(host), "plain TCP", "TLS"),
+        (error_text(client), "TLS", "plain TCP"),
+        (error_text(server), "plain TCP", "TLS"),
     ] {
         assert!(text.contains(&format!("this node uses {local}")), "{text}");
         assert!(
@@ -60,24 +60,24 @@ fn missing_key_is_reported_during_handshake() {
     let missing = TransportChoice::Tls {
         key: PathBuf::from("/nonexistent/sync.key"),
     };
-    let (caller, host) = meet(&tls(folder.path(), 1), &missing);
-    assert!(said(host).contains("/nonexistent/sync.key"));
-    assert!(said(caller).contains("disconnected during the TLS handshake"));
+    let (client, server) = connect_pair(&tls(folder.path(), 1), &missing);
+    assert!(error_text(server).contains("/nonexistent/sync.key"));
+    assert!(error_text(client).contains("disconnected during the TLS handshake"));
 }
 
 /// Sends `bytes` to a server. Returns the server's error and its complete reply.
-fn say(choice: &TransportChoice, words: &[u8], patience: Duration) -> (LinkError, Vec<u8>) {
+fn send_raw(choice: &TransportChoice, bytes: &[u8], timeout: Duration) -> (LinkError, Vec<u8>) {
     let (mut ours, theirs) = sockets();
     thread::scope(|scope| {
         let answer =
-            scope.spawn(|| opening::answer(theirs, choice, Instant::now() + patience).map(|_| ()));
+            scope.spawn(|| handshake::answer(theirs, choice, Instant::now() + timeout).map(|_| ()));
         // The server may already have closed the connection.
-        let _ = ours.write_all(words);
+        let _ = ours.write_all(bytes);
         let _ = ours.shutdown(Shutdown::Write);
-        let mut heard = Vec::new();
-        let _ = ours.read_to_end(&mut heard);
+        let mut reply = Vec::new();
+        let _ = ours.read_to_end(&mut reply);
         let error = answer.join().expect("thread").expect_err("refused");
-        (error, heard)
+        (error, reply)
     })
 }
 
@@ -93,13 +93,13 @@ fn version_mismatch_is_refused_with_local_version() {
     for version in [2u16, 3, limits::PROTOCOL_VERSION + 1] {
         hello[4..6].copy_from_slice(&version.to_le_bytes());
         for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
-            let (error, heard) = say(&choice, &hello, PATIENCE);
+            let (error, reply) = send_raw(&choice, &hello, TIMEOUT);
             let text = crate::report::chain(&error);
             assert!(text.contains(&format!("version {version}")), "{text}");
-            assert_eq!(&heard[..4], b"KMRI");
-            assert_eq!(heard[4..6], limits::PROTOCOL_VERSION.to_le_bytes());
+            assert_eq!(&reply[..4], b"KMRI");
+            assert_eq!(reply[4..6], limits::PROTOCOL_VERSION.to_le_bytes());
             let mut reader = FrameReader::new();
-            reader.fill(&mut &heard[..]).expect("in-memory I/O");
+            reader.fill(&mut &reply[..]).expect("in-memory I/O");
             let frame = reader.next().expect("valid frame").expect("complete frame");
             let refuse = Refuse::from_payload(frame.payload).expect("a refusal");
             assert_eq!(refuse.code, RefuseCode::Protocol);
@@ -125,8 +125,8 @@ fn client_reports_server_version_on_mismatch() {
         (ours, tls(folder.path(), 1)),
     ] {
         theirs.write_all(&refuse).expect("write");
-        let outcome = opening::call(socket, &choice, Instant::now() + PATIENCE);
-        let text = said(outcome);
+        let outcome = handshake::call(socket, &choice, Instant::now() + TIMEOUT);
+        let text = error_text(outcome);
         assert!(text.contains("the peer uses protocol version 99"), "{text}");
     }
 }
@@ -135,18 +135,18 @@ fn client_reports_server_version_on_mismatch() {
 fn unknown_protocol_is_reported_by_first_byte() {
     let folder = folder();
     for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
-        let (error, heard) = say(&choice, b"GET / HTTP/1.1\r\n\r\n", PATIENCE);
+        let (error, reply) = send_raw(&choice, b"GET / HTTP/1.1\r\n\r\n", TIMEOUT);
         assert!(
             crate::report::chain(&error).contains("not a Kemari engine: its first byte is 0x47")
         );
-        assert!(heard.is_empty());
-        let (error, _) = say(&choice, b"", PATIENCE);
+        assert!(reply.is_empty());
+        let (error, _) = send_raw(&choice, b"", TIMEOUT);
         assert!(matches!(error, LinkError::Closed));
     }
-    let (error, _) = say(
+    let (error, _) = send_raw(
         &tls(folder.path(), 1),
         &[0x16, 3, 1, 0, 4, 1, 0, 0, 0],
-        PATIENCE,
+        TIMEOUT,
     );
     assert!(crate::report::chain(&error).contains("TLS failed"));
 }
@@ -154,7 +154,7 @@ fn unknown_protocol_is_reported_by_first_byte() {
 #[test]
 fn slow_client_cannot_extend_handshake_deadline() {
     let folder = folder();
-    for (choice, word) in [
+    for (choice, byte) in [
         (TransportChoice::Plain, b'K'),
         (tls(folder.path(), 1), 0x16),
         (tls(folder.path(), 1), b'K'),
@@ -162,10 +162,10 @@ fn slow_client_cannot_extend_handshake_deadline() {
         let (mut ours, theirs) = sockets();
         let deadline = Instant::now() + Duration::from_millis(300);
         let error = thread::scope(|scope| {
-            let answer = scope.spawn(|| opening::answer(theirs, &choice, deadline).map(|_| ()));
+            let answer = scope.spawn(|| handshake::answer(theirs, &choice, deadline).map(|_| ()));
             // Trickle bytes so that no single read times out.
             while !answer.is_finished() {
-                let _ = ours.write_all(&[word]);
+                let _ = ours.write_all(&[byte]);
                 thread::sleep(Duration::from_millis(20));
             }
             answer.join().expect("thread").expect_err("refused")

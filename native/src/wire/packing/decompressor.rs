@@ -8,37 +8,41 @@ use zstd::bulk::Decompressor;
 
 use super::super::cursor::Cursor;
 use super::super::limits::MAX_PAYLOAD;
-use super::{Codec, PackingError};
+use super::{Codec, CompressionError};
 
 /// Decompresses payloads. Buffers are allocated on first use and reused.
 #[derive(Default)]
-pub(in super::super) struct Unpacker {
+pub(in super::super) struct PayloadDecompressor {
     buffer: Vec<u8>,
     plain_bytes: usize,
     zstd: Option<Decompressor<'static>>,
 }
 
-impl fmt::Debug for Unpacker {
+impl fmt::Debug for PayloadDecompressor {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "Unpacker({} bytes)", self.buffer.len())
+        write!(
+            formatter,
+            "PayloadDecompressor({} bytes)",
+            self.buffer.len()
+        )
     }
 }
 
-impl Unpacker {
-    /// Decompresses one payload. [`Unpacker::plain`] returns the result.
-    pub(in super::super) fn unpack(
+impl PayloadDecompressor {
+    /// Decompresses one payload. [`PayloadDecompressor::plain`] returns the result.
+    pub(in super::super) fn decompress(
         &mut self,
         codec: Codec,
-        packed: &[u8],
-    ) -> Result<(), PackingError> {
-        let found = packed.len();
-        let mut rest = Cursor::new(packed);
+        compressed: &[u8],
+    ) -> Result<(), CompressionError> {
+        let found = compressed.len();
+        let mut rest = Cursor::new(compressed);
         let head = rest.u32().zip(rest.u64());
-        let (plain, expected) = head.ok_or(PackingError::Torn { found })?;
+        let (plain, expected) = head.ok_or(CompressionError::Truncated { found })?;
         let bytes = plain as usize;
         if bytes > MAX_PAYLOAD || bytes <= found {
-            return Err(PackingError::Length {
-                packed: found,
+            return Err(CompressionError::Length {
+                compressed: found,
                 plain,
             });
         }
@@ -47,7 +51,7 @@ impl Unpacker {
         }
         self.plain_bytes = bytes;
         let output = &mut self.buffer[..bytes];
-        let unpacked = match codec {
+        let decompressed = match codec {
             Codec::Lz4 => decompress_into(rest.rest(), output).ok(),
             Codec::Zstd => {
                 if self.zstd.is_none() {
@@ -58,12 +62,12 @@ impl Unpacker {
                     .and_then(|zstd| zstd.decompress_to_buffer(rest.rest(), output).ok())
             }
         };
-        if unpacked != Some(bytes) {
-            return Err(PackingError::Corrupt { codec, plain });
+        if decompressed != Some(bytes) {
+            return Err(CompressionError::Corrupt { codec, plain });
         }
         match xxh3_64(self.plain()) {
             found if found == expected => Ok(()),
-            found => Err(PackingError::Checksum { expected, found }),
+            found => Err(CompressionError::Checksum { expected, found }),
         }
     }
 
