@@ -23,7 +23,7 @@ use crate::wire::{ControlKind, Frame, FrameKind, Hello, Progress, Refuse, Refuse
 
 /// Why this host cannot listen.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot listen on {address} for the other node: {hint}")]
+#[error("cannot listen on {address}: {hint}")]
 pub struct ListenError {
     address: SocketAddr,
     hint: String,
@@ -35,10 +35,10 @@ impl ListenError {
     fn new(address: SocketAddr, source: io::Error) -> Self {
         let hint = match source.kind() {
             io::ErrorKind::AddrInUse => {
-                "another program uses this port; stop it (ss -ltnp shows which) or choose another sync port"
+                "another program uses this port; stop it (see ss -ltnp) or choose another sync port"
             }
             io::ErrorKind::AddrNotAvailable => {
-                "this host does not have that address; check the sync address of this node in the VM's config"
+                "this host does not have that address; check its sync address in the VM's config"
             }
             _ => "failed to set up the listener",
         };
