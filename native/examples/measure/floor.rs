@@ -4,6 +4,7 @@
 use std::io::{BufRead, stdin};
 use std::os::fd::AsFd;
 use std::path::Path;
+use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
 use kemari_engine::alive::Alive;
@@ -14,7 +15,7 @@ use kemari_engine::limits::{
     DEVICE_STATE_MAX_BYTES, PACKET_MAX_BYTES, PACKETS_PER_TURN, QMP_TIMEOUT,
 };
 use kemari_engine::qmp::GuestEvent;
-use kemari_engine::release::Device;
+use kemari_engine::release::{Device, HostDevice};
 use kemari_engine::spec::Spec;
 use kemari_engine::sys::interface::Tap;
 use kemari_engine::wake::Wake;
@@ -25,7 +26,7 @@ use super::{Outcome, Times};
 /// A guest on its network, whose outputs wait for a pause and for nothing else.
 pub struct Floor {
     guest: Guest,
-    tap: Interfaces<Tap>,
+    tap: HostDevice,
     packet: Vec<u8>,
     outputs: Vec<Vec<u8>>,
     state: Vec<u8>,
@@ -44,7 +45,10 @@ impl Floor {
         };
         let interface = &spec.machine.interfaces[0];
         let tap = Tap::open(&interface.tap, interface.bridge.as_deref(), interface.mtu)?;
-        let tap = Interfaces::new(vec![tap])?;
+        let tap = HostDevice {
+            taps: Interfaces::new(vec![tap])?,
+            agent: Rc::default(),
+        };
         let mut guest = Guest::start(&spec, &platform, Start::Cold, Wake::new()?)?;
         guest.resume()?;
         Ok(Self {
