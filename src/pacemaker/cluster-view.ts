@@ -226,15 +226,28 @@ const isOfPromoted = ({ recurring, last_failure, code }: Operation) =>
   recurring && !last_failure && (code === RUNNING_PROMOTED || code === DEGRADED_PROMOTED);
 
 /**
- * The operation that was last, if it is one that leaves no doubt. One that is under way has no number yet, and all that is
- * known of a role is in doubt then. A recurring monitor changes nothing; but a reload is recorded as a start, in the place of the
- * promote, and what is then left to say that the guest runs here is the monitor of that role, which a demote would have ended.
+ * Pacemaker records a reload as a start, which replaces the record of the promote. Only the monitors of the Promoted role then show
+ * that the guest runs. However, their records also remain when Pacemaker restarts a failed primary. Records that predate the start
+ * are therefore ignored if one of those monitors failed, or if a later monitor has found the instance unpromoted.
  */
+function roleAfterStart(operations: readonly Operation[], startCall: number): RecordedRole {
+  const promoted = operations.filter(isOfPromoted);
+  if (promoted.length === 0) return 'unpromoted';
+  if (!promoted.every(({ call }) => call < startCall)) return 'promoted';
+  const wasRestarted = operations.some(({ recurring, last_failure, call, status, code }) =>
+    last_failure
+      ? code !== DEGRADED_PROMOTED && promoted.some((monitor) => monitor.call === call)
+      : recurring && status === 0 && code === 0 && call > startCall,
+  );
+  return wasRestarted ? 'unpromoted' : 'promoted';
+}
+
+/** Derives the role from the last non-recurring operation. The role is unclear while one is pending, or if the last one failed. */
 export function recordedRole(operations: readonly Operation[]): RecordedRole {
   const changes = operations.filter(({ name, recurring }) => !recurring && !CHANGES_NOTHING.includes(name));
   if (changes.length === 0) return 'unknown';
   if (changes.some(({ status, call }) => status === UNDER_WAY || Number.isNaN(call))) return 'unclear';
-  const { name, status, code } = changes.reduce((last, one) => (one.call > last.call ? one : last));
+  const { name, call, status, code } = changes.reduce((last, one) => (one.call > last.call ? one : last));
   // A probe.
   if (name === 'monitor' && status === 0) {
     const found = new Map<number, RecordedRole>([
@@ -249,7 +262,7 @@ export function recordedRole(operations: readonly Operation[]): RecordedRole {
     case 'stop':
       return 'stopped';
     case 'start':
-      return operations.some(isOfPromoted) ? 'promoted' : 'unpromoted';
+      return roleAfterStart(operations, call);
     case 'demote':
       return 'unpromoted';
     case 'promote':

@@ -234,3 +234,17 @@ test.each([
 ] as const)('%s', (_, operations, role) => {
   expect(recordedRole(operations)).toBe(role);
 });
+
+test.each([
+  ['that monitor failed', { last_failure: true, call: 25, code: 9 }, 'unpromoted'],
+  ['a later monitor found it unpromoted', { call: 31 }, 'unpromoted'],
+  ['that monitor was only degraded', { last_failure: true, call: 25, code: 191 }, 'promoted'],
+  ['a monitor of an earlier promotion failed', { last_failure: true, call: 12, code: 9 }, 'promoted'],
+  ['an earlier monitor found it unpromoted', { call: 20 }, 'promoted'],
+  ['a later monitor is pending', { call: 31, status: -1 }, 'promoted'],
+  ['a later monitor found it promoted', { call: 31, code: 8 }, 'promoted'],
+])('the role after a Promoted monitor and a start, if %s', (_, other, role) => {
+  const monitor = { name: 'monitor', recurring: true, last_failure: false, status: 0, code: 0 };
+  const start = { ...monitor, name: 'start', recurring: false, call: 30 };
+  expect(recordedRole([{ ...monitor, call: 25, code: 8 }, start, { ...monitor, ...other }])).toBe(role);
+});
