@@ -3,7 +3,7 @@ import { AgentError, messageOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import type { Element } from '../common/xml.js';
 import { syncEnds, type SyncEnds } from '../config/sync-ends.js';
-import { isCloneInstance, metaAttribute, resourceName } from '../pacemaker/environment.js';
+import { isCloneInstance, isOfCluster, metaAttribute, resourceName } from '../pacemaker/environment.js';
 import {
   FIRST_SYNC_PORT,
   LAST_SYNC_PORT,
@@ -60,7 +60,8 @@ export async function chooseEndpoints(
 export async function reportPortsAfterProbe(env: Environment): Promise<void> {
   try {
     const values = readParameters(env);
-    if (!isCloneInstance(env) || knownPort(env, values) !== undefined) return;
+    // Report for a plain primitive too: Pacemaker does not probe again when it becomes a clone.
+    if (!isOfCluster(env) || knownPort(env, values) !== undefined) return;
     const node = await nodeOf(env);
     const { listen } = syncEnds(await addressesOf(values), undefined, node);
     await publishBusyPorts(resourceName(env), node, listen.address);

@@ -1,0 +1,72 @@
+// The addresses and the port that `start` chooses, with fake cluster tools.
+import { once } from 'node:events';
+import { readFile, writeFile } from 'node:fs/promises';
+import { createServer, type AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { listeningPorts } from '../../src/host/listening-ports.js';
+import { Host } from '../fixtures/host.js';
+
+const CLONE = { OCF_RESKEY_CRM_meta_clone: '0' };
+const DEFAULTS = { ...CLONE, OCF_RESKEY_sync_address: '', OCF_RESKEY_CRM_meta_kemari_sync_port: '7903' };
+
+/** Corosync has two links. Only the CIB knows the name of the second node. */
+async function hostWithTwoLinks(setting = ''): Promise<Host> {
+  const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
+  const script = `#!/bin/sh
+echo 'nodelist.node.0.name (str) = n1
+nodelist.node.0.ring0_addr (str) = 10.0.0.1
+nodelist.node.0.ring1_addr (str) = 10.0.1.1
+nodelist.node.1.nodeid (u32) = 2
+nodelist.node.1.ring0_addr (str) = 10.0.0.2
+nodelist.node.1.ring1_addr (str) = 10.0.1.2
+${setting}'`;
+  await writeFile(join(host.folder, 'bin', 'corosync-cmapctl'), script, { mode: 0o755 });
+  await writeFile(
+    join(host.folder, 'cluster', 'nodes.xml'),
+    '<nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes>',
+  );
+  return host;
+}
+
+test.each([
+  ['the standby link', '', '{}', 1],
+  ['the link with the lowest priority', 'totem.interface.1.knet_link_priority (u8) = 5', '{}', 0],
+  ['the link of the running peer', '', '{"port":7903,"link":0}', 0],
+])('without a sync address, start uses %s', async (_, setting, report, link) => {
+  const host = await hostWithTwoLinks(setting);
+  await host.setAttribute('kemari-endpoint-vm1', 'n2', report);
+  expect(await host.run('start', DEFAULTS)).toMatchObject({ code: 0 });
+  expect(JSON.parse(await readFile(host.paths.spec, 'utf8'))).toMatchObject({
+    listen: { address: `10.0.${link}.1`, port: 7903 },
+    peers: [{ node: 'n2', address: `10.0.${link}.2`, port: 7903 }],
+  });
+});
+
+test('a probe reports busy ports even before the resource is a clone', async () => {
+  const host = await Host.create();
+  expect(await host.run('monitor')).toMatchObject({ code: 7 });
+  await host.told();
+  expect(await host.attribute('kemari-endpoint-vm1')).toMatch(/^\{"busy":\[[\d,]*\]\}$/);
+});
+
+test('a clone that is not promotable fails under Pacemaker, but starts by hand', async () => {
+  const host = await hostWithTwoLinks();
+  await host.setCib('protected', (cib) => cib.replace('name="promotable"', 'name="other"'));
+  expect(await host.run('start', CLONE)).toMatchObject({
+    code: 6,
+    reason:
+      'Not a promotable clone. Run: pcs resource meta vm1-clone promotable=true; pcs resource cleanup vm1',
+  });
+  expect(await host.run('start', { OCF_RESKEY_CRM_meta_on_node: '' })).toMatchObject({ code: 0 });
+  expect((await host.run('fence-peer vm1-clone --dry-run')).stdout).toContain('next: ');
+});
+
+test('a listener occupies its port only on its own address', async () => {
+  const server = createServer().listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  expect(await listeningPorts('127.0.0.1')).toContain(port);
+  expect(await listeningPorts('127.0.0.2')).not.toContain(port);
+});
