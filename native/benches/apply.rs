@@ -1,5 +1,4 @@
-//! From bytes that have arrived to a replica at their epoch: frames are read and checked, the transaction is put together
-//! (that is when it is acknowledged), and applied to RAM.
+//! Measures the secondary's path: verifying frames, assembling the transaction and applying it to RAM.
 
 mod common;
 
@@ -14,7 +13,7 @@ use kemari_engine::wire::{
     Progress, Step, page_hash,
 };
 
-/// A whole transaction as it travels, the first of its connection.
+/// Encodes the first transaction of a connection.
 fn transaction(capture: &Capture, contents: Contents) -> Vec<u8> {
     let mut direction = Direction::new();
     let mut outgoing = Outgoing::new();
@@ -30,13 +29,13 @@ fn transaction(capture: &Capture, contents: Contents) -> Vec<u8> {
     encoder.commit();
     let mut wire = Vec::new();
     let written = outgoing.write_to(&mut wire, &capture.body);
-    assert_eq!(written.expect("memory takes all"), Progress::Done);
+    assert_eq!(written.expect("in-memory operation succeeds"), Progress::Done);
     wire
 }
 
-/// As the replica does, which beside it keeps only what is small.
+/// Applies pages as the replica does. The replica's other state is small and omitted here.
 fn write(ram: &mut SharedMapping, transaction: CompleteTransaction<'_>) {
-    let offset_of = |page: u64| usize::try_from(page).expect("small") * PAGE_BYTES;
+    let offset_of = |page: u64| usize::try_from(page).expect("the value fits the integer type") * PAGE_BYTES;
     for run in transaction.runs() {
         let offset = offset_of(run.first_page);
         match run.content {
@@ -56,8 +55,8 @@ fn apply(criterion: &mut Criterion) {
     for pages in [64, 2500] {
         for contents in Contents::ALL {
             let wire = transaction(&Capture::new(pages, contents), contents);
-            let bytes = usize::try_from(GUEST_PAGES).expect("small") * PAGE_BYTES;
-            let file = MemoryFile::create("applied", bytes).expect("memory");
+            let bytes = usize::try_from(GUEST_PAGES).expect("the value fits the integer type") * PAGE_BYTES;
+            let file = MemoryFile::create("applied", bytes).expect("create the RAM file");
             let mut ram = SharedMapping::new(&file).expect("mapping");
             let mut assembly = Assembly::new(GUEST_PAGES, Sizes::FULL.assembly_bytes);
             group.throughput(Throughput::Bytes((pages * PAGE_BYTES) as u64));
@@ -69,11 +68,11 @@ fn apply(criterion: &mut Criterion) {
                         let mut socket = wire.as_slice();
                         assembly.expect(1, 1);
                         loop {
-                            reader.fill(&mut socket).expect("memory gives all");
-                            while let Some(frame) = reader.next().expect("a frame") {
+                            reader.fill(&mut socket).expect("in-memory operation succeeds");
+                            while let Some(frame) = reader.next().expect("decode a frame") {
                                 let step = assembly.feed(&frame.header, frame.payload);
-                                if step.expect("it fits") == Step::Complete {
-                                    let whole = assembly.transaction().expect("complete");
+                                if step.expect("the frame is accepted") == Step::Complete {
+                                    let whole = assembly.transaction().expect("the transaction is complete");
                                     write(&mut ram, whole);
                                     assembly.reset();
                                     return black_box(reader);

@@ -1,4 +1,4 @@
-//! From a captured epoch to the bytes that travel: `Begin` to `Commit`, without the socket.
+//! Measures the encoding of a checkpoint from `Begin` to `Commit`, without socket I/O.
 
 mod common;
 

@@ -1,5 +1,5 @@
-//! The search for written pages, by the size of the guest and by what it has written. The memory is this process's own:
-//! the kernel's path is the same as for QEMU's.
+//! Measures the dirty-page scan by guest size and dirty page count. It tracks this process's own memory, which takes the
+//! same kernel path as QEMU's.
 
 use std::hint::black_box;
 
@@ -11,14 +11,14 @@ use kemari_engine::limits::PAGE_BYTES;
 use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
 use kemari_engine::sys::userfault::Userfault;
 
-/// Tracked memory, and a set for what is found.
+/// Returns a tracker, its memory and an empty dirty set.
 fn tracked(mib: usize) -> (Tracker, SharedMapping, PageSet) {
     let bytes = mib << 20;
-    let file = MemoryFile::create("scanned", bytes).expect("memory");
+    let file = MemoryFile::create("scanned", bytes).expect("in-memory operation succeeds");
     let ram = SharedMapping::new(&file).expect("mapping");
     let open = || Userfault::open_own().expect("userfaultfd");
     let tables = PageTables::attach(std::process::id(), [open(), open()], &file, Accel::Tcg);
-    let mut tracker = Tracker::PageTables(tables.expect("a kernel that tracks"));
+    let mut tracker = Tracker::PageTables(tables.expect("the kernel supports dirty tracking"));
     tracker.rearm_all().expect("armed");
     (tracker, ram, PageSet::new(bytes / PAGE_BYTES))
 }

@@ -1,99 +1,99 @@
-//! Mistakes that a test can have the engine make, each of which takes one guard away: the simulator must notice every one of
-//! them. Outside of tests none can be made, and nothing is left of the questions.
+//! Fault injection for the simulator. Each fault disables one safeguard, and the simulator must detect the result. The
+//! checks compile to nothing outside tests.
 
-/// A guard that is missing.
+/// A bug that a test can inject into the engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// Outputs leave when their epoch has been sent.
+    /// Release output when its epoch is sent, without waiting for the ack.
     #[cfg(test)]
     ReleaseWhenSent,
-    /// A primary that was solo says that it still is, although the secondary may have the whole of the first checkpoint.
+    /// Return to solo although the secondary may have received the complete first checkpoint.
     SoloAlthoughSent,
-    /// What waits within a connection that is given up still gets to the peer.
+    /// Deliver data that is still buffered in a transport when the connection is dropped.
     #[cfg(test)]
     DeliverAtTheEnd,
-    /// Pages of a transaction are applied as they come.
+    /// Apply the pages of a transaction before its commit frame.
     ApplyBeforeCommit,
-    /// What the secondary had some epochs or a connection ago is believed of it still, and changes are made of whatever is
-    /// there.
+    /// Keep delta bases from earlier epochs or connections, and apply deltas without verifying the base.
     StaleBase,
-    /// Pages of a failed checkpoint are not sent again.
+    /// Do not resend the pages of a failed checkpoint.
     ForgetOwedPages,
-    /// A guest that is stopped for good runs on.
+    /// Resume a guest that was stopped permanently.
     RunOnAlthoughHalted,
-    /// A guest whose replica is being built ends with a checkpoint of which nothing comes.
+    /// Terminate the guest when a checkpoint fails during the initial sync.
     EndTheOnlyCopy,
-    /// The only copy of a guest ends when a store refuses what it is owed.
+    /// Terminate the only copy of the guest when write-back fails.
     EndWithTheStore,
-    /// A guest that has powered itself off, and of which nothing waits for an ack, is copied to a secondary that has no replica.
+    /// Start an initial sync of a powered-off guest that has no unacknowledged output.
     CopyTheEnded,
-    /// A replica of a guest that had powered itself off is promoted like any other.
+    /// Resume a powered-off guest when its replica is promoted.
     ReviveTheEnded,
-    /// Whatever is here is promoted.
+    /// Promote an incomplete replica.
     PromoteAnything,
-    /// A secondary that once said that it is outdated is believed to be so, whatever it has been given since.
+    /// Trust an outdate notice after the secondary has received a new replica.
     OldFarewell,
-    /// A guest that was handed over is gone on with, although another primary has connected since.
+    /// Resume the guest after a switchover although another primary has connected since.
     OldTakeover,
-    /// What waits for the primary's word that it was released is not sent at a promotion.
+    /// Do not replay unreleased output at promotion.
     NoReplay,
-    /// The same is not kept in the first place.
+    /// Do not keep unreleased output on the secondary.
     KeepNoOutputs,
-    /// What the guest sends while its written pages are looked for is left in its socket.
+    /// Do not drain the guest's packet socket during the dirty-page scan.
     NoDrainWhileLooking,
-    /// The last checkpoint of a guest is the last, although the hold had no room for all that the guest has sent.
+    /// Treat a checkpoint as final although some packets did not fit into the output buffer.
     LastAlthoughOutputsWait,
-    /// A transaction is sent of a guest that was not held while its RAM was read.
+    /// Send a checkpoint although the guest ran during the RAM capture.
     SendAlthoughItRanOn,
-    /// What came out of QEMU is a whole device state, whether or not QEMU lived to say so.
+    /// Commit a device state without QEMU's confirmation that the save completed.
     CommitUnconfirmed,
-    /// A primary whose outputs wait for one replica looks for another.
+    /// Connect to another secondary while output waits for the ack of the first.
     CallOthers,
-    /// Of pages that were sent in parts, and are not at hand when their ack comes, what was there before is still believed.
+    /// Keep the old delta bases of pages that were sent in batches and are no longer staged at the ack.
     KeepBasesOfParts,
-    /// Where a host has written to its copy of a disk is not noted.
+    /// Do not record writes in the dirty bitmap.
     #[cfg(test)]
     ForgetMarks,
-    /// The copies of a secondary that is gone are taken for equal to the ones here.
+    /// Treat the disk replicas as equal after the secondary has disconnected.
     AgreeWithNobody,
-    /// What a secondary lacks of its copy when the guest is stopped for the first epoch it never gets.
+    /// Do not send the disk blocks that are still dirty at the first checkpoint.
     #[cfg(test)]
     ForgetRest,
-    /// Frames are taken in whatever order they come.
+    /// Accept frames out of sequence.
     AnySequence,
-    /// Frames of other connections are taken for ones of this.
+    /// Accept frames from other connections.
     AnySession,
-    /// A transaction of any epoch is taken for the next one.
+    /// Accept a transaction of any epoch as the next one.
     AnyEpoch,
-    /// Pages are sent before it is noted who writes to them.
+    /// Send pages before dirty tracking covers them.
     CaptureUntracked,
-    /// Packets leave when their epoch has been acknowledged, although disks lack what was written before them.
+    /// Release acknowledged packets before the preceding disk writes are stored.
     ReleaseBeforeStored,
-    /// A promoted guest finds its disks as they are, without what it wrote last.
+    /// Do not replay the last epoch's disk writes at promotion.
     ForgetWrites,
-    /// A guest that was handed over talks at once, although its old host keeps a replica of it.
+    /// Release output without an ack after a switchover, although the source keeps a replica.
     ForgetKeeper,
 }
 
 #[cfg(test)]
 thread_local! {
-    /// The one that is made in this thread.
+    /// The fault injected in this thread.
     pub(crate) static MADE: std::cell::Cell<Option<Fault>> = const { std::cell::Cell::new(None) };
 }
 
-/// Whether `fault` is to be made.
+/// Returns whether `fault` is injected.
 #[cfg(test)]
 pub(crate) fn makes(fault: Fault) -> bool {
     MADE.get() == Some(fault)
 }
 
-/// Never.
+/// Always false outside tests.
 #[cfg(not(test))]
 pub(crate) const fn makes(_: Fault) -> bool {
     false
 }
 
-/// What is rare in a simulation, and less so where `fault` is made: what it takes to notice that its guard is missing.
+/// Returns `provoked` if `fault` is injected, otherwise `usually`. The simulator uses this to raise the probability of the
+/// rare condition that exposes the fault.
 #[cfg(test)]
 pub(crate) fn rarely<T>(usually: T, fault: Fault, provoked: T) -> T {
     if makes(fault) { provoked } else { usually }

@@ -1,5 +1,5 @@
-//! Nothing is allocated while the guest stands still: not while written pages are searched for and copied. What comes before,
-//! with a real QEMU: `qemu_capture_allocation.rs`.
+//! The dirty-page scan and copy must not allocate, because the guest is paused. The QEMU tests cover the earlier part of the
+//! pause.
 
 #[path = "common/allocations.rs"]
 mod allocations;
@@ -26,7 +26,7 @@ fn a_capture_allocates_nothing_whatever_the_tracker_and_the_number_of_pages() {
         let mut staging = Staging::new(Sizes::FULL).expect("staging");
         let (mut captured, mut owed) = (PageSet::new(PAGES), PageSet::new(PAGES));
         for round in 0..40u8 {
-            // Few, many, and more than one look at the page tables reports.
+            // Dirty a few pages, many pages, or more than one `PAGEMAP_SCAN` call can report.
             let step = [997, 64, 2][usize::from(round) % 3];
             for page in (0..PAGES).step_by(step) {
                 guest.copy_in(page * PAGE_BYTES, &[round + 1]);
@@ -64,6 +64,6 @@ fn tracker(name: &str, file: &MemoryFile) -> Tracker {
     match name {
         "page tables" => Tracker::PageTables(attach(Accel::Tcg)),
         "page tables of KVM" => Tracker::PageTables(attach(Accel::Kvm)),
-        _ => Tracker::Compare(Compare::new(file).expect("memory")),
+        _ => Tracker::Compare(Compare::new(file).expect("allocate the comparison tracker")),
     }
 }

@@ -1,17 +1,18 @@
-//! The two-node protocol as a model that is searched in every order of events: who may go on alone, and who may be promoted.
-//! Its transitions bear the names of the decisions in src/fencing, which src/supervise/guardian.ts carries out; what is written
-//! durably and what follows from it are separate ones.
+//! Exhaustive model check of the two-node fencing protocol, which decides who may run unprotected or be promoted.
+//! Transitions are named after the decisions in `src/fencing`. A durable write and the action that depends on it are
+//! separate transitions.
 //!
-//! Two hosts with their state.json, supervisors and engines; the sync link; a cluster link that may break, and then both sides
-//! keep quorum (`two_node`) and may fence each other; a CIB of which each node has a copy, the DC's first; node attributes that
-//! vanish with their node; Pacemaker, as far as it starts, stops, promotes, demotes and fences. A search has so many events:
-//! what fails, or an administrator does. Failures may end at any time; fencing, rebooting and joining again are no events.
+//! The model has two hosts, each with `state.json`, a supervisor, an engine and a copy of the CIB. Updates reach the DC's
+//! copy first. Node attributes vanish with their node. Pacemaker starts, stops, promotes, demotes and fences. The sync link
+//! and the cluster link can fail. After a partition, both sides keep quorum (`two_node`) and may fence each other. A search
+//! limits the number of events, which are failures and administrator commands. Repairs, fencing, reboots and rejoins do not
+//! count.
 //!
-//! That service comes back is a question about ways, not about states: `service.rs` answers it, and says why not stateright.
+//! `service.rs` checks liveness and explains why it does not use stateright for that.
 //!
-//! Without any one guard the search finds the way into the harm; where two guards stand for one another, without both.
-//! `SECOND_LINES` are those of which none is needed as long as all others hold. A person who says that a host is off which is not
-//! is a failure of its own: then one more thing may go wrong, and still no two guests are heard.
+//! Removing a guard must produce a counterexample. Guards that back each other up are removed in pairs. `SECOND_LINES` lists
+//! those that are unnecessary while all others hold. A false fencing confirmation counts as a failure. Even with one further
+//! failure, it must not cause split brain.
 
 #[path = "cluster_model/mod.rs"]
 mod model;
@@ -26,8 +27,8 @@ use model::{
 use search::{assert_violated, search};
 use stateright::Checker;
 
-/// What keeps harm away once more, and is not needed while all else holds: a secondary has dropped what it calls outdated, and
-/// whoever says that a node does not run is right. Attributes that come late are not in the model.
+/// Defence in depth. These guards are unnecessary if a secondary has dropped any replica that it reports as outdated and
+/// every report that a node is down is true. The model omits delayed attribute updates.
 const SECOND_LINES: &[Guard] = &[
     Guard::ClaimBeforeAsk,
     Guard::Quorum,
@@ -57,16 +58,16 @@ fn with_all_events(missing: &'static [Guard], events_max: u8) -> Cluster {
     }
 }
 
-/// A guest runs again and is heard, wherever the search has been, once all failures have ended.
+/// Asserts that service can recover from every reachable state once all failures are repaired.
 fn assert_service(cluster: &Cluster) {
     let graph = Graph::of(cluster);
     println!("{} states", graph.len());
     if let Some((way, state)) = graph.way_to_no_service() {
-        panic!("no service comes back after {way:?}: {state:#?}");
+        panic!("service does not recover after {way:?}: {state:#?}");
     }
 }
 
-/// Without these guards `events_max` events are enough for the property not to hold any more.
+/// Asserts that `events_max` events can violate `property` without the `missing` guards.
 fn is_needed(missing: &'static [Guard], events_max: u8, property: &'static str) {
     is_needed_against(ALL_EVENTS, missing, events_max, property);
 }
@@ -120,7 +121,7 @@ fn second_lines_are_needed_neither_against_two_events_nor_for_service() {
     assert_service(&with_all_events(SECOND_LINES, 1));
 }
 
-/// What is missing first holds what the other one, which has failed, lets through; with the events and the harm that shows it.
+/// A redundant guard and the guard that it backs up, with the events and the property that expose the loss of both.
 type SecondLine = ([Guard; 2], &'static [Event], &'static str);
 
 const HOLD_ALONE: &[SecondLine] = &[
@@ -323,7 +324,7 @@ fn a_claim_of_what_was_never_begun_must_be_removed_or_nobody_is_promoted_any_mor
     let graph = Graph::of(&with_all_events(&[Guard::UnbegunIsRemoved], 1));
     let (way, _) = graph
         .way_to_no_service()
-        .expect("without it a claim is in everybody's way");
+        .expect("a stale constraint should block all promotions");
     println!("{} states: {way:?}", graph.len());
 }
 
@@ -339,7 +340,7 @@ fn a_guest_must_not_go_on_before_its_promotion_where_nobody_has_given_it() {
     is_needed(MISSING, 1, NOT_BARRED);
 }
 
-/// What is kept of the guest is on disks that both nodes reach.
+/// A cluster with shared storage and `boot_elsewhere` enabled.
 fn any_node_may_boot(missing: &'static [Guard], events_max: u8) -> Cluster {
     Cluster {
         boots_elsewhere: true,
@@ -350,7 +351,7 @@ fn any_node_may_boot(missing: &'static [Guard], events_max: u8) -> Cluster {
 #[test]
 fn where_any_node_may_boot_the_guest_it_is_booted_only_when_no_copy_is_left() {
     let checker = search(any_node_may_boot(&[], 2), None);
-    // A claim that nobody else had seen when its owner died may come back with it, and moves the guest once.
+    // A constraint that had not propagated when its owner died can return with that node and move the guest once.
     for property in SAFETY
         .into_iter()
         .filter(|property| *property != NOT_BARRED)
@@ -367,7 +368,7 @@ fn whoever_boots_a_guest_elsewhere_must_have_proof_that_its_node_is_gone() {
     assert_violated(cluster.missing, cluster, PROMOTE_NEEDS_PROOF);
 }
 
-/// Both nodes may boot it.
+/// A guest that has never run, so either node may boot it.
 fn new_guest(missing: &'static [Guard], events_max: u8) -> Cluster {
     Cluster {
         is_new: true,
@@ -383,7 +384,7 @@ fn a_guest_that_has_never_run_is_booted_once() {
 
 #[test]
 fn a_boot_must_be_claimed_or_two_nodes_boot_the_same_guest() {
-    // What a node says of itself is heard at once here, so a second look would do.
+    // Attributes propagate instantly in the model, so the second check alone would suffice.
     const MISSING: &[Guard] = &[Guard::ClaimBeforeColdStart, Guard::EvidenceAfterClaim];
     let cluster = new_guest(MISSING, 1);
     assert_violated(cluster.missing, cluster, PROMOTE_NEEDS_PROOF);

@@ -1,9 +1,9 @@
-//! The guest's disks as a model that is searched in every order of events: what waits for which ack, what a replica brings the
-//! stores, and where two copies differ. Its transitions bear the names of the code's.
+//! Exhaustive model check of disk write buffering, replay at failover and the dirty bitmaps. Transitions correspond to
+//! engine functions.
 //!
-//! A disk of two blocks, on a store that both hosts reach or on one of each; every store has a cache that a power failure empties as
-//! it likes. A transaction arrives as a whole or not at all: `protocol_model.rs` sees to that. Who may boot or promote the guest,
-//! and that nobody runs it twice, is the matter of `cluster_model.rs`. Without any one guard the search finds the way into the harm.
+//! The disk has two blocks and is shared or replicated. A power failure loses an arbitrary part of a backend's cache. The
+//! model assumes atomic transactions (see `protocol_model.rs`) and safe promotion (see `cluster_model.rs`). Removing any
+//! guard must produce a counterexample.
 
 #[path = "disk_model/mod.rs"]
 mod model;
@@ -36,7 +36,7 @@ fn copies_have_what_the_guest_has_written_whatever_fails() {
     search(of(DiskMode::Replicated), None).assert_properties();
 }
 
-/// Without `guard` the property does not hold any more.
+/// Asserts that removing `guard` violates `property`.
 fn is_needed(mode: DiskMode, guard: Guard, property: &'static str) {
     let disks = Disks {
         missing: Some(guard),

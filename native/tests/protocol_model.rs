@@ -1,7 +1,7 @@
-//! The protocol as a model that is searched in every order of events: its transitions bear the names of the code's.
+//! Exhaustive model check of the replication protocol. Transitions correspond to engine functions.
 //!
-//! A guest of two pages writes and sends; checkpoints travel frame by frame over connections that break anywhere; in the end the
-//! secondary is promoted. Without any one guard the search finds the way into the harm.
+//! A two-page guest writes RAM and sends packets. Checkpoints travel frame by frame over connections that can fail at any
+//! point. Finally the secondary is promoted. Removing any guard must produce a counterexample.
 
 mod model;
 #[path = "common/search.rs"]
@@ -11,10 +11,10 @@ use model::{Guard, Protocol};
 use search::{assert_violated, search};
 use stateright::Checker;
 
-const OUTPUT_COMMIT: &str = "I1: what was seen outside is in every replica that could be promoted";
-const ALL_OR_NOTHING: &str = "I4: a complete replica is what the primary was at its epoch";
-const AFTER_TAMPERING: &str = "a guest is promoted although somebody has tampered with the frames";
-const NO_PAGE_LOST: &str = "I5: the primary knows of every page that the secondary lacks";
+const OUTPUT_COMMIT: &str = "I1: every promotable replica covers all released output";
+const ALL_OR_NOTHING: &str = "I4: a complete replica equals the primary's checkpoint";
+const AFTER_TAMPERING: &str = "a replica is promoted after frames were tampered with";
+const NO_PAGE_LOST: &str = "I5: the primary tracks every page that differs on the secondary";
 
 const fn whole(tampers: bool) -> Protocol {
     Protocol {
@@ -37,7 +37,7 @@ fn it_keeps_them_when_frames_are_swapped_and_transactions_repeated_or_foreign() 
     checker.assert_any_discovery(AFTER_TAMPERING);
 }
 
-/// Without `guard` the property does not hold any more.
+/// Asserts that removing `guard` violates `property`.
 fn is_needed_for(guard: Guard, property: &'static str) {
     is_needed(guard, property, false);
 }

@@ -1,6 +1,6 @@
-//! A process that has as many mappings as the kernel allows cannot get another hot chunk. No page is lost by that.
+//! At `vm.max_map_count`, the tracker cannot create another hot chunk. It must still find every dirty page.
 //!
-//! In a file of its own, because it is this process whose mappings are used up.
+//! This is a separate test binary because it exhausts the mappings of its own process.
 
 use std::ptr::null_mut;
 
@@ -13,7 +13,7 @@ use kemari_engine::sys::userfault::Userfault;
 use rustix::mm::{MapFlags, MprotectFlags, ProtFlags, mmap_anonymous, mprotect, munmap};
 
 const PAGES: usize = 4096;
-/// More than `vm.max_map_count` is anywhere by default.
+/// More pages than any default `vm.max_map_count`.
 const SPLIT_BYTES: usize = (1 << 21) * PAGE_BYTES;
 
 #[test]
@@ -34,7 +34,7 @@ fn without_a_mapping_left_written_pages_are_found_all_the_same() {
         if round == 20 {
             used_up = Some(use_up_mappings());
         }
-        // Without mappings from the beginning of a place on, and then with them again.
+        // Start writing to new regions once the mappings are exhausted, and continue after they are freed.
         let places = &written[..if round < 20 { 18 } else { written.len() }];
         for &page in places {
             // The tracker guarantees only changed pages, so every write stores a new, non-zero value.
@@ -42,7 +42,7 @@ fn without_a_mapping_left_written_pages_are_found_all_the_same() {
         }
         tracker.collect(&mut found, &mut || ()).expect("collect");
         if round == 40 {
-            let place = used_up.take().expect("used up before");
+            let place = used_up.take().expect("mappings were exhausted in round 20");
             // SAFETY: mapped by `use_up_mappings`, nothing refers to it.
             unsafe { munmap(place, SPLIT_BYTES) }.expect("munmap");
         }
@@ -53,9 +53,9 @@ fn without_a_mapping_left_written_pages_are_found_all_the_same() {
         assert_eq!(found, written[..*places], "round {round}");
     }
     let hot = |round: usize| rounds[round].2;
-    assert!(hot(19) > 0, "there were mappings");
-    assert_eq!(hot(39), hot(19), "there were none");
-    assert!(hot(59) > hot(39), "there were some again");
+    assert!(hot(19) > 0, "no chunk became hot before the limit");
+    assert_eq!(hot(39), hot(19), "hot pages changed at the limit");
+    assert!(hot(59) > hot(39), "no chunk became hot after mappings were freed");
 }
 
 fn hot_pages(tracker: &Tracker) -> usize {
@@ -78,7 +78,7 @@ fn use_up_mappings() -> *mut std::ffi::c_void {
     }
     .expect("mmap");
     for page in (1..SPLIT_BYTES / PAGE_BYTES).step_by(2) {
-        // SAFETY: inside of that mapping, which nobody uses.
+        // SAFETY: the page lies within the new mapping, which is otherwise unused.
         let split = unsafe {
             mprotect(
                 place.byte_add(page * PAGE_BYTES),
@@ -90,5 +90,5 @@ fn use_up_mappings() -> *mut std::ffi::c_void {
             return place;
         }
     }
-    panic!("this process may have any number of mappings");
+    panic!("failed to reach vm.max_map_count; lower it to run this test");
 }

@@ -1,4 +1,4 @@
-//! Guest RAM and video memory are two mappings of one file in QEMU: what is written to either is found, wherever they lie.
+//! QEMU maps guest RAM and video memory separately from one file. The tracker must cover both at any addresses.
 
 use std::ptr::null_mut;
 
@@ -11,11 +11,11 @@ use kemari_engine::sys::userfault::Userfault;
 use rustix::mm::{MapFlags, ProtFlags, mmap};
 
 const PAGES: usize = 2000;
-/// Not at the end of a chunk.
+/// First page of the second mapping, deliberately not on a chunk boundary.
 const CUT: usize = 1234;
 const ROUNDS: usize = 400;
 
-/// A part of the file, mapped.
+/// A mapped range of the file.
 struct Part {
     start: *mut u8,
     first: usize,
@@ -23,7 +23,7 @@ struct Part {
 
 impl Part {
     fn map(file: &MemoryFile, pages: std::ops::Range<usize>) -> Self {
-        // SAFETY: a new mapping at an address of the kernel's choice, which stays.
+        // SAFETY: the kernel chooses the address of this new mapping, which is never unmapped.
         let start = unsafe {
             mmap(
                 null_mut(),
@@ -41,7 +41,7 @@ impl Part {
     }
 
     fn write(&self, page: usize, value: usize) {
-        // SAFETY: inside of the mapping, as the caller has chosen the part by the page.
+        // SAFETY: the caller passes a page within this mapping.
         unsafe {
             self.start
                 .add((page - self.first) * PAGE_BYTES + 77)
@@ -60,7 +60,7 @@ fn both_are_tracked(accel: Accel) {
     tracker.rearm_all().expect("arm");
     let mut most_hot = 0;
     for round in 0..ROUNDS {
-        // Some pages in each round, which makes their chunks hot, the ones at the cut among them; others now and then.
+        // Write a fixed set of pages every round to make their chunks hot, including those at `CUT`. Add a few cold pages.
         let mut written: Vec<usize> = [0, 1, CUT - 2, CUT - 1, CUT, CUT + 1, PAGES - 1].into();
         written.extend((0..5).map(|n| (round * 131 + n * 17) % PAGES));
         if round > ROUNDS / 2 {

@@ -1,6 +1,6 @@
-//! Checkpoints as they are captured, for the benchmarks.
+//! Synthetic checkpoints for the benchmarks.
 
-// Each benchmark uses a part of it.
+// No benchmark uses every item.
 #![allow(dead_code)]
 
 use std::ops::Range;
@@ -13,22 +13,22 @@ pub const GUEST_PAGES: u64 = 65_536;
 /// Size of a small machine's device state.
 const DEVICE_STATE_BYTES: usize = 24 << 10;
 
-/// What an epoch's pages are like.
+/// The contents of an epoch's dirty pages.
 #[derive(Debug, Clone, Copy)]
 pub enum Contents {
-    /// Like nothing that the secondary has.
+    /// Unrelated to the secondary's pages.
     New,
     /// A few bytes differ from what the secondary has.
     Changed,
-    /// Empty.
+    /// All zeros.
     Zero,
 }
 
 impl Contents {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 3] = [Self::New, Self::Changed, Self::Zero];
 
-    /// For the report.
+    /// The label in the benchmark report.
     pub fn name(self) -> &'static str {
         match self {
             Self::New => "new",
@@ -42,16 +42,16 @@ impl Contents {
 pub struct Capture {
     /// Pages, and the device state after them.
     pub body: Vec<u8>,
-    /// Where the pages are from, in runs of a few.
+    /// The guest page ranges, in short runs.
     pub runs: Vec<CapturedRun>,
-    /// Where the device state lies.
+    /// Position of the device state in `body`.
     pub device_state: Range<usize>,
-    /// What the secondary has of each page.
+    /// The delta base of each page.
     pub bases: Vec<u8>,
 }
 
 impl Capture {
-    /// One of `pages` pages.
+    /// Builds a checkpoint with `pages` dirty pages.
     pub fn new(pages: usize, contents: Contents) -> Self {
         let bases = noise(pages * PAGE_BYTES, 1);
         let mut body = match contents {
@@ -69,9 +69,9 @@ impl Capture {
         let runs = (0..pages)
             .step_by(4)
             .map(|first| CapturedRun {
-                // Runs are apart from each other.
+                // Leave gaps between runs.
                 first_page: (first * 3) as u64,
-                pages: u32::try_from((pages - first).min(4)).expect("small"),
+                pages: u32::try_from((pages - first).min(4)).expect("the value fits the integer type"),
                 body_offset: first * PAGE_BYTES,
             })
             .collect();
@@ -85,17 +85,17 @@ impl Capture {
         }
     }
 
-    /// What the secondary has of page `number`.
+    /// The delta base of guest page `number`.
     pub fn base(&self, number: u64) -> &[u8; PAGE_BYTES] {
-        let number = usize::try_from(number).expect("small");
-        // As the runs are laid out.
+        let number = usize::try_from(number).expect("the value fits the integer type");
+        // Invert the run layout of `new`.
         let index = number / 12 * 4 + number % 12;
         let (pages, _) = self.bases.as_chunks();
         &pages[index]
     }
 }
 
-/// Bytes that no two places have alike.
+/// Generates pseudo-random bytes.
 fn noise(bytes: usize, seed: u64) -> Vec<u8> {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(seed);
     (0..bytes)

@@ -8,9 +8,10 @@ use libfuzzer_sys::fuzz_target;
 
 static TARGET: OnceLock<Target> = OnceLock::new();
 
-/// As Rust's own start of a program does, which libFuzzer's is not: whoever writes to a socket that is closed gets an error.
+/// Makes writes to a closed socket return an error. Rust's runtime normally does this, but libFuzzer provides its own
+/// `main`.
 fn ignore_broken_pipes() {
-    // SAFETY: no thread runs yet, and nothing is called when the signal comes.
+    // SAFETY: no other thread runs yet, and `SIG_IGN` installs no handler.
     unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
 }
 
@@ -18,7 +19,7 @@ fuzz_target!(init: ignore_broken_pipes(), |data: &[u8]| {
     let target = TARGET.get_or_init(|| {
         let name = std::env::var("KEMARI_FUZZ_TARGET").unwrap_or_default();
         Target::by_name(&name)
-            .unwrap_or_else(|| panic!("KEMARI_FUZZ_TARGET names no target: \"{name}\""))
+            .unwrap_or_else(|| panic!("unknown target in KEMARI_FUZZ_TARGET: \"{name}\""))
     });
     (target.run)(data);
 });

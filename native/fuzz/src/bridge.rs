@@ -1,4 +1,4 @@
-//! What the kernel answers when a bridge is asked to forget.
+//! Fuzzes the parser for the netlink reply to a bridge FDB flush.
 
 use kemari_engine::sys::bridge;
 
@@ -8,7 +8,7 @@ pub fn run(data: &[u8]) {
     }
 }
 
-/// Netlink's acknowledgement, a refusal with what was asked behind it, and a message of another kind.
+/// A netlink ack, errors followed by the original request, and other message types.
 pub fn seeds() -> Vec<Vec<u8>> {
     [(2u16, 0i32), (2, -95), (2, -1), (3, 0), (16, 0)]
         .map(|(kind, code)| {

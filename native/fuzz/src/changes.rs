@@ -1,4 +1,4 @@
-//! What the primary sends of any change is what the secondary gets: pages and device state.
+//! Checks that any change to a page or the device state survives delta encoding and decoding.
 //!
 //! Input: `{ u16 offset, u8 length, u8 value }` one or more times; writes of odd value go to the page, the others to the
 //! device state, whose length the first write decides.
@@ -51,20 +51,20 @@ pub fn run(data: &[u8]) {
     encoder.device_state(&body, PAGE_BYTES..body.len(), Some(device_base));
     encoder.commit();
     assert_eq!(
-        outgoing.write_to(&mut wire, &body).expect("memory"),
+        outgoing.write_to(&mut wire, &body).expect("in-memory operation succeeds"),
         Progress::Done
     );
     let (mut reader, mut assembly) = (FrameReader::new(), Assembly::new(8, 1 << 20));
     assembly.expect(1, 1);
-    reader.fill(&mut &wire[..]).expect("memory");
+    reader.fill(&mut &wire[..]).expect("in-memory operation succeeds");
     let mut last = Step::Incomplete;
-    while let Some(frame) = reader.next().expect("its own") {
+    while let Some(frame) = reader.next().expect("the encoder's output decodes") {
         last = assembly
             .feed(&frame.header, frame.payload)
-            .expect("its own");
+            .expect("the encoder's output decodes");
     }
     assert_eq!(last, Step::Complete);
-    let transaction = assembly.transaction().expect("complete");
+    let transaction = assembly.transaction().expect("the transaction is complete");
     let mut found = base;
     for run in transaction.runs() {
         assert_eq!((run.first_page, run.pages), (3, 1));

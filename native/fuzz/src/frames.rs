@@ -1,8 +1,7 @@
-//! A primary that knows the protocol: frames of any kind and contents, numbered and summed as they should be, to a real
-//! secondary.
+//! Sends arbitrary frames with valid sequence numbers and checksums to a real secondary.
 //!
-//! Input: frames of `{ u8 kind, u8 flags, u16 length, length bytes }`; flags: bits 0-1 packing, 2 another generation,
-//! 3 the next epoch, 4 a gap in the numbers, 5 the epoch before, 6 the generation before. What is not whole at the end is dropped.
+//! Input: records of `{ u8 kind, u8 flags, u16 length, length bytes }`. Flag bits: 0-1 compression, 2 next generation, 3
+//! next epoch, 4 sequence gap, 5 previous epoch, 6 previous generation. A truncated final record is ignored.
 
 use std::io::Write;
 
@@ -17,7 +16,7 @@ use crate::secondary::Host;
 
 const PAGE_BYTES: usize = 4096;
 const HEADER_BYTES: usize = 64;
-/// Kinds of frames by their numbers on the wire.
+/// Frame type numbers on the wire.
 pub const REFUSE: u8 = 3;
 const SYNC_PAGES: u8 = 5;
 const COMMIT: u8 = 10;
@@ -25,7 +24,7 @@ const HANDOVER: u8 = 13;
 pub const CALL: u8 = 21;
 pub const CHALLENGE: u8 = 22;
 
-/// As the engine's, with a header that fits.
+/// Encodes a frame with a valid header.
 pub fn frame(kind: u8, packing: u8, place: (u64, u64), sequence: u64, payload: &[u8]) -> Vec<u8> {
     let mut header = [0; HEADER_BYTES];
     header[..4].copy_from_slice(b"KMRI");
@@ -44,7 +43,7 @@ pub fn frame(kind: u8, packing: u8, place: (u64, u64), sequence: u64, payload: &
     [&header[..], payload].concat()
 }
 
-/// What the secondary was before a frame.
+/// The secondary's state before a frame.
 struct Before {
     state: ReplicaState,
     place: (u64, u64),
@@ -61,19 +60,19 @@ impl Before {
         }
     }
 
-    /// What may have come of a frame of this `kind`, with these answers.
+    /// Checks the state change and the replies caused by a frame of type `kind`.
     fn check(&self, host: &Host, kind: u8, told: &[FrameKind]) {
         let replica = host.secondary().replica();
         let acked = told.contains(&FrameKind::Ack);
-        // I4: nothing but a whole transaction, or a page of a baseline, changes the replica.
+        // I4: only a complete transaction or an initial sync page changes the replica.
         let is_baseline = kind == SYNC_PAGES && self.state == ReplicaState::Receiving;
         assert!(acked || is_baseline || *host.memory.0.borrow() == self.ram);
         assert!(!acked || kind == COMMIT);
         let (generation, epoch) = (replica.generation, replica.epoch);
-        assert!(generation >= self.place.0, "an earlier generation");
+        assert!(generation >= self.place.0, "the generation decreased");
         let was_handed_over = self.state == ReplicaState::HandedOver;
         let is_as_it_was = (replica.state, (generation, epoch)) == (self.state, self.place);
-        assert!(!was_handed_over || is_as_it_was && !acked, "it is ours");
+        assert!(!was_handed_over || is_as_it_was && !acked, "the replica changed after the switchover");
         if acked {
             assert!(replica.state == ReplicaState::InSync && !replica.device_state.is_empty());
             assert!(self.state != ReplicaState::Empty);
@@ -83,7 +82,7 @@ impl Before {
             let was_complete = self.state != ReplicaState::Receiving && self.place.1 > 0;
             assert!(was_complete && (generation, epoch) == self.place);
         }
-        // Nothing counts that could not be tried.
+        // A replica becomes complete only after a successful test restore.
         assert!(!replica.is_complete() || host.passed.get());
         let handed_over = told.contains(&FrameKind::HandoverAck);
         assert!(!handed_over || replica.state == ReplicaState::HandedOver);
@@ -102,7 +101,7 @@ fn kinds(told: &[u8]) -> Vec<FrameKind> {
 /// The kind of a frame, and the generation and epoch that it belongs to.
 pub type Heading = (u8, (u64, u64));
 
-/// Those of the whole frames at the beginning, and the bytes of all of these.
+/// Returns the headers of the leading complete frames, and the total length of those frames.
 pub fn headings(wire: &[u8]) -> (Vec<Heading>, usize) {
     let (mut rest, mut headings) = (wire, Vec::new());
     while let Some((header, later)) = rest.split_first_chunk::<HEADER_BYTES>() {
@@ -120,7 +119,7 @@ pub fn headings(wire: &[u8]) -> (Vec<Heading>, usize) {
     (headings, wire.len() - rest.len())
 }
 
-/// What a secondary tells.
+/// The frame types that a secondary sends.
 const TOLD: [FrameKind; 5] = [
     FrameKind::Ack,
     FrameKind::HandoverAck,
@@ -133,12 +132,12 @@ pub fn run(data: &[u8]) {
     play(data);
 }
 
-/// What the secondary has told in the end.
+/// Runs the input and returns the secondary's replies.
 fn play(data: &[u8]) -> Vec<FrameKind> {
     played(data).1
 }
 
-/// The secondary in the end, and what it has told.
+/// Runs the input and returns the secondary with its replies.
 fn played(data: &[u8]) -> (Host, Vec<FrameKind>) {
     let mut host = Host::new();
     let (mut rest, mut sequence, mut place) = (data, 0, (1, 1));
@@ -167,14 +166,14 @@ fn played(data: &[u8]) -> (Host, Vec<FrameKind>) {
     (host, all)
 }
 
-/// The frames of a connection as this target wants them.
+/// Converts wire data to this target's input format.
 fn input(wire: &[u8]) -> Vec<u8> {
     let (mut rest, mut input) = (wire, Vec::new());
     while let Some((header, later)) = rest.split_first_chunk::<HEADER_BYTES>() {
         let length = u32::from_le_bytes([header[12], header[13], header[14], header[15]]);
         let (payload, later) = later.split_at(length as usize);
         if let Ok(length) = u16::try_from(payload.len()) {
-            // What is handed over is what was committed.
+            // A `Handover` frame names the last committed epoch.
             let before = u8::from(header[6] == HANDOVER) << 5;
             input.extend([header[6], header[8] | before]);
             input.extend(length.to_le_bytes());
@@ -185,7 +184,7 @@ fn input(wire: &[u8]) -> Vec<u8> {
     input
 }
 
-/// Connections of an engine: a baseline and two epochs each, plain and packed.
+/// One valid stream per compression mode, each with an initial sync and two epochs.
 pub fn connections() -> Vec<Vec<u8>> {
     [None, Some(Codec::Lz4), Some(Codec::Zstd)]
         .map(connection)
@@ -209,9 +208,9 @@ fn connection(codec: Option<Codec>) -> Vec<u8> {
     let runs = [run(2, 2, 0), run(9, 1, 2)];
     let state = 3 * PAGE_BYTES..body.len();
     let write = |outgoing: &mut Outgoing, body: &[u8], wire: &mut Vec<u8>| {
-        let done = outgoing.write_to(wire, body).expect("memory does not fail");
+        let done = outgoing.write_to(wire, body).expect("in-memory operation succeeds");
         assert_eq!(done, Progress::Done);
-        wire.flush().expect("memory does not fail");
+        wire.flush().expect("in-memory operation succeeds");
     };
     let mut encoder = direction.encoder(&mut outgoing);
     encoder.pack_by(codec);
@@ -223,7 +222,7 @@ fn connection(codec: Option<Codec>) -> Vec<u8> {
         encoder.control(ControlKind::TrialState, 1, 1, piece);
     }
     encoder.control(ControlKind::Trial, 1, 1, &[]);
-    // Until the verdict, and one more.
+    // Drive the secondary one step past the result of the test restore.
     for _ in 0..3 {
         encoder.control(ControlKind::Heartbeat, 0, 0, &[]);
     }
@@ -275,7 +274,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     connections().iter().map(|wire| input(wire)).collect()
 }
 
-/// A frame of baseline pages that says that it is packed by `codec`.
+/// Builds a `SyncPages` frame whose header declares compression with `codec`.
 pub fn packed_pages(codec: Codec, payload: &[u8]) -> Vec<u8> {
     let packing = match codec {
         Codec::Lz4 => 1,
@@ -284,7 +283,7 @@ pub fn packed_pages(codec: Codec, payload: &[u8]) -> Vec<u8> {
     frame(SYNC_PAGES, packing, (1, 1), 0, payload)
 }
 
-/// Packed payloads of an engine, each behind a byte for its codec.
+/// Valid compressed payloads, each prefixed with a codec byte.
 pub fn packed_payloads() -> Vec<Vec<u8>> {
     let mut payloads = Vec::new();
     for input in seeds() {
@@ -301,7 +300,7 @@ pub fn packed_payloads() -> Vec<Vec<u8>> {
     payloads
 }
 
-/// The frames of an input, and whatever else there is, one by one.
+/// Splits an input into its records.
 #[cfg(test)]
 pub fn steps(input: &[u8]) -> Vec<&[u8]> {
     let (mut rest, mut steps) = (input, Vec::new());
@@ -340,8 +339,8 @@ mod tests {
         let frames = steps(&seeds[0]);
         let begins = |frame: &&[u8]| frame[0] == FrameKind::Begin as u8;
         let commits = |frame: &&[u8]| frame[0] == FrameKind::Commit as u8;
-        let from = frames.iter().position(begins).expect("a transaction");
-        let to = frames.iter().position(commits).expect("a transaction");
+        let from = frames.iter().position(begins).expect("the seed contains a transaction");
+        let to = frames.iter().position(commits).expect("the seed contains a transaction");
         for more in [
             bare(FrameKind::SyncBegin, 0).to_vec(),
             bare(FrameKind::SyncBegin, 1 << 2).to_vec(),
@@ -365,7 +364,7 @@ mod tests {
         assert!(!host.secondary().is_connected());
         let (host, _) = played(&bare(FrameKind::SyncBegin, 1 << 2));
         assert!(host.secondary().is_connected());
-        // What it has gone on to counts, and not what it introduced itself with.
+        // The secondary compares against the latest generation, not the one in `Hello`.
         let back = [
             bare(FrameKind::SyncBegin, 1 << 2),
             bare(FrameKind::SyncBegin, 0),

@@ -1,11 +1,11 @@
-//! The JSON of the handshake, and of what came of a trial.
+//! Fuzzes the JSON payloads of the handshake and the test restore result.
 
 use kemari_engine::wire::{
     Fingerprint, Hello, HelloRole, Refuse, RefuseCode, ReplicaHeld, TrialResult, Welcome,
 };
 use uuid::Uuid;
 
-/// Whatever can be read can be written, and is read as the same again, unless it has become too long.
+/// A valid payload must round-trip unless its encoding exceeds the size limit.
 pub fn run(data: &[u8]) {
     if let Ok(hello) = Hello::from_payload(data) {
         let none = Fingerprint::default();
@@ -17,23 +17,23 @@ pub fn run(data: &[u8]) {
                 .is_none()
         );
         if let Ok(again) = hello.to_payload() {
-            assert!(Hello::from_payload(&again).expect("its own") == hello);
+            assert!(Hello::from_payload(&again).expect("the encoder's output decodes") == hello);
         }
     }
     if let Ok(welcome) = Welcome::from_payload(data)
         && let Ok(again) = welcome.to_payload()
     {
-        assert!(Welcome::from_payload(&again).expect("its own") == welcome);
+        assert!(Welcome::from_payload(&again).expect("the encoder's output decodes") == welcome);
     }
     if let Ok(refuse) = Refuse::from_payload(data)
         && let Ok(again) = refuse.to_payload()
     {
-        assert!(Refuse::from_payload(&again).expect("its own") == refuse);
+        assert!(Refuse::from_payload(&again).expect("the encoder's output decodes") == refuse);
     }
     if let Ok(result) = TrialResult::from_payload(data) {
-        // Shortened if it must be: then it is the beginning.
-        let again = result.to_payload().expect("it is shortened to fit");
-        let again = TrialResult::from_payload(&again).expect("its own").failure;
+        // Encoding may truncate the failure text.
+        let again = result.to_payload().expect("the result is truncated to fit");
+        let again = TrialResult::from_payload(&again).expect("the encoder's output decodes").failure;
         let (again, whole) = (again.as_deref(), result.failure.as_deref());
         assert!(again == whole || again.zip(whole).is_some_and(|(a, b)| b.starts_with(a)));
     }
@@ -79,5 +79,5 @@ pub fn seeds() -> Vec<Vec<u8>> {
         refuse.to_payload(),
         failed.to_payload(),
     ];
-    payloads.map(|payload| payload.expect("short")).into()
+    payloads.map(|payload| payload.expect("the value fits the integer type")).into()
 }

@@ -1,4 +1,4 @@
-//! What QEMU says that it is, and the program that it runs.
+//! Fuzzes the parsers that identify a QEMU build and its machine.
 
 use std::io::Cursor;
 
@@ -6,9 +6,9 @@ use kemari_engine::guest::executable;
 use kemari_engine::guest::identity::{Answers, Identity, name_behind_alias};
 use serde_json::{Value, json};
 
-/// Input: a program, if it begins as one; else an object with QEMU's answers, or the text of its tree of devices.
+/// Input: an ELF file, a JSON object of QMP replies, or the text of QEMU's device tree.
 pub fn run(data: &[u8]) {
-    let build = executable::identify(Cursor::new(data)).expect("memory does not fail");
+    let build = executable::identify(Cursor::new(data)).expect("in-memory operation succeeds");
     assert!(!build.is_empty());
     let answers: Value = serde_json::from_slice(data).unwrap_or_default();
     let alias = name_behind_alias(&answers["machines"], "pc");
@@ -25,7 +25,7 @@ pub fn run(data: &[u8]) {
     };
     let identity = Identity::read(&answers, build);
     assert!(identity == Identity::read(&answers, identity.build.clone()));
-    // A 64-bit register has no more.
+    // Each feature word has at most 64 bits.
     let words = answers.words.as_array().map_or(0, Vec::len);
     assert!(identity.cpu_bits.len() <= 64 * words);
 }

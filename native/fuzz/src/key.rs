@@ -1,4 +1,4 @@
-//! The key file that both hosts share.
+//! Fuzzes the parser for the shared key file.
 
 use std::fs::File;
 use std::io::Write;
@@ -13,23 +13,23 @@ pub fn run(data: &[u8]) {
     let path = PathBuf::from(format!("/dev/shm/kemari-fuzz-key-{}", std::process::id()));
     let mut options = File::options();
     options.write(true).create(true).truncate(true).mode(0o600);
-    let mut file = options.open(&path).expect("a file in memory");
-    file.write_all(data).expect("room");
+    let mut file = options.open(&path).expect("create the key file");
+    file.write_all(data).expect("write the test data");
     let read = Key::read(&path);
-    std::fs::remove_file(&path).expect("it is there");
+    std::fs::remove_file(&path).expect("remove the key file");
     match read {
         Ok(key) => assert!(key.fingerprint().starts_with("SHA256:")),
-        // What is wrong may be told, what is in the file not.
+        // The error must not reveal the file's contents.
         Err(refused) => assert!(!refused.to_string().contains("PRIVATE")),
     }
 }
 
-/// A key as `kemari keygen` makes it, of no secret.
+/// A dummy key in the format of `kemari keygen`.
 pub fn seeds() -> Vec<Vec<u8>> {
     vec![text().into_bytes()]
 }
 
-/// A path at which the key can be read as long as this process lives, and no longer.
+/// A path to the dummy key, valid only for the lifetime of this process.
 pub fn path() -> PathBuf {
     static FILE: OnceLock<File> = OnceLock::new();
     let file = FILE.get_or_init(|| {
@@ -39,9 +39,9 @@ pub fn path() -> PathBuf {
         ));
         let mut options = File::options();
         options.write(true).create_new(true).mode(0o600);
-        let mut file = options.open(&path).expect("a file in memory");
-        file.write_all(text().as_bytes()).expect("room");
-        std::fs::remove_file(&path).expect("it is there");
+        let mut file = options.open(&path).expect("create the key file");
+        file.write_all(text().as_bytes()).expect("write the test data");
+        std::fs::remove_file(&path).expect("remove the key file");
         file
     });
     PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()))

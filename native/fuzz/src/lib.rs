@@ -1,6 +1,6 @@
-//! What is fuzzed: for every parser of bytes from outside one target, with seeds that are real messages.
+//! One fuzz target for each parser of external input, seeded with valid messages.
 //!
-//! A target may say anything of its input but panic, overflow, take unbounded memory or time, or break what it asserts.
+//! A target may reject its input. It must not panic, overflow, or use unbounded memory or time.
 
 mod bridge;
 mod changes;
@@ -22,19 +22,19 @@ mod spec;
 mod strays;
 mod tables;
 
-/// A parser and what it is fed.
+/// A fuzz target and its seeds.
 #[derive(Clone, Copy)]
 pub struct Target {
-    /// Its name, for `npm run fuzz -- --target`.
+    /// The name for `npm run fuzz -- --target`.
     pub name: &'static str,
-    /// Feeds it.
+    /// Runs one input.
     pub run: fn(&[u8]),
-    /// Inputs to begin with.
+    /// Returns the seed corpus.
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
 impl Target {
-    /// The target of this name.
+    /// Looks up a target by name.
     pub fn by_name(name: &str) -> Option<Self> {
         TARGETS.into_iter().find(|target| target.name == name)
     }
@@ -50,7 +50,7 @@ macro_rules! target {
     };
 }
 
-/// All of them.
+/// All fuzz targets.
 pub const TARGETS: [Target; 17] = [
     target!("frames", frames),
     target!("primary", primary),

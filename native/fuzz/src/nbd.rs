@@ -1,4 +1,4 @@
-//! What a guest's QEMU says to the server of a disk.
+//! Fuzzes the NBD server's negotiation and request parser.
 
 use std::io::{self, Cursor, Read, Write};
 
@@ -11,7 +11,7 @@ const EXPORT: Export = Export {
     trims: true,
 };
 
-/// A client that does not listen.
+/// A client that discards all replies.
 struct Client<'a>(Cursor<&'a [u8]>);
 
 impl Read for Client<'_> {
@@ -50,7 +50,7 @@ pub fn run(data: &[u8]) {
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let option = |number: u32, data: &[u8]| {
-        let length = u32::try_from(data.len()).expect("short").to_be_bytes();
+        let length = u32::try_from(data.len()).expect("the value fits the integer type").to_be_bytes();
         [&b"IHAVEOPT"[..], &number.to_be_bytes(), &length, data].concat()
     };
     let request = |kind: u16, flags: u16, offset: u64, length: u32| {

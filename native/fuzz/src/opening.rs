@@ -1,7 +1,7 @@
-//! How a connection begins: the first byte, TLS, and the two frames that make a session, heard by either side.
+//! Fuzzes connection setup on both sides: transport detection, TLS and the two session frames.
 //!
-//! Input: u8 how; bit 0: we are called, or we call; bit 1: set to TLS, or to plain; bit 2: frames follow, as in `frames`, but
-//! without a place (`{ u8 kind, u8 packing, u16 length, length bytes }`), or bytes as they are.
+//! Input: a mode byte, then data. Bit 0 selects the client side. Bit 1 selects TLS. With bit 2, the data consists of `{ u8
+//! kind, u8 compression, u16 length, length bytes }` records that become frames. Otherwise it is sent unchanged.
 
 use std::io::Write;
 use std::net::{Shutdown, TcpStream};
@@ -14,7 +14,7 @@ use kemari_engine::spec::TransportChoice;
 
 use crate::{frames, key};
 
-/// Longest input: it must fit into the socket at once.
+/// The input must fit into the socket buffer.
 const MOST_BYTES: usize = 100_000;
 
 pub fn run(data: &[u8]) {
@@ -29,8 +29,8 @@ pub fn run(data: &[u8]) {
     let (ours, mut theirs) = sockets();
     theirs
         .write_all(&words[..words.len().min(MOST_BYTES)])
-        .expect("room");
-    theirs.shutdown(Shutdown::Write).expect("a socket");
+        .expect("write the test data");
+    theirs.shutdown(Shutdown::Write).expect("socket operation succeeds");
     let choice = match how & 2 {
         0 => TransportChoice::Plain,
         _ => TransportChoice::Tls { key: key::path() },
@@ -40,16 +40,16 @@ pub fn run(data: &[u8]) {
         0 => answer(ours, &choice, deadline),
         _ => call(ours, &choice, deadline),
     };
-    assert!(Instant::now() < deadline, "it waits for nobody");
+    assert!(Instant::now() < deadline, "connection setup blocked until its deadline");
     match opened {
-        Ok(_) => assert!(choice == TransportChoice::Plain, "without the key"),
+        Ok(_) => assert!(choice == TransportChoice::Plain, "TLS setup succeeded without the key"),
         Err(error) => assert!(!error.to_string().is_empty()),
     }
 }
 
-/// Both ends of a stream of bytes in the kernel. That it is no TCP nobody asks.
+/// A Unix socket pair wrapped as `TcpStream`. The code under test does not depend on TCP.
 pub fn sockets() -> (TcpStream, TcpStream) {
-    let (ours, theirs) = UnixStream::pair().expect("sockets");
+    let (ours, theirs) = UnixStream::pair().expect("create a socket pair");
     (OwnedFd::from(ours).into(), OwnedFd::from(theirs).into())
 }
 
@@ -67,7 +67,7 @@ fn framed(data: &[u8]) -> Vec<u8> {
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let one = |how: u8, kind: u8, payload: &[u8]| {
-        let length = u16::try_from(payload.len()).expect("short");
+        let length = u16::try_from(payload.len()).expect("the value fits the integer type");
         [&[how, kind, 0][..], &length.to_le_bytes(), payload].concat()
     };
     let refuse = br#"{"code":"transport","message":"set the same"}"#;
@@ -78,28 +78,28 @@ pub fn seeds() -> Vec<Vec<u8>> {
         one(5, frames::REFUSE, refuse),
         one(7, frames::REFUSE, refuse),
     ];
-    // What a client and a server of TLS begin with.
+    // The first TLS flights of a client and a server.
     for (how, flight) in [(2, client_hello()), (3, server_hello())] {
         seeds.push([&[how][..], &flight].concat());
     }
     seeds
 }
 
-/// The first record of a caller within TLS.
+/// Records a TLS `ClientHello`.
 fn client_hello() -> Vec<u8> {
     let (ours, theirs) = sockets();
-    theirs.shutdown(Shutdown::Write).expect("a socket");
+    theirs.shutdown(Shutdown::Write).expect("socket operation succeeds");
     let choice = TransportChoice::Tls { key: key::path() };
     let deadline = Instant::now() + Duration::from_secs(5);
     let _ = call(ours, &choice, deadline);
     heard(theirs)
 }
 
-/// What one that is called answers to that.
+/// Records the server's reply to a `ClientHello`.
 fn server_hello() -> Vec<u8> {
     let (ours, mut theirs) = sockets();
-    theirs.write_all(&client_hello()).expect("room");
-    theirs.shutdown(Shutdown::Write).expect("a socket");
+    theirs.write_all(&client_hello()).expect("write the test data");
+    theirs.shutdown(Shutdown::Write).expect("socket operation succeeds");
     let choice = TransportChoice::Tls { key: key::path() };
     let deadline = Instant::now() + Duration::from_secs(5);
     let _ = answer(ours, &choice, deadline);
@@ -108,6 +108,6 @@ fn server_hello() -> Vec<u8> {
 
 fn heard(mut socket: TcpStream) -> Vec<u8> {
     let mut bytes = Vec::new();
-    std::io::Read::read_to_end(&mut socket, &mut bytes).expect("a socket");
+    std::io::Read::read_to_end(&mut socket, &mut bytes).expect("socket operation succeeds");
     bytes
 }

@@ -1,6 +1,6 @@
-//! Compressed bytes that were not compressed by us: bounded, and refused if they are not what they say.
+//! Fuzzes decompression, which must bound its output and reject malformed data.
 //!
-//! Input: u8 codec, then the payload; if it can be packed, it comes out as it was.
+//! Input: a codec byte, then the payload. The payload must also survive a compression round trip.
 
 use kemari_engine::wire::{
     CapturedRun, Codec, Direction, FrameReader, Outgoing, PageRuns, Progress, limits,
@@ -15,7 +15,7 @@ pub fn run(data: &[u8]) {
     let codec = Codec::ALL[usize::from(codec) % Codec::ALL.len()];
     let mut reader = FrameReader::new();
     let frame = crate::frames::packed_pages(codec, payload);
-    reader.fill(&mut &frame[..]).expect("memory");
+    reader.fill(&mut &frame[..]).expect("in-memory operation succeeds");
     if let Ok(Some(frame)) = reader.next() {
         assert!(frame.payload.len() <= limits::MAX_PAYLOAD);
         let _ = PageRuns::decode(frame.payload, 1 << 20);
@@ -23,7 +23,7 @@ pub fn run(data: &[u8]) {
     comes_out_as_it_was(codec, payload);
 }
 
-/// Pages of these bytes, over and over.
+/// Fills pages with repetitions of `bytes` and checks that they round-trip.
 fn comes_out_as_it_was(codec: Codec, bytes: &[u8]) {
     if bytes.is_empty() {
         return;
@@ -39,14 +39,14 @@ fn comes_out_as_it_was(codec: Codec, bytes: &[u8]) {
     encoder.pack_by(Some(codec));
     encoder.sync_pages(1, 1, &body, &runs);
     assert_eq!(
-        outgoing.write_to(&mut wire, &body).expect("memory"),
+        outgoing.write_to(&mut wire, &body).expect("in-memory operation succeeds"),
         Progress::Done
     );
     let mut reader = FrameReader::new();
-    reader.fill(&mut &wire[..]).expect("memory");
-    let frame = reader.next().expect("its own").expect("whole");
+    reader.fill(&mut &wire[..]).expect("in-memory operation succeeds");
+    let frame = reader.next().expect("the encoder's output decodes").expect("the frame is complete");
     let found: Vec<u8> = PageRuns::decode(frame.payload, 8)
-        .expect("its own")
+        .expect("the encoder's output decodes")
         .flat_map(|run| match run.content {
             kemari_engine::wire::Content::Raw(bytes) => bytes.to_vec(),
             kemari_engine::wire::Content::Zero => vec![0; run.pages as usize * PAGE_BYTES],

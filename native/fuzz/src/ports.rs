@@ -1,5 +1,4 @@
-//! The outside of an engine that is fuzzed: memory for a guest, a connection that says what the fuzzer wants, a clock that is
-//! set by hand.
+//! Mock engine ports for fuzzing: guest memory, a scripted connection and a manual clock.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -29,12 +28,12 @@ use uuid::Uuid;
 
 /// Pages of the guest.
 pub const PAGES: usize = 32;
-/// Longest state that is tried, bytes.
+/// Maximum device state size for a test restore.
 pub const STATE_MAX_BYTES: usize = 16 << 10;
-/// The largest frame that a target makes is far below it.
+/// Well above the largest frame that a target generates.
 pub const READER_BYTES: usize = 256 << 10;
 
-/// What a peer reads at once of a connection that was full.
+/// Bytes that the peer drains from a full connection per wait.
 const READ_BYTES: usize = 1 << 10;
 
 /// Guest RAM.
@@ -62,10 +61,10 @@ impl Ram for Memory {
     }
 }
 
-/// A disk that nobody writes to. As with the real ones, an epoch without writes takes no memory.
+/// An idle disk. As with a real disk, an epoch without writes allocates nothing.
 pub struct Unwritten(Arc<Writes>);
 
-/// Its size, bytes.
+/// Size of the mock disk.
 pub const DISK_BYTES: u64 = 1 << 20;
 
 impl Unwritten {
@@ -74,7 +73,7 @@ impl Unwritten {
     }
 }
 
-/// None of which this host would have a copy of its own.
+/// The disk is not replicated.
 impl Copies for Unwritten {}
 
 impl Storage for Unwritten {
@@ -108,7 +107,7 @@ impl Storage for Unwritten {
     fn set_unbounded(&self, _: bool) {}
 }
 
-/// Time passes when somebody says so. Clones show the same.
+/// A clock that advances only on request. Clones share the same time.
 #[derive(Clone)]
 pub struct Hands(Rc<Cell<Duration>>, Instant);
 
@@ -130,24 +129,24 @@ impl Clock for Hands {
     }
 }
 
-/// Nobody takes the place of a guest.
+/// A standby QEMU that always fails to start.
 pub struct Childless;
 
 impl<V, T> Successor<V, T> for Childless {
     fn outcome(&mut self) -> Option<Result<(), String>> {
-        Some(Err("there is none".to_owned()))
+        Some(Err("no standby QEMU is available".to_owned()))
     }
     fn into_parts(self) -> (V, T) {
-        unreachable!("there is none")
+        unreachable!("no standby QEMU is available")
     }
 }
 
-/// The connection: what the peer says, and what it is told.
+/// An in-memory connection with an inbound and an outbound buffer.
 #[derive(Clone, Default)]
 pub struct Wire {
     pub said: Rc<RefCell<VecDeque<u8>>>,
     pub told: Rc<RefCell<Vec<u8>>>,
-    /// Bytes that it takes until the peer has read some; `None` if nothing ever fills it.
+    /// Free space in the send buffer, or `None` for no limit.
     pub room: Rc<Cell<Option<usize>>>,
 }
 
@@ -176,7 +175,7 @@ impl Write for Wire {
 
 impl Transport for Wire {
     fn wait_writable(&mut self, _: Duration) -> io::Result<()> {
-        // Whoever waits for it has the peer read on.
+        // The peer drains some data during each wait.
         self.room.set(self.room.get().map(|room| room + READ_BYTES));
         Ok(())
     }
@@ -186,13 +185,13 @@ impl Transport for Wire {
 }
 
 impl Wire {
-    /// The beginning of a connection over it.
+    /// Wraps this transport as an established connection.
     pub fn opened(&self, reader: FrameReader) -> Opened<Self> {
         Opened::with_reader(self.clone(), reader)
     }
 }
 
-/// Lets one primary in.
+/// A listener that accepts one primary.
 pub struct Once(pub Option<Caller<Wire>>);
 
 impl Door<Wire> for Once {
@@ -201,19 +200,19 @@ impl Door<Wire> for Once {
     }
 }
 
-/// The sample of the contract.
+/// The golden engine specification.
 pub fn spec() -> Spec {
     static GOLDEN: OnceLock<Spec> = OnceLock::new();
     let golden = include_bytes!("../../../test/contract/spec/engine.json");
     let mut spec = GOLDEN
-        .get_or_init(|| Spec::parse(golden, Path::new("engine.json")).expect("the sample"))
+        .get_or_init(|| Spec::parse(golden, Path::new("engine.json")).expect("parse the golden file"))
         .clone();
-    // Nobody is there who would admit a replica.
+    // No supervisor exists to approve a replica.
     spec.supervisor = None;
     spec
 }
 
-/// An engine with this outside.
+/// Builds an engine on the given ports.
 pub fn engine<P>(
     (ports, device, dialer): (P, P::Device, P::Dialer),
     clock: &Hands,
@@ -239,7 +238,7 @@ where
             assembly_bytes: 1 << 12,
         },
         board: StatusBoard::new(first_status(&spec, id, &platform, 1), Alive::default()),
-        events: EventSender::to_nobody().expect("a descriptor"),
+        events: EventSender::to_nobody().expect("create the event sender"),
         orders,
         outlet: Outlet::new(device),
         dialer,

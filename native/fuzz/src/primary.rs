@@ -1,13 +1,13 @@
-//! A secondary that knows the protocol: answers of any kind and contents, numbered and summed as they should be, to a real
-//! primary whose guest sends packets all the time. Also the answer to a greeting.
+//! Sends arbitrary replies with valid sequence numbers and checksums to a real primary, including the handshake reply. The
+//! guest sends packets continuously.
 //!
-//! Whatever is said, no output leaves before the ack of its epoch on the connection that carried it, unless the guest has no
-//! replica yet or the secondary has said that its own is outdated; outputs leave in order, each once; a guest that was handed
-//! over or has ended does not run again; and nothing that is said ends the engine.
+//! Output must wait for its epoch's ack on the same connection, unless no replica exists or the replica is outdated. Packets
+//! must be released once and in order. The guest must not resume after a switchover or power-off. No frame may terminate the
+//! engine.
 //!
-//! Input: frames of `{ u8 kind, u8 flags, u16 length, length bytes }`; flags: bits 0-1 packing, 2 another generation,
-//! 3 the next epoch, 4 a gap in the numbers, 5 the epoch before. Without these a frame belongs to what was told last that wants
-//! an answer. From `PASS` on a kind is something that happens here. What is not whole at the end is dropped.
+//! Input: records of `{ u8 kind, u8 flags, u16 length, length bytes }`. Flag bits: 0-1 compression, 2 next generation, 3
+//! next epoch, 4 sequence gap, 5 previous epoch. By default a frame answers the primary's last request. Kinds from `PASS`
+//! upwards are local events. A truncated final record is ignored.
 
 mod guest;
 mod outside;
@@ -34,37 +34,37 @@ pub use self::seeds::seeds;
 use crate::frames::{frame, headings};
 use crate::ports::{Hands, Memory, PAGES, Unwritten, Wire, engine};
 
-/// The flag of a frame that belongs to the epoch after the one that was told last.
+/// Flag: the frame names the epoch after that of the last request.
 const NEXT_EPOCH: u8 = 1 << 3;
-/// Time passes: four milliseconds for each of the flags.
+/// Advances the clock by `4 * flags` milliseconds.
 const PASS: u8 = 0xf0;
-/// The supervisor wants the guest elsewhere.
+/// The supervisor requests a switchover.
 const DEMOTE: u8 = 0xf1;
-/// The supervisor wants it to go on without a replica.
+/// The supervisor tells the primary to run unprotected.
 const ENTER_SOLO: u8 = 0xf2;
 /// The guest powers itself off.
 const POWER_OFF: u8 = 0xf3;
-/// The guest writes to the page that the flags name.
+/// The guest writes to page `flags`.
 const WRITE: u8 = 0xf4;
-/// The world sends a packet.
+/// A packet arrives from the network.
 const WORLD: u8 = 0xf5;
-/// The guest is going to write to as many pages as the flags say before it stands still the next time.
+/// The guest dirties `flags` pages before its next pause.
 const BURST: u8 = 0xf6;
-/// From now on the connection takes sixteen bytes in a turn for each of the flags; all that there are if it has none.
+/// Limits the connection to `16 * flags` bytes per step. Zero removes the limit.
 const NARROW: u8 = 0xf7;
 
-/// The guest's state cannot be saved the next time: QEMU refuses, or if it has flags the state is too large.
+/// Fails the next device state save. QEMU rejects it if `flags` is zero; otherwise the state is too large.
 const UNSAVED: u8 = 0xf8;
 
-/// How long a turn takes.
+/// Duration of one engine step.
 const TURN: Duration = Duration::from_millis(2);
-/// Most turns until nothing is told any more: a baseline takes the most.
+/// Maximum steps until the primary is idle. The initial sync takes the most.
 const TURNS_MAX: usize = 40;
-/// Most frames of an input: each may cost as many turns.
+/// Maximum records per input. Each can cost `TURNS_MAX` steps.
 const FRAMES_MAX: usize = 400;
-/// Most bytes of a turn: all of RAM, and what goes with it.
+/// Maximum bytes sent per step: all of RAM plus overhead.
 const TOLD_BYTES: usize = 2 * PAGES * limits::PAGE_BYTES;
-/// Of the hold: it is full soon.
+/// A small output buffer, so that it fills quickly.
 const HOLD_BYTES: usize = 4 << 10;
 
 /// A primary of generation 1 that runs the only copy.
@@ -76,15 +76,15 @@ struct Host {
     life: Rc<RefCell<Life>>,
     gate: Gate,
     wire: Wire,
-    /// Bytes that the connection takes in a turn.
+    /// Bytes that the connection accepts per step.
     room: Option<usize>,
     orders: Sender<Order>,
     sequence: Rc<Cell<u64>>,
-    /// What was told last that wants an answer.
+    /// Generation and epoch of the primary's last request.
     place: (u64, u64),
-    /// The transaction on its way on this connection, and the packets of the guest up to its end.
+    /// The transaction in flight on this connection, and the guest's packet count at its capture.
     awaited: Option<((u64, u64), u64)>,
-    /// Packets that may have left; all if there is no replica.
+    /// Number of packets that may be released, or `None` without a replica.
     may_leave: Option<u64>,
     /// The secondary has said that its replica of this generation is outdated.
     outdated: Option<u64>,
@@ -98,7 +98,7 @@ impl Host {
     fn new() -> Self {
         let (clock, life) = (Hands::new(), Rc::<RefCell<Life>>::default());
         let (gate, wire) = (Gate::default(), Wire::default());
-        // Some of it is told while the guest stands still, where nothing is to be allocated.
+        // The primary sends some data while the guest is paused, when allocation is forbidden.
         wire.told.borrow_mut().reserve(TOLD_BYTES);
         let (orders, inbox) = channel();
         let sequence = Rc::<Cell<u64>>::default();
@@ -118,7 +118,7 @@ impl Host {
             clock: clock.clone(),
         };
         let provisions =
-            Provisions::new(engine.sizes, engine.spec.limits.hold_bytes, PAGES).expect("memory");
+            Provisions::new(engine.sizes, engine.spec.limits.hold_bytes, PAGES).expect("allocate the primary's buffers");
         let beginning = Beginning {
             fingerprint: Fingerprint::default(),
             provisions,
@@ -148,7 +148,8 @@ impl Host {
         host
     }
 
-    /// The guest sends a packet, and the primary has turns until it tells nothing more. In the first of them it hears a frame of this kind and place.
+    /// Sends one guest packet and steps the primary until it is idle. `heard` describes the frame received in the first
+    /// step.
     fn settle(&mut self, mut heard: Option<(u8, (u64, u64))>) {
         let is_over = self.life.borrow().over;
         self.life.borrow_mut().sent += u64::from(!is_over);
@@ -160,14 +161,14 @@ impl Host {
         }
     }
 
-    /// The secondary acknowledges what was told of this place, if that is what it should.
+    /// Permits the release of an epoch's packets if the ack matches the transaction in flight.
     fn note_ack(&mut self, place: (u64, u64)) {
         if let Some((_, sent)) = self.awaited.take_if(|(awaited, _)| *awaited == place) {
             self.may_leave = Some(sent);
         }
     }
 
-    /// One turn; whether it told anything, and there may be more.
+    /// Runs one step. Returns whether the primary sent a frame and is still running.
     fn turn(&mut self, heard: Option<(u8, (u64, u64))>) -> bool {
         match heard {
             Some((kind, place)) if kind == FrameKind::Ack as u8 => self.note_ack(place),
@@ -182,7 +183,7 @@ impl Host {
             link: true,
             guest: true,
             world: true,
-            // They would end the forwarding, which is to be seen.
+            // A command would stop the packet forwarding that this target must exercise.
             orders: !self.handed_over,
             news: true,
             death: false,
@@ -190,7 +191,7 @@ impl Host {
         self.wire.room.set(self.room);
         let outcome = self.primary.turn(&mut self.engine, ready);
         let (told, bytes) = headings(&self.wire.told.borrow());
-        // Of a connection that takes few the end of a frame may come later.
+        // On a throttled connection, the rest of a frame may arrive later.
         self.wire.told.borrow_mut().drain(..bytes);
         for (kind, place) in &told {
             self.note_told(*kind, *place);
@@ -198,7 +199,7 @@ impl Host {
         if let Some((kind, place)) = heard
             && kind == FrameKind::Ack as u8
         {
-            // The last byte of what it is for has left before it was read.
+            // The primary may have finished sending the transaction before it read the ack.
             self.note_ack(place);
         }
         self.ended |= match outcome {
@@ -210,25 +211,24 @@ impl Host {
         };
         let status = self.engine.board.snapshot();
         if !status.peer.connected {
-            // No ack counts any more, and nothing of what was left of a frame follows.
+            // A disconnect invalidates the pending ack and any partial frame.
             self.awaited = None;
             self.wire.told.borrow_mut().clear();
         }
         if status.generation > self.generation && !self.ended {
-            assert_eq!(self.outdated, Some(self.generation), "without its word");
+            assert_eq!(self.outdated, Some(self.generation), "the primary entered solo without an outdate notice");
             self.generation = status.generation;
             self.may_leave = None;
         }
         let out = self.gate.out.get();
         assert!(
             self.may_leave.is_none_or(|most| out <= most),
-            "an output has left before its ack"
+            "output was released before its ack"
         );
         !told.is_empty() && !self.ended
     }
 
-    /// Nothing that is said ends the guest. That its state cannot be saved does only when there is somebody who may go on with it:
-    /// when the first checkpoint has left.
+    /// The only permitted fatal error is a failed save after the first checkpoint was sent, when a failover is possible.
     fn check_end(&self, error: &Fatal) {
         let was_begun = |told: &&u8| **told == FrameKind::SyncBegin as u8;
         let since = self
@@ -240,7 +240,7 @@ impl Host {
             .into_iter()
             .any(|told| *told == FrameKind::Commit as u8);
         let unsaved = self.life.borrow().was_unsaved;
-        assert!(unsaved && promised, "the only copy has ended: {error:?}");
+        assert!(unsaved && promised, "the engine terminated the only copy: {error:?}");
     }
 
     fn note_told(&mut self, kind: u8, place: (u64, u64)) {
@@ -249,7 +249,7 @@ impl Host {
         let (sent, taken) = life.at_stop;
         if kind == FrameKind::Commit as u8 {
             self.awaited = Some((place, sent));
-            // Those that were taken before there was a replica are out.
+            // Packets read before the first checkpoint are already released.
             self.may_leave.get_or_insert(taken);
         }
         let last = [FrameKind::Handover as u8, FrameKind::End as u8].contains(&kind);
@@ -270,7 +270,7 @@ impl Host {
         self.sequence.set(sequence + 1);
         let bytes = frame(kind, flags & 3, at, sequence, payload);
         self.wire.said.borrow_mut().extend(bytes);
-        // What does not follow is not heard.
+        // The primary rejects a frame after a sequence gap.
         self.settle((flags >> 4 & 1 == 0).then_some((kind, at)));
     }
 
@@ -278,7 +278,7 @@ impl Host {
         let reply = ReplyHandle::to_nobody();
         self.orders
             .send(Order { command, reply })
-            .expect("the engine is there");
+            .expect("send the command");
     }
 
     fn happen(&mut self, kind: u8, flags: u8) {
@@ -324,7 +324,7 @@ pub fn run(data: &[u8]) {
     play(data);
 }
 
-/// The primary in the end.
+/// Runs the input and returns the final host.
 fn play(data: &[u8]) -> Host {
     let (mut host, mut rest, mut frames) = (Host::new(), data, 0);
     while !host.ended

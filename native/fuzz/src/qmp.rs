@@ -1,4 +1,4 @@
-//! What QEMU says on its control connection.
+//! Fuzzes the QMP client.
 
 use std::io::Write;
 use std::net::Shutdown;
@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use kemari_engine::qmp::{Events, Qmp};
 
-/// Longest input: it must fit into the socket at once.
+/// The input must fit into the socket buffer.
 const MOST_BYTES: usize = 100_000;
 
-/// The greeting and an answer stand before the input, so that more than its first line is read.
+/// Unless the first byte is odd, a valid greeting and reply precede the input so that it gets past negotiation.
 pub fn run(data: &[u8]) {
-    let (ours, mut theirs) = UnixStream::pair().expect("sockets");
+    let (ours, mut theirs) = UnixStream::pair().expect("create a socket pair");
     let (with_greeting, data) = match data.split_first() {
         Some((first, rest)) if first % 2 == 1 => (false, rest),
         _ => (true, data),
@@ -20,12 +20,12 @@ pub fn run(data: &[u8]) {
     if with_greeting {
         theirs
             .write_all(b"{\"QMP\":{\"capabilities\":[]}}\r\n{\"return\":{}}\r\n")
-            .expect("room");
+            .expect("write the test data");
     }
     theirs
         .write_all(&data[..data.len().min(MOST_BYTES)])
-        .expect("room");
-    theirs.shutdown(Shutdown::Write).expect("a socket");
+        .expect("write the test data");
+    theirs.shutdown(Shutdown::Write).expect("socket operation succeeds");
     let timeout = Duration::from_secs(5);
     let Ok(mut qmp) = Qmp::negotiate(ours, Events::Keep, timeout) else {
         return;

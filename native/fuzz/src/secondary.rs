@@ -1,4 +1,4 @@
-//! A real secondary whose guest is a piece of memory, and whose primary says what the fuzzer wants.
+//! A real secondary with a mock guest, fed with frames from the fuzzer.
 
 use std::cell::Cell;
 use std::io;
@@ -54,34 +54,34 @@ impl Vm for Waiting {
         Ok(true)
     }
     fn stop_and_save(&mut self, _: AfterSave) -> Result<(), GuestError> {
-        unreachable!("it never runs")
+        unreachable!("a secondary never runs its guest")
     }
     fn release(&mut self) -> Result<(), GuestError> {
-        unreachable!("it never runs")
+        unreachable!("a secondary never runs its guest")
     }
     fn confirm_state(&mut self) -> Result<(), GuestError> {
-        unreachable!("it never runs")
+        unreachable!("a secondary never runs its guest")
     }
     fn read_device_state(&mut self, _: &mut [u8]) -> Result<usize, GuestError> {
-        unreachable!("it never runs")
+        unreachable!("a secondary never runs its guest")
     }
     fn give_up_save(&mut self) -> Result<(), GuestError> {
-        unreachable!("it never runs")
+        unreachable!("a secondary never runs its guest")
     }
     fn pause(&mut self) -> Result<(), GuestError> {
-        unreachable!("it never runs")
+        unreachable!("a secondary never runs its guest")
     }
     fn resume(&mut self) -> Result<(), GuestError> {
-        unreachable!("no frame resumes a guest")
+        unreachable!("a frame must not resume the guest")
     }
     fn track(&mut self) -> Result<(), GuestError> {
-        unreachable!("it never runs")
+        unreachable!("a secondary never runs its guest")
     }
     fn collect_dirty(&mut self, _: &mut PageSet, _: &mut dyn FnMut()) -> Result<(), GuestError> {
-        unreachable!("it never runs")
+        unreachable!("a secondary never runs its guest")
     }
     fn load(&mut self, _: &[u8], _: CapturedAt) -> Result<(), GuestError> {
-        unreachable!("no frame promotes a replica")
+        unreachable!("a frame must not promote the replica")
     }
     fn time(&self) -> Option<GuestTime> {
         None
@@ -90,13 +90,13 @@ impl Vm for Waiting {
         None
     }
     fn press_power_button(&mut self) -> Result<(), GuestError> {
-        unreachable!("nobody orders it")
+        unreachable!("the fuzzer never sends this command")
     }
     fn run_state(&mut self) -> Result<RunState, GuestError> {
-        unreachable!("nobody orders it")
+        unreachable!("the fuzzer never sends this command")
     }
     fn announce(&mut self) -> Result<(), GuestError> {
-        unreachable!("it never runs")
+        unreachable!("a secondary never runs its guest")
     }
     fn pump_events(&mut self) -> Result<(), GuestError> {
         Ok(())
@@ -105,11 +105,11 @@ impl Vm for Waiting {
         None
     }
     fn obituary(&mut self) -> GuestError {
-        unreachable!("it does not die")
+        unreachable!("the mock guest never exits")
     }
 }
 
-/// Passes a state of an even length at the second look.
+/// A test restore that completes at the second poll. It passes if the state has an even length.
 pub struct Parity {
     memory: Memory,
     loaded: Option<(Vec<u8>, Vec<u8>)>,
@@ -126,7 +126,7 @@ impl Trial for Parity {
         let (state, ram) = self.loaded.as_ref()?;
         assert!(
             *ram == *self.memory.0.borrow(),
-            "RAM has changed during a trial"
+            "RAM changed during a test restore"
         );
         self.looks += 1;
         let is_good = state.len() % 2 == 0;
@@ -141,7 +141,7 @@ impl Trial for Parity {
     }
 }
 
-/// Nothing leaves a secondary.
+/// A TAP device that panics on any output.
 pub struct Shut;
 
 impl Device for Shut {
@@ -149,14 +149,14 @@ impl Device for Shut {
         "shut"
     }
     fn send(&self, _: &[u8]) -> io::Result<()> {
-        panic!("a secondary has let something out")
+        panic!("the secondary released a packet")
     }
     fn receive(&self, _: &mut [u8]) -> io::Result<Option<usize>> {
         Ok(None)
     }
 }
 
-/// A secondary calls nobody.
+/// A stub, because a secondary never dials.
 pub struct Mute;
 
 impl Dial<Wire> for Mute {
@@ -164,14 +164,14 @@ impl Dial<Wire> for Mute {
         false
     }
     fn dial(&mut self, _: usize, _: Hello) {
-        unreachable!("a secondary calls nobody")
+        unreachable!("a secondary must not dial")
     }
     fn result(&mut self) -> Option<Dialed<Wire>> {
         None
     }
 }
 
-/// The outside of the engine.
+/// The secondary's mock ports.
 pub struct Outside {
     memory: Memory,
     passed: Rc<Cell<bool>>,
@@ -221,7 +221,7 @@ pub struct Host {
     secondary: Option<Box<Secondary<Outside>>>,
     wire: Wire,
     pub memory: Memory,
-    /// The trial that was made last was passed.
+    /// The last test restore passed.
     pub passed: Rc<Cell<bool>>,
 }
 
@@ -239,13 +239,13 @@ impl Host {
             greeting(),
         );
         let mut engine = engine((outside, Shut, Mute), &Hands::new(), orders, Some(caller));
-        let secondary = Secondary::start(&engine, None).expect("memory");
+        let secondary = Secondary::start(&engine, None).expect("start the secondary");
         let ready = Ready {
             orders: true,
             ..Ready::default()
         };
         let Ok(Turn::Stay(secondary)) = Box::new(secondary).turn(&mut engine, ready) else {
-            panic!("nothing was asked of it");
+            panic!("the secondary left its role without a command");
         };
         wire.told.borrow_mut().clear();
         Self {
@@ -258,10 +258,10 @@ impl Host {
     }
 
     pub fn secondary(&self) -> &Secondary<Outside> {
-        self.secondary.as_deref().expect("it stays")
+        self.secondary.as_deref().expect("the secondary is running")
     }
 
-    /// Lets it hear `bytes`; what it tells the primary then.
+    /// Feeds `bytes` to the secondary and returns its replies.
     pub fn hear(&mut self, bytes: &[u8]) -> Vec<u8> {
         self.wire.said.borrow_mut().extend(bytes);
         let ready = Ready {
@@ -269,16 +269,16 @@ impl Host {
             orders: true,
             ..Ready::default()
         };
-        let secondary = self.secondary.take().expect("it stays");
+        let secondary = self.secondary.take().expect("the secondary is running");
         match secondary.turn(&mut self.engine, ready) {
             Ok(Turn::Stay(secondary)) => self.secondary = Some(secondary),
-            _ => panic!("no frame ends a secondary"),
+            _ => panic!("a frame terminated the secondary"),
         }
         std::mem::take(&mut *self.wire.told.borrow_mut())
     }
 }
 
-/// How the primary introduces itself.
+/// The primary's `Hello`.
 fn greeting() -> Hello {
     let spec = spec();
     Hello {

@@ -1,6 +1,7 @@
-//! Records of TLS that somebody on the way puts between those of the peer: what comes out is what the peer said, or nothing.
+//! Injects data into a TLS stream. The receiver must read only a prefix of the peer's plaintext.
 //!
-//! Input: pieces of `{ u8 who, u8 length, length bytes }`; an odd one is put in as it is, the others the peer says.
+//! Input: records of `{ u8 who, u8 length, length bytes }`. If `who` is odd, the bytes are injected raw. Otherwise the peer
+//! sends them over TLS.
 
 use std::io::{Read, Write};
 use std::sync::OnceLock;
@@ -19,7 +20,7 @@ pub fn run(data: &[u8]) {
     while let [who, length, piece @ ..] = rest {
         let (piece, later) = piece.split_at(usize::from(*length).min(piece.len()));
         rest = later;
-        // A full socket takes no more.
+        // Stop when the socket buffer is full.
         let written = if who % 2 == 1 {
             theirs.socket().write_all(piece)
         } else {
@@ -37,26 +38,26 @@ pub fn run(data: &[u8]) {
         match ours.read(&mut room) {
             Ok(0) => break,
             Ok(bytes) => heard.extend_from_slice(&room[..bytes]),
-            // An engine gives the link up at the first one.
+            // A real engine closes the link at the first error.
             Err(_) => failures += 1,
         }
     }
-    assert!(said.starts_with(&heard), "what nobody said");
+    assert!(said.starts_with(&heard), "received data that the peer did not send");
 }
 
-/// Both ends of a connection after its handshake, which do not block.
+/// Returns both non-blocking ends of an established TLS connection.
 fn streams() -> (SecureStream, SecureStream) {
     static KEY: OnceLock<Key> = OnceLock::new();
-    let key = KEY.get_or_init(|| Key::read(&key::path()).expect("a key"));
+    let key = KEY.get_or_init(|| Key::read(&key::path()).expect("read the key"));
     let (ours, theirs) = opening::sockets();
     let deadline = Instant::now() + Duration::from_secs(60);
     thread::scope(|scope| {
-        let called = scope.spawn(|| accept(&ours, key.clone(), deadline).expect("our key"));
-        let caller = connect(&theirs, key.clone(), deadline).expect("our key");
-        let streams = (called.join().expect("a thread"), caller);
+        let called = scope.spawn(|| accept(&ours, key.clone(), deadline).expect("complete the TLS handshake"));
+        let caller = connect(&theirs, key.clone(), deadline).expect("complete the TLS handshake");
+        let streams = (called.join().expect("join the thread"), caller);
         for stream in [&streams.0, &streams.1] {
             let socket = stream.socket();
-            socket.set_nonblocking(true).expect("a socket");
+            socket.set_nonblocking(true).expect("socket operation succeeds");
         }
         streams
     })
@@ -64,10 +65,10 @@ fn streams() -> (SecureStream, SecureStream) {
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let piece = |who: u8, bytes: &[u8]| {
-        let length = u8::try_from(bytes.len()).expect("short");
+        let length = u8::try_from(bytes.len()).expect("the value fits the integer type");
         [&[who, length][..], bytes].concat()
     };
-    // An alert in clear, the beginning of a record, and a whole one.
+    // A plaintext alert, a truncated record and a complete record.
     let alert = [0x15, 3, 3, 0, 2, 1, 0];
     let begun = [0x17, 3, 3, 0, 200, 9, 9];
     let record = [&[0x17, 3, 3, 0, 20][..], &[5; 20]].concat();

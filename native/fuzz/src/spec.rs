@@ -1,10 +1,10 @@
-//! The engine's specification.
+//! Fuzzes the parser for the engine specification.
 
 use std::path::Path;
 
 use kemari_engine::spec::Spec;
 
-/// A specification that is accepted can be used.
+/// The accessors of an accepted specification must not panic.
 pub fn run(data: &[u8]) {
     if let Ok(spec) = Spec::parse(data, Path::new("spec.json")) {
         let _ = (spec.guest_addresses(), spec.silence(), spec.epoch_bounds());

@@ -1,7 +1,7 @@
-//! Frames from the world while the primary is silent: bounded, in order, and none that is not for the guest.
+//! Fuzzes the failover ingress buffer. It must stay bounded, preserve order and keep only frames for the guest.
 //!
-//! Input: frames of `{ u8 what, u8 seconds, u16 length, length bytes }`; what: bits 0-1 whom it is for, 2 the primary speaks,
-//! 3 a long frame, 4 of the interface that bits 5 to 7 name.
+//! Input: records of `{ u8 what, u8 seconds, u16 length, length bytes }`. Bits of `what`: 0-1 destination, 2 heartbeat from
+//! the primary, 3 long frame, 4 use the interface in bits 5-7.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ pub fn run(data: &[u8]) {
     let mut strays = Strays::new(vec![OTHER, GUEST], silence, now);
     let mut given = Vec::new();
     let mut rest = data;
-    // What is asserted takes time by the square of it.
+    // The assertions take quadratic time.
     while given.len() < 500
         && let [what, seconds, low, high, body @ ..] = rest
     {
@@ -39,7 +39,7 @@ pub fn run(data: &[u8]) {
             2 => &[0x33, 0x33, 0xff, 1, 2, 3],
             _ => &[],
         };
-        // Of the second interface, unless it is strange.
+        // Default to the second interface.
         let number = if what & 16 == 0 { 1 } else { what >> 5 };
         let mut frame = [&[number], address, body].concat();
         if what & 8 != 0 {
@@ -50,17 +50,17 @@ pub fn run(data: &[u8]) {
         let kept: Vec<&[u8]> = strays.recent(now).collect();
         let bytes: usize = kept.iter().map(|frame| frame.len()).sum();
         assert!(bytes <= MIRRORED_INPUTS_MAX_BYTES);
-        // Each is one that was given, later than the one before it.
+        // The buffered frames must be a subsequence of the input.
         let mut from = given.iter();
         for packet in kept {
-            let (number, frame) = packet.split_first().expect("a number");
+            let (number, frame) = packet.split_first().expect("the packet has an interface number");
             let guest = [OTHER, GUEST][usize::from(*number)];
             assert!(
                 frame.starts_with(&guest)
                     || frame.starts_with(&[0xff; 6])
                     || frame.starts_with(&[0x33, 0x33, 0xff])
             );
-            assert!(frame.get(6..12) != Some(&guest), "its own");
+            assert!(frame.get(6..12) != Some(&guest), "a frame from the guest itself was buffered");
             assert!(from.any(|given| given == packet), "out of order");
         }
     }
@@ -68,7 +68,7 @@ pub fn run(data: &[u8]) {
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let frame = |what: u8, seconds: u8, body: &[u8]| {
-        let length = u16::try_from(body.len()).expect("short");
+        let length = u16::try_from(body.len()).expect("the value fits the integer type");
         [&[what, seconds][..], &length.to_le_bytes(), body].concat()
     };
     vec![

@@ -1,4 +1,4 @@
-//! Texts from QEMU and the kernel.
+//! Fuzzes the parsers for QEMU's RAM block table and `/proc/PID/maps`.
 
 use kemari_engine::guest::dirty::Layout;
 use kemari_engine::guest::ram_blocks::{self, Own};

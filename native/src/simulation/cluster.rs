@@ -1,5 +1,5 @@
-//! What a cluster manager and the supervisors do, by their rules: who is promoted needs proof that nobody else runs the
-//! guest, and who goes on alone needs the other's word. What they do within the rules, and when, chance decides.
+//! Simulates Pacemaker and the supervisors. Promotion requires proof that no other node runs the guest. Running unprotected
+//! requires an outdated peer. Within these rules, actions and timing are random.
 
 mod meddling;
 
@@ -13,7 +13,7 @@ use crate::control::messages::Outcome;
 use crate::control::{DemoteOutcome, Event, News, OkBody, OrderCommand, PromoteMode, State};
 use crate::fault::{Fault, rarely};
 
-/// An order that was not answered yet.
+/// A command that awaits its reply.
 #[derive(Debug, Clone, Copy)]
 struct Pending {
     number: u64,
@@ -22,17 +22,17 @@ struct Pending {
     since: Duration,
 }
 
-/// What the supervisors have found out about the replicas of a frozen guest.
+/// Progress of outdating the replicas of a frozen primary.
 #[derive(Debug, Clone, Copy)]
 struct Proof {
     owner: usize,
-    /// Those that were made over so many connections.
+    /// The primary's connection count. The proof covers only replicas built over these connections.
     connections: u64,
     /// Hosts that have not answered yet.
     left: usize,
 }
 
-/// With what a node has of the guest.
+/// Builds the command that resumes the guest from the local copy.
 fn go_on(generation: u64, connections: Option<u64>) -> OrderCommand {
     OrderCommand::Promote {
         mode: PromoteMode::Hot,
@@ -45,9 +45,9 @@ pub(super) struct Cluster {
     world: Rc<World>,
     pub(super) nodes: [Option<Node>; NODES],
     lives: u128,
-    /// The highest generation that was ever begun or ordered.
+    /// The highest generation started or requested so far.
     generation: u64,
-    /// The generation that was begun last: a replica of an older one is outdated.
+    /// The most recently started generation. Older replicas are outdated.
     begun: u64,
     /// The host that runs the guest, or is about to.
     owner: Option<usize>,
@@ -55,7 +55,7 @@ pub(super) struct Cluster {
     parked: Option<usize>,
     pending: Vec<Pending>,
     orders: u64,
-    /// The secondary's word has come to the primary on this host.
+    /// The primary that has received an outdate notice from its secondary.
     outdated: Option<usize>,
     /// The guest on this host has powered itself off.
     ended: Option<usize>,
@@ -87,14 +87,14 @@ impl Cluster {
     pub(super) fn start(&mut self, node: usize) {
         self.lives += 1;
         let life = self.lives;
-        self.world.trace(|| format!("n{node} starts, life {life}"));
+        self.world.trace(|| format!("n{node} starts engine instance {life}"));
         self.nodes[node] = Some(Node::start(&self.world, node, life));
     }
 
-    /// The engine ends at once, and its guest with it.
+    /// Kills the engine and its guest.
     pub(super) fn crash(&mut self, node: usize) {
         if self.nodes[node].take().is_some() {
-            self.world.trace(|| format!("n{node} is gone"));
+            self.world.trace(|| format!("n{node} is down"));
         }
         self.forget(node);
     }
@@ -105,7 +105,7 @@ impl Cluster {
         };
         let asked = self.pending.iter().filter(is_asked).count();
         self.pending.retain(|pending| pending.node != node);
-        // Of who is gone nothing is left that could be gone on with.
+        // A crashed node loses its replica, so it no longer has to answer the outdate request.
         self.proof = self
             .proof
             .filter(|proof| proof.owner != node)
@@ -123,7 +123,7 @@ impl Cluster {
         network.backlog[node].clear();
     }
 
-    /// One engine takes a turn; the oracle looks at what it has become.
+    /// Runs one engine step and checks the result against the oracle.
     pub(super) fn turn(&mut self, node: usize) {
         let Some(engine) = &mut self.nodes[node] else {
             return;
@@ -131,7 +131,7 @@ impl Cluster {
         if engine.turn() {
             engine.show();
         } else {
-            // What it has said last is heard.
+            // Process the engine's final events and replies.
             self.hear(node);
             self.crash(node);
         }
@@ -207,7 +207,7 @@ impl Cluster {
                 let is_late = self.world.elapsed() >= since + Duration::from_millis(timeout_ms);
                 let is_only_copy = self.outdated == Some(node) && self.ended != Some(node);
                 if *outcome == DemoteOutcome::Discarded && is_only_copy && !is_late {
-                    let message = "a demote has thrown the only copy away";
+                    let message = "demote discarded the only copy of the guest";
                     let mut oracle = self.world.oracle.borrow_mut();
                     oracle.violated(Invariant::Soundness, message.to_owned());
                 }
@@ -241,7 +241,7 @@ impl Cluster {
     }
 
     fn promote(&mut self, node: usize, mode: PromoteMode) {
-        // One that was about to be given the guest begins what its former host may keep a replica for.
+        // A switchover target must use the agreed generation, because the source may keep a replica for it.
         let given = (self.nodes[node].as_ref())
             .and_then(Node::swap_generation)
             .filter(|_| mode == PromoteMode::Hot);
@@ -261,7 +261,7 @@ impl Cluster {
         self.order(node, if is_hurried { command } else { disks_first });
     }
 
-    /// Whom a guest was given lets it go on at once, whatever the host that gave it away has heard of that.
+    /// Resumes the guest on a switchover target, whether or not the source has received the switchover ack.
     pub(super) fn take_over(&mut self) -> bool {
         let is_given = |node: &usize| {
             let is_promoted = |pending: &Pending| {
@@ -276,7 +276,7 @@ impl Cluster {
         let Some(node) = (0..self.world.nodes).find(is_given) else {
             return false;
         };
-        // It was given out when the guest was to be handed over, if its old host keeps a replica.
+        // With role reversal, the generation was allocated when the switchover began.
         let given = (self.nodes[node].as_ref()).and_then(Node::swap_generation);
         let generation = given.unwrap_or(self.generation + 1);
         self.generation = self.generation.max(generation);
@@ -286,13 +286,13 @@ impl Cluster {
         true
     }
 
-    /// Most times the old host keeps the guest as a replica, if it can.
+    /// Demotes `node`, usually with role reversal.
     fn demote(&mut self, node: usize, timeout_ms: u64) {
         let keeps = !self.world.one_in(4);
         self.hand_over(node, timeout_ms, keeps);
     }
 
-    /// The guest is to leave this host, which keeps it as a replica or not.
+    /// Starts a switchover from `node`. `keeps` requests role reversal.
     pub(super) fn hand_over(&mut self, node: usize, timeout_ms: u64, keeps: bool) {
         let swap_generation = keeps.then_some(self.generation + 1);
         self.generation = self.generation.max(swap_generation.unwrap_or(0));
@@ -311,7 +311,7 @@ impl Cluster {
         self.world.machine(node).map(|m| m.borrow().at.line)
     }
 
-    /// The guest on this host is stopped for good: what it has sent must not end with it.
+    /// Checks that a permanently stopped guest has no unreleased output.
     fn has_let_all_out(&self, node: usize) {
         if let Some(machine) = self.world.machine(node) {
             let at = machine.borrow().at;
@@ -328,7 +328,7 @@ impl Cluster {
         !self.pending.is_empty()
     }
 
-    /// What a cluster does when nothing is broken: restarts what has ended, promotes where there is nobody.
+    /// Takes one recovery action, such as restarting an engine or promoting a node.
     pub(super) fn mend(&mut self) {
         if self.take_over() || self.is_waiting() {
             return;
@@ -345,7 +345,7 @@ impl Cluster {
             Some(owner) if self.state(owner) == Some(State::Frozen) && self.world.one_in(3) => {
                 self.go_on_alone(owner);
             }
-            // Supervisors are slow at times: what they have heard may not be so any more.
+            // Simulate a slow supervisor that acts on a possibly stale outdate notice.
             Some(owner)
                 if self.has_heard_farewell()
                     && self.world.one_in(rarely(6, Fault::OldFarewell, 60)) =>
@@ -358,12 +358,12 @@ impl Cluster {
         }
     }
 
-    /// The owner's secondary has said that it is outdated, and nothing has come of it.
+    /// Whether the primary has an outdate notice that its supervisor has not handled yet.
     pub(super) fn has_heard_farewell(&self) -> bool {
         self.outdated.is_some() && self.outdated == self.owner
     }
 
-    /// What a frozen guest's supervisor does about the others, and then, at times late, with what it has found out.
+    /// Outdates the peers of a frozen primary. A later call uses the result to enter solo.
     fn go_on_alone(&mut self, owner: usize) {
         let alone = (self.nodes[owner].as_ref()).and_then(Node::connections_if_alone);
         let Some(connections) = alone else { return };
@@ -377,7 +377,7 @@ impl Cluster {
         }
     }
 
-    /// All others are fenced: a guest that waits for one of them need not.
+    /// Lets a frozen primary enter solo after all other nodes are fenced.
     pub(super) fn all_others_are_gone(&mut self, node: usize) {
         let alone = (self.nodes[node].as_ref()).and_then(Node::connections_if_alone);
         if self.state(node) == Some(State::Frozen) && alone.is_some() {
@@ -385,7 +385,7 @@ impl Cluster {
         }
     }
 
-    /// The guest here is frozen: all others are to become outdated. Of who is not there nothing is left.
+    /// Sends an outdate request to every running peer. A node that is down has no replica.
     fn ask_others(&mut self, owner: usize, connections: u64) {
         let others: Vec<usize> = (0..self.world.nodes)
             .filter(|&node| node != owner && self.nodes[node].is_some())
@@ -401,13 +401,13 @@ impl Cluster {
         }
     }
 
-    /// Nobody would promote a replica that is outdated; but whoever has proof of it must be right.
+    /// Checks that no current replica exists after the peers were reported outdated.
     fn check_proof(&self) {
         let has_replica =
             |node: &&Node| node.replica_generation() == Some(self.begun) && self.begun > 0;
         if let Some(node) = self.nodes.iter().flatten().find(has_replica) {
             let message = format!(
-                "a guest goes on alone while n{} has a replica of generation {}",
+                "the guest runs unprotected while n{} has a replica of generation {}",
                 node.number, self.begun
             );
             let mut oracle = self.world.oracle.borrow_mut();
@@ -415,7 +415,7 @@ impl Cluster {
         }
     }
 
-    /// Nobody runs the guest, and that is certain.
+    /// Promotes the best candidate. The caller guarantees that no node runs the guest.
     fn promote_somebody(&mut self) {
         if let Some(node) = self.parked {
             return self.promote(node, PromoteMode::Hot);
@@ -437,7 +437,7 @@ impl Cluster {
         }
     }
 
-    /// A host beside this one; without chance if there is one only.
+    /// Picks another node. Consumes no random number if there is only one candidate.
     fn another(&self, node: usize) -> usize {
         let others = self.world.nodes - 1;
         let step = if others == 1 {

@@ -1,4 +1,4 @@
-//! The simulator bites: with a guard taken away, it finds what the guard is for.
+//! Tests that the simulator detects every injected fault.
 
 use std::ops::Range;
 
@@ -8,17 +8,17 @@ use super::invariant::Invariant::{
 use super::seeds::first_violation;
 use crate::fault::Fault;
 
-/// Seeds within which every fault is found, most of them in the first hundreds.
+/// Every fault is detected within these seeds, most within the first few hundred.
 const SEEDS: Range<u64> = 0..20_000;
 
 fn is_found(fault: Fault, expected: &[Invariant]) {
     match first_violation(SEEDS, Some(fault)) {
-        Ok(tally) => panic!("{fault:?} is not found in seeds {SEEDS:?}: {tally:?}"),
+        Ok(tally) => panic!("{fault:?} was not detected in seeds {SEEDS:?}: {tally:?}"),
         Err((seed, violation)) => {
             println!("{fault:?}: seed {seed}: {violation:?}");
             assert!(
                 expected.contains(&violation.invariant),
-                "{fault:?} shows as {violation:?} in seed {seed}"
+                "{fault:?} caused the unexpected {violation:?} in seed {seed}"
             );
         }
     }
@@ -71,7 +71,7 @@ fn pages_of_a_failed_checkpoint_that_are_forgotten_are_seen() {
 
 #[test]
 fn a_guest_that_runs_on_after_its_end_is_seen() {
-    // Its disks are another host's by then.
+    // Another host already owns the disks.
     is_found(
         Fault::RunOnAlthoughHalted,
         &[OneLife, NoOutputLost, Soundness],
@@ -174,7 +174,7 @@ fn frames_of_another_connection_that_are_taken_are_seen() {
 
 #[test]
 fn a_transaction_that_is_taken_for_the_next_one_is_seen() {
-    // Changes of what that transaction should have left are refused, too.
+    // The secondary also rejects deltas against the skipped transaction.
     is_found(Fault::AnyEpoch, &[AllOrNothing, NoPageLost, Soundness]);
 }
 
@@ -195,6 +195,6 @@ fn packets_that_leave_before_the_disks_have_what_was_written_are_seen() {
 
 #[test]
 fn a_guest_that_talks_before_the_replica_it_left_behind_knows_is_seen() {
-    // What it writes to its disks, which both hosts reach, is the first to show.
+    // Writes to the shared disk expose the fault first.
     is_found(Fault::ForgetKeeper, &[Disk, OutputCommit]);
 }

@@ -1,27 +1,25 @@
-//! What must always hold, and what is said when it did not.
+//! The invariants that the simulator checks.
 
-/// What may be violated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Invariant {
-    /// I1: nothing is seen of an epoch that could still be lost.
+    /// I1: output is never visible while its epoch could still be lost.
     OutputCommit,
-    /// I4: a replica is exactly what one capture was.
+    /// I4: a replica equals exactly one checkpoint.
     AllOrNothing,
-    /// What an epoch that a secondary holds has sent leaves, whoever runs the guest then.
+    /// The output of a replicated epoch is released, even after a failover.
     NoOutputLost,
-    /// I5: a page that was written is sent.
+    /// I5: every dirty page is sent.
     NoPageLost,
     /// I6: after a failover the disks hold every write of every acknowledged epoch, and none of another.
     Disk,
-    /// I7: one guest at a time, and none that has ended.
+    /// I7: only one copy of the guest runs, and a powered-off guest never resumes.
     OneLife,
-    /// Once nothing is broken any more, a replica is complete again and every output has left.
+    /// After all faults are repaired, protection returns and all output is released.
     Progress,
     /// The engine has not failed.
     Soundness,
 }
 
-/// What was found.
 #[derive(Debug, Clone)]
 pub(super) struct Violation {
     pub(super) invariant: Invariant,

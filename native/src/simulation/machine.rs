@@ -1,4 +1,4 @@
-//! A guest without a QEMU: it writes pages, sends packets that tell the moment at which they were sent, and takes inputs.
+//! A simulated guest. It writes pages, receives packets, and sends packets stamped with its logical time.
 
 mod copies;
 mod disks;
@@ -21,56 +21,56 @@ pub(super) use self::copies::DiskCopy;
 pub(super) use self::disks::{Contents, NOTHING, SimulatedDisks};
 pub(super) use self::vm::{SimulatedSuccessor, SimulatedTrial, SimulatedVm};
 
-/// Packets that the guest's queues hold.
+/// Capacity of each guest queue, in packets.
 const QUEUE: usize = 48;
 
 #[expect(
     clippy::struct_excessive_bools,
-    reason = "they are independent of each other"
+    reason = "the flags are independent"
 )]
-/// The guest itself. It lives as long as its engine holds it.
+/// The guest's state. It exists as long as its engine references it.
 pub(super) struct Machine {
     pub(super) node: usize,
     pub(super) at: Moment,
     chain: u64,
     pub(super) running: bool,
-    /// It was killed, and its engine has not noticed.
+    /// The guest was killed, and the engine has not noticed yet.
     pub(super) dead: bool,
     pub(super) ram: Vec<u8>,
-    /// The engine has written to RAM since the oracle looked.
+    /// The engine has written to RAM since the last oracle check.
     pub(super) written_to: bool,
     disks: Rc<SimulatedDisks>,
-    /// What the guest has written to them, and expects to find there.
+    /// The disk contents that the guest expects to read.
     believes: Contents,
     dirty: PageSet,
     outputs: VecDeque<Vec<u8>>,
-    /// The last of its outputs that the engine has taken.
+    /// Logical time of the last packet that the engine has read.
     taken: u64,
     pub(super) inputs: VecDeque<Vec<u8>>,
     news: VecDeque<GuestEvent>,
     saved: Vec<u8>,
     is_incoming: bool,
-    /// It waits for a state, and has got one.
+    /// The incoming device state is loaded.
     is_loaded: bool,
-    /// It was running when it was saved, and is to run on.
+    /// The guest must resume after the current save.
     runs_on: bool,
-    /// Nothing has held it when it was saved: its state was too short for that.
+    /// The guest resumed during the capture, because its device state was too short to block QEMU on the pipe.
     ran_on: bool,
-    /// The state that it has saved is longer than any that can be sent.
+    /// The saved device state exceeds the size limit.
     too_long: bool,
-    /// It dies in the middle of the state that it is writing.
+    /// QEMU will die during the current save.
     pub(super) dying: bool,
-    /// It is writing a state that is larger than what the pipe takes, and does nothing else until somebody has read it.
+    /// QEMU is blocked on the full device state pipe until the engine reads it.
     pub(super) writing: bool,
-    /// Its written pages are not known.
+    /// Dirty tracking is inactive.
     untracked: bool,
-    /// Steps until it is noted what is written.
+    /// Steps until dirty tracking is fully armed.
     unnoted: usize,
-    /// It has powered itself off.
+    /// The guest has powered off.
     ended: bool,
 }
 
-/// A guest does not often power itself off, unless it is that which is to be watched.
+/// Inverse probability of a power-off. Faults that need a power-off make it more likely.
 fn seldom_ends() -> usize {
     rarely(rarely(6, Fault::ReviveTheEnded, 1), Fault::CopyTheEnded, 1)
 }
@@ -108,12 +108,12 @@ impl Machine {
         }
     }
 
-    /// Where in the guest's history it is; nowhere as long as it waits for a state.
+    /// The guest's position in its history, or `None` while it waits for incoming state.
     pub(super) fn place(&self) -> Option<Moment> {
         (!self.is_incoming || self.is_loaded).then_some(self.at)
     }
 
-    /// Does one thing.
+    /// Performs one random guest action.
     pub(super) fn act(&mut self, world: &World) {
         if !self.running {
             return;
@@ -145,11 +145,11 @@ impl Machine {
         }
     }
 
-    /// A guest must find on its disks what it has written there, and nothing else.
+    /// Checks that the disks contain exactly what the guest has written.
     fn look_at_disks(&self, world: &World) {
         if self.disks.read() != self.believes {
             let message = format!(
-                "the guest on host {} does not find at {:?} what it has written to its disks",
+                "the guest on host {} read unexpected disk contents at {:?}",
                 self.node, self.at
             );
             let mut oracle = world.oracle.borrow_mut();
@@ -157,7 +157,7 @@ impl Machine {
         }
     }
 
-    /// Some pages are written again and again, some all over, some cleared.
+    /// Writes to RAM with a mix of hot pages, full-page writes and zeroing.
     fn write(&mut self, world: &World) {
         let chain = self.chain;
         let pages = world.pages;
@@ -173,7 +173,7 @@ impl Machine {
                 _ => {
                     let from = chance.usize(0..PAGE_BYTES);
                     let bytes = chance.usize(1..200).min(PAGE_BYTES - from);
-                    // Few values: what is there often comes back.
+                    // A small value range makes pages often return to earlier contents.
                     (page, from, bytes, chance.u8(0..3))
                 }
             }
@@ -188,7 +188,7 @@ impl Machine {
         }
     }
 
-    /// It waits with what has no room: such a packet was never sent.
+    /// Sends a packet unless the queue is full.
     fn send(&mut self, world: &World) {
         if self.outputs.len() < QUEUE {
             self.insist(world);
@@ -209,8 +209,8 @@ impl Machine {
         }
     }
 
-    /// Sends one packet after the other while the engine is busy with something that takes long: nothing but a stop keeps QEMU
-    /// from it, and what its socket does not hold is lost.
+    /// Sends a burst of packets during a slow engine operation. Only a pause stops QEMU from sending, so packets that
+    /// overflow the socket are lost.
     fn chatter(&mut self, world: &World) {
         for _ in 0..world.below(QUEUE / 2) {
             if !self.running {
@@ -222,7 +222,7 @@ impl Machine {
         }
     }
 
-    /// Nothing that it has sent waits in its own queue.
+    /// Whether the guest's transmit queue is empty.
     pub(super) fn has_nothing_to_send(&self) -> bool {
         self.outputs.is_empty()
     }

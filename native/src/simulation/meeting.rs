@@ -1,4 +1,4 @@
-//! How the engines meet: dialing and the door, without threads.
+//! Single-threaded dialer and listener for the sync link handshake.
 
 use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -13,12 +13,12 @@ use crate::link::{Answer, Caller, Dial, DialError, Dialed, Door, Link, LinkError
 use crate::link::{Opened, greet, listen_to, understand};
 use crate::wire::{Filled, FrameReader, Hello};
 
-/// What is said of failures; nobody is told from another by it.
+/// A placeholder for error messages. It does not identify a node.
 const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 7900);
-/// The largest frame of a simulated guest is far below it.
+/// Well above the largest frame of a simulated guest.
 const READER_BYTES: usize = 256 << 10;
 
-/// A connection, as the two frames that begin it leave it.
+/// Returns a connection in its state after the two session setup frames.
 fn opened(world: &Rc<World>, connection: usize, writes: usize) -> Opened<SimulatedTransport> {
     let transport = SimulatedTransport::new(world, connection, writes);
     let reader = FrameReader::with_room(READER_BYTES);
@@ -27,7 +27,7 @@ fn opened(world: &Rc<World>, connection: usize, writes: usize) -> Opened<Simulat
     opened
 }
 
-/// A greeting that is under way.
+/// A handshake in progress.
 struct Greeting {
     opened: Opened<SimulatedTransport>,
     until: Duration,
@@ -39,10 +39,10 @@ enum Attempt {
     Failed(DialError, Duration),
 }
 
-/// A primary's way to its peers.
+/// Connects a primary to its peers.
 pub(super) struct SimulatedDialer {
     world: Rc<World>,
-    /// Where it calls from.
+    /// The local node.
     node: usize,
     attempt: Attempt,
 }
@@ -68,7 +68,7 @@ impl SimulatedDialer {
         }
     }
 
-    /// Carries a greeting on: `None` if it is still under way.
+    /// Advances the handshake. Returns `None` while it is incomplete.
     fn advance(&self, greeting: &mut Greeting) -> Option<Result<Answer, DialError>> {
         let address = ADDRESS;
         let failed = |source: LinkError| Some(Err(DialError::Greeting { address, source }));
@@ -115,7 +115,7 @@ impl Dial<SimulatedTransport> for SimulatedDialer {
             let error = Self::connect_error(io::ErrorKind::TimedOut);
             return self.fail(error, HANDSHAKE_TIMEOUT);
         }
-        // Those before it have the same number as in its specification.
+        // The specification's peer list omits the local node.
         let peer = peer + usize::from(peer >= self.node);
         if self.world.machine(peer).is_none() {
             let error = Self::connect_error(io::ErrorKind::ConnectionRefused);
@@ -123,7 +123,7 @@ impl Dial<SimulatedTransport> for SimulatedDialer {
         }
         let connection = self.world.network.borrow_mut().connect(peer);
         let mut opened = opened(&self.world, connection, 0);
-        greet(&mut opened, &hello).expect("a short greeting");
+        greet(&mut opened, &hello).expect("encode Hello");
         self.attempt = Attempt::Greeting(Box::new(Greeting {
             opened,
             until: self.world.elapsed() + HANDSHAKE_TIMEOUT,
@@ -166,7 +166,7 @@ impl Dial<SimulatedTransport> for SimulatedDialer {
     }
 }
 
-/// Somebody who has not said who it is.
+/// An accepted client that has not sent `Hello` yet.
 struct Stranger {
     opened: Opened<SimulatedTransport>,
     until: Duration,
@@ -188,7 +188,7 @@ impl SimulatedDoor {
         }
     }
 
-    /// `None` if it has said nothing yet.
+    /// Reads the client's `Hello`. Returns `None` if it has not arrived yet.
     fn listen(&self, stranger: &mut Stranger) -> Option<io::Result<Hello>> {
         let Opened {
             channel, reader, ..

@@ -1,16 +1,16 @@
-//! A simulator of two or three hosts that runs the real primary and the real secondary: with a clock of its own, a network that breaks
-//! anywhere, guests that tell when they sent what, and a cluster that gives orders by the rules. Everything that happens is
-//! decided by one seed, so that what was found once is found again.
+//! A deterministic simulator that runs the real primary and secondary on two or three hosts. It provides a virtual clock, an
+//! unreliable network, guests that stamp their packets, and a cluster manager. One seed determines a whole run, so every
+//! failure is reproducible.
 //!
 //! ```text
-//!   story ── chance ──► cluster ── orders ──► node: Engine<Simulated>, Primary | Secondary (the real ones)
+//!   scenario ─ random ► cluster ─ commands ─► node: Engine<Simulated>, Primary | Secondary (the real ones)
 //!     │                                         │        │           │
 //!     └── faults ──► network ◄── transport ─────┘        │ machine   │ device
 //!                                                        ▼           ▼
-//!                                              oracle: what was captured, held, seen
+//!                                              oracle: captures, replicas, released output
 //! ```
 //!
-//! `KEMARI_SIMULATION=17` plays seed 17 alone and prints what happens; `KEMARI_SIMULATION=20000..90000` plays those seeds.
+//! `KEMARI_SIMULATION=17` runs seed 17 and prints a trace. `KEMARI_SIMULATION=20000..90000` runs a range of seeds.
 
 mod cluster;
 mod faults;

@@ -1,4 +1,4 @@
-//! The network between the hosts: connections that are slow, stand still, break anywhere, and are tampered with.
+//! The simulated network. Connections can be delayed, stalled, reset or corrupted at any byte.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
@@ -12,40 +12,40 @@ use super::world::{NODES, World};
 use crate::fault::{Fault, makes, rarely};
 use crate::link::Transport;
 
-/// Bytes of an older connection that are kept to turn up in another one.
+/// Bytes recorded per direction for replay into a later connection.
 const REMEMBERED_BYTES: usize = 32 << 10;
 
 /// One direction of a connection.
 #[derive(Default)]
 struct Pipe {
-    /// Written, and not yet with the receiver.
+    /// Sent but not yet delivered.
     on_its_way: VecDeque<u8>,
-    /// With the receiver, and not yet read.
+    /// Delivered but not yet read.
     arrived: VecDeque<u8>,
-    /// No more will be written: what is on its way still arrives.
+    /// The sender has closed its end. Data in flight still arrives.
     closed: bool,
-    /// Bytes that were carried: the start of the connection is never tampered with twice.
+    /// The first delivered bytes, for replay into a later connection.
     remembered: Vec<u8>,
 }
 
-/// Both directions: what the caller says first.
+/// A connection. The client writes to pipe 0.
 struct Connection {
     pipes: [Pipe; 2],
-    /// Nothing arrives any more, and nobody is told.
+    /// Delivery has stalled without an error.
     stuck: bool,
-    /// Both sides were told that it broke.
+    /// Both ends see a connection reset.
     broken: bool,
-    /// Somebody holds the end.
+    /// Whether each end is still open.
     open: [bool; 2],
 }
 
 pub(super) struct Network {
     connections: Vec<Connection>,
-    /// Connections to each host that its listener has not taken, and who called.
+    /// The accept queue of each host.
     pub(super) backlog: [Vec<usize>; NODES],
-    /// Bytes that a sender may have on their way.
+    /// Maximum bytes in flight per direction.
     capacity: usize,
-    /// New connections do not come about, and the old ones stand still.
+    /// New connections time out, and existing connections stall.
     pub(super) parted: bool,
 }
 
@@ -76,7 +76,7 @@ impl Network {
         number
     }
 
-    /// Connections that somebody holds, or that have something on its way.
+    /// Connections that are not reset and have at least one open end.
     pub(super) fn live(&self) -> Vec<usize> {
         let is_live = |c: &Connection| !c.broken && (c.open[0] || c.open[1]);
         (0..self.connections.len())
@@ -84,7 +84,7 @@ impl Network {
             .collect()
     }
 
-    /// Lets `bytes` of one direction arrive.
+    /// Delivers up to `bytes` in one direction.
     pub(super) fn carry(&mut self, number: usize, direction: usize, bytes: usize) {
         let connection = &mut self.connections[number];
         if connection.stuck || connection.broken || self.parted {
@@ -103,7 +103,7 @@ impl Network {
         }
     }
 
-    /// Lets everything arrive that can.
+    /// Delivers all data in flight on working connections.
     pub(super) fn carry_all(&mut self) {
         for number in 0..self.connections.len() {
             for direction in 0..2 {
@@ -112,7 +112,7 @@ impl Network {
         }
     }
 
-    /// Directions of connections that have something on its way.
+    /// The `(connection, direction)` pairs with data in flight.
     pub(super) fn busy(&self) -> Vec<(usize, usize)> {
         let ways = self.live().into_iter().flat_map(|at| [(at, 0), (at, 1)]);
         ways.filter(|&(at, direction)| {
@@ -122,7 +122,7 @@ impl Network {
         .collect()
     }
 
-    /// Changes what is on its way; true if there was something.
+    /// Corrupts data in flight. Returns whether `how` was applicable.
     pub(super) fn tamper(
         &mut self,
         (number, direction): (usize, usize),
@@ -141,7 +141,7 @@ impl Network {
         done
     }
 
-    /// Breaks a connection: some of what is on its way still arrives, or even what has arrived is lost.
+    /// Resets a connection. Some data in flight may still arrive, and unread data may be lost.
     pub(super) fn cut(&mut self, number: usize, chance: &mut Rng) {
         for direction in 0..2 {
             if chance.bool() {
@@ -157,17 +157,15 @@ impl Network {
         self.connections[number].broken = true;
     }
 
-    /// A connection stands still, or goes on again.
     pub(super) fn set_stuck(&mut self, number: usize, stuck: bool) {
         self.connections[number].stuck = stuck;
     }
 
-    /// Whether one stands still.
     pub(super) fn is_stuck(&self, number: usize) -> bool {
         self.connections[number].stuck
     }
 
-    /// Nothing is wrong with the network from here on; what stood still so far is broken.
+    /// Repairs the network and resets stalled connections.
     pub(super) fn heal(&mut self) {
         self.parted = false;
         for connection in &mut self.connections {
@@ -178,7 +176,7 @@ impl Network {
     }
 }
 
-/// Most bytes that an end which encrypts has taken and not handed on.
+/// Capacity of the simulated TLS write buffer.
 const PIECE_BYTES: usize = 5000;
 
 /// One end of a connection.
@@ -187,7 +185,7 @@ pub(super) struct SimulatedTransport {
     connection: usize,
     /// The direction in which this end writes.
     writes: usize,
-    /// What waits here, as it does where it is encrypted; `None` at an end that keeps nothing to itself.
+    /// The simulated TLS write buffer, or `None` for an unbuffered transport.
     within: Option<Vec<u8>>,
 }
 
@@ -203,7 +201,7 @@ impl SimulatedTransport {
         }
     }
 
-    /// Hands on what waits here.
+    /// Flushes the write buffer.
     fn push(&mut self) -> io::Result<()> {
         let Some(mut within) = self.within.take() else {
             return Ok(());
@@ -218,7 +216,7 @@ impl SimulatedTransport {
         pushed
     }
 
-    /// Puts on its way what there is room for.
+    /// Sends as many bytes as the connection accepts.
     fn put(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         let network = &mut *self.world.network.borrow_mut();
         let connection = &mut network.connections[self.connection];
@@ -235,7 +233,7 @@ impl SimulatedTransport {
     }
 }
 
-/// Takes what there is `room` for; how many bytes that is.
+/// Copies at most `room` bytes and returns the count.
 fn take(into: &mut impl Extend<u8>, slices: &[IoSlice<'_>], room: usize) -> usize {
     let mut left = room;
     for slice in slices {
@@ -275,7 +273,7 @@ impl Write for SimulatedTransport {
             return self.put(slices);
         };
         let taken = take(within, slices, PIECE_BYTES);
-        // What was taken counts as taken; the next call tells.
+        // The bytes are already buffered. The next call reports any error.
         let _ = self.push();
         Ok(taken)
     }
@@ -300,7 +298,7 @@ impl Transport for SimulatedTransport {
         let bytes = self.world.below(20_000);
         network.carry(self.connection, self.writes, bytes);
         if !self.world.calm.get() && self.world.one_in(100) {
-            // While somebody waits for it in the guest's pause.
+            // Reset the connection while the engine waits for it with the guest paused.
             self.world
                 .with_chance(|chance| network.cut(self.connection, chance));
         }

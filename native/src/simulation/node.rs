@@ -1,4 +1,4 @@
-//! One host of the simulation: a real engine's roles with simulated ports, and what a cluster sees of it.
+//! One simulated host: the real engine roles on simulated ports.
 
 use std::cell::Cell;
 use std::io;
@@ -59,7 +59,7 @@ impl Ports for Simulated {
         _: &Fingerprint,
         measures: Measures,
     ) -> Result<SimulatedSuccessor, GuestError> {
-        let kit = Kit::new(measures).expect("memory");
+        let kit = Kit::new(measures).expect("allocate the secondary's buffers");
         Ok(SimulatedSuccessor::new(guest, kit))
     }
 
@@ -68,7 +68,7 @@ impl Ports for Simulated {
     }
 }
 
-/// A port to the world; what leaves it, the oracle sees.
+/// A simulated TAP device that reports every released packet to the oracle.
 pub(super) struct SimulatedDevice {
     world: Rc<World>,
     node: usize,
@@ -108,7 +108,7 @@ pub(super) struct Node {
     engine: Engine<Simulated>,
     role: Option<Role>,
     orders: Sender<Order>,
-    /// Orders that the engine has not looked at.
+    /// Number of commands that the engine has not read yet.
     waiting_orders: Cell<usize>,
     desk: Desk,
 }
@@ -120,8 +120,8 @@ fn spec(node: usize, nodes: usize) -> Spec {
             env!("CARGO_MANIFEST_DIR"),
             "/../test/contract/spec/engine.json"
         );
-        let text = std::fs::read(path).expect("the golden specification");
-        serde_json::from_slice(&text).expect("a specification")
+        let text = std::fs::read(path).expect("read the golden specification");
+        serde_json::from_slice(&text).expect("parse the golden specification")
     });
     let mut spec = golden.clone();
     spec.node = format!("n{node}");
@@ -137,7 +137,7 @@ fn spec(node: usize, nodes: usize) -> Spec {
 }
 
 impl Node {
-    /// A host whose engine begins its life.
+    /// Starts a new engine instance as a secondary.
     pub(super) fn start(world: &Rc<World>, number: usize, life: u128) -> Self {
         let (id, ports) = (
             Uuid::from_u128(life),
@@ -198,7 +198,7 @@ impl Node {
         }
     }
 
-    /// How many connections its engine has had, if it has none now.
+    /// The engine's connection count, or `None` while a peer is connected.
     pub(super) fn connections_if_alone(&self) -> Option<u64> {
         let mut connected = false;
         self.engine
@@ -212,7 +212,7 @@ impl Node {
         self.engine.connections()
     }
 
-    /// Lets the engine take a turn; false if it has ended.
+    /// Runs one engine step. Returns false if the engine has exited.
     pub(super) fn turn(&mut self) -> bool {
         let Some(role) = self.role.take() else {
             return false;
@@ -265,7 +265,7 @@ impl Node {
         true
     }
 
-    /// Only what the secondary has is changed: that it refuses anything else is the last line of defence.
+    /// Reports a delta base mismatch. The secondary rejects such a delta, but the primary must never send one.
     fn check_bases(&self) {
         let error = self.engine.board.snapshot().last_error;
         if let Some(message) = error.filter(|error| error.contains("not what the peer changes")) {
@@ -296,11 +296,11 @@ impl Node {
             && is_only_copy
             && is_well
         {
-            let message = format!("the only copy was ended: {error}");
+            let message = format!("the engine terminated the only copy: {error}");
             oracle.violated(Invariant::Soundness, message);
         }
         if matches!(outcome, Err(Fatal::Disk(_))) && self.connections_if_alone().is_some() {
-            let message = "a guest that nobody else has was ended for its disk".to_owned();
+            let message = "the engine terminated the only copy after a disk error".to_owned();
             oracle.violated(Invariant::Soundness, message);
         }
         if matches!(outcome, Ok(None))
@@ -308,29 +308,29 @@ impl Node {
             && due < began
             && due == still_due
         {
-            let message = "what is due is not done when its time comes: the loop would spin";
+            let message = "an expired deadline was not handled, so the event loop would spin";
             oracle.violated(Invariant::Soundness, message.to_owned());
         }
         if was_over && primary.builds_replica() {
-            let message = "a guest that has ended, and whose outputs are out, is copied";
+            let message = "initial sync started for a powered-off guest with no buffered output";
             oracle.violated(Invariant::Soundness, message.to_owned());
         }
         if outcome.is_ok() && machine.is_some_and(|machine| machine.borrow().writing) {
-            let message = "nobody has read the state that the guest waits for";
+            let message = "QEMU is blocked because the engine did not read the device state";
             oracle.violated(Invariant::Soundness, message.to_owned());
         }
         outcome
     }
 
-    /// What a poll would say, but for what it now and then says one round later.
+    /// Simulates `poll`, occasionally reporting readiness one step late.
     fn ready(&self, role: &Role) -> Ready {
         let seldom = |world: &World| !world.one_in(8);
         let is_dead = self
             .world
             .machine(self.number)
             .is_none_or(|m| m.borrow().dead);
-        // A secondary that acknowledges and ends in one turn would end before the oracle has seen what it had: what may end
-        // it comes in a turn of its own.
+        // Deliver events that can stop a secondary in a separate step. Otherwise it could send an ack and exit before the
+        // oracle has checked its replica.
         if matches!(role, Role::Secondary(_)) && self.world.one_in(2) {
             self.waiting_orders.set(0);
             return Ready {
@@ -359,7 +359,7 @@ impl Node {
         }
     }
 
-    /// Shows the oracle what a promotion would find here.
+    /// Reports this node's replica to the oracle.
     pub(super) fn show(&self) {
         let mut oracle = self.world.oracle.borrow_mut();
         let Some(Role::Secondary(secondary)) = &self.role else {
@@ -396,7 +396,7 @@ impl Node {
         self.desk.news()
     }
 
-    /// What the engine shows of itself.
+    /// The role and state that the engine reports.
     pub(super) fn state(&self) -> (ShownRole, State) {
         match &self.role {
             Some(Role::Primary(primary)) if primary.is_forwarding() => {
@@ -410,7 +410,7 @@ impl Node {
         }
     }
 
-    /// What is to begin with a guest that it was handed, if that is settled.
+    /// The generation agreed for role reversal, if any.
     pub(super) fn swap_generation(&self) -> Option<u64> {
         self.engine.board.snapshot().swap_generation
     }
@@ -430,7 +430,7 @@ impl Node {
         matches!(&self.role, Some(Role::Secondary(secondary)) if secondary.is_connected())
     }
 
-    /// Bytes that wait for an ack.
+    /// Number of packets that wait for an ack.
     pub(super) fn held_packets(&self) -> usize {
         match &self.role {
             Some(Role::Primary(primary)) => primary.held_packets(),

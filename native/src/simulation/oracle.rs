@@ -1,7 +1,7 @@
-//! Who watches: knows everything that every guest did, and whether what is seen and kept agrees with the invariants.
+//! The test oracle. It records all guest activity and checks output and replicas against the invariants.
 //!
-//! A *line* is one unbroken history of the guest. Cold starts and promotions begin a new one; a promoted guest's line has a
-//! parent, and the moment at which it left it. What the world has seen must all lie in the past of the guest that lives.
+//! A timeline is one unbroken history of the guest. Each cold start or promotion begins a new one. A promoted guest's
+//! timeline branches from a moment in its parent. All released output must belong to the running guest's history.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -16,14 +16,14 @@ use crate::limits::PAGE_BYTES;
 /// Captures that are kept for comparison; a replica is never further behind.
 const CAPTURES_KEPT: usize = 24;
 
-/// What a guest was when it was captured.
+/// The guest's state at a checkpoint.
 pub(super) struct Capture {
     pub(super) at: Moment,
     pub(super) chain: u64,
     pub(super) ram: Vec<u8>,
-    /// What it had written to its disks.
+    /// The expected disk contents.
     pub(super) believes: Contents,
-    /// The last output in it that the engine had taken.
+    /// Logical time of the last packet in the epoch.
     pub(super) taken: u64,
     /// The guest had powered itself off.
     pub(super) ended: bool,
@@ -32,38 +32,38 @@ pub(super) struct Capture {
 #[derive(Default)]
 struct Line {
     parent: Option<Moment>,
-    /// The last moment of it that the world has seen something of.
+    /// Logical time of the latest packet released by any host.
     seen: u64,
-    /// The last moment that a secondary has held, in the generation that runs; `None` while the guest is solo.
+    /// The latest replicated time in the current generation, or `None` while the guest is solo.
     held: Option<u64>,
-    /// The same, before an order to be solo that was not answered yet.
+    /// The value of `held` before a pending `EnterSolo` command.
     before_solo: Option<u64>,
-    /// The last output that left the host on which the line lives.
+    /// Logical time of the latest packet released by the host that runs this timeline.
     left: u64,
     ended: bool,
-    /// It was to be ended by order.
+    /// The cluster has sent `EndGuest`.
     may_be_ended: bool,
-    /// Outputs up to here, of its parent, must have left before it runs.
+    /// The parent's output up to this moment must be released before the guest resumes.
     owed: Option<Moment>,
 }
 
-/// A complete replica as last looked at.
+/// A complete replica at its last check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Held {
     capture: u64,
     at: Moment,
 }
 
-/// A generation, and an epoch of it.
+/// `(generation, epoch)`
 type Place = (u64, u64);
 
-/// What a secondary says that it has.
+/// The replica that a secondary reports.
 pub(super) struct Claim<'a> {
     pub(super) generation: u64,
     pub(super) epoch: u64,
     pub(super) device_state: &'a [u8],
     pub(super) ram: &'a [u8],
-    /// RAM may have changed since the last look.
+    /// RAM may have changed since the last check.
     pub(super) written_to: bool,
 }
 
@@ -73,11 +73,11 @@ pub(super) struct Oracle {
     captured: u64,
     outputs: Outputs,
     replicas: [Option<Held>; NODES],
-    /// What each of them says to be.
+    /// The generation and epoch that each replica reports.
     places: [Place; NODES],
-    /// Which capture each epoch of each generation turned out to be, on each host as long as its replica lives.
+    /// Maps each epoch to its capture, per host, for the lifetime of the replica.
     epochs: [HashMap<Place, u64>; NODES],
-    /// The line of the guest that was resumed last.
+    /// The timeline of the most recently resumed guest.
     living: Option<u64>,
     violation: Option<Violation>,
     traced: bool,
@@ -114,10 +114,10 @@ impl Oracle {
     }
 
     fn line(&mut self, line: u64) -> &mut Line {
-        &mut self.lines[usize::try_from(line).expect("few")]
+        &mut self.lines[usize::try_from(line).expect("the value fits the integer type")]
     }
 
-    /// A machine is switched on.
+    /// Begins a timeline for a new machine.
     pub(super) fn boot(&mut self) -> Moment {
         self.begin(None)
     }
@@ -134,12 +134,12 @@ impl Oracle {
         }
     }
 
-    /// The guest has sent a packet to whoever listens.
+    /// Records a packet that the guest has sent.
     pub(super) fn sent(&mut self, stamp: Stamp) {
         self.outputs.sent(stamp);
     }
 
-    /// The guest was saved.
+    /// Records a checkpoint.
     pub(super) fn capture(&mut self, capture: Capture) -> Stamp {
         self.captured += 1;
         self.tally.captures += 1;
@@ -155,18 +155,18 @@ impl Oracle {
         stamp
     }
 
-    /// The capture is over: outputs up to `taken` are of its epoch.
+    /// Completes the capture. Packets up to `taken` belong to its epoch.
     pub(super) fn sealed(&mut self, taken: u64) {
         let (_, capture) = self.captures.back_mut().expect("a guest was captured");
         capture.taken = taken;
     }
 
-    /// The guest runs from here on.
+    /// Records that the guest resumes at `at`.
     pub(super) fn resumed(&mut self, at: Moment) {
         self.living = Some(at.line);
         let owed = self.line(at.line).owed.take();
         if let Some(lost) = owed.and_then(|latest| self.outputs.waiting(latest)) {
-            let message = format!("{lost:?} had not left when the promoted guest ran");
+            let message = format!("packet {lost:?} was not released before the promoted guest resumed");
             self.violated(Invariant::NoOutputLost, message);
         }
         if self.line(at.line).ended {
@@ -175,28 +175,28 @@ impl Oracle {
         }
     }
 
-    /// The guest's end was told to the world.
+    /// Records that the engine has reported the guest's power-off.
     pub(super) fn ended(&mut self, line: u64) {
         self.line(line).ended = true;
     }
 
-    /// The cluster has this line ended, if its engine gets to it.
+    /// Records an `EndGuest` command, which the engine may not have executed yet.
     pub(super) fn offer_end(&mut self, line: u64) {
         self.line(line).may_be_ended = true;
     }
 
-    /// Host `node` was promoted, and says that the guest of its replica had ended.
+    /// Checks a promotion after which `node` reports the guest as powered off.
     pub(super) fn took_over_end(&mut self, node: usize) {
         self.tally.ends_taken_over += 1;
         let Some(held) = self.replicas[node] else {
-            let message = format!("host {node} tells of the end of a guest that it did not have");
+            let message = format!("host {node} reported a power-off without having a replica");
             return self.violated(Invariant::AllOrNothing, message);
         };
         let capture = self.captures.iter().find(|(id, _)| *id == held.capture);
         let (taken, ended) = capture.map_or((0, false), |(_, c)| (c.taken, c.ended));
         let line = self.line(held.at.line);
         if !ended && !line.may_be_ended {
-            let message = format!("the guest at {:?} had not ended, and is given up", held.at);
+            let message = format!("the guest at {:?} was wrongly reported as powered off", held.at);
             return self.violated(Invariant::OneLife, message);
         }
         line.ended = true;
@@ -205,59 +205,59 @@ impl Oracle {
             ..held.at
         };
         if let Some(lost) = self.outputs.waiting(latest) {
-            let message = format!("{lost:?} has not left, and the guest has ended");
+            let message = format!("packet {lost:?} of a powered-off guest was not released");
             self.violated(Invariant::NoOutputLost, message);
         }
     }
 
-    /// The cluster lets this line run without a replica, in a new generation, if its engine does.
+    /// Permits unacknowledged output while an `EnterSolo` command is pending.
     pub(super) fn offer_solo(&mut self, line: u64) {
         let line = self.line(line);
         line.before_solo = line.held.take();
     }
 
-    /// The engine did not: what has left in between must not have.
+    /// Checks that an engine that rejected `EnterSolo` has released no unacknowledged output.
     pub(super) fn refused_solo(&mut self, line: u64) {
         let place = self.line(line);
         place.held = place.held.max(place.before_solo.take());
         let (held, left) = (place.held, place.left);
         if held.is_some_and(|held| left > held) {
-            let message = format!("line {line} was let out up to {left}, but refused to be solo");
+            let message = format!("timeline {line} released output up to {left} but rejected EnterSolo");
             self.violated(Invariant::OutputCommit, message);
         }
     }
 
-    /// Whether `moment` lies in the past of `line`, or in it.
+    /// Whether `moment` belongs to `line` or to the history that it inherited.
     fn is_of(&self, moment: Moment, line: u64) -> bool {
         let (mut line, mut latest) = (line, u64::MAX);
         loop {
             if moment.line == line {
                 return moment.number <= latest;
             }
-            match self.lines[usize::try_from(line).expect("few")].parent {
+            match self.lines[usize::try_from(line).expect("the value fits the integer type")].parent {
                 Some(parent) => (line, latest) = (parent.line, parent.number.min(latest)),
                 None => return false,
             }
         }
     }
 
-    /// A packet has left host `node`, on which the guest is at `at`.
+    /// Checks a packet released by `node`, whose guest is at `at`.
     pub(super) fn left(&mut self, node: usize, at: Option<Moment>, packet: &[u8]) {
         self.tally.packets_seen += 1;
         let Some(stamp) = Stamp::decode(packet) else {
-            let message = format!("host {node} let a packet out that no guest has sent");
+            let message = format!("host {node} released a corrupt packet");
             return self.violated(Invariant::AllOrNothing, message);
         };
         let moment = stamp.at;
         if !self.outputs.left(stamp) {
-            let message = format!("host {node} let a packet out that no guest sent at {moment:?}");
+            let message = format!("host {node} released a packet that no guest sent at {moment:?}");
             return self.violated(Invariant::AllOrNothing, message);
         }
         let own = at.map(|at| at.line);
         for line in own.into_iter().chain(self.living) {
             if !self.is_of(moment, line) {
                 let message = format!(
-                    "host {node} let a packet of {moment:?} out, which is not in the past of line {line}"
+                    "host {node} released packet {moment:?}, which is not in the history of timeline {line}"
                 );
                 self.violated(Invariant::OneLife, message);
             }
@@ -265,7 +265,7 @@ impl Oracle {
         for replica in self.replicas.into_iter().flatten() {
             if replica.at.line == moment.line && replica.at.number < moment.number {
                 let message = format!(
-                    "host {node} let a packet of {moment:?} out; the replica is at {:?}",
+                    "host {node} released packet {moment:?} while the replica is at {:?}",
                     replica.at
                 );
                 self.violated(Invariant::OutputCommit, message);
@@ -278,12 +278,12 @@ impl Oracle {
             line.left = line.left.max(moment.number);
             if held.is_some_and(|held| moment.number > held) {
                 let message = format!(
-                    "host {node} let a packet of {moment:?} out; a secondary has held no more than {held:?}"
+                    "host {node} released packet {moment:?}, but replication only reached {held:?}"
                 );
                 self.violated(Invariant::OutputCommit, message);
             } else if left >= moment.number {
                 let message =
-                    format!("host {node} let a packet of {moment:?} out after one of {left}");
+                    format!("host {node} released packet {moment:?} after packet {left}");
                 self.violated(Invariant::OutputCommit, message);
             }
         }
@@ -291,7 +291,7 @@ impl Oracle {
         line.seen = line.seen.max(moment.number);
     }
 
-    /// Whether all that the guest sent up to now, in its own line, has left.
+    /// Whether every packet of this timeline has been released.
     pub(super) fn has_all_left(&self, at: Moment) -> bool {
         let latest = Moment {
             number: u64::MAX,
@@ -300,10 +300,10 @@ impl Oracle {
         self.outputs.waiting(latest).is_none()
     }
 
-    /// The guest is stopped for good, and its engine is done with it: what it has sent must have left.
+    /// Checks that a permanently stopped guest has no unreleased output.
     pub(super) fn stopped(&mut self, at: Moment) {
         if !self.has_all_left(at) {
-            let message = format!("{at:?} is stopped for good, and not all of it has left");
+            let message = format!("the guest stopped permanently at {at:?} with unreleased output");
             self.violated(Invariant::NoOutputLost, message);
         }
     }
@@ -314,10 +314,10 @@ impl Oracle {
         self.epochs[node].clear();
     }
 
-    /// Host `node` says that it has a complete replica: is it what was captured, and does it contain all that was seen?
+    /// Checks that the complete replica on `node` matches a capture and covers all released output.
     pub(super) fn look(&mut self, node: usize, claim: &Claim<'_>) {
         let Some(stamp) = Stamp::decode(claim.device_state) else {
-            let message = format!("the device state on host {node} is not one that was saved");
+            let message = format!("the device state on host {node} is corrupt");
             return self.violated(Invariant::AllOrNothing, message);
         };
         let held = Held {
@@ -359,7 +359,7 @@ impl Oracle {
         let seen = line.seen;
         if seen > held.at.number {
             let message = format!(
-                "the world has seen {seen} of line {}; the replica on host {node} is at {}",
+                "packet {seen} of timeline {} was released, but the replica on host {node} is at {}",
                 held.at.line, held.at.number
             );
             self.violated(Invariant::OutputCommit, message);
@@ -369,14 +369,14 @@ impl Oracle {
     fn compare(&mut self, node: usize, held: Held, ram: &[u8]) {
         let (pages, _) = ram.as_chunks::<PAGE_BYTES>();
         let Some(index) = self.captures.iter().position(|(id, _)| *id == held.capture) else {
-            let message = format!("the replica on host {node} is of a capture long gone: {held:?}");
+            let message = format!("the replica on host {node} predates all retained captures: {held:?}");
             return self.violated(Invariant::AllOrNothing, message);
         };
         let (expected, _) = self.captures[index].1.ram.as_chunks::<PAGE_BYTES>();
         let Some(page) = (0..pages.len()).find(|&page| pages[page] != expected[page]) else {
             return;
         };
-        // What it was in an earlier capture was not sent again; anything else should not be here at all.
+        // Contents from an earlier capture indicate a missed dirty page. Any other contents indicate corruption.
         let is_old = self.captures.range(..index).any(|(_, capture)| {
             let (earlier, _) = capture.ram.as_chunks::<PAGE_BYTES>();
             capture.at.line == held.at.line && earlier[page] == pages[page]
@@ -387,28 +387,28 @@ impl Oracle {
             Invariant::AllOrNothing
         };
         let message =
-            format!("page {page} of the replica on host {node} is not as captured: {held:?}");
+            format!("page {page} of the replica on host {node} differs from capture {held:?}");
         self.violated(invariant, message);
     }
 
-    /// A state is tried on a replica that is arriving.
+    /// Checks the state used for a test restore during the initial sync.
     pub(super) fn tried(&mut self, device_state: &[u8], ram: &[u8]) {
         match Stamp::decode(device_state) {
             Some(Stamp { at, capture, .. }) => self.compare(NODES, Held { capture, at }, ram),
             None => self.violated(
                 Invariant::AllOrNothing,
-                "a state is tried that is not one that was saved".to_owned(),
+                "the test restore loaded a corrupt device state".to_owned(),
             ),
         }
     }
 
-    /// A machine is given a replica's state and goes on from it; returns where it is, and what it has written to its disks.
+    /// Checks a promoted replica. Returns its new position and the expected disk contents.
     pub(super) fn load(&mut self, device_state: &[u8], ram: &[u8]) -> Option<(Stamp, Contents)> {
         self.tally.hot_promotions += 1;
         let Some(stamp) = Stamp::decode(device_state) else {
             self.violated(
                 Invariant::AllOrNothing,
-                "a state was promoted that is not one that was saved".to_owned(),
+                "the promotion loaded a corrupt device state".to_owned(),
             );
             return None;
         };
@@ -418,20 +418,20 @@ impl Oracle {
         };
         self.compare(NODES, held, ram);
         let capture = self.captures.iter().find(|(id, _)| *id == held.capture);
-        // One that is long gone has been complained of.
+        // `compare` has already reported a missing capture.
         let (_, capture) = capture?;
         let (taken, had_ended, believes) = (capture.taken, capture.ended, capture.believes);
         let line = self.line(stamp.at.line);
         let (seen, ended) = (line.seen, line.ended || had_ended);
         if seen > stamp.at.number {
             let message = format!(
-                "the world has seen {seen} of line {}, but the promoted guest is at {}",
+                "packet {seen} of timeline {} was released, but the promoted guest is at {}",
                 stamp.at.line, stamp.at.number
             );
             self.violated(Invariant::OutputCommit, message);
         }
         if ended {
-            let message = format!("the guest had ended: {:?} was promoted", stamp.at);
+            let message = format!("replica {:?} was loaded after the guest powered off", stamp.at);
             self.violated(Invariant::OneLife, message);
         }
         let at = self.begin(Some(stamp.at));

@@ -1,4 +1,4 @@
-//! What guests have sent, and whether it has left.
+//! Tracks which guest packets have been released.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ struct Sent {
     has_left: bool,
 }
 
-/// The packets of all lines.
+/// The packets of all timelines.
 #[derive(Default)]
 pub(super) struct Outputs {
     sent: HashMap<Moment, Sent>,
@@ -26,7 +26,7 @@ impl Outputs {
         self.sent.insert(stamp.at, sent);
     }
 
-    /// A packet has left; false if no guest has sent it.
+    /// Records a released packet. Returns false if no guest has sent it.
     pub(super) fn left(&mut self, stamp: Stamp) -> bool {
         match self.sent.get_mut(&stamp.at) {
             Some(sent) if sent.chain == stamp.chain => {
@@ -37,7 +37,7 @@ impl Outputs {
         }
     }
 
-    /// A packet that was sent up to `latest`, in its line, and has not left.
+    /// The oldest unreleased packet up to `latest` in the same timeline.
     pub(super) fn waiting(&self, latest: Moment) -> Option<Moment> {
         let of_line = self.sent.iter().filter(|(at, _)| at.line == latest.line);
         of_line

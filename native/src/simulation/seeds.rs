@@ -1,4 +1,4 @@
-//! Many seeds, on all processors.
+//! Runs a range of seeds on all CPUs.
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,10 +11,10 @@ use super::story::play;
 use super::tally::Tally;
 use crate::fault::{Fault, MADE};
 
-/// Seeds that every run of the tests plays.
+/// The default seed range.
 const SEEDS: Range<u64> = 0..10_000;
 
-/// Plays a seed; a panic of the engine is a violation too.
+/// Runs one seed. An engine panic counts as a violation.
 pub(super) fn played(seed: u64, traced: bool) -> Result<Tally, Violation> {
     catch_unwind(AssertUnwindSafe(|| play(seed, traced))).unwrap_or_else(|panic| {
         let message = panic
@@ -29,7 +29,7 @@ pub(super) fn played(seed: u64, traced: bool) -> Result<Tally, Violation> {
     })
 }
 
-/// The first violation in `seeds`, if `fault` is made.
+/// Finds the first violation in `seeds` with `fault` injected.
 pub(super) fn first_violation(
     seeds: Range<u64>,
     fault: Option<Fault>,
@@ -45,32 +45,32 @@ pub(super) fn first_violation(
                 let mut sum = Tally::default();
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= seeds.end || found.lock().expect("no panic").is_some() {
+                    if seed >= seeds.end || found.lock().expect("the mutex is not poisoned").is_some() {
                         break;
                     }
                     match played(seed, false) {
                         Ok(tally) => sum += tally,
                         Err(violation) => {
-                            let mut found = found.lock().expect("no panic");
+                            let mut found = found.lock().expect("the mutex is not poisoned");
                             if found.as_ref().is_none_or(|(known, _)| *known > seed) {
                                 *found = Some((seed, violation));
                             }
                         }
                     }
                 }
-                *total.lock().expect("no panic") += sum;
+                *total.lock().expect("the mutex is not poisoned") += sum;
             });
         }
     });
-    match found.into_inner().expect("no panic") {
+    match found.into_inner().expect("the mutex is not poisoned") {
         Some(found) => Err(found),
-        None => Ok(total.into_inner().expect("no panic")),
+        None => Ok(total.into_inner().expect("the mutex is not poisoned")),
     }
 }
 
 fn asked_for() -> Option<Range<u64>> {
     let text = std::env::var("KEMARI_SIMULATION").ok()?;
-    let number = |text: &str| text.parse().expect("KEMARI_SIMULATION is SEED or FROM..TO");
+    let number = |text: &str| text.parse().expect("KEMARI_SIMULATION must be SEED or FROM..TO");
     Some(match text.split_once("..") {
         Some((from, to)) => number(from)..number(to),
         None => number(&text)..number(&text) + 1,
@@ -90,7 +90,7 @@ fn whatever_happens_the_invariants_hold() {
     match first_violation(seeds.clone(), None) {
         Ok(tally) => println!("seeds {seeds:?}: {tally:?}"),
         Err((seed, violation)) => panic!(
-            "seed {seed} violates {:?}: {}\nKEMARI_SIMULATION={seed} plays it again and prints what happens",
+            "seed {seed} violates {:?}: {}\nRerun with KEMARI_SIMULATION={seed} to print a trace",
             violation.invariant, violation.message
         ),
     }

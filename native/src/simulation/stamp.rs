@@ -1,20 +1,20 @@
-//! What packets and device states tell of where they come from.
+//! Stamps that identify the origin of packets and device states.
 
-/// A point in a line.
+/// A logical time within a timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Moment {
     pub(super) line: u64,
     pub(super) number: u64,
 }
 
-/// Bytes at the start of a packet and of a device state that tell where they come from.
+/// Size of an encoded stamp.
 pub(super) const STAMP_BYTES: usize = 32;
 
-/// What both a packet and a device state begin with.
+/// The header of every simulated packet and device state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Stamp {
     pub(super) at: Moment,
-    /// Everything that the guest has done up to then, mixed.
+    /// A hash chain over all earlier guest actions.
     pub(super) chain: u64,
     /// Number of the capture; 0 in a packet.
     pub(super) capture: u64,
@@ -24,7 +24,7 @@ impl Stamp {
     pub(super) fn encode(self, bytes: usize) -> Vec<u8> {
         let fields = [self.at.line, self.at.number, self.chain, self.capture];
         let mut encoded: Vec<u8> = fields.into_iter().flat_map(u64::to_le_bytes).collect();
-        // What follows is a function of the stamp, so that a wrong byte anywhere is noticed.
+        // The padding is derived from the stamp, so `decode` detects corruption anywhere.
         let mut state = self.chain ^ self.capture;
         while encoded.len() < bytes {
             state = mix(state, encoded.len() as u64);
@@ -34,7 +34,7 @@ impl Stamp {
         encoded
     }
 
-    /// `None` if any byte is not as it was made.
+    /// Returns `None` if any byte is corrupt.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let (fields, _) = bytes.get(..STAMP_BYTES)?.as_chunks::<8>();
         let field = |at: usize| u64::from_le_bytes(fields[at]);
@@ -51,7 +51,7 @@ impl Stamp {
     }
 }
 
-/// Both numbers, mixed into one.
+/// Hashes two numbers into one.
 pub(super) fn mix(state: u64, with: u64) -> u64 {
     let mixed = (state ^ with.rotate_left(17)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     mixed ^ (mixed >> 29)

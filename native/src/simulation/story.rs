@@ -1,4 +1,4 @@
-//! One seed from its beginning to its end: chance decides what happens next, then everything is mended and must be well.
+//! Runs one seed: random steps and faults, then a fault-free phase in which the cluster must recover.
 
 mod moves;
 
@@ -13,12 +13,12 @@ use super::world::{NODES, World};
 use crate::control::State;
 use crate::limits::TRIALS_APART;
 
-/// Things that happen before everything is mended.
+/// Random steps before all faults are repaired.
 const STEPS: usize = 260;
-/// Rounds within which all must be well again.
+/// Rounds allowed for recovery.
 const ROUNDS_MAX: usize = 4000;
 
-/// How often what goes wrong: one in so many steps.
+/// Mean number of steps between faults of each kind.
 struct Temper {
     crash: usize,
     network: usize,
@@ -26,7 +26,7 @@ struct Temper {
     meddling: usize,
 }
 
-/// Plays one seed.
+/// Runs one seed.
 pub(super) fn play(seed: u64, traced: bool) -> Result<Tally, Violation> {
     let world = World::new(seed, traced);
     let mut story = Story {
@@ -42,7 +42,7 @@ pub(super) fn play(seed: u64, traced: bool) -> Result<Tally, Violation> {
     };
     let outcome = story.play();
     let tally = story.world.oracle.borrow().tally;
-    // The machines point to the world, which points to them.
+    // Break the reference cycle between the machines and the world.
     for node in 0..NODES {
         story.cluster.crash(node);
     }
@@ -53,7 +53,7 @@ struct Story {
     world: Rc<World>,
     cluster: Cluster,
     temper: Temper,
-    /// What is done to the next thing on its way to which it can be done.
+    /// Corruption to apply to the next suitable data in flight.
     tampering: Option<Tampering>,
 }
 
@@ -63,7 +63,7 @@ impl Story {
             self.step();
             self.check()?;
         }
-        self.world.trace(|| "everything is mended".to_owned());
+        self.world.trace(|| "all faults are repaired".to_owned());
         self.world.network.borrow_mut().heal();
         self.world.calm.set(true);
         self.tampering = None;
@@ -78,12 +78,12 @@ impl Story {
         Err(if self.is_settled() {
             Violation {
                 invariant: Invariant::NoOutputLost,
-                message: format!("nothing waits any more, and not all has left: {owner:?}"),
+                message: format!("the buffers are empty but some output was never released: {owner:?}"),
             }
         } else {
             Violation {
                 invariant: Invariant::Progress,
-                message: format!("it does not become well again: {owner:?}"),
+                message: format!("the cluster did not recover: {owner:?}"),
             }
         })
     }
@@ -108,7 +108,7 @@ impl Story {
         self.go_wrong();
     }
 
-    /// All that can happen on its own happens once.
+    /// Advances the guests, the network, the engines and the clock.
     fn round(&mut self) {
         self.run_guests();
         self.world.network.borrow_mut().carry_all();
@@ -129,7 +129,7 @@ impl Story {
             self.world.pass(Duration::from_millis(150));
         }
         if self.world.calm.get() && self.world.one_in(100) {
-            // A peer whose trial has failed is left in peace for a while.
+            // Advance through the retry delay that follows a failed test restore.
             self.world.pass(TRIALS_APART / 8);
         }
         if self.world.one_in(4) {
@@ -162,7 +162,7 @@ impl Story {
         }
     }
 
-    /// The world sends something to the guest, wherever the network believes that it is.
+    /// Sends a packet for the guest to a random subset of the hosts.
     fn send_inputs(&mut self) {
         let mac = [0x52, 0x54, 0x00, 0x6b, 0x00, 0x01];
         let (wanted, length) = self.world.with_chance(|chance| {
@@ -201,7 +201,7 @@ impl Story {
         self.tamper();
     }
 
-    /// An engine dies, or only its guest: that it notices.
+    /// Kills either an engine or only its guest.
     fn kill(&mut self, node: usize) {
         if self.world.one_in(3) {
             if let Some(machine) = self.world.machine(node) {
@@ -213,7 +213,7 @@ impl Story {
             }
         } else {
             if self.world.one_in(3) {
-                // Its host loses power: nobody says goodbye.
+                // After a power loss, connections stall without being closed.
                 let mut network = self.world.network.borrow_mut();
                 for number in network.live() {
                     network.set_stuck(number, true);
@@ -240,7 +240,7 @@ impl Story {
         }
         let parted = network.parted;
         self.world
-            .trace(|| format!("network: {what} on {:?}, parted {parted}", live.get(which)));
+            .trace(|| format!("network: {what} on {:?}, partitioned {parted}", live.get(which)));
     }
 
     fn tamper(&mut self) {
@@ -260,12 +260,12 @@ impl Story {
         }
     }
 
-    /// A replica is complete, whatever the guest sent has left, and nobody has anything left to order.
+    /// Whether the guest is protected and all its output is released.
     fn is_well(&self) -> bool {
         self.is_settled() && self.has_all_left()
     }
 
-    /// Whatever the guest has sent has left.
+    /// Whether every packet that the guest has sent is released.
     fn has_all_left(&self) -> bool {
         let owner = self.cluster.primary().map(|(owner, _)| owner);
         owner
@@ -273,7 +273,7 @@ impl Story {
             .is_some_and(|machine| (self.world.oracle.borrow()).has_all_left(machine.borrow().at))
     }
 
-    /// Protected, and nothing waits for anything.
+    /// Whether the guest is protected and no output is queued.
     fn is_settled(&self) -> bool {
         if self.cluster.has_heard_farewell() {
             return false;

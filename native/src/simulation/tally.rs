@@ -1,6 +1,6 @@
-//! What simulations have gone through: what never happened was not tested.
+//! Coverage counters, which show the cases that the simulation has exercised.
 
-/// What a seed has gone through.
+/// Counters for one or more seeds.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Tally {
     pub(super) captures: u64,
@@ -8,7 +8,7 @@ pub(super) struct Tally {
     pub(super) packets_seen: u64,
     pub(super) hot_promotions: u64,
     pub(super) ends_taken_over: u64,
-    /// Guests that left a replica behind when they were handed over.
+    /// Switchovers with role reversal.
     pub(super) swaps: u64,
 }
 

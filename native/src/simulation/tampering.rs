@@ -1,5 +1,4 @@
-//! What is done to bytes on their way, by chance or by somebody: most of it to whole frames, which no checksum tells from
-//! those that are as they should be.
+//! Corrupts data in flight. Most modes operate on whole frames, so the checksums stay valid.
 
 use std::ops::Range;
 
@@ -11,25 +10,24 @@ use crate::wire::{FrameKind, Header};
 /// Most frames that are lost, repeated or moved at once.
 const FRAMES_MAX: usize = 3;
 
-/// What may be done to what is on its way.
+/// A corruption mode.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Tampering {
-    /// A bit is another one.
+    /// Flips one bit.
     Flip,
-    /// Something is lost.
+    /// Drops data.
     Drop,
-    /// Something comes once more, at once or later.
+    /// Duplicates data, immediately or later in the stream.
     Repeat,
-    /// Something comes before what was sent before it.
+    /// Reorders data.
     Swap,
-    /// Something of an older connection comes: in place of the frame that has its number, if there is one.
+    /// Injects data from an older connection, replacing the frame with the same sequence number if there is one.
     Foreign,
-    /// A transaction is said once more, by a peer that has lost count: its frames bear the numbers that come next.
+    /// Repeats a transaction with new, valid sequence numbers.
     Again,
 }
 
 impl Tampering {
-    /// All that there is.
     pub(super) const ALL: [Self; 6] = [
         Self::Flip,
         Self::Drop,
@@ -39,9 +37,9 @@ impl Tampering {
         Self::Again,
     ];
 
-    /// Changes `bytes`, in which an older connection had `older`; false if there was nothing to be changed.
+    /// Corrupts `bytes`. `older` is data from an earlier connection. Returns false if the mode is not applicable.
     pub(super) fn apply(self, bytes: &mut Vec<u8>, older: Option<&[u8]>, chance: &mut Rng) -> bool {
-        // Now and then anywhere.
+        // Occasionally ignore frame boundaries.
         let cuts = if chance.usize(0..4) == 0 {
             let mut cuts: Vec<usize> = (0..6).map(|_| chance.usize(0..=bytes.len())).collect();
             cuts.sort_unstable();
@@ -88,7 +86,7 @@ fn header_at(bytes: &[u8], at: usize) -> Option<Header> {
     Header::decode(header).ok()
 }
 
-/// Where the frames that are whole begin, and where the last one ends. Of the first one in `bytes` some may have arrived.
+/// Returns the boundaries of all complete frames. `bytes` may begin inside a frame.
 fn cuts_of(bytes: &[u8]) -> Vec<usize> {
     let begin = (0..bytes.len()).find(|&at| header_at(bytes, at).is_some());
     let mut cuts = Vec::from_iter(begin);
@@ -104,7 +102,7 @@ fn cuts_of(bytes: &[u8]) -> Vec<usize> {
     cuts
 }
 
-/// From one cut to one of the next.
+/// Picks a random range between two nearby boundaries.
 fn some(cuts: &[usize], chance: &mut Rng) -> Option<Range<usize>> {
     let pieces = cuts.len().checked_sub(1).filter(|&pieces| pieces > 0)?;
     let first = chance.usize(0..pieces);
@@ -123,7 +121,7 @@ fn foreign(bytes: &mut Vec<u8>, cuts: &[usize], older: &[u8], chance: &mut Rng) 
     });
     if let Some(frame) = same {
         let end = cuts.iter().find(|&&cut| cut > ours.start);
-        let end = *end.expect("what there is some of has an end");
+        let end = *end.expect("the range has an end boundary");
         bytes.splice(ours.start..end, older[frame[0]..frame[1]].iter().copied());
     } else {
         bytes.splice(ours.start..ours.start, older[piece].iter().copied());
@@ -164,7 +162,7 @@ mod tests {
     use super::*;
     use crate::wire::{ControlKind, Direction, FrameReader, Opening, Outgoing, Progress};
 
-    /// Frames of this session: three that stand alone, and a transaction.
+    /// Encodes three control frames and one transaction for `session`.
     fn connection(session: u64) -> Vec<u8> {
         let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
         direction.join(session);
@@ -177,7 +175,7 @@ mod tests {
         encoder.commit();
         let mut wire = Vec::new();
         let written = outgoing.write_to(&mut wire, &[5; 300]);
-        assert_eq!(written.expect("memory"), Progress::Done);
+        assert_eq!(written.expect("in-memory operation succeeds"), Progress::Done);
         wire
     }
 
@@ -188,11 +186,11 @@ mod tests {
             .collect()
     }
 
-    /// Whether a reader takes all of it.
+    /// Whether a `FrameReader` accepts all of `wire`.
     fn is_taken(wire: &[u8]) -> bool {
         let mut reader = FrameReader::new();
         reader.join(7);
-        reader.fill(&mut &wire[..]).expect("memory");
+        reader.fill(&mut &wire[..]).expect("in-memory operation succeeds");
         loop {
             match reader.next() {
                 Ok(Some(_)) => {}
@@ -210,7 +208,7 @@ mod tests {
             assert_eq!(sequences(&wire[from..]), (1..6).collect::<Vec<_>>());
         }
         let torn = &wire[..wire.len() - 1];
-        assert_eq!(*cuts_of(torn).last().expect("some"), cuts_of(&wire)[5]);
+        assert_eq!(*cuts_of(torn).last().expect("a frame boundary exists"), cuts_of(&wire)[5]);
         assert!(cuts_of(&[]).is_empty() && cuts_of(&wire[1..50]).is_empty());
     }
 

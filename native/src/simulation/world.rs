@@ -1,4 +1,4 @@
-//! What all parts of a simulation share: one clock, one source of chance, the network, and who watches.
+//! State shared by the whole simulation: clock, random number generator, network and oracle.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -13,30 +13,30 @@ use super::oracle::Oracle;
 use crate::clock::Clock;
 use crate::fault::{Fault, rarely};
 
-/// Hosts, at most.
+/// Maximum number of hosts.
 pub(super) const NODES: usize = 3;
 
-/// The world of one seed.
+/// The simulated environment for one seed.
 pub(super) struct World {
     began: Instant,
     elapsed: Cell<Duration>,
     chance: RefCell<Rng>,
     pub(super) network: RefCell<Network>,
     pub(super) oracle: RefCell<Oracle>,
-    /// The guest that was started last on each host, as long as somebody holds it.
+    /// The current guest on each host.
     machines: [RefCell<Option<Rc<RefCell<Machine>>>>; NODES],
-    /// Frames that the world has sent to each host's port.
+    /// Inbound frames queued on each host's TAP device.
     pub(super) inbound: [RefCell<VecDeque<Vec<u8>>>; NODES],
-    /// What is below the guest's disks; all hosts reach it, but for the last, of which each has a copy.
+    /// Shared storage. The last disk is replicated and uses `copies` instead.
     pub(super) stores: RefCell<Contents>,
     pub(super) copies: [RefCell<DiskCopy>; NODES],
-    /// Hosts.
+    /// Number of hosts.
     pub(super) nodes: usize,
-    /// Pages of the guest.
+    /// Guest RAM size in pages.
     pub(super) pages: usize,
-    /// Everything is mended: guests do little, and do not end.
+    /// Fault injection is off. Guests are mostly idle and do not power off.
     pub(super) calm: Cell<bool>,
-    /// Whether what happens is printed.
+    /// Whether to print a trace.
     pub(super) traced: bool,
 }
 
@@ -54,7 +54,7 @@ impl World {
             inbound: Default::default(),
             stores: RefCell::new(NOTHING),
             copies: Default::default(),
-            // Most clusters have two.
+            // Most clusters have two nodes.
             nodes: if rarely(seed % 4 == 3, Fault::CallOthers, true) {
                 3
             } else {
@@ -66,17 +66,17 @@ impl World {
         })
     }
 
-    /// A number below `bound`.
+    /// A random number below `bound`.
     pub(super) fn below(&self, bound: usize) -> usize {
         self.chance.borrow_mut().usize(0..bound)
     }
 
-    /// Whether something happens that happens once in `times`.
+    /// Returns true with probability `1 / times`.
     pub(super) fn one_in(&self, times: usize) -> bool {
         self.below(times) == 0
     }
 
-    /// Everything else that chance decides.
+    /// Gives direct access to the random number generator.
     pub(super) fn with_chance<T>(&self, ask: impl FnOnce(&mut Rng) -> T) -> T {
         ask(&mut self.chance.borrow_mut())
     }
@@ -112,7 +112,7 @@ impl World {
     }
 }
 
-/// The world's clock.
+/// The simulation's clock.
 #[derive(Clone)]
 pub(super) struct VirtualClock(pub(super) Rc<World>);
 
@@ -122,7 +122,7 @@ impl Clock for VirtualClock {
     }
 
     fn wall(&self) -> SystemTime {
-        // Long enough ago for nobody to take it for the real time.
+        // A date in 1970 cannot be confused with the real time.
         SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000) + self.0.elapsed()
     }
 }

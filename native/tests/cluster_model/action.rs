@@ -1,4 +1,4 @@
-//! What can happen, by the names that it has in the code and in Pacemaker.
+//! The model's transitions, named after supervisor decisions and Pacemaker operations.
 
 use super::state::Node;
 
@@ -8,7 +8,7 @@ pub enum Action {
     Connect,
     Complete,
     TakeAck,
-    // The supervisor of a primary that is frozen, and after that.
+    // The supervisor of a primary, during and after a freeze.
     PlaceClaim { node: Node },
     ReplaceClaim { node: Node },
     AskPeer { node: Node },
@@ -23,7 +23,7 @@ pub enum Action {
     Outdate { node: Node },
     SayOutdated { node: Node },
     TakeOverClaim { node: Node },
-    // Any supervisor: the disk follows the engine.
+    // Any supervisor persists its engine's state.
     SaveAfter { node: Node },
     // Pacemaker, and the supervisor that it calls.
     AllowPromotion { node: Node },
@@ -32,7 +32,7 @@ pub enum Action {
     RefusePromotion { node: Node },
     Demote { node: Node },
     WriteDemotion { node: Node },
-    // The supervisor of whom a guest was handed over to, before Pacemaker comes to promote it.
+    // The supervisor of a switchover target, before Pacemaker promotes it.
     WriteTakeover { node: Node },
     TakeOver { node: Node },
     AbandonTakeover { node: Node },
@@ -43,14 +43,14 @@ pub enum Action {
     Fence { target: Node },
     ConfirmFencing { target: Node },
     PropagateCib,
-    // Failures end.
+    // Repairs.
     HealSyncLink,
     HealClusterLink { winner: Node },
     Reboot { node: Node },
     Join { winner: Node },
     JoinAlone { node: Node },
     RepairFencing,
-    // Failures, and what an administrator does: `events_max` of them.
+    // Failures and administrator commands, limited by `events_max`.
     CutSyncLink,
     CutClusterLink,
     CutBothLinks,
@@ -71,7 +71,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// What ends a copy otherwise is a failure, an administrator, or Pacemaker that stops or fences.
+    /// Whether the supervisor discards a copy by its own decision, as opposed to a failure, a stop or fencing.
     pub fn is_by_supervisor(self) -> bool {
         matches!(
             self,

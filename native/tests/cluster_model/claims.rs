@@ -1,15 +1,15 @@
-//! The claim in the CIB: what it is to a node, and how it is placed.
+//! Classifies and places the fencing constraint (`kemari-claim-RESOURCE`).
 
 use super::Cluster;
 use super::guard::Guard;
 use super::state::{Cib, Claim, Engine, Node, State};
 
-/// The claim, for a guest of this node and generation.
+/// How the constraint relates to a given node and generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Claims {
     None,
     Own,
-    /// The other's, for a generation after ours.
+    /// The peer owns the constraint, for a later generation.
     Newer,
     Stale,
 }
@@ -24,12 +24,12 @@ impl Cluster {
         }
     }
 
-    /// The one that a guest of this generation goes solo under.
+    /// Whether a primary of `generation` can enter solo under this constraint.
     fn is_own(claim: Claim, node: Node, generation: u8) -> bool {
         claim.owner == node && claim.living && claim.generation == generation + 1
     }
 
-    /// The claim keeps the Promoted role off this node, as Pacemaker's scheduler reads it.
+    /// Whether the constraint bans the Promoted role on `node` in Pacemaker's scheduler.
     pub fn is_barred(&self, state: &State, cib: &Cib, node: Node) -> bool {
         let engine = state.hosts[node].engine;
         let generation = engine.complete().or(match engine {
@@ -43,14 +43,14 @@ impl Cluster {
         })
     }
 
-    /// The claim of a guest that is protected, or of one before it.
+    /// Whether the constraint is obsolete once this primary is protected.
     pub fn is_behind(claim: Option<Claim>, node: Node, generation: u8) -> bool {
         claim.is_some_and(|claim| {
             claim.generation <= generation || (claim.owner == node && claim.living)
         })
     }
 
-    /// Whatever was there, which was looked at a moment ago.
+    /// Replaces any existing constraint. The caller has just checked it.
     pub fn place_claim(&self, state: &mut State, node: Node, generation: u8) -> Option<()> {
         let dc = self.cib_of(state, node)?;
         state.cib[dc].change();

@@ -1,16 +1,16 @@
-//! `durableAfter`: what the disk says after a look at the engine.
+//! Derives `state.json` from the engine's state.
 
 use super::Cluster;
 use super::guard::Guard;
 use super::state::{Disk, Engine, Mode, Node, State, Sync, other};
 
 impl Disk {
-    /// `beginGeneration`: durable before the engine is told.
+    /// Persists a new generation before the engine starts it.
     pub fn begin_generation(&mut self, generation: u8, node: Node) {
         (self.generation, self.owner, self.sync) = (generation, node, Sync::Solo);
     }
 
-    /// The same of a guest that has left a replica where it comes from: it may not be booted from here alone.
+    /// Persists a new generation after role reversal. The peer has a replica, so this node may not cold-start alone.
     pub fn begin_swapped(&mut self, generation: u8, node: Node) {
         (self.generation, self.owner, self.sync) = (generation, node, Sync::Protected);
     }
@@ -56,7 +56,7 @@ impl Cluster {
             Engine::InSync { generation }
             | Engine::Offered { generation, .. }
             | Engine::HandedOver { generation, .. } => {
-                // It is outdated already, the engine is about to hear it.
+                // The replica is already outdated, but the engine does not know yet.
                 if generation <= disk.outdated_through {
                     return disk;
                 }

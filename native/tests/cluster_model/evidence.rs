@@ -1,4 +1,4 @@
-//! What a node can know.
+//! The cluster state that a node can observe, and the decisions based on it.
 
 use super::Cluster;
 use super::guard::Guard;
@@ -14,7 +14,7 @@ impl State {
         self.hosts[node].powered && self.hosts[node].joined
     }
 
-    /// Who decides in the partition of this node.
+    /// The DC of this node's partition.
     pub fn dc_of(&self, node: Node) -> Node {
         if self.are_members() { self.dc } else { node }
     }
@@ -44,7 +44,7 @@ impl Cluster {
         Some(&state.cib[copy])
     }
 
-    /// The other node runs nothing: fenced, or its last operation says so.
+    /// Evidence that the peer is fenced or has stopped the resource.
     pub fn proof_of_stop(&self, state: &State, node: Node) -> Option<Proof> {
         let cib = self.read(state, node)?;
         let peer = other(node);
@@ -57,7 +57,7 @@ impl Cluster {
         }
     }
 
-    /// Why the primary here, frozen at this generation, may go solo.
+    /// Evidence that permits a primary frozen at `generation` to enter solo.
     pub fn proof(&self, state: &State, node: Node, generation: u8) -> Option<Proof> {
         if !self.keeps(Guard::ProofBeforeSolo) {
             return Some(Proof::Stopped);
@@ -79,7 +79,7 @@ impl Cluster {
         }
     }
 
-    /// `decideScore` of an engine without a replica, and `decidePromotion`.
+    /// Models the score and promotion decisions for an engine without a replica.
     pub fn may_start_cold(&self, state: &State, node: Node) -> bool {
         let (own, peer) = (&state.hosts[node], &state.hosts[other(node)]);
         let is_refused = self
@@ -115,7 +115,7 @@ impl Cluster {
         !peer.engine.is_primary() && !is_newer && !may_boot_alone
     }
 
-    /// `boot_elsewhere`: what was lost with the other node was lost for good.
+    /// With `boot_elsewhere`, the loss of the peer's in-memory state is accepted.
     fn may_boot_elsewhere(&self, state: &State, node: Node) -> bool {
         let peer = other(node);
         let is_demoted = state.are_members()
@@ -126,7 +126,7 @@ impl Cluster {
         is_gone || !self.keeps(Guard::GoneBeforeBootElsewhere)
     }
 
-    /// The replica here, or the parked guest, is the newest as far as this node knows.
+    /// Whether the local replica or parked guest is the newest copy known to this node.
     fn may_go_on_hot(&self, state: &State, node: Node) -> bool {
         let host = &state.hosts[node];
         let (Some(cib), Some(generation)) = (self.read(state, node), host.engine.complete()) else {
@@ -147,7 +147,7 @@ impl Cluster {
             return self.may_start_cold(state, node);
         }
         let peer = other(node);
-        // Of a node that has left nobody knows what it has begun since.
+        // A peer that has left the cluster may have started operations since its last recorded one.
         let is_demoted = state.are_members()
             && self
                 .read(state, node)
@@ -158,7 +158,7 @@ impl Cluster {
         let is_running = state.are_members()
             && state.hosts[peer].engine.is_primary()
             && self.keeps(Guard::PrimaryIsBelieved);
-        // Whoever was handed the guest may go on with it at any moment.
+        // A switchover target may resume the guest at any moment.
         let may_run = state.are_members()
             && matches!(
                 state.hosts[peer].engine,
@@ -168,7 +168,8 @@ impl Cluster {
         is_proven && !is_running && !may_run && self.may_go_on_hot(state, node)
     }
 
-    /// A replica that could be promoted some day: claims come and go, and other copies of the CIB may lack them.
+    /// Whether the replica could ever be promoted. Ignores constraints, which can be removed or be absent from another CIB
+    /// copy.
     pub fn could_be_promoted(&self, state: &State, node: Node) -> bool {
         let host = &state.hosts[node];
         host.engine.complete().is_some_and(|generation| {

@@ -1,4 +1,4 @@
-//! What fails, what an administrator does, and how failures end.
+//! Failures, administrator commands and repairs.
 
 use super::Cluster;
 use super::action::Action;
@@ -18,23 +18,23 @@ pub enum Event {
     Fencing,
     StopSecondary,
     PromoteByHand,
-    /// The guest is moved, and its old host keeps it as a replica.
+    /// A switchover with role reversal.
     SwitchOver,
-    /// The same, and the link breaks after the offer, before it has arrived.
+    /// A switchover with role reversal in which the link fails before the offer arrives.
     LostOffer,
-    /// The same, because the new host dies.
+    /// As `LostOffer`, but caused by a crash of the target.
     HeirDies,
-    /// The same, and it keeps nothing.
+    /// A switchover without role reversal.
     HandOver,
-    /// Pacemaker's attribute daemon is restarted: what this node had asked or said is said again.
+    /// `pacemaker-attrd` restarts, so the node must republish its outdate request or acknowledgement.
     Attributes,
-    /// A person says that a host is off which is not, or a fencing device does.
+    /// An administrator or a fencing device falsely confirms that a host is off.
     WrongWord,
-    /// The CIB manager of a node that is alone is restarted: the new one knows the configuration, and nothing of who runs what.
+    /// The CIB manager of an isolated node restarts. It keeps the configuration but loses the status section.
     Cib,
 }
 
-/// All but wrong words and `MOVES_THAT_FAIL`.
+/// The default events. The sets below add failed switchovers, CIB loss and false confirmations.
 pub const ALL_EVENTS: &[Event] = &[
     Event::SyncLink,
     Event::ClusterLink,
@@ -50,7 +50,7 @@ pub const ALL_EVENTS: &[Event] = &[
     Event::HandOver,
 ];
 
-/// A move that breaks off, and attributes that are lost with it.
+/// Interrupted switchovers, combined with lost attributes.
 pub const MOVES_THAT_FAIL: &[Event] = &[
     Event::HeirDies,
     Event::LostOffer,
@@ -60,7 +60,7 @@ pub const MOVES_THAT_FAIL: &[Event] = &[
     Event::Supervisor,
 ];
 
-/// The links, and a node that forgets while it is alone.
+/// Link and node failures, combined with loss of the CIB status.
 pub const WITH_LOST_CIB: &[Event] = &[
     Event::SyncLink,
     Event::ClusterLink,
@@ -69,7 +69,7 @@ pub const WITH_LOST_CIB: &[Event] = &[
     Event::Cib,
 ];
 
-/// The links, and what people make of it when they are gone.
+/// Link and node failures, combined with false fencing confirmations.
 pub const WITH_WRONG_WORDS: &[Event] = &[
     Event::SyncLink,
     Event::ClusterLink,
@@ -106,7 +106,7 @@ impl Cluster {
         match event {
             Event::Node => host.powered.then_some(Action::CrashNode { node }),
             Event::Engine => (host.engine != Engine::None).then_some(Action::CrashEngine { node }),
-            // One that is not in the middle of something loses nothing.
+            // An idle supervisor loses no state in a crash.
             Event::Supervisor => {
                 (host.step != Step::Idle).then_some(Action::CrashSupervisor { node })
             }
@@ -163,7 +163,7 @@ impl Cluster {
         is_protected && state.are_members() && Self::can_demote(state, node)
     }
 
-    /// The old host has offered the guest, and does not know whether it was taken: it keeps its replica.
+    /// The source does not know whether the target accepted the offer, so it keeps its replica.
     pub fn lose_offer(&self, state: &mut State, node: Node) -> Option<()> {
         self.demote(state, node, true)?;
         let heir = &mut state.hosts[other(node)];
@@ -227,7 +227,7 @@ impl Cluster {
         state.cib[node].operations[other(node)] = Operation::Pending;
     }
 
-    /// The fencer ends with it, and forgets whom it has fenced. What runs here is found by a probe.
+    /// The fencer also restarts and loses its history. A probe rediscovers the local resource.
     pub fn forget_cib(state: &mut State, node: Node) {
         let peer = other(node);
         let cib = &mut state.cib[node];
@@ -235,7 +235,7 @@ impl Cluster {
         cib.operations[peer] = Operation::Stopped;
     }
 
-    /// Its supervisor sees that at once.
+    /// The supervisor detects an engine crash immediately.
     pub fn crash_engine(&self, state: &mut State, node: Node) {
         state.end_engine(node);
         if self.keeps(Guard::LostGuestAsksNoMore) {
@@ -243,7 +243,7 @@ impl Cluster {
         }
     }
 
-    /// Pacemaker's action finds it dead and has it brought back, or fails.
+    /// The next Pacemaker action either has the supervisor restarted or fails.
     pub fn crash_supervisor(state: &mut State, node: Node) {
         let host = &mut state.hosts[node];
         if !matches!(host.step, Step::SoloWritten { .. }) {

@@ -1,97 +1,98 @@
-//! What keeps the protocol from harm.
+//! The protocol's safeguards. Tests disable them to show that each is needed.
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guard {
-    /// The claim is in the CIB before the other node is asked, and before any proof counts.
+    /// The primary places the constraint before it requests an outdate or accepts any proof.
     ClaimBeforeAsk,
-    /// Nothing is decided without quorum, by the copy of the CIB that a node alone has.
+    /// A node without quorum makes no decision from its local CIB copy.
     Quorum,
     /// The CIB is read from the DC.
     EvidenceFromDc,
-    /// That a node was fenced is what the fencer remembers, too.
+    /// A node counts as fenced only if the fencing history confirms it.
     FencingIsRemembered,
     /// An operation counts as pending from the moment that it begins.
     PendingIsRecorded,
-    /// A frozen primary goes solo with the other's word, or when that one is fenced or stopped.
+    /// A frozen primary enters solo only if the peer is outdated, fenced or stopped.
     ProofBeforeSolo,
-    /// The word has to be about the generation that is frozen.
+    /// The outdate acknowledgement must name the frozen generation.
     WordOfThisGeneration,
-    /// The word has to answer an ask of this life of the engine.
+    /// The outdate acknowledgement must answer a request from this engine instance.
     WordOfThisLife,
-    /// Quorum is asked for again between disk and engine.
+    /// The supervisor rechecks quorum between writing `state.json` and commanding the engine.
     SecondLook,
-    /// A frozen primary ends when a newer claim of the other's is there.
+    /// A frozen primary terminates if the peer owns a newer constraint.
     ForeignClaimGivesUp,
-    /// A proof speaks of the replicas that were made over all connections so far: one more, and it is none.
+    /// A new connection invalidates a proof, because it may have built a new replica.
     ProofOfAllConnections,
-    /// Only a protected primary removes claims.
+    /// A primary removes constraints only while it is protected.
     ClaimStaysUntilAck,
     /// A running guest has its generation in `kemari-generation`, as a replica has.
     RunningGuestHasGeneration,
-    /// A replica is dropped for a node that lives: the question of one that has died is seen for a while.
+    /// A secondary drops its replica only for a live requester. A dead node's request stays visible for a while.
     AskerAnswers,
-    /// What was asked for a guest that is lost is withdrawn: the other copy is the last one.
+    /// A primary that loses its guest withdraws its outdate request, because the replica is now the last copy.
     LostGuestAsksNoMore,
-    /// The disk says outdated before the word is said.
+    /// The secondary persists the outdated state before it acknowledges the request.
     DurableBeforeWord,
-    /// The engine has dropped the replica when the word is said.
+    /// The engine drops the replica before the secondary acknowledges the request.
     DropBeforeWord,
-    /// The engine drops it, and admits nobody with it any more, before the disk says so.
+    /// The engine drops the replica and rejects its generation before the outdated state is persisted.
     DropBeforeDisk,
-    /// An engine admits no primary of a generation that its disk calls outdated.
+    /// An engine rejects a primary whose generation is recorded as outdated.
     OutdatedIsNotAcked,
-    /// Nor is it promoted from one.
+    /// An outdated replica is never promoted.
     OutdatedIsNotPromoted,
-    /// A replica that is connected does not become outdated.
+    /// A connected replica is never marked outdated.
     OnlyWithoutLink,
-    /// Nor does a guest that was handed over, whatever its former host had asked before.
+    /// A switchover target keeps the guest despite an earlier outdate request from the source.
     GivenIsKept,
-    /// A claim is taken over only when its owner is fenced.
+    /// A node takes over a constraint only if its owner is fenced.
     TakeOverOfFencedOnly,
-    /// And only by a node that has not said that it is outdated.
+    /// A node takes over a constraint only if its own replica is not outdated.
     TakeOverIfNeverSaid,
-    /// And only if it is the first after the replica's generation.
+    /// A node takes over a constraint only for the generation directly after its replica's.
     TakeOverOfNextOnly,
-    /// A claim that stands in everybody's way, of a guest that ended before it began that generation, is removed.
+    /// A constraint for a generation that never started is removed, because it would block all promotions.
     UnbegunIsRemoved,
-    /// By its owner, if that one runs the resource, or by who has a replica.
+    /// While the owner runs the resource, only the owner or a node with a replica removes such a constraint.
     UnbegunIsOwn,
-    /// A claim of a node that is back and runs nothing is removed only if its disk has never heard of that generation.
+    /// An idle owner's constraint is removed only if the owner never persisted that generation.
     RemoveUnbegunOnly,
-    /// The supervisor itself looks whether the other node's guest is fenced, demoted or stopped.
+    /// Before a promotion, the supervisor itself verifies that the peer is fenced, demoted or stopped.
     PromotionNeedsProof,
-    /// A node that says of itself that a guest runs there is believed, whatever is recorded of its operations.
+    /// A node's report that it runs the guest overrides its operation history.
     PrimaryIsBelieved,
-    /// A node that was handed the guest is believed to go on with it, by whoever has kept a replica.
+    /// A switchover source that keeps a replica assumes that the target will resume the guest.
     HeirComesFirst,
-    /// Whoever was about to be handed the guest counts on the replica that its former host may have left.
+    /// The target of an interrupted switchover assumes that the source has kept a replica.
     OfferIsCountedOn,
-    /// A newer claim of the other's forbids a promotion.
+    /// A newer constraint owned by the peer forbids promotion.
     ForeignClaimBarsPromotion,
-    /// The evidence is gathered again when the own claim is in place.
+    /// A node rechecks the cluster state after it has placed its constraint.
     EvidenceAfterClaim,
-    /// A demote answers only when the disk says outdated.
+    /// Demote returns only after the outdated state is persisted.
     DiskBeforeToken,
-    /// Before Pacemaker has promoted a node only a guest that was handed over to it goes on there.
+    /// Only a switchover target resumes the guest before Pacemaker promotes it.
     TakeoverOfGivenOnly,
-    /// And it gets no replica: that a node is recorded as unpromoted is proof for who has one.
+    /// A guest that resumed early gets no new replica until promotion. The peer would treat the Unpromoted role as proof.
     PromotedBeforeReplica,
     /// A rebooted node that is alone waits for the other.
     WaitForAll,
-    /// A cold start needs the word of both disks, or the right to boot alone.
+    /// A cold start requires the persistent state of both nodes, or the right to boot alone.
     DiskWordBeforeColdStart,
     /// No cold start while the other node has a complete replica.
     ReplicaBeforeColdStart,
-    /// The first transaction of a replica waits until the primary's disk has no right to boot alone any more.
+    /// The first checkpoint waits until the primary has durably given up its right to boot alone.
     DiskBeforeReplica,
-    /// A generation that was written and never begun is taken back before there is a replica, which would be promoted into the same one.
+    /// A persisted generation that never started is rolled back before a replica exists. Promoting the replica would reuse
+    /// it.
     UnbegunGoesBack,
-    /// Where any node may boot the guest, the other one is fenced, or is a member that has no copy.
+    /// `boot_elsewhere` requires a peer that is fenced, or is a member without a copy.
     GoneBeforeBootElsewhere,
-    /// A claim takes the place of the one that was seen with the evidence, or of none, and of no other.
+    /// Placing a constraint is a compare-and-swap against the one seen during the check.
     ClaimIsSwapped,
-    /// A guest that boots is claimed before: of two nodes at once the first has it.
+    /// A node places a constraint before a cold start. If two nodes race, the first wins.
     ClaimBeforeColdStart,
-    /// Any claim of the other's forbids a cold start too.
+    /// Any constraint owned by the peer forbids a cold start.
     ForeignClaimBarsColdStart,
 }

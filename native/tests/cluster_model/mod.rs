@@ -1,4 +1,4 @@
-//! The transitions, by the names that they have in the code.
+//! The transition function of the cluster model.
 
 mod action;
 mod claims;
@@ -28,15 +28,15 @@ pub use self::properties::{
 pub use self::service::Graph;
 use self::state::{GENERATIONS_MAX, NODES, State, Step, other};
 
-/// The model; `missing` are the guards that it does without.
+/// Model parameters. `missing` lists the disabled guards.
 #[derive(Debug, Clone, Copy)]
 pub struct Cluster {
     pub missing: &'static [Guard],
     pub events: &'static [Event],
     pub events_max: u8,
-    /// The guest may be booted where it was not last.
+    /// The guest may cold-start on a node other than its last one.
     pub boots_elsewhere: bool,
-    /// It has never run: both nodes may boot it.
+    /// The guest has never run, so either node may boot it.
     pub is_new: bool,
 }
 
@@ -45,7 +45,7 @@ impl Cluster {
         !self.missing.contains(&guard)
     }
 
-    /// Everything but new failures: what a fair run takes in the end.
+    /// Adds all enabled actions except new failures. A fair run eventually takes these.
     pub fn steps(&self, state: &State, actions: &mut Vec<Action>) {
         if self.can_connect(state) {
             actions.push(Action::Connect);
@@ -198,7 +198,7 @@ impl Model for Cluster {
         self.take_step(&mut state, action)?;
         state.wasted |= last.has_copy() && !state.has_copy() && action.is_by_supervisor();
         if was_together && !state.are_members() {
-            // Each is its own DC.
+            // After a partition, each node is its own DC.
             state.dc = 0;
         }
         if state.are_members() && Self::is_propagated(&state) {

@@ -1,4 +1,4 @@
-//! The supervisor of a primary: how it goes solo, and what it takes back once it is protected.
+//! The primary's supervisor: entering solo, and cleaning up once the guest is protected.
 
 use super::Cluster;
 use super::action::Action;
@@ -43,7 +43,7 @@ impl Cluster {
 
     fn frozen_actions(&self, state: &State, node: Node, generation: u8, actions: &mut Vec<Action>) {
         if state.farewell {
-            // Nobody can go on with this guest but who runs it, and nobody has to be barred.
+            // The peer has outdated its replica, so no constraint is needed.
             actions.push(Action::WriteSolo { node });
             return;
         }
@@ -117,7 +117,7 @@ impl Cluster {
         Some(())
     }
 
-    /// Of what it protects; or one that is in everybody's way.
+    /// Removes a constraint that is obsolete or blocks all promotions.
     pub fn remove_claim(&self, state: &mut State, node: Node) -> Option<()> {
         let dc = self.cib_of(state, node)?;
         let claim = state.cib[dc].claim;
@@ -126,7 +126,7 @@ impl Cluster {
             _ => true,
         };
         if is_removable {
-            // A number that was used is not given out again, whoever has used it.
+            // Never reuse a generation that either node has used.
             if let Some(claim) = claim.filter(|claim| self.boots_elsewhere && claim.owner != node) {
                 let disk = &mut state.hosts[node].disk;
                 disk.generation = disk.generation.max(claim.generation);
@@ -137,7 +137,7 @@ impl Cluster {
         Some(())
     }
 
-    /// Whether the solo that is under way has this proof.
+    /// Whether a node is entering solo with the `wanted` proof.
     pub fn is_entering_by(state: &State, wanted: Proof) -> bool {
         state
             .hosts

@@ -14,7 +14,7 @@ impl Cluster {
         has_score && self.is_next(state, cib, node)
     }
 
-    /// Nobody else is promoted, and nothing keeps this node from it.
+    /// Whether the peer is not promoted and no constraint bans this node.
     pub fn is_next(&self, state: &State, cib: &Cib, node: Node) -> bool {
         let peer = other(node);
         let is_peer_down = if state.are_members() {
@@ -43,7 +43,7 @@ impl Cluster {
                 }
             }
             Step::PromotionAllowed { claim } => {
-                // It takes the place of the one that was seen, or of none.
+                // Compare and swap against the constraint seen earlier.
                 let is_changed =
                     self.named_claim(state, node) != claim && self.keeps(Guard::ClaimIsSwapped);
                 if is_changed || self.is_claimed_by_other(state, node) {
@@ -78,7 +78,7 @@ impl Cluster {
         }
     }
 
-    /// A newer guest bars a replica, and any other's bars a boot, as in Pacemaker's scheduler.
+    /// As in Pacemaker's scheduler, a newer peer constraint bans a replica, and any peer constraint bans a cold start.
     fn is_claimed_by_other(&self, state: &State, node: Node) -> bool {
         if let Some(generation) = state.hosts[node].engine.complete() {
             self.claims(state, node, generation) == Claims::Newer
@@ -90,8 +90,8 @@ impl Cluster {
         }
     }
 
-    /// No claim is in the way of the guest that is about to be promoted. One that boots has to have one: nothing else tells the other
-    /// node of it in time.
+    /// Whether the constraint permits this promotion. A cold start needs its own constraint, because nothing else informs
+    /// the peer in time.
     fn is_free(&self, state: &State, node: Node) -> bool {
         let claim = self.read(state, node).and_then(|cib| cib.claim);
         let boots = state.hosts[node].engine == Engine::Empty;
@@ -116,7 +116,7 @@ impl Cluster {
         self.begin_operation(state, node);
     }
 
-    /// Above every generation that was ever seen here. A claim takes the place of one that is there; else only a guest that boots needs one.
+    /// Chooses a generation above all known ones. Replaces an existing constraint, but creates one only for a cold start.
     pub fn claim_promotion(&self, state: &mut State, node: Node) -> Option<()> {
         let host = &state.hosts[node];
         let known = (host.disk.generation).max(host.engine.complete().unwrap_or(0));
@@ -153,13 +153,13 @@ impl Cluster {
         Some(())
     }
 
-    /// Whatever of it was done stays.
+    /// Completed steps are not rolled back.
     pub fn refuse_promotion(state: &mut State, node: Node) {
         let host = &mut state.hosts[node];
         (host.step, host.operation) = (Step::Idle, Operation::Unpromoted);
     }
 
-    /// A demote that can succeed: with a replica that is in sync, or of a guest that runs alone.
+    /// Demote can succeed only for a protected or solo primary.
     pub fn can_demote(state: &State, node: Node) -> bool {
         let host = &state.hosts[node];
         let is_able = matches!(
@@ -174,7 +174,7 @@ impl Cluster {
         is_able && is_promoted && host.step == Step::Idle
     }
 
-    /// `swaps`: what is here is the other node's replica from then on.
+    /// `swaps` selects role reversal.
     pub fn demote(&self, state: &mut State, node: Node, swaps: bool) -> Option<()> {
         let Engine::Primary { mode, generation } = state.hosts[node].engine else {
             return None;

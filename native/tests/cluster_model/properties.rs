@@ -1,4 +1,4 @@
-//! What must always hold, and what must be possible so that this says something.
+//! Safety properties, and reachability properties that show that the model is not vacuous.
 
 use stateright::Property;
 
@@ -7,18 +7,18 @@ use super::state::{
     Engine, GENERATIONS_MAX, Host, Mode, NODES, Operation, Proof, State, Step, other,
 };
 
-pub const OUTPUT_COMMIT: &str = "I1: what was seen outside is in every replica that could be promoted and in the guest that runs";
+pub const OUTPUT_COMMIT: &str = "I1: the running guest and every promotable replica cover all released output";
 pub const SOLO_NEEDS_PROOF: &str =
     "I2: while a guest runs solo no replica of an older generation could be promoted";
 pub const PROMOTE_NEEDS_PROOF: &str = "I3: no guest is promoted while the other one runs";
 pub const ONE_LIFE: &str = "I7: no two guests run with their outputs released";
-pub const PROTECTED: &str = "the replica of a guest that is protected could be promoted";
+pub const PROTECTED: &str = "a protected guest has a promotable replica";
 
-pub const LAST_COPY: &str = "no supervisor ends the last copy of the guest";
+pub const LAST_COPY: &str = "no supervisor discards the last copy of the guest";
 
-pub const NOT_BARRED: &str = "no claim keeps the Promoted role from a guest that runs";
+pub const NOT_BARRED: &str = "no constraint bans the Promoted role on a node that runs the guest";
 
-pub const BOUNDED: &str = "failures that end do not make generations without end";
+pub const BOUNDED: &str = "a finite number of failures starts a finite number of generations";
 
 pub const SAFETY: [&str; 8] = [
     OUTPUT_COMMIT,
@@ -108,11 +108,11 @@ pub fn properties() -> Vec<Property<Cluster>> {
         Property::sometimes("a replica is promoted", |_: &Cluster, state: &State| {
             is_promoting(state, |engine| matches!(engine, Engine::InSync { .. }))
         }),
-        Property::sometimes("a guest is handed over", |_: &Cluster, state: &State| {
+        Property::sometimes("a switchover target is promoted", |_: &Cluster, state: &State| {
             is_promoting(state, |engine| matches!(engine, Engine::HandedOver { .. }))
         }),
         Property::sometimes(
-            "a guest goes on before its node is promoted",
+            "a guest resumes before its node is promoted",
             |_: &Cluster, state: &State| {
                 let is_ahead = |host: &Host| {
                     host.engine.is_primary() && host.operation == Operation::Unpromoted
@@ -121,22 +121,22 @@ pub fn properties() -> Vec<Property<Cluster>> {
             },
         ),
         Property::sometimes(
-            "a guest starts from cold again",
+            "a guest is cold-started again",
             |_: &Cluster, state: &State| is_promoting(state, |engine| engine == Engine::Empty),
         ),
-        Property::sometimes("solo by the other's word", |_: &Cluster, state: &State| {
+        Property::sometimes("solo because the peer is outdated", |_: &Cluster, state: &State| {
             Cluster::is_entering_by(state, Proof::Said)
         }),
         Property::sometimes(
-            "solo because the other is fenced",
+            "solo because the peer is fenced",
             |_: &Cluster, state: &State| Cluster::is_entering_by(state, Proof::Fenced),
         ),
         Property::sometimes(
-            "solo because the other is stopped",
+            "solo because the peer is stopped",
             |_: &Cluster, state: &State| Cluster::is_entering_by(state, Proof::Stopped),
         ),
         Property::sometimes(
-            "a claim is taken over",
+            "a constraint is taken over",
             |cluster: &Cluster, state: &State| {
                 NODES
                     .into_iter()

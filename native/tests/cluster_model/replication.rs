@@ -1,4 +1,4 @@
-//! The two engines: what `protocol_model` has in full is three steps here.
+//! Replication, reduced to three steps. `protocol_model.rs` models it in full.
 
 use super::Cluster;
 use super::guard::Guard;
@@ -32,7 +32,7 @@ impl State {
         }
     }
 
-    /// A guest that has no replica releases what it sends: nobody else has it.
+    /// An unprotected guest releases output immediately, which makes the peer's copy stale.
     pub fn release_alone(&mut self, node: Node, generation: u8) {
         self.hosts[node].engine = Engine::Primary {
             mode: Mode::Solo,
@@ -41,7 +41,7 @@ impl State {
         self.hosts[other(node)].current = false;
     }
 
-    /// Whatever bears the nonce of this engine is of an earlier life from now on.
+    /// Stops the engine. Every attribute or constraint with its nonce becomes stale.
     pub fn end_engine(&mut self, node: Node) {
         self.lose_connection();
         self.farewell &= !self.hosts[node].engine.is_primary();
@@ -56,7 +56,7 @@ impl State {
     }
 }
 
-/// What comes of a connection.
+/// How replication proceeds on an accepted connection.
 enum Admission {
     Resume,
     Baseline,

@@ -1,4 +1,4 @@
-//! Pacemaker, as far as it matters: it starts what is stopped, stops what is dead, fences what is lost, records what was done.
+//! A minimal Pacemaker: it starts and recovers resources, fences lost nodes and records operations.
 
 use super::Cluster;
 use super::action::Action;
@@ -17,7 +17,7 @@ impl Cluster {
                 actions.push(Action::Start { node });
             }
             Operation::Stopped => {}
-            // What was pending failed with it.
+            // Any pending operation has failed with the engine.
             _ if host.engine == Engine::None => actions.push(Action::Stop { node }),
             _ => {}
         }
@@ -37,7 +37,7 @@ impl Cluster {
         }
     }
 
-    /// The DC hears of it before it is begun.
+    /// The DC records an operation as pending before it starts.
     pub fn begin_operation(&self, state: &mut State, node: Node) {
         state.hosts[node].operation = Operation::Pending;
         if state.is_in_cluster(node) && self.keeps(Guard::PendingIsRecorded) {
@@ -54,7 +54,7 @@ impl Cluster {
         host.operation = Operation::Unpromoted;
     }
 
-    /// `durableAtStop`, then the end; an engine that is alive says farewell over the link.
+    /// Persists the final state and stops the engine. A connected secondary sends an outdate notice.
     pub fn stop(state: &mut State, node: Node) {
         let host = &mut state.hosts[node];
         let is_replica = match host.engine {
@@ -100,7 +100,7 @@ impl Cluster {
         state.cib = [state.cib[state.dc]; 2];
     }
 
-    /// Both are in one partition again: the newer configuration wins, and what each node runs is asked anew.
+    /// Merges two partitions. The newer configuration wins, and both nodes are probed again.
     pub fn merge(state: &mut State, winner: Node) {
         state.dc = winner;
         let cib = &mut state.cib[winner];
@@ -124,7 +124,7 @@ impl Cluster {
         state.hosts[node].ask = seen;
     }
 
-    /// What a node that leaves the cluster loses: its attributes, and what it knew of the others.
+    /// A node that leaves the cluster loses its attributes and its status section.
     pub fn leave(state: &mut State, node: Node) {
         let host = &mut state.hosts[node];
         (host.joined, host.ask, host.word) = (false, None, None);

@@ -1,4 +1,4 @@
-//! The supervisor of a secondary: how it says that it is outdated, and what it does about claims under which nothing was released.
+//! The secondary's supervisor: answering outdate requests, and handling constraints under which no output was released.
 
 use super::Cluster;
 use super::action::Action;
@@ -66,7 +66,7 @@ impl Cluster {
         }
     }
 
-    /// What the other node asks, if its attributes are to be seen: those of one that has died are until it is missed.
+    /// The peer's outdate request, if visible. A dead node's attributes stay visible until the cluster detects the loss.
     fn asked(state: &State, node: Node) -> Option<Word> {
         let asker = &state.hosts[other(node)];
         let is_seen = state.are_members() || (!asker.powered && state.is_in_cluster(node));
@@ -83,7 +83,7 @@ impl Cluster {
         Some(())
     }
 
-    /// The engine drops what it has of this generation or an older one.
+    /// The engine drops any replica of the requested generation or an older one.
     pub fn outdate(state: &mut State, node: Node) -> Option<()> {
         let ask = Self::asked(state, node)?;
         let host = &mut state.hosts[node];
@@ -115,7 +115,7 @@ impl Cluster {
             && (cib.fenced[other(node)] || !self.keeps(Guard::TakeOverOfFencedOnly))
     }
 
-    /// A claim that is in everybody's way: its owner is here, and its guest ended before it could begin that generation.
+    /// Whether the constraint's owner is online but lost its guest before it started that generation.
     fn is_unbegun(&self, state: &State, node: Node) -> bool {
         let Some((cib, claim)) = self
             .read(state, node)
@@ -124,7 +124,7 @@ impl Cluster {
             return false;
         };
         let owner = &state.hosts[claim.owner];
-        // Only a node itself knows whether it is about to boot what it has claimed. Beside a replica nobody does.
+        // Only the owner knows whether it is about to cold-start. No node cold-starts while a replica exists.
         let is_known = claim.owner == node || state.hosts[node].engine.complete().is_some();
         let is_down = match cib.operations[claim.owner] {
             Operation::Stopped => true,
@@ -137,7 +137,7 @@ impl Cluster {
             && (owner.disk.generation < claim.generation || !self.keeps(Guard::RemoveUnbegunOnly))
     }
 
-    /// A claim of a guest that was lost with its node, where any node may boot it anew.
+    /// Whether `boot_elsewhere` is blocked by the constraint of a fenced peer whose guest is lost.
     fn is_forsaken(&self, state: &State, node: Node) -> bool {
         let peer = other(node);
         let claim = self.read(state, node).filter(|cib| cib.fenced[peer]);

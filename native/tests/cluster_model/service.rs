@@ -1,8 +1,8 @@
-//! Whether the service always comes back.
+//! Liveness check: service must always recover.
 //!
-//! It is asked of every state that can be reached: does a way of protocol steps and of ends of failures alone lead to a guest
-//! whose outputs are released? If it does from all of them, every fair run gets there. A check of the states in which nothing is
-//! left to do would miss two nodes that go round in circles, and stateright's `eventually` may miss both where ways join.
+//! From every reachable state, protocol steps and repairs alone must lead to a guest that releases output. Every fair run
+//! then recovers. Checking only terminal states would miss livelocks. The `eventually` property of stateright can miss both
+//! deadlocks and livelocks where paths join.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -13,7 +13,7 @@ use super::action::Action;
 use super::properties::has_service;
 use super::state::State;
 
-/// Every state, how it was reached, and who leads to it without a further event.
+/// All reachable states, each with the action that first reached it and its failure-free predecessors.
 pub struct Graph {
     states: Vec<State>,
     reached: Vec<Option<(u32, Action)>>,
@@ -79,7 +79,7 @@ impl Graph {
         self.states.len()
     }
 
-    /// The shortest way to a state from which no service comes back.
+    /// The shortest path to a state from which service cannot recover.
     pub fn way_to_no_service(&self) -> Option<(Vec<Action>, State)> {
         let mut leads_to_service: Vec<bool> = self.states.iter().map(has_service).collect();
         let mut open: Vec<usize> = (0..self.states.len())

@@ -1,17 +1,18 @@
-//! Two hosts, what is between them, and what the cluster knows of them.
+//! The state of the two hosts, their links and the CIB.
 //!
-//! What was seen outside is not counted: of each host it is known whether its copy of the guest, in memory or on its disks, has
-//! all of it (`Host::current`). A guest without a replica is taken to send at once, which is the worst that it can do.
+//! The model does not count packets. `Host::current` records whether a host's copy, in memory or on disk, covers all
+//! released output. An unprotected guest is assumed to send immediately, which is the worst case.
 
 /// One of the two nodes.
 pub type Node = usize;
 
 pub const NODES: [Node; 2] = [0, 1];
 
-/// More changes of one copy of the CIB alone are not told apart.
+/// The CIB epoch saturates at this value.
 const EPOCHS_MAX: u8 = 4;
 
-/// A proof that came to nothing has used up a number. No search gets here, unless the missing guard lets two nodes go round in circles.
+/// An abandoned attempt to enter solo also consumes a generation. Only a livelock caused by a missing guard reaches this
+/// limit.
 pub const GENERATIONS_MAX: u8 = 13;
 
 pub fn other(node: Node) -> Node {
@@ -56,14 +57,14 @@ pub enum Engine {
     InSync {
         generation: u8,
     },
-    /// The same, and its primary was about to leave a replica behind for the generation `swap` when the link broke.
+    /// In sync, but the link failed while the primary prepared role reversal for generation `swap`.
     Offered {
         generation: u8,
         swap: u8,
     },
     HandedOver {
         generation: u8,
-        /// Begins with it here if its former host keeps a replica; else 0.
+        /// The generation agreed for role reversal, or 0 without it.
         swap: u8,
     },
     Parked {
@@ -78,25 +79,25 @@ pub enum Engine {
 /// Why a primary may go solo.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Proof {
-    /// The secondary has said over the link, as its last word, that it is outdated.
+    /// The secondary sent an outdate notice before it closed the sync link.
     Farewell,
     Said,
     Fenced,
     Stopped,
 }
 
-/// How far a supervisor is in what it does in several steps; it is forgotten when it dies.
+/// A supervisor's progress through a multi-step operation. A crash loses it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Step {
     Idle,
-    /// The disk has the new generation, the engine does not know it.
+    /// The new generation is persisted, but the engine has not started it.
     SoloWritten {
         generation: u8,
         proof: Proof,
-        /// No connection has been made since the proof was had.
+        /// No connection was made after the proof was obtained.
         is_proven: bool,
     },
-    /// Promote was called, and the evidence allowed it then, beside this claim: owner and generation.
+    /// The first promotion check passed. `claim` is the owner and generation of the constraint seen then.
     PromotionAllowed {
         claim: Option<(Node, u8)>,
     },
@@ -105,12 +106,12 @@ pub enum Step {
     },
     PromotionWritten {
         generation: u8,
-        /// The engine is told to boot the guest, and not to go on with what it has.
+        /// The promotion is a cold start.
         boots: bool,
     },
-    /// The secondary has the token, the disk here does not say so.
+    /// The target has received the guest, but the source has not persisted that yet.
     TokenGiven,
-    /// The disk has the generation in which the guest that was handed over goes on; Pacemaker has not promoted this node yet.
+    /// The switchover target has persisted the new generation. Pacemaker has not promoted it yet.
     TakeoverWritten {
         generation: u8,
     },
@@ -129,7 +130,7 @@ pub enum Operation {
     Stopped,
     Unpromoted,
     Promoted,
-    /// Start, promote or demote was begun and has not answered.
+    /// A start, promote or demote is in progress.
     Pending,
 }
 
@@ -140,14 +141,14 @@ pub struct Host {
     pub joined: bool,
     pub disk: Disk,
     pub engine: Engine,
-    /// What the engine knows of the disk's `outdated_through`.
+    /// The engine's copy of `outdated_through`.
     pub engine_outdated: u8,
     pub step: Step,
-    /// What this node's executor knows; the CIB follows.
+    /// The local executor's view. The CIB is updated later.
     pub operation: Operation,
     pub ask: Option<Word>,
     pub word: Option<Word>,
-    /// Its copy of the guest has all that was seen outside.
+    /// This host's copy of the guest covers all released output.
     pub current: bool,
 }
 
@@ -165,9 +166,9 @@ pub struct Cib {
     /// Changes of the configuration since both copies were the same.
     pub epoch: u8,
     pub claim: Option<Claim>,
-    /// Down as expected by its `node_state`, and the fencer remembers why.
+    /// `node_state` shows the node as expectedly down, and the fencing history confirms it.
     pub fenced: [bool; 2],
-    /// The same `node_state`, because what was known of it is lost.
+    /// `node_state` looks the same, but only because the status section was lost.
     pub forgotten: [bool; 2],
     pub operations: [Operation; 2],
 }
@@ -175,35 +176,35 @@ pub struct Cib {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[expect(
     clippy::struct_excessive_bools,
-    reason = "each fails and is mended on its own"
+    reason = "each component fails and recovers independently"
 )]
 pub struct State {
     pub hosts: [Host; 2],
     pub cib: [Cib; 2],
-    /// Of the partition that has both.
+    /// The DC while both nodes are in one partition.
     pub dc: Node,
     pub sync_link: bool,
     pub cluster_link: bool,
     /// The two engines are connected.
     pub connected: bool,
-    /// The guest that runs has heard the farewell of its replica.
+    /// The primary has received an outdate notice.
     pub farewell: bool,
     pub fencing_works: bool,
-    /// A supervisor has ended the last copy of the guest that was in memory.
+    /// A supervisor has discarded the last in-memory copy of the guest.
     pub wasted: bool,
-    /// Failures, and things that an administrator does.
+    /// Number of failures and administrator commands so far.
     pub events: u8,
 }
 
 impl Cib {
-    /// Of a copy that is far ahead it is enough to know that it is.
+    /// Increments the epoch. It can saturate because only the order of the two copies matters.
     pub fn change(&mut self) {
         self.epoch = (self.epoch + 1).min(EPOCHS_MAX);
     }
 }
 
 impl Engine {
-    /// The generation for which the former host of this copy keeps a replica, or may.
+    /// The generation for which the switchover source may keep a replica.
     pub fn kept_for(self) -> Option<u8> {
         match self {
             Self::Offered { swap, .. } | Self::HandedOver { swap, .. } => {
@@ -217,7 +218,7 @@ impl Engine {
         matches!(self, Self::Primary { .. })
     }
 
-    /// Outputs leave, or would leave with the next ack.
+    /// Whether the engine releases output, immediately or at the next ack.
     pub fn releases(self) -> bool {
         matches!(
             self,
@@ -228,7 +229,7 @@ impl Engine {
         )
     }
 
-    /// Generation of a copy that can be gone on from.
+    /// The generation of a resumable copy.
     pub fn complete(self) -> Option<u8> {
         match self {
             Self::InSync { generation }
@@ -252,7 +253,7 @@ impl Engine {
 }
 
 impl State {
-    /// Something in memory can be gone on from.
+    /// Whether any host has a running or resumable copy in memory.
     pub fn has_copy(&self) -> bool {
         self.hosts
             .iter()
@@ -262,7 +263,7 @@ impl State {
     /// Two nodes on which the resource was just started, and no guest has ever run.
     pub fn new(dc: Node) -> Self {
         let mut state = Self::first(dc);
-        // Nothing of it was seen outside.
+        // No output has been released yet.
         state.hosts[1].current = true;
         state.hosts[0] = state.hosts[1];
         for cib in &mut state.cib {

@@ -1,4 +1,4 @@
-//! A guest that was handed over goes on at once, and Pacemaker's promote finds it running.
+//! Early resume: a switchover target resumes the guest before Pacemaker promotes it.
 
 use super::Cluster;
 use super::action::Action;
@@ -64,12 +64,12 @@ impl Cluster {
         Some(())
     }
 
-    /// What begins with what is here: its former host has prepared for one if it keeps a replica.
+    /// The generation agreed for role reversal, or otherwise the one after `known`.
     pub fn next_generation(engine: Engine, known: u8) -> u8 {
         engine.kept_for().unwrap_or(known + 1)
     }
 
-    /// `beginGeneration`: durable before the engine is told.
+    /// Persists a new generation before the engine starts it.
     pub fn begin(host: &mut Host, generation: u8, node: Node) {
         if host.engine.kept_for().is_some() {
             host.disk.begin_swapped(generation, node);
@@ -78,7 +78,7 @@ impl Cluster {
         }
     }
 
-    /// The guest runs on from what is here; its outputs wait for the replica that it has left, if it has.
+    /// Runs the guest from the local copy. After role reversal, output waits for the source's acks.
     pub fn go_on(&self, state: &mut State, node: Node, generation: u8) {
         if state.hosts[node].engine.kept_for().is_some() {
             let mode = if state.connected {
@@ -89,14 +89,14 @@ impl Cluster {
             state.hosts[node].engine = Engine::Primary { mode, generation };
         } else {
             state.lose_connection();
-            // One that boots has what is on its disks.
+            // A cold start continues from the shared disks.
             state.hosts[node].current |=
                 self.boots_elsewhere && state.hosts[node].engine == Engine::Empty;
             state.release_alone(node, generation);
         }
     }
 
-    /// What the former host has claimed is over, and would be in the way of a boot from the disk here.
+    /// Completes the promotion and replaces the source's obsolete constraint, which would block a later cold start here.
     pub fn find_promoted(&self, state: &mut State, node: Node) -> Option<()> {
         let Engine::Primary { generation, .. } = state.hosts[node].engine else {
             return None;

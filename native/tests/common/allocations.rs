@@ -1,9 +1,9 @@
-//! An allocator that counts: of the whole program of a test that uses this file.
+//! Installs a counting global allocator in any test binary that includes this file.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-/// Counts what the calling thread asks for.
+/// Counts allocator calls per thread.
 struct Counting;
 
 thread_local! {
@@ -14,32 +14,32 @@ fn count() {
     ALLOCATIONS.set(ALLOCATIONS.get() + 1);
 }
 
-// SAFETY: everything is done by the system's allocator; the counter needs no memory and has no destructor.
+// SAFETY: all calls are forwarded to `System`. The counter does not allocate and has no destructor.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count();
-        // SAFETY: the caller's duties are passed on.
+        // SAFETY: the caller upholds the same contract that `System` requires.
         unsafe { System.alloc(layout) }
     }
-    // Without it a large one would be written all over, and not be had sparsely.
+    // The default implementation would touch every page of a large, otherwise sparse allocation.
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count();
-        // SAFETY: the caller's duties are passed on.
+        // SAFETY: the caller upholds the same contract that `System` requires.
         unsafe { System.alloc_zeroed(layout) }
     }
     unsafe fn dealloc(&self, place: *mut u8, layout: Layout) {
         count();
-        // SAFETY: the caller's duties are passed on.
+        // SAFETY: the caller upholds the same contract that `System` requires.
         unsafe { System.dealloc(place, layout) }
     }
     unsafe fn realloc(&self, place: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         count();
-        // SAFETY: the caller's duties are passed on.
+        // SAFETY: the caller upholds the same contract that `System` requires.
         unsafe { System.realloc(place, layout, size) }
     }
 }
 
-/// How often the calling thread has asked for memory, or given some back.
+/// Number of allocations and deallocations by the calling thread.
 pub fn asked_for() -> usize {
     ALLOCATIONS.get()
 }

@@ -22,7 +22,7 @@ pub fn measure() -> PathBuf {
 fn built(what: &[&str], file: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_BIN_EXE_kemari-engine"))
         .parent()
-        .expect("a folder");
+        .expect("the binary has a parent directory");
     let mut cargo = Command::new(env!("CARGO"));
     cargo
         .args(["build", "--locked", "--offline", "--quiet"])

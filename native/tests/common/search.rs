@@ -1,11 +1,11 @@
-//! Searches a model in every order of its events.
+//! Helpers for exhaustive model checking.
 
 use std::fmt::Debug;
 use std::hash::Hash;
 
 use stateright::{Checker, HasDiscoveries, Model};
 
-/// Searches until everything was seen, or the harm `until` was found.
+/// Explores all states, or stops at the first violation of the property `until`.
 pub fn search<M>(model: M, until: Option<&'static str>) -> impl Checker<M>
 where
     M: Model + Send + Sync + 'static,
@@ -22,7 +22,7 @@ where
     checker
 }
 
-/// A model without its `missing` guards must find a way into the harm: `property` does not hold in it.
+/// Asserts that `model`, which lacks the `missing` guards, violates `property`.
 pub fn assert_violated<M>(missing: impl Debug, model: M, property: &'static str)
 where
     M: Model + Send + Sync + 'static,

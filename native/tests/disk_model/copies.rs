@@ -1,10 +1,10 @@
-//! How the copy of the other host is brought up to date.
+//! Resync of the peer's disk replica.
 
 use super::state::{BLOCKS, Sending, State, Step, Write};
 use super::{Disks, Guard, other};
 
 impl Disks {
-    /// The other host has a part for good.
+    /// Handles the peer's confirmation that `block` is durable.
     pub(super) fn confirm(self, state: &mut State, block: usize) {
         let Some(guest) = &mut state.guest else {
             return;

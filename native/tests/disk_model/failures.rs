@@ -1,4 +1,4 @@
-//! Power that fails, and who goes on then.
+//! Power failures and failover.
 
 use super::state::{Action, BLOCKS, Guest, HOSTS, State, Write};
 use super::{DiskMode, Disks, Guard, other};
@@ -29,7 +29,7 @@ impl Disks {
         state.replica.take_if(|replica| hosts[replica.host]);
     }
 
-    /// Those that lose what they have not flushed. One that both hosts reach goes with the last of them.
+    /// The backends that lose unflushed writes. Shared storage loses power only if both hosts do.
     pub(super) fn stores_without_power(self, hosts: [bool; HOSTS]) -> Vec<usize> {
         match self.mode {
             DiskMode::Shared if hosts == [true; HOSTS] => vec![0],
@@ -38,7 +38,7 @@ impl Disks {
         }
     }
 
-    /// What may fail, each with everything that the stores may keep.
+    /// Adds every power failure, with every subset of unflushed writes that could survive.
     pub(super) fn power_failures(self, state: &State, actions: &mut Vec<Action>) {
         for hosts in [[true, false], [false, true], [true, true]] {
             let stores = self.stores_without_power(hosts);

@@ -1,4 +1,4 @@
-//! The transitions, by the names that they have in the code.
+//! The transition function of the disk model.
 
 mod copies;
 mod failures;
@@ -14,54 +14,54 @@ use self::state::{
     Action, BLOCKS, Contents, Guest, HOSTS, InFlight, Mode, Parts, Replica, State, Step, Write,
 };
 
-/// What keeps what was written from harm.
+/// The safeguards against data loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guard {
-    /// `Backlog::settle`: the stores get what the secondary has.
+    /// The primary writes back only acknowledged epochs.
     SettleOnAck,
-    /// `is_ready_for_checkpoint` waits for `storing`: the replica has the writes of one epoch only.
+    /// The next checkpoint waits for write-back, because the replica keeps the writes of only one epoch.
     StoredBeforeNextEpoch,
-    /// `Storage::take_over` brings the stores what the replica has.
+    /// `Storage::take_over` replays the replica's writes.
     TakeOverCarriesOut,
-    /// `release_stored`, with `flush` = `strict`: packets wait for the primary's stores …
+    /// With `flush=strict`, packets wait for write-back on the primary.
     PacketsWaitForStores,
-    /// … and for the copies of the secondary.
+    /// With `flush=strict`, packets also wait for the secondary's disk replicas.
     PacketsWaitForCopies,
-    /// `Backlog::unseal`: what an epoch had that failed is owed still.
+    /// The writes of a failed checkpoint join the next epoch.
     UnsealKeepsWrites,
-    /// `State::holds_up`: a guest without a replica writes when nothing older waits.
+    /// An unprotected guest's writes wait for older buffered writes.
     WritesWaitForOlder,
-    /// `carry_out` marks before it writes.
+    /// A host sets the dirty bit before it writes a block.
     MarkBeforeWrite,
-    /// `Sending`: the primary has all marks before the other host forgets its own.
+    /// The primary merges both dirty bitmaps before the peer clears its own.
     UniteBeforeBecome,
-    /// `read_batch`: what the other host is sent is on the disk here for good.
+    /// The primary flushes a block before it sends the block in a resync.
     FlushWhatIsRead,
-    /// `Marks::confirm`: what was written since it was read differs still.
+    /// A block that was rewritten after the resync read it stays dirty.
     ConfirmSparesNewer,
-    /// `release_stored`: the copies agree when both have an epoch.
+    /// The disk replicas count as equal only after both have stored an epoch.
     AgreeWhenBothHaveIt,
-    /// `progress::carried_out`: nothing older takes the place of what is on the disk already.
+    /// Replay never overwrites a block with older data.
     TakeOverGoesOn,
 }
 
 /// Where the guest's disk is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskMode {
-    /// On a store that both hosts reach.
+    /// On shared storage.
     Shared,
     /// On each host.
     Replicated,
 }
 
-/// The model; `missing` is the guard that it does without.
+/// Model parameters. `missing` is the disabled guard.
 #[derive(Debug, Clone, Copy)]
 pub struct Disks {
     pub mode: DiskMode,
     pub missing: Option<Guard>,
-    /// Blocks that the guest writes.
+    /// Maximum number of guest writes.
     pub writes_max: u8,
-    /// Power failures and lost connections.
+    /// Maximum number of power and link failures.
     pub failures_max: u8,
 }
 
@@ -89,7 +89,7 @@ impl Disks {
         self.mode == DiskMode::Replicated
     }
 
-    /// The store that a host writes to.
+    /// The backend that `host` writes to.
     fn store_of(self, host: usize) -> usize {
         if self.has_copies() { host } else { 0 }
     }
@@ -142,7 +142,7 @@ impl Disks {
         Some(())
     }
 
-    /// What the other host lacks still goes before it.
+    /// Sends the remaining dirty blocks, then the first checkpoint.
     fn first_checkpoint(self, state: &mut State) -> Option<()> {
         let sending = state.guest.as_ref()?.sending.clone();
         let lacking = sending.map_or([false; BLOCKS], |sending| sending.lacking);
@@ -152,7 +152,7 @@ impl Disks {
         Self::seal(state, true)
     }
 
-    /// The secondary has the whole of it, and says so.
+    /// The secondary receives the complete transaction and acknowledges it.
     fn take_transaction(self, state: &mut State) -> Option<()> {
         let guest = state.guest.as_mut()?;
         let host = other(guest.host);
@@ -184,7 +184,7 @@ impl Disks {
         Some(())
     }
 
-    /// The transaction on its way has failed: what it had belongs to the running epoch again.
+    /// Merges a failed transaction back into the current epoch.
     fn unseal(self, guest: &mut Guest) {
         let Some(in_flight) = guest.in_flight.take() else {
             return;
@@ -199,7 +199,7 @@ impl Disks {
         let guest = state.guest.as_mut()?;
         guest.sending = None;
         match &guest.in_flight {
-            // Over the next connection the secondary says that it has it.
+            // The secondary reports this epoch when it reconnects.
             Some(in_flight) if in_flight.has_arrived => {}
             Some(in_flight) if in_flight.is_first => self.go_solo(state)?,
             _ => self.unseal(guest),
@@ -207,12 +207,12 @@ impl Disks {
         Some(())
     }
 
-    /// Nobody else has the guest: the store gets all that waits.
+    /// Gives up the replica and writes back all buffered writes.
     fn go_solo(self, state: &mut State) -> Option<()> {
         state.replica = None;
         let guest = state.guest.as_mut()?;
         guest.sending = None;
-        // `await_no_copies`
+        // Stop waiting for the peer's disk replica.
         guest.copies_have_it = false;
         self.unseal(guest);
         guest.mode = Mode::Through;
@@ -221,7 +221,7 @@ impl Disks {
         Some(())
     }
 
-    /// Lets go what waits for nothing but the stores.
+    /// Releases packets whose write-back has completed.
     fn release_stored(self, state: &mut State) {
         let Some(guest) = &mut state.guest else {
             return;
@@ -265,7 +265,7 @@ impl Model for Disks {
         match &state.guest {
             Some(guest) => self.actions_of(guest, state, may_fail, actions),
             None if state.replica.is_some() => {
-                // It waits for what is on its way to the copy.
+                // Promotion waits for queued writes to the disk replica.
                 if state.receiving.is_empty() {
                     actions.push(Action::PromoteHot);
                 }
@@ -365,7 +365,7 @@ impl Disks {
         if may_fail && (guest.sending.is_some() || guest.in_flight.is_some()) {
             actions.push(Action::LoseLink);
         }
-        // A replica that is there is dropped for a lost link.
+        // Dropping an existing replica counts as a link failure.
         if !is_solo && (state.replica.is_none() || may_fail) {
             actions.push(Action::GoSolo);
         }

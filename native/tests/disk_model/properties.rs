@@ -1,4 +1,4 @@
-//! What must always hold, and what must be possible so that this says something.
+//! Safety properties, and a reachability property that shows that the model is not vacuous.
 
 use stateright::Property;
 
@@ -6,11 +6,11 @@ use super::state::{BLOCKS, Contents, Guest, State, Step, Store, Write};
 use super::{DiskMode, Disks};
 
 pub const NOTHING_LOST: &str =
-    "I6: the guest's disk has what the guest has written, and nothing else";
-pub const DURABLE: &str = "what was said to be on the disk is there after a power failure";
-pub const MARKED: &str = "where two copies differ one of them is marked";
+    "I6: the disk contains exactly the guest's writes";
+pub const DURABLE: &str = "an externally visible flush survives a power failure";
+pub const MARKED: &str = "a block that differs between replicas is dirty in at least one bitmap";
 
-/// What the guest would read: the store, and over it what waits.
+/// The backend contents overlaid with the buffered writes.
 fn read(guest: &Guest, store: Store) -> Contents {
     let mut contents = store.cached;
     let due = guest.due.iter().filter_map(|step| match step {
@@ -38,7 +38,7 @@ pub fn properties() -> Vec<Property<Disks>> {
         }),
         Property::always(MARKED, |disks: &Disks, state: &State| {
             let [one, other] = state.stores;
-            // A power failure may leave either.
+            // Either the cached or the durable value can survive a power failure.
             let differs = |at: usize| {
                 let ones = [one.cached[at], one.durable[at]];
                 let others = [other.cached[at], other.durable[at]];
@@ -49,7 +49,7 @@ pub fn properties() -> Vec<Property<Disks>> {
             disks.mode == DiskMode::Shared || (0..BLOCKS).all(|at| !differs(at) || is_marked(at))
         }),
         Property::sometimes(
-            "a replica goes on with a disk of which something was said",
+            "a replica is promoted after an externally visible flush",
             |_: &Disks, state: &State| {
                 state.was_promoted && state.guest.is_some() && state.seen != [0; BLOCKS]
             },

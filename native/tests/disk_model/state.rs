@@ -1,4 +1,4 @@
-//! Two hosts, what is below the guest's disk, and what the world was told.
+//! The state of the two hosts, their backends and the externally visible flushes.
 
 use std::collections::VecDeque;
 
@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 pub const BLOCKS: usize = 2;
 pub const HOSTS: usize = 2;
 
-/// What is in each block: the number of the write that put it there. Later ones have larger numbers.
+/// The sequence number of the last write to each block.
 pub type Contents = [u8; BLOCKS];
 pub type Parts = [bool; BLOCKS];
 
@@ -16,30 +16,30 @@ pub enum Write {
     Flush,
 }
 
-/// What a host does with its store, one thing after the other; its power may fail between any two.
+/// One backend operation. Power can fail between any two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Step {
     /// `Bitmap::mark`
     Mark(Parts),
     Write(Write),
-    /// `Item::Become`: the copy is a mixture until an epoch comes.
+    /// A resync starts. The disk replica is inconsistent until the first epoch.
     Become,
-    /// `Item::Epoch` begins: the copy is whole, and whatever was before it is on both hosts.
+    /// An epoch starts. The disk replica is consistent, and both hosts have all earlier writes.
     BeginEpoch,
-    /// A batch of parts is there for good.
+    /// A resync batch is durable.
     Copied(usize),
-    /// An epoch is there for good.
+    /// An epoch is durable.
     Stored,
 }
 
-/// A store with a cache that a power failure empties.
+/// A backend with a volatile write cache.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Store {
     pub cached: Contents,
     pub durable: Contents,
 }
 
-/// The `Bitmap` of a copy. What its file may forget late it forgets at once here: that is the worst case.
+/// A dirty bitmap. The real file clears bits lazily. The model clears them immediately, which is the worst case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Marks {
     pub differ: Parts,
@@ -48,24 +48,24 @@ pub struct Marks {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Mode {
-    /// Without a replica: writes go straight to the store.
+    /// Unprotected: writes go directly to the backend.
     Through,
     Held,
 }
 
-/// A transaction on its way.
+/// An unacknowledged transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct InFlight {
-    /// What the guest has written in its epoch.
+    /// The epoch's writes.
     pub writes: Vec<Write>,
-    /// What it would have read then.
+    /// The disk contents that the guest expects at this checkpoint.
     pub believes: Contents,
-    /// The guest had no replica before: without this one it has none still.
+    /// This is the first checkpoint, so no replica exists unless it arrives.
     pub is_first: bool,
     pub has_arrived: bool,
 }
 
-/// The copy of the other host is brought up to date.
+/// A resync in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Sending {
     pub lacking: Parts,
@@ -73,25 +73,25 @@ pub struct Sending {
     pub sent: Vec<usize>,
 }
 
-/// The guest, and what its engine holds for it.
+/// The guest and its engine's buffers.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Guest {
     pub host: usize,
-    /// What it would read.
+    /// The disk contents that the guest expects.
     pub believes: Contents,
     pub mode: Mode,
     pub open: Vec<Write>,
-    /// What it has said that it flushed, in packets of the running epoch and of the sealed one.
+    /// The contents reported as flushed in packets of the current epoch. `told_sealed` covers the sealed epoch.
     pub told_open: Contents,
     pub told_sealed: Contents,
     pub in_flight: Option<InFlight>,
-    /// The store is owed these.
+    /// Pending backend operations.
     pub due: VecDeque<Step>,
-    /// An acknowledged epoch whose packets wait for the stores.
+    /// The packets of an acknowledged epoch wait for write-back.
     pub is_storing: bool,
-    /// It is a replica that brings the stores what it had: until they have it, nobody knows of the promotion.
+    /// A promoted replica is replaying its writes. The promotion is not visible until the replay completes.
     pub takes_over: bool,
-    /// The copy of the other host has the last epoch.
+    /// The peer's disk replica has stored the last epoch.
     pub copies_have_it: bool,
     pub sending: Option<Sending>,
 }
@@ -101,7 +101,7 @@ pub struct Guest {
 pub struct Replica {
     pub host: usize,
     pub believes: Contents,
-    /// Of its epoch, and no more.
+    /// The writes of the last epoch only.
     pub writes: Vec<Write>,
 }
 
@@ -109,20 +109,20 @@ pub struct Replica {
 pub struct State {
     pub stores: [Store; HOSTS],
     pub marks: [Marks; HOSTS],
-    /// `None`: nobody runs it.
+    /// `None` if no host runs the guest.
     pub guest: Option<Guest>,
     pub replica: Option<Replica>,
-    /// What the other host still does to its copy.
+    /// Pending operations on the peer's disk replica.
     pub receiving: VecDeque<Step>,
-    /// The copy of the other host has had an epoch since it was brought up to date.
+    /// The peer's disk replica has stored an epoch since its resync.
     pub has_good_copy: bool,
-    /// Which hosts may boot the guest, if nobody runs it.
+    /// The hosts that may cold-start the guest.
     pub may_boot: [bool; HOSTS],
-    /// What was said outside to be on the disk for good.
+    /// The contents that released packets have reported as durable.
     pub seen: Contents,
     pub writes: u8,
     pub failures: u8,
-    /// A replica has gone on with the guest.
+    /// A failover has occurred.
     pub was_promoted: bool,
 }
 
@@ -131,9 +131,9 @@ pub enum Action {
     GuestWrites {
         block: usize,
     },
-    /// It flushes and says outside what is on its disk.
+    /// The guest flushes its disk and reports that in a packet.
     GuestTells,
-    /// `Copies::send`, with the marks of the other host
+    /// Starts a resync with the peer's dirty bitmap.
     BeginBaseline,
     SendPart {
         block: usize,
@@ -142,14 +142,14 @@ pub enum Action {
     Checkpoint,
     TakeTransaction,
     TakeAck,
-    /// The next thing that the guest's store is owed.
+    /// Performs the primary's next backend operation.
     CarryOut,
-    /// The next thing for the copy of the other host.
+    /// Performs the secondary's next backend operation.
     StoreCopy,
     LoseLink,
     /// The other host has dropped its replica, or is proven to be gone.
     GoSolo,
-    /// Of these hosts, and what their stores keep of what was not flushed: a bit for each block.
+    /// `hosts` lose power. `kept` has one bit for each unflushed block that survives.
     PowerFails {
         hosts: [bool; HOSTS],
         kept: u8,
@@ -183,7 +183,7 @@ impl State {
         guest.or_else(|| self.replica.as_ref().map(|replica| replica.host))
     }
 
-    /// A guest that was just booted; the other host has nothing, or a copy of something else.
+    /// A newly booted guest. The peer's disk has unrelated contents.
     pub fn solo() -> Self {
         Self {
             stores: [Store::of([0; BLOCKS]), Store::of([u8::MAX; BLOCKS])],

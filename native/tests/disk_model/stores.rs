@@ -1,10 +1,10 @@
-//! What a host does to its store, and what it does again when it takes over.
+//! Write-back, and its replay at failover.
 
 use super::state::{BLOCKS, Contents, State, Step, Write};
 use super::{Disks, Guard, written};
 
 impl Disks {
-    /// `carry_out`: the writes of an epoch, and a flush behind them.
+    /// The steps that write back and flush one epoch.
     pub(super) fn carry_out(self, writes: &[Write]) -> Vec<Step> {
         let mark = Step::Mark(written(writes));
         let mut steps: Vec<_> = writes.iter().copied().map(Step::Write).collect();
@@ -17,7 +17,7 @@ impl Disks {
         steps
     }
 
-    /// `carry_on`: the same of writes of which some may be there.
+    /// The steps that complete a partially written epoch.
     pub(super) fn carry_on(self, writes: &[Write], there: Contents) -> Vec<Step> {
         let segments: Vec<&[Write]> = writes
             .split_inclusive(|write| *write == Write::Flush)
@@ -42,13 +42,13 @@ impl Disks {
         first.into_iter().chain(rest).collect()
     }
 
-    /// One thing that is done to a host's store.
+    /// Performs one backend operation on `host`.
     pub(super) fn step(self, state: &mut State, host: usize, step: Step) {
         let marks = &mut state.marks[host];
         match step {
             Step::Mark(parts) => {
                 for (mark, part) in marks.differ.iter_mut().zip(parts) {
-                    // The other host has the marks of a mixture.
+                    // The resync source tracks the dirty blocks of an inconsistent replica.
                     *mark |= part && marks.is_whole;
                 }
             }

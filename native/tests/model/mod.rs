@@ -1,4 +1,4 @@
-//! The transitions, by the names that they have in the code.
+//! The transition function of the replication model.
 
 mod properties;
 mod state;
@@ -14,39 +14,39 @@ use self::state::{
     State,
 };
 
-/// Things that the guest does.
+/// Maximum number of guest actions.
 const MOMENTS_MAX: u8 = 3;
-/// Checkpoints that are tried.
+/// Maximum number of checkpoint attempts.
 const CHECKPOINTS_MAX: u8 = 2;
-/// Connections that are made.
+/// Maximum number of connections.
 const CONNECTIONS_MAX: u8 = 2;
 
-/// What keeps the protocol from harm.
+/// The protocol's safeguards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guard {
-    /// `take_ack` releases, and nothing else.
+    /// Only an ack releases buffered output.
     ReleaseOnAck,
-    /// `fail_in_flight` asks whether the commit has left.
+    /// After a failed first checkpoint, the primary returns to solo only if the commit frame was not sent.
     CommitMayBeThere,
     /// `Replica::apply` is called for a complete transaction only.
     ApplyOnCommit,
-    /// `FrameReader::next` takes the frame with the next number only.
+    /// `FrameReader::next` accepts only the next sequence number.
     NextFrame,
-    /// `Assembly::feed` takes the epoch that comes next only.
+    /// `Assembly::feed` accepts only the next epoch.
     NextEpoch,
-    /// `Assembly::feed` takes the generation of the baseline only.
+    /// `Assembly::feed` accepts only the generation of the initial sync.
     OwnGeneration,
-    /// `fail_in_flight` owes what was captured.
+    /// The pages of a failed checkpoint become pending again.
     OweAgain,
-    /// `begin_baseline` owes every page.
+    /// An initial sync starts with every page pending.
     OweAllAtBaseline,
 }
 
-/// The model; `missing` is the guard that it does without.
+/// Model parameters. `missing` is the disabled guard.
 pub struct Protocol {
     pub missing: Option<Guard>,
-    /// Once in its life somebody swaps two frames, or sends a transaction that was sent before, or one of another
-    /// generation. There is one connection then, so that all of it can be searched.
+    /// Once per run, swap two frames, repeat a transaction or inject one from another generation. This mode allows only one
+    /// connection, to keep the state space searchable.
     pub tampers: bool,
 }
 
@@ -117,7 +117,7 @@ impl Protocol {
         let (Some(primary), secondary) = (&mut state.primary, &mut state.secondary) else {
             return;
         };
-        // A new connection takes the place of one that the secondary believes in still.
+        // A new connection replaces one that the secondary still considers open.
         Self::lose_link_at_secondary(secondary);
         secondary.link = Some(number);
         primary.link = Some(number);
@@ -197,7 +197,7 @@ impl Protocol {
         }
     }
 
-    /// One frame at the secondary; false if it is refused, which ends the connection.
+    /// Processes one frame on the secondary. Returns false if the frame is rejected, which closes the connection.
     fn take_frame(
         &self,
         secondary: &mut Secondary,
@@ -207,7 +207,7 @@ impl Protocol {
         if number != secondary.next_sequence && self.keeps(Guard::NextFrame) {
             return false;
         }
-        // Where nobody tampers the numbers say nothing.
+        // Sequence numbers matter only with tampering.
         secondary.next_sequence += u8::from(self.tampers);
         match frame {
             Frame::SyncBegin { epoch } => {
@@ -370,7 +370,7 @@ impl Model for Protocol {
                 Self::lose_link_at_secondary(&mut state.secondary);
                 state.to_secondary.clear();
             }
-            // What it has written still arrives.
+            // Frames that were already sent still arrive.
             Action::PrimaryDies => state.primary = None,
             Action::SwapFrames | Action::RepeatTransaction | Action::SendForeignTransaction => {
                 Self::tamper(&mut state, action)?;

@@ -1,4 +1,4 @@
-//! What must always hold, and what must be possible so that this says something.
+//! Safety properties, and reachability properties that show that the model is not vacuous.
 
 use stateright::Property;
 
@@ -35,18 +35,18 @@ pub fn properties() -> Vec<Property<Protocol>> {
                 || (0..PAGES).all(|page| primary.ram[page] == secondary.ram[page] || knows(page))
         }),
         Property::sometimes(
-            "a guest is promoted of which something was seen",
+            "a replica is promoted after output was released",
             |_: &Protocol, state: &State| state.promoted.is_some() && state.seen > 0,
         ),
         Property::sometimes(
             super::super::AFTER_TAMPERING,
             |protocol: &Protocol, state: &State| {
-                // Where nobody tampers there is nothing to ask for.
+                // Without tampering, any promotion satisfies the property.
                 state.promoted.is_some() && (state.tampered || !protocol.tampers)
             },
         ),
         Property::sometimes(
-            "the same replica is gone on from",
+            "replication resumes with the same replica",
             |_: &Protocol, state: &State| {
                 state.connections == 2
                     && state

@@ -1,4 +1,4 @@
-//! Both engines, what is between them, and what the world has seen.
+//! The state of the replication model.
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,7 @@ pub const PAGES: usize = 2;
 pub type Ram = [u8; PAGES];
 pub type Pages = [bool; PAGES];
 
-/// A guest as it was captured: what a replica must be.
+/// The guest's state at a checkpoint, which the replica must equal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Snapshot {
     pub ram: Ram,
@@ -48,19 +48,19 @@ pub struct Primary {
     pub dirty: Pages,
     pub owed: Pages,
     pub captured: Pages,
-    /// Moments at which held outputs were sent.
+    /// Logical times of the buffered packets.
     pub open: Vec<u8>,
     pub sealed: Vec<u8>,
     pub baseline: bool,
     pub in_flight: Option<InFlight>,
-    /// The connection that it holds.
+    /// The current connection.
     pub link: Option<u8>,
-    /// A secondary of this life has begun a baseline of ours.
+    /// The secondary has started an initial sync from this engine instance.
     pub replica_holder: bool,
     pub outgoing: VecDeque<Frame>,
     /// Number of the next frame of this connection.
     pub sequence: u8,
-    /// Transactions that were sent, for somebody to repeat.
+    /// Earlier transactions, kept for `RepeatTransaction`.
     pub sent: Vec<Vec<Frame>>,
 }
 
@@ -77,28 +77,28 @@ pub struct Secondary {
     pub ram: Ram,
     pub epoch: u8,
     pub snapshot: Snapshot,
-    /// What `Assembly` has of the transaction that is open.
+    /// The staged pages of the open transaction.
     pub staged: Option<Vec<(usize, u8)>>,
     pub next_epoch: Option<u8>,
     pub next_sequence: u8,
     pub link: Option<u8>,
 }
 
-/// Both engines, what is between them, and what the world has seen.
+/// Both engines, the sync link and the released output.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct State {
-    /// `None`: it is dead.
+    /// `None` after the primary has failed.
     pub primary: Option<Primary>,
     pub secondary: Secondary,
-    /// Frames by their numbers.
+    /// Frames in flight, with their sequence numbers.
     pub to_secondary: VecDeque<(u8, Frame)>,
-    /// Acks on their way.
+    /// Acks in flight.
     pub to_primary: VecDeque<u8>,
     pub connections: u8,
     pub checkpoints: u8,
     pub seen: u8,
     pub promoted: Option<u8>,
-    /// Something was done to the frames.
+    /// Tampering has occurred in this run.
     pub tampered: bool,
 }
 
@@ -145,7 +145,7 @@ impl State {
             }),
             secondary: Secondary {
                 state: ReplicaState::Empty,
-                // What an earlier guest has left there.
+                // Stale contents from an earlier guest.
                 ram: [u8::MAX; PAGES],
                 epoch: 0,
                 snapshot: Snapshot::default(),

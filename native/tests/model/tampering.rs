@@ -1,9 +1,9 @@
-//! What somebody does to the frames, once in a run: the secondary must refuse it.
+//! Tampers with the frames once per run. The secondary must reject the result.
 
 use super::Protocol;
 use super::state::{Action, Frame, GENERATION, PAGES, Snapshot, State};
 
-/// A transaction of this epoch of another life of the guest.
+/// A transaction for `epoch` from another generation.
 fn foreign(epoch: u8) -> [Frame; 3] {
     let ram = [100; PAGES];
     [

@@ -1,6 +1,6 @@
-//! The library inside QEMU, in a program that does what QEMU does: this one, started again with it.
+//! Tests the preload library. This binary re-executes itself with the library and imitates QEMU.
 //!
-//! Without the usual harness, which would not run a test in the main thread.
+//! It does not use the standard harness, which cannot run a test in the main thread.
 
 #[path = "../common/built.rs"]
 mod built;
@@ -20,11 +20,11 @@ use kemari_engine::sys::clock_page::ClockPage;
 use kemari_engine::sys::process::spawn_bound;
 use rustix::time::{ClockId, clock_gettime};
 
-/// How old the state is that the child has "loaded".
+/// Age of the checkpoint that the child pretends to load.
 const LOADED_AGO_NS: u64 = 3_000_000_000;
 const STOOD: Duration = Duration::from_millis(300);
 const STOOD_NS: u64 = 300_000_000;
-/// More than anything here takes.
+/// An upper bound on any duration in these tests.
 const LONG_NS: u64 = 80_000_000_000;
 
 fn main() {
@@ -37,24 +37,24 @@ fn main() {
     }
     let tests = [
         (
-            "a guest that stood still goes on as if it had not",
+            "guest clocks catch up after a pause",
             stopped_and_started as fn(),
         ),
         (
-            "a bound of nothing gives nothing back",
+            "a zero limit disables clock catch-up",
             nothing_is_given_back,
         ),
-        ("a crash is a crash", crashes),
+        ("a real SIGSEGV terminates the process", crashes),
         (
-            "the first UDP socket is the one that was handed over",
+            "the inherited socket replaces the first UDP socket",
             first_udp_socket,
         ),
         (
-            "a socket is a TAP device that takes unfinished packets",
+            "a socket emulates a TAP device with offloads",
             tap_device,
         ),
         (
-            "kvmclock and the TSC of a loaded state are set forward",
+            "kvmclock and the TSC advance after a state load",
             kvm,
         ),
     ];
@@ -74,23 +74,23 @@ fn child(scenario: &str) {
         "orders" => asks_for_udp_sockets(),
         "tap" => with_tap::run(),
         "null" => {
-            // SAFETY: none; this is the end of the program, and meant to be.
+            // SAFETY: deliberately invalid. The test expects this process to crash.
             unsafe { std::ptr::null_mut::<u8>().write_volatile(1) }
         }
         "killed" => {
             // SAFETY: no pointers.
             unsafe { libc::raise(libc::SIGSEGV) };
         }
-        other => panic!("{other}?"),
+        other => panic!("unknown scenario: {other}"),
     }
 }
 
-/// Runs the child with a page; a guest that was captured [`LOADED_AGO_NS`] ago is about to run in it.
+/// Runs the child with a clock page that describes a checkpoint captured [`LOADED_AGO_NS`] ago.
 fn run(scenario: &str, catch_up_max_ns: u64) -> (Output, ClockPage) {
-    let page = ClockPage::create().expect("a page");
+    let page = ClockPage::create().expect("create the clock page");
     page.set_catch_up_max_ns(catch_up_max_ns);
     page.set_still_since_ns(monotonic_ns() - LOADED_AGO_NS);
-    let mut command = Command::new(std::env::current_exe().expect("this program"));
+    let mut command = Command::new(std::env::current_exe().expect("locate the test binary"));
     command
         .args(["child", scenario])
         .env("LD_PRELOAD", built::preload())
@@ -105,42 +105,42 @@ fn numbers(output: &Output) -> Vec<u64> {
     assert!(output.status.success(), "{output:?}");
     let text = String::from_utf8_lossy(&output.stdout);
     text.split_whitespace()
-        .map(|word| word.parse().expect("a number"))
+        .map(|word| word.parse().expect("parse a number"))
         .collect()
 }
 
 fn monotonic_ns() -> u64 {
     let now = clock_gettime(ClockId::Monotonic);
-    u64::try_from(now.tv_sec * 1_000_000_000 + now.tv_nsec).expect("positive")
+    u64::try_from(now.tv_sec * 1_000_000_000 + now.tv_nsec).expect("the time is not negative")
 }
 
-/// As libc's users read it: through the library.
+/// Reads the clock through libc, where the preload library intercepts the call.
 fn asked_ns() -> u64 {
     let mut now = libc::timespec {
         tv_sec: 0,
         tv_nsec: 0,
     };
-    // SAFETY: now is ours.
+    // SAFETY: `now` is valid for writes.
     unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &raw mut now) };
-    u64::try_from(now.tv_sec * 1_000_000_000 + now.tv_nsec).expect("positive")
+    u64::try_from(now.tv_sec * 1_000_000_000 + now.tv_nsec).expect("the time is not negative")
 }
 
 macro_rules! read_both_clocks {
     () => {{
         let (low, high): (u32, u32);
-        // SAFETY: reads a register; under the library it faults and is read for us.
+        // SAFETY: `rdtsc` only reads a register. The preload library traps and emulates it.
         unsafe { asm!("rdtsc", out("eax") low, out("edx") high, options(nomem, nostack)) };
         (asked_ns(), u64::from(high) << 32 | u64::from(low))
     }};
 }
 
-/// As `cpu_enable_ticks`.
+/// Imitates QEMU's `cpu_enable_ticks`.
 #[inline(never)]
 fn start() -> (u64, u64) {
     read_both_clocks!()
 }
 
-/// As `cpu_disable_ticks`: another place in the program.
+/// Imitates QEMU's `cpu_disable_ticks`, at a different code address from `start`.
 #[inline(never)]
 fn stop() -> (u64, u64) {
     std::hint::black_box(read_both_clocks!())
@@ -149,7 +149,7 @@ fn stop() -> (u64, u64) {
 /// Whether reading the TSC faults in this thread.
 fn faults() -> bool {
     let mut mode: libc::c_int = 0;
-    // SAFETY: mode is ours.
+    // SAFETY: `mode` is valid for writes.
     unsafe { libc::prctl(libc::PR_GET_TSC, &raw mut mode) };
     mode == libc::PR_TSC_SIGSEGV
 }
@@ -159,10 +159,10 @@ fn as_qemu() {
     let first = start();
     let after_start = asked_ns();
     let other = thread::spawn(|| (faults(), asked_ns()));
-    let (other_faults, other_ns) = other.join().expect("a thread");
+    let (other_faults, other_ns) = other.join().expect("join the thread");
     let stopped = stop();
     thread::sleep(STOOD);
-    // The main loop asks for the time while the guest stands still.
+    // QEMU's main loop reads the clock while the guest is paused.
     let meanwhile = asked_ns();
     let started = start();
     let after = asked_ns();
@@ -205,15 +205,15 @@ fn stopped_and_started() {
     else {
         panic!("{output:?}")
     };
-    // What was loaded has stood still since it was captured.
+    // A loaded guest counts as paused since its capture.
     let behind = before - first_ns;
     assert!((LOADED_AGO_NS..LONG_NS).contains(&behind), "{behind}");
-    // Nobody else is told anything but the time.
+    // All other callers get the real time.
     let truth = [before, after_start, other, stopped_ns, meanwhile, after];
     assert!(truth.is_sorted(), "{truth:?}");
     assert!(meanwhile - stopped_ns >= STOOD_NS);
     assert_eq!((main_faults, other_faults), (1, 0));
-    // At the start, what it was at the stop: to the nanosecond and to the tick.
+    // The readings at resume equal those at the pause exactly.
     assert_eq!((started_ns, started_ticks), (stopped_ns, stopped_ticks));
     assert!(first_ticks < stopped_ticks);
     assert!(page.stood_ns() >= LOADED_AGO_NS + STOOD_NS);
@@ -229,25 +229,25 @@ fn nothing_is_given_back() {
     assert_eq!(page.lost_ns(), page.stood_ns());
 }
 
-/// As QEMU opens a chardev: a port that is not free if it is the real one.
+/// Opens a UDP chardev as QEMU does, with an address that a real socket cannot bind.
 fn asks_for_udp_sockets() {
-    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("no UDP socket: a real one");
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a real TCP socket");
     drop(taken);
-    let first = std::net::UdpSocket::bind("192.0.2.1:9").expect("an address that no host has");
-    first.connect("192.0.2.2:9").expect("connected already");
+    let first = std::net::UdpSocket::bind("192.0.2.1:9").expect("bind the intercepted socket");
+    first.connect("192.0.2.2:9").expect("connect the intercepted socket");
     let mut order = [0; 100];
-    let length = first.recv(&mut order).expect("an order");
-    first.send(&order[..length]).expect("an answer");
-    // What is left unread at the end would be told to the other side as a reset, in place of the answer.
-    let length = first.recv(&mut order).expect("another order");
+    let length = first.recv(&mut order).expect("receive the first command");
+    first.send(&order[..length]).expect("send the reply");
+    // Unread data at exit would make the parent see a reset instead of the reply.
+    let length = first.recv(&mut order).expect("receive the second command");
     assert_eq!(order[..length], *b"cont");
-    let second = std::net::UdpSocket::bind("192.0.2.1:9").expect_err("a real one");
+    let second = std::net::UdpSocket::bind("192.0.2.1:9").expect_err("the second socket must not be intercepted");
     assert_eq!(second.kind(), std::io::ErrorKind::AddrNotAvailable);
 }
 
 fn first_udp_socket() {
     let (ours, theirs) = kemari_engine::sys::descriptor::packet_pair().expect("socketpair");
-    let mut command = Command::new(std::env::current_exe().expect("this program"));
+    let mut command = Command::new(std::env::current_exe().expect("locate the test binary"));
     command
         .args(["child", "orders"])
         .env("LD_PRELOAD", built::preload())
@@ -260,10 +260,10 @@ fn first_udp_socket() {
     }
     let mut answer = [0; 100];
     let flags = rustix::net::RecvFlags::empty();
-    let (length, _) = rustix::net::recv(&ours, &mut answer, flags).expect("an answer");
-    assert_eq!(answer[..length], *b"stop", "one order at a time");
+    let (length, _) = rustix::net::recv(&ours, &mut answer, flags).expect("receive the reply");
+    assert_eq!(answer[..length], *b"stop", "each read must return one command");
     let (end, _) = rustix::net::recv(&ours, &mut answer, flags).unwrap_or_default();
-    assert_eq!(end, 0, "its end shows");
+    assert_eq!(end, 0, "expected EOF after the child exits");
     assert!(child.wait().expect("wait").success());
 }
 
@@ -277,8 +277,8 @@ const PACKET: [u8; 30] = {
 fn tap_device() {
     let (ours, theirs) =
         kemari_engine::sys::descriptor::datagram_pair(1 << 16).expect("socketpair");
-    let page = ClockPage::create().expect("a page");
-    let mut command = Command::new(std::env::current_exe().expect("this program"));
+    let page = ClockPage::create().expect("create the clock page");
+    let mut command = Command::new(std::env::current_exe().expect("locate the test binary"));
     let number = theirs.as_raw_fd().to_string();
     command
         .args(["child", "tap", &number])
@@ -289,11 +289,11 @@ fn tap_device() {
     drop(theirs);
     let no_flags = rustix::net::SendFlags::empty();
     let mut got = [0; 100];
-    // However long QEMU believes the header to be, and however it has cut the packet.
+    // The packet must survive every header length and iovec split.
     for _ in 0..with_tap::HEADERS.len() * with_tap::CUTS.len() {
         rustix::net::send(&ours, &PACKET, no_flags).expect("sent");
         let (length, _) =
-            rustix::net::recv(&ours, &mut got, rustix::net::RecvFlags::empty()).expect("a packet");
+            rustix::net::recv(&ours, &mut got, rustix::net::RecvFlags::empty()).expect("receive a packet");
         assert_eq!(got[..length], PACKET);
     }
     assert!(child.wait().expect("wait").success());
@@ -323,5 +323,5 @@ fn kvm() {
     assert!((LOADED_AGO_NS..LONG_NS).contains(&ticks_ns), "{ticks_ns}");
     let stood = set_ns - read_ns;
     assert!((STOOD_NS..LONG_NS).contains(&stood), "{stood}");
-    assert!(unchanged < STOOD_NS, "set again without having been read");
+    assert!(unchanged < STOOD_NS, "kvmclock was adjusted without a preceding read");
 }

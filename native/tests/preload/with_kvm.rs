@@ -1,4 +1,4 @@
-//! What QEMU does with KVM.
+//! Imitates QEMU's KVM clock ioctls.
 
 use std::fs::File;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
@@ -15,7 +15,7 @@ const GET_TSC_KHZ: u32 = 0xaea3;
 /// nmsrs and pad; index and reserved; data.
 const TSC_AT_ZERO: [u64; 3] = [1, 0x10, 0];
 
-/// As QEMU, which keeps the number in an `int`: it is passed on with its sign.
+/// QEMU stores the request in an `int`, so it reaches `ioctl` sign-extended.
 fn ioctl(on: &impl AsRawFd, request: u32, argument: *mut u64) -> i32 {
     let extended = i64::from(request.cast_signed()).cast_unsigned();
     // SAFETY: each request below is given as many words as it reads and writes.
@@ -30,7 +30,7 @@ fn ioctl(on: &impl AsRawFd, request: u32, argument: *mut u64) -> i32 {
 
 fn made(on: &impl AsRawFd, request: u32) -> OwnedFd {
     let descriptor = ioctl(on, request, std::ptr::null_mut());
-    // SAFETY: just made, and nobody else's.
+    // SAFETY: the descriptor is new and has no other owner.
     unsafe { OwnedFd::from_raw_fd(descriptor) }
 }
 
@@ -43,7 +43,7 @@ fn clock(vm: &OwnedFd) -> u64 {
 fn set_clock(vm: &OwnedFd, ns: u64) {
     let mut data = [ns, 0, 0, 0, 0, 0];
     ioctl(vm, SET_CLOCK, data.as_mut_ptr());
-    assert_eq!(data[0], ns, "QEMU's own copy is left alone");
+    assert_eq!(data[0], ns, "the library modified the caller's buffer");
 }
 
 pub fn run() {
@@ -55,12 +55,12 @@ pub fn run() {
     let vm = made(&kvm, CREATE_VM);
     let vcpu = made(&vm, CREATE_VCPU);
     let mut tsc = TSC_AT_ZERO;
-    // What is set, not what the vCPU then has: a KVM without hardware behind it takes a TSC and keeps its own.
+    // Check the value passed to KVM. A KVM without hardware support accepts a TSC write but ignores it.
     ioctl(&vcpu, SET_MSRS, tsc.as_mut_ptr());
-    let khz = u64::try_from(ioctl(&vcpu, GET_TSC_KHZ, std::ptr::null_mut())).expect("a rate");
+    let khz = u64::try_from(ioctl(&vcpu, GET_TSC_KHZ, std::ptr::null_mut())).expect("the TSC frequency is positive");
     let ticks_ns =
-        u64::try_from(u128::from(tsc[2]) * 1_000_000 / u128::from(khz)).expect("some seconds");
-    // QEMU reads it when it makes the device, too.
+        u64::try_from(u128::from(tsc[2]) * 1_000_000 / u128::from(khz)).expect("the duration fits in u64");
+    // QEMU also reads kvmclock when it creates the device.
     clock(&vm);
     super::start();
     set_clock(&vm, 0);
@@ -70,7 +70,7 @@ pub fn run() {
     thread::sleep(STOOD);
     set_clock(&vm, read_ns);
     let set_ns = clock(&vm);
-    // Only what was read can have stood still, and a TSC that is set later is not a loaded one.
+    // The library adjusts kvmclock only after a read, and the TSC only during a state load.
     set_clock(&vm, read_ns);
     thread::sleep(STOOD / 3);
     set_clock(&vm, 0);

@@ -1,4 +1,4 @@
-//! What QEMU does with a TAP device.
+//! Imitates QEMU's use of a TAP device.
 
 use std::ffi::{c_int, c_void};
 
@@ -11,24 +11,24 @@ const SET_HEADER: u64 = 0x4004_54d8;
 const FRAGMENTS_OF_UDP: usize = 0x10;
 
 pub const HEADERS: [usize; 3] = [10, 12, 20];
-/// Where a packet is cut into parts.
+/// Offsets at which a packet is split into iovecs.
 pub const CUTS: [[usize; 2]; 4] = [[0, 0], [1, 11], [10, 20], [12, 25]];
 
 pub fn run() {
-    let argument = std::env::args().nth(3).expect("a number");
-    let tap: c_int = argument.parse().expect("a number");
+    let argument = std::env::args().nth(3).expect("the descriptor argument is present");
+    let tap: c_int = argument.parse().expect("parse a number");
     let ask = |request, argument: *mut c_void| {
-        // SAFETY: each request below is given what it reads and writes.
+        // SAFETY: each request below passes an argument of the required type and size.
         unsafe { libc::ioctl(tap, request, argument) }
     };
     let mut interface = [0_u16; 20];
     assert_eq!(ask(GET_FLAGS, interface.as_mut_ptr().cast()), 0);
-    assert_eq!(interface[8], 0x5002, "a TAP device with headers");
+    assert_eq!(interface[8], 0x5002, "expected IFF_TAP | IFF_NO_PI | IFF_VNET_HDR");
     let number = std::ptr::without_provenance_mut;
     assert_eq!(ask(SET_OFFLOAD, number(3)), 0);
     assert_eq!(ask(SET_OFFLOAD, number(1 | FRAGMENTS_OF_UDP)), -1);
     for header in HEADERS {
-        let mut bytes = c_int::try_from(header).expect("small");
+        let mut bytes = c_int::try_from(header).expect("the value fits the integer type");
         assert_eq!(ask(SET_HEADER, (&raw mut bytes).cast()), 0);
         bytes = 0;
         assert_eq!(ask(GET_HEADER, (&raw mut bytes).cast()), 0);
@@ -44,9 +44,9 @@ pub fn run() {
 /// Receives a packet and sends it back.
 fn exchange(tap: c_int, header: usize, [one, two]: [usize; 2]) {
     let mut packet = [0xff_u8; 100];
-    // SAFETY: the buffer is as long as what is said.
+    // SAFETY: `packet` is valid for writes of the given length.
     let length = unsafe { libc::read(tap, packet.as_mut_ptr().cast(), packet.len()) };
-    let length = usize::try_from(length).expect("a packet");
+    let length = usize::try_from(length).expect("receive a packet");
     assert_eq!(length, header + PACKET.len() - 10);
     assert_eq!(packet[..10], PACKET[..10]);
     assert!(packet[10..header].iter().all(|&byte| byte == 0));
@@ -56,7 +56,7 @@ fn exchange(tap: c_int, header: usize, [one, two]: [usize; 2]) {
         iov_base: part.as_ptr().cast_mut().cast(),
         iov_len: part.len(),
     });
-    // SAFETY: three parts of a buffer that is alive.
+    // SAFETY: all three iovecs point into `packet`, which outlives the call.
     let sent = unsafe { libc::writev(tap, parts.as_ptr(), 3) };
     assert_eq!(usize::try_from(sent), Ok(length));
 }

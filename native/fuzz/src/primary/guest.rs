@@ -1,4 +1,4 @@
-//! A guest that never rests.
+//! A mock guest that is always busy.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -18,31 +18,31 @@ use kemari_engine::wire::Fingerprint;
 use super::pauses::Pauses;
 use crate::ports::{Hands, Memory, PAGES, Unwritten};
 
-/// What the guest is at.
+/// The mock guest's state.
 #[derive(Default)]
 pub(super) struct Life {
-    /// Packets that it has sent, and those of them that the engine has taken.
+    /// Packets sent by the guest. `taken` counts those that the engine has read.
     pub(super) sent: u64,
     pub(super) taken: u64,
-    /// Both when it was stopped last.
+    /// `(sent, taken)` at the last pause.
     pub(super) at_stop: (u64, u64),
     pub(super) dirty: Vec<usize>,
-    /// Pages that it writes to until it stands still the next time.
+    /// Pages to dirty before the next pause.
     pub(super) burst: usize,
     pub(super) news: VecDeque<GuestEvent>,
     pub(super) pauses: Pauses,
-    /// How the next attempt to save its state fails.
+    /// The failure to inject into the next save.
     pub(super) unsaved: Option<Unsaved>,
-    /// The last attempt has failed.
+    /// The last save failed.
     pub(super) was_unsaved: bool,
-    /// It stands still for good.
+    /// The guest is stopped permanently.
     pub(super) over: bool,
-    /// It is to run on when what was saved of it has been read.
+    /// The guest must resume after the capture.
     runs_on: bool,
 }
 
 impl Life {
-    /// Writes to pages here and there what nothing makes shorter.
+    /// Writes incompressible data to scattered pages.
     fn write_much(&mut self, memory: &mut Memory) {
         for number in 0..std::mem::take(&mut self.burst).min(PAGES) {
             let page = number * APART % PAGES;
@@ -60,20 +60,20 @@ impl Life {
 /// How an attempt to save a guest's state fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unsaved {
-    /// QEMU does not want to, and the guest runs on as if nobody had asked.
+    /// QEMU rejects the command, and the guest keeps running.
     Refused,
-    /// It is larger than anybody has room for.
+    /// The device state exceeds the buffer.
     TooLarge,
 }
 
-/// Pages from one that is written to the next: none of them are neighbours, and all get their turn.
+/// Stride between dirtied pages. Consecutive writes are not adjacent, and the sequence covers every page.
 const APART: usize = 5;
-/// Of Knuth's MMIX generator of pseudo-random numbers.
+/// Multiplier of Knuth's MMIX linear congruential generator.
 const MULTIPLIER: u64 = 6_364_136_223_846_793_005;
-/// The same.
+/// Increment of the same generator.
 const INCREMENT: u64 = 1_442_695_040_888_963_407;
 
-/// It runs already.
+/// A guest that is already running.
 pub(super) struct Busy {
     pub(super) memory: Memory,
     pub(super) disks: Unwritten,
@@ -82,7 +82,7 @@ pub(super) struct Busy {
 }
 
 impl Busy {
-    /// Says as QEMU does that it runs.
+    /// Emits QEMU's `RESUME` event.
     fn say_resumed(&self) {
         let since = self.clock.wall().duration_since(SystemTime::UNIX_EPOCH);
         let at = since.expect("after 1970");
@@ -108,7 +108,7 @@ impl Vm for Busy {
         &self.memory
     }
     fn ram_mut(&mut self) -> &mut Memory {
-        unreachable!("it has the guest that it runs")
+        unreachable!("a primary must not write to guest RAM")
     }
     fn disks(&self) -> &Unwritten {
         &self.disks
@@ -172,7 +172,7 @@ impl Vm for Busy {
         Ok(())
     }
     fn resume(&mut self) -> Result<(), GuestError> {
-        assert!(!self.life.borrow().over, "it does not run again");
+        assert!(!self.life.borrow().over, "a permanently stopped guest was resumed");
         self.say_resumed();
         Ok(())
     }
@@ -193,7 +193,7 @@ impl Vm for Busy {
         Ok(())
     }
     fn load(&mut self, _: &[u8], _: CapturedAt) -> Result<(), GuestError> {
-        unreachable!("it runs already")
+        unreachable!("the guest is already running")
     }
     fn time(&self) -> Option<GuestTime> {
         None
@@ -202,13 +202,13 @@ impl Vm for Busy {
         None
     }
     fn press_power_button(&mut self) -> Result<(), GuestError> {
-        unreachable!("nobody orders it")
+        unreachable!("the fuzzer never sends this command")
     }
     fn run_state(&mut self) -> Result<RunState, GuestError> {
-        unreachable!("nobody orders it")
+        unreachable!("the fuzzer never sends this command")
     }
     fn announce(&mut self) -> Result<(), GuestError> {
-        unreachable!("it runs already")
+        unreachable!("the guest is already running")
     }
     fn pump_events(&mut self) -> Result<(), GuestError> {
         Ok(())
@@ -217,6 +217,6 @@ impl Vm for Busy {
         self.life.borrow_mut().news.pop_front()
     }
     fn obituary(&mut self) -> GuestError {
-        unreachable!("it does not die")
+        unreachable!("the mock guest never exits")
     }
 }

@@ -1,4 +1,4 @@
-//! What is around a primary: the world that its guest talks to, and a secondary that can be called.
+//! Mock ports for a primary: the TAP device and the dialer.
 
 use std::cell::Cell;
 use std::io;
@@ -15,19 +15,19 @@ use kemari_engine::wire::{Fingerprint, FrameReader, Hello};
 use super::guest::Busy;
 use crate::ports::{Childless, Hands, Once, READER_BYTES, Wire};
 
-/// A primary tries nothing.
+/// A stub, because a primary never runs a test restore.
 pub(super) struct Untried;
 
 impl Trial for Untried {
     fn load(&mut self, _: Vec<u8>) {
-        unreachable!("a primary tries nothing")
+        unreachable!("a primary never runs a test restore")
     }
     fn verdict(&mut self) -> Option<Result<(), String>> {
-        unreachable!("a primary tries nothing")
+        unreachable!("a primary never runs a test restore")
     }
 }
 
-/// Sees what leaves, and lets in what the world sends.
+/// A TAP device that checks released packets and supplies inbound ones.
 #[derive(Clone, Default)]
 pub(super) struct Gate {
     pub(super) out: Rc<Cell<u64>>,
@@ -39,8 +39,8 @@ impl Device for Gate {
         "gate"
     }
     fn send(&self, packet: &[u8]) -> io::Result<()> {
-        let number = u64::from_le_bytes(*packet.first_chunk().expect("its number"));
-        assert_eq!(number, self.out.get(), "in order, each once");
+        let number = u64::from_le_bytes(*packet.first_chunk().expect("the packet has a sequence number"));
+        assert_eq!(number, self.out.get(), "packets must be released once and in order");
         self.out.set(number + 1);
         Ok(())
     }
@@ -54,23 +54,23 @@ impl Device for Gate {
     }
 }
 
-/// Reaches the secondary at once; the first frame is its answer.
+/// A dialer that connects immediately and treats the first frame as the handshake reply.
 pub(super) struct Calling {
     pub(super) wire: Wire,
     pub(super) busy: bool,
-    /// Frames heard on the connection.
+    /// Number of frames received on the connection.
     pub(super) sequence: Rc<Cell<u64>>,
     pub(super) clock: Hands,
 }
 
 impl Calling {
-    /// The answer, if it is there.
+    /// Reads the handshake reply, if it has arrived.
     fn answer(&mut self) -> Option<(FrameReader, Result<Answer, LinkError>)> {
         let mut reader = FrameReader::with_room(READER_BYTES);
         if self.wire.said.borrow().is_empty() {
             return None;
         }
-        reader.fill(&mut self.wire).expect("memory does not fail");
+        reader.fill(&mut self.wire).expect("in-memory operation succeeds");
         let answer = match reader.next() {
             Ok(frame) => understand(frame?).map_err(LinkError::from),
             Err(error) => Err(error.into()),
@@ -107,7 +107,7 @@ impl Dial<Wire> for Calling {
     }
 }
 
-/// The outside of the engine.
+/// The primary's mock ports.
 pub(super) struct Outside;
 
 impl Ports for Outside {
@@ -121,10 +121,10 @@ impl Ports for Outside {
     type Successor = Childless;
 
     fn start_guest(&self, _: &Spec, _: Start) -> Result<Busy, GuestError> {
-        unreachable!("it runs already")
+        unreachable!("the guest is already running")
     }
     fn begin_trial(&self, _: &Spec, _: &Busy) -> Result<Untried, GuestError> {
-        unreachable!("a primary tries nothing")
+        unreachable!("a primary never runs a test restore")
     }
     fn begin_successor(
         &self,

@@ -1,23 +1,23 @@
-//! What is asked of the allocator from the stop of a guest to its release.
+//! Counts allocator calls while the guest is paused.
 
 /// The pauses of a guest.
 #[derive(Debug, Default)]
 pub(super) struct Pauses {
     before: usize,
-    /// Pages of the one that goes on.
+    /// Dirty pages in the current pause.
     pub(super) pages: usize,
-    /// Pages of each of them, and calls of the allocator in it.
+    /// Dirty pages and allocator calls of each completed pause.
     pub(super) all: Vec<(usize, usize)>,
 }
 
 impl Pauses {
-    /// It has been stopped.
+    /// Records the start of a pause.
     pub(super) fn begin(&mut self) {
         self.all.reserve(1);
         self.before = asked_for();
     }
 
-    /// It may run on.
+    /// Records the end of a pause.
     pub(super) fn end(&mut self) {
         let asked = asked_for() - self.before;
         self.all.push((self.pages, asked));
@@ -30,7 +30,7 @@ mod allocations;
 #[cfg(test)]
 use allocations::asked_for;
 
-/// Where nothing is tested nothing is counted.
+/// Only test builds count allocations.
 #[cfg(not(test))]
 const fn asked_for() -> usize {
     0

@@ -1,4 +1,4 @@
-//! Conversations to begin with.
+//! The seed corpus of the `primary` target.
 
 use kemari_engine::wire::{FrameKind, Refuse, RefuseCode, ReplicaHeld, TrialResult, Welcome};
 use uuid::Uuid;
@@ -7,7 +7,7 @@ use super::{
     BURST, DEMOTE, ENTER_SOLO, NARROW, NEXT_EPOCH, PASS, POWER_OFF, UNSAVED, WORLD, WRITE,
 };
 
-/// A secondary's answer to a greeting.
+/// A secondary's reply to `Hello`.
 fn welcome(replica: Option<ReplicaHeld>) -> Vec<u8> {
     let welcome = Welcome {
         node: "n2".to_owned(),
@@ -17,12 +17,12 @@ fn welcome(replica: Option<ReplicaHeld>) -> Vec<u8> {
     };
     input(
         FrameKind::Welcome,
-        &welcome.to_payload().expect("it is short"),
+        &welcome.to_payload().expect("encode the payload"),
     )
 }
 
 fn input(kind: FrameKind, payload: &[u8]) -> Vec<u8> {
-    let length = u16::try_from(payload.len()).expect("short");
+    let length = u16::try_from(payload.len()).expect("the value fits the integer type");
     [&[kind as u8, 0][..], &length.to_le_bytes(), payload].concat()
 }
 
@@ -32,13 +32,12 @@ fn tried(failure: Option<&str>) -> Vec<u8> {
     };
     input(
         FrameKind::TrialResult,
-        &result.to_payload().expect("it is short"),
+        &result.to_payload().expect("encode the payload"),
     )
 }
 
-/// A guest that is moved, one that ends, one whose replica is outdated; a secondary that cannot, and one that comes back; a guest
-/// that writes more than can be staged; a secondary that acknowledges what it does not have; a guest
-/// whose state cannot be saved at first.
+/// In order: switchover, power-off, outdated replica, failed test restore, reconnect, staging overflow, premature ack and
+/// failed saves.
 pub fn seeds() -> Vec<Vec<u8>> {
     let said = |kind| input(kind, &[]);
     let ack = || said(FrameKind::Ack);
@@ -54,7 +53,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         code: RefuseCode::Busy,
         message: "later".to_owned(),
     };
-    let refuse = refuse.to_payload().expect("it is short");
+    let refuse = refuse.to_payload().expect("encode the payload");
     let moved = [
         replica(),
         epoch(),
@@ -96,7 +95,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         welcome(Some(held.clone())),
         epoch(),
     ];
-    // The next epoch's, of which the connection has taken a part only.
+    // An ack for the next epoch, which is only partially sent.
     let early = vec![FrameKind::Ack as u8, NEXT_EPOCH, 0, 0];
     let hasty = [
         replica(),
@@ -108,7 +107,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         welcome(Some(held)),
         epoch(),
     ];
-    // Until a peer whose trial has failed is called again.
+    // Wait out the retry delay after a failed test restore.
     let long = || (0..30).flat_map(|_| happens(PASS, 255)).collect();
     let unsaved = [
         happens(UNSAVED, 0),
@@ -117,7 +116,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         happens(UNSAVED, 1),
         welcome(None),
         long(),
-        // A trial has passed, and what follows cannot be saved.
+        // The test restore passes, but the following save fails.
         welcome(None),
         happens(UNSAVED, 0),
         tried(None),
@@ -130,7 +129,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         epoch(),
     ];
     let large = [
-        // By this page it is found that packing pays, which the others then refute.
+        // This page makes the engine enable compression. The later pages are incompressible.
         happens(WRITE, 7),
         happens(BURST, 7),
         replica(),

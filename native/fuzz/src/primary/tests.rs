@@ -1,11 +1,11 @@
-//! Where the seeds lead, and what a guest has of that.
+//! Checks the primary's behaviour on the seed corpus.
 
 use super::*;
 use crate::frames::steps;
 use kemari_engine::control::State;
 use kemari_engine::control::messages::GuestState;
 
-/// What was told of what leads somewhere: Sync-begin, Trial, Commit, Handover and End.
+/// Summarizes the main frames that the primary has sent, one letter each.
 fn told(host: &Host) -> String {
     let letters = [
         (FrameKind::SyncBegin, 'S'),
@@ -27,7 +27,7 @@ fn told(host: &Host) -> String {
 
 #[test]
 fn the_seeds_lead_through_whole_conversations() {
-    // With the packets that have left, and those that the guest has sent.
+    // Frames sent, packets released, and packets sent by the guest.
     let expected = [
         ("STCCCCCH", 12, 13),
         ("STCCCE", 4, 4),
@@ -61,7 +61,7 @@ fn nothing_is_allocated_while_the_guest_stands_still() {
         let pages = pauses.iter().map(|(pages, _)| *pages);
         beyond_staging.extend(pages.filter(|pages| *pages > staged));
     }
-    // Of a trial, of an epoch, and of one with all pages that there are.
+    // One test restore, one ordinary epoch, and one epoch with every page dirty.
     assert_eq!(beyond_staging, [7, 5, 32]);
 }
 
@@ -70,15 +70,15 @@ fn an_ack_of_what_has_not_left_ends_the_connection_and_lets_nothing_out() {
     let hasty = &seeds()[6];
     let steps = steps(hasty);
     let early = |step: &&[u8]| step[..2] == [FrameKind::Ack as u8, NEXT_EPOCH];
-    let at = steps.iter().position(early).expect("it is there");
+    let at = steps.iter().position(early).expect("the seed contains a premature ack");
     let [before, after] = [at, at + 1].map(|steps_played| play(&steps[..steps_played].concat()));
-    // A part of the transaction has been told, and its end has not.
+    // The transaction is only partially sent.
     let stopped = [&before, &after].map(|host| host.life.borrow().pauses.all.len());
     assert_eq!(stopped, [4; 2]);
     assert_eq!([&before, &after].map(told), ["STCC"; 2]);
     let is_connected = |host: &Host| host.engine.board.snapshot().peer.connected;
     assert_eq!([&before, &after].map(is_connected), [true, false]);
-    let why = after.engine.board.snapshot().last_error.expect("a reason");
+    let why = after.engine.board.snapshot().last_error.expect("the engine reports an error");
     assert!(why.contains("has not left yet"), "{why}");
     assert_eq!(after.gate.out.get(), before.gate.out.get());
     assert!(after.gate.out.get() < after.life.borrow().sent);
@@ -95,10 +95,10 @@ fn a_trial_whose_state_cannot_be_saved_ends_neither_the_guest_nor_its_outputs() 
     let mut from = 0;
     for words in failures {
         let is_asked = |step: &&[u8]| step[0] == FrameKind::Welcome as u8;
-        from += 1 + steps[from..].iter().position(is_asked).expect("a greeting");
+        from += 1 + steps[from..].iter().position(is_asked).expect("the seed contains a Welcome frame");
         let host = play(&steps[..from].concat());
         let status = host.engine.board.snapshot();
-        let why = status.last_error.expect("a reason");
+        let why = status.last_error.expect("the engine reports an error");
         assert!(
             why.contains("no replica can be built") && why.contains(words),
             "{why}"
@@ -108,7 +108,7 @@ fn a_trial_whose_state_cannot_be_saved_ends_neither_the_guest_nor_its_outputs() 
             (status.state, status.guest),
             (State::Solo, GuestState::Running)
         );
-        // Also those that come after it.
+        // Packets sent after the failure are released too.
         let host = play(&steps[..from + 1].concat());
         let sent = host.life.borrow().sent;
         assert_eq!(host.gate.out.get(), sent);
@@ -127,12 +127,12 @@ fn the_pause_of_a_trial_is_one_of_the_guests_pauses() {
 
 #[test]
 fn a_secondary_that_is_still_applying_is_waited_for_and_an_idle_one_is_not() {
-    // The epoch before the one that waits for its ack is what a busy one is at.
+    // A busy secondary's heartbeat names the epoch before the unacknowledged one.
     const BUSY: u8 = 1 << 5;
     let moved = &seeds()[0];
     let steps = steps(moved);
     for (flags, is_kept) in [(BUSY, true), (0, false)] {
-        // Until there is a replica, and the next epoch is on its way.
+        // Run until a replica exists and the next epoch is in flight.
         let mut host = play(&steps[..4].concat());
         let timeout = host.engine.spec.limits.ack_timeout_ms;
         let out = host.gate.out.get();
@@ -141,6 +141,6 @@ fn a_secondary_that_is_still_applying_is_waited_for_and_an_idle_one_is_not() {
             host.hear((FrameKind::Heartbeat as u8, flags), &[]);
         }
         assert_eq!(host.engine.board.snapshot().peer.connected, is_kept);
-        assert_eq!(host.gate.out.get(), out, "nothing leaves before the ack");
+        assert_eq!(host.gate.out.get(), out, "output was released before the ack");
     }
 }

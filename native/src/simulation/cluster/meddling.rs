@@ -1,11 +1,11 @@
-//! What a cluster does without need: chance, a person, and orders that make no sense.
+//! Random administrator actions and invalid commands.
 
 use super::{Cluster, go_on};
 use crate::checkpoint::{Commit, Flush, SyncMode, TuningChange};
 use crate::control::{OrderCommand, State};
 
 impl Cluster {
-    /// What a cluster does while things go wrong, or because a person wants it.
+    /// Issues a random command, as an administrator or a degraded cluster might.
     pub(in crate::simulation) fn meddle(&mut self) {
         if self.world.one_in(2) && self.take_over() {
             return;
@@ -14,7 +14,7 @@ impl Cluster {
             .owner
             .filter(|_| self.is_demoting() && self.world.one_in(4))
         {
-            // Whom the guest is handed over to is stopped: it may have the guest by then, or never take it.
+            // Stop the switchover target, which may or may not have received the guest yet.
             return if self.has_heard_farewell() {
                 self.let_be_solo(owner, self.generation + 1, None);
             } else {
@@ -36,7 +36,7 @@ impl Cluster {
                 let timeout_ms = [0, 40, 2000, 20_000][self.world.below(4)];
                 self.demote(owner, timeout_ms);
             }
-            // The secondary's supervisor stops it: its engine says that it is outdated.
+            // A secondary that stops cleanly sends an outdate notice.
             3 => self.order(other, OrderCommand::Stop),
             4 => {
                 self.order(owner, OrderCommand::Stop);
@@ -46,12 +46,12 @@ impl Cluster {
                 self.let_be_solo(owner, self.generation + 1, None);
             }
             8..=9 => self.configure(owner),
-            // Orders that make no sense here are refused.
+            // The engine must reject commands that are invalid in its state.
             10 => self.let_be_solo(owner, self.generation + 1, None),
             14 => self.let_be_solo(owner, 0, None),
             11 if self.state(other) == Some(State::Empty) && self.is_lonely(other) => {
                 self.order(other, go_on(self.generation, None));
-                // It would be a second guest: that it is not done the oracle sees.
+                // If the engine accepts the command, the oracle detects a second guest.
                 self.pending.clear();
             }
             16 if self.state(other) == Some(State::InSync) => {
@@ -60,7 +60,7 @@ impl Cluster {
             }
             12 => self.demote(other, 0),
             15 => {
-                // A guest that somebody finds sick, or only looks at.
+                // Terminate the guest as unhealthy, or run a health check.
                 let looks = [OrderCommand::EndGuest, OrderCommand::CheckGuest];
                 let order = looks[self.world.below(2)];
                 if let (OrderCommand::EndGuest, Some(line)) = (order, self.line(owner)) {
@@ -69,7 +69,7 @@ impl Cluster {
                 self.order(owner, order);
             }
             13 if self.state(owner) == Some(State::Frozen) => {
-                // The other one is believed: this one is fenced.
+                // The peer wins the fencing race.
                 self.crash(owner);
             }
             _ => self.mend_by_chance(),

@@ -1,4 +1,4 @@
-//! The disk of which each host has a copy of its own: what is on it, what is noted of it, and how the copies are made equal.
+//! The simulated replicated disk: contents, dirty bitmap and resync.
 
 use std::cell::RefMut;
 use std::collections::VecDeque;
@@ -14,15 +14,15 @@ use crate::disk::{Copies, Extents, Identity, LostWrite, Marked, Rest, Stored, Wr
 use crate::fault::{Fault, makes};
 use crate::simulation::invariant::Invariant;
 
-/// Its number.
+/// Index of the replicated disk.
 const DISK: usize = 1;
 
 type Marks = [bool; BLOCKS];
 
-/// A host's copy: it outlives the host's engines.
+/// One host's disk replica. It survives engine restarts.
 pub(in super::super) struct DiskCopy {
     pub(super) bytes: [u8; DISK_BYTES],
-    /// Where it may differ from the other one of this name.
+    /// Blocks that may differ from the peer replica with the same `name`.
     marks: Marks,
     name: u128,
     pub(in super::super) is_whole: bool,
@@ -45,7 +45,7 @@ enum Item {
     Epoch(u64, Arc<Writes>),
 }
 
-/// What is done about the other host's copy, or with ours.
+/// Resync state for the sending and receiving sides.
 #[derive(Default)]
 pub(super) struct Copying {
     sending: Option<Sending>,
@@ -61,7 +61,7 @@ struct Sending {
 }
 
 fn blocks(range: &Range<u64>) -> Range<usize> {
-    let block = |at: u64| usize::try_from(at).expect("small") / BLOCK_BYTES;
+    let block = |at: u64| usize::try_from(at).expect("the value fits the integer type") / BLOCK_BYTES;
     block(range.start)..block(range.end + BLOCK_BYTES as u64 - 1)
 }
 
@@ -70,7 +70,7 @@ impl SimulatedDisks {
         self.world.copies[self.node].borrow_mut()
     }
 
-    /// Marks first; what is written to a copy that another host brings up to date is marked there.
+    /// Sets the dirty bits, then writes. A resync target sets none, because the source tracks them.
     pub(super) fn write_copy(&self, written: &Extents, reaches: impl Fn(&Range<u64>) -> bool) {
         let copy = &mut *self.copy();
         for (range, _) in written.iter() {
@@ -107,7 +107,7 @@ impl SimulatedDisks {
         }
     }
 
-    /// All that has arrived.
+    /// Stores all queued items.
     pub(super) fn store_all(&self) {
         loop {
             let next = self.copying.borrow_mut().queue.pop_front();
@@ -116,7 +116,7 @@ impl SimulatedDisks {
         }
     }
 
-    /// The marks of both hosts are put together, which takes its time.
+    /// Merges the dirty bitmaps of both hosts. This is a separate step to simulate its latency.
     fn unite(&self) -> Option<u128> {
         let theirs = {
             let copying = &mut *self.copying.borrow_mut();
@@ -138,7 +138,7 @@ impl SimulatedDisks {
         Some(copy.name)
     }
 
-    /// Reads some of what is lacking, at least `least` blocks.
+    /// Reads a random number of pending blocks: at least `least`, if that many remain.
     fn read_lacking(
         &self,
         sending: &mut Sending,
@@ -227,7 +227,7 @@ impl Copies for SimulatedDisks {
     fn lacking(&self) -> Option<u64> {
         let copying = self.copying.borrow();
         let sending = copying.sending.as_ref()?;
-        // Whoever asks first has them told.
+        // Report a count even before the bitmaps are merged.
         (sending.begun || sending.theirs.is_some()).then(|| {
             let lacking = sending.lacking.iter().filter(|lacking| **lacking).count();
             (lacking * BLOCK_BYTES) as u64
@@ -258,7 +258,7 @@ impl Copies for SimulatedDisks {
         let copies = || self.world.copies.iter().enumerate();
         let ours = self.copy().bytes;
         if !copies().any(|(node, copy)| node != self.node && copy.borrow().bytes == ours) {
-            let message = "copies that differ are taken for equal".to_owned();
+            let message = "the dirty bitmap was cleared although the disk replicas differ".to_owned();
             let mut oracle = self.world.oracle.borrow_mut();
             oracle.violated(Invariant::Disk, message);
         }

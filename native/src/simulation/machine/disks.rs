@@ -1,4 +1,4 @@
-//! The guest's disks, and the stores below them, which all hosts reach.
+//! Simulated guest disks and their backends: one shared and one replicated.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -15,19 +15,18 @@ use crate::limits::{DISK_ENTRY_BYTES, PAGE_BYTES};
 use crate::release::{Acked, Solo};
 use crate::simulation::world::World;
 
-/// Disks of a guest.
 pub(super) const DISKS: usize = 2;
-/// Blocks of each.
+/// Blocks per disk.
 pub(super) const BLOCKS: usize = 6;
 pub(super) const BLOCK_BYTES: usize = 8;
 pub(super) const DISK_BYTES: usize = BLOCKS * BLOCK_BYTES;
-/// Memory that writes may take before the guest waits.
+/// Write buffer size at which guest writes block.
 const BOUND_BYTES: usize = 15 * (BLOCK_BYTES + PAGE_BYTES + DISK_ENTRY_BYTES);
 
-/// What is on disks, by disk and place.
+/// Disk contents, indexed by disk and offset.
 pub(in super::super) type Contents = [[u8; DISK_BYTES]; DISKS];
 
-/// What is on new ones.
+/// Contents of new disks.
 pub(in super::super) const NOTHING: Contents = [[0; DISK_BYTES]; DISKS];
 
 /// The disks of one machine.
@@ -36,7 +35,7 @@ pub(in super::super) struct SimulatedDisks {
     pub(super) node: usize,
     pub(super) copying: RefCell<Copying>,
     state: RefCell<State>,
-    /// A store had no room when it was to take something.
+    /// A write-back failed with `ENOSPC`.
     has_refused: Cell<bool>,
 }
 
@@ -63,13 +62,13 @@ impl SimulatedDisks {
         }
     }
 
-    /// What is below the disks of this host.
+    /// The backend contents as seen from this host.
     fn stored(&self) -> Contents {
         let [shared, _] = *self.world.stores.borrow();
         [shared, self.world.copies[self.node].borrow().bytes]
     }
 
-    /// What the guest reads.
+    /// The contents that the guest reads, including buffered writes.
     pub(super) fn read(&self) -> Contents {
         let mut contents = self.stored();
         let state = self.state.borrow();
@@ -80,7 +79,8 @@ impl SimulatedDisks {
         contents
     }
 
-    /// The guest writes `value` to a block, or flushes a disk; notes it in what it `believes` to be there unless it has to wait.
+    /// Writes `value` to a random block and records it in `believes`, or flushes a disk. Does nothing if the guest would
+    /// block.
     pub(super) fn act(&self, value: u64, believes: &mut Contents) {
         let state = &mut *self.state.borrow_mut();
         let charged = state.backlog.charged();
@@ -92,7 +92,7 @@ impl SimulatedDisks {
         if waits {
             return;
         }
-        assert!(state.is_open, "a guest runs whose stores are not open");
+        assert!(state.is_open, "the guest runs while its backends are closed");
         let (disk, block) = (self.world.below(DISKS), self.world.below(BLOCKS));
         if self.world.one_in(4) {
             if state.is_held {
@@ -119,7 +119,7 @@ impl SimulatedDisks {
         }
     }
 
-    /// Those of the stretches that `reaches` says get to the stores.
+    /// Writes the extents selected by `reaches` to the backends.
     fn write(&self, disks: &[Part], reaches: impl Fn(&Range<u64>) -> bool) {
         let stores = &mut *self.world.stores.borrow_mut();
         let [shared, copied] = disks else {
@@ -129,7 +129,7 @@ impl SimulatedDisks {
         self.write_copy(&copied.written, &reaches);
     }
 
-    /// The host dies: of what was being written any part may have got there.
+    /// Simulates a host crash, which stores a random subset of the writes in progress.
     pub(super) fn die(&self) {
         let state = &mut *self.state.borrow_mut();
         if !std::mem::take(&mut state.is_open) {
@@ -143,7 +143,7 @@ impl SimulatedDisks {
     }
 }
 
-/// Those of the stretches that `reaches` says get to the store.
+/// Writes the extents selected by `reaches` to `store`.
 pub(super) fn put(
     written: &Extents,
     store: &mut [u8; DISK_BYTES],
@@ -152,7 +152,7 @@ pub(super) fn put(
     let mut all = *store;
     written.lay_over(0, &mut all);
     for (range, _) in written.iter().filter(|(range, _)| reaches(range)) {
-        let place = |at: u64| usize::try_from(at).expect("small");
+        let place = |at: u64| usize::try_from(at).expect("the value fits the integer type");
         let place = place(range.start)..place(range.end);
         store[place.clone()].copy_from_slice(&all[place]);
     }
@@ -204,7 +204,7 @@ impl Storage for SimulatedDisks {
         state.backlog.settle_all(permit);
     }
 
-    /// That takes its time, and more than one try.
+    /// Write-back takes a random number of polls and can fail.
     fn is_settled(&self) -> bool {
         let state = &mut *self.state.borrow_mut();
         if state.is_open

@@ -1,4 +1,4 @@
-//! What an engine has of a machine: its RAM and its QEMU.
+//! Implements the engine's `Vm` and `Ram` ports for the simulated guest.
 
 mod successor;
 mod trial;
@@ -26,18 +26,18 @@ use crate::wire::Fingerprint;
 pub(in super::super) use self::successor::SimulatedSuccessor;
 pub(in super::super) use self::trial::SimulatedTrial;
 
-/// Bytes of a state that somebody takes who has not come to read it.
+/// Capacity of the device state pipe.
 const PIPE_BYTES: usize = 300;
-/// Bytes of a state whose QEMU has died: too few to be taken for one.
+/// Length of the truncated device state from a dying QEMU. It is too short to decode.
 const TORN_BYTES: usize = 7;
 
-/// A failure after which QEMU is as well as before.
+/// Builds a save error that leaves QEMU usable.
 fn unsaved(step: &'static str, kind: io::ErrorKind) -> GuestError {
     let source = kind.into();
     GuestError::Call { step, source }
 }
 
-/// Its RAM as the engine sees it.
+/// The engine's view of guest RAM.
 pub(in super::super) struct MachineRam(Rc<RefCell<Machine>>);
 
 impl MachineRam {
@@ -45,7 +45,7 @@ impl MachineRam {
         let machine = &mut *self.0.borrow_mut();
         assert!(
             machine.is_incoming,
-            "the RAM of a guest that may run is not to be written"
+            "the engine wrote to the RAM of a runnable guest"
         );
         machine.written_to = true;
         write(&mut machine.ram[offset..offset + bytes]);
@@ -70,7 +70,7 @@ impl Ram for MachineRam {
     }
 }
 
-/// What an engine holds of a machine.
+/// The engine's handle to a simulated guest.
 pub(in super::super) struct SimulatedVm {
     world: Rc<World>,
     ram: MachineRam,
@@ -128,7 +128,7 @@ impl Vm for SimulatedVm {
     fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
         let machine = &mut *self.ram.0.borrow_mut();
         Ok(machine.outputs.pop_front().map(|packet| {
-            let stamp = Stamp::decode(&packet).expect("a guest's own");
+            let stamp = Stamp::decode(&packet).expect("decode the packet stamp");
             machine.taken = stamp.at.number;
             into[..packet.len()].copy_from_slice(&packet);
             packet.len()
@@ -147,7 +147,7 @@ impl Vm for SimulatedVm {
     fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError> {
         let machine = &mut *self.ram.0.borrow_mut();
         machine.writing = false;
-        // Until the vCPUs stand still.
+        // The guest keeps running until the vCPUs pause.
         for _ in 0..self.world.below(4) {
             machine.act(&self.world);
         }
@@ -156,7 +156,7 @@ impl Vm for SimulatedVm {
         let failure = (machine.chain % fails).wrapping_sub(2);
         if !self.world.calm.get() && failure == 0 {
             self.world
-                .trace(|| format!("the guest on n{} is not saved", machine.node));
+                .trace(|| format!("device state save fails on n{}", machine.node));
             return Err(unsaved("xen-save-devices-state", io::ErrorKind::Other));
         }
         machine.too_long = !self.world.calm.get() && failure == 1;
@@ -184,7 +184,7 @@ impl Vm for SimulatedVm {
             self.world.oracle.borrow_mut().sealed(machine.taken);
             if std::mem::take(&mut machine.ran_on) {
                 self.world
-                    .trace(|| format!("the guest on n{} was not held", machine.node));
+                    .trace(|| format!("the guest on n{} ran during the capture", machine.node));
                 return Err(GuestError::RanOn { pid: 1 });
             }
             machine.writing = machine.saved.len() > PIPE_BYTES;
@@ -200,7 +200,7 @@ impl Vm for SimulatedVm {
                 self.world
                     .trace(|| format!("the guest on n{} dies while it is saved", machine.node));
                 (machine.running, machine.writing, machine.dead) = (false, false, true);
-                // The pipe ends as after a whole state.
+                // The reader sees the same EOF as after a complete save.
                 into[..TORN_BYTES].copy_from_slice(&machine.saved[..TORN_BYTES]);
                 return Ok(TORN_BYTES);
             }
@@ -261,7 +261,7 @@ impl Vm for SimulatedVm {
         machine.look_at_disks(&self.world);
         let mut oracle = self.world.oracle.borrow_mut();
         if machine.ended {
-            let message = format!("the guest on host {node} is resumed after its end");
+            let message = format!("the guest on host {node} was resumed after power-off");
             oracle.violated(Invariant::OneLife, message);
         }
         oracle.resumed(machine.at);
@@ -292,7 +292,7 @@ impl Vm for SimulatedVm {
     ) -> Result<(), GuestError> {
         let machine = &mut *self.ram.0.borrow_mut();
         if !self.world.calm.get() && self.world.one_in(400) {
-            self.world.trace(|| "written pages get lost".to_owned());
+            self.world.trace(|| "dirty tracking fails".to_owned());
             machine.untracked = true;
         }
         if machine.untracked {
@@ -309,7 +309,7 @@ impl Vm for SimulatedVm {
         pages: &mut PageSet,
         meanwhile: &mut Meanwhile<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
-        // Now and then it takes as long as a comparison of all of RAM: for more packets than the socket holds.
+        // Occasionally simulate a full RAM comparison, during which the guest sends more packets than the socket holds.
         let usually = rarely(8, Fault::NoDrainWhileLooking, 1);
         if !self.world.calm.get() && self.world.one_in(usually) {
             for _ in 0..self.world.below(8) {
@@ -333,7 +333,7 @@ impl Vm for SimulatedVm {
 
     fn load(&mut self, device_state: &[u8], _: CapturedAt) -> Result<(), GuestError> {
         let machine = &mut *self.ram.0.borrow_mut();
-        assert!(machine.is_incoming, "only a waiting machine takes a state");
+        assert!(machine.is_incoming, "device state was loaded into a guest that is not in incoming mode");
         let mut oracle = self.world.oracle.borrow_mut();
         match oracle.load(device_state, &machine.ram) {
             Some((stamp, believes)) => {
@@ -349,7 +349,7 @@ impl Vm for SimulatedVm {
     }
 
     fn press_power_button(&mut self) -> Result<(), GuestError> {
-        // It powers itself off when it likes to.
+        // The simulated guest ignores the button and powers off at random.
         Ok(())
     }
 
@@ -361,7 +361,7 @@ impl Vm for SimulatedVm {
         Ok(())
     }
 
-    /// That takes its time.
+    /// The reply arrives after a random number of polls.
     fn answers(&mut self) -> Result<bool, GuestError> {
         Ok(self.world.one_in(3))
     }
@@ -381,7 +381,7 @@ impl Vm for SimulatedVm {
     fn obituary(&mut self) -> GuestError {
         GuestError::Gone {
             pid: 1,
-            how: "was ended by the simulation".to_owned(),
+            how: "was killed by the simulator".to_owned(),
         }
     }
 }
@@ -405,13 +405,13 @@ impl Drop for SimulatedVm {
     }
 }
 
-/// What becomes of a QEMU that is started beside another, once that can be known.
+/// Polls the random outcome of a standby or test-restore QEMU.
 fn verdict(world: &World, can_be_known: bool) -> Option<Result<(), String>> {
     let is_known = can_be_known && world.one_in(2);
     let is_bad = !world.calm.get() && world.one_in(30);
     is_known.then(|| {
         if is_bad {
-            Err("chance".to_owned())
+            Err("injected failure".to_owned())
         } else {
             Ok(())
         }

@@ -1,13 +1,13 @@
-//! A guest is moved, and its new host dies after any number of steps.
+//! Crashes the target at every step of a switchover.
 
 use std::time::Duration;
 
 use super::{Cluster, State, Story, Temper, World};
 
-/// More than a move takes.
+/// Upper bound on the steps of a switchover.
 const STEPS_MAX: usize = 2000;
 
-/// Two hosts on which nothing goes wrong, with a guest that is protected; and which of them has it.
+/// Returns a fault-free two-node scenario with a protected guest, and its primary.
 fn protected() -> (Story, usize) {
     let world = World::new(2, false);
     world.calm.set(true);
@@ -25,7 +25,7 @@ fn protected() -> (Story, usize) {
     while !story.is_well() {
         story.round();
     }
-    let (owner, _) = story.cluster.primary().expect("somebody has it");
+    let (owner, _) = story.cluster.primary().expect("a primary exists");
     (story, owner)
 }
 
@@ -61,10 +61,10 @@ fn whenever_the_new_host_dies_the_old_one_has_the_guest_or_all_of_it() {
             story.world.pass(Duration::from_millis(20));
             story.world.network.borrow_mut().carry_all();
         }
-        let left = story.cluster.state(owner).expect("it lives");
+        let left = story.cluster.state(owner).expect("the source is running");
         assert!(
             !matches!(left, State::Empty | State::Ended),
-            "after {steps} steps nothing is left of the guest ({left:?})"
+            "a target crash after {steps} steps lost the guest ({left:?})"
         );
         if seen.last() != Some(&left) {
             seen.push(left);
@@ -75,5 +75,5 @@ fn whenever_the_new_host_dies_the_old_one_has_the_guest_or_all_of_it() {
             return;
         }
     }
-    panic!("the guest has not arrived within {STEPS_MAX} steps");
+    panic!("the switchover did not finish within {STEPS_MAX} steps");
 }

@@ -1,4 +1,4 @@
-//! The QEMU that takes the place of another.
+//! The simulated standby QEMU for role reversal.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -9,7 +9,7 @@ use crate::role::Kit;
 use crate::simulation::machine::Machine;
 use crate::simulation::world::World;
 
-/// What takes the place of a guest on the same RAM.
+/// Replaces the guest's QEMU and keeps its RAM.
 pub(in crate::simulation) struct SimulatedSuccessor {
     world: Rc<World>,
     machine: Rc<RefCell<Machine>>,
@@ -33,7 +33,7 @@ impl Successor<SimulatedVm, Kit> for SimulatedSuccessor {
 
     fn into_parts(self) -> (SimulatedVm, Kit) {
         let before = self.machine.borrow();
-        assert!(!before.running, "a guest that runs is not to be replaced");
+        assert!(!before.running, "the standby QEMU replaced a running guest");
         let mut oracle = self.world.oracle.borrow_mut();
         oracle.stopped(before.at);
         oracle.tally.swaps += 1;

@@ -1,4 +1,4 @@
-//! The QEMU that tries a state.
+//! The simulated QEMU for a test restore.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -8,7 +8,6 @@ use crate::guest::Trial;
 use crate::simulation::machine::Machine;
 use crate::simulation::world::World;
 
-/// A trial of a state.
 pub(in crate::simulation) struct SimulatedTrial {
     world: Rc<World>,
     machine: Rc<RefCell<Machine>>,
