@@ -29,13 +29,17 @@ fn transaction(capture: &Capture, contents: Contents) -> Vec<u8> {
     encoder.commit();
     let mut wire = Vec::new();
     let written = outgoing.write_to(&mut wire, &capture.body);
-    assert_eq!(written.expect("in-memory operation succeeds"), Progress::Done);
+    assert_eq!(
+        written.expect("in-memory operation succeeds"),
+        Progress::Done
+    );
     wire
 }
 
 /// Applies pages as the replica does. The replica's other state is small and omitted here.
 fn write(ram: &mut SharedMapping, transaction: CompleteTransaction<'_>) {
-    let offset_of = |page: u64| usize::try_from(page).expect("the value fits the integer type") * PAGE_BYTES;
+    let offset_of =
+        |page: u64| usize::try_from(page).expect("the value fits the integer type") * PAGE_BYTES;
     for run in transaction.runs() {
         let offset = offset_of(run.first_page);
         match run.content {
@@ -55,7 +59,8 @@ fn apply(criterion: &mut Criterion) {
     for pages in [64, 2500] {
         for contents in Contents::ALL {
             let wire = transaction(&Capture::new(pages, contents), contents);
-            let bytes = usize::try_from(GUEST_PAGES).expect("the value fits the integer type") * PAGE_BYTES;
+            let bytes =
+                usize::try_from(GUEST_PAGES).expect("the value fits the integer type") * PAGE_BYTES;
             let file = MemoryFile::create("applied", bytes).expect("create the RAM file");
             let mut ram = SharedMapping::new(&file).expect("mapping");
             let mut assembly = Assembly::new(GUEST_PAGES, Sizes::FULL.assembly_bytes);
@@ -68,11 +73,15 @@ fn apply(criterion: &mut Criterion) {
                         let mut socket = wire.as_slice();
                         assembly.expect(1, 1);
                         loop {
-                            reader.fill(&mut socket).expect("in-memory operation succeeds");
+                            reader
+                                .fill(&mut socket)
+                                .expect("in-memory operation succeeds");
                             while let Some(frame) = reader.next().expect("decode a frame") {
                                 let step = assembly.feed(&frame.header, frame.payload);
                                 if step.expect("the frame is accepted") == Step::Complete {
-                                    let whole = assembly.transaction().expect("the transaction is complete");
+                                    let whole = assembly
+                                        .transaction()
+                                        .expect("the transaction is complete");
                                     write(&mut ram, whole);
                                     assembly.reset();
                                     return black_box(reader);

@@ -16,7 +16,7 @@ use kemari_engine::sys::userfault::Userfault;
 const PAGES: usize = 4096;
 
 #[test]
-fn a_capture_allocates_nothing_whatever_the_tracker_and_the_number_of_pages() {
+fn capture_does_not_allocate() {
     for name in ["page tables", "page tables of KVM", "compare"] {
         let file = MemoryFile::create("captured", PAGES * PAGE_BYTES).expect("memfd");
         let mut guest = SharedMapping::new(&file).expect("map");
@@ -24,7 +24,7 @@ fn a_capture_allocates_nothing_whatever_the_tracker_and_the_number_of_pages() {
         let engine = SharedMapping::new(&file).expect("map");
         tracker.rearm_all().expect("arm");
         let mut staging = Staging::new(Sizes::FULL).expect("staging");
-        let (mut captured, mut owed) = (PageSet::new(PAGES), PageSet::new(PAGES));
+        let (mut captured, mut pending) = (PageSet::new(PAGES), PageSet::new(PAGES));
         for round in 0..40u8 {
             // Dirty a few pages, many pages, or more than one `PAGEMAP_SCAN` call can report.
             let step = [997, 64, 2][usize::from(round) % 3];
@@ -33,8 +33,8 @@ fn a_capture_allocates_nothing_whatever_the_tracker_and_the_number_of_pages() {
             }
             let before = asked_for();
             tracker.begin_pause();
-            std::mem::swap(&mut captured, &mut owed);
-            owed.clear();
+            std::mem::swap(&mut captured, &mut pending);
+            pending.clear();
             tracker.collect(&mut captured, &mut || ()).expect("collect");
             let pages = captured.count();
             let copied = staging.copy(

@@ -10,7 +10,7 @@
 //!
 //! `service.rs` checks liveness and explains why it does not use stateright for that.
 //!
-//! Removing a guard must produce a counterexample. Guards that back each other up are removed in pairs. `SECOND_LINES` lists
+//! Removing a guard must produce a counterexample. Guards that back each other up are removed in pairs. `REDUNDANT_GUARDS` lists
 //! those that are unnecessary while all others hold. A false fencing confirmation counts as a failure. Even with one further
 //! failure, it must not cause split brain.
 
@@ -20,31 +20,31 @@ mod model;
 mod search;
 
 use model::{
-    ALL_EVENTS, BOUNDED, Cluster, Event, Graph, Guard, LAST_COPY, MOVES_THAT_FAIL, NOT_BARRED,
-    ONE_LIFE, OUTPUT_COMMIT, PROMOTE_NEEDS_PROOF, PROTECTED, SAFETY, SOLO_NEEDS_PROOF,
-    WITH_LOST_CIB, WITH_WRONG_WORDS,
+    ALL_EVENTS, BOUNDED, Cluster, Event, FAILED_SWITCHOVERS, Graph, Guard, LAST_COPY,
+    NO_SPLIT_BRAIN, NOT_BARRED, OUTPUT_COMMIT, PROMOTE_NEEDS_PROOF, PROTECTED, SAFETY,
+    SOLO_NEEDS_PROOF, WITH_FALSE_CONFIRMATIONS, WITH_LOST_CIB,
 };
 use search::{assert_violated, search};
 use stateright::Checker;
 
 /// Defence in depth. These guards are unnecessary if a secondary has dropped any replica that it reports as outdated and
 /// every report that a node is down is true. The model omits delayed attribute updates.
-const SECOND_LINES: &[Guard] = &[
-    Guard::ClaimBeforeAsk,
+const REDUNDANT_GUARDS: &[Guard] = &[
+    Guard::ConstraintBeforeRequest,
     Guard::Quorum,
-    Guard::WordOfThisLife,
-    Guard::SecondLook,
-    Guard::ForeignClaimGivesUp,
-    Guard::ClaimStaysUntilAck,
+    Guard::AckMatchesNonce,
+    Guard::QuorumRecheck,
+    Guard::YieldToNewerConstraint,
+    Guard::ConstraintStaysUntilAck,
     Guard::OnlyWithoutLink,
-    Guard::TakeOverIfNeverSaid,
+    Guard::TakeOverIfNotOutdated,
     Guard::TakeOverOfNextOnly,
-    Guard::RemoveUnbegunOnly,
-    Guard::DiskBeforeToken,
-    Guard::ClaimIsSwapped,
-    Guard::ClaimBeforeColdStart,
+    Guard::RemoveUnstartedOnly,
+    Guard::PersistBeforeDemoteReturns,
+    Guard::ConstraintCompareAndSwap,
+    Guard::ConstraintBeforeColdStart,
     Guard::ProofOfAllConnections,
-    Guard::TakeoverOfGivenOnly,
+    Guard::EarlyResumeOnTargetOnly,
     Guard::PromotedBeforeReplica,
 ];
 
@@ -62,17 +62,17 @@ fn with_all_events(missing: &'static [Guard], events_max: u8) -> Cluster {
 fn assert_service(cluster: &Cluster) {
     let graph = Graph::of(cluster);
     println!("{} states", graph.len());
-    if let Some((way, state)) = graph.way_to_no_service() {
-        panic!("service does not recover after {way:?}: {state:#?}");
+    if let Some((path, state)) = graph.path_to_no_service() {
+        panic!("service does not recover after {path:?}: {state:#?}");
     }
 }
 
 /// Asserts that `events_max` events can violate `property` without the `missing` guards.
-fn is_needed(missing: &'static [Guard], events_max: u8, property: &'static str) {
-    is_needed_against(ALL_EVENTS, missing, events_max, property);
+fn assert_needed(missing: &'static [Guard], events_max: u8, property: &'static str) {
+    assert_needed_against(ALL_EVENTS, missing, events_max, property);
 }
 
-fn is_needed_against(
+fn assert_needed_against(
     events: &'static [Event],
     missing: &'static [Guard],
     events_max: u8,
@@ -96,14 +96,14 @@ fn assert_safe(cluster: Cluster) {
 }
 
 #[test]
-fn the_protocol_keeps_its_invariants_whatever_three_events_come_in_whatever_order() {
+fn invariants_hold_for_any_three_events() {
     search(with_all_events(&[], 3), None).assert_properties();
 }
 
 #[test]
-fn a_move_that_fails_costs_neither_an_invariant_nor_the_service() {
+fn failed_switchover_preserves_safety_and_service() {
     let cluster = |events_max| Cluster {
-        events: MOVES_THAT_FAIL,
+        events: FAILED_SWITCHOVERS,
         ..with_all_events(&[], events_max)
     };
     assert_safe(cluster(2));
@@ -111,32 +111,35 @@ fn a_move_that_fails_costs_neither_an_invariant_nor_the_service() {
 }
 
 #[test]
-fn service_comes_back_after_any_single_event() {
+fn service_recovers_after_any_single_event() {
     assert_service(&with_all_events(&[], 1));
 }
 
 #[test]
-fn second_lines_are_needed_neither_against_two_events_nor_for_service() {
-    assert_safe(with_all_events(SECOND_LINES, 2));
-    assert_service(&with_all_events(SECOND_LINES, 1));
+fn redundant_guards_are_not_needed_for_safety_or_service() {
+    assert_safe(with_all_events(REDUNDANT_GUARDS, 2));
+    assert_service(&with_all_events(REDUNDANT_GUARDS, 1));
 }
 
 /// A redundant guard and the guard that it backs up, with the events and the property that expose the loss of both.
-type SecondLine = ([Guard; 2], &'static [Event], &'static str);
+type GuardPair = ([Guard; 2], &'static [Event], &'static str);
 
-const HOLD_ALONE: &[SecondLine] = &[
+const GUARD_PAIRS: &[GuardPair] = &[
     (
-        [Guard::ClaimBeforeAsk, Guard::EvidenceFromDc],
+        [Guard::ConstraintBeforeRequest, Guard::EvidenceFromDc],
         &[Event::SyncLink, Event::StopSecondary],
         SOLO_NEEDS_PROOF,
     ),
     (
-        [Guard::ClaimStaysUntilAck, Guard::DiskWordBeforeColdStart],
+        [
+            Guard::ConstraintStaysUntilAck,
+            Guard::NodeStateBeforeColdStart,
+        ],
         &[Event::SyncLink, Event::SwitchOver],
-        ONE_LIFE,
+        NO_SPLIT_BRAIN,
     ),
     (
-        [Guard::OnlyWithoutLink, Guard::DiskWordBeforeColdStart],
+        [Guard::OnlyWithoutLink, Guard::NodeStateBeforeColdStart],
         &[Event::SyncLink, Event::SwitchOver],
         PROMOTE_NEEDS_PROOF,
     ),
@@ -146,20 +149,23 @@ const HOLD_ALONE: &[SecondLine] = &[
         NOT_BARRED,
     ),
     (
-        [Guard::DiskBeforeToken, Guard::ReplicaBeforeColdStart],
+        [
+            Guard::PersistBeforeDemoteReturns,
+            Guard::ReplicaBeforeColdStart,
+        ],
         &[Event::SyncLink, Event::LostOffer],
         OUTPUT_COMMIT,
     ),
     (
-        [Guard::RemoveUnbegunOnly, Guard::ReplicaBeforeColdStart],
+        [Guard::RemoveUnstartedOnly, Guard::ReplicaBeforeColdStart],
         &[Event::Node, Event::PromoteByHand],
         PROMOTE_NEEDS_PROOF,
     ),
 ];
 
 #[test]
-fn a_second_line_holds_where_a_first_one_has_failed() {
-    for (pair, events, property) in HOLD_ALONE {
+fn redundant_guard_covers_a_missing_guard() {
+    for (pair, events, property) in GUARD_PAIRS {
         let cluster = |missing| Cluster {
             events,
             ..with_all_events(missing, 2)
@@ -170,80 +176,80 @@ fn a_second_line_holds_where_a_first_one_has_failed() {
 }
 
 #[test]
-fn a_frozen_primary_must_have_proof_before_it_goes_solo() {
-    is_needed(&[Guard::ProofBeforeSolo], 1, SOLO_NEEDS_PROOF);
-    is_needed(&[Guard::ProofBeforeSolo], 1, OUTPUT_COMMIT);
+fn solo_requires_proof() {
+    assert_needed(&[Guard::ProofBeforeSolo], 1, SOLO_NEEDS_PROOF);
+    assert_needed(&[Guard::ProofBeforeSolo], 1, OUTPUT_COMMIT);
 }
 
 #[test]
-fn a_start_that_is_under_way_must_be_recorded_or_the_stop_before_it_looks_like_proof() {
-    is_needed(&[Guard::PendingIsRecorded], 2, SOLO_NEEDS_PROOF);
+fn pending_start_must_be_recorded() {
+    assert_needed(&[Guard::PendingIsRecorded], 2, SOLO_NEEDS_PROOF);
 }
 
 #[test]
-fn a_word_must_be_about_the_generation_that_is_frozen() {
-    is_needed(&[Guard::WordOfThisGeneration], 2, SOLO_NEEDS_PROOF);
+fn outdate_ack_must_match_the_frozen_generation() {
+    assert_needed(&[Guard::AckMatchesGeneration], 2, SOLO_NEEDS_PROOF);
 }
 
 #[test]
-fn a_proof_must_not_outlive_a_replica_that_is_made_before_it_is_used() {
-    const MISSING: &[Guard] = &[Guard::ProofOfAllConnections, Guard::DiskBeforeReplica];
+fn new_replica_must_invalidate_the_proof() {
+    const MISSING: &[Guard] = &[Guard::ProofOfAllConnections, Guard::PersistBeforeReplica];
     const EVENTS: &[Event] = &[Event::Node, Event::SyncLink];
-    is_needed_against(EVENTS, MISSING, 2, SOLO_NEEDS_PROOF);
+    assert_needed_against(EVENTS, MISSING, 2, SOLO_NEEDS_PROOF);
 }
 
 #[test]
-fn the_cib_must_be_the_dc_s() {
-    is_needed(&[Guard::EvidenceFromDc], 2, SOLO_NEEDS_PROOF);
+fn cib_must_be_read_from_the_dc() {
+    assert_needed(&[Guard::EvidenceFromDc], 2, SOLO_NEEDS_PROOF);
 }
 
 #[test]
-fn a_replica_must_not_be_dropped_for_a_node_that_has_died() {
-    is_needed(&[Guard::AskerAnswers], 2, LAST_COPY);
+fn outdate_requires_a_live_requester() {
+    assert_needed(&[Guard::RequesterIsAlive], 2, LAST_COPY);
 }
 
 #[test]
-fn a_replica_must_not_be_dropped_for_a_guest_that_is_lost() {
-    is_needed(&[Guard::LostGuestAsksNoMore], 2, LAST_COPY);
+fn guest_loss_must_withdraw_the_outdate_request() {
+    assert_needed(&[Guard::WithdrawOnGuestLoss], 2, LAST_COPY);
 }
 
 #[test]
-fn a_guest_that_was_handed_over_must_not_be_dropped_for_what_was_asked_before() {
+fn switchover_target_must_ignore_earlier_outdate_requests() {
     const EVENTS: &[Event] = &[Event::SyncLink, Event::HandOver];
-    is_needed_against(EVENTS, &[Guard::GivenIsKept], 2, LAST_COPY);
+    assert_needed_against(EVENTS, &[Guard::TargetKeepsGuest], 2, LAST_COPY);
 }
 
 #[test]
-fn the_word_must_be_durable_before_it_is_said() {
-    is_needed(&[Guard::DurableBeforeWord], 2, SOLO_NEEDS_PROOF);
+fn outdated_state_must_be_persisted_before_the_ack() {
+    assert_needed(&[Guard::PersistBeforeAck], 2, SOLO_NEEDS_PROOF);
 }
 
 #[test]
 fn an_outdated_generation_must_not_be_acked() {
-    is_needed(&[Guard::OutdatedIsNotAcked], 2, PROTECTED);
+    assert_needed(&[Guard::OutdatedIsNotAcked], 2, PROTECTED);
 }
 
 #[test]
 fn an_outdated_replica_must_not_be_promoted_unless_it_was_dropped() {
-    const MISSING: &[Guard] = &[Guard::OutdatedIsNotPromoted, Guard::DropBeforeWord];
-    is_needed(MISSING, 2, SOLO_NEEDS_PROOF);
+    const MISSING: &[Guard] = &[Guard::OutdatedIsNotPromoted, Guard::DropBeforeAck];
+    assert_needed(MISSING, 2, SOLO_NEEDS_PROOF);
 }
 
 #[test]
-fn the_engine_must_drop_its_replica_before_the_disk_says_outdated() {
-    is_needed(&[Guard::DropBeforeDisk], 1, PROTECTED);
+fn replica_must_be_dropped_before_outdated_state_is_persisted() {
+    assert_needed(&[Guard::DropBeforePersist], 1, PROTECTED);
 }
 
 #[test]
-fn a_promotion_must_have_proof_that_the_other_guest_does_not_run() {
-    is_needed(&[Guard::PromotionNeedsProof], 2, PROMOTE_NEEDS_PROOF);
+fn promotion_requires_proof() {
+    assert_needed(&[Guard::PromotionNeedsProof], 2, PROMOTE_NEEDS_PROOF);
 }
 
 #[test]
-fn a_host_must_have_been_fenced_and_not_only_forgotten() {
+fn lost_cib_status_must_not_count_as_fencing() {
     const MISSING: &[Guard] = &[Guard::FencingIsRemembered];
-    is_needed_against(WITH_LOST_CIB, MISSING, 2, PROMOTE_NEEDS_PROOF);
-    is_needed_against(WITH_LOST_CIB, MISSING, 2, OUTPUT_COMMIT);
+    assert_needed_against(WITH_LOST_CIB, MISSING, 2, PROMOTE_NEEDS_PROOF);
+    assert_needed_against(WITH_LOST_CIB, MISSING, 2, OUTPUT_COMMIT);
     assert_safe(Cluster {
         events: WITH_LOST_CIB,
         ..with_all_events(&[], 2)
@@ -251,93 +257,96 @@ fn a_host_must_have_been_fenced_and_not_only_forgotten() {
 }
 
 #[test]
-fn after_a_wrong_word_no_two_guests_are_heard_unless_there_is_another() {
+fn false_confirmation_does_not_cause_split_brain() {
     let cluster = Cluster {
         missing: &[],
-        events: WITH_WRONG_WORDS,
+        events: WITH_FALSE_CONFIRMATIONS,
         events_max: 2,
         boots_elsewhere: false,
         is_new: false,
     };
     let checker = search(cluster, None);
-    for property in [ONE_LIFE, PROTECTED, LAST_COPY, NOT_BARRED, BOUNDED] {
+    for property in [NO_SPLIT_BRAIN, PROTECTED, LAST_COPY, NOT_BARRED, BOUNDED] {
         checker.assert_no_discovery(property);
     }
 }
 
 #[test]
-fn a_newer_claim_must_bar_a_promotion_after_a_wrong_word() {
-    const MISSING: &[Guard] = &[Guard::ForeignClaimBarsPromotion, Guard::ClaimIsSwapped];
-    is_needed_against(WITH_WRONG_WORDS, MISSING, 2, LAST_COPY);
+fn newer_constraint_must_bar_promotion_after_false_confirmation() {
+    const MISSING: &[Guard] = &[
+        Guard::PeerConstraintBarsPromotion,
+        Guard::ConstraintCompareAndSwap,
+    ];
+    assert_needed_against(WITH_FALSE_CONFIRMATIONS, MISSING, 2, LAST_COPY);
 }
 
 #[test]
-fn what_allowed_a_promotion_must_be_looked_at_again_when_the_claim_is_in_place() {
-    const MISSING: &[Guard] = &[Guard::EvidenceAfterClaim, Guard::PendingIsRecorded];
-    is_needed(MISSING, 2, PROMOTE_NEEDS_PROOF);
+fn promotion_must_recheck_after_placing_the_constraint() {
+    const MISSING: &[Guard] = &[Guard::RecheckAfterConstraint, Guard::PendingIsRecorded];
+    assert_needed(MISSING, 2, PROMOTE_NEEDS_PROOF);
 }
 
 #[test]
-fn a_node_that_says_that_it_runs_the_guest_must_be_believed_more_than_its_last_operation() {
-    is_needed(&[Guard::PrimaryIsBelieved], 2, PROMOTE_NEEDS_PROOF);
+fn reported_primary_role_must_override_operation_history() {
+    assert_needed(&[Guard::PrimaryIsBelieved], 2, PROMOTE_NEEDS_PROOF);
 }
 
 #[test]
-fn a_cold_start_must_wait_for_the_disks() {
-    is_needed(&[Guard::DiskWordBeforeColdStart], 1, OUTPUT_COMMIT);
-    is_needed(&[Guard::DiskWordBeforeColdStart], 1, ONE_LIFE);
+fn cold_start_requires_the_state_of_both_nodes() {
+    assert_needed(&[Guard::NodeStateBeforeColdStart], 1, OUTPUT_COMMIT);
+    assert_needed(&[Guard::NodeStateBeforeColdStart], 1, NO_SPLIT_BRAIN);
 }
 
 #[test]
-fn a_guest_must_not_start_cold_while_the_other_node_has_its_replica() {
-    is_needed(&[Guard::ReplicaBeforeColdStart], 1, SOLO_NEEDS_PROOF);
+fn peer_replica_must_bar_a_cold_start() {
+    assert_needed(&[Guard::ReplicaBeforeColdStart], 1, SOLO_NEEDS_PROOF);
 }
 
 #[test]
 fn the_right_to_boot_alone_must_be_gone_before_a_replica_is_complete() {
-    is_needed(&[Guard::DiskBeforeReplica], 2, OUTPUT_COMMIT);
+    assert_needed(&[Guard::PersistBeforeReplica], 2, OUTPUT_COMMIT);
 }
 
 #[test]
-fn a_number_that_was_never_begun_must_go_back_before_a_replica_is_promoted_into_it() {
+fn unstarted_generation_must_be_rolled_back() {
     const EVENTS: &[Event] = &[Event::StopSecondary, Event::Node];
-    is_needed_against(EVENTS, &[Guard::UnbegunGoesBack], 3, OUTPUT_COMMIT);
+    assert_needed_against(EVENTS, &[Guard::UnstartedRollsBack], 3, OUTPUT_COMMIT);
 }
 
 #[test]
-fn a_rebooted_node_that_is_alone_must_wait_or_both_fence_each_other_for_ever() {
-    is_needed_against(&[Event::ClusterLink], &[Guard::WaitForAll], 1, BOUNDED);
+fn wait_for_all_prevents_a_fencing_loop() {
+    assert_needed_against(&[Event::ClusterLink], &[Guard::WaitForAll], 1, BOUNDED);
 }
 
 #[test]
-fn a_running_guest_must_say_its_generation_or_an_old_claim_that_comes_back_has_it_demoted() {
-    is_needed(&[Guard::RunningGuestHasGeneration], 1, NOT_BARRED);
+fn primary_must_publish_its_generation() {
+    assert_needed(&[Guard::RunningGuestHasGeneration], 1, NOT_BARRED);
 }
 
 #[test]
-fn a_claim_must_not_be_taken_from_an_owner_that_may_live() {
-    is_needed(&[Guard::TakeOverOfFencedOnly], 1, NOT_BARRED);
+fn constraint_takeover_requires_a_fenced_owner() {
+    assert_needed(&[Guard::TakeOverOfFencedOnly], 1, NOT_BARRED);
 }
 
 #[test]
-fn a_claim_of_what_was_never_begun_must_be_removed_or_nobody_is_promoted_any_more() {
-    let graph = Graph::of(&with_all_events(&[Guard::UnbegunIsRemoved], 1));
-    let (way, _) = graph
-        .way_to_no_service()
+fn constraint_of_an_unstarted_generation_must_be_removed() {
+    let graph = Graph::of(&with_all_events(&[Guard::UnstartedIsRemoved], 1));
+    let (path, _) = graph
+        .path_to_no_service()
         .expect("a stale constraint should block all promotions");
-    println!("{} states: {way:?}", graph.len());
+    println!("{} states: {path:?}", graph.len());
 }
 
 #[test]
-fn a_replica_that_was_kept_must_wait_for_whom_the_guest_was_handed_to() {
+fn switchover_source_must_yield_to_the_target() {
     const EVENTS: &[Event] = &[Event::SwitchOver, Event::PromoteByHand];
-    is_needed_against(EVENTS, &[Guard::HeirComesFirst], 2, PROMOTE_NEEDS_PROOF);
+    assert_needed_against(EVENTS, &[Guard::TargetHasPriority], 2, PROMOTE_NEEDS_PROOF);
 }
 
 #[test]
-fn a_guest_must_not_go_on_before_its_promotion_where_nobody_has_given_it() {
-    const MISSING: &[Guard] = &[Guard::TakeoverOfGivenOnly, Guard::HeirComesFirst];
-    is_needed(MISSING, 1, NOT_BARRED);
+fn only_a_switchover_target_may_resume_early() {
+    const MISSING: &[Guard] = &[Guard::EarlyResumeOnTargetOnly, Guard::TargetHasPriority];
+    assert_needed(MISSING, 1, NOT_BARRED);
 }
 
 /// A cluster with shared storage and `boot_elsewhere` enabled.
@@ -349,7 +358,7 @@ fn any_node_may_boot(missing: &'static [Guard], events_max: u8) -> Cluster {
 }
 
 #[test]
-fn where_any_node_may_boot_the_guest_it_is_booted_only_when_no_copy_is_left() {
+fn boot_elsewhere_boots_only_when_no_copy_remains() {
     let checker = search(any_node_may_boot(&[], 2), None);
     // A constraint that had not propagated when its owner died can return with that node and move the guest once.
     for property in SAFETY
@@ -359,11 +368,11 @@ fn where_any_node_may_boot_the_guest_it_is_booted_only_when_no_copy_is_left() {
         checker.assert_no_discovery(property);
     }
     let graph = Graph::of(&any_node_may_boot(&[], 1));
-    assert!(graph.way_to_no_service().is_none());
+    assert!(graph.path_to_no_service().is_none());
 }
 
 #[test]
-fn whoever_boots_a_guest_elsewhere_must_have_proof_that_its_node_is_gone() {
+fn boot_elsewhere_requires_proof() {
     let cluster = any_node_may_boot(&[Guard::GoneBeforeBootElsewhere], 2);
     assert_violated(cluster.missing, cluster, PROMOTE_NEEDS_PROOF);
 }
@@ -377,40 +386,43 @@ fn new_guest(missing: &'static [Guard], events_max: u8) -> Cluster {
 }
 
 #[test]
-fn a_guest_that_has_never_run_is_booted_once() {
+fn new_guest_boots_only_once() {
     assert_safe(new_guest(&[], 2));
     assert_service(&new_guest(&[], 1));
 }
 
 #[test]
-fn a_boot_must_be_claimed_or_two_nodes_boot_the_same_guest() {
+fn cold_start_requires_a_constraint() {
     // Attributes propagate instantly in the model, so the second check alone would suffice.
-    const MISSING: &[Guard] = &[Guard::ClaimBeforeColdStart, Guard::EvidenceAfterClaim];
+    const MISSING: &[Guard] = &[
+        Guard::ConstraintBeforeColdStart,
+        Guard::RecheckAfterConstraint,
+    ];
     let cluster = new_guest(MISSING, 1);
     assert_violated(cluster.missing, cluster, PROMOTE_NEEDS_PROOF);
 }
 
 #[test]
-fn a_boot_must_wait_for_whoever_has_claimed_one() {
+fn peer_constraint_must_bar_a_cold_start() {
     const EVENTS: &[Event] = &[Event::Node, Event::PromoteByHand];
-    is_needed_against(EVENTS, &[Guard::ForeignClaimBarsColdStart], 3, NOT_BARRED);
+    assert_needed_against(EVENTS, &[Guard::PeerConstraintBarsColdStart], 3, NOT_BARRED);
 }
 
 #[test]
-fn a_claim_must_not_be_removed_while_its_owner_may_be_about_to_boot() {
+fn constraint_must_stay_while_its_owner_may_boot() {
     const EVENTS: &[Event] = &[Event::LostOffer, Event::PromoteByHand, Event::Attributes];
     let cluster = Cluster {
         events: EVENTS,
-        ..new_guest(&[Guard::UnbegunIsOwn], 3)
+        ..new_guest(&[Guard::UnstartedRemovedByOwner], 3)
     };
     assert_violated(cluster.missing, cluster, OUTPUT_COMMIT);
 }
 
 #[test]
-fn a_replica_that_was_left_beside_an_offer_that_got_lost_must_be_counted_on() {
-    is_needed_against(
-        MOVES_THAT_FAIL,
-        &[Guard::OfferIsCountedOn],
+fn target_must_assume_a_replica_after_a_lost_offer() {
+    assert_needed_against(
+        FAILED_SWITCHOVERS,
+        &[Guard::OfferImpliesReplica],
         1,
         OUTPUT_COMMIT,
     );

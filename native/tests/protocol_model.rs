@@ -12,11 +12,11 @@ use search::{assert_violated, search};
 use stateright::Checker;
 
 const OUTPUT_COMMIT: &str = "I1: every promotable replica covers all released output";
-const ALL_OR_NOTHING: &str = "I4: a complete replica equals the primary's checkpoint";
+const ATOMIC_CHECKPOINT: &str = "I4: a complete replica equals the primary's checkpoint";
 const AFTER_TAMPERING: &str = "a replica is promoted after frames were tampered with";
 const NO_PAGE_LOST: &str = "I5: the primary tracks every page that differs on the secondary";
 
-const fn whole(tampers: bool) -> Protocol {
+const fn with_all_guards(tampers: bool) -> Protocol {
     Protocol {
         missing: None,
         tampers,
@@ -25,64 +25,64 @@ const fn whole(tampers: bool) -> Protocol {
 
 #[test]
 fn the_protocol_keeps_its_invariants_in_every_order_of_events() {
-    search(whole(false), None).assert_properties();
+    search(with_all_guards(false), None).assert_properties();
 }
 
 #[test]
-fn it_keeps_them_when_frames_are_swapped_and_transactions_repeated_or_foreign() {
-    let checker = search(whole(true), None);
-    for property in [OUTPUT_COMMIT, ALL_OR_NOTHING, NO_PAGE_LOST] {
+fn invariants_hold_under_tampering() {
+    let checker = search(with_all_guards(true), None);
+    for property in [OUTPUT_COMMIT, ATOMIC_CHECKPOINT, NO_PAGE_LOST] {
         checker.assert_no_discovery(property);
     }
     checker.assert_any_discovery(AFTER_TAMPERING);
 }
 
 /// Asserts that removing `guard` violates `property`.
-fn is_needed_for(guard: Guard, property: &'static str) {
-    is_needed(guard, property, false);
+fn assert_needed_for(guard: Guard, property: &'static str) {
+    assert_needed(guard, property, false);
 }
 
-fn is_needed(guard: Guard, property: &'static str, tampers: bool) {
+fn assert_needed(guard: Guard, property: &'static str, tampers: bool) {
     let missing = Some(guard);
     assert_violated(guard, Protocol { missing, tampers }, property);
 }
 
 #[test]
 fn outputs_must_wait_for_the_ack() {
-    is_needed_for(Guard::ReleaseOnAck, OUTPUT_COMMIT);
+    assert_needed_for(Guard::ReleaseOnAck, OUTPUT_COMMIT);
 }
 
 #[test]
-fn a_primary_may_be_solo_again_only_if_the_commit_has_not_left() {
-    is_needed_for(Guard::CommitMayBeThere, OUTPUT_COMMIT);
+fn solo_fallback_requires_an_unsent_commit() {
+    assert_needed_for(Guard::CommitMayBeThere, OUTPUT_COMMIT);
 }
 
 #[test]
 fn pages_must_wait_for_the_commit() {
-    is_needed_for(Guard::ApplyOnCommit, ALL_OR_NOTHING);
+    assert_needed_for(Guard::ApplyOnCommit, ATOMIC_CHECKPOINT);
 }
 
 #[test]
-fn frames_must_come_in_the_order_of_their_numbers() {
-    is_needed(Guard::NextFrame, ALL_OR_NOTHING, true);
+fn reordered_frames_must_be_rejected() {
+    assert_needed(Guard::NextFrame, ATOMIC_CHECKPOINT, true);
 }
 
 #[test]
-fn a_transaction_must_not_be_taken_twice() {
-    is_needed(Guard::NextEpoch, ALL_OR_NOTHING, true);
+fn repeated_transaction_must_be_rejected() {
+    assert_needed(Guard::NextEpoch, ATOMIC_CHECKPOINT, true);
 }
 
 #[test]
-fn a_transaction_of_another_generation_must_not_be_taken() {
-    is_needed(Guard::OwnGeneration, ALL_OR_NOTHING, true);
+fn foreign_generation_must_be_rejected() {
+    assert_needed(Guard::OwnGeneration, ATOMIC_CHECKPOINT, true);
 }
 
 #[test]
-fn pages_of_a_failed_checkpoint_must_be_owed_again() {
-    is_needed_for(Guard::OweAgain, NO_PAGE_LOST);
+fn pages_of_a_failed_checkpoint_must_be_resent() {
+    assert_needed_for(Guard::ResendFailedPages, NO_PAGE_LOST);
 }
 
 #[test]
-fn a_baseline_must_begin_with_all_pages() {
-    is_needed_for(Guard::OweAllAtBaseline, NO_PAGE_LOST);
+fn initial_sync_must_send_all_pages() {
+    assert_needed_for(Guard::InitialSyncSendsAll, NO_PAGE_LOST);
 }

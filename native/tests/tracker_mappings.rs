@@ -17,7 +17,7 @@ const PAGES: usize = 4096;
 const SPLIT_BYTES: usize = (1 << 21) * PAGE_BYTES;
 
 #[test]
-fn without_a_mapping_left_written_pages_are_found_all_the_same() {
+fn finds_dirty_pages_at_the_mapping_limit() {
     let file = MemoryFile::create("tracked", PAGES * PAGE_BYTES).expect("memfd");
     let mut guest = SharedMapping::new(&file).expect("map");
     let open = || Userfault::open_own().expect("userfaultfd");
@@ -55,7 +55,10 @@ fn without_a_mapping_left_written_pages_are_found_all_the_same() {
     let hot = |round: usize| rounds[round].2;
     assert!(hot(19) > 0, "no chunk became hot before the limit");
     assert_eq!(hot(39), hot(19), "hot pages changed at the limit");
-    assert!(hot(59) > hot(39), "no chunk became hot after mappings were freed");
+    assert!(
+        hot(59) > hot(39),
+        "no chunk became hot after mappings were freed"
+    );
 }
 
 fn hot_pages(tracker: &Tracker) -> usize {

@@ -85,7 +85,7 @@ fn both_are_tracked(accel: Accel) {
 }
 
 #[test]
-fn what_is_written_to_either_mapping_is_found_once() {
+fn finds_dirty_pages_in_both_mappings() {
     both_are_tracked(Accel::Tcg);
     both_are_tracked(Accel::Kvm);
 }

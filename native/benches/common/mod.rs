@@ -71,7 +71,8 @@ impl Capture {
             .map(|first| CapturedRun {
                 // Leave gaps between runs.
                 first_page: (first * 3) as u64,
-                pages: u32::try_from((pages - first).min(4)).expect("the value fits the integer type"),
+                pages: u32::try_from((pages - first).min(4))
+                    .expect("the value fits the integer type"),
                 body_offset: first * PAGE_BYTES,
             })
             .collect();

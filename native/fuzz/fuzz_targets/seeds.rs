@@ -19,7 +19,8 @@ fn main() -> ExitCode {
                 let corpus = PathBuf::from(folder).join(target.name);
                 std::fs::create_dir_all(&corpus).expect("create the corpus directory");
                 for (number, seed) in (target.seeds)().iter().enumerate() {
-                    std::fs::write(corpus.join(format!("seed-{number}")), seed).expect("write the seed");
+                    std::fs::write(corpus.join(format!("seed-{number}")), seed)
+                        .expect("write the seed");
                 }
                 println!("{}", target.name);
             }

@@ -51,12 +51,16 @@ pub fn run(data: &[u8]) {
     encoder.device_state(&body, PAGE_BYTES..body.len(), Some(device_base));
     encoder.commit();
     assert_eq!(
-        outgoing.write_to(&mut wire, &body).expect("in-memory operation succeeds"),
+        outgoing
+            .write_to(&mut wire, &body)
+            .expect("in-memory operation succeeds"),
         Progress::Done
     );
     let (mut reader, mut assembly) = (FrameReader::new(), Assembly::new(8, 1 << 20));
     assembly.expect(1, 1);
-    reader.fill(&mut &wire[..]).expect("in-memory operation succeeds");
+    reader
+        .fill(&mut &wire[..])
+        .expect("in-memory operation succeeds");
     let mut last = Step::Incomplete;
     while let Some(frame) = reader.next().expect("the encoder's output decodes") {
         last = assembly

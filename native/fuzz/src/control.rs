@@ -16,7 +16,8 @@ pub fn run(data: &[u8]) {
 /// The golden samples, which the supervisor's tests read too.
 pub fn seeds() -> Vec<Vec<u8>> {
     let text = include_str!("../../../test/contract/control/requests.json");
-    let samples: Vec<serde_json::Value> = serde_json::from_str(text).expect("parse the golden file");
+    let samples: Vec<serde_json::Value> =
+        serde_json::from_str(text).expect("parse the golden file");
     samples
         .iter()
         .map(|sample| sample.to_string().into_bytes())

@@ -61,18 +61,21 @@ impl Before {
     }
 
     /// Checks the state change and the replies caused by a frame of type `kind`.
-    fn check(&self, host: &Host, kind: u8, told: &[FrameKind]) {
+    fn check(&self, host: &Host, kind: u8, outbound: &[FrameKind]) {
         let replica = host.secondary().replica();
-        let acked = told.contains(&FrameKind::Ack);
+        let acked = outbound.contains(&FrameKind::Ack);
         // I4: only a complete transaction or an initial sync page changes the replica.
-        let is_baseline = kind == SYNC_PAGES && self.state == ReplicaState::Receiving;
-        assert!(acked || is_baseline || *host.memory.0.borrow() == self.ram);
+        let is_initial_sync = kind == SYNC_PAGES && self.state == ReplicaState::Receiving;
+        assert!(acked || is_initial_sync || *host.memory.0.borrow() == self.ram);
         assert!(!acked || kind == COMMIT);
         let (generation, epoch) = (replica.generation, replica.epoch);
         assert!(generation >= self.place.0, "the generation decreased");
         let was_handed_over = self.state == ReplicaState::HandedOver;
-        let is_as_it_was = (replica.state, (generation, epoch)) == (self.state, self.place);
-        assert!(!was_handed_over || is_as_it_was && !acked, "the replica changed after the switchover");
+        let is_unchanged = (replica.state, (generation, epoch)) == (self.state, self.place);
+        assert!(
+            !was_handed_over || is_unchanged && !acked,
+            "the replica changed after the switchover"
+        );
         if acked {
             assert!(replica.state == ReplicaState::InSync && !replica.device_state.is_empty());
             assert!(self.state != ReplicaState::Empty);
@@ -84,15 +87,15 @@ impl Before {
         }
         // A replica becomes complete only after a successful test restore.
         assert!(!replica.is_complete() || host.passed.get());
-        let handed_over = told.contains(&FrameKind::HandoverAck);
+        let handed_over = outbound.contains(&FrameKind::HandoverAck);
         assert!(!handed_over || replica.state == ReplicaState::HandedOver);
-        assert!(!told.contains(&FrameKind::EndAck) || replica.state == ReplicaState::Empty);
+        assert!(!outbound.contains(&FrameKind::EndAck) || replica.state == ReplicaState::Empty);
     }
 }
 
-fn kinds(told: &[u8]) -> Vec<FrameKind> {
-    let kinds = headings(told).0.into_iter().filter_map(|(number, _)| {
-        let mut known = TOLD.into_iter();
+fn kinds(outbound: &[u8]) -> Vec<FrameKind> {
+    let kinds = headings(outbound).0.into_iter().filter_map(|(number, _)| {
+        let mut known = REPLY_KINDS.into_iter();
         known.find(|kind| *kind as u8 == number)
     });
     kinds.collect()
@@ -120,7 +123,7 @@ pub fn headings(wire: &[u8]) -> (Vec<Heading>, usize) {
 }
 
 /// The frame types that a secondary sends.
-const TOLD: [FrameKind; 5] = [
+const REPLY_KINDS: [FrameKind; 5] = [
     FrameKind::Ack,
     FrameKind::HandoverAck,
     FrameKind::EndAck,
@@ -158,9 +161,9 @@ fn played(data: &[u8]) -> (Host, Vec<FrameKind>) {
         let bytes = frame(*kind, flags & 3, at, sequence, payload);
         sequence += 1;
         let before = Before::of(&host);
-        let told = kinds(&host.hear(&bytes));
-        before.check(&host, *kind, &told);
-        all.extend(told);
+        let outbound = kinds(&host.feed_input(&bytes));
+        before.check(&host, *kind, &outbound);
+        all.extend(outbound);
         place.1 += u64::from(*kind == COMMIT);
     }
     (host, all)
@@ -208,7 +211,9 @@ fn connection(codec: Option<Codec>) -> Vec<u8> {
     let runs = [run(2, 2, 0), run(9, 1, 2)];
     let state = 3 * PAGE_BYTES..body.len();
     let write = |outgoing: &mut Outgoing, body: &[u8], wire: &mut Vec<u8>| {
-        let done = outgoing.write_to(wire, body).expect("in-memory operation succeeds");
+        let done = outgoing
+            .write_to(wire, body)
+            .expect("in-memory operation succeeds");
         assert_eq!(done, Progress::Done);
         wire.flush().expect("in-memory operation succeeds");
     };
@@ -318,7 +323,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_transaction_whose_state_was_not_tried_before_is_not_taken() {
+    fn rejects_a_transaction_without_a_test_restore() {
         let seed = &seeds()[0];
         let trial = [FrameKind::TrialState as u8, FrameKind::Trial as u8];
         let mut untried = steps(seed);
@@ -334,24 +339,30 @@ mod tests {
     }
 
     #[test]
-    fn a_guest_that_was_handed_over_is_not_taken_back() {
+    fn rejects_replica_changes_after_a_switchover() {
         let (seeds, handed_over) = (seeds(), &seeds()[1]);
         let frames = steps(&seeds[0]);
         let begins = |frame: &&[u8]| frame[0] == FrameKind::Begin as u8;
         let commits = |frame: &&[u8]| frame[0] == FrameKind::Commit as u8;
-        let from = frames.iter().position(begins).expect("the seed contains a transaction");
-        let to = frames.iter().position(commits).expect("the seed contains a transaction");
+        let from = frames
+            .iter()
+            .position(begins)
+            .expect("the seed contains a transaction");
+        let to = frames
+            .iter()
+            .position(commits)
+            .expect("the seed contains a transaction");
         for more in [
             bare(FrameKind::SyncBegin, 0).to_vec(),
             bare(FrameKind::SyncBegin, 1 << 2).to_vec(),
             bare(FrameKind::End, 0).to_vec(),
             frames[from..=to].concat(),
         ] {
-            let (host, mut told) = played(&[&handed_over[..], &more].concat());
+            let (host, mut outbound) = played(&[&handed_over[..], &more].concat());
             assert!(!host.secondary().is_connected());
             let state = host.secondary().replica().state;
             assert_eq!(state, ReplicaState::HandedOver);
-            assert_eq!(told.pop(), Some(FrameKind::HandoverAck));
+            assert_eq!(outbound.pop(), Some(FrameKind::HandoverAck));
         }
         let inputs = [FrameKind::Input, FrameKind::Heartbeat].map(|kind| bare(kind, 0));
         let (host, _) = played(&[&handed_over[..], &inputs.concat()].concat());
@@ -359,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_primary_does_not_go_back_to_an_earlier_generation() {
+    fn rejects_an_earlier_generation() {
         let (host, _) = played(&bare(FrameKind::SyncBegin, 1 << 6));
         assert!(!host.secondary().is_connected());
         let (host, _) = played(&bare(FrameKind::SyncBegin, 1 << 2));
@@ -375,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn the_seeds_lead_through_a_whole_connection() {
+    fn seeds_cover_a_complete_connection() {
         use FrameKind::{Ack, EndAck, HandoverAck, TrialResult};
         for (seed, last) in seeds().iter().zip([EndAck, HandoverAck, HandoverAck]) {
             assert_eq!(play(seed), [TrialResult, Ack, Ack, last]);

@@ -33,7 +33,9 @@ pub fn run(data: &[u8]) {
     if let Ok(result) = TrialResult::from_payload(data) {
         // Encoding may truncate the failure text.
         let again = result.to_payload().expect("the result is truncated to fit");
-        let again = TrialResult::from_payload(&again).expect("the encoder's output decodes").failure;
+        let again = TrialResult::from_payload(&again)
+            .expect("the encoder's output decodes")
+            .failure;
         let (again, whole) = (again.as_deref(), result.failure.as_deref());
         assert!(again == whole || again.zip(whole).is_some_and(|(a, b)| b.starts_with(a)));
     }
@@ -79,5 +81,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         refuse.to_payload(),
         failed.to_payload(),
     ];
-    payloads.map(|payload| payload.expect("the value fits the integer type")).into()
+    payloads
+        .map(|payload| payload.expect("the value fits the integer type"))
+        .into()
 }

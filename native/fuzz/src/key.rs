@@ -40,7 +40,8 @@ pub fn path() -> PathBuf {
         let mut options = File::options();
         options.write(true).create_new(true).mode(0o600);
         let mut file = options.open(&path).expect("create the key file");
-        file.write_all(text().as_bytes()).expect("write the test data");
+        file.write_all(text().as_bytes())
+            .expect("write the test data");
         std::fs::remove_file(&path).expect("remove the key file");
         file
     });

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_target_takes_its_seeds_and_what_is_left_of_them() {
+    fn every_target_handles_complete_and_truncated_seeds() {
         for target in TARGETS {
             let seeds = (target.seeds)();
             assert!(!seeds.is_empty(), "{}", target.name);

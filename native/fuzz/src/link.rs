@@ -12,14 +12,20 @@ pub fn run(data: &[u8]) {
     let mut reader = FrameReader::new();
     loop {
         let (now, later) = rest.split_at(rest.len().min(1 + usize::from(piece) * 16));
-        let filled = reader.fill(&mut &*now).expect("in-memory operation succeeds");
+        let filled = reader
+            .fill(&mut &*now)
+            .expect("in-memory operation succeeds");
         rest = later;
         loop {
             match reader.next() {
                 Ok(Some(frame)) => assert!(frame.payload.len() <= 1 << 21),
                 Ok(None) => break,
                 Err(error) => {
-                    assert_eq!(reader.next().err(), Some(error), "the reader must keep returning its first error");
+                    assert_eq!(
+                        reader.next().err(),
+                        Some(error),
+                        "the reader must keep returning its first error"
+                    );
                     return;
                 }
             }

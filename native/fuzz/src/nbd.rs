@@ -50,7 +50,9 @@ pub fn run(data: &[u8]) {
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let option = |number: u32, data: &[u8]| {
-        let length = u32::try_from(data.len()).expect("the value fits the integer type").to_be_bytes();
+        let length = u32::try_from(data.len())
+            .expect("the value fits the integer type")
+            .to_be_bytes();
         [&b"IHAVEOPT"[..], &number.to_be_bytes(), &length, data].concat()
     };
     let request = |kind: u16, flags: u16, offset: u64, length: u32| {

@@ -15,7 +15,7 @@ use kemari_engine::spec::TransportChoice;
 use crate::{frames, key};
 
 /// The input must fit into the socket buffer.
-const MOST_BYTES: usize = 100_000;
+const MAX_INPUT_BYTES: usize = 100_000;
 
 pub fn run(data: &[u8]) {
     let Some((&how, rest)) = data.split_first() else {
@@ -28,9 +28,11 @@ pub fn run(data: &[u8]) {
     };
     let (ours, mut theirs) = sockets();
     theirs
-        .write_all(&words[..words.len().min(MOST_BYTES)])
+        .write_all(&words[..words.len().min(MAX_INPUT_BYTES)])
         .expect("write the test data");
-    theirs.shutdown(Shutdown::Write).expect("socket operation succeeds");
+    theirs
+        .shutdown(Shutdown::Write)
+        .expect("socket operation succeeds");
     let choice = match how & 2 {
         0 => TransportChoice::Plain,
         _ => TransportChoice::Tls { key: key::path() },
@@ -40,9 +42,15 @@ pub fn run(data: &[u8]) {
         0 => answer(ours, &choice, deadline),
         _ => call(ours, &choice, deadline),
     };
-    assert!(Instant::now() < deadline, "connection setup blocked until its deadline");
+    assert!(
+        Instant::now() < deadline,
+        "connection setup blocked until its deadline"
+    );
     match opened {
-        Ok(_) => assert!(choice == TransportChoice::Plain, "TLS setup succeeded without the key"),
+        Ok(_) => assert!(
+            choice == TransportChoice::Plain,
+            "TLS setup succeeded without the key"
+        ),
         Err(error) => assert!(!error.to_string().is_empty()),
     }
 }
@@ -88,7 +96,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
 /// Records a TLS `ClientHello`.
 fn client_hello() -> Vec<u8> {
     let (ours, theirs) = sockets();
-    theirs.shutdown(Shutdown::Write).expect("socket operation succeeds");
+    theirs
+        .shutdown(Shutdown::Write)
+        .expect("socket operation succeeds");
     let choice = TransportChoice::Tls { key: key::path() };
     let deadline = Instant::now() + Duration::from_secs(5);
     let _ = call(ours, &choice, deadline);
@@ -98,8 +108,12 @@ fn client_hello() -> Vec<u8> {
 /// Records the server's reply to a `ClientHello`.
 fn server_hello() -> Vec<u8> {
     let (ours, mut theirs) = sockets();
-    theirs.write_all(&client_hello()).expect("write the test data");
-    theirs.shutdown(Shutdown::Write).expect("socket operation succeeds");
+    theirs
+        .write_all(&client_hello())
+        .expect("write the test data");
+    theirs
+        .shutdown(Shutdown::Write)
+        .expect("socket operation succeeds");
     let choice = TransportChoice::Tls { key: key::path() };
     let deadline = Instant::now() + Duration::from_secs(5);
     let _ = answer(ours, &choice, deadline);

@@ -15,16 +15,18 @@ pub fn run(data: &[u8]) {
     let codec = Codec::ALL[usize::from(codec) % Codec::ALL.len()];
     let mut reader = FrameReader::new();
     let frame = crate::frames::packed_pages(codec, payload);
-    reader.fill(&mut &frame[..]).expect("in-memory operation succeeds");
+    reader
+        .fill(&mut &frame[..])
+        .expect("in-memory operation succeeds");
     if let Ok(Some(frame)) = reader.next() {
         assert!(frame.payload.len() <= limits::MAX_PAYLOAD);
         let _ = PageRuns::decode(frame.payload, 1 << 20);
     }
-    comes_out_as_it_was(codec, payload);
+    assert_round_trip(codec, payload);
 }
 
 /// Fills pages with repetitions of `bytes` and checks that they round-trip.
-fn comes_out_as_it_was(codec: Codec, bytes: &[u8]) {
+fn assert_round_trip(codec: Codec, bytes: &[u8]) {
     if bytes.is_empty() {
         return;
     }
@@ -39,12 +41,19 @@ fn comes_out_as_it_was(codec: Codec, bytes: &[u8]) {
     encoder.pack_by(Some(codec));
     encoder.sync_pages(1, 1, &body, &runs);
     assert_eq!(
-        outgoing.write_to(&mut wire, &body).expect("in-memory operation succeeds"),
+        outgoing
+            .write_to(&mut wire, &body)
+            .expect("in-memory operation succeeds"),
         Progress::Done
     );
     let mut reader = FrameReader::new();
-    reader.fill(&mut &wire[..]).expect("in-memory operation succeeds");
-    let frame = reader.next().expect("the encoder's output decodes").expect("the frame is complete");
+    reader
+        .fill(&mut &wire[..])
+        .expect("in-memory operation succeeds");
+    let frame = reader
+        .next()
+        .expect("the encoder's output decodes")
+        .expect("the frame is complete");
     let found: Vec<u8> = PageRuns::decode(frame.payload, 8)
         .expect("the encoder's output decodes")
         .flat_map(|run| match run.content {

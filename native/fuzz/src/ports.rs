@@ -62,21 +62,21 @@ impl Ram for Memory {
 }
 
 /// An idle disk. As with a real disk, an epoch without writes allocates nothing.
-pub struct Unwritten(Arc<Writes>);
+pub struct IdleDisk(Arc<Writes>);
 
 /// Size of the mock disk.
 pub const DISK_BYTES: u64 = 1 << 20;
 
-impl Unwritten {
+impl IdleDisk {
     pub fn new() -> Self {
         Self(Arc::new(Writes::new(1)))
     }
 }
 
 /// The disk is not replicated.
-impl Copies for Unwritten {}
+impl Copies for IdleDisk {}
 
-impl Storage for Unwritten {
+impl Storage for IdleDisk {
     fn sizes(&self) -> Vec<u64> {
         vec![DISK_BYTES]
     }
@@ -109,9 +109,9 @@ impl Storage for Unwritten {
 
 /// A clock that advances only on request. Clones share the same time.
 #[derive(Clone)]
-pub struct Hands(Rc<Cell<Duration>>, Instant);
+pub struct ManualClock(Rc<Cell<Duration>>, Instant);
 
-impl Hands {
+impl ManualClock {
     pub fn new() -> Self {
         Self(Rc::default(), Instant::now())
     }
@@ -120,7 +120,7 @@ impl Hands {
     }
 }
 
-impl Clock for Hands {
+impl Clock for ManualClock {
     fn now(&self) -> Instant {
         self.1 + self.0.get()
     }
@@ -130,9 +130,9 @@ impl Clock for Hands {
 }
 
 /// A standby QEMU that always fails to start.
-pub struct Childless;
+pub struct NoStandby;
 
-impl<V, T> Successor<V, T> for Childless {
+impl<V, T> Successor<V, T> for NoStandby {
     fn outcome(&mut self) -> Option<Result<(), String>> {
         Some(Err("no standby QEMU is available".to_owned()))
     }
@@ -144,15 +144,15 @@ impl<V, T> Successor<V, T> for Childless {
 /// An in-memory connection with an inbound and an outbound buffer.
 #[derive(Clone, Default)]
 pub struct Wire {
-    pub said: Rc<RefCell<VecDeque<u8>>>,
-    pub told: Rc<RefCell<Vec<u8>>>,
+    pub inbound: Rc<RefCell<VecDeque<u8>>>,
+    pub outbound: Rc<RefCell<Vec<u8>>>,
     /// Free space in the send buffer, or `None` for no limit.
     pub room: Rc<Cell<Option<usize>>>,
 }
 
 impl Read for Wire {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        match self.said.borrow_mut().read(into)? {
+        match self.inbound.borrow_mut().read(into)? {
             0 => Err(ErrorKind::WouldBlock.into()),
             bytes => Ok(bytes),
         }
@@ -166,7 +166,7 @@ impl Write for Wire {
             return Err(ErrorKind::WouldBlock.into());
         }
         self.room.set(self.room.get().map(|room| room - taken));
-        self.told.borrow_mut().write(&bytes[..taken])
+        self.outbound.borrow_mut().write(&bytes[..taken])
     }
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
@@ -192,9 +192,9 @@ impl Wire {
 }
 
 /// A listener that accepts one primary.
-pub struct Once(pub Option<Caller<Wire>>);
+pub struct OneShotListener(pub Option<Caller<Wire>>);
 
-impl Door<Wire> for Once {
+impl Door<Wire> for OneShotListener {
     fn caller(&mut self) -> Option<Caller<Wire>> {
         self.0.take()
     }
@@ -205,7 +205,9 @@ pub fn spec() -> Spec {
     static GOLDEN: OnceLock<Spec> = OnceLock::new();
     let golden = include_bytes!("../../../test/contract/spec/engine.json");
     let mut spec = GOLDEN
-        .get_or_init(|| Spec::parse(golden, Path::new("engine.json")).expect("parse the golden file"))
+        .get_or_init(|| {
+            Spec::parse(golden, Path::new("engine.json")).expect("parse the golden file")
+        })
         .clone();
     // No supervisor exists to approve a replica.
     spec.supervisor = None;
@@ -215,12 +217,12 @@ pub fn spec() -> Spec {
 /// Builds an engine on the given ports.
 pub fn engine<P>(
     (ports, device, dialer): (P, P::Device, P::Dialer),
-    clock: &Hands,
+    clock: &ManualClock,
     orders: Receiver<Order>,
     caller: Option<Caller<Wire>>,
 ) -> Engine<P>
 where
-    P: Ports<Clock = Hands, Transport = Wire, Door = Once>,
+    P: Ports<Clock = ManualClock, Transport = Wire, Door = OneShotListener>,
 {
     let (spec, id) = (spec(), Uuid::nil());
     let platform = Platform::of(Accel::Tcg, Kind::PageTables);
@@ -242,7 +244,7 @@ where
         orders,
         outlet: Outlet::new(device),
         dialer,
-        listener: Once(caller),
+        listener: OneShotListener(caller),
         statistics: Statistics::new(),
         promotion: None,
         remains: None,

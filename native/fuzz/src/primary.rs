@@ -10,7 +10,7 @@
 //! upwards are local events. A truncated final record is ignored.
 
 mod guest;
-mod outside;
+mod mocks;
 mod pauses;
 mod seeds;
 #[cfg(test)]
@@ -28,11 +28,11 @@ use kemari_engine::release::Solo;
 use kemari_engine::role::{Beginning, Engine, Fatal, Primary, Provisions, Ready};
 use kemari_engine::wire::{Fingerprint, FrameKind, limits};
 
-use self::guest::{Busy, Life, Unsaved};
-use self::outside::{Calling, Gate, Outside};
+use self::guest::{BusyGuest, GuestModel, SaveFailure};
+use self::mocks::{CheckingTap, MockDialer, MockPorts};
 pub use self::seeds::seeds;
 use crate::frames::{frame, headings};
-use crate::ports::{Hands, Memory, PAGES, Unwritten, Wire, engine};
+use crate::ports::{IdleDisk, ManualClock, Memory, PAGES, Wire, engine};
 
 /// Flag: the frame names the epoch after that of the last request.
 const NEXT_EPOCH: u8 = 1 << 3;
@@ -47,14 +47,14 @@ const POWER_OFF: u8 = 0xf3;
 /// The guest writes to page `flags`.
 const WRITE: u8 = 0xf4;
 /// A packet arrives from the network.
-const WORLD: u8 = 0xf5;
+const INBOUND_PACKET: u8 = 0xf5;
 /// The guest dirties `flags` pages before its next pause.
 const BURST: u8 = 0xf6;
 /// Limits the connection to `16 * flags` bytes per step. Zero removes the limit.
-const NARROW: u8 = 0xf7;
+const THROTTLE: u8 = 0xf7;
 
 /// Fails the next device state save. QEMU rejects it if `flags` is zero; otherwise the state is too large.
-const UNSAVED: u8 = 0xf8;
+const FAIL_SAVE: u8 = 0xf8;
 
 /// Duration of one engine step.
 const TURN: Duration = Duration::from_millis(2);
@@ -63,18 +63,18 @@ const TURNS_MAX: usize = 40;
 /// Maximum records per input. Each can cost `TURNS_MAX` steps.
 const FRAMES_MAX: usize = 400;
 /// Maximum bytes sent per step: all of RAM plus overhead.
-const TOLD_BYTES: usize = 2 * PAGES * limits::PAGE_BYTES;
+const OUTBOUND_BYTES: usize = 2 * PAGES * limits::PAGE_BYTES;
 /// A small output buffer, so that it fills quickly.
 const HOLD_BYTES: usize = 4 << 10;
 
 /// A primary of generation 1 that runs the only copy.
 struct Host {
-    engine: Engine<Outside>,
-    primary: Box<Primary<Outside>>,
-    clock: Hands,
+    engine: Engine<MockPorts>,
+    primary: Box<Primary<MockPorts>>,
+    clock: ManualClock,
     memory: Memory,
-    life: Rc<RefCell<Life>>,
-    gate: Gate,
+    model: Rc<RefCell<GuestModel>>,
+    tap: CheckingTap,
     wire: Wire,
     /// Bytes that the connection accepts per step.
     room: Option<usize>,
@@ -85,40 +85,40 @@ struct Host {
     /// The transaction in flight on this connection, and the guest's packet count at its capture.
     awaited: Option<((u64, u64), u64)>,
     /// Number of packets that may be released, or `None` without a replica.
-    may_leave: Option<u64>,
+    release_limit: Option<u64>,
     /// The secondary has said that its replica of this generation is outdated.
     outdated: Option<u64>,
     generation: u64,
-    all_told: Vec<u8>,
+    sent_kinds: Vec<u8>,
     handed_over: bool,
     ended: bool,
 }
 
 impl Host {
     fn new() -> Self {
-        let (clock, life) = (Hands::new(), Rc::<RefCell<Life>>::default());
-        let (gate, wire) = (Gate::default(), Wire::default());
+        let (clock, model) = (ManualClock::new(), Rc::<RefCell<GuestModel>>::default());
+        let (tap, wire) = (CheckingTap::default(), Wire::default());
         // The primary sends some data while the guest is paused, when allocation is forbidden.
-        wire.told.borrow_mut().reserve(TOLD_BYTES);
+        wire.outbound.borrow_mut().reserve(OUTBOUND_BYTES);
         let (orders, inbox) = channel();
         let sequence = Rc::<Cell<u64>>::default();
-        let calling = Calling {
+        let calling = MockDialer {
             wire: wire.clone(),
             busy: false,
             sequence: Rc::clone(&sequence),
             clock: clock.clone(),
         };
-        let mut engine = engine((Outside, gate.clone(), calling), &clock, inbox, None);
+        let mut engine = engine((MockPorts, tap.clone(), calling), &clock, inbox, None);
         engine.spec.limits.hold_bytes = HOLD_BYTES;
         let memory = Memory::new();
-        let guest = Busy {
+        let guest = BusyGuest {
             memory: memory.clone(),
-            disks: Unwritten::new(),
-            life: Rc::clone(&life),
+            disks: IdleDisk::new(),
+            model: Rc::clone(&model),
             clock: clock.clone(),
         };
-        let provisions =
-            Provisions::new(engine.sizes, engine.spec.limits.hold_bytes, PAGES).expect("allocate the primary's buffers");
+        let provisions = Provisions::new(engine.sizes, engine.spec.limits.hold_bytes, PAGES)
+            .expect("allocate the primary's buffers");
         let beginning = Beginning {
             fingerprint: Fingerprint::default(),
             provisions,
@@ -129,18 +129,18 @@ impl Host {
             primary: Box::new(primary),
             clock,
             memory,
-            life,
-            gate,
+            model,
+            tap,
             wire,
             room: None,
             orders,
             sequence,
             place: (1, 1),
             awaited: None,
-            may_leave: None,
+            release_limit: None,
             outdated: None,
             generation: 1,
-            all_told: Vec::new(),
+            sent_kinds: Vec::new(),
             handed_over: false,
             ended: false,
         };
@@ -151,8 +151,8 @@ impl Host {
     /// Sends one guest packet and steps the primary until it is idle. `heard` describes the frame received in the first
     /// step.
     fn settle(&mut self, mut heard: Option<(u8, (u64, u64))>) {
-        let is_over = self.life.borrow().over;
-        self.life.borrow_mut().sent += u64::from(!is_over);
+        let is_over = self.model.borrow().over;
+        self.model.borrow_mut().sent += u64::from(!is_over);
         for _ in 0..TURNS_MAX {
             self.clock.pass(TURN);
             if !self.turn(heard.take()) {
@@ -164,7 +164,7 @@ impl Host {
     /// Permits the release of an epoch's packets if the ack matches the transaction in flight.
     fn note_ack(&mut self, place: (u64, u64)) {
         if let Some((_, sent)) = self.awaited.take_if(|(awaited, _)| *awaited == place) {
-            self.may_leave = Some(sent);
+            self.release_limit = Some(sent);
         }
     }
 
@@ -190,11 +190,11 @@ impl Host {
         };
         self.wire.room.set(self.room);
         let outcome = self.primary.turn(&mut self.engine, ready);
-        let (told, bytes) = headings(&self.wire.told.borrow());
+        let (outbound, bytes) = headings(&self.wire.outbound.borrow());
         // On a throttled connection, the rest of a frame may arrive later.
-        self.wire.told.borrow_mut().drain(..bytes);
-        for (kind, place) in &told {
-            self.note_told(*kind, *place);
+        self.wire.outbound.borrow_mut().drain(..bytes);
+        for (kind, place) in &outbound {
+            self.note_sent(*kind, *place);
         }
         if let Some((kind, place)) = heard
             && kind == FrameKind::Ack as u8
@@ -213,47 +213,54 @@ impl Host {
         if !status.peer.connected {
             // A disconnect invalidates the pending ack and any partial frame.
             self.awaited = None;
-            self.wire.told.borrow_mut().clear();
+            self.wire.outbound.borrow_mut().clear();
         }
         if status.generation > self.generation && !self.ended {
-            assert_eq!(self.outdated, Some(self.generation), "the primary entered solo without an outdate notice");
+            assert_eq!(
+                self.outdated,
+                Some(self.generation),
+                "the primary entered solo without an outdate notice"
+            );
             self.generation = status.generation;
-            self.may_leave = None;
+            self.release_limit = None;
         }
-        let out = self.gate.out.get();
+        let out = self.tap.out.get();
         assert!(
-            self.may_leave.is_none_or(|most| out <= most),
+            self.release_limit.is_none_or(|most| out <= most),
             "output was released before its ack"
         );
-        !told.is_empty() && !self.ended
+        !outbound.is_empty() && !self.ended
     }
 
     /// The only permitted fatal error is a failed save after the first checkpoint was sent, when a failover is possible.
     fn check_end(&self, error: &Fatal) {
-        let was_begun = |told: &&u8| **told == FrameKind::SyncBegin as u8;
+        let was_begun = |outbound: &&u8| **outbound == FrameKind::SyncBegin as u8;
         let since = self
-            .all_told
+            .sent_kinds
             .iter()
             .rev()
-            .take_while(|told| !was_begun(told));
+            .take_while(|outbound| !was_begun(outbound));
         let promised = since
             .into_iter()
-            .any(|told| *told == FrameKind::Commit as u8);
-        let unsaved = self.life.borrow().was_unsaved;
-        assert!(unsaved && promised, "the engine terminated the only copy: {error:?}");
+            .any(|outbound| *outbound == FrameKind::Commit as u8);
+        let save_failure = self.model.borrow().save_failed;
+        assert!(
+            save_failure && promised,
+            "the engine terminated the only copy: {error:?}"
+        );
     }
 
-    fn note_told(&mut self, kind: u8, place: (u64, u64)) {
-        self.all_told.push(kind);
-        let life = &mut *self.life.borrow_mut();
-        let (sent, taken) = life.at_stop;
+    fn note_sent(&mut self, kind: u8, place: (u64, u64)) {
+        self.sent_kinds.push(kind);
+        let model = &mut *self.model.borrow_mut();
+        let (sent, taken) = model.at_stop;
         if kind == FrameKind::Commit as u8 {
             self.awaited = Some((place, sent));
             // Packets read before the first checkpoint are already released.
-            self.may_leave.get_or_insert(taken);
+            self.release_limit.get_or_insert(taken);
         }
         let last = [FrameKind::Handover as u8, FrameKind::End as u8].contains(&kind);
-        life.over |= last;
+        model.over |= last;
         self.handed_over |= kind == FrameKind::Handover as u8;
         let asks = [FrameKind::Commit as u8, FrameKind::Trial as u8].contains(&kind);
         if last || asks {
@@ -261,7 +268,7 @@ impl Host {
         }
     }
 
-    fn hear(&mut self, (kind, flags): (u8, u8), payload: &[u8]) {
+    fn feed_input(&mut self, (kind, flags): (u8, u8), payload: &[u8]) {
         let at = (
             self.place.0 + u64::from(flags >> 2 & 1),
             self.place.1 + u64::from(flags & NEXT_EPOCH > 0) - u64::from(flags >> 5 & 1),
@@ -269,7 +276,7 @@ impl Host {
         let sequence = self.sequence.get() + u64::from(flags >> 4 & 1);
         self.sequence.set(sequence + 1);
         let bytes = frame(kind, flags & 3, at, sequence, payload);
-        self.wire.said.borrow_mut().extend(bytes);
+        self.wire.inbound.borrow_mut().extend(bytes);
         // The primary rejects a frame after a sequence gap.
         self.settle((flags >> 4 & 1 == 0).then_some((kind, at)));
     }
@@ -281,7 +288,7 @@ impl Host {
             .expect("send the command");
     }
 
-    fn happen(&mut self, kind: u8, flags: u8) {
+    fn local_event(&mut self, kind: u8, flags: u8) {
         match kind {
             PASS => self.clock.pass(Duration::from_millis(4) * flags.into()),
             DEMOTE => self.order(OrderCommand::Demote {
@@ -293,27 +300,27 @@ impl Host {
                 connections: None,
             }),
             POWER_OFF => {
-                let life = &mut *self.life.borrow_mut();
-                if !life.over {
-                    life.over = true;
-                    life.news.push_back(GuestEvent::PoweredOff);
+                let model = &mut *self.model.borrow_mut();
+                if !model.over {
+                    model.over = true;
+                    model.news.push_back(GuestEvent::PoweredOff);
                 }
             }
             WRITE => {
                 let page = usize::from(flags) % PAGES;
                 self.memory.copy_in(page * limits::PAGE_BYTES, &[flags; 70]);
-                self.life.borrow_mut().dirty.push(page);
+                self.model.borrow_mut().dirty.push(page);
             }
-            BURST => self.life.borrow_mut().burst = usize::from(flags),
-            NARROW => self.room = (flags > 0).then_some(16 * usize::from(flags)),
-            UNSAVED => {
-                self.life.borrow_mut().unsaved = Some(if flags == 0 {
-                    Unsaved::Refused
+            BURST => self.model.borrow_mut().burst = usize::from(flags),
+            THROTTLE => self.room = (flags > 0).then_some(16 * usize::from(flags)),
+            FAIL_SAVE => {
+                self.model.borrow_mut().save_failure = Some(if flags == 0 {
+                    SaveFailure::Refused
                 } else {
-                    Unsaved::TooLarge
+                    SaveFailure::TooLarge
                 });
             }
-            WORLD => self.gate.waiting.set(self.gate.waiting.get() + 1),
+            INBOUND_PACKET => self.tap.waiting.set(self.tap.waiting.get() + 1),
             _ => {}
         }
         self.settle(None);
@@ -338,9 +345,9 @@ fn play(data: &[u8]) -> Host {
         rest = later;
         frames += 1;
         if *kind >= PASS {
-            host.happen(*kind, *flags);
+            host.local_event(*kind, *flags);
         } else {
-            host.hear((*kind, *flags), payload);
+            host.feed_input((*kind, *flags), payload);
         }
     }
     host

@@ -8,7 +8,7 @@ use std::time::Duration;
 use kemari_engine::qmp::{Events, Qmp};
 
 /// The input must fit into the socket buffer.
-const MOST_BYTES: usize = 100_000;
+const MAX_INPUT_BYTES: usize = 100_000;
 
 /// Unless the first byte is odd, a valid greeting and reply precede the input so that it gets past negotiation.
 pub fn run(data: &[u8]) {
@@ -23,9 +23,11 @@ pub fn run(data: &[u8]) {
             .expect("write the test data");
     }
     theirs
-        .write_all(&data[..data.len().min(MOST_BYTES)])
+        .write_all(&data[..data.len().min(MAX_INPUT_BYTES)])
         .expect("write the test data");
-    theirs.shutdown(Shutdown::Write).expect("socket operation succeeds");
+    theirs
+        .shutdown(Shutdown::Write)
+        .expect("socket operation succeeds");
     let timeout = Duration::from_secs(5);
     let Ok(mut qmp) = Qmp::negotiate(ours, Events::Keep, timeout) else {
         return;

@@ -18,16 +18,16 @@ use kemari_engine::wire::{Fingerprint, FrameReader, Hello, HelloRole, limits};
 use uuid::Uuid;
 
 use crate::ports::{
-    Childless, Hands, Memory, Once, PAGES, READER_BYTES, STATE_MAX_BYTES, Unwritten, Wire, engine,
-    spec,
+    IdleDisk, ManualClock, Memory, NoStandby, OneShotListener, PAGES, READER_BYTES,
+    STATE_MAX_BYTES, Wire, engine, spec,
 };
 
 /// A guest that waits for a state and never runs.
-pub struct Waiting(Memory, Unwritten);
+pub struct IncomingGuest(Memory, IdleDisk);
 
-impl Vm for Waiting {
+impl Vm for IncomingGuest {
     type Ram = Memory;
-    type Disks = Unwritten;
+    type Disks = IdleDisk;
 
     fn fingerprint(&self, _: &Spec) -> Result<Fingerprint, GuestError> {
         Ok(Fingerprint::default())
@@ -44,7 +44,7 @@ impl Vm for Waiting {
     fn ram_mut(&mut self) -> &mut Memory {
         &mut self.0
     }
-    fn disks(&self) -> &Unwritten {
+    fn disks(&self) -> &IdleDisk {
         &self.1
     }
     fn receive(&self, _: &mut [u8]) -> io::Result<Option<usize>> {
@@ -113,7 +113,7 @@ impl Vm for Waiting {
 pub struct Parity {
     memory: Memory,
     loaded: Option<(Vec<u8>, Vec<u8>)>,
-    looks: u8,
+    polls: u8,
     passed: Rc<Cell<bool>>,
 }
 
@@ -128,9 +128,9 @@ impl Trial for Parity {
             *ram == *self.memory.0.borrow(),
             "RAM changed during a test restore"
         );
-        self.looks += 1;
+        self.polls += 1;
         let is_good = state.len() % 2 == 0;
-        (self.looks == 2).then(|| {
+        (self.polls == 2).then(|| {
             self.passed.set(is_good);
             if is_good {
                 Ok(())
@@ -142,9 +142,9 @@ impl Trial for Parity {
 }
 
 /// A TAP device that panics on any output.
-pub struct Shut;
+pub struct ClosedTap;
 
-impl Device for Shut {
+impl Device for ClosedTap {
     fn name(&self, _: &[u8]) -> &'static str {
         "shut"
     }
@@ -157,9 +157,9 @@ impl Device for Shut {
 }
 
 /// A stub, because a secondary never dials.
-pub struct Mute;
+pub struct NoDialer;
 
-impl Dial<Wire> for Mute {
+impl Dial<Wire> for NoDialer {
     fn is_busy(&self) -> bool {
         false
     }
@@ -172,42 +172,42 @@ impl Dial<Wire> for Mute {
 }
 
 /// The secondary's mock ports.
-pub struct Outside {
+pub struct MockPorts {
     memory: Memory,
     passed: Rc<Cell<bool>>,
 }
 
-impl Ports for Outside {
-    type Vm = Waiting;
-    type Clock = Hands;
-    type Device = Shut;
+impl Ports for MockPorts {
+    type Vm = IncomingGuest;
+    type Clock = ManualClock;
+    type Device = ClosedTap;
     type Transport = Wire;
-    type Dialer = Mute;
-    type Door = Once;
+    type Dialer = NoDialer;
+    type Door = OneShotListener;
     type Trial = Parity;
-    type Successor = Childless;
+    type Successor = NoStandby;
 
-    fn start_guest(&self, _: &Spec, how: Start) -> Result<Waiting, GuestError> {
+    fn start_guest(&self, _: &Spec, how: Start) -> Result<IncomingGuest, GuestError> {
         assert!(matches!(how, Start::Incoming));
-        Ok(Waiting(self.memory.clone(), Unwritten::new()))
+        Ok(IncomingGuest(self.memory.clone(), IdleDisk::new()))
     }
-    fn begin_trial(&self, _: &Spec, guest: &Waiting) -> Result<Parity, GuestError> {
+    fn begin_trial(&self, _: &Spec, guest: &IncomingGuest) -> Result<Parity, GuestError> {
         self.passed.set(false);
         Ok(Parity {
             memory: guest.0.clone(),
             loaded: None,
-            looks: 0,
+            polls: 0,
             passed: Rc::clone(&self.passed),
         })
     }
     fn begin_successor(
         &self,
         _: &Spec,
-        _: &Waiting,
+        _: &IncomingGuest,
         _: &Fingerprint,
         _: Measures,
-    ) -> Result<Childless, GuestError> {
-        Ok(Childless)
+    ) -> Result<NoStandby, GuestError> {
+        Ok(NoStandby)
     }
 
     fn forget_addresses(&self, _: &str) -> io::Result<()> {
@@ -217,8 +217,8 @@ impl Ports for Outside {
 
 /// A secondary to which a primary of generation 1 is connected.
 pub struct Host {
-    engine: Engine<Outside>,
-    secondary: Option<Box<Secondary<Outside>>>,
+    engine: Engine<MockPorts>,
+    secondary: Option<Box<Secondary<MockPorts>>>,
     wire: Wire,
     pub memory: Memory,
     /// The last test restore passed.
@@ -229,7 +229,7 @@ impl Host {
     pub fn new() -> Self {
         let memory = Memory::new();
         let (wire, passed) = (Wire::default(), Rc::default());
-        let outside = Outside {
+        let mocks = MockPorts {
             memory: memory.clone(),
             passed: Rc::clone(&passed),
         };
@@ -238,7 +238,12 @@ impl Host {
             wire.opened(FrameReader::with_room(READER_BYTES)),
             greeting(),
         );
-        let mut engine = engine((outside, Shut, Mute), &Hands::new(), orders, Some(caller));
+        let mut engine = engine(
+            (mocks, ClosedTap, NoDialer),
+            &ManualClock::new(),
+            orders,
+            Some(caller),
+        );
         let secondary = Secondary::start(&engine, None).expect("start the secondary");
         let ready = Ready {
             orders: true,
@@ -247,7 +252,7 @@ impl Host {
         let Ok(Turn::Stay(secondary)) = Box::new(secondary).turn(&mut engine, ready) else {
             panic!("the secondary left its role without a command");
         };
-        wire.told.borrow_mut().clear();
+        wire.outbound.borrow_mut().clear();
         Self {
             engine,
             secondary: Some(secondary),
@@ -257,13 +262,13 @@ impl Host {
         }
     }
 
-    pub fn secondary(&self) -> &Secondary<Outside> {
+    pub fn secondary(&self) -> &Secondary<MockPorts> {
         self.secondary.as_deref().expect("the secondary is running")
     }
 
     /// Feeds `bytes` to the secondary and returns its replies.
-    pub fn hear(&mut self, bytes: &[u8]) -> Vec<u8> {
-        self.wire.said.borrow_mut().extend(bytes);
+    pub fn feed_input(&mut self, bytes: &[u8]) -> Vec<u8> {
+        self.wire.inbound.borrow_mut().extend(bytes);
         let ready = Ready {
             link: true,
             orders: true,
@@ -274,7 +279,7 @@ impl Host {
             Ok(Turn::Stay(secondary)) => self.secondary = Some(secondary),
             _ => panic!("a frame terminated the secondary"),
         }
-        std::mem::take(&mut *self.wire.told.borrow_mut())
+        std::mem::take(&mut *self.wire.outbound.borrow_mut())
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{key, opening};
 
 pub fn run(data: &[u8]) {
     let (mut ours, mut theirs) = streams();
-    let (mut rest, mut said) = (data, Vec::new());
+    let (mut rest, mut inbound) = (data, Vec::new());
     while let [who, length, piece @ ..] = rest {
         let (piece, later) = piece.split_at(usize::from(*length).min(piece.len()));
         rest = later;
@@ -24,7 +24,7 @@ pub fn run(data: &[u8]) {
         let written = if who % 2 == 1 {
             theirs.socket().write_all(piece)
         } else {
-            said.extend_from_slice(piece);
+            inbound.extend_from_slice(piece);
             theirs.write_all(piece)
         };
         if written.is_err() {
@@ -42,7 +42,10 @@ pub fn run(data: &[u8]) {
             Err(_) => failures += 1,
         }
     }
-    assert!(said.starts_with(&heard), "received data that the peer did not send");
+    assert!(
+        inbound.starts_with(&heard),
+        "received data that the peer did not send"
+    );
 }
 
 /// Returns both non-blocking ends of an established TLS connection.
@@ -52,12 +55,15 @@ fn streams() -> (SecureStream, SecureStream) {
     let (ours, theirs) = opening::sockets();
     let deadline = Instant::now() + Duration::from_secs(60);
     thread::scope(|scope| {
-        let called = scope.spawn(|| accept(&ours, key.clone(), deadline).expect("complete the TLS handshake"));
+        let called = scope
+            .spawn(|| accept(&ours, key.clone(), deadline).expect("complete the TLS handshake"));
         let caller = connect(&theirs, key.clone(), deadline).expect("complete the TLS handshake");
         let streams = (called.join().expect("join the thread"), caller);
         for stream in [&streams.0, &streams.1] {
             let socket = stream.socket();
-            socket.set_nonblocking(true).expect("socket operation succeeds");
+            socket
+                .set_nonblocking(true)
+                .expect("socket operation succeeds");
         }
         streams
     })

@@ -53,14 +53,19 @@ pub fn run(data: &[u8]) {
         // The buffered frames must be a subsequence of the input.
         let mut from = given.iter();
         for packet in kept {
-            let (number, frame) = packet.split_first().expect("the packet has an interface number");
+            let (number, frame) = packet
+                .split_first()
+                .expect("the packet has an interface number");
             let guest = [OTHER, GUEST][usize::from(*number)];
             assert!(
                 frame.starts_with(&guest)
                     || frame.starts_with(&[0xff; 6])
                     || frame.starts_with(&[0x33, 0x33, 0xff])
             );
-            assert!(frame.get(6..12) != Some(&guest), "a frame from the guest itself was buffered");
+            assert!(
+                frame.get(6..12) != Some(&guest),
+                "a frame from the guest itself was buffered"
+            );
             assert!(from.any(|given| given == packet), "out of order");
         }
     }

@@ -1,7 +1,7 @@
 //! Simulates Pacemaker and the supervisors. Promotion requires proof that no other node runs the guest. Running unprotected
 //! requires an outdated peer. Within these rules, actions and timing are random.
 
-mod meddling;
+mod admin;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -33,7 +33,7 @@ struct Proof {
 }
 
 /// Builds the command that resumes the guest from the local copy.
-fn go_on(generation: u64, connections: Option<u64>) -> OrderCommand {
+fn hot_promote(generation: u64, connections: Option<u64>) -> OrderCommand {
     OrderCommand::Promote {
         mode: PromoteMode::Hot,
         generation,
@@ -44,7 +44,7 @@ fn go_on(generation: u64, connections: Option<u64>) -> OrderCommand {
 pub(super) struct Cluster {
     world: Rc<World>,
     pub(super) nodes: [Option<Node>; NODES],
-    lives: u128,
+    instances: u128,
     /// The highest generation started or requested so far.
     generation: u64,
     /// The most recently started generation. Older replicas are outdated.
@@ -67,7 +67,7 @@ impl Cluster {
         let mut cluster = Self {
             world: Rc::clone(world),
             nodes: Default::default(),
-            lives: 0,
+            instances: 0,
             generation: 0,
             begun: 0,
             owner: None,
@@ -85,10 +85,11 @@ impl Cluster {
     }
 
     pub(super) fn start(&mut self, node: usize) {
-        self.lives += 1;
-        let life = self.lives;
-        self.world.trace(|| format!("n{node} starts engine instance {life}"));
-        self.nodes[node] = Some(Node::start(&self.world, node, life));
+        self.instances += 1;
+        let instance = self.instances;
+        self.world
+            .trace(|| format!("n{node} starts engine instance {instance}"));
+        self.nodes[node] = Some(Node::start(&self.world, node, instance));
     }
 
     /// Kills the engine and its guest.
@@ -118,7 +119,7 @@ impl Cluster {
                 *place = None;
             }
         }
-        self.world.oracle.borrow_mut().has_none(node);
+        self.world.oracle.borrow_mut().clear_replica(node);
         let network = &mut *self.world.network.borrow_mut();
         network.backlog[node].clear();
     }
@@ -132,13 +133,13 @@ impl Cluster {
             engine.show();
         } else {
             // Process the engine's final events and replies.
-            self.hear(node);
+            self.process_events(node);
             self.crash(node);
         }
-        self.hear(node);
+        self.process_events(node);
     }
 
-    fn hear(&mut self, node: usize) {
+    fn process_events(&mut self, node: usize) {
         while let Some(news) = self.nodes[node].as_ref().and_then(Node::news) {
             match news {
                 News::Event(Event::PeerOutdated { .. }) => self.outdated = Some(node),
@@ -146,18 +147,18 @@ impl Cluster {
                     self.ended = Some(node);
                     self.world
                         .trace(|| format!("n{node}: generation {generation} has ended"));
-                    if let Some(line) = self.line(node) {
-                        self.world.oracle.borrow_mut().ended(line);
+                    if let Some(timeline) = self.timeline(node) {
+                        self.world.oracle.borrow_mut().ended(timeline);
                     }
-                    self.has_let_all_out(node);
+                    self.check_all_released(node);
                 }
                 News::Event(event) => self.world.trace(|| format!("n{node}: {event:?}")),
-                News::Reply(number, outcome) => self.answered(number, &outcome),
+                News::Reply(number, outcome) => self.handle_reply(number, &outcome),
             }
         }
     }
 
-    fn answered(&mut self, number: u64, outcome: &Outcome) {
+    fn handle_reply(&mut self, number: u64, outcome: &Outcome) {
         let Some(at) = self.pending.iter().position(|p| p.number == number) else {
             return;
         };
@@ -198,7 +199,7 @@ impl Cluster {
                     connections,
                 },
                 Outcome::Ok(_),
-            ) => self.order(node, go_on(generation, connections)),
+            ) => self.order(node, hot_promote(generation, connections)),
             (
                 OrderCommand::TakeOverDisks { .. } | OrderCommand::Promote { .. },
                 Outcome::Error(_),
@@ -213,13 +214,13 @@ impl Cluster {
                 }
                 self.owner = self.owner.filter(|owner| *owner != node);
                 if *outcome != DemoteOutcome::Discarded {
-                    self.has_let_all_out(node);
+                    self.check_all_released(node);
                 }
                 self.parked = (*outcome == DemoteOutcome::Parked).then_some(node);
             }
             (OrderCommand::EnterSolo { .. }, Outcome::Error(_)) => {
-                if let Some(line) = self.line(node) {
-                    self.world.oracle.borrow_mut().refused_solo(line);
+                if let Some(timeline) = self.timeline(node) {
+                    self.world.oracle.borrow_mut().refused_solo(timeline);
                 }
             }
             _ => {}
@@ -257,8 +258,15 @@ impl Cluster {
             generation,
             connections: None,
         };
-        let is_hurried = mode == PromoteMode::Cold || self.world.one_in(2);
-        self.order(node, if is_hurried { command } else { disks_first });
+        let skips_disk_takeover = mode == PromoteMode::Cold || self.world.one_in(2);
+        self.order(
+            node,
+            if skips_disk_takeover {
+                command
+            } else {
+                disks_first
+            },
+        );
     }
 
     /// Resumes the guest on a switchover target, whether or not the source has received the switchover ack.
@@ -282,19 +290,19 @@ impl Cluster {
         self.generation = self.generation.max(generation);
         self.owner = Some(node);
         let connections = self.nodes[node].as_ref().map(Node::connections);
-        self.order(node, go_on(generation, connections));
+        self.order(node, hot_promote(generation, connections));
         true
     }
 
     /// Demotes `node`, usually with role reversal.
     fn demote(&mut self, node: usize, timeout_ms: u64) {
-        let keeps = !self.world.one_in(4);
-        self.hand_over(node, timeout_ms, keeps);
+        let reverses_roles = !self.world.one_in(4);
+        self.hand_over(node, timeout_ms, reverses_roles);
     }
 
-    /// Starts a switchover from `node`. `keeps` requests role reversal.
-    pub(super) fn hand_over(&mut self, node: usize, timeout_ms: u64, keeps: bool) {
-        let swap_generation = keeps.then_some(self.generation + 1);
+    /// Starts a switchover from `node`. `reverses_roles` requests role reversal.
+    pub(super) fn hand_over(&mut self, node: usize, timeout_ms: u64, reverses_roles: bool) {
+        let swap_generation = reverses_roles.then_some(self.generation + 1);
         self.generation = self.generation.max(swap_generation.unwrap_or(0));
         let command = OrderCommand::Demote {
             timeout_ms,
@@ -307,12 +315,12 @@ impl Cluster {
         self.nodes[node].as_ref().map(|engine| engine.state().1)
     }
 
-    fn line(&self, node: usize) -> Option<u64> {
-        self.world.machine(node).map(|m| m.borrow().at.line)
+    fn timeline(&self, node: usize) -> Option<u64> {
+        self.world.machine(node).map(|m| m.borrow().at.timeline)
     }
 
     /// Checks that a permanently stopped guest has no unreleased output.
-    fn has_let_all_out(&self, node: usize) {
+    fn check_all_released(&self, node: usize) {
         if let Some(machine) = self.world.machine(node) {
             let at = machine.borrow().at;
             self.world.oracle.borrow_mut().stopped(at);
@@ -329,7 +337,7 @@ impl Cluster {
     }
 
     /// Takes one recovery action, such as restarting an engine or promoting a node.
-    pub(super) fn mend(&mut self) {
+    pub(super) fn recover(&mut self) {
         if self.take_over() || self.is_waiting() {
             return;
         }
@@ -343,50 +351,50 @@ impl Cluster {
                 self.order(owner, OrderCommand::Stop);
             }
             Some(owner) if self.state(owner) == Some(State::Frozen) && self.world.one_in(3) => {
-                self.go_on_alone(owner);
+                self.run_unprotected(owner);
             }
             // Simulate a slow supervisor that acts on a possibly stale outdate notice.
             Some(owner)
-                if self.has_heard_farewell()
+                if self.has_outdate_notice()
                     && self.world.one_in(rarely(6, Fault::OldFarewell, 60)) =>
             {
                 self.outdated = None;
-                self.let_be_solo(owner, self.generation + 1, None);
+                self.enter_solo(owner, self.generation + 1, None);
             }
             Some(_) => {}
-            None => self.promote_somebody(),
+            None => self.promote_best(),
         }
     }
 
     /// Whether the primary has an outdate notice that its supervisor has not handled yet.
-    pub(super) fn has_heard_farewell(&self) -> bool {
+    pub(super) fn has_outdate_notice(&self) -> bool {
         self.outdated.is_some() && self.outdated == self.owner
     }
 
     /// Outdates the peers of a frozen primary. A later call uses the result to enter solo.
-    fn go_on_alone(&mut self, owner: usize) {
+    fn run_unprotected(&mut self, owner: usize) {
         let alone = (self.nodes[owner].as_ref()).and_then(Node::connections_if_alone);
         let Some(connections) = alone else { return };
         let is_proven = |proof: &Proof| proof.owner == owner && proof.left == 0;
         let Some(proof) = self.proof.filter(is_proven) else {
-            return self.ask_others(owner, connections);
+            return self.outdate_peers(owner, connections);
         };
-        if self.world.calm.get() || self.world.one_in(2) {
+        if self.world.fault_free.get() || self.world.one_in(2) {
             self.proof = None;
-            self.let_be_solo(owner, self.generation + 1, Some(proof.connections));
+            self.enter_solo(owner, self.generation + 1, Some(proof.connections));
         }
     }
 
     /// Lets a frozen primary enter solo after all other nodes are fenced.
-    pub(super) fn all_others_are_gone(&mut self, node: usize) {
+    pub(super) fn peers_fenced(&mut self, node: usize) {
         let alone = (self.nodes[node].as_ref()).and_then(Node::connections_if_alone);
         if self.state(node) == Some(State::Frozen) && alone.is_some() {
-            self.let_be_solo(node, self.generation + 1, alone);
+            self.enter_solo(node, self.generation + 1, alone);
         }
     }
 
     /// Sends an outdate request to every running peer. A node that is down has no replica.
-    fn ask_others(&mut self, owner: usize, connections: u64) {
+    fn outdate_peers(&mut self, owner: usize, connections: u64) {
         let others: Vec<usize> = (0..self.world.nodes)
             .filter(|&node| node != owner && self.nodes[node].is_some())
             .collect();
@@ -416,7 +424,7 @@ impl Cluster {
     }
 
     /// Promotes the best candidate. The caller guarantees that no node runs the guest.
-    fn promote_somebody(&mut self) {
+    fn promote_best(&mut self) {
         if let Some(node) = self.parked {
             return self.promote(node, PromoteMode::Hot);
         }
@@ -448,10 +456,10 @@ impl Cluster {
         (node + 1 + step) % self.world.nodes
     }
 
-    fn let_be_solo(&mut self, node: usize, generation: u64, connections: Option<u64>) {
+    fn enter_solo(&mut self, node: usize, generation: u64, connections: Option<u64>) {
         self.generation = self.generation.max(generation);
-        if let Some(line) = self.line(node) {
-            self.world.oracle.borrow_mut().offer_solo(line);
+        if let Some(timeline) = self.timeline(node) {
+            self.world.oracle.borrow_mut().offer_solo(timeline);
         }
         let command = OrderCommand::EnterSolo {
             generation,

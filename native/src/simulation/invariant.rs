@@ -5,7 +5,7 @@ pub(super) enum Invariant {
     /// I1: output is never visible while its epoch could still be lost.
     OutputCommit,
     /// I4: a replica equals exactly one checkpoint.
-    AllOrNothing,
+    AtomicCheckpoint,
     /// The output of a replicated epoch is released, even after a failover.
     NoOutputLost,
     /// I5: every dirty page is sent.
@@ -13,7 +13,7 @@ pub(super) enum Invariant {
     /// I6: after a failover the disks hold every write of every acknowledged epoch, and none of another.
     Disk,
     /// I7: only one copy of the guest runs, and a powered-off guest never resumes.
-    OneLife,
+    NoSplitBrain,
     /// After all faults are repaired, protection returns and all output is released.
     Progress,
     /// The engine has not failed.

@@ -18,16 +18,13 @@ use crate::limits::PAGE_BYTES;
 use crate::qmp::GuestEvent;
 
 pub(super) use self::copies::DiskCopy;
-pub(super) use self::disks::{Contents, NOTHING, SimulatedDisks};
-pub(super) use self::vm::{SimulatedSuccessor, SimulatedTrial, SimulatedVm};
+pub(super) use self::disks::{Contents, EMPTY_DISKS, SimulatedDisks};
+pub(super) use self::vm::{SimulatedStandby, SimulatedTestRestore, SimulatedVm};
 
 /// Capacity of each guest queue, in packets.
 const QUEUE: usize = 48;
 
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "the flags are independent"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 /// The guest's state. It exists as long as its engine references it.
 pub(super) struct Machine {
     pub(super) node: usize,
@@ -41,7 +38,7 @@ pub(super) struct Machine {
     pub(super) written_to: bool,
     disks: Rc<SimulatedDisks>,
     /// The disk contents that the guest expects to read.
-    believes: Contents,
+    expected_disks: Contents,
     dirty: PageSet,
     outputs: VecDeque<Vec<u8>>,
     /// Logical time of the last packet that the engine has read.
@@ -65,13 +62,13 @@ pub(super) struct Machine {
     /// Dirty tracking is inactive.
     untracked: bool,
     /// Steps until dirty tracking is fully armed.
-    unnoted: usize,
+    steps_until_armed: usize,
     /// The guest has powered off.
     ended: bool,
 }
 
 /// Inverse probability of a power-off. Faults that need a power-off make it more likely.
-fn seldom_ends() -> usize {
+fn power_off_interval() -> usize {
     rarely(rarely(6, Fault::ReviveTheEnded, 1), Fault::CopyTheEnded, 1)
 }
 
@@ -82,12 +79,12 @@ impl Machine {
         Self {
             node,
             at,
-            chain: at.line,
+            chain: at.timeline,
             running: false,
             dead: false,
             ram: vec![0; world.pages * PAGE_BYTES],
             written_to: false,
-            believes: disks.read(),
+            expected_disks: disks.read(),
             disks: Rc::new(disks),
             dirty: PageSet::new(world.pages),
             outputs: VecDeque::new(),
@@ -103,7 +100,7 @@ impl Machine {
             dying: false,
             writing: false,
             untracked: true,
-            unnoted: 0,
+            steps_until_armed: 0,
             ended: false,
         }
     }
@@ -124,8 +121,8 @@ impl Machine {
         match kind {
             0..=44 => self.write(world),
             45..=54 => {
-                self.look_at_disks(world);
-                self.disks.act(self.chain, &mut self.believes);
+                self.check_disks(world);
+                self.disks.act(self.chain, &mut self.expected_disks);
             }
             55..=79 => self.send(world),
             80..=98 => {
@@ -135,7 +132,7 @@ impl Machine {
                     self.send(world);
                 }
             }
-            _ if !world.calm.get() && world.one_in(seldom_ends()) => {
+            _ if !world.fault_free.get() && world.one_in(power_off_interval()) => {
                 world.trace(|| format!("guest {:?} powers itself off", self.at));
                 self.running = false;
                 self.ended = true;
@@ -146,8 +143,8 @@ impl Machine {
     }
 
     /// Checks that the disks contain exactly what the guest has written.
-    fn look_at_disks(&self, world: &World) {
-        if self.disks.read() != self.believes {
+    fn check_disks(&self, world: &World) {
+        if self.disks.read() != self.expected_disks {
             let message = format!(
                 "the guest on host {} read unexpected disk contents at {:?}",
                 self.node, self.at
@@ -161,20 +158,20 @@ impl Machine {
     fn write(&mut self, world: &World) {
         let chain = self.chain;
         let pages = world.pages;
-        let (page, from, bytes, value) = world.with_chance(|chance| {
-            let page = if rarely(chance.bool(), Fault::StaleBase, true) {
-                chance.usize(0..4)
+        let (page, from, bytes, value) = world.with_rng(|rng| {
+            let page = if rarely(rng.bool(), Fault::StaleBase, true) {
+                rng.usize(0..4)
             } else {
-                chance.usize(0..pages)
+                rng.usize(0..pages)
             };
-            match chance.usize(0..8) {
+            match rng.usize(0..8) {
                 0 => (page, 0, PAGE_BYTES, 0),
-                1 | 2 => (page, 0, PAGE_BYTES, chance.u8(..)),
+                1 | 2 => (page, 0, PAGE_BYTES, rng.u8(..)),
                 _ => {
-                    let from = chance.usize(0..PAGE_BYTES);
-                    let bytes = chance.usize(1..200).min(PAGE_BYTES - from);
+                    let from = rng.usize(0..PAGE_BYTES);
+                    let bytes = rng.usize(1..200).min(PAGE_BYTES - from);
                     // A small value range makes pages often return to earlier contents.
-                    (page, from, bytes, chance.u8(0..3))
+                    (page, from, bytes, rng.u8(0..3))
                 }
             }
         });
@@ -183,7 +180,7 @@ impl Machine {
         if bytes >= 8 && value == 2 {
             target[..8].copy_from_slice(&chain.to_le_bytes());
         }
-        if self.unnoted == 0 {
+        if self.steps_until_armed == 0 {
             self.dirty.insert(page..page + 1);
         }
     }
@@ -191,12 +188,12 @@ impl Machine {
     /// Sends a packet unless the queue is full.
     fn send(&mut self, world: &World) {
         if self.outputs.len() < QUEUE {
-            self.insist(world);
+            self.send_or_drop(world);
         }
     }
 
     /// Sends a packet that is lost if there is no room for it.
-    fn insist(&mut self, world: &World) {
+    fn send_or_drop(&mut self, world: &World) {
         let bytes = world.below(600);
         let stamp = Stamp {
             at: self.at,
@@ -211,14 +208,14 @@ impl Machine {
 
     /// Sends a burst of packets during a slow engine operation. Only a pause stops QEMU from sending, so packets that
     /// overflow the socket are lost.
-    fn chatter(&mut self, world: &World) {
+    fn send_burst(&mut self, world: &World) {
         for _ in 0..world.below(QUEUE / 2) {
             if !self.running {
                 return;
             }
             self.at.number += 1;
             self.chain = mix(self.chain, self.at.number);
-            self.insist(world);
+            self.send_or_drop(world);
         }
     }
 
@@ -234,7 +231,7 @@ impl Machine {
             at: self.at,
             chain: self.chain,
             ram: self.ram.clone(),
-            believes: self.believes,
+            expected_disks: self.expected_disks,
             taken: 0,
             ended: self.ended,
         });

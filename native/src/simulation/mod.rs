@@ -14,16 +14,16 @@
 
 mod cluster;
 mod faults;
+mod handshake;
 mod invariant;
 mod machine;
-mod meeting;
 mod network;
 mod node;
 mod oracle;
 mod outputs;
+mod scenario;
 mod seeds;
 mod stamp;
-mod story;
 mod tally;
 mod tampering;
 mod world;

@@ -13,26 +13,26 @@ use crate::fault::{Fault, makes, rarely};
 use crate::link::Transport;
 
 /// Bytes recorded per direction for replay into a later connection.
-const REMEMBERED_BYTES: usize = 32 << 10;
+const RECORDED_BYTES: usize = 32 << 10;
 
 /// One direction of a connection.
 #[derive(Default)]
 struct Pipe {
     /// Sent but not yet delivered.
-    on_its_way: VecDeque<u8>,
+    in_flight: VecDeque<u8>,
     /// Delivered but not yet read.
     arrived: VecDeque<u8>,
     /// The sender has closed its end. Data in flight still arrives.
     closed: bool,
     /// The first delivered bytes, for replay into a later connection.
-    remembered: Vec<u8>,
+    recorded: Vec<u8>,
 }
 
 /// A connection. The client writes to pipe 0.
 struct Connection {
     pipes: [Pipe; 2],
     /// Delivery has stalled without an error.
-    stuck: bool,
+    stalled: bool,
     /// Both ends see a connection reset.
     broken: bool,
     /// Whether each end is still open.
@@ -46,20 +46,20 @@ pub(super) struct Network {
     /// Maximum bytes in flight per direction.
     capacity: usize,
     /// New connections time out, and existing connections stall.
-    pub(super) parted: bool,
+    pub(super) partitioned: bool,
 }
 
 impl Network {
-    pub(super) fn new(chance: &mut Rng) -> Self {
+    pub(super) fn new(rng: &mut Rng) -> Self {
         Self {
             connections: Vec::new(),
             backlog: Default::default(),
             capacity: rarely(
-                [700, 9000, 100_000, usize::MAX][chance.usize(0..4)],
+                [700, 9000, 100_000, usize::MAX][rng.usize(0..4)],
                 Fault::DeliverAtTheEnd,
                 700,
             ),
-            parted: false,
+            partitioned: false,
         }
     }
 
@@ -67,7 +67,7 @@ impl Network {
     pub(super) fn connect(&mut self, to: usize) -> usize {
         self.connections.push(Connection {
             pipes: Default::default(),
-            stuck: false,
+            stalled: false,
             broken: false,
             open: [true, true],
         });
@@ -85,29 +85,29 @@ impl Network {
     }
 
     /// Delivers up to `bytes` in one direction.
-    pub(super) fn carry(&mut self, number: usize, direction: usize, bytes: usize) {
+    pub(super) fn deliver(&mut self, number: usize, direction: usize, bytes: usize) {
         let connection = &mut self.connections[number];
-        if connection.stuck || connection.broken || self.parted {
+        if connection.stalled || connection.broken || self.partitioned {
             return;
         }
         let pipe = &mut connection.pipes[direction];
-        let bytes = bytes.min(pipe.on_its_way.len());
-        if pipe.remembered.len() < REMEMBERED_BYTES {
-            pipe.remembered
-                .extend(pipe.on_its_way.iter().take(bytes).copied());
+        let bytes = bytes.min(pipe.in_flight.len());
+        if pipe.recorded.len() < RECORDED_BYTES {
+            pipe.recorded
+                .extend(pipe.in_flight.iter().take(bytes).copied());
         }
-        if bytes == pipe.on_its_way.len() && pipe.arrived.is_empty() {
-            std::mem::swap(&mut pipe.arrived, &mut pipe.on_its_way);
+        if bytes == pipe.in_flight.len() && pipe.arrived.is_empty() {
+            std::mem::swap(&mut pipe.arrived, &mut pipe.in_flight);
         } else {
-            pipe.arrived.extend(pipe.on_its_way.drain(..bytes));
+            pipe.arrived.extend(pipe.in_flight.drain(..bytes));
         }
     }
 
     /// Delivers all data in flight on working connections.
-    pub(super) fn carry_all(&mut self) {
+    pub(super) fn deliver_all(&mut self) {
         for number in 0..self.connections.len() {
             for direction in 0..2 {
-                self.carry(number, direction, usize::MAX);
+                self.deliver(number, direction, usize::MAX);
             }
         }
     }
@@ -117,7 +117,7 @@ impl Network {
         let ways = self.live().into_iter().flat_map(|at| [(at, 0), (at, 1)]);
         ways.filter(|&(at, direction)| {
             let pipe = &self.connections[at].pipes[direction];
-            !pipe.on_its_way.is_empty()
+            !pipe.in_flight.is_empty()
         })
         .collect()
     }
@@ -127,49 +127,49 @@ impl Network {
         &mut self,
         (number, direction): (usize, usize),
         how: Tampering,
-        chance: &mut Rng,
+        rng: &mut Rng,
     ) -> bool {
         let (older, from_here) = self.connections.split_at_mut(number);
-        let mut remembered = (older.iter().rev())
-            .map(|connection| &connection.pipes[direction].remembered[..])
+        let mut recorded = (older.iter().rev())
+            .map(|connection| &connection.pipes[direction].recorded[..])
             .filter(|bytes| !bytes.is_empty());
-        let older = remembered.nth(chance.usize(0..2));
-        let pipe = &mut from_here[0].pipes[direction].on_its_way;
+        let older = recorded.nth(rng.usize(0..2));
+        let pipe = &mut from_here[0].pipes[direction].in_flight;
         let mut bytes: Vec<u8> = std::mem::take(pipe).into();
-        let done = how.apply(&mut bytes, older, chance);
+        let done = how.apply(&mut bytes, older, rng);
         *pipe = bytes.into();
         done
     }
 
     /// Resets a connection. Some data in flight may still arrive, and unread data may be lost.
-    pub(super) fn cut(&mut self, number: usize, chance: &mut Rng) {
+    pub(super) fn cut(&mut self, number: usize, rng: &mut Rng) {
         for direction in 0..2 {
-            if chance.bool() {
-                let bytes = self.connections[number].pipes[direction].on_its_way.len();
-                self.carry(number, direction, chance.usize(0..=bytes));
+            if rng.bool() {
+                let bytes = self.connections[number].pipes[direction].in_flight.len();
+                self.deliver(number, direction, rng.usize(0..=bytes));
             }
             let pipe = &mut self.connections[number].pipes[direction];
-            pipe.on_its_way.clear();
-            if chance.usize(0..4) == 0 {
-                pipe.arrived.truncate(chance.usize(0..=pipe.arrived.len()));
+            pipe.in_flight.clear();
+            if rng.usize(0..4) == 0 {
+                pipe.arrived.truncate(rng.usize(0..=pipe.arrived.len()));
             }
         }
         self.connections[number].broken = true;
     }
 
-    pub(super) fn set_stuck(&mut self, number: usize, stuck: bool) {
-        self.connections[number].stuck = stuck;
+    pub(super) fn set_stalled(&mut self, number: usize, stalled: bool) {
+        self.connections[number].stalled = stalled;
     }
 
-    pub(super) fn is_stuck(&self, number: usize) -> bool {
-        self.connections[number].stuck
+    pub(super) fn is_stalled(&self, number: usize) -> bool {
+        self.connections[number].stalled
     }
 
     /// Repairs the network and resets stalled connections.
     pub(super) fn heal(&mut self) {
-        self.parted = false;
+        self.partitioned = false;
         for connection in &mut self.connections {
-            if std::mem::take(&mut connection.stuck) {
+            if std::mem::take(&mut connection.stalled) {
                 connection.broken = true;
             }
         }
@@ -186,7 +186,7 @@ pub(super) struct SimulatedTransport {
     /// The direction in which this end writes.
     writes: usize,
     /// The simulated TLS write buffer, or `None` for an unbuffered transport.
-    within: Option<Vec<u8>>,
+    write_buffer: Option<Vec<u8>>,
 }
 
 impl SimulatedTransport {
@@ -195,7 +195,7 @@ impl SimulatedTransport {
             world: Rc::clone(world),
             connection,
             writes,
-            within: world
+            write_buffer: world
                 .one_in(rarely(2, Fault::DeliverAtTheEnd, 1))
                 .then(Vec::new),
         }
@@ -203,16 +203,16 @@ impl SimulatedTransport {
 
     /// Flushes the write buffer.
     fn push(&mut self) -> io::Result<()> {
-        let Some(mut within) = self.within.take() else {
+        let Some(mut write_buffer) = self.write_buffer.take() else {
             return Ok(());
         };
         let mut pushed = Ok(());
-        while !within.is_empty() && pushed.is_ok() {
-            pushed = self.put(&[IoSlice::new(&within)]).map(|bytes| {
-                within.drain(..bytes);
+        while !write_buffer.is_empty() && pushed.is_ok() {
+            pushed = self.put(&[IoSlice::new(&write_buffer)]).map(|bytes| {
+                write_buffer.drain(..bytes);
             });
         }
-        self.within = Some(within);
+        self.write_buffer = Some(write_buffer);
         pushed
     }
 
@@ -220,11 +220,11 @@ impl SimulatedTransport {
     fn put(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         let network = &mut *self.world.network.borrow_mut();
         let connection = &mut network.connections[self.connection];
-        let is_gone = !connection.open[1 - self.writes] && !connection.stuck;
+        let is_gone = !connection.open[1 - self.writes] && !connection.stalled;
         if connection.broken || is_gone {
             return Err(ErrorKind::BrokenPipe.into());
         }
-        let pipe = &mut connection.pipes[self.writes].on_its_way;
+        let pipe = &mut connection.pipes[self.writes].in_flight;
         let room = network.capacity.saturating_sub(pipe.len());
         if room == 0 {
             return Err(ErrorKind::WouldBlock.into());
@@ -254,7 +254,7 @@ impl Read for SimulatedTransport {
         }
         if connection.broken {
             Err(ErrorKind::ConnectionReset.into())
-        } else if pipe.closed && pipe.on_its_way.is_empty() {
+        } else if pipe.closed && pipe.in_flight.is_empty() {
             Ok(0)
         } else {
             Err(ErrorKind::WouldBlock.into())
@@ -269,10 +269,10 @@ impl Write for SimulatedTransport {
 
     fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         self.push()?;
-        let Some(within) = &mut self.within else {
+        let Some(write_buffer) = &mut self.write_buffer else {
             return self.put(slices);
         };
-        let taken = take(within, slices, PIECE_BYTES);
+        let taken = take(write_buffer, slices, PIECE_BYTES);
         // The bytes are already buffered. The next call reports any error.
         let _ = self.push();
         Ok(taken)
@@ -285,25 +285,24 @@ impl Write for SimulatedTransport {
 
 impl Transport for SimulatedTransport {
     fn wants_write(&self) -> bool {
-        self.within
+        self.write_buffer
             .as_ref()
-            .is_some_and(|within| !within.is_empty())
+            .is_some_and(|write_buffer| !write_buffer.is_empty())
     }
 
     fn wait_writable(&mut self, timeout: Duration) -> io::Result<()> {
         let mut network = self.world.network.borrow_mut();
         let before = network.connections[self.connection].pipes[self.writes]
-            .on_its_way
+            .in_flight
             .len();
         let bytes = self.world.below(20_000);
-        network.carry(self.connection, self.writes, bytes);
-        if !self.world.calm.get() && self.world.one_in(100) {
+        network.deliver(self.connection, self.writes, bytes);
+        if !self.world.fault_free.get() && self.world.one_in(100) {
             // Reset the connection while the engine waits for it with the guest paused.
-            self.world
-                .with_chance(|chance| network.cut(self.connection, chance));
+            self.world.with_rng(|rng| network.cut(self.connection, rng));
         }
         let pipe = &network.connections[self.connection].pipes[self.writes];
-        let has_moved = pipe.on_its_way.len() != before;
+        let has_moved = pipe.in_flight.len() != before;
         self.world.pass(if has_moved {
             timeout.min(Duration::from_micros(100))
         } else {
@@ -318,8 +317,8 @@ impl Drop for SimulatedTransport {
         let network = &mut *self.world.network.borrow_mut();
         let connection = &mut network.connections[self.connection];
         if makes(Fault::DeliverAtTheEnd) && !connection.broken {
-            let within = self.within.take().unwrap_or_default();
-            connection.pipes[self.writes].on_its_way.extend(within);
+            let write_buffer = self.write_buffer.take().unwrap_or_default();
+            connection.pipes[self.writes].in_flight.extend(write_buffer);
         }
         connection.open[self.writes] = false;
         connection.pipes[self.writes].closed = true;

@@ -8,11 +8,11 @@ use std::sync::mpsc::{Sender, channel};
 
 use uuid::Uuid;
 
+use super::handshake::{SimulatedDialer, SimulatedListener};
 use super::invariant::Invariant;
-use super::machine::{SimulatedSuccessor, SimulatedTrial, SimulatedVm};
-use super::meeting::{SimulatedDialer, SimulatedDoor};
+use super::machine::{SimulatedStandby, SimulatedTestRestore, SimulatedVm};
 use super::network::SimulatedTransport;
-use super::oracle::Claim;
+use super::oracle::ReplicaReport;
 use super::world::{VirtualClock, World};
 use crate::alive::Alive;
 use crate::checkpoint::Statistics;
@@ -40,16 +40,20 @@ impl Ports for Simulated {
     type Device = SimulatedDevice;
     type Transport = SimulatedTransport;
     type Dialer = SimulatedDialer;
-    type Door = SimulatedDoor;
-    type Trial = SimulatedTrial;
-    type Successor = SimulatedSuccessor;
+    type Door = SimulatedListener;
+    type Trial = SimulatedTestRestore;
+    type Successor = SimulatedStandby;
 
     fn start_guest(&self, _: &Spec, how: Start) -> Result<SimulatedVm, GuestError> {
         Ok(SimulatedVm::start(&self.world, self.node, how))
     }
 
-    fn begin_trial(&self, _: &Spec, guest: &SimulatedVm) -> Result<SimulatedTrial, GuestError> {
-        Ok(SimulatedTrial::new(guest))
+    fn begin_trial(
+        &self,
+        _: &Spec,
+        guest: &SimulatedVm,
+    ) -> Result<SimulatedTestRestore, GuestError> {
+        Ok(SimulatedTestRestore::new(guest))
     }
 
     fn begin_successor(
@@ -58,9 +62,9 @@ impl Ports for Simulated {
         guest: &SimulatedVm,
         _: &Fingerprint,
         measures: Measures,
-    ) -> Result<SimulatedSuccessor, GuestError> {
+    ) -> Result<SimulatedStandby, GuestError> {
         let kit = Kit::new(measures).expect("allocate the secondary's buffers");
-        Ok(SimulatedSuccessor::new(guest, kit))
+        Ok(SimulatedStandby::new(guest, kit))
     }
 
     fn forget_addresses(&self, _: &str) -> io::Result<()> {
@@ -109,7 +113,7 @@ pub(super) struct Node {
     role: Option<Role>,
     orders: Sender<Order>,
     /// Number of commands that the engine has not read yet.
-    waiting_orders: Cell<usize>,
+    pending_commands: Cell<usize>,
     desk: Desk,
 }
 
@@ -138,9 +142,9 @@ fn spec(node: usize, nodes: usize) -> Spec {
 
 impl Node {
     /// Starts a new engine instance as a secondary.
-    pub(super) fn start(world: &Rc<World>, number: usize, life: u128) -> Self {
+    pub(super) fn start(world: &Rc<World>, number: usize, instance: u128) -> Self {
         let (id, ports) = (
-            Uuid::from_u128(life),
+            Uuid::from_u128(instance),
             Simulated {
                 world: Rc::clone(world),
                 node: number,
@@ -148,11 +152,11 @@ impl Node {
         );
         let platform = Platform::of(Accel::Tcg, Kind::PageTables);
         let mut spec = spec(number, world.nodes);
-        let (hold_bytes, staging_pages) = world.with_chance(|chance| {
-            spec.tuning.freeze_timeout_ms = [0, 300, 60_000][chance.usize(0..3)];
-            let hold = [1_500, 6_000, 40_000, 1 << 20][chance.usize(0..4)];
+        let (hold_bytes, staging_pages) = world.with_rng(|rng| {
+            spec.tuning.freeze_timeout_ms = [0, 300, 60_000][rng.usize(0..3)];
+            let hold = [1_500, 6_000, 40_000, 1 << 20][rng.usize(0..4)];
             let hold = rarely(hold, Fault::LastAlthoughOutputsWait, 1_500);
-            (hold, [4, 16, 64][chance.usize(0..3)])
+            (hold, [4, 16, 64][rng.usize(0..3)])
         });
         spec.limits.hold_bytes = hold_bytes;
         let desk = Desk::new();
@@ -180,7 +184,7 @@ impl Node {
                 node: number,
             }),
             dialer: SimulatedDialer::new(world, number),
-            listener: SimulatedDoor::new(world, number),
+            listener: SimulatedListener::new(world, number),
             statistics: Statistics::new(),
             promotion: None,
             remains: None,
@@ -193,7 +197,7 @@ impl Node {
             engine,
             role: Some(Role::Secondary(Box::new(secondary))),
             orders,
-            waiting_orders: Cell::new(0),
+            pending_commands: Cell::new(0),
             desk,
         }
     }
@@ -248,7 +252,10 @@ impl Node {
             Some(Next::Stopped) => return false,
             Some(Next::Primary(primary)) => {
                 if primary.state().1 == State::Ended {
-                    self.world.oracle.borrow_mut().took_over_end(self.number);
+                    self.world
+                        .oracle
+                        .borrow_mut()
+                        .promoted_powered_off(self.number);
                 }
                 self.role = Some(Role::Primary(primary));
             }
@@ -288,13 +295,13 @@ impl Node {
         let mut oracle = self.world.oracle.borrow_mut();
         let is_only_copy = was_building || matches!(state, State::Solo | State::Syncing);
         let machine = self.world.machine(self.number);
-        let is_well = machine.as_ref().is_some_and(|machine| {
+        let is_healthy = machine.as_ref().is_some_and(|machine| {
             let machine = machine.borrow();
             !machine.dead && !machine.dying
         });
         if let Err(Fatal::Guest(error)) = &outcome
             && is_only_copy
-            && is_well
+            && is_healthy
         {
             let message = format!("the engine terminated the only copy: {error}");
             oracle.violated(Invariant::Soundness, message);
@@ -324,7 +331,7 @@ impl Node {
 
     /// Simulates `poll`, occasionally reporting readiness one step late.
     fn ready(&self, role: &Role) -> Ready {
-        let seldom = |world: &World| !world.one_in(8);
+        let usually = |world: &World| !world.one_in(8);
         let is_dead = self
             .world
             .machine(self.number)
@@ -332,7 +339,7 @@ impl Node {
         // Deliver events that can stop a secondary in a separate step. Otherwise it could send an ack and exit before the
         // oracle has checked its replica.
         if matches!(role, Role::Secondary(_)) && self.world.one_in(2) {
-            self.waiting_orders.set(0);
+            self.pending_commands.set(0);
             return Ready {
                 orders: true,
                 death: is_dead,
@@ -342,17 +349,17 @@ impl Node {
         let is_forwarding = matches!(role, Role::Primary(primary) if primary.is_forwarding());
         let is_primary = matches!(role, Role::Primary(_));
         let orders = if is_forwarding {
-            self.waiting_orders.get() > 0
+            self.pending_commands.get() > 0
         } else {
-            is_primary && seldom(&self.world)
+            is_primary && usually(&self.world)
         };
         if orders {
-            self.waiting_orders.set(0);
+            self.pending_commands.set(0);
         }
         Ready {
-            link: seldom(&self.world),
-            guest: seldom(&self.world),
-            world: seldom(&self.world),
+            link: usually(&self.world),
+            guest: usually(&self.world),
+            world: usually(&self.world),
             orders,
             news: true,
             death: is_primary && is_dead,
@@ -363,19 +370,19 @@ impl Node {
     pub(super) fn show(&self) {
         let mut oracle = self.world.oracle.borrow_mut();
         let Some(Role::Secondary(secondary)) = &self.role else {
-            return oracle.has_none(self.number);
+            return oracle.clear_replica(self.number);
         };
         let Some(machine) = self.world.machine(self.number) else {
-            return oracle.has_none(self.number);
+            return oracle.clear_replica(self.number);
         };
         let replica = secondary.replica();
         if !replica.is_complete() {
-            return oracle.has_none(self.number);
+            return oracle.clear_replica(self.number);
         }
         let machine = &mut *machine.borrow_mut();
-        oracle.look(
+        oracle.check_replica(
             self.number,
-            &Claim {
+            &ReplicaReport {
                 generation: replica.generation,
                 epoch: replica.epoch,
                 device_state: &replica.device_state,
@@ -387,7 +394,7 @@ impl Node {
 
     pub(super) fn order(&self, number: u64, command: OrderCommand) {
         let order = self.desk.order(number, command);
-        self.waiting_orders.set(self.waiting_orders.get() + 1);
+        self.pending_commands.set(self.pending_commands.get() + 1);
         // The engine's end of the channel lives as long as the node.
         let _ = self.orders.send(order);
     }

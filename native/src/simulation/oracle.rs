@@ -22,7 +22,7 @@ pub(super) struct Capture {
     pub(super) chain: u64,
     pub(super) ram: Vec<u8>,
     /// The expected disk contents.
-    pub(super) believes: Contents,
+    pub(super) expected_disks: Contents,
     /// Logical time of the last packet in the epoch.
     pub(super) taken: u64,
     /// The guest had powered itself off.
@@ -30,7 +30,7 @@ pub(super) struct Capture {
 }
 
 #[derive(Default)]
-struct Line {
+struct Timeline {
     parent: Option<Moment>,
     /// Logical time of the latest packet released by any host.
     seen: u64,
@@ -58,7 +58,7 @@ struct Held {
 type Place = (u64, u64);
 
 /// The replica that a secondary reports.
-pub(super) struct Claim<'a> {
+pub(super) struct ReplicaReport<'a> {
     pub(super) generation: u64,
     pub(super) epoch: u64,
     pub(super) device_state: &'a [u8],
@@ -68,7 +68,7 @@ pub(super) struct Claim<'a> {
 }
 
 pub(super) struct Oracle {
-    lines: Vec<Line>,
+    timelines: Vec<Timeline>,
     captures: VecDeque<(u64, Capture)>,
     captured: u64,
     outputs: Outputs,
@@ -87,7 +87,7 @@ pub(super) struct Oracle {
 impl Oracle {
     pub(super) fn new(traced: bool) -> Self {
         Self {
-            lines: Vec::new(),
+            timelines: Vec::new(),
             captures: VecDeque::new(),
             captured: 0,
             outputs: Outputs::default(),
@@ -113,8 +113,8 @@ impl Oracle {
         self.violation.clone()
     }
 
-    fn line(&mut self, line: u64) -> &mut Line {
-        &mut self.lines[usize::try_from(line).expect("the value fits the integer type")]
+    fn timeline(&mut self, timeline: u64) -> &mut Timeline {
+        &mut self.timelines[usize::try_from(timeline).expect("the value fits the integer type")]
     }
 
     /// Begins a timeline for a new machine.
@@ -124,12 +124,12 @@ impl Oracle {
 
     fn begin(&mut self, parent: Option<Moment>) -> Moment {
         let number = parent.map_or(0, |parent| parent.number);
-        self.lines.push(Line {
+        self.timelines.push(Timeline {
             parent,
-            ..Line::default()
+            ..Timeline::default()
         });
         Moment {
-            line: self.lines.len() as u64 - 1,
+            timeline: self.timelines.len() as u64 - 1,
             number,
         }
     }
@@ -163,43 +163,47 @@ impl Oracle {
 
     /// Records that the guest resumes at `at`.
     pub(super) fn resumed(&mut self, at: Moment) {
-        self.living = Some(at.line);
-        let owed = self.line(at.line).owed.take();
+        self.living = Some(at.timeline);
+        let owed = self.timeline(at.timeline).owed.take();
         if let Some(lost) = owed.and_then(|latest| self.outputs.waiting(latest)) {
-            let message = format!("packet {lost:?} was not released before the promoted guest resumed");
+            let message =
+                format!("packet {lost:?} was not released before the promoted guest resumed");
             self.violated(Invariant::NoOutputLost, message);
         }
-        if self.line(at.line).ended {
+        if self.timeline(at.timeline).ended {
             let message = format!("the guest had powered itself off before {at:?}");
-            self.violated(Invariant::OneLife, message);
+            self.violated(Invariant::NoSplitBrain, message);
         }
     }
 
     /// Records that the engine has reported the guest's power-off.
-    pub(super) fn ended(&mut self, line: u64) {
-        self.line(line).ended = true;
+    pub(super) fn ended(&mut self, timeline: u64) {
+        self.timeline(timeline).ended = true;
     }
 
     /// Records an `EndGuest` command, which the engine may not have executed yet.
-    pub(super) fn offer_end(&mut self, line: u64) {
-        self.line(line).may_be_ended = true;
+    pub(super) fn offer_end(&mut self, timeline: u64) {
+        self.timeline(timeline).may_be_ended = true;
     }
 
     /// Checks a promotion after which `node` reports the guest as powered off.
-    pub(super) fn took_over_end(&mut self, node: usize) {
-        self.tally.ends_taken_over += 1;
+    pub(super) fn promoted_powered_off(&mut self, node: usize) {
+        self.tally.powered_off_promotions += 1;
         let Some(held) = self.replicas[node] else {
             let message = format!("host {node} reported a power-off without having a replica");
-            return self.violated(Invariant::AllOrNothing, message);
+            return self.violated(Invariant::AtomicCheckpoint, message);
         };
         let capture = self.captures.iter().find(|(id, _)| *id == held.capture);
         let (taken, ended) = capture.map_or((0, false), |(_, c)| (c.taken, c.ended));
-        let line = self.line(held.at.line);
-        if !ended && !line.may_be_ended {
-            let message = format!("the guest at {:?} was wrongly reported as powered off", held.at);
-            return self.violated(Invariant::OneLife, message);
+        let timeline = self.timeline(held.at.timeline);
+        if !ended && !timeline.may_be_ended {
+            let message = format!(
+                "the guest at {:?} was wrongly reported as powered off",
+                held.at
+            );
+            return self.violated(Invariant::NoSplitBrain, message);
         }
-        line.ended = true;
+        timeline.ended = true;
         let latest = Moment {
             number: taken,
             ..held.at
@@ -211,31 +215,35 @@ impl Oracle {
     }
 
     /// Permits unacknowledged output while an `EnterSolo` command is pending.
-    pub(super) fn offer_solo(&mut self, line: u64) {
-        let line = self.line(line);
-        line.before_solo = line.held.take();
+    pub(super) fn offer_solo(&mut self, timeline: u64) {
+        let timeline = self.timeline(timeline);
+        timeline.before_solo = timeline.held.take();
     }
 
     /// Checks that an engine that rejected `EnterSolo` has released no unacknowledged output.
-    pub(super) fn refused_solo(&mut self, line: u64) {
-        let place = self.line(line);
+    pub(super) fn refused_solo(&mut self, timeline: u64) {
+        let place = self.timeline(timeline);
         place.held = place.held.max(place.before_solo.take());
         let (held, left) = (place.held, place.left);
         if held.is_some_and(|held| left > held) {
-            let message = format!("timeline {line} released output up to {left} but rejected EnterSolo");
+            let message =
+                format!("timeline {timeline} released output up to {left} but rejected EnterSolo");
             self.violated(Invariant::OutputCommit, message);
         }
     }
 
-    /// Whether `moment` belongs to `line` or to the history that it inherited.
-    fn is_of(&self, moment: Moment, line: u64) -> bool {
-        let (mut line, mut latest) = (line, u64::MAX);
+    /// Whether `moment` belongs to `timeline` or to the history that it inherited.
+    fn is_of(&self, moment: Moment, timeline: u64) -> bool {
+        let (mut timeline, mut latest) = (timeline, u64::MAX);
         loop {
-            if moment.line == line {
+            if moment.timeline == timeline {
                 return moment.number <= latest;
             }
-            match self.lines[usize::try_from(line).expect("the value fits the integer type")].parent {
-                Some(parent) => (line, latest) = (parent.line, parent.number.min(latest)),
+            match self.timelines
+                [usize::try_from(timeline).expect("the value fits the integer type")]
+            .parent
+            {
+                Some(parent) => (timeline, latest) = (parent.timeline, parent.number.min(latest)),
                 None => return false,
             }
         }
@@ -246,24 +254,24 @@ impl Oracle {
         self.tally.packets_seen += 1;
         let Some(stamp) = Stamp::decode(packet) else {
             let message = format!("host {node} released a corrupt packet");
-            return self.violated(Invariant::AllOrNothing, message);
+            return self.violated(Invariant::AtomicCheckpoint, message);
         };
         let moment = stamp.at;
         if !self.outputs.left(stamp) {
             let message = format!("host {node} released a packet that no guest sent at {moment:?}");
-            return self.violated(Invariant::AllOrNothing, message);
+            return self.violated(Invariant::AtomicCheckpoint, message);
         }
-        let own = at.map(|at| at.line);
-        for line in own.into_iter().chain(self.living) {
-            if !self.is_of(moment, line) {
+        let own = at.map(|at| at.timeline);
+        for timeline in own.into_iter().chain(self.living) {
+            if !self.is_of(moment, timeline) {
                 let message = format!(
-                    "host {node} released packet {moment:?}, which is not in the history of timeline {line}"
+                    "host {node} released packet {moment:?}, which is not in the history of timeline {timeline}"
                 );
-                self.violated(Invariant::OneLife, message);
+                self.violated(Invariant::NoSplitBrain, message);
             }
         }
         for replica in self.replicas.into_iter().flatten() {
-            if replica.at.line == moment.line && replica.at.number < moment.number {
+            if replica.at.timeline == moment.timeline && replica.at.number < moment.number {
                 let message = format!(
                     "host {node} released packet {moment:?} while the replica is at {:?}",
                     replica.at
@@ -271,28 +279,27 @@ impl Oracle {
                 self.violated(Invariant::OutputCommit, message);
             }
         }
-        let is_own = own == Some(moment.line);
-        let line = self.line(moment.line);
+        let is_own = own == Some(moment.timeline);
+        let timeline = self.timeline(moment.timeline);
         if is_own {
-            let (held, left) = (line.held, line.left);
-            line.left = line.left.max(moment.number);
+            let (held, left) = (timeline.held, timeline.left);
+            timeline.left = timeline.left.max(moment.number);
             if held.is_some_and(|held| moment.number > held) {
                 let message = format!(
                     "host {node} released packet {moment:?}, but replication only reached {held:?}"
                 );
                 self.violated(Invariant::OutputCommit, message);
             } else if left >= moment.number {
-                let message =
-                    format!("host {node} released packet {moment:?} after packet {left}");
+                let message = format!("host {node} released packet {moment:?} after packet {left}");
                 self.violated(Invariant::OutputCommit, message);
             }
         }
-        let line = self.line(moment.line);
-        line.seen = line.seen.max(moment.number);
+        let timeline = self.timeline(moment.timeline);
+        timeline.seen = timeline.seen.max(moment.number);
     }
 
     /// Whether every packet of this timeline has been released.
-    pub(super) fn has_all_left(&self, at: Moment) -> bool {
+    pub(super) fn is_all_released(&self, at: Moment) -> bool {
         let latest = Moment {
             number: u64::MAX,
             ..at
@@ -302,44 +309,44 @@ impl Oracle {
 
     /// Checks that a permanently stopped guest has no unreleased output.
     pub(super) fn stopped(&mut self, at: Moment) {
-        if !self.has_all_left(at) {
+        if !self.is_all_released(at) {
             let message = format!("the guest stopped permanently at {at:?} with unreleased output");
             self.violated(Invariant::NoOutputLost, message);
         }
     }
 
     /// Host `node` has no complete replica.
-    pub(super) fn has_none(&mut self, node: usize) {
+    pub(super) fn clear_replica(&mut self, node: usize) {
         self.replicas[node] = None;
         self.epochs[node].clear();
     }
 
     /// Checks that the complete replica on `node` matches a capture and covers all released output.
-    pub(super) fn look(&mut self, node: usize, claim: &Claim<'_>) {
-        let Some(stamp) = Stamp::decode(claim.device_state) else {
+    pub(super) fn check_replica(&mut self, node: usize, report: &ReplicaReport<'_>) {
+        let Some(stamp) = Stamp::decode(report.device_state) else {
             let message = format!("the device state on host {node} is corrupt");
-            return self.violated(Invariant::AllOrNothing, message);
+            return self.violated(Invariant::AtomicCheckpoint, message);
         };
         let held = Held {
             capture: stamp.capture,
             at: stamp.at,
         };
         let before = self.replicas[node];
-        let place = (claim.generation, claim.epoch);
+        let place = (report.generation, report.epoch);
         let was = std::mem::replace(&mut self.places[node], place);
         if before == Some(held) && was != place {
             let message = format!(
                 "the replica on host {node} is the same capture at {was:?} and at {place:?}"
             );
-            self.violated(Invariant::AllOrNothing, message);
+            self.violated(Invariant::AtomicCheckpoint, message);
         }
-        if before == Some(held) && !claim.written_to {
+        if before == Some(held) && !report.written_to {
             return;
         }
         if before.is_some_and(|before| before.capture > held.capture) {
             let message =
                 format!("the replica on host {node} went back from {before:?} to {held:?}");
-            self.violated(Invariant::AllOrNothing, message);
+            self.violated(Invariant::AtomicCheckpoint, message);
         }
         if before != Some(held) {
             self.tally.epochs_held += 1;
@@ -347,20 +354,20 @@ impl Oracle {
             if known.is_some_and(|known| known != held.capture) {
                 let message = format!(
                     "epoch {} of generation {} is two different captures",
-                    claim.epoch, claim.generation
+                    report.epoch, report.generation
                 );
-                self.violated(Invariant::AllOrNothing, message);
+                self.violated(Invariant::AtomicCheckpoint, message);
             }
         }
         self.replicas[node] = Some(held);
-        self.compare(node, held, claim.ram);
-        let line = self.line(held.at.line);
-        line.held = Some(line.held.unwrap_or(0).max(held.at.number));
-        let seen = line.seen;
+        self.compare(node, held, report.ram);
+        let timeline = self.timeline(held.at.timeline);
+        timeline.held = Some(timeline.held.unwrap_or(0).max(held.at.number));
+        let seen = timeline.seen;
         if seen > held.at.number {
             let message = format!(
                 "packet {seen} of timeline {} was released, but the replica on host {node} is at {}",
-                held.at.line, held.at.number
+                held.at.timeline, held.at.number
             );
             self.violated(Invariant::OutputCommit, message);
         }
@@ -369,8 +376,9 @@ impl Oracle {
     fn compare(&mut self, node: usize, held: Held, ram: &[u8]) {
         let (pages, _) = ram.as_chunks::<PAGE_BYTES>();
         let Some(index) = self.captures.iter().position(|(id, _)| *id == held.capture) else {
-            let message = format!("the replica on host {node} predates all retained captures: {held:?}");
-            return self.violated(Invariant::AllOrNothing, message);
+            let message =
+                format!("the replica on host {node} predates all retained captures: {held:?}");
+            return self.violated(Invariant::AtomicCheckpoint, message);
         };
         let (expected, _) = self.captures[index].1.ram.as_chunks::<PAGE_BYTES>();
         let Some(page) = (0..pages.len()).find(|&page| pages[page] != expected[page]) else {
@@ -379,12 +387,12 @@ impl Oracle {
         // Contents from an earlier capture indicate a missed dirty page. Any other contents indicate corruption.
         let is_old = self.captures.range(..index).any(|(_, capture)| {
             let (earlier, _) = capture.ram.as_chunks::<PAGE_BYTES>();
-            capture.at.line == held.at.line && earlier[page] == pages[page]
+            capture.at.timeline == held.at.timeline && earlier[page] == pages[page]
         });
         let invariant = if is_old {
             Invariant::NoPageLost
         } else {
-            Invariant::AllOrNothing
+            Invariant::AtomicCheckpoint
         };
         let message =
             format!("page {page} of the replica on host {node} differs from capture {held:?}");
@@ -392,11 +400,11 @@ impl Oracle {
     }
 
     /// Checks the state used for a test restore during the initial sync.
-    pub(super) fn tried(&mut self, device_state: &[u8], ram: &[u8]) {
+    pub(super) fn check_test_restore(&mut self, device_state: &[u8], ram: &[u8]) {
         match Stamp::decode(device_state) {
             Some(Stamp { at, capture, .. }) => self.compare(NODES, Held { capture, at }, ram),
             None => self.violated(
-                Invariant::AllOrNothing,
+                Invariant::AtomicCheckpoint,
                 "the test restore loaded a corrupt device state".to_owned(),
             ),
         }
@@ -407,7 +415,7 @@ impl Oracle {
         self.tally.hot_promotions += 1;
         let Some(stamp) = Stamp::decode(device_state) else {
             self.violated(
-                Invariant::AllOrNothing,
+                Invariant::AtomicCheckpoint,
                 "the promotion loaded a corrupt device state".to_owned(),
             );
             return None;
@@ -420,25 +428,29 @@ impl Oracle {
         let capture = self.captures.iter().find(|(id, _)| *id == held.capture);
         // `compare` has already reported a missing capture.
         let (_, capture) = capture?;
-        let (taken, had_ended, believes) = (capture.taken, capture.ended, capture.believes);
-        let line = self.line(stamp.at.line);
-        let (seen, ended) = (line.seen, line.ended || had_ended);
+        let (taken, had_ended, expected_disks) =
+            (capture.taken, capture.ended, capture.expected_disks);
+        let timeline = self.timeline(stamp.at.timeline);
+        let (seen, ended) = (timeline.seen, timeline.ended || had_ended);
         if seen > stamp.at.number {
             let message = format!(
                 "packet {seen} of timeline {} was released, but the promoted guest is at {}",
-                stamp.at.line, stamp.at.number
+                stamp.at.timeline, stamp.at.number
             );
             self.violated(Invariant::OutputCommit, message);
         }
         if ended {
-            let message = format!("replica {:?} was loaded after the guest powered off", stamp.at);
-            self.violated(Invariant::OneLife, message);
+            let message = format!(
+                "replica {:?} was loaded after the guest powered off",
+                stamp.at
+            );
+            self.violated(Invariant::NoSplitBrain, message);
         }
         let at = self.begin(Some(stamp.at));
-        self.line(at.line).owed = Some(Moment {
+        self.timeline(at.timeline).owed = Some(Moment {
             number: taken,
             ..stamp.at
         });
-        Some((Stamp { at, ..stamp }, believes))
+        Some((Stamp { at, ..stamp }, expected_disks))
     }
 }

@@ -7,7 +7,7 @@ use super::stamp::{Moment, Stamp};
 /// A packet.
 struct Sent {
     chain: u64,
-    has_left: bool,
+    is_released: bool,
 }
 
 /// The packets of all timelines.
@@ -21,7 +21,7 @@ impl Outputs {
     pub(super) fn sent(&mut self, stamp: Stamp) {
         let sent = Sent {
             chain: stamp.chain,
-            has_left: false,
+            is_released: false,
         };
         self.sent.insert(stamp.at, sent);
     }
@@ -30,7 +30,7 @@ impl Outputs {
     pub(super) fn left(&mut self, stamp: Stamp) -> bool {
         match self.sent.get_mut(&stamp.at) {
             Some(sent) if sent.chain == stamp.chain => {
-                sent.has_left = true;
+                sent.is_released = true;
                 true
             }
             _ => false,
@@ -39,9 +39,12 @@ impl Outputs {
 
     /// The oldest unreleased packet up to `latest` in the same timeline.
     pub(super) fn waiting(&self, latest: Moment) -> Option<Moment> {
-        let of_line = self.sent.iter().filter(|(at, _)| at.line == latest.line);
-        of_line
-            .filter(|(at, sent)| at.number <= latest.number && !sent.has_left)
+        let of_timeline = self
+            .sent
+            .iter()
+            .filter(|(at, _)| at.timeline == latest.timeline);
+        of_timeline
+            .filter(|(at, sent)| at.number <= latest.number && !sent.is_released)
             .map(|(at, _)| *at)
             .min_by_key(|at| at.number)
     }

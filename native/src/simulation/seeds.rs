@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use super::invariant::{Invariant, Violation};
-use super::story::play;
+use super::scenario::run;
 use super::tally::Tally;
 use crate::fault::{Fault, MADE};
 
@@ -15,8 +15,8 @@ use crate::fault::{Fault, MADE};
 const SEEDS: Range<u64> = 0..10_000;
 
 /// Runs one seed. An engine panic counts as a violation.
-pub(super) fn played(seed: u64, traced: bool) -> Result<Tally, Violation> {
-    catch_unwind(AssertUnwindSafe(|| play(seed, traced))).unwrap_or_else(|panic| {
+pub(super) fn run_seed(seed: u64, traced: bool) -> Result<Tally, Violation> {
+    catch_unwind(AssertUnwindSafe(|| run(seed, traced))).unwrap_or_else(|panic| {
         let message = panic
             .downcast_ref::<String>()
             .cloned()
@@ -45,10 +45,12 @@ pub(super) fn first_violation(
                 let mut sum = Tally::default();
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= seeds.end || found.lock().expect("the mutex is not poisoned").is_some() {
+                    if seed >= seeds.end
+                        || found.lock().expect("the mutex is not poisoned").is_some()
+                    {
                         break;
                     }
-                    match played(seed, false) {
+                    match run_seed(seed, false) {
                         Ok(tally) => sum += tally,
                         Err(violation) => {
                             let mut found = found.lock().expect("the mutex is not poisoned");
@@ -68,9 +70,12 @@ pub(super) fn first_violation(
     }
 }
 
-fn asked_for() -> Option<Range<u64>> {
+fn requested_seeds() -> Option<Range<u64>> {
     let text = std::env::var("KEMARI_SIMULATION").ok()?;
-    let number = |text: &str| text.parse().expect("KEMARI_SIMULATION must be SEED or FROM..TO");
+    let number = |text: &str| {
+        text.parse()
+            .expect("KEMARI_SIMULATION must be SEED or FROM..TO")
+    };
     Some(match text.split_once("..") {
         Some((from, to)) => number(from)..number(to),
         None => number(&text)..number(&text) + 1,
@@ -78,13 +83,13 @@ fn asked_for() -> Option<Range<u64>> {
 }
 
 #[test]
-fn whatever_happens_the_invariants_hold() {
-    let seeds = asked_for().unwrap_or(SEEDS);
+fn invariants_hold_for_all_seeds() {
+    let seeds = requested_seeds().unwrap_or(SEEDS);
     if seeds.end - seeds.start == 1 {
         let subscriber = tracing_subscriber::fmt().with_test_writer().finish();
-        let played = tracing::subscriber::with_default(subscriber, || played(seeds.start, true));
-        println!("{played:?}");
-        assert!(played.is_ok(), "seed {}", seeds.start);
+        let result = tracing::subscriber::with_default(subscriber, || run_seed(seeds.start, true));
+        println!("{result:?}");
+        assert!(result.is_ok(), "seed {}", seeds.start);
         return;
     }
     match first_violation(seeds.clone(), None) {

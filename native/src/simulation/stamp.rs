@@ -3,7 +3,7 @@
 /// A logical time within a timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Moment {
-    pub(super) line: u64,
+    pub(super) timeline: u64,
     pub(super) number: u64,
 }
 
@@ -22,7 +22,7 @@ pub(super) struct Stamp {
 
 impl Stamp {
     pub(super) fn encode(self, bytes: usize) -> Vec<u8> {
-        let fields = [self.at.line, self.at.number, self.chain, self.capture];
+        let fields = [self.at.timeline, self.at.number, self.chain, self.capture];
         let mut encoded: Vec<u8> = fields.into_iter().flat_map(u64::to_le_bytes).collect();
         // The padding is derived from the stamp, so `decode` detects corruption anywhere.
         let mut state = self.chain ^ self.capture;
@@ -39,7 +39,7 @@ impl Stamp {
         let (fields, _) = bytes.get(..STAMP_BYTES)?.as_chunks::<8>();
         let field = |at: usize| u64::from_le_bytes(fields[at]);
         let at = Moment {
-            line: field(0),
+            timeline: field(0),
             number: field(1),
         };
         let stamp = Self {

@@ -7,7 +7,7 @@ pub(super) struct Tally {
     pub(super) epochs_held: u64,
     pub(super) packets_seen: u64,
     pub(super) hot_promotions: u64,
-    pub(super) ends_taken_over: u64,
+    pub(super) powered_off_promotions: u64,
     /// Switchovers with role reversal.
     pub(super) swaps: u64,
 }
@@ -18,7 +18,7 @@ impl std::ops::AddAssign for Tally {
         self.epochs_held += other.epochs_held;
         self.packets_seen += other.packets_seen;
         self.hot_promotions += other.hot_promotions;
-        self.ends_taken_over += other.ends_taken_over;
+        self.powered_off_promotions += other.powered_off_promotions;
         self.swaps += other.swaps;
     }
 }

@@ -38,43 +38,49 @@ impl Tampering {
     ];
 
     /// Corrupts `bytes`. `older` is data from an earlier connection. Returns false if the mode is not applicable.
-    pub(super) fn apply(self, bytes: &mut Vec<u8>, older: Option<&[u8]>, chance: &mut Rng) -> bool {
+    pub(super) fn apply(self, bytes: &mut Vec<u8>, older: Option<&[u8]>, rng: &mut Rng) -> bool {
         // Occasionally ignore frame boundaries.
-        let cuts = if chance.usize(0..4) == 0 {
-            let mut cuts: Vec<usize> = (0..6).map(|_| chance.usize(0..=bytes.len())).collect();
-            cuts.sort_unstable();
-            cuts.dedup();
-            cuts
+        let boundaries = if rng.usize(0..4) == 0 {
+            let mut boundaries: Vec<usize> = (0..6).map(|_| rng.usize(0..=bytes.len())).collect();
+            boundaries.sort_unstable();
+            boundaries.dedup();
+            boundaries
         } else {
-            cuts_of(bytes)
+            frame_boundaries(bytes)
         };
         match self {
             Self::Flip if !bytes.is_empty() => {
-                let at = chance.usize(0..bytes.len());
-                bytes[at] ^= 1 << chance.u32(0..8);
+                let at = rng.usize(0..bytes.len());
+                bytes[at] ^= 1 << rng.u32(0..8);
                 true
             }
             Self::Flip => false,
-            Self::Drop => some(&cuts, chance).is_some_and(|lost| {
+            Self::Drop => random_range(&boundaries, rng).is_some_and(|lost| {
                 bytes.drain(lost);
                 true
             }),
-            Self::Repeat => some(&cuts, chance).is_some_and(|said| {
-                let again = bytes[said.clone()].to_vec();
-                let later: Vec<usize> = cuts.into_iter().filter(|&cut| cut >= said.end).collect();
-                let at = later[chance.usize(0..later.len())];
+            Self::Repeat => random_range(&boundaries, rng).is_some_and(|original| {
+                let again = bytes[original.clone()].to_vec();
+                let later: Vec<usize> = boundaries
+                    .into_iter()
+                    .filter(|&cut| cut >= original.end)
+                    .collect();
+                let at = later[rng.usize(0..later.len())];
                 bytes.splice(at..at, again);
                 true
             }),
-            Self::Swap => some(&cuts, chance).is_some_and(|first| {
-                let later: Vec<usize> = cuts.into_iter().filter(|&cut| cut > first.end).collect();
-                let end = later.get(chance.usize(0..FRAMES_MAX)).copied();
+            Self::Swap => random_range(&boundaries, rng).is_some_and(|first| {
+                let later: Vec<usize> = boundaries
+                    .into_iter()
+                    .filter(|&cut| cut > first.end)
+                    .collect();
+                let end = later.get(rng.usize(0..FRAMES_MAX)).copied();
                 end.is_some_and(|end| {
                     bytes[first.start..end].rotate_left(first.len());
                     true
                 })
             }),
-            Self::Foreign => older.is_some_and(|older| foreign(bytes, &cuts, older, chance)),
+            Self::Foreign => older.is_some_and(|older| foreign(bytes, &boundaries, older, rng)),
             Self::Again => again(bytes),
         }
     }
@@ -87,32 +93,36 @@ fn header_at(bytes: &[u8], at: usize) -> Option<Header> {
 }
 
 /// Returns the boundaries of all complete frames. `bytes` may begin inside a frame.
-fn cuts_of(bytes: &[u8]) -> Vec<usize> {
+fn frame_boundaries(bytes: &[u8]) -> Vec<usize> {
     let begin = (0..bytes.len()).find(|&at| header_at(bytes, at).is_some());
-    let mut cuts = Vec::from_iter(begin);
-    while let Some(&at) = cuts.last()
+    let mut boundaries = Vec::from_iter(begin);
+    while let Some(&at) = boundaries.last()
         && let Some(header) = header_at(bytes, at)
     {
         let end = at + HEADER_BYTES + header.payload_len as usize;
         if end > bytes.len() {
             break;
         }
-        cuts.push(end);
+        boundaries.push(end);
     }
-    cuts
+    boundaries
 }
 
 /// Picks a random range between two nearby boundaries.
-fn some(cuts: &[usize], chance: &mut Rng) -> Option<Range<usize>> {
-    let pieces = cuts.len().checked_sub(1).filter(|&pieces| pieces > 0)?;
-    let first = chance.usize(0..pieces);
-    let last = first + chance.usize(0..FRAMES_MAX.min(pieces - first));
-    Some(cuts[first]..cuts[last + 1])
+fn random_range(boundaries: &[usize], rng: &mut Rng) -> Option<Range<usize>> {
+    let pieces = boundaries
+        .len()
+        .checked_sub(1)
+        .filter(|&pieces| pieces > 0)?;
+    let first = rng.usize(0..pieces);
+    let last = first + rng.usize(0..FRAMES_MAX.min(pieces - first));
+    Some(boundaries[first]..boundaries[last + 1])
 }
 
-fn foreign(bytes: &mut Vec<u8>, cuts: &[usize], older: &[u8], chance: &mut Rng) -> bool {
-    let theirs = cuts_of(older);
-    let (Some(ours), Some(piece)) = (some(cuts, chance), some(&theirs, chance)) else {
+fn foreign(bytes: &mut Vec<u8>, boundaries: &[usize], older: &[u8], rng: &mut Rng) -> bool {
+    let theirs = frame_boundaries(older);
+    let (Some(ours), Some(piece)) = (random_range(boundaries, rng), random_range(&theirs, rng))
+    else {
         return false;
     };
     let number = header_at(bytes, ours.start).map(|header| header.sequence);
@@ -120,7 +130,7 @@ fn foreign(bytes: &mut Vec<u8>, cuts: &[usize], older: &[u8], chance: &mut Rng) 
         number.is_some_and(|number| header_at(older, frame[0]).map(|h| h.sequence) == Some(number))
     });
     if let Some(frame) = same {
-        let end = cuts.iter().find(|&&cut| cut > ours.start);
+        let end = boundaries.iter().find(|&&cut| cut > ours.start);
         let end = *end.expect("the range has an end boundary");
         bytes.splice(ours.start..end, older[frame[0]..frame[1]].iter().copied());
     } else {
@@ -130,9 +140,9 @@ fn foreign(bytes: &mut Vec<u8>, cuts: &[usize], older: &[u8], chance: &mut Rng) 
 }
 
 fn again(bytes: &mut Vec<u8>) -> bool {
-    let cuts = cuts_of(bytes);
+    let boundaries = frame_boundaries(bytes);
     let frames = || {
-        let places = cuts.windows(2).map(|frame| frame[0]..frame[1]);
+        let places = boundaries.windows(2).map(|frame| frame[0]..frame[1]);
         places.filter_map(|place| Some((header_at(bytes, place.start)?, place)))
     };
     let Some((begin, from)) = frames().find(|(header, _)| header.kind == FrameKind::Begin) else {
@@ -144,8 +154,8 @@ fn again(bytes: &mut Vec<u8>) -> bool {
     else {
         return false;
     };
-    let said = frames().filter(|(header, place)| place.start >= from.start && is_its(header));
-    let repeated: Vec<u8> = said
+    let original = frames().filter(|(header, place)| place.start >= from.start && is_its(header));
+    let repeated: Vec<u8> = original
         .zip(commit.sequence + 1..)
         .flat_map(|((header, place), sequence)| {
             let header = Header { sequence, ..header };
@@ -175,22 +185,27 @@ mod tests {
         encoder.commit();
         let mut wire = Vec::new();
         let written = outgoing.write_to(&mut wire, &[5; 300]);
-        assert_eq!(written.expect("in-memory operation succeeds"), Progress::Done);
+        assert_eq!(
+            written.expect("in-memory operation succeeds"),
+            Progress::Done
+        );
         wire
     }
 
     fn sequences(wire: &[u8]) -> Vec<u64> {
-        cuts_of(wire)
+        frame_boundaries(wire)
             .iter()
             .filter_map(|&at| header_at(wire, at).map(|header| header.sequence))
             .collect()
     }
 
     /// Whether a `FrameReader` accepts all of `wire`.
-    fn is_taken(wire: &[u8]) -> bool {
+    fn is_accepted(wire: &[u8]) -> bool {
         let mut reader = FrameReader::new();
         reader.join(7);
-        reader.fill(&mut &wire[..]).expect("in-memory operation succeeds");
+        reader
+            .fill(&mut &wire[..])
+            .expect("in-memory operation succeeds");
         loop {
             match reader.next() {
                 Ok(Some(_)) => {}
@@ -201,32 +216,37 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_found_wherever_the_bytes_begin() {
+    fn finds_frame_boundaries_from_any_offset() {
         let wire = connection(7);
         assert_eq!(sequences(&wire), (0..6).collect::<Vec<_>>());
         for from in [1, 100, 154] {
             assert_eq!(sequences(&wire[from..]), (1..6).collect::<Vec<_>>());
         }
         let torn = &wire[..wire.len() - 1];
-        assert_eq!(*cuts_of(torn).last().expect("a frame boundary exists"), cuts_of(&wire)[5]);
-        assert!(cuts_of(&[]).is_empty() && cuts_of(&wire[1..50]).is_empty());
+        assert_eq!(
+            *frame_boundaries(torn)
+                .last()
+                .expect("a frame boundary exists"),
+            frame_boundaries(&wire)[5]
+        );
+        assert!(frame_boundaries(&[]).is_empty() && frame_boundaries(&wire[1..50]).is_empty());
     }
 
     #[test]
-    fn what_is_done_to_whole_frames_only_their_numbers_tell() {
+    fn sequence_numbers_expose_whole_frame_tampering() {
         let (ours, theirs) = (connection(7), connection(8));
-        let mut chance = Rng::with_seed(1);
+        let mut rng = Rng::with_seed(1);
         for how in [Tampering::Drop, Tampering::Repeat, Tampering::Swap] {
             let mut found = 0;
             for _ in 0..200 {
                 let mut wire = ours.clone();
-                if how.apply(&mut wire, Some(&theirs), &mut chance) && wire != ours {
-                    let begins_and_ends = cuts_of(&wire);
+                if how.apply(&mut wire, Some(&theirs), &mut rng) && wire != ours {
+                    let begins_and_ends = frame_boundaries(&wire);
                     let is_whole = begins_and_ends.first() == Some(&0)
                         && begins_and_ends.last() == Some(&wire.len());
                     found += usize::from(is_whole);
                     let is_cut_short = ours.starts_with(&wire);
-                    assert_eq!(is_taken(&wire), is_cut_short && is_whole, "{how:?}");
+                    assert_eq!(is_accepted(&wire), is_cut_short && is_whole, "{how:?}");
                 }
             }
             assert!(found > 50, "{how:?}: {found}");
@@ -234,27 +254,25 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_frame_has_the_number_of_the_one_whose_place_it_takes() {
+    fn foreign_frame_keeps_the_replaced_sequence_number() {
         let (ours, theirs) = (connection(7), connection(8));
-        let mut chance = Rng::with_seed(2);
+        let mut rng = Rng::with_seed(2);
         let mut found = 0;
         for _ in 0..200 {
             let mut wire = ours.clone();
-            assert!(
-                Tampering::Foreign.apply(&mut wire, Some(&theirs), &mut chance) || wire == ours
-            );
-            assert!(wire == ours || !is_taken(&wire));
+            assert!(Tampering::Foreign.apply(&mut wire, Some(&theirs), &mut rng) || wire == ours);
+            assert!(wire == ours || !is_accepted(&wire));
             found += usize::from(wire != ours && sequences(&wire) == sequences(&ours));
         }
         assert!(found > 50, "{found}");
     }
 
     #[test]
-    fn a_transaction_that_is_said_again_is_told_by_nothing_but_its_epoch() {
+    fn repeated_transaction_passes_the_frame_reader() {
         let mut wire = connection(7);
-        let mut chance = Rng::with_seed(3);
-        assert!(Tampering::Again.apply(&mut wire, None, &mut chance));
+        let mut rng = Rng::with_seed(3);
+        assert!(Tampering::Again.apply(&mut wire, None, &mut rng));
         assert_eq!(sequences(&wire), (0..9).collect::<Vec<_>>());
-        assert!(is_taken(&wire));
+        assert!(is_accepted(&wire));
     }
 }

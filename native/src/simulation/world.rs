@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use fastrand::Rng;
 
-use super::machine::{Contents, DiskCopy, Machine, NOTHING};
+use super::machine::{Contents, DiskCopy, EMPTY_DISKS, Machine};
 use super::network::Network;
 use super::oracle::Oracle;
 use crate::clock::Clock;
@@ -20,7 +20,7 @@ pub(super) const NODES: usize = 3;
 pub(super) struct World {
     began: Instant,
     elapsed: Cell<Duration>,
-    chance: RefCell<Rng>,
+    rng: RefCell<Rng>,
     pub(super) network: RefCell<Network>,
     pub(super) oracle: RefCell<Oracle>,
     /// The current guest on each host.
@@ -35,24 +35,24 @@ pub(super) struct World {
     /// Guest RAM size in pages.
     pub(super) pages: usize,
     /// Fault injection is off. Guests are mostly idle and do not power off.
-    pub(super) calm: Cell<bool>,
+    pub(super) fault_free: Cell<bool>,
     /// Whether to print a trace.
     pub(super) traced: bool,
 }
 
 impl World {
     pub(super) fn new(seed: u64, traced: bool) -> Rc<Self> {
-        let mut chance = Rng::with_seed(seed);
-        let pages = chance.usize(8..40);
+        let mut rng = Rng::with_seed(seed);
+        let pages = rng.usize(8..40);
         Rc::new(Self {
             began: Instant::now(),
             elapsed: Cell::default(),
-            network: RefCell::new(Network::new(&mut chance)),
-            chance: RefCell::new(chance),
+            network: RefCell::new(Network::new(&mut rng)),
+            rng: RefCell::new(rng),
             oracle: RefCell::new(Oracle::new(traced)),
             machines: Default::default(),
             inbound: Default::default(),
-            stores: RefCell::new(NOTHING),
+            stores: RefCell::new(EMPTY_DISKS),
             copies: Default::default(),
             // Most clusters have two nodes.
             nodes: if rarely(seed % 4 == 3, Fault::CallOthers, true) {
@@ -61,14 +61,14 @@ impl World {
                 2
             },
             pages,
-            calm: Cell::new(false),
+            fault_free: Cell::new(false),
             traced,
         })
     }
 
     /// A random number below `bound`.
     pub(super) fn below(&self, bound: usize) -> usize {
-        self.chance.borrow_mut().usize(0..bound)
+        self.rng.borrow_mut().usize(0..bound)
     }
 
     /// Returns true with probability `1 / times`.
@@ -77,8 +77,8 @@ impl World {
     }
 
     /// Gives direct access to the random number generator.
-    pub(super) fn with_chance<T>(&self, ask: impl FnOnce(&mut Rng) -> T) -> T {
-        ask(&mut self.chance.borrow_mut())
+    pub(super) fn with_rng<T>(&self, ask: impl FnOnce(&mut Rng) -> T) -> T {
+        ask(&mut self.rng.borrow_mut())
     }
 
     pub(super) fn elapsed(&self) -> Duration {

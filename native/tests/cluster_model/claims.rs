@@ -2,11 +2,11 @@
 
 use super::Cluster;
 use super::guard::Guard;
-use super::state::{Cib, Claim, Engine, Node, State};
+use super::state::{Cib, Constraint, Engine, Node, State};
 
 /// How the constraint relates to a given node and generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Claims {
+pub enum ConstraintStatus {
     None,
     Own,
     /// The peer owns the constraint, for a later generation.
@@ -15,38 +15,45 @@ pub enum Claims {
 }
 
 impl Cluster {
-    pub fn claims(&self, state: &State, node: Node, generation: u8) -> Claims {
-        match self.read(state, node).and_then(|cib| cib.claim) {
-            None => Claims::None,
-            Some(claim) if Self::is_own(claim, node, generation) => Claims::Own,
-            Some(claim) if claim.owner != node && claim.generation > generation => Claims::Newer,
-            Some(_) => Claims::Stale,
+    pub fn claims(&self, state: &State, node: Node, generation: u8) -> ConstraintStatus {
+        match self.read(state, node).and_then(|cib| cib.constraint) {
+            None => ConstraintStatus::None,
+            Some(constraint) if Self::is_own(constraint, node, generation) => ConstraintStatus::Own,
+            Some(constraint) if constraint.owner != node && constraint.generation > generation => {
+                ConstraintStatus::Newer
+            }
+            Some(_) => ConstraintStatus::Stale,
         }
     }
 
     /// Whether a primary of `generation` can enter solo under this constraint.
-    fn is_own(claim: Claim, node: Node, generation: u8) -> bool {
-        claim.owner == node && claim.living && claim.generation == generation + 1
+    fn is_own(constraint: Constraint, node: Node, generation: u8) -> bool {
+        constraint.owner == node
+            && constraint.nonce_is_current
+            && constraint.generation == generation + 1
     }
 
     /// Whether the constraint bans the Promoted role on `node` in Pacemaker's scheduler.
     pub fn is_barred(&self, state: &State, cib: &Cib, node: Node) -> bool {
         let engine = state.hosts[node].engine;
         let generation = engine.complete().or(match engine {
-            Engine::Primary { generation, .. } if self.keeps(Guard::RunningGuestHasGeneration) => {
+            Engine::Primary { generation, .. }
+                if self.has_guard(Guard::RunningGuestHasGeneration) =>
+            {
                 Some(generation)
             }
             _ => None,
         });
-        cib.claim.is_some_and(|claim| {
-            claim.owner != node && generation.is_none_or(|own| own < claim.generation)
+        cib.constraint.is_some_and(|constraint| {
+            constraint.owner != node && generation.is_none_or(|own| own < constraint.generation)
         })
     }
 
     /// Whether the constraint is obsolete once this primary is protected.
-    pub fn is_behind(claim: Option<Claim>, node: Node, generation: u8) -> bool {
-        claim.is_some_and(|claim| {
-            claim.generation <= generation || (claim.owner == node && claim.living)
+    pub fn is_behind(constraint: Option<Constraint>, node: Node, generation: u8) -> bool {
+        constraint.is_some_and(|constraint| {
+            constraint.generation <= generation
+                || (constraint.owner == node && constraint.nonce_is_current)
         })
     }
 
@@ -54,10 +61,10 @@ impl Cluster {
     pub fn place_claim(&self, state: &mut State, node: Node, generation: u8) -> Option<()> {
         let dc = self.cib_of(state, node)?;
         state.cib[dc].change();
-        state.cib[dc].claim = Some(Claim {
+        state.cib[dc].constraint = Some(Constraint {
             generation,
             owner: node,
-            living: true,
+            nonce_is_current: true,
         });
         Some(())
     }

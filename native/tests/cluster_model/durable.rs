@@ -2,9 +2,9 @@
 
 use super::Cluster;
 use super::guard::Guard;
-use super::state::{Disk, Engine, Mode, Node, State, Sync, other};
+use super::state::{Engine, Mode, Node, PersistentState, State, Sync, other};
 
-impl Disk {
+impl PersistentState {
     /// Persists a new generation before the engine starts it.
     pub fn begin_generation(&mut self, generation: u8, node: Node) {
         (self.generation, self.owner, self.sync) = (generation, node, Sync::Solo);
@@ -17,69 +17,69 @@ impl Disk {
 }
 
 impl Cluster {
-    pub fn durable_after(&self, state: &State, node: Node) -> Disk {
+    pub fn durable_after(&self, state: &State, node: Node) -> PersistentState {
         let host = &state.hosts[node];
-        let disk = host.disk;
-        let at_least = |generation: u8| disk.generation.max(generation);
+        let persisted = host.persisted;
+        let at_least = |generation: u8| persisted.generation.max(generation);
         match host.engine {
             Engine::Primary {
                 mode: Mode::Solo,
                 generation,
             } => {
-                if generation < disk.generation {
-                    return disk;
+                if generation < persisted.generation {
+                    return persisted;
                 }
-                Disk {
+                PersistentState {
                     generation,
                     owner: node,
                     sync: Sync::Solo,
-                    ..disk
+                    ..persisted
                 }
             }
             Engine::Primary { generation, .. } => {
-                let generation = if self.keeps(Guard::UnbegunGoesBack) {
+                let generation = if self.has_guard(Guard::UnstartedRollsBack) {
                     generation
                 } else {
                     at_least(generation)
                 };
-                Disk {
+                PersistentState {
                     generation,
                     owner: node,
                     sync: Sync::Protected,
-                    ..disk
+                    ..persisted
                 }
             }
-            Engine::Parked { .. } => Disk {
+            Engine::Parked { .. } => PersistentState {
                 sync: Sync::Solo,
-                ..disk
+                ..persisted
             },
             Engine::InSync { generation }
             | Engine::Offered { generation, .. }
             | Engine::HandedOver { generation, .. } => {
                 // The replica is already outdated, but the engine does not know yet.
-                if generation <= disk.outdated_through {
-                    return disk;
+                if generation <= persisted.outdated_through {
+                    return persisted;
                 }
                 let generation = at_least(generation);
-                Disk {
+                PersistentState {
                     generation,
                     owner: other(node),
                     sync: Sync::Protected,
-                    ..disk
+                    ..persisted
                 }
             }
-            Engine::Receiving { .. } => match disk.sync {
-                Sync::None => disk,
-                _ => Disk {
+            Engine::Receiving { .. } => match persisted.sync {
+                Sync::None => persisted,
+                _ => PersistentState {
                     sync: Sync::Outdated,
-                    ..disk
+                    ..persisted
                 },
             },
-            Engine::Empty | Engine::None => disk,
+            Engine::Empty | Engine::None => persisted,
         }
     }
 
     pub fn save_after(&self, state: &mut State, node: Node) {
-        state.hosts[node].disk = self.durable_after(state, node);
+        state.hosts[node].persisted = self.durable_after(state, node);
     }
 }

@@ -30,13 +30,13 @@ impl Cluster {
         if state.is_in_cluster(node) {
             Some(state.dc_of(node))
         } else {
-            (!self.keeps(Guard::Quorum) && state.hosts[node].powered).then_some(node)
+            (!self.has_guard(Guard::Quorum) && state.hosts[node].powered).then_some(node)
         }
     }
 
     pub fn read<'a>(&self, state: &'a State, node: Node) -> Option<&'a Cib> {
         let dc = self.cib_of(state, node)?;
-        let copy = if self.keeps(Guard::EvidenceFromDc) {
+        let copy = if self.has_guard(Guard::EvidenceFromDc) {
             dc
         } else {
             node
@@ -48,7 +48,7 @@ impl Cluster {
     pub fn proof_of_stop(&self, state: &State, node: Node) -> Option<Proof> {
         let cib = self.read(state, node)?;
         let peer = other(node);
-        let is_believed = cib.forgotten[peer] && !self.keeps(Guard::FencingIsRemembered);
+        let is_believed = cib.forgotten[peer] && !self.has_guard(Guard::FencingIsRemembered);
         if cib.fenced[peer] || is_believed {
             Some(Proof::Fenced)
         } else {
@@ -59,21 +59,21 @@ impl Cluster {
 
     /// Evidence that permits a primary frozen at `generation` to enter solo.
     pub fn proof(&self, state: &State, node: Node, generation: u8) -> Option<Proof> {
-        if !self.keeps(Guard::ProofBeforeSolo) {
+        if !self.has_guard(Guard::ProofBeforeSolo) {
             return Some(Proof::Stopped);
         }
-        if state.farewell {
-            return Some(Proof::Farewell);
+        if state.outdate_notice {
+            return Some(Proof::OutdateNotice);
         }
-        let word = state.hosts[other(node)].word;
-        let is_said = state.are_members()
-            && word.is_some_and(|word| {
-                let is_this =
-                    word.generation == generation || !self.keeps(Guard::WordOfThisGeneration);
-                is_this && (word.living || !self.keeps(Guard::WordOfThisLife))
+        let outdate_ack = state.hosts[other(node)].outdate_ack;
+        let is_acknowledged = state.are_members()
+            && outdate_ack.is_some_and(|outdate_ack| {
+                let is_this = outdate_ack.generation == generation
+                    || !self.has_guard(Guard::AckMatchesGeneration);
+                is_this && (outdate_ack.nonce_is_current || !self.has_guard(Guard::AckMatchesNonce))
             });
-        if is_said {
-            Some(Proof::Said)
+        if is_acknowledged {
+            Some(Proof::OutdateAck)
         } else {
             self.proof_of_stop(state, node)
         }
@@ -82,36 +82,39 @@ impl Cluster {
     /// Models the score and promotion decisions for an engine without a replica.
     pub fn may_start_cold(&self, state: &State, node: Node) -> bool {
         let (own, peer) = (&state.hosts[node], &state.hosts[other(node)]);
-        let is_refused = self
-            .read(state, node)
-            .is_none_or(|cib| cib.claim.is_some_and(|claim| claim.owner != node));
-        if is_refused && self.keeps(Guard::ForeignClaimBarsColdStart) {
+        let is_refused = self.read(state, node).is_none_or(|cib| {
+            cib.constraint
+                .is_some_and(|constraint| constraint.owner != node)
+        });
+        if is_refused && self.has_guard(Guard::PeerConstraintBarsColdStart) {
             return false;
         }
         let has_replica = state.are_members() && peer.engine.complete().is_some();
-        if has_replica && self.keeps(Guard::ReplicaBeforeColdStart) {
+        if has_replica && self.has_guard(Guard::ReplicaBeforeColdStart) {
             return false;
         }
-        if !self.keeps(Guard::DiskWordBeforeColdStart) {
+        if !self.has_guard(Guard::NodeStateBeforeColdStart) {
             return true;
         }
         if self.boots_elsewhere {
             return self.may_boot_elsewhere(state, node);
         }
-        let is_owner = own.disk.owner == node;
+        let is_owner = own.persisted.owner == node;
         if !state.are_members() {
-            return is_owner && own.disk.sync == Sync::Solo;
+            return is_owner && own.persisted.sync == Sync::Solo;
         }
-        let is_newer = match peer.disk.generation.cmp(&own.disk.generation) {
+        let is_newer = match peer.persisted.generation.cmp(&own.persisted.generation) {
             std::cmp::Ordering::Greater => true,
             std::cmp::Ordering::Less => false,
             std::cmp::Ordering::Equal => {
-                is_owner && own.disk.sync == Sync::Outdated && peer.disk.sync != Sync::Outdated
+                is_owner
+                    && own.persisted.sync == Sync::Outdated
+                    && peer.persisted.sync != Sync::Outdated
             }
         };
         let may_boot_alone = !state.is_supervised(other(node))
-            && peer.disk.owner == other(node)
-            && peer.disk.sync == Sync::Solo;
+            && peer.persisted.owner == other(node)
+            && peer.persisted.sync == Sync::Solo;
         !peer.engine.is_primary() && !is_newer && !may_boot_alone
     }
 
@@ -123,21 +126,20 @@ impl Cluster {
                 .is_some_and(|cib| cib.operations[peer] == Operation::Unpromoted)
             && !state.hosts[peer].engine.is_primary();
         let is_gone = is_demoted || self.proof_of_stop(state, node).is_some();
-        is_gone || !self.keeps(Guard::GoneBeforeBootElsewhere)
+        is_gone || !self.has_guard(Guard::GoneBeforeBootElsewhere)
     }
 
     /// Whether the local replica or parked guest is the newest copy known to this node.
-    fn may_go_on_hot(&self, state: &State, node: Node) -> bool {
+    fn may_resume(&self, state: &State, node: Node) -> bool {
         let host = &state.hosts[node];
         let (Some(cib), Some(generation)) = (self.read(state, node), host.engine.complete()) else {
             return false;
         };
-        let is_outdated =
-            host.disk.outdated_through >= generation && self.keeps(Guard::OutdatedIsNotPromoted);
-        let is_claimed = cib
-            .claim
-            .is_some_and(|claim| claim.owner != node && claim.generation > generation)
-            && self.keeps(Guard::ForeignClaimBarsPromotion);
+        let is_outdated = host.persisted.outdated_through >= generation
+            && self.has_guard(Guard::OutdatedIsNotPromoted);
+        let is_claimed = cib.constraint.is_some_and(|constraint| {
+            constraint.owner != node && constraint.generation > generation
+        }) && self.has_guard(Guard::PeerConstraintBarsPromotion);
         !is_outdated && !is_claimed
     }
 
@@ -154,18 +156,18 @@ impl Cluster {
                 .is_some_and(|cib| cib.operations[peer] == Operation::Unpromoted);
         let is_proven = is_demoted
             || self.proof_of_stop(state, node).is_some()
-            || !self.keeps(Guard::PromotionNeedsProof);
+            || !self.has_guard(Guard::PromotionNeedsProof);
         let is_running = state.are_members()
             && state.hosts[peer].engine.is_primary()
-            && self.keeps(Guard::PrimaryIsBelieved);
+            && self.has_guard(Guard::PrimaryIsBelieved);
         // A switchover target may resume the guest at any moment.
         let may_run = state.are_members()
             && matches!(
                 state.hosts[peer].engine,
                 Engine::Offered { .. } | Engine::HandedOver { .. }
             )
-            && self.keeps(Guard::HeirComesFirst);
-        is_proven && !is_running && !may_run && self.may_go_on_hot(state, node)
+            && self.has_guard(Guard::TargetHasPriority);
+        is_proven && !is_running && !may_run && self.may_resume(state, node)
     }
 
     /// Whether the replica could ever be promoted. Ignores constraints, which can be removed or be absent from another CIB
@@ -173,8 +175,8 @@ impl Cluster {
     pub fn could_be_promoted(&self, state: &State, node: Node) -> bool {
         let host = &state.hosts[node];
         host.engine.complete().is_some_and(|generation| {
-            let is_outdated = host.disk.outdated_through >= generation;
-            !(is_outdated && self.keeps(Guard::OutdatedIsNotPromoted))
+            let is_outdated = host.persisted.outdated_through >= generation;
+            !(is_outdated && self.has_guard(Guard::OutdatedIsNotPromoted))
         })
     }
 

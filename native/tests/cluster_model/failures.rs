@@ -23,13 +23,13 @@ pub enum Event {
     /// A switchover with role reversal in which the link fails before the offer arrives.
     LostOffer,
     /// As `LostOffer`, but caused by a crash of the target.
-    HeirDies,
+    TargetDies,
     /// A switchover without role reversal.
     HandOver,
     /// `pacemaker-attrd` restarts, so the node must republish its outdate request or acknowledgement.
     Attributes,
     /// An administrator or a fencing device falsely confirms that a host is off.
-    WrongWord,
+    FalseConfirmation,
     /// The CIB manager of an isolated node restarts. It keeps the configuration but loses the status section.
     Cib,
 }
@@ -51,8 +51,8 @@ pub const ALL_EVENTS: &[Event] = &[
 ];
 
 /// Interrupted switchovers, combined with lost attributes.
-pub const MOVES_THAT_FAIL: &[Event] = &[
-    Event::HeirDies,
+pub const FAILED_SWITCHOVERS: &[Event] = &[
+    Event::TargetDies,
     Event::LostOffer,
     Event::Attributes,
     Event::SyncLink,
@@ -70,12 +70,12 @@ pub const WITH_LOST_CIB: &[Event] = &[
 ];
 
 /// Link and node failures, combined with false fencing confirmations.
-pub const WITH_WRONG_WORDS: &[Event] = &[
+pub const WITH_FALSE_CONFIRMATIONS: &[Event] = &[
     Event::SyncLink,
     Event::ClusterLink,
     Event::BothLinks,
     Event::Node,
-    Event::WrongWord,
+    Event::FalseConfirmation,
 ];
 
 impl Cluster {
@@ -125,24 +125,25 @@ impl Cluster {
                     .then_some(Action::PromoteByHand { node })
             }
             Event::Attributes => {
-                let has_said = host.ask.is_some() || host.word.is_some();
-                (has_said && state.is_in_cluster(node)).then_some(Action::LoseAttributes { node })
+                let has_attributes = host.outdate_request.is_some() || host.outdate_ack.is_some();
+                (has_attributes && state.is_in_cluster(node))
+                    .then_some(Action::LoseAttributes { node })
             }
             Event::Cib => {
                 let is_alone = state.is_in_cluster(node) && !state.are_members();
                 (is_alone && !state.cib[node].forgotten[other(node)])
                     .then_some(Action::ForgetCib { node })
             }
-            Event::SwitchOver | Event::HandOver | Event::LostOffer | Event::HeirDies => {
+            Event::SwitchOver | Event::HandOver | Event::LostOffer | Event::TargetDies => {
                 let action = match event {
                     Event::SwitchOver => Action::SwitchOver { node },
                     Event::LostOffer => Action::LoseOffer { node },
-                    Event::HeirDies => Action::CrashHeir { node },
+                    Event::TargetDies => Action::CrashTarget { node },
                     _ => Action::HandOver { node },
                 };
                 Self::can_switch_over(state, node).then_some(action)
             }
-            Event::WrongWord => {
+            Event::FalseConfirmation => {
                 let peer = other(node);
                 let is_missed = !state.are_members() && !state.cib[peer].fenced[node];
                 (is_missed && host.powered && state.is_in_cluster(peer))
@@ -166,9 +167,9 @@ impl Cluster {
     /// The source does not know whether the target accepted the offer, so it keeps its replica.
     pub fn lose_offer(&self, state: &mut State, node: Node) -> Option<()> {
         self.demote(state, node, true)?;
-        let heir = &mut state.hosts[other(node)];
-        if let Engine::HandedOver { generation, swap } = heir.engine {
-            heir.engine = if self.keeps(Guard::OfferIsCountedOn) {
+        let target = &mut state.hosts[other(node)];
+        if let Engine::HandedOver { generation, swap } = target.engine {
+            target.engine = if self.has_guard(Guard::OfferImpliesReplica) {
                 Engine::Offered { generation, swap }
             } else {
                 Engine::InSync { generation }
@@ -201,7 +202,7 @@ impl Cluster {
             let host = &state.hosts[node];
             if !host.powered {
                 actions.push(Action::Reboot { node });
-            } else if !host.joined && !self.keeps(Guard::WaitForAll) {
+            } else if !host.joined && !self.has_guard(Guard::WaitForAll) {
                 actions.push(Action::JoinAlone { node });
             }
         }
@@ -238,8 +239,8 @@ impl Cluster {
     /// The supervisor detects an engine crash immediately.
     pub fn crash_engine(&self, state: &mut State, node: Node) {
         state.end_engine(node);
-        if self.keeps(Guard::LostGuestAsksNoMore) {
-            state.hosts[node].ask = None;
+        if self.has_guard(Guard::WithdrawOnGuestLoss) {
+            state.hosts[node].outdate_request = None;
         }
     }
 

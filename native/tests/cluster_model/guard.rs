@@ -3,7 +3,7 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guard {
     /// The primary places the constraint before it requests an outdate or accepts any proof.
-    ClaimBeforeAsk,
+    ConstraintBeforeRequest,
     /// A node without quorum makes no decision from its local CIB copy.
     Quorum,
     /// The CIB is read from the DC.
@@ -15,29 +15,29 @@ pub enum Guard {
     /// A frozen primary enters solo only if the peer is outdated, fenced or stopped.
     ProofBeforeSolo,
     /// The outdate acknowledgement must name the frozen generation.
-    WordOfThisGeneration,
+    AckMatchesGeneration,
     /// The outdate acknowledgement must answer a request from this engine instance.
-    WordOfThisLife,
+    AckMatchesNonce,
     /// The supervisor rechecks quorum between writing `state.json` and commanding the engine.
-    SecondLook,
+    QuorumRecheck,
     /// A frozen primary terminates if the peer owns a newer constraint.
-    ForeignClaimGivesUp,
+    YieldToNewerConstraint,
     /// A new connection invalidates a proof, because it may have built a new replica.
     ProofOfAllConnections,
     /// A primary removes constraints only while it is protected.
-    ClaimStaysUntilAck,
+    ConstraintStaysUntilAck,
     /// A running guest has its generation in `kemari-generation`, as a replica has.
     RunningGuestHasGeneration,
     /// A secondary drops its replica only for a live requester. A dead node's request stays visible for a while.
-    AskerAnswers,
+    RequesterIsAlive,
     /// A primary that loses its guest withdraws its outdate request, because the replica is now the last copy.
-    LostGuestAsksNoMore,
+    WithdrawOnGuestLoss,
     /// The secondary persists the outdated state before it acknowledges the request.
-    DurableBeforeWord,
+    PersistBeforeAck,
     /// The engine drops the replica before the secondary acknowledges the request.
-    DropBeforeWord,
+    DropBeforeAck,
     /// The engine drops the replica and rejects its generation before the outdated state is persisted.
-    DropBeforeDisk,
+    DropBeforePersist,
     /// An engine rejects a primary whose generation is recorded as outdated.
     OutdatedIsNotAcked,
     /// An outdated replica is never promoted.
@@ -45,54 +45,54 @@ pub enum Guard {
     /// A connected replica is never marked outdated.
     OnlyWithoutLink,
     /// A switchover target keeps the guest despite an earlier outdate request from the source.
-    GivenIsKept,
+    TargetKeepsGuest,
     /// A node takes over a constraint only if its owner is fenced.
     TakeOverOfFencedOnly,
     /// A node takes over a constraint only if its own replica is not outdated.
-    TakeOverIfNeverSaid,
+    TakeOverIfNotOutdated,
     /// A node takes over a constraint only for the generation directly after its replica's.
     TakeOverOfNextOnly,
     /// A constraint for a generation that never started is removed, because it would block all promotions.
-    UnbegunIsRemoved,
+    UnstartedIsRemoved,
     /// While the owner runs the resource, only the owner or a node with a replica removes such a constraint.
-    UnbegunIsOwn,
+    UnstartedRemovedByOwner,
     /// An idle owner's constraint is removed only if the owner never persisted that generation.
-    RemoveUnbegunOnly,
+    RemoveUnstartedOnly,
     /// Before a promotion, the supervisor itself verifies that the peer is fenced, demoted or stopped.
     PromotionNeedsProof,
     /// A node's report that it runs the guest overrides its operation history.
     PrimaryIsBelieved,
     /// A switchover source that keeps a replica assumes that the target will resume the guest.
-    HeirComesFirst,
+    TargetHasPriority,
     /// The target of an interrupted switchover assumes that the source has kept a replica.
-    OfferIsCountedOn,
+    OfferImpliesReplica,
     /// A newer constraint owned by the peer forbids promotion.
-    ForeignClaimBarsPromotion,
+    PeerConstraintBarsPromotion,
     /// A node rechecks the cluster state after it has placed its constraint.
-    EvidenceAfterClaim,
+    RecheckAfterConstraint,
     /// Demote returns only after the outdated state is persisted.
-    DiskBeforeToken,
+    PersistBeforeDemoteReturns,
     /// Only a switchover target resumes the guest before Pacemaker promotes it.
-    TakeoverOfGivenOnly,
+    EarlyResumeOnTargetOnly,
     /// A guest that resumed early gets no new replica until promotion. The peer would treat the Unpromoted role as proof.
     PromotedBeforeReplica,
     /// A rebooted node that is alone waits for the other.
     WaitForAll,
     /// A cold start requires the persistent state of both nodes, or the right to boot alone.
-    DiskWordBeforeColdStart,
+    NodeStateBeforeColdStart,
     /// No cold start while the other node has a complete replica.
     ReplicaBeforeColdStart,
     /// The first checkpoint waits until the primary has durably given up its right to boot alone.
-    DiskBeforeReplica,
+    PersistBeforeReplica,
     /// A persisted generation that never started is rolled back before a replica exists. Promoting the replica would reuse
     /// it.
-    UnbegunGoesBack,
+    UnstartedRollsBack,
     /// `boot_elsewhere` requires a peer that is fenced, or is a member without a copy.
     GoneBeforeBootElsewhere,
     /// Placing a constraint is a compare-and-swap against the one seen during the check.
-    ClaimIsSwapped,
+    ConstraintCompareAndSwap,
     /// A node places a constraint before a cold start. If two nodes race, the first wins.
-    ClaimBeforeColdStart,
+    ConstraintBeforeColdStart,
     /// Any constraint owned by the peer forbids a cold start.
-    ForeignClaimBarsColdStart,
+    PeerConstraintBarsColdStart,
 }

@@ -3,6 +3,7 @@
 mod action;
 mod claims;
 mod durable;
+mod early_resume;
 mod evidence;
 mod failures;
 mod guard;
@@ -14,15 +15,16 @@ mod scheduler;
 mod secondary;
 mod service;
 mod state;
-mod takeover;
 
 use stateright::{Model, Property};
 
 pub use self::action::Action;
-pub use self::failures::{ALL_EVENTS, Event, MOVES_THAT_FAIL, WITH_LOST_CIB, WITH_WRONG_WORDS};
+pub use self::failures::{
+    ALL_EVENTS, Event, FAILED_SWITCHOVERS, WITH_FALSE_CONFIRMATIONS, WITH_LOST_CIB,
+};
 pub use self::guard::Guard;
 pub use self::properties::{
-    BOUNDED, LAST_COPY, NOT_BARRED, ONE_LIFE, OUTPUT_COMMIT, PROMOTE_NEEDS_PROOF, PROTECTED,
+    BOUNDED, LAST_COPY, NO_SPLIT_BRAIN, NOT_BARRED, OUTPUT_COMMIT, PROMOTE_NEEDS_PROOF, PROTECTED,
     SAFETY, SOLO_NEEDS_PROOF,
 };
 pub use self::service::Graph;
@@ -41,7 +43,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    fn keeps(&self, guard: Guard) -> bool {
+    fn has_guard(&self, guard: Guard) -> bool {
         !self.missing.contains(&guard)
     }
 
@@ -67,12 +69,12 @@ impl Cluster {
             self.secondary_actions(state, node, actions);
             if state.is_supervised(node)
                 && Self::is_idle(state, node)
-                && self.durable_after(state, node) != state.hosts[node].disk
+                && self.durable_after(state, node) != state.hosts[node].persisted
             {
                 actions.push(Action::SaveAfter { node });
             }
             self.promotion_actions(state, node, actions);
-            self.takeover_actions(state, node, actions);
+            self.early_resume_actions(state, node, actions);
             self.scheduler_actions(state, node, actions);
         }
         self.recoveries(state, actions);
@@ -93,10 +95,10 @@ impl Cluster {
                 self.place_claim(state, node, generation)?;
             }
             Action::AskPeer { node } => Self::ask_peer(state, node)?,
-            Action::WithdrawAsk { node } => state.hosts[node].ask = None,
+            Action::WithdrawAsk { node } => state.hosts[node].outdate_request = None,
             Action::WriteSolo { node } => self.write_solo(state, node)?,
             Action::EnterSolo { node } => Self::enter_solo(state, node)?,
-            Action::AbandonSolo { node } | Action::AbandonTakeover { node } => {
+            Action::AbandonSolo { node } | Action::AbandonEarlyResume { node } => {
                 state.hosts[node].step = Step::Idle;
             }
             Action::GiveUp { node } => state.end_engine(node),
@@ -112,8 +114,8 @@ impl Cluster {
             Action::RefusePromotion { node } => Self::refuse_promotion(state, node),
             Action::Demote { node } => self.demote(state, node, false)?,
             Action::WriteDemotion { node } => self.write_demotion(state, node),
-            Action::WriteTakeover { node } => Self::write_takeover(state, node)?,
-            Action::TakeOver { node } => self.take_over(state, node)?,
+            Action::WriteEarlyResume { node } => Self::write_early_resume(state, node)?,
+            Action::ResumeEarly { node } => self.resume_early(state, node)?,
             Action::FindPromoted { node } => self.find_promoted(state, node)?,
             Action::Start { node } => self.start(state, node),
             Action::Stop { node } => Self::stop(state, node),
@@ -125,7 +127,7 @@ impl Cluster {
             Action::HealSyncLink => state.sync_link = true,
             Action::HealClusterLink { winner } => Self::heal_cluster_link(state, winner),
             Action::Reboot { node } => {
-                (state.hosts[node].powered, state.hosts[node].ask) = (true, None);
+                (state.hosts[node].powered, state.hosts[node].outdate_request) = (true, None);
             }
             Action::Join { winner } => Self::join(state, winner),
             Action::JoinAlone { node } => Self::join_alone(state, node),
@@ -155,16 +157,19 @@ impl Cluster {
             Action::CrashCluster { node } => Self::leave(state, node),
             Action::BreakFencing => state.fencing_works = false,
             Action::StopSecondary { node } => Self::stop(state, node),
-            Action::ConfirmWrongly { target } => Self::believe_off(state, target),
+            Action::ConfirmWrongly { target } => Self::record_fenced(state, target),
             Action::PromoteByHand { node } => self.note_promotion(state, node),
             Action::SwitchOver { node } => self.demote(state, node, true)?,
             Action::LoseOffer { node } => self.lose_offer(state, node)?,
-            Action::CrashHeir { node } => {
+            Action::CrashTarget { node } => {
                 self.lose_offer(state, node)?;
                 Self::crash_node(state, other(node));
             }
             Action::LoseAttributes { node } => {
-                (state.hosts[node].ask, state.hosts[node].word) = (None, None);
+                (
+                    state.hosts[node].outdate_request,
+                    state.hosts[node].outdate_ack,
+                ) = (None, None);
             }
             Action::HandOver { node } => self.demote(state, node, false)?,
             Action::ForgetCib { node } => Self::forget_cib(state, node),
@@ -196,7 +201,8 @@ impl Model for Cluster {
         let mut state = *last;
         let was_together = state.are_members();
         self.take_step(&mut state, action)?;
-        state.wasted |= last.has_copy() && !state.has_copy() && action.is_by_supervisor();
+        state.last_copy_discarded |=
+            last.has_copy() && !state.has_copy() && action.is_by_supervisor();
         if was_together && !state.are_members() {
             // After a partition, each node is its own DC.
             state.dc = 0;
@@ -211,7 +217,7 @@ impl Model for Cluster {
         state
             .hosts
             .iter()
-            .all(|host| host.disk.generation <= GENERATIONS_MAX)
+            .all(|host| host.persisted.generation <= GENERATIONS_MAX)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {

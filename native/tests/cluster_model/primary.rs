@@ -2,9 +2,9 @@
 
 use super::Cluster;
 use super::action::Action;
-use super::claims::Claims;
+use super::claims::ConstraintStatus;
 use super::guard::Guard;
-use super::state::{Engine, Mode, Node, Proof, State, Step, Word};
+use super::state::{Engine, Mode, Node, OutdateAttribute, Proof, State, Step};
 
 impl Cluster {
     pub fn primary_actions(&self, state: &State, node: Node, actions: &mut Vec<Action>) {
@@ -27,13 +27,13 @@ impl Cluster {
         let Engine::Primary { mode, generation } = host.engine else {
             return;
         };
-        let is_removable = Self::is_behind(cib.claim, node, generation);
+        let is_removable = Self::is_behind(cib.constraint, node, generation);
         let may_remove = mode == Mode::Protected
-            || (mode != Mode::Frozen && !self.keeps(Guard::ClaimStaysUntilAck));
+            || (mode != Mode::Frozen && !self.has_guard(Guard::ConstraintStaysUntilAck));
         if may_remove && is_removable {
             actions.push(Action::RemoveClaim { node });
         }
-        if may_remove && host.ask.is_some() {
+        if may_remove && host.outdate_request.is_some() {
             actions.push(Action::WithdrawAsk { node });
         }
         if mode == Mode::Frozen && !state.connected {
@@ -42,26 +42,28 @@ impl Cluster {
     }
 
     fn frozen_actions(&self, state: &State, node: Node, generation: u8, actions: &mut Vec<Action>) {
-        if state.farewell {
+        if state.outdate_notice {
             // The peer has outdated its replica, so no constraint is needed.
             actions.push(Action::WriteSolo { node });
             return;
         }
         let claims = self.claims(state, node, generation);
         match claims {
-            Claims::Newer if self.keeps(Guard::ForeignClaimGivesUp) => {
+            ConstraintStatus::Newer if self.has_guard(Guard::YieldToNewerConstraint) => {
                 actions.push(Action::GiveUp { node });
                 return;
             }
-            Claims::None => actions.push(Action::PlaceClaim { node }),
-            Claims::Own => {}
-            Claims::Newer | Claims::Stale => actions.push(Action::ReplaceClaim { node }),
+            ConstraintStatus::None => actions.push(Action::PlaceClaim { node }),
+            ConstraintStatus::Own => {}
+            ConstraintStatus::Newer | ConstraintStatus::Stale => {
+                actions.push(Action::ReplaceClaim { node });
+            }
         }
-        if claims == Claims::Own || !self.keeps(Guard::ClaimBeforeAsk) {
-            if state.hosts[node].ask
-                != Some(Word {
+        if claims == ConstraintStatus::Own || !self.has_guard(Guard::ConstraintBeforeRequest) {
+            if state.hosts[node].outdate_request
+                != Some(OutdateAttribute {
                     generation,
-                    living: true,
+                    nonce_is_current: true,
                 })
             {
                 actions.push(Action::AskPeer { node });
@@ -74,9 +76,9 @@ impl Cluster {
 
     pub fn ask_peer(state: &mut State, node: Node) -> Option<()> {
         let generation = state.hosts[node].engine.frozen()?;
-        state.hosts[node].ask = Some(Word {
+        state.hosts[node].outdate_request = Some(OutdateAttribute {
             generation,
-            living: true,
+            nonce_is_current: true,
         });
         Some(())
     }
@@ -85,8 +87,8 @@ impl Cluster {
         let frozen = state.hosts[node].engine.frozen()?;
         let proof = self.proof(state, node, frozen)?;
         let host = &mut state.hosts[node];
-        let generation = host.disk.generation.max(frozen) + 1;
-        host.disk.begin_generation(generation, node);
+        let generation = host.persisted.generation.max(frozen) + 1;
+        host.persisted.begin_generation(generation, node);
         host.step = Step::SoloWritten {
             generation,
             proof,
@@ -96,7 +98,8 @@ impl Cluster {
     }
 
     fn may_enter_solo(&self, state: &State, node: Node) -> bool {
-        let is_quorate = self.cib_of(state, node).is_some() || !self.keeps(Guard::SecondLook);
+        let is_quorate =
+            self.cib_of(state, node).is_some() || !self.has_guard(Guard::QuorumRecheck);
         let is_proven = !matches!(
             state.hosts[node].step,
             Step::SoloWritten {
@@ -120,18 +123,20 @@ impl Cluster {
     /// Removes a constraint that is obsolete or blocks all promotions.
     pub fn remove_claim(&self, state: &mut State, node: Node) -> Option<()> {
         let dc = self.cib_of(state, node)?;
-        let claim = state.cib[dc].claim;
+        let constraint = state.cib[dc].constraint;
         let is_removable = match state.hosts[node].engine {
-            Engine::Primary { generation, .. } => Self::is_behind(claim, node, generation),
+            Engine::Primary { generation, .. } => Self::is_behind(constraint, node, generation),
             _ => true,
         };
         if is_removable {
             // Never reuse a generation that either node has used.
-            if let Some(claim) = claim.filter(|claim| self.boots_elsewhere && claim.owner != node) {
-                let disk = &mut state.hosts[node].disk;
-                disk.generation = disk.generation.max(claim.generation);
+            if let Some(constraint) =
+                constraint.filter(|constraint| self.boots_elsewhere && constraint.owner != node)
+            {
+                let persisted = &mut state.hosts[node].persisted;
+                persisted.generation = persisted.generation.max(constraint.generation);
             }
-            state.cib[dc].claim = None;
+            state.cib[dc].constraint = None;
             state.cib[dc].change();
         }
         Some(())

@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use super::action::Action;
-use super::claims::Claims;
+use super::claims::ConstraintStatus;
 use super::guard::Guard;
 use super::state::{Cib, Engine, Mode, Node, Operation, State, Step, Sync, other};
 
@@ -42,10 +42,10 @@ impl Cluster {
                     actions.push(Action::AllowPromotion { node });
                 }
             }
-            Step::PromotionAllowed { claim } => {
+            Step::PromotionAllowed { constraint } => {
                 // Compare and swap against the constraint seen earlier.
-                let is_changed =
-                    self.named_claim(state, node) != claim && self.keeps(Guard::ClaimIsSwapped);
+                let is_changed = self.named_claim(state, node) != constraint
+                    && self.has_guard(Guard::ConstraintCompareAndSwap);
                 if is_changed || self.is_claimed_by_other(state, node) {
                     actions.push(Action::RefusePromotion { node });
                 } else if self.cib_of(state, node).is_some() {
@@ -53,7 +53,7 @@ impl Cluster {
                 }
             }
             Step::PromotionClaimed { .. } => {
-                let is_proven = !self.keeps(Guard::EvidenceAfterClaim)
+                let is_proven = !self.has_guard(Guard::RecheckAfterConstraint)
                     || (self.is_free(state, node) && self.may_be_promoted(state, node));
                 actions.push(if is_proven {
                     Action::WritePromotion { node }
@@ -74,41 +74,41 @@ impl Cluster {
                 });
             }
             Step::TokenGiven => actions.push(Action::WriteDemotion { node }),
-            Step::SoloWritten { .. } | Step::TakeoverWritten { .. } => {}
+            Step::SoloWritten { .. } | Step::EarlyResumeWritten { .. } => {}
         }
     }
 
     /// As in Pacemaker's scheduler, a newer peer constraint bans a replica, and any peer constraint bans a cold start.
     fn is_claimed_by_other(&self, state: &State, node: Node) -> bool {
         if let Some(generation) = state.hosts[node].engine.complete() {
-            self.claims(state, node, generation) == Claims::Newer
-                && self.keeps(Guard::ForeignClaimBarsPromotion)
+            self.claims(state, node, generation) == ConstraintStatus::Newer
+                && self.has_guard(Guard::PeerConstraintBarsPromotion)
         } else {
-            let claim = self.read(state, node).and_then(|cib| cib.claim);
-            claim.is_some_and(|claim| claim.owner != node)
-                && self.keeps(Guard::ForeignClaimBarsColdStart)
+            let constraint = self.read(state, node).and_then(|cib| cib.constraint);
+            constraint.is_some_and(|constraint| constraint.owner != node)
+                && self.has_guard(Guard::PeerConstraintBarsColdStart)
         }
     }
 
     /// Whether the constraint permits this promotion. A cold start needs its own constraint, because nothing else informs
     /// the peer in time.
     fn is_free(&self, state: &State, node: Node) -> bool {
-        let claim = self.read(state, node).and_then(|cib| cib.claim);
+        let constraint = self.read(state, node).and_then(|cib| cib.constraint);
         let boots = state.hosts[node].engine == Engine::Empty;
-        match claim {
-            Some(claim) => claim.owner == node && claim.living,
-            None => !boots || !self.keeps(Guard::ClaimBeforeColdStart),
+        match constraint {
+            Some(constraint) => constraint.owner == node && constraint.nonce_is_current,
+            None => !boots || !self.has_guard(Guard::ConstraintBeforeColdStart),
         }
     }
 
     fn named_claim(&self, state: &State, node: Node) -> Option<(Node, u8)> {
-        let claim = self.read(state, node)?.claim?;
-        Some((claim.owner, claim.generation))
+        let constraint = self.read(state, node)?.constraint?;
+        Some((constraint.owner, constraint.generation))
     }
 
     pub fn note_promotion(&self, state: &mut State, node: Node) {
-        let claim = self.named_claim(state, node);
-        state.hosts[node].step = Step::PromotionAllowed { claim };
+        let constraint = self.named_claim(state, node);
+        state.hosts[node].step = Step::PromotionAllowed { constraint };
     }
 
     pub fn allow_promotion(&self, state: &mut State, node: Node) {
@@ -119,12 +119,13 @@ impl Cluster {
     /// Chooses a generation above all known ones. Replaces an existing constraint, but creates one only for a cold start.
     pub fn claim_promotion(&self, state: &mut State, node: Node) -> Option<()> {
         let host = &state.hosts[node];
-        let known = (host.disk.generation).max(host.engine.complete().unwrap_or(0));
+        let known = (host.persisted.generation).max(host.engine.complete().unwrap_or(0));
         let generation = Self::next_generation(host.engine, known);
         let has_claim = self
             .read(state, node)
-            .is_some_and(|cib| cib.claim.is_some());
-        let boots = host.engine == Engine::Empty && self.keeps(Guard::ClaimBeforeColdStart);
+            .is_some_and(|cib| cib.constraint.is_some());
+        let boots =
+            host.engine == Engine::Empty && self.has_guard(Guard::ConstraintBeforeColdStart);
         if has_claim || boots {
             self.place_claim(state, node, generation)?;
         }
@@ -147,7 +148,7 @@ impl Cluster {
         let Step::PromotionWritten { generation, .. } = state.hosts[node].step else {
             return None;
         };
-        self.go_on(state, node, generation);
+        self.run_guest(state, node, generation);
         let host = &mut state.hosts[node];
         (host.step, host.operation) = (Step::Idle, Operation::Promoted);
         Some(())
@@ -180,12 +181,12 @@ impl Cluster {
             return None;
         };
         self.begin_operation(state, node);
-        let heir = other(node);
-        let next = state.hosts[heir].disk.generation.max(generation) + 1;
+        let target = other(node);
+        let next = state.hosts[target].persisted.generation.max(generation) + 1;
         let host = &mut state.hosts[node];
         if mode == Mode::Solo {
             host.engine = Engine::Parked { generation };
-            host.disk.sync = Sync::Solo;
+            host.persisted.sync = Sync::Solo;
             host.operation = Operation::Unpromoted;
         } else {
             host.engine = if swaps {
@@ -194,24 +195,24 @@ impl Cluster {
                 Engine::Empty
             };
             host.step = Step::TokenGiven;
-            if !self.keeps(Guard::DiskBeforeToken) {
+            if !self.has_guard(Guard::PersistBeforeDemoteReturns) {
                 host.operation = Operation::Unpromoted;
             }
             let swap = if swaps { next } else { 0 };
-            state.hosts[heir].engine = Engine::HandedOver { generation, swap };
+            state.hosts[target].engine = Engine::HandedOver { generation, swap };
             state.connected = swaps;
         }
         Some(())
     }
 
     pub fn write_demotion(&self, state: &mut State, node: Node) {
-        let disk = self.durable_after(state, node);
+        let persisted = self.durable_after(state, node);
         let host = &mut state.hosts[node];
         host.step = Step::Idle;
         if host.engine == Engine::Empty {
-            host.disk.sync = Sync::Outdated;
+            host.persisted.sync = Sync::Outdated;
         } else {
-            host.disk = disk;
+            host.persisted = persisted;
         }
         host.operation = Operation::Unpromoted;
     }

@@ -7,11 +7,12 @@ use super::state::{
     Engine, GENERATIONS_MAX, Host, Mode, NODES, Operation, Proof, State, Step, other,
 };
 
-pub const OUTPUT_COMMIT: &str = "I1: the running guest and every promotable replica cover all released output";
+pub const OUTPUT_COMMIT: &str =
+    "I1: the running guest and every promotable replica cover all released output";
 pub const SOLO_NEEDS_PROOF: &str =
     "I2: while a guest runs solo no replica of an older generation could be promoted";
 pub const PROMOTE_NEEDS_PROOF: &str = "I3: no guest is promoted while the other one runs";
-pub const ONE_LIFE: &str = "I7: no two guests run with their outputs released";
+pub const NO_SPLIT_BRAIN: &str = "I7: no two guests run with their outputs released";
 pub const PROTECTED: &str = "a protected guest has a promotable replica";
 
 pub const LAST_COPY: &str = "no supervisor discards the last copy of the guest";
@@ -24,7 +25,7 @@ pub const SAFETY: [&str; 8] = [
     OUTPUT_COMMIT,
     SOLO_NEEDS_PROOF,
     PROMOTE_NEEDS_PROOF,
-    ONE_LIFE,
+    NO_SPLIT_BRAIN,
     PROTECTED,
     LAST_COPY,
     NOT_BARRED,
@@ -76,7 +77,7 @@ pub fn properties() -> Vec<Property<Cluster>> {
         Property::always(PROMOTE_NEEDS_PROOF, |_: &Cluster, state: &State| {
             !state.hosts.iter().all(|host| host.engine.is_primary())
         }),
-        Property::always(ONE_LIFE, |_: &Cluster, state: &State| {
+        Property::always(NO_SPLIT_BRAIN, |_: &Cluster, state: &State| {
             !state.hosts.iter().all(|host| host.engine.releases())
         }),
         Property::always(PROTECTED, |cluster: &Cluster, state: &State| {
@@ -90,7 +91,9 @@ pub fn properties() -> Vec<Property<Cluster>> {
                     _ => true,
                 })
         }),
-        Property::always(LAST_COPY, |_: &Cluster, state: &State| !state.wasted),
+        Property::always(LAST_COPY, |_: &Cluster, state: &State| {
+            !state.last_copy_discarded
+        }),
         Property::always(NOT_BARRED, |cluster: &Cluster, state: &State| {
             NODES.into_iter().all(|node| {
                 let cib = &state.cib[state.dc_of(node)];
@@ -103,30 +106,34 @@ pub fn properties() -> Vec<Property<Cluster>> {
             state
                 .hosts
                 .iter()
-                .all(|host| host.disk.generation < GENERATIONS_MAX)
+                .all(|host| host.persisted.generation < GENERATIONS_MAX)
         }),
         Property::sometimes("a replica is promoted", |_: &Cluster, state: &State| {
             is_promoting(state, |engine| matches!(engine, Engine::InSync { .. }))
         }),
-        Property::sometimes("a switchover target is promoted", |_: &Cluster, state: &State| {
-            is_promoting(state, |engine| matches!(engine, Engine::HandedOver { .. }))
-        }),
+        Property::sometimes(
+            "a switchover target is promoted",
+            |_: &Cluster, state: &State| {
+                is_promoting(state, |engine| matches!(engine, Engine::HandedOver { .. }))
+            },
+        ),
         Property::sometimes(
             "a guest resumes before its node is promoted",
             |_: &Cluster, state: &State| {
-                let is_ahead = |host: &Host| {
+                let resumed_early = |host: &Host| {
                     host.engine.is_primary() && host.operation == Operation::Unpromoted
                 };
-                state.hosts.iter().any(is_ahead)
+                state.hosts.iter().any(resumed_early)
             },
         ),
         Property::sometimes(
             "a guest is cold-started again",
             |_: &Cluster, state: &State| is_promoting(state, |engine| engine == Engine::Empty),
         ),
-        Property::sometimes("solo because the peer is outdated", |_: &Cluster, state: &State| {
-            Cluster::is_entering_by(state, Proof::Said)
-        }),
+        Property::sometimes(
+            "solo because the peer is outdated",
+            |_: &Cluster, state: &State| Cluster::is_entering_by(state, Proof::OutdateAck),
+        ),
         Property::sometimes(
             "solo because the peer is fenced",
             |_: &Cluster, state: &State| Cluster::is_entering_by(state, Proof::Fenced),

@@ -44,14 +44,22 @@ impl State {
     /// Stops the engine. Every attribute or constraint with its nonce becomes stale.
     pub fn end_engine(&mut self, node: Node) {
         self.lose_connection();
-        self.farewell &= !self.hosts[node].engine.is_primary();
+        self.outdate_notice &= !self.hosts[node].engine.is_primary();
         let host = &mut self.hosts[node];
         (host.engine, host.engine_outdated, host.step) = (Engine::None, 0, Step::Idle);
-        host.ask.iter_mut().for_each(|ask| ask.living = false);
+        host.outdate_request
+            .iter_mut()
+            .for_each(|outdate_request| outdate_request.nonce_is_current = false);
         let peer = &mut self.hosts[other(node)];
-        peer.word.iter_mut().for_each(|word| word.living = false);
-        for claim in self.cib.iter_mut().filter_map(|cib| cib.claim.as_mut()) {
-            claim.living &= claim.owner != node;
+        peer.outdate_ack
+            .iter_mut()
+            .for_each(|outdate_ack| outdate_ack.nonce_is_current = false);
+        for constraint in self
+            .cib
+            .iter_mut()
+            .filter_map(|cib| cib.constraint.as_mut())
+        {
+            constraint.nonce_is_current &= constraint.owner != node;
         }
     }
 }
@@ -59,7 +67,7 @@ impl State {
 /// How replication proceeds on an accepted connection.
 enum Admission {
     Resume,
-    Baseline,
+    InitialSync,
 }
 
 impl Cluster {
@@ -70,7 +78,7 @@ impl Cluster {
         let (node, mode, generation) = state.primary()?;
         let secondary = &state.hosts[other(node)];
         let is_outdated =
-            secondary.engine_outdated >= generation && self.keeps(Guard::OutdatedIsNotAcked);
+            secondary.engine_outdated >= generation && self.has_guard(Guard::OutdatedIsNotAcked);
         if is_outdated || secondary.engine.is_primary() {
             return None;
         }
@@ -78,7 +86,7 @@ impl Cluster {
             (Mode::Frozen, Some(own)) if own == generation => Some(Admission::Resume),
             (_, Some(own)) if own >= generation => None,
             _ if secondary.engine == Engine::None => None,
-            _ => Some(Admission::Baseline),
+            _ => Some(Admission::InitialSync),
         }
     }
 
@@ -89,8 +97,8 @@ impl Cluster {
     pub fn connect(&self, state: &mut State) -> Option<()> {
         let admission = self.admission(state)?;
         let (node, mode, generation) = state.primary()?;
-        (state.connected, state.farewell) = (true, false);
-        if self.keeps(Guard::ProofOfAllConnections) {
+        (state.connected, state.outdate_notice) = (true, false);
+        if self.has_guard(Guard::ProofOfAllConnections) {
             for host in &mut state.hosts {
                 if let Step::SoloWritten { is_proven, .. } = &mut host.step {
                     *is_proven = false;
@@ -113,12 +121,12 @@ impl Cluster {
         let Some((node, _, generation)) = state.primary().filter(|_| state.connected) else {
             return false;
         };
-        let disk = state.hosts[node].disk;
-        let is_durable = disk.sync == Sync::Protected && disk.generation >= generation;
+        let persisted = state.hosts[node].persisted;
+        let is_durable = persisted.sync == Sync::Protected && persisted.generation >= generation;
         let is_promoted = state.hosts[node].operation != Operation::Unpromoted;
         state.hosts[other(node)].engine == Engine::Receiving { generation }
-            && (is_durable || !self.keeps(Guard::DiskBeforeReplica))
-            && (is_promoted || !self.keeps(Guard::PromotedBeforeReplica))
+            && (is_durable || !self.has_guard(Guard::PersistBeforeReplica))
+            && (is_promoted || !self.has_guard(Guard::PromotedBeforeReplica))
     }
 
     /// The first transaction is applied; its ack is on the way, and the primary holds its outputs.

@@ -40,7 +40,7 @@ impl Cluster {
     /// The DC records an operation as pending before it starts.
     pub fn begin_operation(&self, state: &mut State, node: Node) {
         state.hosts[node].operation = Operation::Pending;
-        if state.is_in_cluster(node) && self.keeps(Guard::PendingIsRecorded) {
+        if state.is_in_cluster(node) && self.has_guard(Guard::PendingIsRecorded) {
             let dc = state.dc_of(node);
             state.cib[dc].operations[node] = Operation::Pending;
         }
@@ -50,7 +50,7 @@ impl Cluster {
         self.begin_operation(state, node);
         let host = &mut state.hosts[node];
         host.engine = Engine::Empty;
-        host.engine_outdated = host.disk.outdated_through;
+        host.engine_outdated = host.persisted.outdated_through;
         host.operation = Operation::Unpromoted;
     }
 
@@ -59,17 +59,17 @@ impl Cluster {
         let host = &mut state.hosts[node];
         let is_replica = match host.engine {
             Engine::InSync { .. } | Engine::Offered { .. } | Engine::HandedOver { .. } => true,
-            Engine::Receiving { .. } => host.disk.sync != Sync::None,
-            Engine::None => host.disk.owner != node && host.disk.sync == Sync::Protected,
+            Engine::Receiving { .. } => host.persisted.sync != Sync::None,
+            Engine::None => host.persisted.owner != node && host.persisted.sync == Sync::Protected,
             _ => false,
         };
         if is_replica {
-            host.disk.sync = Sync::Outdated;
+            host.persisted.sync = Sync::Outdated;
         }
         let is_leaving = state.connected && matches!(host.engine, Engine::InSync { .. });
-        (host.operation, host.ask) = (Operation::Stopped, None);
+        (host.operation, host.outdate_request) = (Operation::Stopped, None);
         state.end_engine(node);
-        state.farewell |= is_leaving && state.primary().is_some();
+        state.outdate_notice |= is_leaving && state.primary().is_some();
     }
 
     pub fn record_operation(state: &mut State, node: Node) {
@@ -81,14 +81,14 @@ impl Cluster {
         if state.hosts[target].powered {
             Self::crash_node(state, target);
         }
-        Self::believe_off(state, target);
+        Self::record_fenced(state, target);
     }
 
-    pub fn believe_off(state: &mut State, target: Node) {
+    pub fn record_fenced(state: &mut State, target: Node) {
         let cib = &mut state.cib[other(target)];
         cib.fenced[target] = true;
         cib.operations[target] = Operation::Stopped;
-        state.hosts[target].ask = None;
+        state.hosts[target].outdate_request = None;
     }
 
     pub fn is_propagated(state: &State) -> bool {
@@ -116,18 +116,20 @@ impl Cluster {
     }
 
     pub fn crash_node(state: &mut State, node: Node) {
-        let seen = state.hosts[node].ask.filter(|_| state.are_members());
+        let seen = state.hosts[node]
+            .outdate_request
+            .filter(|_| state.are_members());
         state.end_engine(node);
         let host = &mut state.hosts[node];
         (host.powered, host.operation, host.step) = (false, Operation::Stopped, Step::Idle);
         Self::leave(state, node);
-        state.hosts[node].ask = seen;
+        state.hosts[node].outdate_request = seen;
     }
 
     /// A node that leaves the cluster loses its attributes and its status section.
     pub fn leave(state: &mut State, node: Node) {
         let host = &mut state.hosts[node];
-        (host.joined, host.ask, host.word) = (false, None, None);
+        (host.joined, host.outdate_request, host.outdate_ack) = (false, None, None);
         let cib = &mut state.cib[node];
         (cib.fenced, cib.forgotten) = ([false; 2], [false; 2]);
         cib.operations = [Operation::Pending; 2];

@@ -3,7 +3,7 @@
 use super::Cluster;
 use super::action::Action;
 use super::guard::Guard;
-use super::state::{Engine, Node, Operation, State, Sync, Word, other};
+use super::state::{Engine, Node, Operation, OutdateAttribute, State, Sync, other};
 
 impl Cluster {
     pub fn secondary_actions(&self, state: &State, node: Node, actions: &mut Vec<Action>) {
@@ -11,14 +11,14 @@ impl Cluster {
         if !state.is_supervised(node) || !Self::is_idle(state, node) || host.engine.is_primary() {
             return;
         }
-        let is_heard = state.hosts[other(node)].powered || !self.keeps(Guard::AskerAnswers);
-        if let Some(ask) = Self::asked(state, node).filter(|_| is_heard) {
-            self.answers(state, node, ask.generation, actions);
+        let is_heard = state.hosts[other(node)].powered || !self.has_guard(Guard::RequesterIsAlive);
+        if let Some(outdate_request) = Self::peer_request(state, node).filter(|_| is_heard) {
+            self.answers(state, node, outdate_request.generation, actions);
         }
-        if self.keeps(Guard::UnbegunIsRemoved) && self.is_unbegun(state, node) {
+        if self.has_guard(Guard::UnstartedIsRemoved) && self.is_unstarted(state, node) {
             actions.push(Action::RemoveClaim { node });
         }
-        if self.is_forsaken(state, node) {
+        if self.is_orphaned(state, node) {
             actions.push(Action::RemoveClaim { node });
         }
         if self.may_take_over(state, node) {
@@ -35,14 +35,14 @@ impl Cluster {
         );
         let is_kept = [
             (is_in_use, Guard::OnlyWithoutLink),
-            (is_given, Guard::GivenIsKept),
+            (is_given, Guard::TargetKeepsGuest),
         ];
         let may_begin = !is_kept
             .into_iter()
-            .any(|(is_so, guard)| is_so && self.keeps(guard));
+            .any(|(is_so, guard)| is_so && self.has_guard(guard));
         let is_dropped = host.engine == Engine::None || host.engine_outdated >= generation;
-        let is_durable = host.disk.outdated_through >= generation;
-        let may_drop = if self.keeps(Guard::DropBeforeDisk) {
+        let is_durable = host.persisted.outdated_through >= generation;
+        let may_drop = if self.has_guard(Guard::DropBeforePersist) {
             may_begin
         } else {
             is_durable
@@ -50,44 +50,45 @@ impl Cluster {
         if !is_dropped && may_drop {
             actions.push(Action::Outdate { node });
         }
-        let may_write =
-            is_dropped || !self.keeps(Guard::DropBeforeDisk) || !self.keeps(Guard::DropBeforeWord);
+        let may_write = is_dropped
+            || !self.has_guard(Guard::DropBeforePersist)
+            || !self.has_guard(Guard::DropBeforeAck);
         if !is_durable && may_begin && may_write {
             actions.push(Action::WriteOutdated { node });
         }
-        let may_say = (is_durable || !self.keeps(Guard::DurableBeforeWord))
-            && (is_dropped || !self.keeps(Guard::DropBeforeWord));
-        if may_say
-            && host
-                .word
-                .is_none_or(|word| word.generation != generation || !word.living)
+        let may_acknowledge = (is_durable || !self.has_guard(Guard::PersistBeforeAck))
+            && (is_dropped || !self.has_guard(Guard::DropBeforeAck));
+        if may_acknowledge
+            && host.outdate_ack.is_none_or(|outdate_ack| {
+                outdate_ack.generation != generation || !outdate_ack.nonce_is_current
+            })
         {
             actions.push(Action::SayOutdated { node });
         }
     }
 
     /// The peer's outdate request, if visible. A dead node's attributes stay visible until the cluster detects the loss.
-    fn asked(state: &State, node: Node) -> Option<Word> {
-        let asker = &state.hosts[other(node)];
-        let is_seen = state.are_members() || (!asker.powered && state.is_in_cluster(node));
-        asker.ask.filter(|_| is_seen)
+    fn peer_request(state: &State, node: Node) -> Option<OutdateAttribute> {
+        let requester = &state.hosts[other(node)];
+        let is_seen = state.are_members() || (!requester.powered && state.is_in_cluster(node));
+        requester.outdate_request.filter(|_| is_seen)
     }
 
     pub fn write_outdated(state: &mut State, node: Node) -> Option<()> {
-        let ask = Self::asked(state, node)?;
-        let disk = &mut state.hosts[node].disk;
-        disk.outdated_through = ask.generation;
-        if disk.generation <= ask.generation {
-            disk.sync = Sync::Outdated;
+        let outdate_request = Self::peer_request(state, node)?;
+        let persisted = &mut state.hosts[node].persisted;
+        persisted.outdated_through = outdate_request.generation;
+        if persisted.generation <= outdate_request.generation {
+            persisted.sync = Sync::Outdated;
         }
         Some(())
     }
 
     /// The engine drops any replica of the requested generation or an older one.
     pub fn outdate(state: &mut State, node: Node) -> Option<()> {
-        let ask = Self::asked(state, node)?;
+        let outdate_request = Self::peer_request(state, node)?;
         let host = &mut state.hosts[node];
-        host.engine_outdated = ask.generation;
+        host.engine_outdated = outdate_request.generation;
         let generation = match host.engine {
             Engine::Receiving { generation } => Some(generation),
             engine => engine.complete(),
@@ -104,54 +105,59 @@ impl Cluster {
         let (Some(cib), Some(generation)) = (self.read(state, node), host.engine.complete()) else {
             return false;
         };
-        let Some(claim) = cib.claim.filter(|claim| claim.owner != node) else {
+        let Some(constraint) = cib.constraint.filter(|constraint| constraint.owner != node) else {
             return false;
         };
-        let is_next = claim.generation == generation + 1
-            || (claim.generation > generation && !self.keeps(Guard::TakeOverOfNextOnly));
+        let is_next = constraint.generation == generation + 1
+            || (constraint.generation > generation && !self.has_guard(Guard::TakeOverOfNextOnly));
         is_next
             && !state.connected
-            && (host.disk.outdated_through < generation || !self.keeps(Guard::TakeOverIfNeverSaid))
-            && (cib.fenced[other(node)] || !self.keeps(Guard::TakeOverOfFencedOnly))
+            && (host.persisted.outdated_through < generation
+                || !self.has_guard(Guard::TakeOverIfNotOutdated))
+            && (cib.fenced[other(node)] || !self.has_guard(Guard::TakeOverOfFencedOnly))
     }
 
     /// Whether the constraint's owner is online but lost its guest before it started that generation.
-    fn is_unbegun(&self, state: &State, node: Node) -> bool {
-        let Some((cib, claim)) = self
+    fn is_unstarted(&self, state: &State, node: Node) -> bool {
+        let Some((cib, constraint)) = self
             .read(state, node)
-            .and_then(|cib| Some((cib, cib.claim?)))
+            .and_then(|cib| Some((cib, cib.constraint?)))
         else {
             return false;
         };
-        let owner = &state.hosts[claim.owner];
+        let owner = &state.hosts[constraint.owner];
         // Only the owner knows whether it is about to cold-start. No node cold-starts while a replica exists.
-        let is_known = claim.owner == node || state.hosts[node].engine.complete().is_some();
-        let is_down = match cib.operations[claim.owner] {
+        let is_known = constraint.owner == node || state.hosts[node].engine.complete().is_some();
+        let is_down = match cib.operations[constraint.owner] {
             Operation::Stopped => true,
-            Operation::Unpromoted => is_known || !self.keeps(Guard::UnbegunIsOwn),
+            Operation::Unpromoted => is_known || !self.has_guard(Guard::UnstartedRemovedByOwner),
             _ => false,
         };
         state.are_members()
             && is_down
             && !owner.engine.is_primary()
-            && (owner.disk.generation < claim.generation || !self.keeps(Guard::RemoveUnbegunOnly))
+            && (owner.persisted.generation < constraint.generation
+                || !self.has_guard(Guard::RemoveUnstartedOnly))
     }
 
     /// Whether `boot_elsewhere` is blocked by the constraint of a fenced peer whose guest is lost.
-    fn is_forsaken(&self, state: &State, node: Node) -> bool {
+    fn is_orphaned(&self, state: &State, node: Node) -> bool {
         let peer = other(node);
-        let claim = self.read(state, node).filter(|cib| cib.fenced[peer]);
+        let constraint = self.read(state, node).filter(|cib| cib.fenced[peer]);
         self.boots_elsewhere
             && state.hosts[node].engine == Engine::Empty
-            && claim.is_some_and(|cib| cib.claim.is_some_and(|claim| claim.owner == peer))
+            && constraint.is_some_and(|cib| {
+                cib.constraint
+                    .is_some_and(|constraint| constraint.owner == peer)
+            })
     }
 
     pub fn say_outdated(state: &mut State, node: Node) {
-        state.hosts[node].word = Self::asked(state, node);
+        state.hosts[node].outdate_ack = Self::peer_request(state, node);
     }
 
     pub fn take_over_claim(&self, state: &mut State, node: Node) -> Option<()> {
-        let generation = self.read(state, node)?.claim?.generation;
+        let generation = self.read(state, node)?.constraint?.generation;
         self.place_claim(state, node, generation)
     }
 }

@@ -80,7 +80,7 @@ impl Graph {
     }
 
     /// The shortest path to a state from which service cannot recover.
-    pub fn way_to_no_service(&self) -> Option<(Vec<Action>, State)> {
+    pub fn path_to_no_service(&self) -> Option<(Vec<Action>, State)> {
         let mut leads_to_service: Vec<bool> = self.states.iter().map(has_service).collect();
         let mut open: Vec<usize> = (0..self.states.len())
             .filter(|&number| leads_to_service[number])
@@ -93,13 +93,13 @@ impl Graph {
             }
         }
         let lost = leads_to_service.iter().position(|leads| !leads)?;
-        let mut way = Vec::new();
+        let mut path = Vec::new();
         let mut at = lost;
         while let Some((from, action)) = self.reached[at] {
-            way.push(action);
+            path.push(action);
             at = from as usize;
         }
-        way.reverse();
-        Some((way, self.states[lost]))
+        path.reverse();
+        Some((path, self.states[lost]))
     }
 }

@@ -30,7 +30,7 @@ pub enum Sync {
 
 /// state.json
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Disk {
+pub struct PersistentState {
     pub generation: u8,
     pub owner: Node,
     pub sync: Sync,
@@ -80,8 +80,8 @@ pub enum Engine {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Proof {
     /// The secondary sent an outdate notice before it closed the sync link.
-    Farewell,
-    Said,
+    OutdateNotice,
+    OutdateAck,
     Fenced,
     Stopped,
 }
@@ -97,9 +97,9 @@ pub enum Step {
         /// No connection was made after the proof was obtained.
         is_proven: bool,
     },
-    /// The first promotion check passed. `claim` is the owner and generation of the constraint seen then.
+    /// The first promotion check passed. `constraint` is the owner and generation of the constraint seen then.
     PromotionAllowed {
-        claim: Option<(Node, u8)>,
+        constraint: Option<(Node, u8)>,
     },
     PromotionClaimed {
         generation: u8,
@@ -112,16 +112,16 @@ pub enum Step {
     /// The target has received the guest, but the source has not persisted that yet.
     TokenGiven,
     /// The switchover target has persisted the new generation. Pacemaker has not promoted it yet.
-    TakeoverWritten {
+    EarlyResumeWritten {
         generation: u8,
     },
 }
 
 /// `kemari-ask` and `kemari-outdated`: a generation, and whether the nonce is that of the engine that runs on the asking node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Word {
+pub struct OutdateAttribute {
     pub generation: u8,
-    pub living: bool,
+    pub nonce_is_current: bool,
 }
 
 /// Last operation of the resource on a node.
@@ -139,25 +139,25 @@ pub struct Host {
     pub powered: bool,
     /// Corosync runs and has seen all nodes since its start, so that it has quorum: one node alone keeps it in `two_node` mode.
     pub joined: bool,
-    pub disk: Disk,
+    pub persisted: PersistentState,
     pub engine: Engine,
     /// The engine's copy of `outdated_through`.
     pub engine_outdated: u8,
     pub step: Step,
     /// The local executor's view. The CIB is updated later.
     pub operation: Operation,
-    pub ask: Option<Word>,
-    pub word: Option<Word>,
+    pub outdate_request: Option<OutdateAttribute>,
+    pub outdate_ack: Option<OutdateAttribute>,
     /// This host's copy of the guest covers all released output.
     pub current: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Claim {
+pub struct Constraint {
     pub generation: u8,
     pub owner: Node,
     /// The nonce is that of the engine that runs on the owner.
-    pub living: bool,
+    pub nonce_is_current: bool,
 }
 
 /// A node's copy of the CIB.
@@ -165,7 +165,7 @@ pub struct Claim {
 pub struct Cib {
     /// Changes of the configuration since both copies were the same.
     pub epoch: u8,
-    pub claim: Option<Claim>,
+    pub constraint: Option<Constraint>,
     /// `node_state` shows the node as expectedly down, and the fencing history confirms it.
     pub fenced: [bool; 2],
     /// `node_state` looks the same, but only because the status section was lost.
@@ -188,10 +188,10 @@ pub struct State {
     /// The two engines are connected.
     pub connected: bool,
     /// The primary has received an outdate notice.
-    pub farewell: bool,
+    pub outdate_notice: bool,
     pub fencing_works: bool,
     /// A supervisor has discarded the last in-memory copy of the guest.
-    pub wasted: bool,
+    pub last_copy_discarded: bool,
     /// Number of failures and administrator commands so far.
     pub events: u8,
 }
@@ -277,7 +277,7 @@ impl State {
         let host = Host {
             powered: true,
             joined: true,
-            disk: Disk {
+            persisted: PersistentState {
                 generation: 0,
                 owner: 0,
                 sync: Sync::None,
@@ -287,15 +287,15 @@ impl State {
             engine_outdated: 0,
             step: Step::Idle,
             operation: Operation::Unpromoted,
-            ask: None,
-            word: None,
+            outdate_request: None,
+            outdate_ack: None,
             current: false,
         };
         let primary = Host {
-            disk: Disk {
+            persisted: PersistentState {
                 generation: 1,
                 sync: Sync::Solo,
-                ..host.disk
+                ..host.persisted
             },
             engine: Engine::Primary {
                 mode: Mode::Solo,
@@ -307,7 +307,7 @@ impl State {
         };
         let cib = Cib {
             epoch: 0,
-            claim: None,
+            constraint: None,
             fenced: [false; 2],
             forgotten: [false; 2],
             operations: [Operation::Promoted, Operation::Unpromoted],
@@ -319,9 +319,9 @@ impl State {
             sync_link: true,
             cluster_link: true,
             connected: false,
-            farewell: false,
+            outdate_notice: false,
             fencing_works: true,
-            wasted: false,
+            last_copy_discarded: false,
             events: 0,
         }
     }

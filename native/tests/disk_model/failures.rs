@@ -6,12 +6,12 @@ use super::{DiskMode, Disks, Guard, other};
 impl Disks {
     pub(super) fn power_fails(self, state: &mut State, hosts: [bool; HOSTS], kept: u8) {
         state.failures += 1;
-        for host in self.stores_without_power(hosts) {
-            let store = &mut state.stores[host];
+        for host in self.backends_without_power(hosts) {
+            let backend = &mut state.backends[host];
             for block in (0..BLOCKS).filter(|block| !is_kept(kept, host, *block)) {
-                store.cached[block] = store.durable[block];
+                backend.cached[block] = backend.durable[block];
             }
-            store.write(Write::Flush);
+            backend.write(Write::Flush);
         }
         let receiver = state.receiver();
         let is_receiver_off = receiver.is_some_and(|host| hosts[host]);
@@ -30,7 +30,7 @@ impl Disks {
     }
 
     /// The backends that lose unflushed writes. Shared storage loses power only if both hosts do.
-    pub(super) fn stores_without_power(self, hosts: [bool; HOSTS]) -> Vec<usize> {
+    pub(super) fn backends_without_power(self, hosts: [bool; HOSTS]) -> Vec<usize> {
         match self.mode {
             DiskMode::Shared if hosts == [true; HOSTS] => vec![0],
             DiskMode::Shared => Vec::new(),
@@ -41,10 +41,10 @@ impl Disks {
     /// Adds every power failure, with every subset of unflushed writes that could survive.
     pub(super) fn power_failures(self, state: &State, actions: &mut Vec<Action>) {
         for hosts in [[true, false], [false, true], [true, true]] {
-            let stores = self.stores_without_power(hosts);
+            let backends = self.backends_without_power(hosts);
             let is_open = |host: usize, block: usize| {
-                let store = state.stores[host];
-                stores.contains(&host) && store.cached[block] != store.durable[block]
+                let backend = state.backends[host];
+                backends.contains(&host) && backend.cached[block] != backend.durable[block]
             };
             let places = || (0..HOSTS).flat_map(|host| (0..BLOCKS).map(move |block| (host, block)));
             let combinations = (0..1 << (HOSTS * BLOCKS)).filter(|kept| {
@@ -56,16 +56,16 @@ impl Disks {
 
     pub(super) fn promote_hot(self, state: &mut State) -> Option<()> {
         let replica = state.replica.take()?;
-        let mut guest = Guest::on(replica.host, replica.believes);
-        let store = state.stores[self.store_of(replica.host)];
-        if self.keeps(Guard::TakeOverGoesOn) {
+        let mut guest = Guest::on(replica.host, replica.expected);
+        let backend = state.backends[self.backend_of(replica.host)];
+        if self.has_guard(Guard::ReplaySkipsStored) {
             guest
                 .due
-                .extend(self.carry_on(&replica.writes, store.cached));
+                .extend(self.replay(&replica.writes, backend.cached));
         } else {
-            guest.due.extend(self.carry_out(&replica.writes));
+            guest.due.extend(self.write_back(&replica.writes));
         }
-        if !self.keeps(Guard::TakeOverCarriesOut) {
+        if !self.has_guard(Guard::ReplayAtFailover) {
             guest.due.clear();
         }
         guest.takes_over = true;

@@ -1,10 +1,10 @@
 //! The transition function of the disk model.
 
-mod copies;
+mod backends;
 mod failures;
 mod properties;
+mod resync;
 mod state;
-mod stores;
 
 use stateright::{Model, Property};
 
@@ -22,7 +22,7 @@ pub enum Guard {
     /// The next checkpoint waits for write-back, because the replica keeps the writes of only one epoch.
     StoredBeforeNextEpoch,
     /// `Storage::take_over` replays the replica's writes.
-    TakeOverCarriesOut,
+    ReplayAtFailover,
     /// With `flush=strict`, packets wait for write-back on the primary.
     PacketsWaitForStores,
     /// With `flush=strict`, packets also wait for the secondary's disk replicas.
@@ -34,7 +34,7 @@ pub enum Guard {
     /// A host sets the dirty bit before it writes a block.
     MarkBeforeWrite,
     /// The primary merges both dirty bitmaps before the peer clears its own.
-    UniteBeforeBecome,
+    MergeBeforeResync,
     /// The primary flushes a block before it sends the block in a resync.
     FlushWhatIsRead,
     /// A block that was rewritten after the resync read it stays dirty.
@@ -42,7 +42,7 @@ pub enum Guard {
     /// The disk replicas count as equal only after both have stored an epoch.
     AgreeWhenBothHaveIt,
     /// Replay never overwrites a block with older data.
-    TakeOverGoesOn,
+    ReplaySkipsStored,
 }
 
 /// Where the guest's disk is.
@@ -81,7 +81,7 @@ fn written(writes: &[Write]) -> Parts {
 }
 
 impl Disks {
-    fn keeps(self, guard: Guard) -> bool {
+    fn has_guard(self, guard: Guard) -> bool {
         self.missing != Some(guard)
     }
 
@@ -90,7 +90,7 @@ impl Disks {
     }
 
     /// The backend that `host` writes to.
-    fn store_of(self, host: usize) -> usize {
+    fn backend_of(self, host: usize) -> usize {
         if self.has_copies() { host } else { 0 }
     }
 
@@ -98,31 +98,31 @@ impl Disks {
         state.writes += 1;
         let number = state.writes;
         let guest = state.guest.as_mut()?;
-        guest.believes[block] = number;
+        guest.expected[block] = number;
         if guest.mode == Mode::Held {
             let write = Write::Block(block, number);
             guest.open.push(write);
-            if !self.keeps(Guard::SettleOnAck) {
-                state.stores[self.store_of(guest.host)].write(write);
+            if !self.has_guard(Guard::SettleOnAck) {
+                state.backends[self.backend_of(guest.host)].write(write);
             }
             return Some(());
         }
-        state.stores[self.store_of(guest.host)].cached[block] = number;
-        state.marks[guest.host].differ[block] = true;
+        state.backends[self.backend_of(guest.host)].cached[block] = number;
+        state.bitmap[guest.host].dirty[block] = true;
         if let Some(sending) = &mut guest.sending {
-            sending.lacking[block] = true;
+            sending.pending[block] = true;
         }
         Some(())
     }
 
-    fn guest_tells(self, state: &mut State) -> Option<()> {
+    fn guest_reports_flush(self, state: &mut State) -> Option<()> {
         let guest = state.guest.as_mut()?;
         if guest.mode == Mode::Held {
             guest.open.push(Write::Flush);
-            guest.told_open = guest.believes;
+            guest.reported_open = guest.expected;
         } else {
-            state.stores[self.store_of(guest.host)].write(Write::Flush);
-            state.seen = later(guest.believes, state.seen);
+            state.backends[self.backend_of(guest.host)].write(Write::Flush);
+            state.seen = later(guest.expected, state.seen);
         }
         Some(())
     }
@@ -131,11 +131,11 @@ impl Disks {
     fn seal(state: &mut State, is_first: bool) -> Option<()> {
         let guest = state.guest.as_mut()?;
         guest.mode = Mode::Held;
-        guest.told_sealed = std::mem::take(&mut guest.told_open);
-        guest.copies_have_it = false;
+        guest.reported_sealed = std::mem::take(&mut guest.reported_open);
+        guest.peer_has_stored = false;
         guest.in_flight = Some(InFlight {
             writes: std::mem::take(&mut guest.open),
-            believes: guest.believes,
+            expected: guest.expected,
             is_first,
             has_arrived: false,
         });
@@ -145,8 +145,8 @@ impl Disks {
     /// Sends the remaining dirty blocks, then the first checkpoint.
     fn first_checkpoint(self, state: &mut State) -> Option<()> {
         let sending = state.guest.as_ref()?.sending.clone();
-        let lacking = sending.map_or([false; BLOCKS], |sending| sending.lacking);
-        for block in (0..BLOCKS).filter(|block| lacking[*block]) {
+        let pending = sending.map_or([false; BLOCKS], |sending| sending.pending);
+        for block in (0..BLOCKS).filter(|block| pending[*block]) {
             self.send_part(state, block)?;
         }
         Self::seal(state, true)
@@ -158,15 +158,15 @@ impl Disks {
         let host = other(guest.host);
         let in_flight = guest.in_flight.as_mut()?;
         in_flight.has_arrived = true;
-        let (believes, writes) = (in_flight.believes, in_flight.writes.clone());
+        let (expected, writes) = (in_flight.expected, in_flight.writes.clone());
         if self.has_copies() {
             state.receiving.push_back(Step::BeginEpoch);
-            state.receiving.extend(self.carry_out(&writes));
+            state.receiving.extend(self.write_back(&writes));
             state.receiving.push_back(Step::Stored);
         }
         state.replica = Some(Replica {
             host,
-            believes,
+            expected,
             writes,
         });
         Some(())
@@ -176,10 +176,10 @@ impl Disks {
         let guest = state.guest.as_mut()?;
         let in_flight = guest.in_flight.take()?;
         guest.sending = None;
-        guest.due.extend(self.carry_out(&in_flight.writes));
+        guest.due.extend(self.write_back(&in_flight.writes));
         guest.is_storing = true;
-        if !self.keeps(Guard::PacketsWaitForStores) {
-            state.seen = later(state.seen, std::mem::take(&mut guest.told_sealed));
+        if !self.has_guard(Guard::PacketsWaitForStores) {
+            state.seen = later(state.seen, std::mem::take(&mut guest.reported_sealed));
         }
         Some(())
     }
@@ -189,10 +189,13 @@ impl Disks {
         let Some(in_flight) = guest.in_flight.take() else {
             return;
         };
-        if self.keeps(Guard::UnsealKeepsWrites) {
+        if self.has_guard(Guard::UnsealKeepsWrites) {
             guest.open.splice(0..0, in_flight.writes);
         }
-        guest.told_open = later(guest.told_open, std::mem::take(&mut guest.told_sealed));
+        guest.reported_open = later(
+            guest.reported_open,
+            std::mem::take(&mut guest.reported_sealed),
+        );
     }
 
     fn lose_link(self, state: &mut State) -> Option<()> {
@@ -213,11 +216,11 @@ impl Disks {
         let guest = state.guest.as_mut()?;
         guest.sending = None;
         // Stop waiting for the peer's disk replica.
-        guest.copies_have_it = false;
+        guest.peer_has_stored = false;
         self.unseal(guest);
         guest.mode = Mode::Through;
         let open = std::mem::take(&mut guest.open);
-        guest.due.extend(self.carry_out(&open));
+        guest.due.extend(self.write_back(&open));
         Some(())
     }
 
@@ -231,17 +234,18 @@ impl Disks {
         }
         guest.takes_over = false;
         let is_solo = guest.mode == Mode::Through;
-        let have_copies = guest.copies_have_it || !self.has_copies();
-        if guest.is_storing && (have_copies || !self.keeps(Guard::AgreeWhenBothHaveIt)) {
-            state.marks[guest.host].differ = [false; BLOCKS];
+        let have_copies = guest.peer_has_stored || !self.has_copies();
+        if guest.is_storing && (have_copies || !self.has_guard(Guard::AgreeWhenBothHaveIt)) {
+            state.bitmap[guest.host].dirty = [false; BLOCKS];
         }
-        if guest.is_storing && (have_copies || is_solo || !self.keeps(Guard::PacketsWaitForCopies))
+        if guest.is_storing
+            && (have_copies || is_solo || !self.has_guard(Guard::PacketsWaitForCopies))
         {
-            state.seen = later(state.seen, std::mem::take(&mut guest.told_sealed));
+            state.seen = later(state.seen, std::mem::take(&mut guest.reported_sealed));
         }
         guest.is_storing &= !(have_copies || is_solo);
         if is_solo {
-            state.seen = later(state.seen, std::mem::take(&mut guest.told_open));
+            state.seen = later(state.seen, std::mem::take(&mut guest.reported_open));
         }
     }
 }
@@ -282,14 +286,14 @@ impl Model for Disks {
         let mut state = last.clone();
         match action {
             Action::GuestWrites { block } => self.guest_writes(&mut state, block)?,
-            Action::GuestTells => self.guest_tells(&mut state)?,
-            Action::BeginBaseline => self.begin_baseline(&mut state)?,
+            Action::GuestReportsFlush => self.guest_reports_flush(&mut state)?,
+            Action::BeginInitialSync => self.begin_initial_sync(&mut state)?,
             Action::SendPart { block } => self.send_part(&mut state, block)?,
             Action::FirstCheckpoint => self.first_checkpoint(&mut state)?,
             Action::Checkpoint => Self::seal(&mut state, false)?,
             Action::TakeTransaction => self.take_transaction(&mut state)?,
             Action::TakeAck => self.take_ack(&mut state)?,
-            Action::CarryOut => {
+            Action::WriteBack => {
                 let guest = state.guest.as_mut()?;
                 let (host, step) = (guest.host, guest.due.pop_front()?);
                 self.step(&mut state, host, step);
@@ -311,7 +315,7 @@ impl Model for Disks {
             Action::PromoteHot => self.promote_hot(&mut state)?,
             Action::Boot { host } => {
                 state.may_boot = [false; HOSTS];
-                let contents = state.stores[self.store_of(host)].cached;
+                let contents = state.backends[self.backend_of(host)].cached;
                 state.guest = Some(Guest::on(host, contents));
             }
         }
@@ -328,24 +332,28 @@ impl Disks {
     fn actions_of(self, guest: &Guest, state: &State, may_fail: bool, actions: &mut Vec<Action>) {
         let is_solo = guest.mode == Mode::Through;
         let waits = is_solo && !guest.due.is_empty();
-        if state.writes < self.writes_max && (!waits || !self.keeps(Guard::WritesWaitForOlder)) {
+        if state.writes < self.writes_max && (!waits || !self.has_guard(Guard::WritesWaitForOlder))
+        {
             actions.extend((0..BLOCKS).map(|block| Action::GuestWrites { block }));
         }
-        let told = later(later(guest.told_open, guest.told_sealed), state.seen);
-        if !waits && later(guest.believes, told) != told {
-            actions.push(Action::GuestTells);
+        let reported = later(
+            later(guest.reported_open, guest.reported_sealed),
+            state.seen,
+        );
+        if !waits && later(guest.expected, reported) != reported {
+            actions.push(Action::GuestReportsFlush);
         }
         if !guest.due.is_empty() {
-            actions.push(Action::CarryOut);
+            actions.push(Action::WriteBack);
         }
         let has_no_replica = is_solo && !waits && state.replica.is_none();
         match &guest.sending {
             None if has_no_replica && self.has_copies() && state.receiving.is_empty() => {
-                actions.push(Action::BeginBaseline);
+                actions.push(Action::BeginInitialSync);
             }
             Some(sending) if is_solo => {
-                let lacking = (0..BLOCKS).filter(|block| sending.lacking[*block]);
-                actions.extend(lacking.map(|block| Action::SendPart { block }));
+                let pending = (0..BLOCKS).filter(|block| sending.pending[*block]);
+                actions.extend(pending.map(|block| Action::SendPart { block }));
             }
             _ => {}
         }
@@ -356,7 +364,7 @@ impl Disks {
             Some(in_flight) if in_flight.has_arrived => actions.push(Action::TakeAck),
             Some(_) => actions.push(Action::TakeTransaction),
             None => {
-                let is_stored = !guest.is_storing || !self.keeps(Guard::StoredBeforeNextEpoch);
+                let is_stored = !guest.is_storing || !self.has_guard(Guard::StoredBeforeNextEpoch);
                 if !is_solo && state.replica.is_some() && is_stored && !guest.open.is_empty() {
                     actions.push(Action::Checkpoint);
                 }

@@ -2,17 +2,16 @@
 
 use stateright::Property;
 
-use super::state::{BLOCKS, Contents, Guest, State, Step, Store, Write};
+use super::state::{BLOCKS, Backend, Contents, Guest, State, Step, Write};
 use super::{DiskMode, Disks};
 
-pub const NOTHING_LOST: &str =
-    "I6: the disk contains exactly the guest's writes";
+pub const NOTHING_LOST: &str = "I6: the disk contains exactly the guest's writes";
 pub const DURABLE: &str = "an externally visible flush survives a power failure";
 pub const MARKED: &str = "a block that differs between replicas is dirty in at least one bitmap";
 
 /// The backend contents overlaid with the buffered writes.
-fn read(guest: &Guest, store: Store) -> Contents {
-    let mut contents = store.cached;
+fn read(guest: &Guest, backend: Backend) -> Contents {
+    let mut contents = backend.cached;
     let due = guest.due.iter().filter_map(|step| match step {
         Step::Write(write) => Some(write),
         _ => None,
@@ -29,15 +28,15 @@ fn read(guest: &Guest, store: Store) -> Contents {
 pub fn properties() -> Vec<Property<Disks>> {
     vec![
         Property::always(NOTHING_LOST, |disks: &Disks, state: &State| {
-            let reads = |guest: &Guest| read(guest, state.stores[disks.store_of(guest.host)]);
-            (state.guest.iter()).all(|guest| reads(guest) == guest.believes)
+            let reads = |guest: &Guest| read(guest, state.backends[disks.backend_of(guest.host)]);
+            (state.guest.iter()).all(|guest| reads(guest) == guest.expected)
         }),
         Property::always(DURABLE, |_: &Disks, state: &State| {
-            let has = |guest: &Guest| (0..BLOCKS).all(|at| guest.believes[at] >= state.seen[at]);
+            let has = |guest: &Guest| (0..BLOCKS).all(|at| guest.expected[at] >= state.seen[at]);
             state.guest.iter().all(has)
         }),
         Property::always(MARKED, |disks: &Disks, state: &State| {
-            let [one, other] = state.stores;
+            let [one, other] = state.backends;
             // Either the cached or the durable value can survive a power failure.
             let differs = |at: usize| {
                 let ones = [one.cached[at], one.durable[at]];
@@ -45,7 +44,7 @@ pub fn properties() -> Vec<Property<Disks>> {
                 ones.iter()
                     .any(|one| others.iter().any(|other| one != other))
             };
-            let is_marked = |at: usize| state.marks.iter().any(|marks| marks.differ[at]);
+            let is_marked = |at: usize| state.bitmap.iter().any(|bitmap| bitmap.dirty[at]);
             disks.mode == DiskMode::Shared || (0..BLOCKS).all(|at| !differs(at) || is_marked(at))
         }),
         Property::sometimes(

@@ -23,7 +23,7 @@ pub enum Step {
     Mark(Parts),
     Write(Write),
     /// A resync starts. The disk replica is inconsistent until the first epoch.
-    Become,
+    BeginResync,
     /// An epoch starts. The disk replica is consistent, and both hosts have all earlier writes.
     BeginEpoch,
     /// A resync batch is durable.
@@ -34,16 +34,16 @@ pub enum Step {
 
 /// A backend with a volatile write cache.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Store {
+pub struct Backend {
     pub cached: Contents,
     pub durable: Contents,
 }
 
 /// A dirty bitmap. The real file clears bits lazily. The model clears them immediately, which is the worst case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Marks {
-    pub differ: Parts,
-    pub is_whole: bool,
+pub struct Bitmap {
+    pub dirty: Parts,
+    pub is_consistent: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -59,7 +59,7 @@ pub struct InFlight {
     /// The epoch's writes.
     pub writes: Vec<Write>,
     /// The disk contents that the guest expects at this checkpoint.
-    pub believes: Contents,
+    pub expected: Contents,
     /// This is the first checkpoint, so no replica exists unless it arrives.
     pub is_first: bool,
     pub has_arrived: bool,
@@ -68,7 +68,7 @@ pub struct InFlight {
 /// A resync in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Sending {
-    pub lacking: Parts,
+    pub pending: Parts,
     /// Read and not confirmed.
     pub sent: Vec<usize>,
 }
@@ -78,12 +78,12 @@ pub struct Sending {
 pub struct Guest {
     pub host: usize,
     /// The disk contents that the guest expects.
-    pub believes: Contents,
+    pub expected: Contents,
     pub mode: Mode,
     pub open: Vec<Write>,
-    /// The contents reported as flushed in packets of the current epoch. `told_sealed` covers the sealed epoch.
-    pub told_open: Contents,
-    pub told_sealed: Contents,
+    /// The contents reported as flushed in packets of the current epoch. `reported_sealed` covers the sealed epoch.
+    pub reported_open: Contents,
+    pub reported_sealed: Contents,
     pub in_flight: Option<InFlight>,
     /// Pending backend operations.
     pub due: VecDeque<Step>,
@@ -92,7 +92,7 @@ pub struct Guest {
     /// A promoted replica is replaying its writes. The promotion is not visible until the replay completes.
     pub takes_over: bool,
     /// The peer's disk replica has stored the last epoch.
-    pub copies_have_it: bool,
+    pub peer_has_stored: bool,
     pub sending: Option<Sending>,
 }
 
@@ -100,15 +100,15 @@ pub struct Guest {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Replica {
     pub host: usize,
-    pub believes: Contents,
+    pub expected: Contents,
     /// The writes of the last epoch only.
     pub writes: Vec<Write>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct State {
-    pub stores: [Store; HOSTS],
-    pub marks: [Marks; HOSTS],
+    pub backends: [Backend; HOSTS],
+    pub bitmap: [Bitmap; HOSTS],
     /// `None` if no host runs the guest.
     pub guest: Option<Guest>,
     pub replica: Option<Replica>,
@@ -132,9 +132,9 @@ pub enum Action {
         block: usize,
     },
     /// The guest flushes its disk and reports that in a packet.
-    GuestTells,
+    GuestReportsFlush,
     /// Starts a resync with the peer's dirty bitmap.
-    BeginBaseline,
+    BeginInitialSync,
     SendPart {
         block: usize,
     },
@@ -143,7 +143,7 @@ pub enum Action {
     TakeTransaction,
     TakeAck,
     /// Performs the primary's next backend operation.
-    CarryOut,
+    WriteBack,
     /// Performs the secondary's next backend operation.
     StoreCopy,
     LoseLink,
@@ -160,7 +160,7 @@ pub enum Action {
     },
 }
 
-impl Store {
+impl Backend {
     pub const fn of(contents: Contents) -> Self {
         Self {
             cached: contents,
@@ -186,10 +186,10 @@ impl State {
     /// A newly booted guest. The peer's disk has unrelated contents.
     pub fn solo() -> Self {
         Self {
-            stores: [Store::of([0; BLOCKS]), Store::of([u8::MAX; BLOCKS])],
-            marks: [Marks {
-                differ: [true; BLOCKS],
-                is_whole: true,
+            backends: [Backend::of([0; BLOCKS]), Backend::of([u8::MAX; BLOCKS])],
+            bitmap: [Bitmap {
+                dirty: [true; BLOCKS],
+                is_consistent: true,
             }; HOSTS],
             guest: Some(Guest::on(0, [0; BLOCKS])),
             replica: None,
@@ -205,19 +205,19 @@ impl State {
 }
 
 impl Guest {
-    pub const fn on(host: usize, believes: Contents) -> Self {
+    pub const fn on(host: usize, expected: Contents) -> Self {
         Self {
             host,
-            believes,
+            expected,
             mode: Mode::Through,
             open: Vec::new(),
-            told_open: [0; BLOCKS],
-            told_sealed: [0; BLOCKS],
+            reported_open: [0; BLOCKS],
+            reported_sealed: [0; BLOCKS],
             in_flight: None,
             due: VecDeque::new(),
             is_storing: false,
             takes_over: false,
-            copies_have_it: false,
+            peer_has_stored: false,
             sending: None,
         }
     }

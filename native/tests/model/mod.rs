@@ -37,9 +37,9 @@ pub enum Guard {
     /// `Assembly::feed` accepts only the generation of the initial sync.
     OwnGeneration,
     /// The pages of a failed checkpoint become pending again.
-    OweAgain,
+    ResendFailedPages,
     /// An initial sync starts with every page pending.
-    OweAllAtBaseline,
+    InitialSyncSendsAll,
 }
 
 /// Model parameters. `missing` is the disabled guard.
@@ -57,8 +57,8 @@ impl Primary {
 
     fn capture_and_send(&mut self, fallback: bool, records: bool) {
         let epoch = self.epoch + 1;
-        std::mem::swap(&mut self.captured, &mut self.owed);
-        self.owed = [false; PAGES];
+        std::mem::swap(&mut self.captured, &mut self.pending);
+        self.pending = [false; PAGES];
         for page in 0..PAGES {
             self.captured[page] |= std::mem::take(&mut self.dirty[page]);
         }
@@ -92,7 +92,7 @@ impl Primary {
     fn is_ready_for_checkpoint(&self) -> bool {
         self.mode == Mode::Guarded
             && self.in_flight.is_none()
-            && !self.baseline
+            && !self.initial_sync
             && self.link.is_some()
             && self.outgoing.is_empty()
     }
@@ -105,7 +105,7 @@ fn release(seen: &mut u8, packets: &mut Vec<u8>) {
 }
 
 impl Protocol {
-    fn keeps(&self, guard: Guard) -> bool {
+    fn has_guard(&self, guard: Guard) -> bool {
         self.missing != Some(guard)
     }
 
@@ -131,22 +131,22 @@ impl Protocol {
             primary.epoch = secondary.epoch;
             secondary.next_epoch = Some(secondary.epoch + 1);
         } else {
-            primary.owed = [self.keeps(Guard::OweAllAtBaseline); PAGES];
+            primary.pending = [self.has_guard(Guard::InitialSyncSendsAll); PAGES];
             primary.dirty = [false; PAGES];
             primary.replica_holder = true;
-            primary.baseline = true;
+            primary.initial_sync = true;
             let epoch = primary.epoch + 1;
             primary.send(Frame::SyncBegin { epoch });
         }
     }
 
-    fn advance_baseline(&self, primary: &mut Primary) {
-        if let Some(page) = (0..PAGES).find(|&page| primary.owed[page]) {
-            primary.owed[page] = false;
+    fn advance_initial_sync(&self, primary: &mut Primary) {
+        if let Some(page) = (0..PAGES).find(|&page| primary.pending[page]) {
+            primary.pending[page] = false;
             let value = primary.ram[page];
             primary.send(Frame::SyncPages { page, value });
         } else {
-            primary.baseline = false;
+            primary.initial_sync = false;
             let fallback = primary.mode == Mode::Solo;
             primary.mode = Mode::Guarded;
             primary.capture_and_send(fallback, self.tampers);
@@ -157,16 +157,16 @@ impl Protocol {
         let Some(in_flight) = primary.in_flight.take() else {
             return;
         };
-        if self.keeps(Guard::OweAgain) {
+        if self.has_guard(Guard::ResendFailedPages) {
             for page in 0..PAGES {
-                primary.owed[page] |= primary.captured[page];
+                primary.pending[page] |= primary.captured[page];
             }
         }
         primary.captured = [false; PAGES];
         let mut sealed = std::mem::take(&mut primary.sealed);
         sealed.append(&mut primary.open);
         primary.open = sealed;
-        let may_be_there = in_flight.commit_written && self.keeps(Guard::CommitMayBeThere);
+        let may_be_there = in_flight.commit_written && self.has_guard(Guard::CommitMayBeThere);
         if in_flight.fallback && !may_be_there {
             primary.mode = Mode::Solo;
             release(seen, &mut primary.open);
@@ -182,7 +182,7 @@ impl Protocol {
         }
         self.fail_in_flight(primary, &mut state.seen);
         primary.outgoing.clear();
-        if std::mem::take(&mut primary.baseline) {
+        if std::mem::take(&mut primary.initial_sync) {
             primary.replica_holder = false;
         }
         state.to_primary.clear();
@@ -204,7 +204,7 @@ impl Protocol {
         (number, frame): (u8, Frame),
         acks: &mut VecDeque<u8>,
     ) -> bool {
-        if number != secondary.next_sequence && self.keeps(Guard::NextFrame) {
+        if number != secondary.next_sequence && self.has_guard(Guard::NextFrame) {
             return false;
         }
         // Sequence numbers matter only with tampering.
@@ -217,8 +217,9 @@ impl Protocol {
             }
             Frame::SyncPages { page, value } => secondary.ram[page] = value,
             Frame::Begin { generation, epoch } => {
-                let is_next = secondary.next_epoch == Some(epoch) || !self.keeps(Guard::NextEpoch);
-                let is_ours = generation == GENERATION || !self.keeps(Guard::OwnGeneration);
+                let is_next =
+                    secondary.next_epoch == Some(epoch) || !self.has_guard(Guard::NextEpoch);
+                let is_ours = generation == GENERATION || !self.has_guard(Guard::OwnGeneration);
                 if !is_next || !is_ours || secondary.next_epoch.is_none() {
                     return false;
                 }
@@ -227,7 +228,7 @@ impl Protocol {
             Frame::Pages { page, value } => match &mut secondary.staged {
                 Some(staged) => {
                     staged.push((page, value));
-                    if !self.keeps(Guard::ApplyOnCommit) {
+                    if !self.has_guard(Guard::ApplyOnCommit) {
                         secondary.ram[page] = value;
                     }
                 }
@@ -266,7 +267,7 @@ impl Protocol {
             if let Some(in_flight) = &mut primary.in_flight {
                 in_flight.commit_written = true;
             }
-            if !self.keeps(Guard::ReleaseOnAck) {
+            if !self.has_guard(Guard::ReleaseOnAck) {
                 release(seen, &mut primary.sealed);
             }
         }
@@ -300,8 +301,8 @@ impl Model for Protocol {
             if primary.link.is_some() {
                 actions.push(Action::LoseLinkAtPrimary);
             }
-            if primary.baseline && primary.outgoing.is_empty() {
-                actions.push(Action::AdvanceBaseline);
+            if primary.initial_sync && primary.outgoing.is_empty() {
+                actions.push(Action::AdvanceInitialSync);
             }
             if primary.is_ready_for_checkpoint() && state.checkpoints < CHECKPOINTS_MAX {
                 actions.push(Action::Checkpoint);
@@ -343,7 +344,7 @@ impl Model for Protocol {
                 }
             }
             Action::GainLink => self.gain_link(&mut state),
-            Action::AdvanceBaseline => self.advance_baseline(state.primary.as_mut()?),
+            Action::AdvanceInitialSync => self.advance_initial_sync(state.primary.as_mut()?),
             Action::Checkpoint => {
                 state.checkpoints += 1;
                 let primary = state.primary.as_mut()?;

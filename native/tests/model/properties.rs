@@ -15,11 +15,11 @@ pub fn properties() -> Vec<Property<Protocol>> {
             },
         ),
         Property::always(
-            super::super::ALL_OR_NOTHING,
+            super::super::ATOMIC_CHECKPOINT,
             |_: &Protocol, state: &State| {
                 let secondary = &state.secondary;
-                let is_what_it_was = secondary.ram == secondary.snapshot.ram;
-                secondary.state != ReplicaState::InSync || is_what_it_was
+                let matches_snapshot = secondary.ram == secondary.snapshot.ram;
+                secondary.state != ReplicaState::InSync || matches_snapshot
             },
         ),
         Property::always(super::super::NO_PAGE_LOST, |_: &Protocol, state: &State| {
@@ -29,8 +29,9 @@ pub fn properties() -> Vec<Property<Protocol>> {
             let is_ours = primary.mode == Mode::Guarded
                 && primary.replica_holder
                 && secondary.state == ReplicaState::InSync;
-            let knows =
-                |page: usize| primary.dirty[page] || primary.owed[page] || primary.captured[page];
+            let knows = |page: usize| {
+                primary.dirty[page] || primary.pending[page] || primary.captured[page]
+            };
             !is_ours
                 || (0..PAGES).all(|page| primary.ram[page] == secondary.ram[page] || knows(page))
         }),
@@ -52,7 +53,7 @@ pub fn properties() -> Vec<Property<Protocol>> {
                     && state
                         .primary
                         .as_ref()
-                        .is_some_and(|p| p.epoch > 1 && !p.baseline)
+                        .is_some_and(|p| p.epoch > 1 && !p.initial_sync)
             },
         ),
     ]

@@ -33,7 +33,7 @@ impl Protocol {
         if state.to_secondary.len() > 1 {
             actions.push(Action::SwapFrames);
         }
-        if primary.outgoing.is_empty() && !primary.baseline {
+        if primary.outgoing.is_empty() && !primary.initial_sync {
             actions.push(Action::SendForeignTransaction);
             if !primary.sent.is_empty() {
                 actions.push(Action::RepeatTransaction);

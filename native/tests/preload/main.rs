@@ -22,8 +22,8 @@ use rustix::time::{ClockId, clock_gettime};
 
 /// Age of the checkpoint that the child pretends to load.
 const LOADED_AGO_NS: u64 = 3_000_000_000;
-const STOOD: Duration = Duration::from_millis(300);
-const STOOD_NS: u64 = 300_000_000;
+const PAUSE: Duration = Duration::from_millis(300);
+const PAUSE_NS: u64 = 300_000_000;
 /// An upper bound on any duration in these tests.
 const LONG_NS: u64 = 80_000_000_000;
 
@@ -42,21 +42,15 @@ fn main() {
         ),
         (
             "a zero limit disables clock catch-up",
-            nothing_is_given_back,
+            zero_limit_disables_catch_up,
         ),
         ("a real SIGSEGV terminates the process", crashes),
         (
             "the inherited socket replaces the first UDP socket",
             first_udp_socket,
         ),
-        (
-            "a socket emulates a TAP device with offloads",
-            tap_device,
-        ),
-        (
-            "kvmclock and the TSC advance after a state load",
-            kvm,
-        ),
+        ("a socket emulates a TAP device with offloads", tap_device),
+        ("kvmclock and the TSC advance after a state load", kvm),
     ];
     // Name the threads and print the summary as the standard harness does; `skip` and the test runner rely on both.
     for (name, test) in tests {
@@ -71,7 +65,7 @@ fn child(scenario: &str) {
     match scenario {
         "clock" => as_qemu(),
         "kvm" => with_kvm::run(),
-        "orders" => asks_for_udp_sockets(),
+        "orders" => open_udp_sockets(),
         "tap" => with_tap::run(),
         "null" => {
             // SAFETY: deliberately invalid. The test expects this process to crash.
@@ -115,7 +109,7 @@ fn monotonic_ns() -> u64 {
 }
 
 /// Reads the clock through libc, where the preload library intercepts the call.
-fn asked_ns() -> u64 {
+fn libc_clock_ns() -> u64 {
     let mut now = libc::timespec {
         tv_sec: 0,
         tv_nsec: 0,
@@ -130,7 +124,7 @@ macro_rules! read_both_clocks {
         let (low, high): (u32, u32);
         // SAFETY: `rdtsc` only reads a register. The preload library traps and emulates it.
         unsafe { asm!("rdtsc", out("eax") low, out("edx") high, options(nomem, nostack)) };
-        (asked_ns(), u64::from(high) << 32 | u64::from(low))
+        (libc_clock_ns(), u64::from(high) << 32 | u64::from(low))
     }};
 }
 
@@ -157,15 +151,15 @@ fn faults() -> bool {
 fn as_qemu() {
     let before = monotonic_ns();
     let first = start();
-    let after_start = asked_ns();
-    let other = thread::spawn(|| (faults(), asked_ns()));
+    let after_start = libc_clock_ns();
+    let other = thread::spawn(|| (faults(), libc_clock_ns()));
     let (other_faults, other_ns) = other.join().expect("join the thread");
     let stopped = stop();
-    thread::sleep(STOOD);
+    thread::sleep(PAUSE);
     // QEMU's main loop reads the clock while the guest is paused.
-    let meanwhile = asked_ns();
+    let meanwhile = libc_clock_ns();
     let started = start();
-    let after = asked_ns();
+    let after = libc_clock_ns();
     for number in [
         before,
         first.0,
@@ -211,16 +205,16 @@ fn stopped_and_started() {
     // All other callers get the real time.
     let truth = [before, after_start, other, stopped_ns, meanwhile, after];
     assert!(truth.is_sorted(), "{truth:?}");
-    assert!(meanwhile - stopped_ns >= STOOD_NS);
+    assert!(meanwhile - stopped_ns >= PAUSE_NS);
     assert_eq!((main_faults, other_faults), (1, 0));
     // The readings at resume equal those at the pause exactly.
     assert_eq!((started_ns, started_ticks), (stopped_ns, stopped_ticks));
     assert!(first_ticks < stopped_ticks);
-    assert!(page.stood_ns() >= LOADED_AGO_NS + STOOD_NS);
+    assert!(page.stood_ns() >= LOADED_AGO_NS + PAUSE_NS);
     assert_eq!((page.lost_ns(), page.stopped_since_ns()), (0, None));
 }
 
-fn nothing_is_given_back() {
+fn zero_limit_disables_catch_up() {
     let (output, page) = run("clock", 0);
     let numbers = numbers(&output);
     let (before, first_ns, meanwhile, started_ns) =
@@ -230,18 +224,23 @@ fn nothing_is_given_back() {
 }
 
 /// Opens a UDP chardev as QEMU does, with an address that a real socket cannot bind.
-fn asks_for_udp_sockets() {
+fn open_udp_sockets() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a real TCP socket");
     drop(taken);
     let first = std::net::UdpSocket::bind("192.0.2.1:9").expect("bind the intercepted socket");
-    first.connect("192.0.2.2:9").expect("connect the intercepted socket");
-    let mut order = [0; 100];
-    let length = first.recv(&mut order).expect("receive the first command");
-    first.send(&order[..length]).expect("send the reply");
+    first
+        .connect("192.0.2.2:9")
+        .expect("connect the intercepted socket");
+    let mut request = [0; 100];
+    let length = first.recv(&mut request).expect("receive the first command");
+    first.send(&request[..length]).expect("send the reply");
     // Unread data at exit would make the parent see a reset instead of the reply.
-    let length = first.recv(&mut order).expect("receive the second command");
-    assert_eq!(order[..length], *b"cont");
-    let second = std::net::UdpSocket::bind("192.0.2.1:9").expect_err("the second socket must not be intercepted");
+    let length = first
+        .recv(&mut request)
+        .expect("receive the second command");
+    assert_eq!(request[..length], *b"cont");
+    let second = std::net::UdpSocket::bind("192.0.2.1:9")
+        .expect_err("the second socket must not be intercepted");
     assert_eq!(second.kind(), std::io::ErrorKind::AddrNotAvailable);
 }
 
@@ -255,13 +254,17 @@ fn first_udp_socket() {
     let mut child = spawn_bound(command, &[theirs.as_fd()]).expect("spawn");
     drop(theirs);
     let no_flags = rustix::net::SendFlags::empty();
-    for order in [b"stop", b"cont"] {
-        rustix::net::send(&ours, order, no_flags).expect("sent");
+    for request in [b"stop", b"cont"] {
+        rustix::net::send(&ours, request, no_flags).expect("sent");
     }
     let mut answer = [0; 100];
     let flags = rustix::net::RecvFlags::empty();
     let (length, _) = rustix::net::recv(&ours, &mut answer, flags).expect("receive the reply");
-    assert_eq!(answer[..length], *b"stop", "each read must return one command");
+    assert_eq!(
+        answer[..length],
+        *b"stop",
+        "each read must return one command"
+    );
     let (end, _) = rustix::net::recv(&ours, &mut answer, flags).unwrap_or_default();
     assert_eq!(end, 0, "expected EOF after the child exits");
     assert!(child.wait().expect("wait").success());
@@ -292,8 +295,8 @@ fn tap_device() {
     // The packet must survive every header length and iovec split.
     for _ in 0..with_tap::HEADERS.len() * with_tap::CUTS.len() {
         rustix::net::send(&ours, &PACKET, no_flags).expect("sent");
-        let (length, _) =
-            rustix::net::recv(&ours, &mut got, rustix::net::RecvFlags::empty()).expect("receive a packet");
+        let (length, _) = rustix::net::recv(&ours, &mut got, rustix::net::RecvFlags::empty())
+            .expect("receive a packet");
         assert_eq!(got[..length], PACKET);
     }
     assert!(child.wait().expect("wait").success());
@@ -321,7 +324,10 @@ fn kvm() {
     };
     assert!((LOADED_AGO_NS..LONG_NS).contains(&loaded_ns), "{loaded_ns}");
     assert!((LOADED_AGO_NS..LONG_NS).contains(&ticks_ns), "{ticks_ns}");
-    let stood = set_ns - read_ns;
-    assert!((STOOD_NS..LONG_NS).contains(&stood), "{stood}");
-    assert!(unchanged < STOOD_NS, "kvmclock was adjusted without a preceding read");
+    let paused = set_ns - read_ns;
+    assert!((PAUSE_NS..LONG_NS).contains(&paused), "{paused}");
+    assert!(
+        unchanged < PAUSE_NS,
+        "kvmclock was adjusted without a preceding read"
+    );
 }

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::thread;
 
-use super::STOOD;
+use super::PAUSE;
 
 const CREATE_VM: u32 = 0xae01;
 const CREATE_VCPU: u32 = 0xae41;
@@ -28,7 +28,7 @@ fn ioctl(on: &impl AsRawFd, request: u32, argument: *mut u64) -> i32 {
     result
 }
 
-fn made(on: &impl AsRawFd, request: u32) -> OwnedFd {
+fn create_fd(on: &impl AsRawFd, request: u32) -> OwnedFd {
     let descriptor = ioctl(on, request, std::ptr::null_mut());
     // SAFETY: the descriptor is new and has no other owner.
     unsafe { OwnedFd::from_raw_fd(descriptor) }
@@ -52,14 +52,15 @@ pub fn run() {
         .write(true)
         .open("/dev/kvm")
         .expect("/dev/kvm");
-    let vm = made(&kvm, CREATE_VM);
-    let vcpu = made(&vm, CREATE_VCPU);
+    let vm = create_fd(&kvm, CREATE_VM);
+    let vcpu = create_fd(&vm, CREATE_VCPU);
     let mut tsc = TSC_AT_ZERO;
     // Check the value passed to KVM. A KVM without hardware support accepts a TSC write but ignores it.
     ioctl(&vcpu, SET_MSRS, tsc.as_mut_ptr());
-    let khz = u64::try_from(ioctl(&vcpu, GET_TSC_KHZ, std::ptr::null_mut())).expect("the TSC frequency is positive");
-    let ticks_ns =
-        u64::try_from(u128::from(tsc[2]) * 1_000_000 / u128::from(khz)).expect("the duration fits in u64");
+    let khz = u64::try_from(ioctl(&vcpu, GET_TSC_KHZ, std::ptr::null_mut()))
+        .expect("the TSC frequency is positive");
+    let ticks_ns = u64::try_from(u128::from(tsc[2]) * 1_000_000 / u128::from(khz))
+        .expect("the duration fits in u64");
     // QEMU also reads kvmclock when it creates the device.
     clock(&vm);
     super::start();
@@ -67,12 +68,12 @@ pub fn run() {
     let loaded_ns = clock(&vm);
 
     let read_ns = clock(&vm);
-    thread::sleep(STOOD);
+    thread::sleep(PAUSE);
     set_clock(&vm, read_ns);
     let set_ns = clock(&vm);
     // The library adjusts kvmclock only after a read, and the TSC only during a state load.
     set_clock(&vm, read_ns);
-    thread::sleep(STOOD / 3);
+    thread::sleep(PAUSE / 3);
     set_clock(&vm, 0);
     let unchanged = clock(&vm);
     let mut later = TSC_AT_ZERO;

@@ -8,14 +8,16 @@ const SET_OFFLOAD: u64 = 0x4004_54d0;
 const GET_FLAGS: u64 = 0x8004_54d2;
 const GET_HEADER: u64 = 0x8004_54d7;
 const SET_HEADER: u64 = 0x4004_54d8;
-const FRAGMENTS_OF_UDP: usize = 0x10;
+const TUN_F_UFO: usize = 0x10;
 
 pub const HEADERS: [usize; 3] = [10, 12, 20];
 /// Offsets at which a packet is split into iovecs.
 pub const CUTS: [[usize; 2]; 4] = [[0, 0], [1, 11], [10, 20], [12, 25]];
 
 pub fn run() {
-    let argument = std::env::args().nth(3).expect("the descriptor argument is present");
+    let argument = std::env::args()
+        .nth(3)
+        .expect("the descriptor argument is present");
     let tap: c_int = argument.parse().expect("parse a number");
     let ask = |request, argument: *mut c_void| {
         // SAFETY: each request below passes an argument of the required type and size.
@@ -23,10 +25,13 @@ pub fn run() {
     };
     let mut interface = [0_u16; 20];
     assert_eq!(ask(GET_FLAGS, interface.as_mut_ptr().cast()), 0);
-    assert_eq!(interface[8], 0x5002, "expected IFF_TAP | IFF_NO_PI | IFF_VNET_HDR");
+    assert_eq!(
+        interface[8], 0x5002,
+        "expected IFF_TAP | IFF_NO_PI | IFF_VNET_HDR"
+    );
     let number = std::ptr::without_provenance_mut;
     assert_eq!(ask(SET_OFFLOAD, number(3)), 0);
-    assert_eq!(ask(SET_OFFLOAD, number(1 | FRAGMENTS_OF_UDP)), -1);
+    assert_eq!(ask(SET_OFFLOAD, number(1 | TUN_F_UFO)), -1);
     for header in HEADERS {
         let mut bytes = c_int::try_from(header).expect("the value fits the integer type");
         assert_eq!(ask(SET_HEADER, (&raw mut bytes).cast()), 0);

@@ -16,11 +16,11 @@ use kemari_engine::spec::Spec;
 use kemari_engine::wire::Fingerprint;
 
 use super::pauses::Pauses;
-use crate::ports::{Hands, Memory, PAGES, Unwritten};
+use crate::ports::{IdleDisk, ManualClock, Memory, PAGES};
 
 /// The mock guest's state.
 #[derive(Default)]
-pub(super) struct Life {
+pub(super) struct GuestModel {
     /// Packets sent by the guest. `taken` counts those that the engine has read.
     pub(super) sent: u64,
     pub(super) taken: u64,
@@ -32,20 +32,20 @@ pub(super) struct Life {
     pub(super) news: VecDeque<GuestEvent>,
     pub(super) pauses: Pauses,
     /// The failure to inject into the next save.
-    pub(super) unsaved: Option<Unsaved>,
+    pub(super) save_failure: Option<SaveFailure>,
     /// The last save failed.
-    pub(super) was_unsaved: bool,
+    pub(super) save_failed: bool,
     /// The guest is stopped permanently.
     pub(super) over: bool,
     /// The guest must resume after the capture.
     runs_on: bool,
 }
 
-impl Life {
+impl GuestModel {
     /// Writes incompressible data to scattered pages.
-    fn write_much(&mut self, memory: &mut Memory) {
+    fn write_burst(&mut self, memory: &mut Memory) {
         for number in 0..std::mem::take(&mut self.burst).min(PAGES) {
-            let page = number * APART % PAGES;
+            let page = number * STRIDE % PAGES;
             let mut word = self.sent * PAGES as u64 + page as u64;
             let noise = [0; PAGE_BYTES].map(|_: u8| {
                 word = word.wrapping_mul(MULTIPLIER).wrapping_add(INCREMENT);
@@ -59,7 +59,7 @@ impl Life {
 
 /// How an attempt to save a guest's state fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Unsaved {
+pub(super) enum SaveFailure {
     /// QEMU rejects the command, and the guest keeps running.
     Refused,
     /// The device state exceeds the buffer.
@@ -67,33 +67,33 @@ pub(super) enum Unsaved {
 }
 
 /// Stride between dirtied pages. Consecutive writes are not adjacent, and the sequence covers every page.
-const APART: usize = 5;
+const STRIDE: usize = 5;
 /// Multiplier of Knuth's MMIX linear congruential generator.
 const MULTIPLIER: u64 = 6_364_136_223_846_793_005;
 /// Increment of the same generator.
 const INCREMENT: u64 = 1_442_695_040_888_963_407;
 
 /// A guest that is already running.
-pub(super) struct Busy {
+pub(super) struct BusyGuest {
     pub(super) memory: Memory,
-    pub(super) disks: Unwritten,
-    pub(super) life: Rc<RefCell<Life>>,
-    pub(super) clock: Hands,
+    pub(super) disks: IdleDisk,
+    pub(super) model: Rc<RefCell<GuestModel>>,
+    pub(super) clock: ManualClock,
 }
 
-impl Busy {
+impl BusyGuest {
     /// Emits QEMU's `RESUME` event.
-    fn say_resumed(&self) {
+    fn emit_resumed(&self) {
         let since = self.clock.wall().duration_since(SystemTime::UNIX_EPOCH);
         let at = since.expect("after 1970");
-        let mut life = self.life.borrow_mut();
-        life.news.push_back(GuestEvent::Resumed(at));
+        let mut model = self.model.borrow_mut();
+        model.news.push_back(GuestEvent::Resumed(at));
     }
 }
 
-impl Vm for Busy {
+impl Vm for BusyGuest {
     type Ram = Memory;
-    type Disks = Unwritten;
+    type Disks = IdleDisk;
 
     fn fingerprint(&self, _: &Spec) -> Result<Fingerprint, GuestError> {
         Ok(Fingerprint::default())
@@ -110,56 +110,56 @@ impl Vm for Busy {
     fn ram_mut(&mut self) -> &mut Memory {
         unreachable!("a primary must not write to guest RAM")
     }
-    fn disks(&self) -> &Unwritten {
+    fn disks(&self) -> &IdleDisk {
         &self.disks
     }
     fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
-        let life = &mut *self.life.borrow_mut();
-        if life.taken == life.sent {
+        let model = &mut *self.model.borrow_mut();
+        if model.taken == model.sent {
             return Ok(None);
         }
-        into[..8].copy_from_slice(&life.taken.to_le_bytes());
-        life.taken += 1;
+        into[..8].copy_from_slice(&model.taken.to_le_bytes());
+        model.taken += 1;
         Ok(Some(60))
     }
     fn deliver(&self, _: &[u8]) -> io::Result<bool> {
         Ok(true)
     }
     fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError> {
-        let life = &mut *self.life.borrow_mut();
-        life.was_unsaved = life.unsaved == Some(Unsaved::Refused);
-        if life.was_unsaved {
-            life.unsaved = None;
+        let model = &mut *self.model.borrow_mut();
+        model.save_failed = model.save_failure == Some(SaveFailure::Refused);
+        if model.save_failed {
+            model.save_failure = None;
             return Err(GuestError::Qmp(QmpError::Refused {
                 command: "xen-save-devices-state",
                 description: "State blocked by a device".to_owned(),
             }));
         }
-        life.write_much(&mut self.memory);
-        life.runs_on = after == AfterSave::RunOn;
-        life.at_stop = (life.sent, life.taken);
-        life.pauses.begin();
+        model.write_burst(&mut self.memory);
+        model.runs_on = after == AfterSave::RunOn;
+        model.at_stop = (model.sent, model.taken);
+        model.pauses.begin();
         Ok(())
     }
     fn release(&mut self) -> Result<(), GuestError> {
-        self.life.borrow_mut().pauses.end();
-        let runs_on = std::mem::take(&mut self.life.borrow_mut().runs_on);
+        self.model.borrow_mut().pauses.end();
+        let runs_on = std::mem::take(&mut self.model.borrow_mut().runs_on);
         if runs_on {
-            self.say_resumed();
+            self.emit_resumed();
         }
         Ok(())
     }
     fn read_device_state(&mut self, into: &mut [u8]) -> Result<usize, GuestError> {
-        let life = &mut *self.life.borrow_mut();
-        life.was_unsaved = life.unsaved.take().is_some();
-        if life.was_unsaved {
+        let model = &mut *self.model.borrow_mut();
+        model.save_failed = model.save_failure.take().is_some();
+        if model.save_failed {
             return Err(GuestError::Call {
                 step: "reading the guest's device state",
                 source: io::ErrorKind::FileTooLarge.into(),
             });
         }
         into[..90].fill(7);
-        into[..8].copy_from_slice(&life.sent.to_le_bytes());
+        into[..8].copy_from_slice(&model.sent.to_le_bytes());
         Ok(90)
     }
     fn confirm_state(&mut self) -> Result<(), GuestError> {
@@ -172,12 +172,15 @@ impl Vm for Busy {
         Ok(())
     }
     fn resume(&mut self) -> Result<(), GuestError> {
-        assert!(!self.life.borrow().over, "a permanently stopped guest was resumed");
-        self.say_resumed();
+        assert!(
+            !self.model.borrow().over,
+            "a permanently stopped guest was resumed"
+        );
+        self.emit_resumed();
         Ok(())
     }
     fn track(&mut self) -> Result<(), GuestError> {
-        self.life.borrow_mut().dirty.clear();
+        self.model.borrow_mut().dirty.clear();
         Ok(())
     }
     fn collect_dirty(
@@ -185,11 +188,11 @@ impl Vm for Busy {
         pages: &mut PageSet,
         _: &mut dyn FnMut(),
     ) -> Result<(), GuestError> {
-        let life = &mut *self.life.borrow_mut();
-        for page in life.dirty.drain(..) {
+        let model = &mut *self.model.borrow_mut();
+        for page in model.dirty.drain(..) {
             pages.insert(page..page + 1);
         }
-        life.pauses.pages = pages.count();
+        model.pauses.pages = pages.count();
         Ok(())
     }
     fn load(&mut self, _: &[u8], _: CapturedAt) -> Result<(), GuestError> {
@@ -214,7 +217,7 @@ impl Vm for Busy {
         Ok(())
     }
     fn next_event(&mut self) -> Option<GuestEvent> {
-        self.life.borrow_mut().news.pop_front()
+        self.model.borrow_mut().news.pop_front()
     }
     fn obituary(&mut self) -> GuestError {
         unreachable!("the mock guest never exits")

@@ -4,7 +4,8 @@ use kemari_engine::wire::{FrameKind, Refuse, RefuseCode, ReplicaHeld, TrialResul
 use uuid::Uuid;
 
 use super::{
-    BURST, DEMOTE, ENTER_SOLO, NARROW, NEXT_EPOCH, PASS, POWER_OFF, UNSAVED, WORLD, WRITE,
+    BURST, DEMOTE, ENTER_SOLO, FAIL_SAVE, INBOUND_PACKET, NEXT_EPOCH, PASS, POWER_OFF, THROTTLE,
+    WRITE,
 };
 
 /// A secondary's reply to `Hello`.
@@ -39,10 +40,10 @@ fn tried(failure: Option<&str>) -> Vec<u8> {
 /// In order: switchover, power-off, outdated replica, failed test restore, reconnect, staging overflow, premature ack and
 /// failed saves.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let said = |kind| input(kind, &[]);
-    let ack = || said(FrameKind::Ack);
-    let happens = |kind, flags| vec![kind, flags, 0, 0];
-    let epoch = || [happens(PASS, 5), ack()].concat();
+    let inbound = |kind| input(kind, &[]);
+    let ack = || inbound(FrameKind::Ack);
+    let event = |kind, flags| vec![kind, flags, 0, 0];
+    let epoch = || [event(PASS, 5), ack()].concat();
     let replica = || [welcome(None), tried(None), ack()].concat();
     let held = ReplicaHeld {
         generation: 1,
@@ -57,27 +58,27 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let moved = [
         replica(),
         epoch(),
-        happens(WORLD, 0),
-        happens(WRITE, 3),
+        event(INBOUND_PACKET, 0),
+        event(WRITE, 3),
         epoch(),
-        happens(DEMOTE, 0),
+        event(DEMOTE, 0),
         ack(),
         ack(),
-        said(FrameKind::HandoverAck),
-        said(FrameKind::Heartbeat),
+        inbound(FrameKind::HandoverAck),
+        inbound(FrameKind::Heartbeat),
     ];
     let ended = [
         replica(),
-        happens(POWER_OFF, 0),
+        event(POWER_OFF, 0),
         ack(),
         ack(),
-        said(FrameKind::EndAck),
+        inbound(FrameKind::EndAck),
     ];
     let outdated = [
         replica(),
         epoch(),
-        said(FrameKind::Farewell),
-        happens(ENTER_SOLO, 1),
+        inbound(FrameKind::Farewell),
+        event(ENTER_SOLO, 1),
         replica(),
         epoch(),
     ];
@@ -85,44 +86,44 @@ pub fn seeds() -> Vec<Vec<u8>> {
         input(FrameKind::Refuse, &refuse),
         welcome(None),
         tried(Some("Unknown section")),
-        (0..30).flat_map(|_| happens(PASS, 255)).collect(),
+        (0..30).flat_map(|_| event(PASS, 255)).collect(),
         replica(),
     ];
     let back = [
         replica(),
-        happens(PASS, 5),
-        said(FrameKind::Hello),
+        event(PASS, 5),
+        inbound(FrameKind::Hello),
         welcome(Some(held.clone())),
         epoch(),
     ];
     // An ack for the next epoch, which is only partially sent.
     let early = vec![FrameKind::Ack as u8, NEXT_EPOCH, 0, 0];
-    let hasty = [
+    let premature_ack = [
         replica(),
-        happens(NARROW, 4),
+        event(THROTTLE, 4),
         ack(),
-        happens(PASS, 5),
+        event(PASS, 5),
         early,
-        happens(NARROW, 0),
+        event(THROTTLE, 0),
         welcome(Some(held)),
         epoch(),
     ];
     // Wait out the retry delay after a failed test restore.
-    let long = || (0..30).flat_map(|_| happens(PASS, 255)).collect();
-    let unsaved = [
-        happens(UNSAVED, 0),
+    let long = || (0..30).flat_map(|_| event(PASS, 255)).collect();
+    let save_failure = [
+        event(FAIL_SAVE, 0),
         welcome(None),
         long(),
-        happens(UNSAVED, 1),
+        event(FAIL_SAVE, 1),
         welcome(None),
         long(),
         // The test restore passes, but the following save fails.
         welcome(None),
-        happens(UNSAVED, 0),
+        event(FAIL_SAVE, 0),
         tried(None),
         long(),
         welcome(None),
-        happens(UNSAVED, 1),
+        event(FAIL_SAVE, 1),
         tried(None),
         long(),
         replica(),
@@ -130,12 +131,12 @@ pub fn seeds() -> Vec<Vec<u8>> {
     ];
     let large = [
         // This page makes the engine enable compression. The later pages are incompressible.
-        happens(WRITE, 7),
-        happens(BURST, 7),
+        event(WRITE, 7),
+        event(BURST, 7),
         replica(),
-        happens(BURST, 5),
+        event(BURST, 5),
         epoch(),
-        happens(BURST, 32),
+        event(BURST, 32),
         epoch(),
     ];
     [
@@ -145,8 +146,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         unable.concat(),
         back.concat(),
         large.concat(),
-        hasty.concat(),
-        unsaved.concat(),
+        premature_ack.concat(),
+        save_failure.concat(),
     ]
     .into()
 }

@@ -6,7 +6,7 @@ use kemari_engine::control::State;
 use kemari_engine::control::messages::GuestState;
 
 /// Summarizes the main frames that the primary has sent, one letter each.
-fn told(host: &Host) -> String {
+fn outbound(host: &Host) -> String {
     let letters = [
         (FrameKind::SyncBegin, 'S'),
         (FrameKind::Trial, 'T'),
@@ -14,11 +14,11 @@ fn told(host: &Host) -> String {
         (FrameKind::Handover, 'H'),
         (FrameKind::End, 'E'),
     ];
-    let letter = |told: &u8| {
+    let letter = |outbound: &u8| {
         let mut known = letters.iter();
-        known.find(|(kind, _)| *kind as u8 == *told)
+        known.find(|(kind, _)| *kind as u8 == *outbound)
     };
-    host.all_told
+    host.sent_kinds
         .iter()
         .filter_map(letter)
         .map(|(_, letter)| letter)
@@ -26,7 +26,7 @@ fn told(host: &Host) -> String {
 }
 
 #[test]
-fn the_seeds_lead_through_whole_conversations() {
+fn seeds_cover_complete_exchanges() {
     // Frames sent, packets released, and packets sent by the guest.
     let expected = [
         ("STCCCCCH", 12, 13),
@@ -40,18 +40,21 @@ fn the_seeds_lead_through_whole_conversations() {
     ];
     for (seed, expected) in seeds().iter().zip(expected) {
         let host = play(seed);
-        let sent = host.life.borrow().sent;
-        assert_eq!((told(&host).as_str(), host.gate.out.get(), sent), expected);
+        let sent = host.model.borrow().sent;
+        assert_eq!(
+            (outbound(&host).as_str(), host.tap.out.get(), sent),
+            expected
+        );
     }
 }
 
 #[test]
-fn nothing_is_allocated_while_the_guest_stands_still() {
+fn does_not_allocate_while_the_guest_is_paused() {
     let mut beyond_staging = Vec::new();
     for seed in seeds() {
         let host = play(&seed);
-        let life = host.life.borrow();
-        let pauses = &life.pauses.all;
+        let model = host.model.borrow();
+        let pauses = &model.pauses.all;
         println!("{pauses:?}");
         assert!(
             !pauses.is_empty() && pauses.iter().all(|(_, asked)| *asked == 0),
@@ -66,26 +69,34 @@ fn nothing_is_allocated_while_the_guest_stands_still() {
 }
 
 #[test]
-fn an_ack_of_what_has_not_left_ends_the_connection_and_lets_nothing_out() {
-    let hasty = &seeds()[6];
-    let steps = steps(hasty);
+fn premature_ack_disconnects_without_releasing_output() {
+    let premature_ack = &seeds()[6];
+    let steps = steps(premature_ack);
     let early = |step: &&[u8]| step[..2] == [FrameKind::Ack as u8, NEXT_EPOCH];
-    let at = steps.iter().position(early).expect("the seed contains a premature ack");
+    let at = steps
+        .iter()
+        .position(early)
+        .expect("the seed contains a premature ack");
     let [before, after] = [at, at + 1].map(|steps_played| play(&steps[..steps_played].concat()));
     // The transaction is only partially sent.
-    let stopped = [&before, &after].map(|host| host.life.borrow().pauses.all.len());
+    let stopped = [&before, &after].map(|host| host.model.borrow().pauses.all.len());
     assert_eq!(stopped, [4; 2]);
-    assert_eq!([&before, &after].map(told), ["STCC"; 2]);
+    assert_eq!([&before, &after].map(outbound), ["STCC"; 2]);
     let is_connected = |host: &Host| host.engine.board.snapshot().peer.connected;
     assert_eq!([&before, &after].map(is_connected), [true, false]);
-    let why = after.engine.board.snapshot().last_error.expect("the engine reports an error");
+    let why = after
+        .engine
+        .board
+        .snapshot()
+        .last_error
+        .expect("the engine reports an error");
     assert!(why.contains("has not left yet"), "{why}");
-    assert_eq!(after.gate.out.get(), before.gate.out.get());
-    assert!(after.gate.out.get() < after.life.borrow().sent);
+    assert_eq!(after.tap.out.get(), before.tap.out.get());
+    assert!(after.tap.out.get() < after.model.borrow().sent);
 }
 
 #[test]
-fn a_trial_whose_state_cannot_be_saved_ends_neither_the_guest_nor_its_outputs() {
+fn failed_save_for_test_restore_leaves_the_guest_running() {
     let seed = &seeds()[7];
     let steps = steps(seed);
     let failures = [
@@ -95,7 +106,10 @@ fn a_trial_whose_state_cannot_be_saved_ends_neither_the_guest_nor_its_outputs() 
     let mut from = 0;
     for words in failures {
         let is_asked = |step: &&[u8]| step[0] == FrameKind::Welcome as u8;
-        from += 1 + steps[from..].iter().position(is_asked).expect("the seed contains a Welcome frame");
+        from += 1 + steps[from..]
+            .iter()
+            .position(is_asked)
+            .expect("the seed contains a Welcome frame");
         let host = play(&steps[..from].concat());
         let status = host.engine.board.snapshot();
         let why = status.last_error.expect("the engine reports an error");
@@ -110,23 +124,23 @@ fn a_trial_whose_state_cannot_be_saved_ends_neither_the_guest_nor_its_outputs() 
         );
         // Packets sent after the failure are released too.
         let host = play(&steps[..from + 1].concat());
-        let sent = host.life.borrow().sent;
-        assert_eq!(host.gate.out.get(), sent);
+        let sent = host.model.borrow().sent;
+        assert_eq!(host.tap.out.get(), sent);
     }
 }
 
 #[test]
-fn the_pause_of_a_trial_is_one_of_the_guests_pauses() {
+fn statistics_include_the_test_restore_pause() {
     let mut host = Host::new();
     let welcome = steps(&seeds()[0])[0].to_vec();
-    host.hear((welcome[0], welcome[1]), &welcome[4..]);
-    assert_eq!(told(&host), "ST");
+    host.feed_input((welcome[0], welcome[1]), &welcome[4..]);
+    assert_eq!(outbound(&host), "ST");
     assert_eq!(host.engine.statistics.checkpoints(), 0);
     assert!(host.engine.statistics.pause_us().is_some());
 }
 
 #[test]
-fn a_secondary_that_is_still_applying_is_waited_for_and_an_idle_one_is_not() {
+fn ack_timeout_spares_only_a_busy_secondary() {
     // A busy secondary's heartbeat names the epoch before the unacknowledged one.
     const BUSY: u8 = 1 << 5;
     let moved = &seeds()[0];
@@ -135,12 +149,16 @@ fn a_secondary_that_is_still_applying_is_waited_for_and_an_idle_one_is_not() {
         // Run until a replica exists and the next epoch is in flight.
         let mut host = play(&steps[..4].concat());
         let timeout = host.engine.spec.limits.ack_timeout_ms;
-        let out = host.gate.out.get();
+        let out = host.tap.out.get();
         for _ in 0..timeout.div_ceil(100) {
             host.clock.pass(Duration::from_millis(200));
-            host.hear((FrameKind::Heartbeat as u8, flags), &[]);
+            host.feed_input((FrameKind::Heartbeat as u8, flags), &[]);
         }
         assert_eq!(host.engine.board.snapshot().peer.connected, is_kept);
-        assert_eq!(host.gate.out.get(), out, "output was released before the ack");
+        assert_eq!(
+            host.tap.out.get(),
+            out,
+            "output was released before the ack"
+        );
     }
 }

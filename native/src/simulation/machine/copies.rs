@@ -61,7 +61,8 @@ struct Sending {
 }
 
 fn blocks(range: &Range<u64>) -> Range<usize> {
-    let block = |at: u64| usize::try_from(at).expect("the value fits the integer type") / BLOCK_BYTES;
+    let block =
+        |at: u64| usize::try_from(at).expect("the value fits the integer type") / BLOCK_BYTES;
     block(range.start)..block(range.end + BLOCK_BYTES as u64 - 1)
 }
 
@@ -117,7 +118,7 @@ impl SimulatedDisks {
     }
 
     /// Merges the dirty bitmaps of both hosts. This is a separate step to simulate its latency.
-    fn unite(&self) -> Option<u128> {
+    fn merge_bitmaps(&self) -> Option<u128> {
         let theirs = {
             let copying = &mut *self.copying.borrow_mut();
             let sending = copying.sending.as_mut()?;
@@ -125,7 +126,7 @@ impl SimulatedDisks {
         };
         let copy = &mut *self.copy();
         if copy.name == 0 || copy.name != theirs.copy.id.as_u128() {
-            copy.name = self.world.with_chance(|chance| chance.u128(1..));
+            copy.name = self.world.with_rng(|rng| rng.u128(1..));
             copy.marks = [true; BLOCKS];
         } else {
             for (mark, theirs) in copy.marks.iter_mut().zip(&theirs.marks) {
@@ -139,7 +140,7 @@ impl SimulatedDisks {
     }
 
     /// Reads a random number of pending blocks: at least `least`, if that many remain.
-    fn read_lacking(
+    fn read_pending(
         &self,
         sending: &mut Sending,
         least: usize,
@@ -189,7 +190,7 @@ impl Copies for SimulatedDisks {
     }
 
     fn begun(&self) -> Option<Vec<Identity>> {
-        let id = Uuid::from_u128(self.unite()?);
+        let id = Uuid::from_u128(self.merge_bitmaps()?);
         Some(vec![Identity { disk: 1, id }])
     }
 
@@ -201,7 +202,7 @@ impl Copies for SimulatedDisks {
             return Some(writes);
         }
         if self.world.one_in(2) {
-            sending.ready = self.read_lacking(sending, 1);
+            sending.ready = self.read_pending(sending, 1);
         }
         None
     }
@@ -215,7 +216,7 @@ impl Copies for SimulatedDisks {
             return Ok(Rest::Awaited);
         }
         if sending.ready.is_none() && !makes(Fault::ForgetRest) {
-            sending.ready = self.read_lacking(sending, BLOCKS);
+            sending.ready = self.read_pending(sending, BLOCKS);
         }
         let Some((blocks, writes)) = sending.ready.take() else {
             return Ok(Rest::Nothing);
@@ -258,7 +259,8 @@ impl Copies for SimulatedDisks {
         let copies = || self.world.copies.iter().enumerate();
         let ours = self.copy().bytes;
         if !copies().any(|(node, copy)| node != self.node && copy.borrow().bytes == ours) {
-            let message = "the dirty bitmap was cleared although the disk replicas differ".to_owned();
+            let message =
+                "the dirty bitmap was cleared although the disk replicas differ".to_owned();
             let mut oracle = self.world.oracle.borrow_mut();
             oracle.violated(Invariant::Disk, message);
         }

@@ -27,7 +27,7 @@ const BOUND_BYTES: usize = 15 * (BLOCK_BYTES + PAGE_BYTES + DISK_ENTRY_BYTES);
 pub(in super::super) type Contents = [[u8; DISK_BYTES]; DISKS];
 
 /// Contents of new disks.
-pub(in super::super) const NOTHING: Contents = [[0; DISK_BYTES]; DISKS];
+pub(in super::super) const EMPTY_DISKS: Contents = [[0; DISK_BYTES]; DISKS];
 
 /// The disks of one machine.
 pub(in super::super) struct SimulatedDisks {
@@ -79,9 +79,9 @@ impl SimulatedDisks {
         contents
     }
 
-    /// Writes `value` to a random block and records it in `believes`, or flushes a disk. Does nothing if the guest would
+    /// Writes `value` to a random block and records it in `expected_disks`, or flushes a disk. Does nothing if the guest would
     /// block.
-    pub(super) fn act(&self, value: u64, believes: &mut Contents) {
+    pub(super) fn act(&self, value: u64, expected_disks: &mut Contents) {
         let state = &mut *self.state.borrow_mut();
         let charged = state.backlog.charged();
         let waits = if state.is_held {
@@ -92,7 +92,10 @@ impl SimulatedDisks {
         if waits {
             return;
         }
-        assert!(state.is_open, "the guest runs while its backends are closed");
+        assert!(
+            state.is_open,
+            "the guest runs while its backends are closed"
+        );
         let (disk, block) = (self.world.below(DISKS), self.world.below(BLOCKS));
         if self.world.one_in(4) {
             if state.is_held {
@@ -101,7 +104,7 @@ impl SimulatedDisks {
             return;
         }
         let (place, bytes) = (block * BLOCK_BYTES, value.to_le_bytes());
-        believes[disk][place..][..BLOCK_BYTES].copy_from_slice(&bytes);
+        expected_disks[disk][place..][..BLOCK_BYTES].copy_from_slice(&bytes);
         if state.is_held {
             let data = bytes.to_vec().into();
             state.backlog.write(disk, place as u64, data);
@@ -211,7 +214,7 @@ impl Storage for SimulatedDisks {
             && let Some(writes) = state.backlog.next()
             && self.world.one_in(3)
         {
-            if !self.world.calm.get() && self.world.one_in(30) {
+            if !self.world.fault_free.get() && self.world.one_in(30) {
                 self.has_refused.set(true);
             } else {
                 self.carry_out(&writes);

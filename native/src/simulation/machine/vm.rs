@@ -1,7 +1,7 @@
 //! Implements the engine's `Vm` and `Ram` ports for the simulated guest.
 
-mod successor;
-mod trial;
+mod standby;
+mod test_restore;
 
 use std::cell::RefCell;
 use std::io;
@@ -23,8 +23,8 @@ use crate::simulation::world::{VirtualClock, World};
 use crate::spec::Spec;
 use crate::wire::Fingerprint;
 
-pub(in super::super) use self::successor::SimulatedSuccessor;
-pub(in super::super) use self::trial::SimulatedTrial;
+pub(in super::super) use self::standby::SimulatedStandby;
+pub(in super::super) use self::test_restore::SimulatedTestRestore;
 
 /// Capacity of the device state pipe.
 const PIPE_BYTES: usize = 300;
@@ -32,7 +32,7 @@ const PIPE_BYTES: usize = 300;
 const TORN_BYTES: usize = 7;
 
 /// Builds a save error that leaves QEMU usable.
-fn unsaved(step: &'static str, kind: io::ErrorKind) -> GuestError {
+fn save_error(step: &'static str, kind: io::ErrorKind) -> GuestError {
     let source = kind.into();
     GuestError::Call { step, source }
 }
@@ -154,20 +154,21 @@ impl Vm for SimulatedVm {
         self.world.pass(Duration::from_micros(300));
         let fails = rarely(128, Fault::EndTheOnlyCopy, 16);
         let failure = (machine.chain % fails).wrapping_sub(2);
-        if !self.world.calm.get() && failure == 0 {
+        if !self.world.fault_free.get() && failure == 0 {
             self.world
                 .trace(|| format!("device state save fails on n{}", machine.node));
-            return Err(unsaved("xen-save-devices-state", io::ErrorKind::Other));
+            return Err(save_error("xen-save-devices-state", io::ErrorKind::Other));
         }
-        machine.too_long = !self.world.calm.get() && failure == 1;
+        machine.too_long = !self.world.fault_free.get() && failure == 1;
         machine.runs_on = machine.running && after == AfterSave::RunOn;
         machine.running = false;
         machine.save(&self.world);
         let runs_on = rarely(256, Fault::SendAlthoughItRanOn, 16);
         let dies = rarely(1024, Fault::CommitUnconfirmed, 128);
-        machine.ran_on =
-            machine.runs_on && !self.world.calm.get() && machine.chain.is_multiple_of(runs_on);
-        machine.dying = !self.world.calm.get() && machine.chain % dies == 1;
+        machine.ran_on = machine.runs_on
+            && !self.world.fault_free.get()
+            && machine.chain.is_multiple_of(runs_on);
+        machine.dying = !self.world.fault_free.get() && machine.chain % dies == 1;
         if machine.ran_on {
             machine.runs_on = false;
             machine.running = true;
@@ -208,7 +209,7 @@ impl Vm for SimulatedVm {
                 self.world
                     .trace(|| format!("the state of the guest on n{} is too long", machine.node));
                 let step = "reading the guest's device state";
-                return Err(unsaved(step, io::ErrorKind::FileTooLarge));
+                return Err(save_error(step, io::ErrorKind::FileTooLarge));
             }
             into[..machine.saved.len()].copy_from_slice(&machine.saved);
             let was_writing = std::mem::take(&mut machine.writing);
@@ -251,18 +252,18 @@ impl Vm for SimulatedVm {
         if let Some(other) = others.into_iter().find(|&other| other != node) {
             let message = format!("the guest runs on host {other} and is resumed on host {node}");
             let mut oracle = self.world.oracle.borrow_mut();
-            oracle.violated(Invariant::OneLife, message);
+            oracle.violated(Invariant::NoSplitBrain, message);
         }
         let machine = &mut *self.ram.0.borrow_mut();
         machine.running = true;
         machine.is_incoming = false;
         let now = self.wall();
         machine.news.push_back(GuestEvent::Resumed(now));
-        machine.look_at_disks(&self.world);
+        machine.check_disks(&self.world);
         let mut oracle = self.world.oracle.borrow_mut();
         if machine.ended {
             let message = format!("the guest on host {node} was resumed after power-off");
-            oracle.violated(Invariant::OneLife, message);
+            oracle.violated(Invariant::NoSplitBrain, message);
         }
         oracle.resumed(machine.at);
         Ok(())
@@ -270,19 +271,19 @@ impl Vm for SimulatedVm {
 
     fn track(&mut self) -> Result<(), GuestError> {
         let machine = &mut *self.ram.0.borrow_mut();
-        machine.untracked = !self.world.calm.get() && self.world.one_in(100);
+        machine.untracked = !self.world.fault_free.get() && self.world.one_in(100);
         machine.dirty.clear();
         if machine.untracked {
             return Err(TrackerError::Lost.into());
         }
-        machine.unnoted = self.world.below(4);
+        machine.steps_until_armed = self.world.below(4);
         Ok(())
     }
 
     fn track_more(&mut self) -> Result<bool, GuestError> {
         let machine = &mut *self.ram.0.borrow_mut();
-        machine.unnoted = machine.unnoted.saturating_sub(1);
-        Ok(machine.unnoted == 0)
+        machine.steps_until_armed = machine.steps_until_armed.saturating_sub(1);
+        Ok(machine.steps_until_armed == 0)
     }
 
     fn collect_dirty(
@@ -291,7 +292,7 @@ impl Vm for SimulatedVm {
         _: &mut dyn FnMut(),
     ) -> Result<(), GuestError> {
         let machine = &mut *self.ram.0.borrow_mut();
-        if !self.world.calm.get() && self.world.one_in(400) {
+        if !self.world.fault_free.get() && self.world.one_in(400) {
             self.world.trace(|| "dirty tracking fails".to_owned());
             machine.untracked = true;
         }
@@ -311,12 +312,12 @@ impl Vm for SimulatedVm {
     ) -> Result<ControlFlow<()>, GuestError> {
         // Occasionally simulate a full RAM comparison, during which the guest sends more packets than the socket holds.
         let usually = rarely(8, Fault::NoDrainWhileLooking, 1);
-        if !self.world.calm.get() && self.world.one_in(usually) {
+        if !self.world.fault_free.get() && self.world.one_in(usually) {
             for _ in 0..self.world.below(8) {
                 if meanwhile(&|into| self.receive(into)).is_break() {
                     return Ok(ControlFlow::Break(()));
                 }
-                self.ram.0.borrow_mut().chatter(&self.world);
+                self.ram.0.borrow_mut().send_burst(&self.world);
             }
         }
         let found = self.collect_dirty(pages, &mut || ());
@@ -333,11 +334,14 @@ impl Vm for SimulatedVm {
 
     fn load(&mut self, device_state: &[u8], _: CapturedAt) -> Result<(), GuestError> {
         let machine = &mut *self.ram.0.borrow_mut();
-        assert!(machine.is_incoming, "device state was loaded into a guest that is not in incoming mode");
+        assert!(
+            machine.is_incoming,
+            "device state was loaded into a guest that is not in incoming mode"
+        );
         let mut oracle = self.world.oracle.borrow_mut();
         match oracle.load(device_state, &machine.ram) {
-            Some((stamp, believes)) => {
-                machine.believes = believes;
+            Some((stamp, expected_disks)) => {
+                machine.expected_disks = expected_disks;
                 (machine.at, machine.chain) = (stamp.at, stamp.chain);
                 machine.is_loaded = true;
                 Ok(())
@@ -408,7 +412,7 @@ impl Drop for SimulatedVm {
 /// Polls the random outcome of a standby or test-restore QEMU.
 fn verdict(world: &World, can_be_known: bool) -> Option<Result<(), String>> {
     let is_known = can_be_known && world.one_in(2);
-    let is_bad = !world.calm.get() && world.one_in(30);
+    let is_bad = !world.fault_free.get() && world.one_in(30);
     is_known.then(|| {
         if is_bad {
             Err("injected failure".to_owned())

@@ -1,12 +1,12 @@
 //! Random administrator actions and invalid commands.
 
-use super::{Cluster, go_on};
+use super::{Cluster, hot_promote};
 use crate::checkpoint::{Commit, Flush, SyncMode, TuningChange};
 use crate::control::{OrderCommand, State};
 
 impl Cluster {
     /// Issues a random command, as an administrator or a degraded cluster might.
-    pub(in crate::simulation) fn meddle(&mut self) {
+    pub(in crate::simulation) fn random_command(&mut self) {
         if self.world.one_in(2) && self.take_over() {
             return;
         }
@@ -15,8 +15,8 @@ impl Cluster {
             .filter(|_| self.is_demoting() && self.world.one_in(4))
         {
             // Stop the switchover target, which may or may not have received the guest yet.
-            return if self.has_heard_farewell() {
-                self.let_be_solo(owner, self.generation + 1, None);
+            return if self.has_outdate_notice() {
+                self.enter_solo(owner, self.generation + 1, None);
             } else {
                 self.order(self.another(owner), OrderCommand::Stop);
             };
@@ -25,10 +25,10 @@ impl Cluster {
             return;
         }
         let Some(owner) = self.owner else {
-            return self.mend_by_chance();
+            return self.maybe_recover();
         };
         if self.state(owner) == Some(State::Frozen) && self.world.one_in(4) {
-            return self.go_on_alone(owner);
+            return self.run_unprotected(owner);
         }
         let other = self.another(owner);
         match self.world.below(17) {
@@ -43,28 +43,28 @@ impl Cluster {
             }
             5..=7 if self.outdated == Some(owner) => {
                 self.outdated = None;
-                self.let_be_solo(owner, self.generation + 1, None);
+                self.enter_solo(owner, self.generation + 1, None);
             }
             8..=9 => self.configure(owner),
             // The engine must reject commands that are invalid in its state.
-            10 => self.let_be_solo(owner, self.generation + 1, None),
-            14 => self.let_be_solo(owner, 0, None),
-            11 if self.state(other) == Some(State::Empty) && self.is_lonely(other) => {
-                self.order(other, go_on(self.generation, None));
+            10 => self.enter_solo(owner, self.generation + 1, None),
+            14 => self.enter_solo(owner, 0, None),
+            11 if self.state(other) == Some(State::Empty) && self.is_disconnected(other) => {
+                self.order(other, hot_promote(self.generation, None));
                 // If the engine accepts the command, the oracle detects a second guest.
                 self.pending.clear();
             }
             16 if self.state(other) == Some(State::InSync) => {
-                self.order(other, go_on(self.generation + 1, Some(0)));
+                self.order(other, hot_promote(self.generation + 1, Some(0)));
                 self.pending.clear();
             }
             12 => self.demote(other, 0),
             15 => {
                 // Terminate the guest as unhealthy, or run a health check.
-                let looks = [OrderCommand::EndGuest, OrderCommand::CheckGuest];
-                let order = looks[self.world.below(2)];
-                if let (OrderCommand::EndGuest, Some(line)) = (order, self.line(owner)) {
-                    self.world.oracle.borrow_mut().offer_end(line);
+                let commands = [OrderCommand::EndGuest, OrderCommand::CheckGuest];
+                let order = commands[self.world.below(2)];
+                if let (OrderCommand::EndGuest, Some(timeline)) = (order, self.timeline(owner)) {
+                    self.world.oracle.borrow_mut().offer_end(timeline);
                 }
                 self.order(owner, order);
             }
@@ -72,29 +72,29 @@ impl Cluster {
                 // The peer wins the fencing race.
                 self.crash(owner);
             }
-            _ => self.mend_by_chance(),
+            _ => self.maybe_recover(),
         }
     }
 
-    fn mend_by_chance(&mut self) {
+    fn maybe_recover(&mut self) {
         if !self.world.one_in(3) {
-            self.mend();
+            self.recover();
         }
     }
 
-    fn is_lonely(&self, node: usize) -> bool {
+    fn is_disconnected(&self, node: usize) -> bool {
         let engine = self.nodes[node].as_ref();
         engine.is_some_and(|engine| !engine.is_connected_secondary())
     }
 
     fn configure(&mut self, node: usize) {
-        let tuning = self.world.with_chance(|chance| TuningChange {
-            commit: Some([Commit::Pipelined, Commit::Sync][chance.usize(0..2)]),
+        let tuning = self.world.with_rng(|rng| TuningChange {
+            commit: Some([Commit::Pipelined, Commit::Sync][rng.usize(0..2)]),
             sync_mode: Some(
-                [SyncMode::Event, SyncMode::Interval, SyncMode::Adaptive][chance.usize(0..3)],
+                [SyncMode::Event, SyncMode::Interval, SyncMode::Adaptive][rng.usize(0..3)],
             ),
-            freeze_timeout_ms: Some([0, 1, 300, 5000][chance.usize(0..4)]),
-            flush: Some([Flush::Strict, Flush::Memory][chance.usize(0..2)]),
+            freeze_timeout_ms: Some([0, 1, 300, 5000][rng.usize(0..4)]),
+            flush: Some([Flush::Strict, Flush::Memory][rng.usize(0..2)]),
             ..TuningChange::default()
         });
         self.order(node, OrderCommand::Configure { tuning });

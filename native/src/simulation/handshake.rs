@@ -28,14 +28,14 @@ fn opened(world: &Rc<World>, connection: usize, writes: usize) -> Opened<Simulat
 }
 
 /// A handshake in progress.
-struct Greeting {
+struct Handshake {
     opened: Opened<SimulatedTransport>,
     until: Duration,
 }
 
 enum Attempt {
     None,
-    Greeting(Box<Greeting>),
+    Handshake(Box<Handshake>),
     Failed(DialError, Duration),
 }
 
@@ -69,7 +69,7 @@ impl SimulatedDialer {
     }
 
     /// Advances the handshake. Returns `None` while it is incomplete.
-    fn advance(&self, greeting: &mut Greeting) -> Option<Result<Answer, DialError>> {
+    fn advance(&self, handshake: &mut Handshake) -> Option<Result<Answer, DialError>> {
         let address = ADDRESS;
         let failed = |source: LinkError| Some(Err(DialError::Greeting { address, source }));
         let Opened {
@@ -77,7 +77,7 @@ impl SimulatedDialer {
             reader,
             outgoing,
             ..
-        } = &mut greeting.opened;
+        } = &mut handshake.opened;
         let written = outgoing
             .write_to(channel, &[])
             .and_then(|_| channel.flush());
@@ -97,7 +97,7 @@ impl SimulatedDialer {
             }
             Err(error) => failed(error.into()),
             Ok(None) if filled == Filled::Eof => failed(LinkError::Closed),
-            Ok(None) if self.world.elapsed() >= greeting.until => {
+            Ok(None) if self.world.elapsed() >= handshake.until => {
                 failed(io::Error::from(io::ErrorKind::TimedOut).into())
             }
             Ok(None) => None,
@@ -111,7 +111,7 @@ impl Dial<SimulatedTransport> for SimulatedDialer {
     }
 
     fn dial(&mut self, peer: usize, hello: Hello) {
-        if self.world.network.borrow().parted {
+        if self.world.network.borrow().partitioned {
             let error = Self::connect_error(io::ErrorKind::TimedOut);
             return self.fail(error, HANDSHAKE_TIMEOUT);
         }
@@ -124,7 +124,7 @@ impl Dial<SimulatedTransport> for SimulatedDialer {
         let connection = self.world.network.borrow_mut().connect(peer);
         let mut opened = opened(&self.world, connection, 0);
         greet(&mut opened, &hello).expect("encode Hello");
-        self.attempt = Attempt::Greeting(Box::new(Greeting {
+        self.attempt = Attempt::Handshake(Box::new(Handshake {
             opened,
             until: self.world.elapsed() + HANDSHAKE_TIMEOUT,
         }));
@@ -138,14 +138,14 @@ impl Dial<SimulatedTransport> for SimulatedDialer {
                 self.attempt = failed;
                 None
             }
-            Attempt::Greeting(mut greeting) => match self.advance(&mut greeting) {
+            Attempt::Handshake(mut handshake) => match self.advance(&mut handshake) {
                 None => {
-                    self.attempt = Attempt::Greeting(greeting);
+                    self.attempt = Attempt::Handshake(handshake);
                     None
                 }
                 Some(Ok(Answer::Welcome(welcome))) => {
                     let now = VirtualClock(Rc::clone(&self.world)).now();
-                    Some(Ok((Link::new(greeting.opened, now), welcome)))
+                    Some(Ok((Link::new(handshake.opened, now), welcome)))
                 }
                 Some(Ok(Answer::Refuse(refuse))) => {
                     let address = ADDRESS;
@@ -167,32 +167,32 @@ impl Dial<SimulatedTransport> for SimulatedDialer {
 }
 
 /// An accepted client that has not sent `Hello` yet.
-struct Stranger {
+struct PendingClient {
     opened: Opened<SimulatedTransport>,
     until: Duration,
 }
 
 /// A host's listener.
-pub(super) struct SimulatedDoor {
+pub(super) struct SimulatedListener {
     world: Rc<World>,
     node: usize,
-    strangers: Vec<Stranger>,
+    clients: Vec<PendingClient>,
 }
 
-impl SimulatedDoor {
+impl SimulatedListener {
     pub(super) fn new(world: &Rc<World>, node: usize) -> Self {
         Self {
             world: Rc::clone(world),
             node,
-            strangers: Vec::new(),
+            clients: Vec::new(),
         }
     }
 
     /// Reads the client's `Hello`. Returns `None` if it has not arrived yet.
-    fn listen(&self, stranger: &mut Stranger) -> Option<io::Result<Hello>> {
+    fn listen(&self, client: &mut PendingClient) -> Option<io::Result<Hello>> {
         let Opened {
             channel, reader, ..
-        } = &mut stranger.opened;
+        } = &mut client.opened;
         let filled = match reader.fill(channel) {
             Ok(filled) => filled,
             Err(error) => return Some(Err(error)),
@@ -200,7 +200,7 @@ impl SimulatedDoor {
         match reader.next() {
             Ok(Some(frame)) => Some(listen_to(frame)),
             Err(error) => Some(Err(io::Error::other(error))),
-            Ok(None) if filled == Filled::Eof || self.world.elapsed() >= stranger.until => {
+            Ok(None) if filled == Filled::Eof || self.world.elapsed() >= client.until => {
                 Some(Err(io::ErrorKind::UnexpectedEof.into()))
             }
             Ok(None) => None,
@@ -208,24 +208,24 @@ impl SimulatedDoor {
     }
 }
 
-impl Door<SimulatedTransport> for SimulatedDoor {
+impl Door<SimulatedTransport> for SimulatedListener {
     fn caller(&mut self) -> Option<Caller<SimulatedTransport>> {
         let called = std::mem::take(&mut self.world.network.borrow_mut().backlog[self.node]);
         for connection in called {
-            self.strangers.push(Stranger {
+            self.clients.push(PendingClient {
                 opened: opened(&self.world, connection, 1),
                 until: self.world.elapsed() + HANDSHAKE_TIMEOUT,
             });
         }
         let mut at = 0;
-        while at < self.strangers.len() {
-            let mut stranger = self.strangers.remove(at);
-            match self.listen(&mut stranger) {
+        while at < self.clients.len() {
+            let mut client = self.clients.remove(at);
+            match self.listen(&mut client) {
                 None => {
-                    self.strangers.insert(at, stranger);
+                    self.clients.insert(at, client);
                     at += 1;
                 }
-                Some(Ok(hello)) => return Some(Caller::new(stranger.opened, hello)),
+                Some(Ok(hello)) => return Some(Caller::new(client.opened, hello)),
                 Some(Err(_)) => {}
             }
         }

@@ -6,12 +6,12 @@ use super::guard::Guard;
 use super::state::{Engine, Host, Mode, Node, Operation, State, Step};
 
 impl Cluster {
-    pub fn takeover_actions(&self, state: &State, node: Node, actions: &mut Vec<Action>) {
+    pub fn early_resume_actions(&self, state: &State, node: Node, actions: &mut Vec<Action>) {
         let host = &state.hosts[node];
         match host.step {
             Step::Idle => {
                 if state.is_supervised(node) && Self::given(state, node).is_some() {
-                    actions.push(Action::WriteTakeover { node });
+                    actions.push(Action::WriteEarlyResume { node });
                 }
                 let is_to_be_promoted = host.engine.is_primary()
                     && host.operation == Operation::Unpromoted
@@ -21,14 +21,14 @@ impl Cluster {
                     actions.push(Action::FindPromoted { node });
                 }
             }
-            Step::TakeoverWritten { .. } => {
+            Step::EarlyResumeWritten { .. } => {
                 let is_still_given = Self::given(state, node).is_some()
                     || (host.engine.complete().is_some()
-                        && !self.keeps(Guard::TakeoverOfGivenOnly));
+                        && !self.has_guard(Guard::EarlyResumeOnTargetOnly));
                 actions.push(if is_still_given {
-                    Action::TakeOver { node }
+                    Action::ResumeEarly { node }
                 } else {
-                    Action::AbandonTakeover { node }
+                    Action::AbandonEarlyResume { node }
                 });
             }
             _ => {}
@@ -39,27 +39,29 @@ impl Cluster {
     fn given(state: &State, node: Node) -> Option<u8> {
         let host = &state.hosts[node];
         match host.engine {
-            Engine::HandedOver { generation, .. } if generation > host.disk.outdated_through => {
+            Engine::HandedOver { generation, .. }
+                if generation > host.persisted.outdated_through =>
+            {
                 Some(generation)
             }
             _ => None,
         }
     }
 
-    pub fn write_takeover(state: &mut State, node: Node) -> Option<()> {
+    pub fn write_early_resume(state: &mut State, node: Node) -> Option<()> {
         let given = Self::given(state, node)?;
         let host = &mut state.hosts[node];
-        let generation = Self::next_generation(host.engine, host.disk.generation.max(given));
+        let generation = Self::next_generation(host.engine, host.persisted.generation.max(given));
         Self::begin(host, generation, node);
-        host.step = Step::TakeoverWritten { generation };
+        host.step = Step::EarlyResumeWritten { generation };
         Some(())
     }
 
-    pub fn take_over(&self, state: &mut State, node: Node) -> Option<()> {
-        let Step::TakeoverWritten { generation } = state.hosts[node].step else {
+    pub fn resume_early(&self, state: &mut State, node: Node) -> Option<()> {
+        let Step::EarlyResumeWritten { generation } = state.hosts[node].step else {
             return None;
         };
-        self.go_on(state, node, generation);
+        self.run_guest(state, node, generation);
         state.hosts[node].step = Step::Idle;
         Some(())
     }
@@ -72,14 +74,14 @@ impl Cluster {
     /// Persists a new generation before the engine starts it.
     pub fn begin(host: &mut Host, generation: u8, node: Node) {
         if host.engine.kept_for().is_some() {
-            host.disk.begin_swapped(generation, node);
+            host.persisted.begin_swapped(generation, node);
         } else {
-            host.disk.begin_generation(generation, node);
+            host.persisted.begin_generation(generation, node);
         }
     }
 
     /// Runs the guest from the local copy. After role reversal, output waits for the source's acks.
-    pub fn go_on(&self, state: &mut State, node: Node, generation: u8) {
+    pub fn run_guest(&self, state: &mut State, node: Node, generation: u8) {
         if state.hosts[node].engine.kept_for().is_some() {
             let mode = if state.connected {
                 Mode::Protected
@@ -101,8 +103,10 @@ impl Cluster {
         let Engine::Primary { generation, .. } = state.hosts[node].engine else {
             return None;
         };
-        let claimed = self.read(state, node).and_then(|cib| cib.claim);
-        if claimed.is_some_and(|claim| claim.owner != node && claim.generation <= generation) {
+        let claimed = self.read(state, node).and_then(|cib| cib.constraint);
+        if claimed.is_some_and(|constraint| {
+            constraint.owner != node && constraint.generation <= generation
+        }) {
             self.place_claim(state, node, generation)?;
         }
         state.hosts[node].operation = Operation::Promoted;

@@ -12,13 +12,13 @@ use kemari_engine::role::{Measures, Ports};
 use kemari_engine::spec::Spec;
 use kemari_engine::wire::{Fingerprint, FrameReader, Hello};
 
-use super::guest::Busy;
-use crate::ports::{Childless, Hands, Once, READER_BYTES, Wire};
+use super::guest::BusyGuest;
+use crate::ports::{ManualClock, NoStandby, OneShotListener, READER_BYTES, Wire};
 
 /// A stub, because a primary never runs a test restore.
-pub(super) struct Untried;
+pub(super) struct NoTestRestore;
 
-impl Trial for Untried {
+impl Trial for NoTestRestore {
     fn load(&mut self, _: Vec<u8>) {
         unreachable!("a primary never runs a test restore")
     }
@@ -29,18 +29,26 @@ impl Trial for Untried {
 
 /// A TAP device that checks released packets and supplies inbound ones.
 #[derive(Clone, Default)]
-pub(super) struct Gate {
+pub(super) struct CheckingTap {
     pub(super) out: Rc<Cell<u64>>,
     pub(super) waiting: Rc<Cell<usize>>,
 }
 
-impl Device for Gate {
+impl Device for CheckingTap {
     fn name(&self, _: &[u8]) -> &'static str {
         "gate"
     }
     fn send(&self, packet: &[u8]) -> io::Result<()> {
-        let number = u64::from_le_bytes(*packet.first_chunk().expect("the packet has a sequence number"));
-        assert_eq!(number, self.out.get(), "packets must be released once and in order");
+        let number = u64::from_le_bytes(
+            *packet
+                .first_chunk()
+                .expect("the packet has a sequence number"),
+        );
+        assert_eq!(
+            number,
+            self.out.get(),
+            "packets must be released once and in order"
+        );
         self.out.set(number + 1);
         Ok(())
     }
@@ -55,22 +63,24 @@ impl Device for Gate {
 }
 
 /// A dialer that connects immediately and treats the first frame as the handshake reply.
-pub(super) struct Calling {
+pub(super) struct MockDialer {
     pub(super) wire: Wire,
     pub(super) busy: bool,
     /// Number of frames received on the connection.
     pub(super) sequence: Rc<Cell<u64>>,
-    pub(super) clock: Hands,
+    pub(super) clock: ManualClock,
 }
 
-impl Calling {
+impl MockDialer {
     /// Reads the handshake reply, if it has arrived.
     fn answer(&mut self) -> Option<(FrameReader, Result<Answer, LinkError>)> {
         let mut reader = FrameReader::with_room(READER_BYTES);
-        if self.wire.said.borrow().is_empty() {
+        if self.wire.inbound.borrow().is_empty() {
             return None;
         }
-        reader.fill(&mut self.wire).expect("in-memory operation succeeds");
+        reader
+            .fill(&mut self.wire)
+            .expect("in-memory operation succeeds");
         let answer = match reader.next() {
             Ok(frame) => understand(frame?).map_err(LinkError::from),
             Err(error) => Err(error.into()),
@@ -79,13 +89,13 @@ impl Calling {
     }
 }
 
-impl Dial<Wire> for Calling {
+impl Dial<Wire> for MockDialer {
     fn is_busy(&self) -> bool {
         self.busy
     }
     fn dial(&mut self, _: usize, _: Hello) {
         self.busy = true;
-        self.wire.said.borrow_mut().clear();
+        self.wire.inbound.borrow_mut().clear();
         self.sequence.set(0);
     }
     fn result(&mut self) -> Option<Dialed<Wire>> {
@@ -108,32 +118,32 @@ impl Dial<Wire> for Calling {
 }
 
 /// The primary's mock ports.
-pub(super) struct Outside;
+pub(super) struct MockPorts;
 
-impl Ports for Outside {
-    type Vm = Busy;
-    type Clock = Hands;
-    type Device = Gate;
+impl Ports for MockPorts {
+    type Vm = BusyGuest;
+    type Clock = ManualClock;
+    type Device = CheckingTap;
     type Transport = Wire;
-    type Dialer = Calling;
-    type Door = Once;
-    type Trial = Untried;
-    type Successor = Childless;
+    type Dialer = MockDialer;
+    type Door = OneShotListener;
+    type Trial = NoTestRestore;
+    type Successor = NoStandby;
 
-    fn start_guest(&self, _: &Spec, _: Start) -> Result<Busy, GuestError> {
+    fn start_guest(&self, _: &Spec, _: Start) -> Result<BusyGuest, GuestError> {
         unreachable!("the guest is already running")
     }
-    fn begin_trial(&self, _: &Spec, _: &Busy) -> Result<Untried, GuestError> {
+    fn begin_trial(&self, _: &Spec, _: &BusyGuest) -> Result<NoTestRestore, GuestError> {
         unreachable!("a primary never runs a test restore")
     }
     fn begin_successor(
         &self,
         _: &Spec,
-        _: &Busy,
+        _: &BusyGuest,
         _: &Fingerprint,
         _: Measures,
-    ) -> Result<Childless, GuestError> {
-        Ok(Childless)
+    ) -> Result<NoStandby, GuestError> {
+        Ok(NoStandby)
     }
 
     fn forget_addresses(&self, _: &str) -> io::Result<()> {

@@ -10,13 +10,13 @@ use crate::simulation::machine::Machine;
 use crate::simulation::world::World;
 
 /// Replaces the guest's QEMU and keeps its RAM.
-pub(in crate::simulation) struct SimulatedSuccessor {
+pub(in crate::simulation) struct SimulatedStandby {
     world: Rc<World>,
     machine: Rc<RefCell<Machine>>,
     kit: Kit,
 }
 
-impl SimulatedSuccessor {
+impl SimulatedStandby {
     pub(in crate::simulation) fn new(vm: &SimulatedVm, kit: Kit) -> Self {
         Self {
             world: Rc::clone(&vm.world),
@@ -26,7 +26,7 @@ impl SimulatedSuccessor {
     }
 }
 
-impl Successor<SimulatedVm, Kit> for SimulatedSuccessor {
+impl Successor<SimulatedVm, Kit> for SimulatedStandby {
     fn outcome(&mut self) -> Option<Result<(), String>> {
         verdict(&self.world, true)
     }

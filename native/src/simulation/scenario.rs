@@ -1,6 +1,6 @@
 //! Runs one seed: random steps and faults, then a fault-free phase in which the cluster must recover.
 
-mod moves;
+mod switchover;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,58 +19,58 @@ const STEPS: usize = 260;
 const ROUNDS_MAX: usize = 4000;
 
 /// Mean number of steps between faults of each kind.
-struct Temper {
+struct FaultRates {
     crash: usize,
     network: usize,
     tampering: usize,
-    meddling: usize,
+    admin: usize,
 }
 
 /// Runs one seed.
-pub(super) fn play(seed: u64, traced: bool) -> Result<Tally, Violation> {
+pub(super) fn run(seed: u64, traced: bool) -> Result<Tally, Violation> {
     let world = World::new(seed, traced);
-    let mut story = Story {
-        temper: world.with_chance(|chance| Temper {
-            crash: [60, 200, 100_000][chance.usize(0..3)],
-            network: [12, 50, 400][chance.usize(0..3)],
-            tampering: [40, 400, 100_000][chance.usize(0..3)],
-            meddling: [8, 30, 100][chance.usize(0..3)],
+    let mut scenario = Scenario {
+        fault_rates: world.with_rng(|rng| FaultRates {
+            crash: [60, 200, 100_000][rng.usize(0..3)],
+            network: [12, 50, 400][rng.usize(0..3)],
+            tampering: [40, 400, 100_000][rng.usize(0..3)],
+            admin: [8, 30, 100][rng.usize(0..3)],
         }),
         tampering: None,
         cluster: Cluster::new(&world),
         world,
     };
-    let outcome = story.play();
-    let tally = story.world.oracle.borrow().tally;
+    let outcome = scenario.run();
+    let tally = scenario.world.oracle.borrow().tally;
     // Break the reference cycle between the machines and the world.
     for node in 0..NODES {
-        story.cluster.crash(node);
+        scenario.cluster.crash(node);
     }
     outcome.map(|()| tally)
 }
 
-struct Story {
+struct Scenario {
     world: Rc<World>,
     cluster: Cluster,
-    temper: Temper,
+    fault_rates: FaultRates,
     /// Corruption to apply to the next suitable data in flight.
     tampering: Option<Tampering>,
 }
 
-impl Story {
-    fn play(&mut self) -> Result<(), Violation> {
+impl Scenario {
+    fn run(&mut self) -> Result<(), Violation> {
         for _ in 0..STEPS {
             self.step();
             self.check()?;
         }
         self.world.trace(|| "all faults are repaired".to_owned());
         self.world.network.borrow_mut().heal();
-        self.world.calm.set(true);
+        self.world.fault_free.set(true);
         self.tampering = None;
         for _ in 0..ROUNDS_MAX {
             self.round();
             self.check()?;
-            if self.is_well() {
+            if self.is_healthy() {
                 return Ok(());
             }
         }
@@ -78,7 +78,9 @@ impl Story {
         Err(if self.is_settled() {
             Violation {
                 invariant: Invariant::NoOutputLost,
-                message: format!("the buffers are empty but some output was never released: {owner:?}"),
+                message: format!(
+                    "the buffers are empty but some output was never released: {owner:?}"
+                ),
             }
         } else {
             Violation {
@@ -97,26 +99,26 @@ impl Story {
         world.pass(Duration::from_micros(20));
         match world.below(20) {
             0..=6 => self.cluster.turn(world.below(world.nodes)),
-            7..=10 => self.carry(),
+            7..=10 => self.deliver(),
             11..=13 => self.run_guests(),
             14 => self.send_inputs(),
             15 => self.pass_time(),
             16..=18 => self.round(),
-            _ if self.cluster.primary().is_none() => self.cluster.mend(),
+            _ if self.cluster.primary().is_none() => self.cluster.recover(),
             _ => {}
         }
-        self.go_wrong();
+        self.inject_faults();
     }
 
     /// Advances the guests, the network, the engines and the clock.
     fn round(&mut self) {
         self.run_guests();
-        self.world.network.borrow_mut().carry_all();
+        self.world.network.borrow_mut().deliver_all();
         for node in 0..self.world.nodes {
             self.cluster.turn(node);
             self.tamper();
         }
-        self.world.network.borrow_mut().carry_all();
+        self.world.network.borrow_mut().deliver_all();
         for node in (0..self.world.nodes).rev() {
             self.cluster.turn(node);
             self.tamper();
@@ -124,35 +126,35 @@ impl Story {
         self.world.pass(Duration::from_millis(2));
         if self
             .world
-            .one_in(if self.world.calm.get() { 40 } else { 10 })
+            .one_in(if self.world.fault_free.get() { 40 } else { 10 })
         {
             self.world.pass(Duration::from_millis(150));
         }
-        if self.world.calm.get() && self.world.one_in(100) {
+        if self.world.fault_free.get() && self.world.one_in(100) {
             // Advance through the retry delay that follows a failed test restore.
             self.world.pass(TRIALS_APART / 8);
         }
         if self.world.one_in(4) {
-            self.cluster.mend();
+            self.cluster.recover();
         }
     }
 
-    fn carry(&mut self) {
+    fn deliver(&mut self) {
         let mut network = self.world.network.borrow_mut();
         let live = network.live();
         if live.is_empty() {
             return;
         }
-        let (number, direction, bytes) = self.world.with_chance(|chance| {
-            let number = live[chance.usize(0..live.len())];
-            let bytes = 1 << chance.usize(0..18);
-            (number, chance.usize(0..2), chance.usize(0..bytes))
+        let (number, direction, bytes) = self.world.with_rng(|rng| {
+            let number = live[rng.usize(0..live.len())];
+            let bytes = 1 << rng.usize(0..18);
+            (number, rng.usize(0..2), rng.usize(0..bytes))
         });
-        network.carry(number, direction, bytes);
+        network.deliver(number, direction, bytes);
     }
 
     fn run_guests(&mut self) {
-        let most = if self.world.calm.get() { 2 } else { 8 };
+        let most = if self.world.fault_free.get() { 2 } else { 8 };
         for node in 0..self.world.nodes {
             if let Some(machine) = self.world.machine(node) {
                 for _ in 0..self.world.below(most) {
@@ -165,9 +167,9 @@ impl Story {
     /// Sends a packet for the guest to a random subset of the hosts.
     fn send_inputs(&mut self) {
         let mac = [0x52, 0x54, 0x00, 0x6b, 0x00, 0x01];
-        let (wanted, length) = self.world.with_chance(|chance| {
-            let wanted: Vec<bool> = (0..self.world.nodes).map(|_| chance.bool()).collect();
-            (wanted, chance.usize(0..300))
+        let (wanted, length) = self.world.with_rng(|rng| {
+            let wanted: Vec<bool> = (0..self.world.nodes).map(|_| rng.bool()).collect();
+            (wanted, rng.usize(0..300))
         });
         for (node, wanted) in wanted.into_iter().enumerate() {
             if wanted {
@@ -183,18 +185,18 @@ impl Story {
         self.world.pass(Duration::from_micros(micros as u64));
     }
 
-    fn go_wrong(&mut self) {
+    fn inject_faults(&mut self) {
         let world = Rc::clone(&self.world);
-        if world.one_in(self.temper.meddling) {
-            self.cluster.meddle();
+        if world.one_in(self.fault_rates.admin) {
+            self.cluster.random_command();
         }
-        if world.one_in(self.temper.crash) {
+        if world.one_in(self.fault_rates.crash) {
             self.kill(world.below(world.nodes));
         }
-        if world.one_in(self.temper.network) {
-            self.trouble_network();
+        if world.one_in(self.fault_rates.network) {
+            self.inject_network_fault();
         }
-        if world.one_in(self.temper.tampering) {
+        if world.one_in(self.fault_rates.tampering) {
             let how = world.below(Tampering::ALL.len());
             self.tampering = Some(Tampering::ALL[how]);
         }
@@ -216,31 +218,35 @@ impl Story {
                 // After a power loss, connections stall without being closed.
                 let mut network = self.world.network.borrow_mut();
                 for number in network.live() {
-                    network.set_stuck(number, true);
+                    network.set_stalled(number, true);
                 }
             }
             self.cluster.crash(node);
         }
     }
 
-    fn trouble_network(&mut self) {
+    fn inject_network_fault(&mut self) {
         let mut network = self.world.network.borrow_mut();
         let live = network.live();
         let which = self.world.below(live.len().max(1));
         let what = self.world.below(6);
         match (what, live.get(which)) {
-            (0, _) => network.parted = !network.parted,
-            (1, _) if network.parted => network.parted = false,
+            (0, _) => network.partitioned = !network.partitioned,
+            (1, _) if network.partitioned => network.partitioned = false,
             (1 | 2, Some(&number)) => {
-                let stuck = !network.is_stuck(number);
-                network.set_stuck(number, stuck);
+                let stalled = !network.is_stalled(number);
+                network.set_stalled(number, stalled);
             }
-            (_, Some(&number)) => self.world.with_chance(|chance| network.cut(number, chance)),
+            (_, Some(&number)) => self.world.with_rng(|rng| network.cut(number, rng)),
             (_, None) => {}
         }
-        let parted = network.parted;
-        self.world
-            .trace(|| format!("network: {what} on {:?}, partitioned {parted}", live.get(which)));
+        let partitioned = network.partitioned;
+        self.world.trace(|| {
+            format!(
+                "network: {what} on {:?}, partitioned {partitioned}",
+                live.get(which)
+            )
+        });
     }
 
     fn tamper(&mut self) {
@@ -249,9 +255,9 @@ impl Story {
         };
         let mut network = self.world.network.borrow_mut();
         let mut busy = network.busy();
-        let done = self.world.with_chance(|chance| {
-            chance.shuffle(&mut busy);
-            (busy.into_iter()).find(|&way| network.tamper(way, how, chance))
+        let done = self.world.with_rng(|rng| {
+            rng.shuffle(&mut busy);
+            (busy.into_iter()).find(|&way| network.tamper(way, how, rng))
         });
         if let Some(way) = done {
             self.world
@@ -261,21 +267,23 @@ impl Story {
     }
 
     /// Whether the guest is protected and all its output is released.
-    fn is_well(&self) -> bool {
-        self.is_settled() && self.has_all_left()
+    fn is_healthy(&self) -> bool {
+        self.is_settled() && self.is_all_released()
     }
 
     /// Whether every packet that the guest has sent is released.
-    fn has_all_left(&self) -> bool {
+    fn is_all_released(&self) -> bool {
         let owner = self.cluster.primary().map(|(owner, _)| owner);
         owner
             .and_then(|owner| self.world.machine(owner))
-            .is_some_and(|machine| (self.world.oracle.borrow()).has_all_left(machine.borrow().at))
+            .is_some_and(|machine| {
+                (self.world.oracle.borrow()).is_all_released(machine.borrow().at)
+            })
     }
 
     /// Whether the guest is protected and no output is queued.
     fn is_settled(&self) -> bool {
-        if self.cluster.has_heard_farewell() {
+        if self.cluster.has_outdate_notice() {
             return false;
         }
         let Some((owner, State::Protected)) = self.cluster.primary() else {

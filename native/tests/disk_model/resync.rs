@@ -15,25 +15,25 @@ impl Disks {
         if let Some(at) = sending.sent.iter().position(|sent| *sent == block) {
             sending.sent.remove(at);
         }
-        let is_newer = sending.lacking[block] || sending.sent.contains(&block);
-        if !is_newer || !self.keeps(Guard::ConfirmSparesNewer) {
-            state.marks[guest.host].differ[block] = false;
+        let is_newer = sending.pending[block] || sending.sent.contains(&block);
+        if !is_newer || !self.has_guard(Guard::ConfirmSparesNewer) {
+            state.bitmap[guest.host].dirty[block] = false;
         }
     }
 
-    pub(super) fn begin_baseline(self, state: &mut State) -> Option<()> {
+    pub(super) fn begin_initial_sync(self, state: &mut State) -> Option<()> {
         let guest = state.guest.as_mut()?;
         let (ours, theirs) = (guest.host, other(guest.host));
         let mut sending = Sending::default();
         state.has_good_copy = false;
         if self.has_copies() {
-            let both = state.marks.map(|marks| marks.differ);
-            sending.lacking = std::array::from_fn(|block| both[0][block] || both[1][block]);
-            if self.keeps(Guard::UniteBeforeBecome) {
-                state.marks[ours].differ = sending.lacking;
+            let both = state.bitmap.map(|bitmap| bitmap.dirty);
+            sending.pending = std::array::from_fn(|block| both[0][block] || both[1][block]);
+            if self.has_guard(Guard::MergeBeforeResync) {
+                state.bitmap[ours].dirty = sending.pending;
             }
-            state.receiving.push_back(Step::Become);
-            debug_assert!(state.marks[theirs].is_whole || both[theirs] == [false; BLOCKS]);
+            state.receiving.push_back(Step::BeginResync);
+            debug_assert!(state.bitmap[theirs].is_consistent || both[theirs] == [false; BLOCKS]);
         }
         guest.sending = Some(sending);
         Some(())
@@ -42,12 +42,12 @@ impl Disks {
     pub(super) fn send_part(self, state: &mut State, block: usize) -> Option<()> {
         let guest = state.guest.as_mut()?;
         let sending = guest.sending.as_mut()?;
-        sending.lacking[block] = false;
+        sending.pending[block] = false;
         sending.sent.push(block);
-        let store = &mut state.stores[self.store_of(guest.host)];
-        let read = store.cached[block];
-        if self.keeps(Guard::FlushWhatIsRead) {
-            store.write(Write::Flush);
+        let backend = &mut state.backends[self.backend_of(guest.host)];
+        let read = backend.cached[block];
+        if self.has_guard(Guard::FlushWhatIsRead) {
+            backend.write(Write::Flush);
         }
         let part = Step::Write(Write::Block(block, read));
         let flush = Step::Write(Write::Flush);

@@ -8,13 +8,13 @@ use crate::guest::Trial;
 use crate::simulation::machine::Machine;
 use crate::simulation::world::World;
 
-pub(in crate::simulation) struct SimulatedTrial {
+pub(in crate::simulation) struct SimulatedTestRestore {
     world: Rc<World>,
     machine: Rc<RefCell<Machine>>,
     is_loaded: bool,
 }
 
-impl SimulatedTrial {
+impl SimulatedTestRestore {
     pub(in crate::simulation) fn new(vm: &SimulatedVm) -> Self {
         Self {
             world: Rc::clone(&vm.world),
@@ -24,10 +24,10 @@ impl SimulatedTrial {
     }
 }
 
-impl Trial for SimulatedTrial {
+impl Trial for SimulatedTestRestore {
     fn load(&mut self, device_state: Vec<u8>) {
         let mut oracle = self.world.oracle.borrow_mut();
-        oracle.tried(&device_state, &self.machine.borrow().ram);
+        oracle.check_test_restore(&device_state, &self.machine.borrow().ram);
         self.is_loaded = true;
     }
 
