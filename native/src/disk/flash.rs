@@ -153,3 +153,6 @@ impl Medium for Flash<'_> {
 fn index(bytes: u64) -> usize {
     usize::try_from(bytes).expect("a flash chip fits in memory")
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,52 @@
+use std::fs;
+
+use tempfile::NamedTempFile;
+
+use super::*;
+use crate::disk::{Others, Place, Store};
+use crate::wake::Wake;
+
+const BLOCK: usize = 4096;
+
+/// A chip of two blocks of ones, whose write buffer is always full.
+fn chip() -> (Shared, NamedTempFile) {
+    let file = NamedTempFile::new().expect("a file");
+    fs::write(&file, [1; 2 * BLOCK]).expect("write");
+    let store = Store::find(Place::Raw(file.path().into()), false).expect("a store");
+    store.open(Others::Live).expect("open");
+    let shared = Shared::new(vec![store], 0, Wake::new().expect("an eventfd"));
+    shared.lock().flash = Some(FlashImage::placeholder(0, 2 * BLOCK as u64));
+    load(&shared).expect("load");
+    (shared, file)
+}
+
+fn write(shared: &Shared, block: usize, byte: u8) -> Result<(), Failure> {
+    let flash = Flash::new(shared, 0).expect("a chip");
+    flash.write((block * BLOCK) as u64, vec![byte; BLOCK].into())
+}
+
+#[test]
+fn held_writes_never_wait_and_are_merged() {
+    let (shared, file) = chip();
+    shared.lock().mode = Mode::Held;
+    write(&shared, 0, 1).expect("a write that changes nothing");
+    for byte in 2..200 {
+        write(&shared, 1, byte).expect("write");
+    }
+    let writes = shared.lock().complete_backlog().seal(1);
+    assert_eq!(writes.bytes(), BLOCK as u64);
+    assert!(writes.is_flushed() && writes.charged() < 3 * BLOCK);
+    assert_eq!(shared.lock().complete_backlog().charged_to_epoch(), 0);
+    assert_eq!(fs::read(&file).expect("read"), [1; 2 * BLOCK]);
+}
+
+#[test]
+fn a_failed_write_is_retried_with_the_next_one() {
+    let (shared, file) = chip();
+    shared.stores[0].close();
+    write(&shared, 0, 2).expect_err("the store is closed");
+    shared.stores[0].open(Others::Live).expect("open");
+    load(&shared).expect("load");
+    write(&shared, 1, 2).expect("write");
+    assert_eq!(fs::read(&file).expect("read"), [2; 2 * BLOCK]);
+}
