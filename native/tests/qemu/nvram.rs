@@ -142,6 +142,10 @@ fn replicated_variables_survive_switchover_failover_reboot_and_cold_boot() {
         assert!(fs::read(&files[0]).expect("n1") == fs::read(&files[1]).expect("n2"));
         let _second = cold_boot(&specs[1], 4);
         assert_guest_has(&all);
+
+        // Control for the Secure Boot test: without keys, the firmware accepts the same update.
+        let output = write_unsigned_database();
+        assert!(output.contains("0+1 records out"), "{output}");
     });
 }
 
