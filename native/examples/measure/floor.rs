@@ -1,5 +1,5 @@
-//! The shortest pause that a checkpoint of a guest that answers requests can have: for each output of the guest the engine's
-//! own monitor stops it, has its devices saved and lets it run on. Nothing is scanned, copied or sent to anybody.
+//! Measures the lower bound of a checkpoint pause. Whenever the guest sends packets, the engine's QMP client pauses it,
+//! saves the device state and resumes it. RAM is not scanned, copied or sent.
 
 use std::io::{BufRead, stdin};
 use std::os::fd::AsFd;
@@ -23,7 +23,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 
 use super::{Outcome, Times};
 
-/// A guest on its network, whose outputs wait for a pause and for nothing else.
+/// A networked guest whose output is delayed only by the pause.
 pub struct Floor {
     guest: Guest,
     tap: HostDevice,
@@ -61,7 +61,7 @@ impl Floor {
         })
     }
 
-    /// Runs the guest until standard input ends; every line of it is answered with the times since the last one.
+    /// Runs the guest until standard input closes. For each input line, prints the timings since the previous line.
     pub fn run(mut self) -> Outcome<()> {
         let input = stdin();
         loop {
@@ -122,7 +122,7 @@ impl Floor {
         Ok(())
     }
 
-    /// One pause, measured as the engine measures its own.
+    /// Pauses the guest once and measures the pause in the same way as the engine.
     fn pause(&mut self) -> Outcome<()> {
         while self.guest.next_event().is_some() {}
         let paused_at = SystemTime::now();
@@ -133,7 +133,7 @@ impl Floor {
         self.guest.confirm_state()?;
         let (stopped_at, resumed_at) = (self.told(Told::Stopped)?, self.told(Told::Resumed)?);
         let moments = [paused_at, stopped_at, saved_at, resumed_at];
-        // A host whose clock is set back just now gives no measure.
+        // Discard the sample if the host clock was stepped back.
         if moments.is_sorted() {
             self.times.whole_us.push(us(paused_at, resumed_at));
             for (name, moment) in ["stop", "save", "cont"].into_iter().zip(moments.windows(2)) {
@@ -144,14 +144,14 @@ impl Floor {
         Ok(())
     }
 
-    /// Since when the guest stands still or runs, as QEMU says.
+    /// Waits for QEMU's STOP or RESUME event and returns its timestamp.
     fn told(&mut self, what: Told) -> Outcome<SystemTime> {
         let wanted = |event: &GuestEvent| time_of(event, what).is_some();
         let event = self
             .guest
             .monitor
-            .wait_event("an event", QMP_TIMEOUT, wanted)?;
-        let since = time_of(&event, what).ok_or("QEMU says something else")?;
+            .wait_event("STOP or RESUME event", QMP_TIMEOUT, wanted)?;
+        let since = time_of(&event, what).ok_or("unexpected QMP event")?;
         Ok(SystemTime::UNIX_EPOCH + since)
     }
 }

@@ -1,6 +1,6 @@
-//! What the benchmark measures without an engine: the floor of a pause, and the scan of a large guest.
+//! Benchmarks that run without an engine: the minimum checkpoint pause, and the dirty-page scan of a large guest.
 //!
-//! Each line of standard input is answered with one JSON object: quantiles in microseconds.
+//! For each line of standard input, the program prints one JSON object with quantiles in microseconds.
 
 mod floor;
 mod scan;
@@ -22,15 +22,15 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum What {
-    /// Runs a guest that is paused for each of its outputs: stop, save, cont, and nothing else.
+    /// Runs a guest and performs only stop, save and cont for each output.
     Floor {
-        /// Specification of the guest, as an engine's.
+        /// Engine specification file.
         #[arg(long)]
         spec: PathBuf,
     },
-    /// Scans memory of which little is written.
+    /// Scans memory that has few dirty pages.
     Scan {
-        /// Its size.
+        /// Memory size in GiB.
         #[arg(long)]
         gib: usize,
         /// Pages that are written before each scan.
@@ -60,7 +60,7 @@ fn main() -> ExitCode {
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
-/// Times of one round, microseconds: of the whole, and of its parts by name.
+/// Total and per-phase timings of one round, in microseconds.
 #[derive(Default)]
 struct Times {
     whole_us: Vec<u64>,
@@ -68,7 +68,7 @@ struct Times {
 }
 
 impl Times {
-    /// One line of standard output.
+    /// Prints the quantiles as one JSON line.
     fn tell(self) {
         let parts: BTreeMap<_, _> = (self.parts_us.into_iter())
             .map(|(name, times)| (name, quantiles(times)))

@@ -1,5 +1,5 @@
-//! The search for written pages in the memory of a large guest that mostly sleeps. The memory is this process's own: the
-//! kernel's path is the same as for QEMU's.
+//! Measures the dirty-page scan of a large, mostly idle guest. It scans this process's memory, which uses the same kernel
+//! code as a scan of QEMU.
 
 use std::time::Instant;
 
@@ -12,13 +12,13 @@ use kemari_engine::sys::userfault::Userfault;
 
 use super::{Outcome, Times};
 
-/// Scans at the start of a round that do not count: until memory that is not written counts as cold.
+/// Unmeasured scans at the start of a round, which let idle memory turn cold.
 const WARM_UP: usize = 20;
-/// Neighbouring pages that are written: what is hot lies together, in places that are far from each other.
+/// Adjacent dirty pages per cluster. The clusters are spread evenly across RAM.
 const TOGETHER: usize = 8;
 
 pub struct Scan {
-    // Before the memory that it tracks.
+    // Must be dropped before `ram`.
     tracker: Tracker,
     ram: SharedMapping,
     hot: Vec<usize>,
@@ -59,7 +59,7 @@ impl Scan {
         Ok(())
     }
 
-    /// Scans in microseconds; each must find what was written.
+    /// Times `scans` scans. Fails if a scan misses dirty pages.
     fn round(&mut self, scans: usize) -> Outcome<Times> {
         let mut times_us = Vec::with_capacity(scans);
         for number in 0..scans + WARM_UP {
@@ -74,7 +74,7 @@ impl Scan {
             let time = begin.elapsed();
             if self.found.count() < self.hot.len() {
                 return Err(format!(
-                    "{} pages were written and {} were found",
+                    "dirtied {} pages, but the scan found only {}",
                     self.hot.len(),
                     self.found.count()
                 )

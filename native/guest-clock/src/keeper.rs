@@ -1,6 +1,6 @@
-//! What QEMU is told when it reads the host's clocks to stop or to start the guest's.
+//! Computes the host clock values that QEMU receives when it stops or starts the guest's clocks.
 
-/// One moment, by both of the host's clocks that QEMU derives the guest's from.
+/// A simultaneous reading of the two host clocks from which QEMU derives guest time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
     /// `CLOCK_MONOTONIC`, nanoseconds.
@@ -9,18 +9,18 @@ pub struct Moment {
     pub ticks: u64,
 }
 
-/// The answer to one reading.
+/// The result of an intercepted clock read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Told {
-    /// The guest stops: the truth.
+    /// The guest is stopping. QEMU receives the real time.
     Stopped(Moment),
     /// The guest starts.
     Started {
-        /// What QEMU is told.
+        /// The adjusted time that QEMU receives.
         moment: Moment,
-        /// How long the guest stood still.
+        /// Duration of the pause.
         stood_ns: u64,
-        /// How much of that its clocks will lack.
+        /// The part of the pause that the guest's clocks do not recover.
         lost_ns: u64,
     },
 }
@@ -32,7 +32,7 @@ enum Guest {
     Runs,
 }
 
-/// Knows whether the guest runs, and since when it does not.
+/// Tracks whether the guest is paused, and since when.
 #[derive(Debug)]
 pub struct Keeper {
     born: Moment,
@@ -40,12 +40,12 @@ pub struct Keeper {
     guest: Guest,
     start_site: usize,
     stop_site: usize,
-    /// The guest has been started after a reading at that place.
+    /// True once a start has followed a read at `stop_site`.
     is_stop_site_certain: bool,
 }
 
 impl Keeper {
-    /// In a QEMU of which this is about the beginning.
+    /// Creates the state for a QEMU process that started at about `created_at`.
     pub const fn new(born: Moment, catch_up_max_ns: u64) -> Self {
         Self {
             born,
@@ -57,13 +57,12 @@ impl Keeper {
         }
     }
 
-    /// The thread of QEMU that stops and starts guests reads the TSC at `now`, with the instruction at `site`. The guest's
-    /// time stands still since `still_since_ns` if it has never run here; `None` as long as it is not to run.
+    /// Handles a TSC read by QEMU's main thread, at time `now` and instruction address `site`. For a guest that has not run
+    /// in this process, `still_since_ns` is when its clocks stopped. It is `None` until the engine prepares the first start.
     ///
-    /// There are two such instructions, and QEMU never comes to the same one twice in a row (`cpu_ticks_enabled`). Whatever
-    /// else reads the TSC is nothing of ours: `None`. Which one is for stopping is known when the guest is started for the
-    /// second time: it was the last one before, and until then each may be it. To be told of a stop is to be told the truth, so
-    /// nobody is misled by that.
+    /// QEMU has one such instruction for stop and one for start, and they strictly alternate (`cpu_ticks_enabled`). Any
+    /// other read returns `None`. The stop site is the last read before the second start. Until then, every site except the
+    /// start site counts as a stop. This is harmless, because a stop receives the real time.
     pub fn read(&mut self, site: usize, now: Moment, still_since_ns: Option<u64>) -> Option<Told> {
         match self.guest {
             Guest::New => {
@@ -110,7 +109,7 @@ impl Keeper {
         }
     }
 
-    /// The moment at which `CLOCK_MONOTONIC` was `ns`, by the rate of the TSC since the beginning.
+    /// Estimates the TSC at `CLOCK_MONOTONIC` time `ns` from the average TSC rate since process start.
     fn moment_of(&self, ns: u64, now: Moment) -> Moment {
         let ns = ns.min(now.ns);
         let ticks = now.ticks.saturating_sub(self.born.ticks);
@@ -122,7 +121,7 @@ impl Keeper {
     }
 }
 
-/// By how much a guest is set forward that stood still from `since_ns` to `now_ns`.
+/// Returns how far to advance the clocks of a guest that was paused from `since_ns` to `now_ns`.
 pub fn forward_ns(since_ns: u64, now_ns: u64, catch_up_max_ns: u64) -> u64 {
     now_ns.saturating_sub(since_ns).min(catch_up_max_ns)
 }
@@ -153,7 +152,7 @@ mod tests {
         }
     }
 
-    /// QEMU's own arithmetic (softmmu/cpu-timers.c), with what it is told.
+    /// Models QEMU's clock arithmetic (softmmu/cpu-timers.c).
     struct Qemu {
         keeper: Keeper,
         still_since_ns: Option<u64>,
@@ -221,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guest_that_was_stopped_is_where_it_would_be_had_it_not_been() {
+    fn guest_clocks_recover_a_pause_exactly() {
         let mut qemu = cold(BOUND_NS);
         let before = qemu.guest(at(5_000));
         qemu.stop(at(6_000));
@@ -234,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_stop_is_given_back_up_to_the_bound_on_both_clocks() {
+    fn catch_up_is_capped_on_both_clocks() {
         let mut qemu = cold(BOUND_NS);
         qemu.stop(at(2_000));
         let resumed = at(2_000 + BOUND_NS + 60_000_000_000);
@@ -246,8 +245,8 @@ mod tests {
     }
 
     #[test]
-    fn a_loaded_state_stood_still_since_its_capture() {
-        // Captured elsewhere when the guest was 40 s old.
+    fn loaded_state_counts_as_paused_since_capture() {
+        // Captured on another host at a guest uptime of 40 s.
         let captured = Moment {
             ns: 40_000_000_000,
             ticks: 100_000_000_000,
@@ -261,29 +260,29 @@ mod tests {
     }
 
     #[test]
-    fn other_readers_of_the_tsc_are_told_the_truth() {
+    fn unrelated_tsc_reads_are_not_adjusted() {
         let mut keeper = Keeper::new(BORN, BOUND_NS);
         assert_eq!(keeper.read(START, at(1), None), None, "no guest yet");
         let since = Some(at(2).ns);
         assert!(keeper.read(START, at(2), since).is_some());
-        assert_eq!(keeper.read(START, at(3), since), None, "it runs already");
+        assert_eq!(keeper.read(START, at(3), since), None, "already running");
         assert!(keeper.read(STOP, at(4), since).is_some());
         assert_eq!(keeper.read(START, at(7), since).map(stood), Some(3));
         assert_eq!(keeper.read(0x3000, at(8), since), None);
         assert!(keeper.read(STOP, at(9), since).is_some());
         assert_eq!(keeper.read(0x3000, at(10), since), None);
-        assert_eq!(keeper.read(STOP, at(11), since), None, "it is stopped");
+        assert_eq!(keeper.read(STOP, at(11), since), None, "already stopped");
         assert_eq!(keeper.read(START, at(12), since).map(stood), Some(3));
     }
 
     #[test]
-    fn another_reader_before_the_first_stop_does_not_set_the_guest_ahead_of_its_host() {
+    fn unrelated_read_before_the_first_stop_does_not_advance_the_guest() {
         let mut keeper = Keeper::new(BORN, BOUND_NS);
         let since = Some(at(2).ns);
         assert!(keeper.read(START, at(2), since).is_some());
         for (site, ns) in [(0x3000, 10), (0x4000, 900), (0x3000, 1000)] {
             let told = keeper.read(site, at(ns), since);
-            assert_eq!(told, Some(Told::Stopped(at(ns))), "the truth");
+            assert_eq!(told, Some(Told::Stopped(at(ns))), "expected the real time");
         }
         assert!(keeper.read(STOP, at(5000), since).is_some());
         assert_eq!(keeper.read(START, at(5007), since).map(stood), Some(7));
@@ -300,10 +299,10 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever the stops and the bound: no clock of the guest ever goes back, none runs ahead of the host's, and what
-        /// they lack is what was reported.
+        /// For any pauses and catch-up limit, guest clocks are monotonic and never lead the host. Their lag equals the
+        /// reported loss.
         #[test]
-        fn the_guests_time_never_goes_back_and_lacks_what_is_reported(
+        fn guest_time_is_monotonic_and_lags_by_the_reported_loss(
             catch_up_max_ns in prop_oneof![Just(0), 0..5_000_000_000_u64, Just(u64::MAX)],
             behind_ns in 0..20_000_000_000_u64,
             steps in prop::collection::vec((0..50_000_000_u64, 0..10_000_000_000_u64), 0..60),
@@ -333,7 +332,7 @@ mod tests {
             prop_assert_eq!(guest.ns - captured.ns + qemu.lost_ns, now - origin);
             let ticks = u128::from(guest.ticks - captured.ticks);
             let wanted = u128::from(guest.ns - captured.ns) * 5 / 2;
-            prop_assert!(ticks.abs_diff(wanted) <= 200, "{ticks} ticks, {wanted} wanted");
+            prop_assert!(ticks.abs_diff(wanted) <= 200, "{ticks} ticks, {wanted} expected");
         }
     }
 }

@@ -1,22 +1,20 @@
-//! The guest's time, which stands still in QEMU while its vCPUs are stopped.
+//! Keeps guest clocks from losing time while the vCPUs are paused.
 //!
-//! QEMU keeps it as two differences to clocks of the host: `CLOCK_MONOTONIC`, for its timers and every emulated clock, and
-//! the TSC, for the guest's. It reads both when it stops the guest and both when it starts it, and takes what has passed
-//! in between off the guest's time (`cpu_disable_ticks` and `cpu_enable_ticks`, softmmu/cpu-timers.c):
+//! QEMU stores guest time as offsets from two host clocks. `CLOCK_MONOTONIC` drives timers and emulated clocks, and the host
+//! TSC drives the guest TSC. QEMU reads both at each stop and start, and subtracts the interval from guest time
+//! (`cpu_disable_ticks` and `cpu_enable_ticks`, softmmu/cpu-timers.c):
 //!
 //! ```text
 //!  host      ───┬──────────────────────┬──────►        ───┬──────────────────────┬──────►
 //!             stop                   start              stop                   start
-//!  QEMU reads   a          b = a + stood                  a          told again: a
-//!  guest     ───┘······················└──────►        ───┘······················──────►  as if it had not stood still
+//!  QEMU reads   a          b = a + pause                  a          replayed: a
+//!  guest     ───┘······················└──────►        ───┘······················──────►  as if never paused
 //! ```
-//! So at a start it is told what it read at the stop. The differences are then what they were, to the nanosecond and to
-//! the tick: no error adds up, a thread that reads the guest's time at any moment never sees it go back, and both clocks
-//! stay in step. A guest that stood still for longer than a bound is set forward by the bound only; a state that was
-//! loaded is a guest that stood still since it was captured.
+//! At a start, the preload library returns the values that QEMU read at the stop. The offsets therefore stay exactly the
+//! same. No error accumulates, no thread sees guest time go backwards, and both clocks stay consistent. After a pause longer
+//! than the catch-up limit, the clocks advance only by that limit. A loaded state counts as paused since its capture.
 //!
-//! [`Keeper`] is the arithmetic, [`Page`] what the engine and the library inside QEMU say to each other, of the guest's time and
-//! of its network.
+//! [`Keeper`] implements the arithmetic. [`Page`] holds the clock and network state that the engine shares with the library.
 
 mod keeper;
 mod page;

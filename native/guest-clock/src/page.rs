@@ -1,18 +1,18 @@
-//! The memory that the engine and the library inside QEMU share.
+//! Shared memory between the engine and the preload library.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
-/// Bytes that are shared: one page of memory, of which [`Page`] is the beginning.
+/// Size of the shared mapping, which starts with a [`Page`].
 pub const PAGE_BYTES: usize = 4096;
 
-/// Most network interfaces of a guest.
+/// Maximum number of network interfaces per guest.
 pub const INTERFACES: usize = 8;
 
-/// Bytes in front of each Ethernet frame between QEMU and the engine: `struct virtio_net_hdr` of `linux/virtio_net.h`, which says
-/// what of the frame is still to be done.
+/// Size of the offload header before each Ethernet frame between QEMU and the engine (`struct virtio_net_hdr` in
+/// `linux/virtio_net.h`).
 pub const HEADER_BYTES: usize = 10;
 
-/// All zero at first. Each word has one writer; all times are `CLOCK_MONOTONIC` of this host in nanoseconds.
+/// The shared state, initially zero. Each field has one writer. Times are this host's `CLOCK_MONOTONIC` in nanoseconds.
 #[derive(Debug, Default)]
 #[repr(C)]
 pub struct Page {
@@ -25,59 +25,59 @@ pub struct Page {
 }
 
 impl Page {
-    /// The engine, before QEMU starts: by how much the guest may be set forward at once.
+    /// Sets the maximum clock advance per resume. The engine calls this before it starts QEMU.
     pub fn set_catch_up_max_ns(&self, ns: u64) {
         self.catch_up_max_ns.store(ns, Ordering::Release);
     }
 
-    /// In QEMU: see [`Page::set_catch_up_max_ns`].
+    /// Returns the maximum clock advance per resume.
     pub fn catch_up_max_ns(&self) -> u64 {
         self.catch_up_max_ns.load(Ordering::Acquire)
     }
 
-    /// The engine, before the guest runs in this QEMU for the first time: since when its time stands still.
+    /// Sets the time at which the guest's clocks stopped. The engine calls this before the guest first runs in this QEMU.
     pub fn set_still_since_ns(&self, ns: u64) {
         self.still_since_ns.store(ns.max(1), Ordering::Release);
     }
 
-    /// In QEMU: see [`Page::set_still_since_ns`]. `None` until it is set.
+    /// Returns the value from [`Page::set_still_since_ns`], or `None` if it is unset.
     pub fn still_since_ns(&self) -> Option<u64> {
         Some(self.still_since_ns.load(Ordering::Acquire)).filter(|&ns| ns != 0)
     }
 
-    /// In QEMU: the guest is stopped since `ns`.
+    /// Records that the guest stopped at `ns`. Called in QEMU.
     pub fn note_stop(&self, ns: u64) {
         self.stopped_since_ns.store(ns.max(1), Ordering::Release);
     }
 
-    /// In QEMU: the guest runs, after it has stood still for `stood_ns`, of which `lost_ns` its clocks will lack.
+    /// Records a resume after a pause of `stood_ns`, of which the guest's clocks lose `lost_ns`. Called in QEMU.
     pub fn note_start(&self, stood_ns: u64, lost_ns: u64) {
         self.stopped_since_ns.store(0, Ordering::Release);
         self.stood_ns.fetch_add(stood_ns, Ordering::AcqRel);
         self.lost_ns.fetch_add(lost_ns, Ordering::AcqRel);
     }
 
-    /// The engine: since when the guest is stopped, `None` while it runs.
+    /// Returns the start of the current pause, or `None` if the guest is running.
     pub fn stopped_since_ns(&self) -> Option<u64> {
         Some(self.stopped_since_ns.load(Ordering::Acquire)).filter(|&ns| ns != 0)
     }
 
-    /// The engine: how long the guest has stood still in this QEMU, a stop that lasts not counted.
+    /// Returns the total duration of the completed pauses in this QEMU.
     pub fn stood_ns(&self) -> u64 {
         self.stood_ns.load(Ordering::Acquire)
     }
 
-    /// The engine: by how much the guest's clocks have fallen behind in this QEMU.
+    /// Returns the total time that the guest's clocks have lost in this QEMU.
     pub fn lost_ns(&self) -> u64 {
         self.lost_ns.load(Ordering::Acquire)
     }
 
-    /// In QEMU: what the guest takes of packets into its interface with this number, as `TUNSETOFFLOAD` has it (`linux/if_tun.h`).
+    /// Records the receive offloads of a guest interface as `TUNSETOFFLOAD` flags (`linux/if_tun.h`). Called in QEMU.
     pub fn set_offloads(&self, interface: usize, offloads: u32) {
         self.offloads[interface].store(offloads, Ordering::Release);
     }
 
-    /// The engine: see [`Page::set_offloads`].
+    /// Returns the flags from [`Page::set_offloads`].
     pub fn offloads(&self, interface: usize) -> u32 {
         self.offloads[interface].load(Ordering::Acquire)
     }

@@ -1,8 +1,7 @@
-//! The functions of the C library that QEMU asks for the time, in front of the library's own.
+//! Interposes the libc time functions that QEMU calls.
 //!
-//! Only two answers are ever other than the host's: those to the reading of the TSC and to the reading of `CLOCK_MONOTONIC`
-//! that QEMU makes right after it when it stops or starts the guest, in the main thread. Timers, logs and every other
-//! thread are told the truth.
+//! Only two reads are adjusted: the TSC read with which the main thread stops or starts the guest, and the `CLOCK_MONOTONIC`
+//! read that follows it. Timers, logs and other threads get the real time.
 
 use std::ffi::{CStr, c_int, c_void};
 use std::mem::transmute;
@@ -35,17 +34,17 @@ static STATE: MainThread<State> = MainThread::new(State {
 
 struct State {
     keeper: Keeper,
-    /// What the next question for `CLOCK_MONOTONIC` is answered with.
+    /// The value to return for the next `CLOCK_MONOTONIC` read.
     answer_ns: Option<u64>,
 }
 
-/// What the engine and we say to each other, if it wants the guest's time to be kept.
+/// Returns the page shared with the engine, if clock correction is enabled.
 pub(crate) fn page() -> Option<&'static Page> {
-    // SAFETY: null, or a mapping that is never undone.
+    // SAFETY: the pointer is null or refers to a mapping that is never unmapped.
     unsafe { PAGE.load(Ordering::Acquire).as_ref() }
 }
 
-/// The calling thread becomes the one that stops and starts the guest; `descriptor` holds the page.
+/// Maps the shared page from `descriptor` and enables clock correction in the calling thread.
 pub(crate) fn take_charge(descriptor: c_int) {
     for (function, name) in [
         (&CLOCK_GETTIME, c"clock_gettime"),
@@ -65,10 +64,10 @@ pub(crate) fn take_charge(descriptor: c_int) {
             0,
         )
     };
-    // SAFETY: inherited for this purpose only.
+    // SAFETY: this library is the only owner of the inherited descriptor.
     unsafe { libc::close(descriptor) };
     if page == libc::MAP_FAILED || PTHREAD_CREATE.load(Ordering::Acquire).is_null() {
-        // The engine sees it: the page says of no stop.
+        // The engine detects this failure, because the page never records a stop.
         return;
     }
     PAGE.store(page.cast(), Ordering::Release);
@@ -82,7 +81,7 @@ pub(crate) fn take_charge(descriptor: c_int) {
     trap::begin();
 }
 
-/// The main thread reads the TSC, which is `ticks`, with the instruction at `site` of QEMU's: what it is told.
+/// Returns the TSC value for a main-thread read at QEMU address `site`. `ticks` is the real value.
 pub(crate) fn read(site: usize, ticks: u64) -> u64 {
     let Some(page) = page() else { return ticks };
     let now = Moment {
@@ -115,71 +114,71 @@ pub(crate) fn read(site: usize, ticks: u64) -> u64 {
     }
 }
 
-/// `CLOCK_MONOTONIC`, by a system call: the C library would read the TSC.
+/// Reads `CLOCK_MONOTONIC` with a system call, because libc would read the TSC.
 pub(crate) fn monotonic_ns() -> u64 {
     let mut now = libc::timespec {
         tv_sec: 0,
         tv_nsec: 0,
     };
-    // SAFETY: now is ours. It cannot fail for this clock.
+    // SAFETY: `now` is a valid local. The call cannot fail for this clock.
     unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_MONOTONIC, &raw mut now) };
     let part = |part: i64| u64::try_from(part).unwrap_or(0);
     part(now.tv_sec) * 1_000_000_000 + part(now.tv_nsec)
 }
 
-/// The function of that name that would be called if this library were not there.
+/// Looks up the original of an interposed function.
 fn next(name: &CStr) -> *mut c_void {
     // SAFETY: a NUL-terminated name.
     unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) }
 }
 
-/// In front of `clock_gettime(2)`.
+/// Interposes `clock_gettime(2)`.
 ///
 /// # Safety
-/// As the original.
+/// The requirements of the libc function apply.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, into: *mut libc::timespec) -> c_int {
     let real = CLOCK_GETTIME.load(Ordering::Acquire);
     if !main_thread::is_this() && !real.is_null() {
-        // SAFETY: dlsym found the function of this name, which has this type; the rest is the caller's promise.
+        // SAFETY: dlsym found the function of this name, which has this type; the caller guarantees valid arguments.
         return unsafe { transmute::<*mut c_void, ClockGettime>(real)(clock, into) };
     }
     if clock == libc::CLOCK_MONOTONIC
         && let Some(answer_ns) = STATE.with(|state| state.answer_ns.take()).flatten()
     {
         let part = |part: u64| i64::try_from(part).unwrap_or(i64::MAX);
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller guarantees valid arguments.
         unsafe {
             (*into).tv_sec = part(answer_ns / 1_000_000_000);
             (*into).tv_nsec = part(answer_ns % 1_000_000_000);
         }
         return 0;
     }
-    // SAFETY: the caller's promise.
+    // SAFETY: the caller guarantees valid arguments.
     let result = unsafe { libc::syscall(libc::SYS_clock_gettime, clock, into) };
     -c_int::from(result != 0)
 }
 
-/// In front of gettimeofday(2).
+/// Interposes gettimeofday(2).
 ///
 /// # Safety
-/// As the original.
+/// The requirements of the libc function apply.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn gettimeofday(into: *mut libc::timeval, zone: *mut c_void) -> c_int {
     let real = GETTIMEOFDAY.load(Ordering::Acquire);
     if !main_thread::is_this() && !real.is_null() {
-        // SAFETY: dlsym found the function of this name, which has this type; the rest is the caller's promise.
+        // SAFETY: dlsym found the function of this name, which has this type; the caller guarantees valid arguments.
         return unsafe { transmute::<*mut c_void, Gettimeofday>(real)(into, zone) };
     }
-    // SAFETY: the caller's promise.
+    // SAFETY: the caller guarantees valid arguments.
     let result = unsafe { libc::syscall(libc::SYS_gettimeofday, into, zone) };
     -c_int::from(result != 0)
 }
 
-/// In front of `pthread_create(3)`: reading the TSC does not fault in the threads that the main one makes.
+/// Interposes `pthread_create(3)`, so that new threads do not inherit the main thread's TSC trap.
 ///
 /// # Safety
-/// As the original.
+/// The requirements of the libc function apply.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn pthread_create(
     thread: *mut libc::pthread_t,
@@ -198,7 +197,7 @@ pub unsafe extern "C" fn pthread_create(
     if faults {
         trap::set(false);
     }
-    // SAFETY: dlsym found the function of this name, which has this type; the rest is the caller's promise.
+    // SAFETY: dlsym found the function of this name, which has this type; the caller guarantees valid arguments.
     let result = unsafe {
         transmute::<*mut c_void, PthreadCreate>(real)(thread, attributes, start, argument)
     };

@@ -1,9 +1,8 @@
-//! The guest's clocks that are in KVM and not in QEMU: kvmclock, and the TSC of a state that is loaded.
+//! Corrects the guest clocks that KVM maintains: kvmclock, and the TSC of a loaded state.
 //!
-//! QEMU reads kvmclock when it stops the guest and sets it to the same when it starts it (hw/i386/kvm/clock.c); the TSC runs
-//! on by itself. So what QEMU sets is set forward here, by as much as the guest stood still: since kvmclock was read, or, for
-//! a state that was loaded, since its capture. The TSC of such a state is set forward when it is loaded, for QEMU never sets
-//! it again.
+//! QEMU reads kvmclock at a stop and restores that value at the next start (hw/i386/kvm/clock.c), while the TSC keeps
+//! running. This module adds the time since that read or, for a loaded state, since the capture. It advances the TSC of a
+//! loaded state during the load, because QEMU never sets it again.
 
 use std::ffi::{c_int, c_void};
 
@@ -38,7 +37,7 @@ const fn kvm_writes<T>(number: u8) -> u64 {
 /// `MSR_IA32_TSC`.
 const TSC: u32 = 0x10;
 
-/// `struct kvm_clock_data`: in older kernels, too, the clock is the first word of 48 bytes.
+/// `struct kvm_clock_data`. Older kernels also use 48 bytes with the clock first.
 #[derive(Clone, Copy)]
 #[repr(C)]
 struct ClockData {
@@ -46,7 +45,7 @@ struct ClockData {
     rest: [u64; 5],
 }
 
-/// `struct kvm_msrs`, which the entries follow, and which is aligned as they are.
+/// `struct kvm_msrs`, aligned for the entries that follow it.
 #[repr(C, align(8))]
 struct MsrsHeader {
     count: u32,
@@ -64,30 +63,30 @@ struct MsrEntry {
 const _: () = assert!(size_of::<ClockData>() == 48);
 const _: () = assert!(size_of::<MsrsHeader>() == 8 && size_of::<MsrEntry>() == 16);
 
-/// Since when the kvmclock that QEMU is about to set stands still.
+/// The age of the kvmclock value that QEMU sets next.
 #[derive(Clone, Copy)]
 enum Still {
-    /// As long as the guest's time, for it has not run here.
+    /// The guest has not run in this process. The shared page has the stop time.
     Unset,
-    /// QEMU has read it.
+    /// QEMU read the clock at this time.
     SinceNs(u64),
-    /// It does not.
+    /// The clock is running and needs no correction.
     Runs,
 }
 
 static STILL: MainThread<Still> = MainThread::new(Still::Unset);
 
-/// What QEMU asks of KVM, and of everything else that is not asked about here.
+/// Passes an ioctl to the kernel and adjusts the KVM clock requests.
 ///
 /// # Safety
-/// As ioctl(2).
+/// The requirements of ioctl(2) apply.
 pub(crate) unsafe fn ask(descriptor: c_int, request: u64, argument: *mut c_void) -> c_int {
     match request {
         GET_CLOCK => {
-            // SAFETY: the caller's promise.
+            // SAFETY: the caller guarantees valid arguments.
             let result = unsafe { real(descriptor, request, argument) };
             STILL.with(|still| {
-                // What QEMU reads before the guest runs here is not the guest's.
+                // A read before the first start does not return guest time.
                 if !matches!(still, Still::Unset) {
                     *still = Still::SinceNs(clock::monotonic_ns());
                 }
@@ -95,32 +94,32 @@ pub(crate) unsafe fn ask(descriptor: c_int, request: u64, argument: *mut c_void)
             result
         }
         SET_CLOCK => {
-            // SAFETY: the caller's promise: this request comes with a kvm_clock_data.
+            // SAFETY: the caller guarantees that this request comes with a kvm_clock_data.
             let mut data = unsafe { argument.cast::<ClockData>().read() };
             data.clock_ns = data.clock_ns.saturating_add(stood_ns());
-            // SAFETY: data is as large as what the caller promised.
+            // SAFETY: `data` has the size that this request requires.
             unsafe { real(descriptor, request, (&raw mut data).cast()) }
         }
         SET_MSRS => {
             if let Some(loaded_ago_ns) = loaded_ago_ns() {
-                // SAFETY: the caller's promise: this request comes with a kvm_msrs and its entries, for a vCPU.
+                // SAFETY: the caller guarantees that this request comes with a kvm_msrs and its entries, for a vCPU.
                 unsafe { set_tsc_forward(descriptor, argument.cast(), loaded_ago_ns) };
             }
-            // SAFETY: the caller's promise.
+            // SAFETY: the caller guarantees valid arguments.
             unsafe { real(descriptor, request, argument) }
         }
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller guarantees valid arguments.
         _ => unsafe { real(descriptor, request, argument) },
     }
 }
 
 unsafe fn real(descriptor: c_int, request: u64, argument: *mut c_void) -> c_int {
-    // SAFETY: the caller's promise.
+    // SAFETY: the caller guarantees valid arguments.
     let result = unsafe { libc::syscall(libc::SYS_ioctl, descriptor, request, argument) };
     c_int::try_from(result).unwrap_or(-1)
 }
 
-/// By how much the clock that QEMU is about to set has stood still, within the bound.
+/// Returns the correction for the kvmclock value that QEMU is setting, capped at the catch-up limit.
 fn stood_ns() -> u64 {
     let Some(page) = clock::page() else { return 0 };
     let still = STILL.with(|still| std::mem::replace(still, Still::Runs));
@@ -134,7 +133,7 @@ fn stood_ns() -> u64 {
     })
 }
 
-/// For a state that is being loaded, how long ago it was captured, within the bound.
+/// Returns the age of the state that QEMU is loading, capped at the catch-up limit.
 fn loaded_ago_ns() -> Option<u64> {
     let page = clock::page()?;
     let since_ns = page.still_since_ns().filter(|_| page.stood_ns() == 0)?;
@@ -146,9 +145,9 @@ fn loaded_ago_ns() -> Option<u64> {
 }
 
 /// # Safety
-/// `msrs` is followed by as many entries as it says, and `descriptor` is a vCPU of KVM's.
+/// `msrs` must be followed by `count` entries. `descriptor` must be a KVM vCPU.
 unsafe fn set_tsc_forward(descriptor: c_int, msrs: *mut MsrsHeader, ns: u64) {
-    // SAFETY: the caller's promise.
+    // SAFETY: the caller guarantees valid arguments.
     let entries = unsafe {
         let count = usize::try_from((*msrs).count).unwrap_or(0);
         std::slice::from_raw_parts_mut(msrs.add(1).cast::<MsrEntry>(), count)

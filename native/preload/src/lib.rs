@@ -1,13 +1,13 @@
-//! Loaded into QEMU with `LD_PRELOAD`, for what only a thread inside QEMU can do:
+//! An `LD_PRELOAD` library for the tasks that must run inside the QEMU process:
 //!
 //! - it opens two userfaultfds of QEMU's address space and passes them to the engine over an inherited socket;
-//! - it makes the display's memory of a file that the engine shares: see [`video`];
-//! - it gives QEMU's monitor a socket that it reads at once: see [`orders`];
-//! - it makes TAP devices of the sockets that carry the guest's packets: see [`tap`];
-//! - it keeps the guest's time: see `kemari_guest_clock` for what QEMU is told, [`trap`] and [`clock`] for how.
+//! - it backs video memory with the engine's memory file: see [`video`];
+//! - it gives QEMU's monitor a low-latency packet socket: see [`qmp_socket`];
+//! - it presents the guest's network sockets as TAP devices: see [`tap`];
+//! - it corrects the guest's clocks: see `kemari_guest_clock`, [`trap`] and [`clock`].
 //!
-//! The environment is cleaned, so that no child of QEMU's is concerned. Where a script that ends in `exec qemu…` has QEMU's place,
-//! its interpreter is left alone and passes the environment on.
+//! The library removes its environment variables, so QEMU's children are unaffected. In the interpreter of a wrapper script
+//! that ends in `exec qemu…`, it stays inactive and leaves the environment intact.
 
 mod clock;
 mod ioctl;
@@ -58,10 +58,9 @@ extern "C" fn begin() {
     }
 }
 
-/// Whether this program was started to run a script: then the file that was to be executed is not the program
-/// (getauxval(3), `AT_EXECFN`).
+/// Detects a script interpreter: the file passed to exec (getauxval(3), `AT_EXECFN`) differs from the running executable.
 fn is_interpreter() -> bool {
-    // SAFETY: no pointers go in; the kernel's string lives as long as the process.
+    // SAFETY: the call takes no pointers. The returned string lives as long as the process.
     let executed = unsafe { libc::getauxval(libc::AT_EXECFN) } as *const c_char;
     if executed.is_null() {
         return false;
@@ -76,24 +75,24 @@ fn is_interpreter() -> bool {
 fn file(path: *const c_char) -> Option<(libc::dev_t, libc::ino_t)> {
     // SAFETY: stat is plain data, for which all zeros is a valid value.
     let mut status: libc::stat = unsafe { std::mem::zeroed() };
-    // SAFETY: path is a NUL-terminated string, status is ours.
+    // SAFETY: `path` is NUL-terminated and `status` is a valid local.
     let outcome = unsafe { libc::stat(path, &raw mut status) };
     (outcome == 0).then_some((status.st_dev, status.st_ino))
 }
 
-/// The number of a descriptor from the environment, and out of it.
+/// Reads a descriptor number from an environment variable and unsets the variable.
 fn take(variable: &CStr) -> Option<c_int> {
     take_text(variable, |text| text.parse().ok())?
 }
 
-/// What `read` makes of a variable of the environment, which is there no more after that.
+/// Parses an environment variable with `read` and unsets it.
 fn take_text<T>(variable: &CStr, read: impl FnOnce(&str) -> T) -> Option<T> {
     // SAFETY: a constructor runs before any other thread exists, so the environment cannot change meanwhile.
     let value = unsafe { libc::getenv(variable.as_ptr()) };
     if value.is_null() {
         return None;
     }
-    // SAFETY: getenv returned a NUL-terminated string that nobody changes meanwhile.
+    // SAFETY: getenv returned a NUL-terminated string, and no other thread can modify it.
     let result = unsafe { CStr::from_ptr(value) }.to_str().ok().map(read);
     // SAFETY: as above, single-threaded.
     unsafe { libc::unsetenv(variable.as_ptr()) };

@@ -1,4 +1,4 @@
-//! What the main thread of QEMU alone may touch. It runs the main loop, and with it every stop and start of the guest.
+//! State restricted to QEMU's main thread, which performs every stop and start of the guest.
 
 use std::cell::UnsafeCell;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +10,7 @@ fn this_thread() -> libc::pthread_t {
     unsafe { libc::pthread_self() }
 }
 
-/// From here on the calling thread is the main one.
+/// Registers the calling thread as the main thread.
 pub(crate) fn become_it() {
     MAIN.store(this_thread(), Ordering::Release);
 }
@@ -20,7 +20,7 @@ pub(crate) fn is_this() -> bool {
     MAIN.load(Ordering::Acquire) == this_thread()
 }
 
-/// A value of the main thread's.
+/// A value that only the main thread can access.
 pub(crate) struct MainThread<T>(UnsafeCell<T>);
 
 // SAFETY: `with` gives access to one thread only.
@@ -31,13 +31,13 @@ impl<T> MainThread<T> {
         Self(UnsafeCell::new(value))
     }
 
-    /// Does `what` with it if this is the main thread. `what` must not come back here, nor read the TSC.
+    /// Calls `action` on the value if this is the main thread. `action` must not re-enter this method or read the TSC.
     pub(crate) fn with<R>(&self, what: impl FnOnce(&mut T) -> R) -> Option<R> {
         if !is_this() {
             return None;
         }
-        // SAFETY: one thread only, and not twice at a time: the trap's handler is entered from QEMU's own code, never from
-        // inside of `what`.
+        // SAFETY: only one thread gets here. Calls do not nest, because the trap handler is entered from QEMU's code and
+        // never from `action`.
         Some(what(unsafe { &mut *self.0.get() }))
     }
 }

@@ -1,20 +1,20 @@
-//! A socket of packets in place of a UDP socket, for QEMU's monitor.
+//! Substitutes a private packet socket for the UDP socket of QEMU's monitor.
 //!
-//! QEMU reads a monitor's commands byte by byte, with several system calls for each, except from a UDP socket: there it reads a
-//! packet and takes the command from memory. Nobody else could be kept away from a real UDP socket. So the first one that
-//! QEMU makes is a socket pair's end that it has inherited from the engine.
+//! QEMU reads monitor commands one byte at a time, with several system calls per byte. Only the UDP back end reads a whole
+//! packet at once, but other processes could reach a real UDP socket. QEMU's first request for a UDP socket therefore
+//! returns one end of a socket pair inherited from the engine.
 
 use std::ffi::c_int;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 const NONE: c_int = -1;
 
-/// What the first UDP socket will be.
+/// The descriptor to return for the first UDP socket.
 static WAITING: AtomicI32 = AtomicI32::new(NONE);
-/// What it has become.
+/// That descriptor, once QEMU has received it.
 static GIVEN: AtomicI32 = AtomicI32::new(NONE);
 
-/// The first UDP socket that is made from now on is `descriptor`.
+/// Makes the next request for a UDP socket return `descriptor`.
 pub(crate) fn hand_over(descriptor: c_int) {
     WAITING.store(descriptor, Ordering::Release);
 }
@@ -23,10 +23,10 @@ fn is_ours(descriptor: c_int) -> bool {
     descriptor != NONE && descriptor == GIVEN.load(Ordering::Acquire)
 }
 
-/// As socket(2).
+/// Interposes socket(2).
 ///
 /// # Safety
-/// As the C library's.
+/// The requirements of the libc function apply.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
     let is_udp = domain == libc::AF_INET
@@ -35,7 +35,7 @@ pub unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> 
         let descriptor = WAITING.swap(NONE, Ordering::AcqRel);
         if descriptor != NONE {
             GIVEN.store(descriptor, Ordering::Release);
-            // SAFETY: no pointers; no child of QEMU's is to have it.
+            // SAFETY: the call takes no pointers. It only keeps QEMU's children from inheriting the descriptor.
             unsafe { libc::fcntl(descriptor, libc::F_SETFD, libc::FD_CLOEXEC) };
             return descriptor;
         }
@@ -44,10 +44,10 @@ pub unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> 
     narrow(unsafe { libc::syscall(libc::SYS_socket, domain, kind, protocol) })
 }
 
-/// As bind(2). Ours has no address.
+/// Interposes bind(2). The substituted socket needs no address.
 ///
 /// # Safety
-/// As the C library's: `address` points to `length` bytes.
+/// `address` must point to `length` bytes.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bind(
     descriptor: c_int,
@@ -57,14 +57,14 @@ pub unsafe extern "C" fn bind(
     if is_ours(descriptor) {
         return 0;
     }
-    // SAFETY: passed on as it came.
+    // SAFETY: the caller's arguments are forwarded unchanged.
     narrow(unsafe { libc::syscall(libc::SYS_bind, descriptor, address, length) })
 }
 
-/// As connect(2). Ours is connected.
+/// Interposes connect(2). The substituted socket is already connected.
 ///
 /// # Safety
-/// As the C library's: `address` points to `length` bytes.
+/// `address` must point to `length` bytes.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn connect(
     descriptor: c_int,
@@ -74,11 +74,11 @@ pub unsafe extern "C" fn connect(
     if is_ours(descriptor) {
         return 0;
     }
-    // SAFETY: passed on as it came.
+    // SAFETY: the caller's arguments are forwarded unchanged.
     narrow(unsafe { libc::syscall(libc::SYS_connect, descriptor, address, length) })
 }
 
-/// A system call's result, which fits.
+/// Converts a system call result that is known to fit in an `int`.
 fn narrow(result: libc::c_long) -> c_int {
     c_int::try_from(result).unwrap_or(NONE)
 }

@@ -1,13 +1,11 @@
-//! The engine's sockets in place of TAP devices.
+//! Emulates TAP devices on the engine's sockets.
 //!
-//! Of all the network back ends that QEMU has, only a TAP device takes packets that are longer than the network's, and packets
-//! whose checksum is still to be made: a guest with another one cuts what it sends into pieces of 1,448 bytes itself. So QEMU is
-//! told that the socket pairs that it has inherited are TAP devices with that offer (`IFF_VNET_HDR`, Linux
-//! Documentation/networking/tuntap.rst); a packet of a datagram socket is read and written as one of a TAP device is.
+//! Among QEMU's network back ends, only TAP supports segmentation and checksum offload. Without it, the guest must split its
+//! output into 1,448-byte segments. This module presents the inherited socket pairs as TAP devices with `IFF_VNET_HDR`
+//! (Linux Documentation/networking/tuntap.rst). Datagram sockets have the same read and write semantics as a TAP device.
 //!
-//! In front of each frame there is a `virtio_net_hdr` (`linux/virtio_net.h`), whose length QEMU changes with what the guest's driver
-//! can do. On the socket it always has its first ten bytes, whatever QEMU believes: a packet that is on its way while the length
-//! changes is still read as what it is.
+//! A `virtio_net_hdr` (`linux/virtio_net.h`) precedes each frame. QEMU changes its length to match the guest driver's
+//! features. The socket always carries only the first ten bytes, so a packet in flight during such a change stays valid.
 
 use std::ffi::{c_int, c_void};
 use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
@@ -27,20 +25,20 @@ const TUNSETSTEERINGEBPF: u64 = 0x8004_54e0;
 
 /// `IFF_TAP | IFF_NO_PI | IFF_VNET_HDR`.
 const FLAGS: i16 = 0x0002 | 0x1000 | 0x4000;
-/// Where `struct ifreq` has its flags.
+/// Offset of the flags in `struct ifreq`.
 const FLAGS_AT: usize = 16;
-/// `TUN_F_CSUM | TUN_F_TSO4 | TUN_F_TSO6 | TUN_F_TSO_ECN`. Fragmentation of UDP is not among them, which not every kernel has: the
-/// guest must find the same on both hosts.
+/// `TUN_F_CSUM | TUN_F_TSO4 | TUN_F_TSO6 | TUN_F_TSO_ECN`. UDP fragmentation offload is excluded, because some kernels lack
+/// it and the guest must see the same features on both hosts.
 const OFFLOADS: u32 = 0x0f;
-/// The longest header that virtio has, with a hash.
+/// Size of the largest virtio header, which includes a hash.
 const HEADER_MAX_BYTES: usize = 20;
-/// Parts of one packet; virtio's queue has 256.
+/// Maximum iovec count per packet. The virtio queue has 256 entries.
 const PARTS_MAX: usize = 1024;
 
 struct Device {
-    /// 0: none, as nobody's standard input is a network.
+    /// 0 marks an unused slot, because standard input is never a network socket.
     descriptor: AtomicI32,
-    /// What QEMU believes the header to have.
+    /// The header length that QEMU has configured.
     header_bytes: AtomicUsize,
 }
 
@@ -51,7 +49,7 @@ static DEVICES: [Device; INTERFACES] = [const {
     }
 }; INTERFACES];
 
-/// From here on the descriptors with these numbers, `N,N,…`, are TAP devices.
+/// Registers a comma-separated list of descriptors as emulated TAP devices.
 pub(crate) fn take_over(text: &str) {
     let numbers = text.split(',').filter_map(|number| number.parse().ok());
     for (device, number) in DEVICES.iter().zip(numbers) {
@@ -59,23 +57,23 @@ pub(crate) fn take_over(text: &str) {
     }
 }
 
-/// The number of the interface, and what is known of it.
+/// Returns the interface index and the device for `descriptor`.
 fn device(descriptor: c_int) -> Option<(usize, &'static Device)> {
     if descriptor == 0 {
         return None;
     }
     let is_it = |device: &&Device| device.descriptor.load(Ordering::Relaxed) == descriptor;
-    // The first that is not there ends the list: other descriptors are looked for, too, at each system call.
+    // Stop at the first unused slot. This lookup runs in every interposed system call, for all descriptors.
     let mut taken =
         (DEVICES.iter()).take_while(|device| device.descriptor.load(Ordering::Relaxed) != 0);
     let number = taken.clone().position(|device| is_it(&device))?;
     Some((number, taken.nth(number)?))
 }
 
-/// What a TAP device would answer; `None` if it is not one of ours.
+/// Emulates a TAP ioctl. Returns `None` if `descriptor` is not an emulated device.
 ///
 /// # Safety
-/// As ioctl(2).
+/// The requirements of ioctl(2) apply.
 pub(crate) unsafe fn answer(
     descriptor: c_int,
     request: u64,
@@ -85,7 +83,7 @@ pub(crate) unsafe fn answer(
     let header = &device.header_bytes;
     match request {
         TUNGETIFF => {
-            // SAFETY: the caller's promise: a struct ifreq comes with this request.
+            // SAFETY: the caller guarantees that a struct ifreq comes with this request.
             unsafe {
                 (argument.byte_add(FLAGS_AT))
                     .cast::<i16>()
@@ -93,7 +91,7 @@ pub(crate) unsafe fn answer(
             }
         }
         TUNSETOFFLOAD => {
-            // The argument is the number itself.
+            // The argument is passed by value.
             let offloads = u32::try_from(argument.addr()).unwrap_or(u32::MAX);
             if offloads & !OFFLOADS != 0 {
                 return Some(refuse());
@@ -104,7 +102,7 @@ pub(crate) unsafe fn answer(
         }
         TUNGETVNETHDRSZ => {
             let bytes = c_int::try_from(header.load(Ordering::Relaxed)).unwrap_or(0);
-            // SAFETY: the caller's promise: an int comes with this request.
+            // SAFETY: the caller guarantees that an int comes with this request.
             unsafe { argument.cast::<c_int>().write_unaligned(bytes) };
         }
         TUNSETVNETHDRSZ => {
@@ -117,8 +115,7 @@ pub(crate) unsafe fn answer(
                 _ => return Some(refuse()),
             }
         }
-        // The socket's buffer is the engine's matter, this processor's order of bytes the only one, and with one queue nothing is to
-        // be steered.
+        // These need no action: the engine sizes the socket buffer, the byte order is native, and there is only one queue.
         TUNSETSNDBUF | TUNSETVNETLE | TUNSETSTEERINGEBPF => {}
         _ => return Some(refuse()),
     }
@@ -126,29 +123,29 @@ pub(crate) unsafe fn answer(
 }
 
 fn refuse() -> c_int {
-    // SAFETY: the thread's own error number.
+    // SAFETY: errno is thread-local.
     unsafe { *libc::__errno_location() = libc::EINVAL };
     -1
 }
 
-/// How much longer QEMU believes the header to be than it is on the socket; `None` if it is not one of ours, or if it is as long.
+/// Returns by how many bytes QEMU's header exceeds the socket's. Returns `None` for equal lengths and for other descriptors.
 fn excess(descriptor: c_int) -> Option<usize> {
     let (_, device) = device(descriptor)?;
     let excess = device.header_bytes.load(Ordering::Relaxed) - HEADER_BYTES;
     (excess > 0).then_some(excess)
 }
 
-/// As read(2).
+/// Interposes read(2).
 ///
 /// # Safety
-/// As the C library's.
+/// The requirements of the libc function apply.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn read(descriptor: c_int, into: *mut c_void, bytes: usize) -> isize {
     let Some(excess) = excess(descriptor).filter(|excess| bytes > HEADER_BYTES + excess) else {
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller guarantees valid arguments.
         return whole(unsafe { libc::syscall(libc::SYS_read, descriptor, into, bytes) });
     };
-    // SAFETY: both parts lie in what the caller has promised, and so does the gap between them.
+    // SAFETY: both iovecs and the gap between them lie within the caller's buffer.
     let received = unsafe {
         let frame_at = into.byte_add(HEADER_BYTES + excess);
         let parts = [
@@ -168,10 +165,10 @@ pub unsafe extern "C" fn read(descriptor: c_int, into: *mut c_void, bytes: usize
     }
 }
 
-/// As writev(2).
+/// Interposes writev(2).
 ///
 /// # Safety
-/// As the C library's.
+/// The requirements of the libc function apply.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn writev(
     descriptor: c_int,
@@ -179,7 +176,7 @@ pub unsafe extern "C" fn writev(
     count: c_int,
 ) -> isize {
     let plain = || {
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller guarantees valid arguments.
         whole(unsafe { libc::syscall(libc::SYS_writev, descriptor, parts, count) })
     };
     let Some(excess) = excess(descriptor) else {
@@ -189,22 +186,23 @@ pub unsafe extern "C" fn writev(
     if length >= PARTS_MAX || parts.is_null() {
         return plain();
     }
-    // SAFETY: the caller's promise.
+    // SAFETY: the caller guarantees valid arguments.
     let parts = unsafe { std::slice::from_raw_parts(parts, length) };
     let mut shorter = [part(std::ptr::null_mut(), 0); PARTS_MAX];
     let Some(length) = without(parts, HEADER_BYTES, excess, &mut shorter) else {
         return plain();
     };
-    // SAFETY: as many parts, each within one of the caller's.
+    // SAFETY: `shorter` has `length` iovecs, each within one of the caller's buffers.
     let sent = unsafe { libc::syscall(libc::SYS_writev, descriptor, shorter.as_ptr(), length) };
     match whole(sent) {
-        // A packet goes whole or not at all.
+        // A datagram is never sent partially.
         sent if sent >= 0 => sent + excess.cast_signed(),
         failed => failed,
     }
 }
 
-/// `parts` without the `bytes` bytes that begin at `at`; returns how many parts that are, or `None` if there are not as many bytes.
+/// Copies `parts` to `into`, omitting `bytes` bytes at offset `at`. Returns the iovec count, or `None` if `parts` is too
+/// short.
 fn without(
     parts: &[libc::iovec],
     at: usize,

@@ -2,8 +2,8 @@
 
 use std::ffi::c_int;
 
-/// Opens two and passes them through `socket`: one byte, 0 with the descriptors attached, or the error number of
-/// userfaultfd(2) without them.
+/// Opens two userfaultfds and sends them over `socket`. The message is one byte: 0 with the descriptors attached, or the
+/// errno of userfaultfd(2).
 pub(crate) fn hand_over(socket: c_int) {
     let opened = [open(), open()];
     match opened {
@@ -11,14 +11,14 @@ pub(crate) fn hand_over(socket: c_int) {
         [Err(number), _] | [_, Err(number)] => send(socket, number, None),
     }
     for descriptor in opened.into_iter().flatten() {
-        // SAFETY: opened above, used by nobody else.
+        // SAFETY: this function opened the descriptor and is its only owner.
         unsafe { libc::close(descriptor) };
     }
-    // SAFETY: inherited for this purpose only.
+    // SAFETY: this library is the only owner of the inherited descriptor.
     unsafe { libc::close(socket) };
 }
 
-/// A userfaultfd, or the error number.
+/// Opens a userfaultfd. Returns errno on failure.
 fn open() -> Result<c_int, u8> {
     // SAFETY: no pointers; the result is checked.
     let descriptor =
@@ -30,7 +30,7 @@ fn open() -> Result<c_int, u8> {
 }
 
 fn errno() -> u8 {
-    // SAFETY: the thread's own error number.
+    // SAFETY: errno is thread-local.
     u8::try_from(unsafe { *libc::__errno_location() }).unwrap_or(u8::MAX)
 }
 
@@ -48,7 +48,8 @@ fn send(socket: c_int, status: u8, descriptors: Option<[c_int; 2]>) {
     if let Some(descriptors) = descriptors {
         attach(&mut message, &mut ancillary, descriptors);
     }
-    // SAFETY: message points to content, byte and ancillary, all alive here. A failure shows as silence to the engine.
+    // SAFETY: `message` points to `content`, `byte` and `ancillary`, which outlive the call. The engine detects a failure by
+    // the missing message.
     unsafe { libc::sendmsg(socket, &raw const message, libc::MSG_NOSIGNAL) };
 }
 

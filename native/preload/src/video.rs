@@ -1,14 +1,13 @@
-//! Video memory that the engine shares.
+//! Shares QEMU's video memory with the engine.
 //!
-//! QEMU takes guest RAM from a file that it is told of, but a display's memory from the kernel, where only QEMU can see it. So
-//! the one mapping that it makes for that is made of the engine's file instead: it is the only anonymous memory of this
-//! length that QEMU wants at a place of its own choice (`qemu_ram_mmap()`, util/mmap-alloc.c). The engine looks afterwards
-//! whether the file is mapped as it should be.
+//! QEMU can map guest RAM from a file, but it allocates video memory as private anonymous memory. This module redirects that
+//! mapping to the engine's file. It is the only anonymous fixed-address mapping of this length (`qemu_ram_mmap()`,
+//! util/mmap-alloc.c). The engine verifies the mapping afterwards.
 
 use std::ffi::{c_int, c_long, c_void};
 use std::sync::Mutex;
 
-/// What the mapping of that length will be made of.
+/// The file range that backs video memory.
 struct Piece {
     file: c_int,
     offset: libc::off_t,
@@ -17,8 +16,8 @@ struct Piece {
 
 static WAITING: Mutex<Option<Piece>> = Mutex::new(None);
 
-/// The first anonymous memory of this length that is put at a fixed place from now on is a piece of a file: `FILE:OFFSET:BYTES`.
-/// The descriptor stays open.
+/// Redirects the next anonymous fixed-address mapping of matching length to the range `FILE:OFFSET:BYTES`. The descriptor
+/// stays open.
 pub(crate) fn expect(text: &str) {
     let mut parts = text.split(':');
     let piece = (|| {
@@ -33,7 +32,7 @@ pub(crate) fn expect(text: &str) {
     }
 }
 
-/// The piece, if this is the mapping that it is for.
+/// Takes the pending file range if this mapping matches it.
 fn take(bytes: usize, protection: c_int, flags: c_int) -> Option<Piece> {
     const WANTED: c_int = libc::MAP_ANONYMOUS | libc::MAP_FIXED | libc::MAP_PRIVATE;
     if flags & WANTED != WANTED || protection != libc::PROT_READ | libc::PROT_WRITE {
@@ -43,10 +42,10 @@ fn take(bytes: usize, protection: c_int, flags: c_int) -> Option<Piece> {
     waiting.take_if(|piece| piece.bytes == bytes)
 }
 
-/// As mmap(2).
+/// Interposes mmap(2).
 ///
 /// # Safety
-/// As the C library's.
+/// The requirements of the libc function apply.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn mmap(
     address: *mut c_void,
@@ -60,7 +59,7 @@ pub unsafe extern "C" fn mmap(
         Some(piece) => (libc::MAP_SHARED | libc::MAP_FIXED, piece.file, piece.offset),
         None => (flags, descriptor, offset),
     };
-    // SAFETY: the caller's promise; a piece of a file lies where anonymous memory would have.
+    // SAFETY: the caller guarantees valid arguments. A redirected mapping covers the same addresses.
     let place: c_long = unsafe {
         libc::syscall(
             libc::SYS_mmap,
@@ -76,10 +75,10 @@ pub unsafe extern "C" fn mmap(
     place as *mut c_void
 }
 
-/// As mmap64(3), which is the same here.
+/// Interposes mmap64(3), which equals mmap(2) on this platform.
 ///
 /// # Safety
-/// As the C library's.
+/// The requirements of the libc function apply.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn mmap64(
     address: *mut c_void,
@@ -89,6 +88,6 @@ pub unsafe extern "C" fn mmap64(
     descriptor: c_int,
     offset: libc::off_t,
 ) -> *mut c_void {
-    // SAFETY: the caller's promise.
+    // SAFETY: the caller guarantees valid arguments.
     unsafe { mmap(address, bytes, protection, flags, descriptor, offset) }
 }

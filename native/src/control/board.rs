@@ -1,4 +1,4 @@
-//! What the data thread last said about itself.
+//! The status snapshot that the data thread publishes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,12 +18,12 @@ struct Shared {
     status: Mutex<Status>,
     alive: Alive,
     made: Instant,
-    /// When something was last heard of a peer, ms since `made`.
+    /// Time of the last message from a peer, in milliseconds since `created`.
     heard_ms: AtomicU64,
 }
 
 impl StatusBoard {
-    /// A board that says `status` until something else is published, of a thread that says by `alive` that it is.
+    /// Creates a snapshot with the initial `status`. `alive` is the data thread's heartbeat.
     pub fn new(status: Status, alive: Alive) -> Self {
         let shared = Shared {
             status: Mutex::new(status),
@@ -36,22 +36,22 @@ impl StatusBoard {
         }
     }
 
-    /// The data thread is alive. Cheap: call it in every round of its loop.
+    /// Records a data thread heartbeat. This is cheap enough for every loop iteration.
     pub fn beat(&self) {
         self.shared.alive.beat();
     }
 
-    /// The data thread is alive, and has `waited` for the guest's disks: it can do nothing else meanwhile.
+    /// Records a heartbeat from a data thread that has been blocked on the guest's disks for `waited`.
     pub fn beat_at_disks(&self, waited: Duration) {
         self.shared.alive.beat_at_disks(waited);
     }
 
-    /// The data thread is about to be busy for up to `most` with something that nobody can interrupt: it is alive all that time.
+    /// Marks the data thread as alive for up to `most`, before an uninterruptible operation.
     pub fn beat_ahead(&self, most: Duration) {
         self.shared.alive.beat_ahead(most);
     }
 
-    /// A peer was last heard `at` that time. Cheap, like `beat`.
+    /// Records the time of the last message from a peer. This is as cheap as `beat`.
     pub fn note_heard(&self, at: Instant) {
         let since_made = at.saturating_duration_since(self.shared.made);
         self.shared
@@ -59,13 +59,13 @@ impl StatusBoard {
             .store(millis(since_made), Ordering::Relaxed);
     }
 
-    /// Replaces the status. What `snapshot` fills in is not looked at. A sign of life, like `beat`.
+    /// Replaces the status and records a heartbeat. `snapshot` updates the time-dependent fields.
     pub fn publish(&self, status: Status) {
         *self.lock() = status;
         self.beat();
     }
 
-    /// Changes some of the status in place, without an allocation. A sign of life, like `beat`.
+    /// Modifies the status in place without allocating, and records a heartbeat.
     pub fn update(&self, change: impl FnOnce(&mut Status)) {
         change(&mut self.lock());
         self.beat();
@@ -78,14 +78,14 @@ impl StatusBoard {
         let heard_ms = self.shared.heard_ms.load(Ordering::Relaxed);
         status.peer.silence_ms = millis(self.shared.made.elapsed()).saturating_sub(heard_ms);
         let waited_ms = self.shared.alive.disks_wait_ms();
-        // What the data thread has said before it began to wait may be over.
+        // An I/O error published before the current wait may no longer apply.
         status.disks_refuse &= waited_ms == 0;
         status.disks_wait_ms = status.disks_wait_ms.max(waited_ms);
         status
     }
 
     fn lock(&self) -> MutexGuard<'_, Status> {
-        // A panic while the status was changed leaves it readable: the last words of an engine matter most.
+        // Ignore poisoning: the status is most useful after a panic.
         self.shared
             .status
             .lock()

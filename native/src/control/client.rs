@@ -1,4 +1,4 @@
-//! One connection to the control socket: whole lines in, bounded lines out.
+//! A line-based connection to the control socket, with bounded buffers.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
@@ -8,22 +8,22 @@ use serde::Serialize;
 
 use super::limits::{MAX_LINE, MAX_QUEUED};
 
-/// What the connection has to say.
+/// A line received from the client.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line {
-    /// A whole line, without its newline.
+    /// A complete line, without its newline.
     Whole(Vec<u8>),
-    /// A line beyond the bound; nothing after it can be trusted.
+    /// The line exceeds the length limit. Later input cannot be parsed reliably.
     TooLong,
 }
 
 #[derive(Debug)]
 pub(super) struct Client {
-    /// Never used again for another connection.
+    /// Connection id, never reused.
     pub(super) key: u64,
-    /// Whether it wants events.
+    /// Whether the client has subscribed to events.
     pub(super) subscribed: bool,
-    /// Orders that have not been answered.
+    /// Number of commands that await a reply.
     pub(super) pending_orders: usize,
     stream: UnixStream,
     incoming: Vec<u8>,
@@ -55,23 +55,23 @@ impl Client {
         !self.read_ended && !self.dead
     }
 
-    /// Whether something waits to be written.
+    /// Whether output is queued.
     pub(super) fn wants_to_write(&self) -> bool {
         !self.outgoing.is_empty() && !self.dead
     }
 
-    /// Whether nothing more will come of it.
+    /// Whether the connection can be closed.
     pub(super) fn is_finished(&self) -> bool {
         let silent = self.outgoing.is_empty() && self.pending_orders == 0 && !self.subscribed;
         self.dead || (self.read_ended && silent)
     }
 
-    /// The other end is gone for good.
+    /// Marks the client as disconnected.
     pub(super) fn hang_up(&mut self) {
         self.dead = true;
     }
 
-    /// Reads nothing more; what is queued is still delivered.
+    /// Stops reading requests. Queued output is still delivered.
     pub(super) fn stop_reading(&mut self) {
         self.read_ended = true;
         self.subscribed = false;
@@ -107,7 +107,7 @@ impl Client {
         Some(Line::Whole(line))
     }
 
-    /// Queues one message. A client that lets too much wait is given up.
+    /// Queues one message. Disconnects the client if its queue exceeds the limit.
     pub(super) fn say(&mut self, message: &impl Serialize) {
         if self.dead {
             return;
@@ -121,13 +121,13 @@ impl Client {
         if self.outgoing.len() - self.written > MAX_QUEUED {
             tracing::warn!(
                 client = self.key,
-                "a control client that does not read was closed"
+                "disconnected a control client because its output queue is full"
             );
             self.dead = true;
         }
     }
 
-    /// Writes what the socket takes.
+    /// Writes queued output until the socket would block.
     pub(super) fn flush(&mut self) {
         while self.written < self.outgoing.len() && !self.dead {
             match self.stream.write(&self.outgoing[self.written..]) {

@@ -1,4 +1,4 @@
-//! What other threads say to the control thread, and what it hands to the data thread.
+//! Messages between the control thread and the engine's other threads.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -13,78 +13,78 @@ use super::messages::{
     DemoteOutcome, ErrorBody, ErrorCode, Event, OkBody, Outcome, PromoteMode, Reply,
 };
 
-/// What the data thread is asked to do.
+/// A command for the data thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OrderCommand {
-    /// Have the guest's disks take for good what it wrote last.
+    /// Durably store the guest's last disk writes.
     TakeOverDisks {
-        /// The generation that is to begin.
+        /// The new generation.
         generation: u64,
-        /// How many connections the supervisor knows of.
+        /// The peer connection count that the supervisor last saw.
         connections: Option<u64>,
     },
     /// Run the guest.
     Promote {
-        /// From where.
+        /// Cold start or resume from the replica.
         mode: PromoteMode,
-        /// The generation that begins.
+        /// The new generation.
         generation: u64,
-        /// How many connections the supervisor knows of.
+        /// The peer connection count that the supervisor last saw.
         connections: Option<u64>,
     },
-    /// Stop running the guest, without a loss.
+    /// Stop running the guest and preserve its state.
     Demote {
         /// How long to wait for a replica to be complete, milliseconds.
         timeout_ms: u64,
-        /// The generation that the other host begins if this one keeps the guest as its replica; `None`: it is not to.
+        /// The peer's new generation after a role reversal. `None` disables role reversal.
         swap_generation: Option<u64>,
     },
     /// Run without a replica.
     EnterSolo {
-        /// The generation that begins.
+        /// The new generation.
         generation: u64,
-        /// The supervisor has proof about the replicas that were made over so many connections.
+        /// The supervisor's fencing confirmation covers replicas built up to this connection count.
         connections: Option<u64>,
     },
-    /// A replica may be made of this generation.
+    /// Allow an initial sync of this generation.
     AdmitReplica {
-        /// Which the disk does not say any more may be booted alone.
+        /// The generation, whose persistent state no longer permits an independent cold start.
         generation: u64,
     },
     /// Drop the replica of an old generation.
     Outdate {
-        /// All up to this one are.
+        /// The highest outdated generation.
         through: u64,
     },
-    /// Begin the quantiles anew.
+    /// Reset the quantiles.
     RestartStatistics,
-    /// Synchronize differently.
+    /// Change the replication settings.
     Configure {
-        /// What changes.
+        /// The settings to change.
         tuning: TuningChange,
     },
     /// Ask the guest to power itself off.
     PressPowerButton,
     /// Shut the guest down through its agent.
     AgentShutdown,
-    /// End the guest as if it had powered itself off.
+    /// Terminate the guest as if it had powered off.
     EndGuest,
-    /// Ask QEMU how the guest is.
+    /// Query the guest's run state.
     CheckGuest,
-    /// End QEMU and the engine.
+    /// Stop QEMU and the engine.
     Stop,
 }
 
-/// An order and the way to answer it.
+/// A command and its reply handle.
 #[derive(Debug)]
 pub struct Order {
-    /// What to do.
+    /// The command to execute.
     pub command: OrderCommand,
-    /// The way to answer, now or later.
+    /// Sends the reply, immediately or later.
     pub reply: ReplyHandle,
 }
 
-/// Answers one order, from any thread, at any time. Dropped without an answer it says that the engine failed.
+/// Replies to one command, from any thread. If dropped unused, it replies with `engine-failed`.
 #[derive(Debug)]
 pub struct ReplyHandle {
     client: u64,
@@ -101,7 +101,7 @@ impl ReplyHandle {
         }
     }
 
-    /// One whose answer nobody hears.
+    /// Creates a handle that discards its reply.
     pub fn to_nobody() -> Self {
         Self {
             client: 0,
@@ -110,22 +110,22 @@ impl ReplyHandle {
         }
     }
 
-    /// The order was carried out.
+    /// Reports success.
     pub fn ok(mut self, body: OkBody) {
         self.answer(Outcome::Ok(body));
     }
 
-    /// The order was carried out and the guest runs.
+    /// Reports a successful promotion.
     pub fn promoted(self, mode: PromoteMode) {
         self.ok(OkBody::Promoted(mode));
     }
 
-    /// The order was carried out and the guest does not run here any more.
+    /// Reports a successful demotion.
     pub fn demoted(self, outcome: DemoteOutcome) {
         self.ok(OkBody::Demoted(outcome));
     }
 
-    /// The settings now in force, or why they could not be changed.
+    /// Reports the effective settings, or why the change was rejected.
     pub fn configured(self, outcome: Result<Tuning, TuningError>) {
         match outcome {
             Ok(tuning) => self.ok(OkBody::Configured(tuning)),
@@ -133,7 +133,7 @@ impl ReplyHandle {
         }
     }
 
-    /// The order was not carried out.
+    /// Reports a failure.
     pub fn error(mut self, code: ErrorCode, message: impl Into<String>) {
         self.answer(Outcome::Error(ErrorBody {
             code,
@@ -153,7 +153,7 @@ impl ReplyHandle {
 
 impl Drop for ReplyHandle {
     fn drop(&mut self) {
-        let message = "the order was given up without an answer".to_owned();
+        let message = "the engine dropped the command without a reply".to_owned();
         self.answer(Outcome::Error(ErrorBody {
             code: ErrorCode::EngineFailed,
             message,
@@ -161,7 +161,7 @@ impl Drop for ReplyHandle {
     }
 }
 
-/// Tells every subscriber, from any thread. Clones send to the same server.
+/// Sends events to all subscribers, from any thread. Clones send to the same server.
 #[derive(Debug, Clone)]
 pub struct EventSender {
     post: Post,
@@ -172,33 +172,33 @@ impl EventSender {
         Self { post }
     }
 
-    /// One that tells nobody.
+    /// Creates a sender that discards all events.
     ///
     /// # Errors
-    /// If the kernel has no descriptor left.
+    /// Fails if no eventfd can be created.
     pub fn to_nobody() -> io::Result<Self> {
         let (post, _) = Inbox::new()?;
         Ok(Self { post })
     }
 
-    /// Never waits. After the server has ended nothing happens.
+    /// Sends `event` without blocking. Does nothing after the server has stopped.
     pub fn send(&self, event: Event) {
         self.post.send(Letter::Event(event));
     }
 }
 
-/// What arrives in the inbox.
+/// A message for the control thread.
 #[derive(Debug)]
 pub(super) enum Letter {
-    /// An answer for a client.
+    /// A reply for one client.
     Reply { client: u64, reply: Reply },
     /// An event for all subscribers.
     Event(Event),
-    /// Deliver what is queued and end.
+    /// Flush queued output and exit.
     Stop,
 }
 
-/// The way into the inbox.
+/// The sending end of the inbox.
 #[derive(Debug, Clone)]
 pub(super) struct Post {
     letters: Sender<Letter>,
@@ -213,7 +213,7 @@ impl Post {
     }
 }
 
-/// The control thread's end.
+/// The receiving end, owned by the control thread.
 #[derive(Debug)]
 pub(super) struct Inbox {
     letters: Receiver<Letter>,
@@ -233,14 +233,14 @@ impl Inbox {
         ))
     }
 
-    /// Ready to be read when a letter may be waiting.
+    /// Becomes readable when a message may be pending.
     pub(super) fn bell(&self) -> BorrowedFd<'_> {
         self.bell.as_fd()
     }
 
-    /// Silences the bell; then every letter that is taken was rung for.
+    /// Resets the eventfd. Call this before draining the inbox, so that no wakeup is lost.
     pub(super) fn silence(&self) {
-        // Would block: it was silent.
+        // EAGAIN means that the counter was already zero.
         let _ = rustix::io::read(&self.bell, &mut [0; 8]);
     }
 
@@ -251,21 +251,21 @@ impl Inbox {
 
 /// Adds 1 to an eventfd.
 pub(super) fn ring(bell: impl AsFd) {
-    // Would block: the counter is full and so the reader is awake.
+    // EAGAIN means that the counter is full, so a wakeup is already pending.
     let _ = rustix::io::write(bell, &1u64.to_ne_bytes());
 }
 
-/// What a test's engine says to a supervisor that is the test itself.
+/// Engine output received by a test that acts as the supervisor.
 #[cfg(test)]
 #[derive(Debug)]
 pub(crate) enum News {
-    /// The answer to the order with this number.
+    /// The reply to the command with this id.
     Reply(u64, Outcome),
-    /// For everybody.
+    /// An event for all subscribers.
     Event(Event),
 }
 
-/// The control thread's place, taken by a test.
+/// A test double for the control thread.
 #[cfg(test)]
 #[derive(Debug)]
 pub(crate) struct Desk {

@@ -1,18 +1,18 @@
-//! Every bound of the control channel, in one place.
+//! Limits of the control channel.
 
 use std::time::Duration;
 
-/// Version of the control protocol that this engine speaks.
+/// The supported control protocol version.
 pub const CONTROL_VERSION: u64 = 1;
-/// Most clients at a time; one more is told so and closed.
+/// Maximum concurrent clients. Further clients get an error and are disconnected.
 pub const MAX_CLIENTS: usize = 16;
-/// Longest request, bytes, without its newline. A longer one ends the connection.
+/// Maximum request length in bytes, excluding the newline. A longer request closes the connection.
 pub const MAX_LINE: usize = 64 << 10;
-/// Most bytes that wait for a client that does not read. One more ends the connection.
+/// Maximum queued output per client, in bytes. Exceeding it closes the connection.
 pub const MAX_QUEUED: usize = 256 << 10;
-/// Most orders of one client that the data thread has not answered.
+/// Maximum commands per client that await a reply from the data thread.
 pub const MAX_PENDING_ORDERS: usize = 16;
-/// Connections that wait to be accepted.
+/// The listen(2) backlog.
 pub const LISTEN_BACKLOG: i32 = 16;
-/// How long a server that is being shut down goes on delivering what it has to say.
+/// Time allowed for flushing queued output at shutdown.
 pub const FAREWELL_TIME: Duration = Duration::from_millis(500);

@@ -1,4 +1,4 @@
-//! The listening socket: its path, mode and end.
+//! Creation, permissions and cleanup of a listening Unix socket.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -17,7 +17,7 @@ use super::limits::LISTEN_BACKLOG;
 /// Only the owner may connect.
 const SOCKET_MODE: u32 = 0o600;
 
-/// Removes its path when it is dropped, unless another socket is there by then.
+/// Unlinks its path on drop, unless another socket has replaced it.
 #[derive(Debug)]
 pub(crate) struct Listener {
     socket: UnixListener,
@@ -30,8 +30,8 @@ impl Listener {
         remove_stale(path)?;
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
         let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
-        // Linux makes the file with the mode of the unbound socket less the umask (net/unix/af_unix.c, unix_bind_bsd): there
-        // is no moment at which others could connect, and the umask of the whole process stays as it is.
+        // Linux creates the file with the unbound socket's mode, masked by the umask (net/unix/af_unix.c, unix_bind_bsd).
+        // Setting the mode first keeps other users out from the start, without changing the process-wide umask.
         fchmod(&socket, Mode::from_raw_mode(SOCKET_MODE))?;
         bind(&socket, &SocketAddrUnix::new(path)?)?;
         fs::set_permissions(path, fs::Permissions::from_mode(SOCKET_MODE))?;
@@ -75,13 +75,13 @@ impl Drop for Listener {
         let ours = fs::symlink_metadata(&self.path)
             .is_ok_and(|found| (found.dev(), found.ino()) == self.identity);
         if ours {
-            // It may be gone already; there is nothing more to do about it.
+            // Best effort: the file may already be removed.
             let _ = fs::remove_file(&self.path);
         }
     }
 }
 
-/// A socket that an earlier engine left behind; anything else at that path is not ours to remove.
+/// Removes a socket left by an earlier engine. Fails if the path has any other file type.
 fn remove_stale(path: &Path) -> io::Result<()> {
     match fs::symlink_metadata(path) {
         Ok(found) if found.file_type().is_socket() => fs::remove_file(path),

@@ -1,4 +1,4 @@
-//! The messages, exactly as the golden samples in `test/contract/control` have them.
+//! Control protocol messages. The golden samples in `test/contract/control` define the format.
 
 mod event;
 mod reply;
@@ -32,7 +32,7 @@ mod tests {
     }
 
     #[test]
-    fn every_golden_request_is_read_and_written_alike() {
+    fn golden_requests_round_trip() {
         for sample in golden("requests") {
             let request = Request::parse(sample.to_string().as_bytes())
                 .unwrap_or_else(|error| panic!("{sample}: {error}"));
@@ -41,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn every_golden_reply_is_read_and_written_alike() {
+    fn golden_replies_round_trip() {
         for sample in golden("replies") {
             let reply: Reply = serde_json::from_value(sample.clone())
                 .unwrap_or_else(|error| panic!("{sample}: {error}"));
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn every_golden_event_is_read_and_written_alike() {
+    fn golden_events_round_trip() {
         for sample in golden("events") {
             let event: EventLine = serde_json::from_value(sample.clone())
                 .unwrap_or_else(|error| panic!("{sample}: {error}"));
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_request_is_named() {
+    fn parse_errors_describe_the_invalid_request() {
         for (line, id, part) in [
             ("", 0, "line is not JSON: EOF while parsing"),
             ("nonsense", 0, "line is not JSON: expected ident at line 1"),

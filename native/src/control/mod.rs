@@ -1,4 +1,4 @@
-//! The control channel: a unix socket on which the supervisor asks and the engine answers, one JSON object per line.
+//! The control channel between the supervisor and the engine: a Unix socket with one JSON object per line.
 //!
 //! ```text
 //!  supervisor ── {"v":1,"id":3,"command":"promote",…} ──▶ control thread ── Order ──▶ data thread
@@ -6,8 +6,8 @@
 //!             ◀── {"v":1,"event":"state",…} ───────────── control thread ◀─ EventSender
 //! ```
 //!
-//! `status` and `subscribe` are answered by the control thread itself, from what the data thread last published: it
-//! answers while the data thread waits for QEMU.
+//! The control thread handles `status` and `subscribe` itself, using the data thread's last published snapshot. It can
+//! therefore reply while the data thread waits for QEMU.
 
 pub mod board;
 mod client;

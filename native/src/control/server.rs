@@ -17,7 +17,7 @@ use super::limits::{CONTROL_VERSION, FAREWELL_TIME, MAX_CLIENTS, MAX_LINE, MAX_P
 use super::listener::Listener;
 use super::messages::{Command, ErrorBody, ErrorCode, EventLine, OkBody, Outcome, Reply, Request};
 
-/// The running server. Dropping it delivers what is queued (within half a second), ends the thread and removes the socket.
+/// The running server. Dropping it flushes queued output for up to half a second, stops the thread and removes the socket.
 #[derive(Debug)]
 pub struct Server {
     post: Post,
@@ -30,17 +30,17 @@ impl Drop for Server {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            tracing::error!("the control thread had panicked");
+            tracing::error!("the control thread panicked");
         }
     }
 }
 
-/// Makes the program log so much, and no more.
+/// Sets the process's log level.
 pub type SetLogLevel = Box<dyn Fn(LevelFilter) + Send>;
 
-/// Is told when there begins or ceases to be somebody who has subscribed.
+/// Notified when the first subscriber connects or the last one disconnects.
 pub trait Attended {
-    /// Whether there is one now.
+    /// Reports whether any subscriber is connected.
     fn changed(&mut self, attended: bool);
 }
 
@@ -48,22 +48,22 @@ impl Attended for () {
     fn changed(&mut self, _: bool) {}
 }
 
-/// Whom the control thread turns to for what is not its own.
+/// Callbacks from the control thread.
 pub struct Others {
-    /// For the program's log.
+    /// Handles the `log-level` command.
     pub set_log_level: SetLogLevel,
-    /// For the supervisor.
+    /// Tracks whether a supervisor is connected.
     pub attended: Box<dyn Attended + Send>,
 }
 
 /// Starts the control thread on a socket at `path`, mode 0600; a socket that an earlier engine left there is removed.
 ///
-/// Orders arrive in the receiver; for each `wake` (an eventfd of the data thread's, nonblocking) is written to.
-/// The receiver ends when the server does.
+/// Commands arrive on the returned receiver, which disconnects when the server stops. The server signals `wake`, the data
+/// thread's nonblocking eventfd, for each command.
 ///
 /// # Errors
-/// The socket cannot be made (something else is at `path`, the path is longer than 107 bytes, no permission), or
-/// there is no descriptor or thread to be had.
+/// Fails if `path` is not a socket, exceeds 107 bytes or is inaccessible. Also fails if a descriptor or thread cannot be
+/// created.
 pub fn start<W>(
     path: &Path,
     board: StatusBoard,
@@ -115,7 +115,7 @@ struct Room<W> {
     next_key: u64,
 }
 
-/// What `poll` found, without borrowing the room.
+/// Poll results, copied so that they do not borrow the event loop.
 struct Ready {
     bell: bool,
     connection: bool,
@@ -138,7 +138,7 @@ impl<W: AsFd> Room<W> {
                     self.look_who_attends();
                 }
                 Err(error) => {
-                    tracing::error!(%error, "the control thread cannot wait for its sockets");
+                    tracing::error!(%error, "failed to poll the control sockets");
                     break;
                 }
             }
@@ -155,7 +155,7 @@ impl<W: AsFd> Room<W> {
         }
     }
 
-    /// Waits until there is something to do; with a deadline only for clients to take what is queued.
+    /// Waits for socket activity. With a deadline, waits only for clients to accept queued output.
     fn wait(&self, deadline: Option<Instant>) -> io::Result<Ready> {
         let mut sockets = Vec::with_capacity(2 + self.clients.len());
         sockets.push(PollFd::from_borrowed_fd(self.inbox.bell(), PollFlags::IN));
@@ -276,18 +276,18 @@ impl<W: AsFd> Room<W> {
         };
         if client.pending_orders == MAX_PENDING_ORDERS {
             let message =
-                format!("{MAX_PENDING_ORDERS} orders of this client have not been answered yet");
+                format!("this client already has {MAX_PENDING_ORDERS} pending commands; wait for a reply");
             return client.say(&refusal(id, ErrorCode::BadRequest, message));
         }
         client.pending_orders += 1;
         let reply = ReplyHandle::new(client.key, id, self.post.clone());
-        // If the data thread has gone, the order comes back, is dropped, and its handle answers.
+        // If the data thread has exited, the command is dropped and its handle replies with an error.
         if self.orders.send(Order { command, reply }).is_ok() {
             ring(&self.wake);
         }
     }
 
-    /// `true`: the server is to end.
+    /// Dispatches pending messages. Returns true if the server must stop.
     fn read_letters(&mut self) -> bool {
         self.inbox.silence();
         while let Some(letter) = self.inbox.take() {
@@ -323,19 +323,19 @@ impl<W: AsFd> Room<W> {
                 if self.clients.len() < MAX_CLIENTS {
                     self.clients.push(client);
                 } else {
-                    let message = format!("{MAX_CLIENTS} clients are connected already");
+                    let message = format!("control client limit of {MAX_CLIENTS} reached");
                     client.say(&refusal(0, ErrorCode::BadRequest, message));
                 }
             }
             Err(error) => {
-                // Out of descriptors, most likely: do not spin on it.
-                tracing::warn!(%error, "a control client could not be accepted");
+                // The likely cause is descriptor exhaustion. Sleep to avoid a busy loop.
+                tracing::warn!(%error, "failed to accept a control client");
                 thread::sleep(std::time::Duration::from_millis(10));
             }
         }
     }
 
-    /// Delivers what is queued, for a bounded time.
+    /// Flushes queued output until the shutdown timeout.
     fn say_farewell(mut self) {
         let deadline = Instant::now() + FAREWELL_TIME;
         self.clients.retain(Client::wants_to_write);

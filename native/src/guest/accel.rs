@@ -1,4 +1,4 @@
-//! Which accelerator can be used here, and if it is not KVM, why.
+//! Selects the accelerator and explains a fallback to TCG.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use crate::spec::AccelWish;
 pub enum Accel {
     /// Hardware virtualization.
     Kvm,
-    /// QEMU's own translation.
+    /// Software emulation.
     Tcg,
 }
 
@@ -26,7 +26,7 @@ impl Accel {
         cpu.to_owned()
     }
 
-    /// QEMU's word for it.
+    /// The accelerator's name in QEMU.
     pub fn name(self) -> &'static str {
         match self {
             Self::Kvm => "kvm",
@@ -38,16 +38,16 @@ impl Accel {
 /// An accelerator and, where it is a fallback, the reason.
 #[derive(Debug, Clone)]
 pub struct Choice {
-    /// What will be used.
+    /// The selected accelerator.
     pub accel: Accel,
-    /// Why it is not KVM, if KVM was wished for or possible.
+    /// Why KVM is not in use.
     pub reason: Option<String>,
 }
 
-/// Chooses by what the host offers.
+/// Selects an accelerator that the host supports.
 ///
 /// # Errors
-/// A sentence, if KVM was demanded and cannot be used.
+/// Fails if KVM is required but unavailable.
 pub fn choose(wish: AccelWish) -> Result<Choice, String> {
     decide(
         wish,
@@ -62,7 +62,7 @@ fn decide(wish: AccelWish, obstacle: Option<String>) -> Result<Choice, String> {
     match (wish, obstacle) {
         (AccelWish::Tcg, _) => Ok(Choice {
             accel: Accel::Tcg,
-            reason: Some("TCG was asked for".to_owned()),
+            reason: Some("TCG was requested".to_owned()),
         }),
         (AccelWish::Auto | AccelWish::Kvm, None) => Ok(Choice {
             accel: Accel::Kvm,
@@ -78,7 +78,7 @@ fn decide(wish: AccelWish, obstacle: Option<String>) -> Result<Choice, String> {
     }
 }
 
-/// What speaks against KVM. A `/dev/kvm` alone proves nothing: a host without the CPU's virtualization can show one.
+/// Returns why KVM is unusable. `/dev/kvm` can exist even if the CPU lacks hardware virtualization.
 fn obstacle(device: &Path, cpuinfo: &str) -> Option<String> {
     if !device.exists() {
         return Some(format!("{} does not exist", device.display()));
@@ -101,7 +101,7 @@ fn obstacle(device: &Path, cpuinfo: &str) -> Option<String> {
         .write(true)
         .open(device)
         .err()
-        .map(|error| format!("{} cannot be opened: {error}", device.display()))
+        .map(|error| format!("failed to open {}: {error}", device.display()))
 }
 
 #[cfg(test)]
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_kvm_auto_falls_back_and_says_why() {
+    fn auto_falls_back_to_tcg_with_a_reason() {
         let choice =
             decide(AccelWish::Auto, Some("/dev/kvm does not exist".to_owned())).expect("fallback");
         assert_eq!(choice.accel, Accel::Tcg);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn demanded_kvm_is_an_error_where_it_is_not() {
+    fn required_kvm_fails_if_unavailable() {
         assert!(decide(AccelWish::Kvm, Some("no".to_owned())).is_err());
         assert_eq!(decide(AccelWish::Kvm, None).expect("kvm").accel, Accel::Kvm);
         assert_eq!(
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_without_the_cpus_help_is_not_enough() {
+    fn kvm_requires_cpu_virtualization_flags() {
         let exists = Path::new("/dev/null");
         assert!(
             obstacle(exists, "flags : fpu sse hypervisor\n").is_some_and(|why| why.contains("vmx"))

@@ -1,4 +1,4 @@
-//! Whether all that a QEMU has built can be carried to the other host: looked at before a guest runs in it.
+//! Checks that a machine can be replicated, before its guest runs.
 
 use serde_json::Value;
 
@@ -11,10 +11,10 @@ use crate::guest::stores::is_flash;
 use crate::spec::Machine;
 use crate::sys::memory::MemoryFile;
 
-/// Every device's state can be saved.
+/// Checks that QEMU can save the state of every device.
 ///
 /// # Errors
-/// [`GuestError::NotMigratable`] if not.
+/// [`GuestError::NotMigratable`] if QEMU reports a migration blocker.
 pub(super) fn state(monitor: &mut Monitor) -> Result<(), GuestError> {
     let answer = monitor.execute("query-migrate", &Value::Null)?;
     match answer["blocked-reasons"].as_array() {
@@ -26,7 +26,7 @@ pub(super) fn state(monitor: &mut Monitor) -> Result<(), GuestError> {
     }
 }
 
-/// A replica has what is in `file`, and the devices' state: there must be no other memory that can change.
+/// Checks that all mutable memory is replicated. A replica contains only `file` and the device state.
 ///
 /// # Errors
 /// A [`GuestError`] that names the memory.
@@ -45,7 +45,7 @@ pub(super) fn memory(
         nvram: machine.disks.iter().any(is_flash),
     };
     ram_blocks::check(&blocks, own, &pci)?;
-    // That the blocks are there does not say that they are made of our file.
+    // The block list does not prove that `file` backs the blocks.
     let maps = std::fs::read_to_string(format!("/proc/{pid}/maps"))
         .map_err(call("reading QEMU's memory map"))?;
     let inode = file.inode().map_err(call("fstat"))?;

@@ -1,4 +1,4 @@
-//! The guest's time, as the library inside QEMU keeps it (`kemari_guest_clock` has the how).
+//! The engine's side of guest clock correction. See `kemari_guest_clock` for the method.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -9,25 +9,25 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::sys::clock_page::ClockPage;
 
-/// When a state of a guest was captured.
+/// The time at which a guest state was captured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CapturedAt {
-    /// By this host's clock.
+    /// The capture time on this host's clock.
     pub at: Instant,
-    /// By how much the guest's clocks were behind the host's then.
+    /// Lag of the guest's clocks behind the host's at that time.
     pub lag: Duration,
 }
 
-/// What a guest's clocks have been through.
+/// Guest clock statistics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct GuestTime {
-    /// By how much they are behind the host's.
+    /// Lag behind the host's clocks.
     pub lag: Duration,
-    /// How long the guest has stood still in this QEMU.
+    /// Total time for which the guest was paused in this QEMU.
     pub stood: Duration,
 }
 
-/// The clocks of a QEMU's guest.
+/// The guest clock state of one QEMU process.
 #[derive(Debug)]
 pub struct GuestClock {
     page: ClockPage,
@@ -35,10 +35,10 @@ pub struct GuestClock {
 }
 
 impl GuestClock {
-    /// For a QEMU that is about to start. A guest that stood still is set forward by at most `catch_up_max`.
+    /// Creates the state for a new QEMU. Each resume advances the guest's clocks by at most `catch_up_max`.
     ///
     /// # Errors
-    /// If there is no memory for the page.
+    /// Fails if the shared page cannot be allocated.
     pub fn create(catch_up_max: Duration) -> io::Result<Self> {
         let page = ClockPage::create()?;
         page.set_catch_up_max_ns(nanoseconds(catch_up_max));
@@ -48,26 +48,26 @@ impl GuestClock {
         })
     }
 
-    /// All that the library inside QEMU says, of other things too.
+    /// The page shared with the preload library, which also holds the network offload flags.
     pub fn page(&self) -> &Page {
         &self.page
     }
 
-    /// The state that QEMU is about to load was captured then: the guest stands still since.
+    /// Records the capture time of the state that QEMU is about to load. The guest counts as paused since then.
     pub fn load(&mut self, captured: CapturedAt) {
         let since = monotonic().saturating_sub(captured.at.elapsed());
         self.page.set_still_since_ns(nanoseconds(since));
         self.lag_before = captured.lag;
     }
 
-    /// The guest is about to run. It boots, unless it has run before or was loaded.
+    /// Prepares a resume. On a cold start, guest time begins now.
     pub fn start(&self) {
         if self.page.still_since_ns().is_none() {
             self.page.set_still_since_ns(nanoseconds(monotonic()));
         }
     }
 
-    /// What there is to tell; `None` if the library inside QEMU has not seen the guest start.
+    /// Returns the statistics, or `None` if the preload library has not seen the guest start.
     pub fn time(&self) -> Option<GuestTime> {
         let stopped = self.page.stopped_since_ns();
         if stopped.is_none() && self.page.stood_ns() == 0 {
@@ -80,8 +80,7 @@ impl GuestClock {
         })
     }
 
-    /// When the guest, which is stopped, was stopped, by the clock that other hosts have too. `None` if the library inside
-    /// QEMU did not see it.
+    /// Returns the wall-clock start of the current pause, or `None` if the preload library has not seen a stop.
     pub fn stopped_at(&self) -> Option<SystemTime> {
         let ns = self.page.stopped_since_ns()?;
         let ago = monotonic().saturating_sub(Duration::from_nanos(ns));
@@ -95,7 +94,7 @@ impl AsFd for GuestClock {
     }
 }
 
-/// The clock that the library inside QEMU reads, too; `Instant` does not tell its value.
+/// Reads the same clock as the preload library. `Instant` does not expose its raw value.
 fn monotonic() -> Duration {
     let now = clock_gettime(ClockId::Monotonic);
     Duration::try_from(now).unwrap_or_default()
@@ -114,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guest_that_boots_stands_still_since_its_start_and_a_loaded_one_since_its_capture() {
+    fn initial_pause_begins_at_boot_or_at_capture() {
         let cold = clock();
         assert_eq!(cold.page.still_since_ns(), None);
         cold.start();
@@ -125,7 +124,7 @@ mod tests {
         let mut loaded = clock();
         let at = Instant::now()
             .checked_sub(Duration::from_secs(3))
-            .expect("up for longer");
+            .expect("host uptime exceeds 3 s");
         let lag = Duration::from_secs(2);
         loaded.load(CapturedAt { at, lag });
         loaded.start();
@@ -137,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stop_that_lasts_counts_as_standing_still() {
+    fn ongoing_pause_counts_as_paused_time() {
         let clock = clock();
         assert_eq!((clock.stopped_at(), clock.time()), (None, None));
         let second_ago = nanoseconds(monotonic()) - 1_000_000_000;

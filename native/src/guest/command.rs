@@ -1,4 +1,4 @@
-//! QEMU's command line. Primary and secondary must start the same machine: it is built in this one place.
+//! Builds QEMU's command line. Both roles use this module, because they must start identical machines.
 
 mod devices;
 mod storage;
@@ -14,7 +14,7 @@ use crate::spec::{Machine, Topology};
 pub struct Descriptors<'a> {
     /// Guest RAM.
     pub ram: i32,
-    /// The guest's network: a datagram socket for each interface, which the preload library makes a TAP device of.
+    /// One datagram socket per interface. The preload library presents each as a TAP device.
     pub nets: &'a [i32],
     /// The guest's disks.
     pub disks: &'a [DiskEnd],
@@ -22,8 +22,8 @@ pub struct Descriptors<'a> {
     pub agent: Option<i32>,
     /// QMP: a stream socket.
     pub talk: i32,
-    /// QMP again. A socket of packets, which the preload library gives QEMU in place of a UDP socket; in a QEMU without it,
-    /// which gets no orders, a stream.
+    /// QMP for stop, save and cont: a packet socket that the preload library substitutes for a UDP socket. A test restore
+    /// sends none of these commands and uses a stream socket.
     pub orders: i32,
     /// The socket that the device state arrives on.
     pub incoming: i32,
@@ -32,27 +32,27 @@ pub struct Descriptors<'a> {
 /// QEMU's end of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskEnd {
-    /// A stream socket, at whose other end is an NBD server.
+    /// A stream socket connected to the engine's NBD server.
     pub socket: i32,
-    /// Its size.
+    /// The disk size.
     pub bytes: u64,
 }
 
-/// What a QEMU is started for. In each case its vCPUs are stopped.
+/// The purpose of a QEMU process. QEMU always starts with its vCPUs stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// To boot the guest.
+    /// Boot the guest.
     Boot,
-    /// To wait for the state of a guest that it will go on with.
+    /// Wait for incoming state and resume the guest from it.
     Await,
-    /// To load the state of a guest, and to be thrown away: what it writes stays its own.
+    /// Test a restore. Guest RAM is mapped copy-on-write.
     Try,
 }
 
 /// The addresses of a UDP socket that is never opened.
 const NOWHERE: &str = "host=127.0.0.1,port=9,localaddr=127.0.0.1,localport=9";
 
-/// The arguments for `machine`. The purposes differ in nothing that a state could show.
+/// Returns the arguments for `machine`. `purpose` does not affect the device state.
 pub fn arguments(
     machine: &Machine,
     resource: &str,
@@ -102,8 +102,8 @@ pub fn arguments(
         )
         .into(),
     );
-    // Flash instead of a ROM: with -incoming QEMU drops its ROM images, and a promoted guest that reboots would run
-    // into zeros. Read-only, because QEMU writes back a writable flash from its own stale copy.
+    // Use flash, because QEMU drops its ROM images with -incoming and a promoted guest would reboot into zeros. The flash is
+    // read-only, because QEMU would overwrite a writable one from its stale copy.
     add(
         "-blockdev",
         format!(
@@ -140,9 +140,9 @@ pub fn arguments(
         add("-mon", format!("chardev={id},mode=control").into());
     }
     add("-display", "none".into());
-    // A guest that powers itself off stays in QEMU until its end has been acknowledged.
+    // Keep QEMU alive after a guest power-off until the secondary has acknowledged it.
     add("-action", "shutdown=pause".into());
-    // The state travels without QEMU's own description of the configuration; the handshake compares it instead.
+    // The device state has no configuration section. The handshake compares the configuration instead.
     add("-global", "migration.send-configuration=off".into());
     add(
         "-sandbox",
@@ -151,9 +151,9 @@ pub fn arguments(
     if purpose != Purpose::Boot {
         add("-incoming", "defer".into());
     }
-    // Devices whose state cannot be saved are refused here, by QEMU, by name.
+    // QEMU rejects and names any device whose state cannot be saved.
     list.extend(["-only-migratable", "-nodefaults", "-no-user-config", "-S"].map(OsString::from));
-    // Last: devices that are not told their places take those that ours have left.
+    // Extra arguments come last, so that devices without an address take the remaining slots.
     list.extend(machine.qemu_arguments.iter().map(OsString::from));
     list
 }
@@ -177,17 +177,16 @@ fn processors(machine: &Machine) -> String {
     }
 }
 
-/// A file system path may hold a comma, which QEMU wants doubled.
+/// Doubles commas, as QEMU's option syntax requires.
 fn escaped(path: &Path) -> String {
     path.to_string_lossy().replace(',', ",,")
 }
 
-/// Where QEMU is given orders.
+/// Returns the chardev of the monitor for stop, save and cont.
 fn orders(purpose: Purpose, fds: Descriptors<'_>) -> String {
     match purpose {
         Purpose::Try => format!("socket,id=orders,fd={}", fds.orders),
-        // QEMU reads UDP by packets, and everything else one byte at a time. Only if it could be shared is it told that
-        // somebody has opened it.
+        // QEMU reads UDP by packet and all other back ends by byte. The monitor gets its open event only with mux=on.
         Purpose::Boot | Purpose::Await => format!("udp,id=orders,{NOWHERE},mux=on"),
     }
 }
@@ -220,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn processors_are_arranged_as_asked_and_a_timer_is_left_out() {
+    fn cpu_topology_and_hpet_follow_the_spec() {
         let mut machine = machine();
         assert!(list(&machine).contains(" -smp 1 "));
         assert!(list(&machine).contains(",hpet=on "));
@@ -249,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_kernel_the_firmware_has_nothing_but_the_disks() {
+    fn direct_boot_options_are_omitted_without_a_kernel() {
         let mut machine = machine();
         assert!(list(&machine).contains(" -kernel /var/lib/kemari/images/vmlinuz -initrd "));
         (machine.kernel, machine.initrd) = (None, None);
@@ -259,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn words_that_were_added_are_the_last_in_their_order_whatever_qemu_is_started_for() {
+    fn extra_arguments_come_last_for_every_purpose() {
         let mut machine = machine();
         let words = ["-device", "i6300esb", "-action", "watchdog=reset"];
         machine.qemu_arguments = words.map(str::to_owned).to_vec();
@@ -274,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn both_sides_differ_in_nothing_but_incoming() {
+    fn primary_and_secondary_differ_only_in_incoming() {
         let with = |purpose| arguments(&machine(), "vm1", Accel::Tcg, FDS, purpose);
         let primary = with(Purpose::Boot);
         let mut secondary = with(Purpose::Await);

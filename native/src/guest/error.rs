@@ -1,4 +1,4 @@
-//! What can go wrong with a guest, in sentences that say what to do.
+//! Guest errors.
 
 use std::io;
 use std::path::PathBuf;
@@ -8,98 +8,97 @@ use crate::guest::dirty::TrackerError;
 use crate::guest::ram_blocks::RamBlockError;
 use crate::qmp::QmpError;
 
-/// Why a guest could not be started or went away.
+/// A failure to start or run a guest.
 #[derive(Debug, thiserror::Error)]
 pub enum GuestError {
     /// The host lacks the memory.
     #[error(
-        "cannot reserve {mib} MiB of memory for the guest's RAM: free memory on this host, or make the guest smaller"
+        "cannot reserve {mib} MiB of memory for the guest's RAM: free host memory or reduce the guest's memory"
     )]
     Memory {
-        /// RAM of the guest.
+        /// Guest RAM size in MiB.
         mib: u32,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
     /// The host lacks the memory for a second copy.
     #[error(
-        "cannot reserve another {mib} MiB of memory to compare the guest's RAM with: free memory on this host, make the \
-         guest smaller, or boot Linux 6.7 or later, where nothing has to be compared"
+        "cannot reserve another {mib} MiB for the compare tracker: free host memory, shrink the guest or boot Linux 6.7 or later"
     )]
     Copy {
-        /// RAM of the guest.
+        /// Guest RAM size in MiB.
         mib: u32,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// Nobody knows how a copy of a disk differs from the other one.
+    /// The dirty bitmap of a replicated disk is unusable.
     #[error(transparent)]
     Marks(#[from] BitmapError),
     /// A disk cannot be used.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// QEMU did not come up.
+    /// QEMU failed to start.
     #[error("QEMU did not start: {output}")]
     Start {
-        /// QEMU's own words.
+        /// QEMU's error output.
         output: String,
-        /// What failed on our side.
+        /// The error that the engine observed.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// The preload library did not deliver.
+    /// The preload library did not send the userfaultfds.
     #[error(
-        "QEMU did not hand over its userfaultfds ({detail}): is the preload library {library} in place?"
+        "no userfaultfds from QEMU: check the preload library {library} ({detail})"
     )]
     Preload {
         /// The library's path.
         library: PathBuf,
-        /// What came instead.
+        /// The cause.
         detail: String,
     },
-    /// The machine contains something whose state cannot be saved.
+    /// The machine has a migration blocker.
     #[error("the state of this machine cannot be saved: {0}")]
     NotMigratable(String),
-    /// The machine contains memory that a replica would lack.
+    /// The machine has memory that cannot be replicated.
     #[error(transparent)]
     RamBlock(#[from] RamBlockError),
-    /// The machine type is another machine with another QEMU.
+    /// The machine type is a version-dependent alias.
     #[error(
-        "the machine type {alias} means another machine with each version of QEMU: write {name} instead, on both nodes"
+        "machine type {alias} is an alias that depends on the QEMU version: use {name} on both nodes"
     )]
     MachineAlias {
-        /// What was written.
+        /// The configured alias.
         alias: String,
-        /// What it means to this QEMU.
+        /// The versioned type that it resolves to.
         name: String,
     },
-    /// Another QEMU than that of the guest was found.
+    /// The standby QEMU's fingerprint differs from the running guest's.
     #[error(
-        "QEMU, or what the guest boots from, is not what it was when the guest was started here"
+        "QEMU or the guest's boot files have changed since the guest started on this node"
     )]
     Replaced,
-    /// QEMU is gone.
+    /// QEMU has exited.
     #[error("QEMU (pid {pid}) {how}")]
     Gone {
         /// Its pid.
         pid: u32,
-        /// How it ended.
+        /// Its exit status.
         how: String,
     },
     /// The state could not be loaded at promotion.
     #[error("QEMU could not load the replica's device state: {output}")]
     Load {
-        /// QEMU's own words.
+        /// QEMU's error output.
         output: String,
     },
-    /// The gate did not hold.
+    /// The state gate failed to keep the guest paused.
     #[error(
-        "QEMU (pid {pid}) did not wait while the guest's RAM was read: what was read is worthless"
+        "checkpoint is invalid: QEMU (pid {pid}) may have resumed the guest during the RAM capture"
     )]
     RanOn {
-        /// QEMU.
+        /// QEMU's process id.
         pid: u32,
     },
     /// The dirty-page tracker failed.
@@ -111,15 +110,15 @@ pub enum GuestError {
     /// A system call failed.
     #[error("{step} failed")]
     Call {
-        /// Which.
+        /// The failed operation.
         step: &'static str,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
 }
 
-/// A system call of `step` has failed.
+/// Returns a function that wraps an I/O error with the name of the failed `step`.
 pub(super) fn call(step: &'static str) -> impl FnOnce(io::Error) -> GuestError {
     move |source| GuestError::Call { step, source }
 }

@@ -1,4 +1,4 @@
-//! Which build of QEMU runs: the same version is built by many people, with different devices in it.
+//! Identifies the QEMU build. Builds of the same version can contain different devices.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
@@ -6,10 +6,9 @@ use std::io::{self, Read, Seek};
 use object::{Object, ReadCache};
 use xxhash_rust::xxh3::Xxh3;
 
-/// Names the program that the process `pid` runs: by the build id in it (the note `.note.gnu.build-id`), or, where
-/// there is none, by the digest of the whole file.
+/// Returns the build id (`.note.gnu.build-id`) of process `pid`, or a digest of its executable if it has none.
 ///
-/// The process is asked, not the path that it was started from: that may be a script, or have been replaced since.
+/// Reads `/proc/PID/exe`, because the launch path may be a script or may have been replaced.
 ///
 /// # Errors
 /// If the program cannot be read.
@@ -21,7 +20,7 @@ pub fn build_of(pid: u32) -> io::Result<String> {
     identify(file).map_err(named)
 }
 
-/// Names a program by its contents, as [`build_of`] does.
+/// Identifies an executable by its contents, like [`build_of`].
 ///
 /// # Errors
 /// If it cannot be read.
@@ -58,7 +57,7 @@ mod tests {
     use std::io::Write;
 
     #[test]
-    fn a_program_without_a_build_id_is_known_by_its_content() {
+    fn executable_without_a_build_id_is_identified_by_digest() {
         let file = |content: &[u8]| {
             let mut file = tempfile::tempfile().expect("file");
             file.write_all(content).expect("write");
@@ -71,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_running_program_is_known_by_its_build() {
+    fn running_process_is_identified_by_its_build() {
         let ours = build_of(std::process::id()).expect("ours");
         assert_eq!(ours, build_of(std::process::id()).expect("again"));
         let missing = build_of(u32::MAX).expect_err("no such process");

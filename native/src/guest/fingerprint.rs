@@ -1,5 +1,5 @@
-//! What must be equal on both hosts for a state to be loadable, gathered from the description, from QEMU and from the files
-//! that the guest boots from.
+//! The machine fingerprint: everything that must match on both hosts for a state to load. It covers the specification, QEMU
+//! and the boot files. Keys and values are part of the handshake and must not change.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,13 +18,13 @@ use crate::spec::{DiskSource, Interface, Machine};
 use crate::wire::Fingerprint;
 use crate::wire::limits::MAX_FINGERPRINT;
 
-/// Longest value that is told in full, bytes; of a longer one the beginning and a digest.
+/// Maximum value length in bytes. A longer value becomes a prefix and a digest.
 const VALUE_MAX_BYTES: usize = 256;
 
-/// Describes `machine` as `identity` runs it.
+/// Computes the fingerprint of `machine` on the QEMU that `identity` describes.
 ///
 /// # Errors
-/// If a file that the guest boots from cannot be read, a disk is not there, or the description is longer than [`MAX_FINGERPRINT`].
+/// Fails if a boot file is unreadable, a disk is missing, or the fingerprint exceeds [`MAX_FINGERPRINT`].
 pub fn of(
     machine: &Machine,
     resource: &str,
@@ -62,7 +62,7 @@ pub fn of(
         let sizes: Vec<String> = identity.disk_bytes.iter().map(u64::to_string).collect();
         value("sizes of the disks (bytes)", &sizes.join(", "));
     }
-    // Of what nobody writes to each host may have a copy.
+    // Only writable shared disks need the same storage identity. Read-only and replicated disks may be per-host copies.
     let copies = machine.disks.iter().zip(1..);
     let copies = copies.filter(|(disk, _)| disk.marks.is_some());
     let copies: Vec<String> = copies.map(|(_, number)| number.to_string()).collect();
@@ -94,7 +94,7 @@ pub fn of(
         value("crash action", &format!("{action:?}"));
     }
     if !machine.qemu_arguments.is_empty() {
-        // The options below are a set; of these the order and the number count too.
+        // The options below are compared as a set. For extra arguments, order and repetition matter too.
         value("QEMU's further arguments", &words(&machine.qemu_arguments));
     }
     for (name, elements) in [
@@ -112,7 +112,7 @@ pub fn of(
     let bytes = serde_json::to_vec(&print)?.len();
     if bytes > MAX_FINGERPRINT {
         let message = format!(
-            "the description of this machine has {bytes} bytes, at most {MAX_FINGERPRINT} can be sent"
+            "the machine fingerprint has {bytes} bytes, but the handshake allows at most {MAX_FINGERPRINT}"
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
@@ -136,7 +136,7 @@ fn shortened(value: &str) -> String {
     format!("{}… ({:016x})", &value[..end], xxh3_64(value.as_bytes()))
 }
 
-/// Words so that others are told otherwise.
+/// Joins arguments with quoting, so that different lists give different strings.
 fn words(words: &[String]) -> String {
     let told: Vec<String> = words
         .iter()
@@ -151,8 +151,8 @@ fn words(words: &[String]) -> String {
     told.join(" ")
 }
 
-/// QEMU's arguments without what is told elsewhere, and without what belongs to this host and this process: paths (the files'
-/// content is compared), numbers of descriptors, and that a secondary waits for a state.
+/// Returns QEMU's options without host-specific details: paths, descriptor numbers and `-incoming`. File contents and extra
+/// arguments are compared separately.
 fn arguments(
     machine: &Machine,
     resource: &str,
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn each_difference_between_machines_is_named() {
+    fn each_machine_difference_is_reported() {
         let folder = tempfile::tempdir().expect("folder");
         let machine = machine(folder.path());
         let print = |machine: &Machine, accel, identity: &Identity| {
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn further_arguments_are_compared_in_their_order_and_number() {
+    fn order_and_repetition_of_extra_arguments_matter() {
         let folder = tempfile::tempdir().expect("folder");
         let mut machine = machine(folder.path());
         let mut print = |words: &[&str]| {
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_and_descriptors_are_no_difference_and_contents_are() {
+    fn file_contents_matter_but_paths_and_descriptors_do_not() {
         let (here, there) = (
             tempfile::tempdir().expect("folder"),
             tempfile::tempdir().expect("folder"),
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hello_holds_whatever_a_machine_may_be() {
+    fn largest_machine_fits_in_the_handshake() {
         let folder = tempfile::tempdir().expect("folder");
         let mut machine = machine(folder.path());
         machine.cmdline = "ä".repeat(100_000);

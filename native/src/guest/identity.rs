@@ -1,4 +1,4 @@
-//! What QEMU says that it is and has built: asked once, when it has come up, so that nothing is believed of a command line.
+//! Queries QEMU once at startup for its version, CPU and devices. The command line alone does not determine them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::guest::monitor::Monitor;
 use crate::qmp::QmpError;
 use crate::spec::Machine;
 
-/// Properties of a CPU that say which one it is, and not what it can do.
+/// Properties that identify a CPU instance and do not describe its features.
 const OF_ONE_CPU: [&str; 9] = [
     "apic-id",
     "cluster-id",
@@ -27,26 +27,25 @@ const OF_ONE_CPU: [&str; 9] = [
 /// A QEMU and its machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Identity {
-    /// QEMU's version with its package's.
+    /// The QEMU version and package version.
     pub version: String,
-    /// Which build of it.
+    /// The build id.
     pub build: String,
-    /// What its CPU model means here, by name: flags that are on, and values.
+    /// The expanded CPU model: enabled flags and property values.
     pub cpu_features: BTreeSet<String>,
-    /// The bits that the guest sees in its CPU's registers, after the accelerator has taken away what it cannot do.
+    /// The guest-visible CPUID bits, after the accelerator has removed unsupported features.
     pub cpu_bits: BTreeSet<String>,
     /// The machine's devices, with a digest of each one's properties.
     pub devices: BTreeSet<String>,
-    /// Sizes of its disks, in their order; the engine knows them itself.
+    /// Disk sizes in configuration order, supplied by the engine.
     pub disk_bytes: Vec<u64>,
 }
 
 impl Identity {
-    /// Asks a QEMU that has just come up.
+    /// Queries a newly started QEMU.
     ///
     /// # Errors
-    /// [`GuestError::MachineAlias`] if its machine type is one that means something else with another QEMU; else what went
-    /// wrong.
+    /// [`GuestError::MachineAlias`] if the machine type is a version-dependent alias. Also fails if a query fails.
     pub fn ask(
         monitor: &mut Monitor,
         pid: u32,
@@ -69,11 +68,11 @@ impl Identity {
             version: monitor.execute("query-version", &Value::Null)?,
             words: feature_words(monitor)?,
         };
-        let build = executable::build_of(pid).map_err(call("finding out QEMU's build"))?;
+        let build = executable::build_of(pid).map_err(call("reading QEMU's build id"))?;
         Ok(Self::read(&answers, build))
     }
 
-    /// What the answers of a QEMU of this `build` say. What is not as it should be counts as not said.
+    /// Parses QEMU's replies. Malformed values count as absent.
     pub fn read(answers: &Answers, build: String) -> Self {
         Self {
             version: version(&answers.version),
@@ -86,20 +85,20 @@ impl Identity {
     }
 }
 
-/// What QEMU answers when it is asked who it is.
+/// QEMU's raw replies to the identity queries.
 #[derive(Debug, Clone, Default)]
 pub struct Answers {
-    /// To `query-version`.
+    /// The reply to `query-version`.
     pub version: Value,
-    /// To `query-cpu-model-expansion`.
+    /// The reply to `query-cpu-model-expansion`.
     pub expansion: Value,
     /// The first CPU's property `feature-words`; null if there is none.
     pub words: Value,
-    /// To the monitor's `info qtree`.
+    /// The reply to the HMP command `info qtree`.
     pub tree: Value,
 }
 
-/// Runs a command of QEMU's monitor for people.
+/// Runs an HMP command.
 pub(super) fn human(monitor: &mut Monitor, line: &'static str) -> Result<Value, QmpError> {
     monitor.execute("human-monitor-command", &json!({ "command-line": line }))
 }
@@ -114,7 +113,7 @@ fn version(answer: &Value) -> String {
     text.trim().to_owned()
 }
 
-/// The machine type that `name` stands for in the answer to `query-machines`, if it is not the name of one itself.
+/// Resolves `name` with the reply to `query-machines`. Returns `None` if it is not an alias.
 pub fn name_behind_alias(machines: &Value, name: &str) -> Option<String> {
     let found = machines
         .as_array()?
@@ -123,12 +122,12 @@ pub fn name_behind_alias(machines: &Value, name: &str) -> Option<String> {
     Some(found["name"].as_str()?.to_owned())
 }
 
-/// The model in a `-cpu` argument, without what is changed of it.
+/// Returns the model in a `-cpu` argument, without feature overrides.
 fn model_name(cpu: &str) -> &str {
     cpu.split(',').next().unwrap_or(cpu)
 }
 
-/// The expansion's flags that are on and its values. QEMU tells many flags under several spellings.
+/// Returns the enabled flags and property values. Normalises names, because QEMU reports many flags in several spellings.
 fn features(properties: &Value) -> BTreeSet<String> {
     let told = properties.as_object().into_iter().flatten();
     told.filter(|(name, _)| !OF_ONE_CPU.contains(&name.as_str()))
@@ -144,7 +143,7 @@ fn features(properties: &Value) -> BTreeSet<String> {
         .collect()
 }
 
-/// Asks the first CPU. A QEMU that does not know the question has no such bits, on both hosts.
+/// Queries the first CPU's feature words. If this QEMU lacks the property, both hosts report no bits.
 fn feature_words(monitor: &mut Monitor) -> Result<Value, QmpError> {
     let cpus = monitor.execute("query-cpus-fast", &Value::Null)?;
     let words = json!({"path": cpus[0]["qom-path"], "property": "feature-words"});
@@ -154,7 +153,7 @@ fn feature_words(monitor: &mut Monitor) -> Result<Value, QmpError> {
     }
 }
 
-/// Each bit that is set, as QEMU's own warnings call it.
+/// Names each set bit in the notation of QEMU's warnings.
 fn bits(words: &Value) -> BTreeSet<String> {
     let mut named = BTreeSet::new();
     for word in words.as_array().into_iter().flatten() {
@@ -172,8 +171,8 @@ fn bits(words: &Value) -> BTreeSet<String> {
     named
 }
 
-/// The devices in the answer to `info qtree`: each with its PCI address and a digest of its properties, numbered where
-/// they are alike.
+/// Parses `info qtree` into devices, each with its PCI address and a digest of its properties. Identical devices get a
+/// count.
 fn devices(tree: &str) -> BTreeSet<String> {
     let mut counted: BTreeMap<String, usize> = BTreeMap::new();
     let mut lines = tree.lines().map(str::trim).peekable();
@@ -184,7 +183,7 @@ fn devices(tree: &str) -> BTreeSet<String> {
         let name = device.split(',').next().unwrap_or(device);
         let (mut address, mut properties) = (String::new(), String::new());
         while let Some(line) = lines.next_if(|line| !is_next(line)) {
-            // What is not a property tells where the firmware has put it, and with what it is connected.
+            // Skip the other lines, which show firmware-assigned addresses and connections.
             if let Some((property, value)) = line.split_once(" = ") {
                 if property == "addr" {
                     address = format!(" at {value}");
@@ -223,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_type_without_a_version_is_told_from_one_with() {
+    fn machine_type_aliases_are_resolved() {
         let machines = json!([
             {"name": "pc-i440fx-7.2", "alias": "pc", "is-default": true},
             {"name": "pc-q35-7.2", "alias": "q35"},
@@ -245,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cpu_is_what_it_can_do_under_one_spelling() {
+    fn cpu_feature_names_are_normalised() {
         let expansion = json!({"sse4.1": true, "sse4-1": true, "sse4_1": true, "avx": false, "family": 15,
             "vendor": "AuthenticAMD", "apic-id": 4_294_967_295_u32, "memory": "/machine/x", "level": 13});
         assert_eq!(
@@ -258,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bits_that_a_guest_sees_are_named_as_qemu_names_them() {
+    fn cpuid_bits_use_qemu_notation() {
         let words = json!([
             {"cpuid-register": "EAX", "cpuid-input-ecx": 1, "cpuid-input-eax": 13, "features": 5},
             {"cpuid-register": "EDX", "cpuid-input-eax": 2_147_483_649_u32, "features": 0},
@@ -275,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn devices_are_told_apart_by_place_and_properties_but_not_by_what_the_guest_does_with_them() {
+    fn device_identity_covers_address_and_properties_but_not_runtime_state() {
         let tree = "bus: main-system-bus\r\n  type System\r\n  dev: i440FX-pcihost, id \"\"\r\n    x-fix = true\r\n    bus: pci.0\r\n      type PCI\r\n      dev: virtio-net-pci, id \"\"\r\n        addr = 02.0\r\n        vectors = 4 (0x4)\r\n        bar 0: i/o at 0xffffffffffffffff [0x1e]\r\n        bus: virtio-bus\r\n          dev: virtio-net-device, id \"\"\r\n            mac = \"52:54:00:6b:00:01\"\r\n  dev: ps2, id \"\"\r\n    gpio-out \"\" 1\r\n  dev: ps2, id \"\"\r\n";
         let found = devices(tree);
         let starts: Vec<&str> = found

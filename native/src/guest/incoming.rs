@@ -1,4 +1,4 @@
-//! The way of a device state into a QEMU that waits for it.
+//! Loads device state into a QEMU started with `-incoming`.
 
 use std::fs;
 use std::io::Write;
@@ -14,10 +14,10 @@ use crate::guest::output::last_line;
 use crate::limits::QMP_TIMEOUT;
 use crate::qmp::{GuestEvent, QmpError};
 
-/// Most characters of what QEMU said that are repeated.
+/// Maximum characters of QEMU output to quote in an error.
 const WORDS_MAX: usize = 500;
 
-/// Our end of the socket that it arrives on. It can be used once.
+/// The engine's end of the single-use migration socket.
 #[derive(Debug)]
 pub(super) struct Incoming {
     socket: UnixStream,
@@ -25,7 +25,7 @@ pub(super) struct Incoming {
 }
 
 impl Incoming {
-    /// For a QEMU that has inherited the other end as `descriptor`.
+    /// Wraps `socket`. QEMU has inherited the other end as `descriptor`.
     pub(super) fn new(socket: UnixStream, descriptor: i32) -> Self {
         Self {
             socket,
@@ -33,10 +33,10 @@ impl Incoming {
         }
     }
 
-    /// Has QEMU load the state; `output` is the file that it talks to.
+    /// Makes QEMU load the state. `output` is QEMU's log file.
     ///
     /// # Errors
-    /// [`GuestError::Load`] with QEMU's words if it cannot, or what else went wrong; that QEMU is of no more use.
+    /// [`GuestError::Load`] with QEMU's messages if it rejects the state. The QEMU process is unusable after any error.
     pub(super) fn load(
         mut self,
         monitor: &mut Monitor,
@@ -60,7 +60,7 @@ impl Incoming {
                 output: words(output),
             }),
             (Err(source), _) => Err(GuestError::Call {
-                step: "handing the device state to QEMU",
+                step: "sending the device state to QEMU",
                 source,
             }),
             (_, Err(error)) => Err(error.into()),
@@ -68,7 +68,7 @@ impl Incoming {
     }
 }
 
-/// What QEMU said about a state that it could not load: first which device, last that it failed.
+/// Returns QEMU's messages about a failed load. The first names the device and the last reports the failure.
 pub(super) fn words(output: &Path) -> String {
     let text = fs::read_to_string(output).unwrap_or_default();
     let said = sentences(&text);
@@ -87,7 +87,7 @@ fn sentences(text: &str) -> String {
                 .filter(|(name, _)| name.starts_with("qemu"))
         })
         .map(|(_, said)| said.trim())
-        // Without a description of its own at its end, which it never has, QEMU finds any state strange.
+        // Saved states never have a vmdescription section, so QEMU always complains about it.
         .filter(|said| !said.starts_with("warning: ") && !said.contains("vmdescription"))
         .collect();
     sentences.join("; ").chars().take(WORDS_MAX).collect()
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_what_qemu_says_the_reasons_are_told_in_order() {
+    fn load_errors_are_extracted_in_log_order() {
         let said = "qemu-system-x86_64: warning: TCG doesn't support requested feature\n\
                     noise\n\
                     qemu-system-x86_64: Unknown savevm section or instance 'x' 0.\n\
@@ -109,7 +109,7 @@ mod tests {
             "Unknown savevm section or instance 'x' 0.; load of migration failed: Invalid argument"
         );
         assert_eq!(sentences("hello\n"), "");
-        assert_eq!(words(Path::new("/nonexistent")), "it said nothing");
+        assert_eq!(words(Path::new("/nonexistent")), "no error output");
         let long = format!("qemu: {}", "é".repeat(2 * WORDS_MAX));
         assert_eq!(sentences(&long).chars().count(), WORDS_MAX);
     }

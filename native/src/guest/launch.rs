@@ -1,4 +1,4 @@
-//! The start of a QEMU: its sockets, its command line, and the hand-over of its userfaultfds.
+//! Starts QEMU with its sockets and receives its userfaultfds.
 
 use std::fs::File;
 use std::io;
@@ -28,17 +28,17 @@ use crate::sys::descriptor;
 use crate::sys::memory::MemoryFile;
 use crate::sys::process::spawn_bound;
 
-/// A QEMU that has come up, and our ends of its sockets.
+/// A started QEMU and the engine's ends of its sockets.
 pub(super) struct Launched {
     pub(super) child: Child,
     pub(super) monitor: Monitor,
     pub(super) nets: Vec<OwnedFd>,
     pub(super) incoming: Option<Incoming>,
-    /// `None` if they are not needed.
+    /// `None` with the compare tracker.
     pub(super) userfaults: Option<[OwnedFd; 2]>,
 }
 
-/// What is there before it.
+/// Resources that must exist before QEMU starts.
 #[derive(Clone, Copy)]
 pub(super) struct Parts<'a> {
     pub(super) ram: &'a MemoryFile,
@@ -46,7 +46,7 @@ pub(super) struct Parts<'a> {
     pub(super) agent: Option<&'a AgentPort>,
     pub(super) state: &'a StateGate,
     pub(super) clock: &'a GuestClock,
-    /// Takes what QEMU says.
+    /// QEMU's log file.
     pub(super) output: &'a Path,
 }
 
@@ -69,7 +69,7 @@ pub(super) fn launch(
         // The dynamic linker would only warn, and QEMU would start without it.
         return Err(GuestError::Preload {
             library: spec.preload.clone(),
-            detail: "there is no such file".to_owned(),
+            detail: "no such file".to_owned(),
         });
     }
     let (nets, qemu_nets) = network(spec).map_err(call("socketpair"))?;
@@ -122,14 +122,14 @@ pub(super) fn launch(
     inherit.extend(qemu_nets.iter().map(AsFd::as_fd));
     inherit.extend(agent.iter().map(|port| port.qemu_end.as_fd()));
     inherit.extend(qemu_disks.iter().map(AsFd::as_fd));
-    // QEMU speaks to them before it answers anything.
+    // QEMU connects to its disks before it responds on QMP.
     for (number, socket) in disk_sockets.into_iter().enumerate() {
         disks
             .serve(number, socket)
             .map_err(call("starting a thread"))?;
     }
     let child = Unfinished::spawn(qemu, &inherit, spec)?;
-    // Ours must not keep them open: the end of QEMU shows as the end of its sockets.
+    // Close the engine's copies of QEMU's ends, so that the sockets report QEMU's exit.
     drop((qemu_nets, qemu_disks, qemu_talk, qemu_orders, qemu_preload));
     let incoming = (how == Start::Incoming).then(|| Incoming::new(incoming, fds.incoming));
     let kind = platform.tracker.kind;
@@ -148,7 +148,7 @@ pub(super) fn launch(
     }
 }
 
-/// A pair of sockets for each interface: our ends, and QEMU's.
+/// Creates a socket pair per interface. Returns the engine's ends, then QEMU's.
 pub(super) fn network(spec: &Spec) -> io::Result<(Vec<OwnedFd>, Vec<OwnedFd>)> {
     let pairs = (spec.machine.interfaces.iter())
         .map(|_| descriptor::datagram_pair(NET_SOCKET_BYTES))
@@ -156,7 +156,7 @@ pub(super) fn network(spec: &Spec) -> io::Result<(Vec<OwnedFd>, Vec<OwnedFd>)> {
     Ok(pairs.into_iter().unzip())
 }
 
-/// A pair of sockets for each disk: our ends, and QEMU's.
+/// Creates a socket pair per disk. Returns the engine's ends, then QEMU's.
 pub(super) fn disk_sockets(spec: &Spec) -> io::Result<(Vec<UnixStream>, Vec<UnixStream>)> {
     let pairs = (spec.machine.disks.iter())
         .map(|_| UnixStream::pair())
@@ -164,7 +164,7 @@ pub(super) fn disk_sockets(spec: &Spec) -> io::Result<(Vec<UnixStream>, Vec<Unix
     Ok(pairs.into_iter().unzip())
 }
 
-/// What QEMU is told of its ends.
+/// Pairs QEMU's disk sockets with the disk sizes.
 pub(super) fn ends(sockets: &[UnixStream], sizes: &[u64]) -> Vec<DiskEnd> {
     let pairs = sockets.iter().zip(sizes);
     pairs
@@ -175,7 +175,7 @@ pub(super) fn ends(sockets: &[UnixStream], sizes: &[u64]) -> Vec<DiskEnd> {
         .collect()
 }
 
-/// How QEMU is run; what it says goes to the file `output`.
+/// Builds the QEMU command, with standard error redirected to `output`.
 pub(super) fn qemu_command(
     spec: &Spec,
     accel: Accel,
@@ -183,7 +183,7 @@ pub(super) fn qemu_command(
     fds: Descriptors<'_>,
     output: &Path,
 ) -> Result<Command, GuestError> {
-    let log = File::create(output).map_err(call("creating QEMU's log in the runtime folder"))?;
+    let log = File::create(output).map_err(call("creating QEMU's log in the runtime directory"))?;
     let arguments = command::arguments(&spec.machine, &spec.resource, accel, fds, purpose);
     let taps: Vec<String> = fds.nets.iter().map(ToString::to_string).collect();
     let mut qemu = Command::new(&spec.machine.qemu);
@@ -213,7 +213,7 @@ fn take_over(
     let userfaults = match (kind, descriptor::receive(preload)) {
         (Kind::PageTables, Ok(pair)) => Some(pair),
         (Kind::Compare, Ok(_)) => None,
-        // The library is there, the kernel does not have what is not needed.
+        // The library is loaded but userfaultfd(2) failed. The compare tracker does not need it.
         (Kind::Compare, Err(detail)) if detail.raw_os_error().is_some() => None,
         (_, Err(detail)) => {
             return Err(GuestError::Preload {
@@ -232,7 +232,7 @@ fn take_over(
     Ok((userfaults, monitor))
 }
 
-/// A QEMU that died of its arguments explains more than our side of it.
+/// Adds QEMU's own message, which explains a startup failure better than the engine's socket error.
 fn explain(error: GuestError, said: String) -> GuestError {
     match error {
         GuestError::Preload { .. } if !said.starts_with("qemu") => error,
@@ -244,7 +244,7 @@ fn explain(error: GuestError, said: String) -> GuestError {
     }
 }
 
-/// A child that is killed unless it is kept.
+/// Kills the child on drop, unless `keep` was called.
 struct Unfinished(Option<Child>);
 
 impl Unfinished {
@@ -261,7 +261,7 @@ impl Unfinished {
     }
 
     fn keep(mut self) -> Child {
-        self.0.take().expect("kept once")
+        self.0.take().expect("the guard owns the child")
     }
 }
 

@@ -1,4 +1,4 @@
-//! The guest: its RAM, its QEMU, and the tracker of the pages that it writes.
+//! The guest's QEMU process, RAM and dirty-page tracking.
 
 pub mod accel;
 mod agent_port;

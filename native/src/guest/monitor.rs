@@ -1,12 +1,12 @@
-//! The two control connections to a QEMU, and what its vCPUs were told last.
+//! The two QMP connections to QEMU, and the requested vCPU run state.
 //!
 //! ```text
-//!  guest runs      paused                                                         guest runs
-//!  orders:  save ──►  QEMU stops, saves, waits at the gate, lets the guest run      stop; cont
-//!  talk:    events, and everything else that is asked
+//!  guest runs           paused                                                         guest runs
+//!  run_control:  save ──►  QEMU stops, saves, waits at the gate, lets the guest run      stop; cont
+//!  general:      events and all other commands
 //! ```
-//! Orders are packets, of which QEMU reads a whole command at once; it would read a stream byte by byte, for a quarter of a
-//! millisecond, while the guest is to be stopped. What is asked for on the other one may have long answers.
+//! `run_control` is a packet socket, from which QEMU reads a whole command at once. Reading a stream byte by byte would
+//! delay each checkpoint by 0.25 ms. `general` is a stream, because its replies can be long.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -25,12 +25,12 @@ const CONT: &str = "cont";
 const STATUS: &str = "query-status";
 const SAVE: &str = "xen-save-devices-state";
 
-/// What becomes of a guest whose state has been saved.
+/// The guest's run state after a save.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AfterSave {
-    /// If it ran it runs on, as soon as the engine is done with its RAM.
+    /// A running guest resumes as soon as the engine has captured its RAM.
     RunOn,
-    /// It stands still until it is told otherwise.
+    /// The guest stays paused until an explicit resume.
     Stay,
 }
 
@@ -39,29 +39,29 @@ pub enum AfterSave {
 pub struct Monitor {
     talk: Qmp,
     orders: Qmp,
-    /// Where to save.
+    /// Arguments of the save command.
     save_arguments: Value,
     running: bool,
-    /// The save whose end QEMU has not been asked for.
+    /// The save whose completion is not yet confirmed.
     saving: Option<Ticket>,
-    /// Whether QEMU has said, before the state that is saved, that the vCPUs stand still.
+    /// Whether QEMU reported the vCPUs as stopped before it wrote the current state.
     stop_heard: bool,
-    /// How the last state ended that QEMU has called whole.
+    /// The trailer of the last state that QEMU confirmed as complete.
     whole_ending: Option<StateEnding>,
-    /// What a QEMU that lives answers at once, and when it was asked.
+    /// The pending liveness probe and the time at which it was sent.
     knocked: Option<(Ticket, Instant)>,
     patience: Option<Patience>,
 }
 
-/// The last bytes of a device state: the footer of the last device's section, with the number that this has in this QEMU, and the
-/// mark of the end (`qemu_save_device_state()`, migration/savevm.c). When a device cannot be saved neither is written.
+/// The trailer of a device state: the last section's footer with its per-process id, then the EOF marker
+/// (`qemu_save_device_state()`, migration/savevm.c). QEMU writes neither if a device fails to save.
 pub type StateEnding = [u8; 6];
 
 impl Monitor {
-    /// For a QEMU whose vCPUs are stopped, and which saves its state to `state_path` (as it sees it). `talk` keeps events.
+    /// Sets up the monitors of a paused QEMU. QEMU opens `state_path` to save its state. `talk` must keep events.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn new(mut talk: Qmp, orders: Qmp, state_path: &str) -> Result<Self, QmpError> {
         let capabilities = json!({"capabilities": [{"capability": "events", "state": true}]});
         talk.execute("migrate-set-capabilities", &capabilities)?;
@@ -80,7 +80,7 @@ impl Monitor {
         })
     }
 
-    /// The same of a guest with disks, which may hold it up when it is to stop.
+    /// Extends QMP timeouts while disk I/O is in flight, because that I/O can delay a stop.
     #[must_use]
     pub fn with_patience(self, patience: Patience) -> Self {
         Self {
@@ -96,7 +96,7 @@ impl Monitor {
     /// Runs any other command. QEMU cannot answer during a write to the UEFI variables, so this also waits for slow disks.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn execute(&mut self, command: &'static str, arguments: &Value) -> Result<Value, QmpError> {
         let asked_at = Instant::now();
         let ticket = self.talk.fire(command, arguments)?;
@@ -108,20 +108,20 @@ impl Monitor {
         }
     }
 
-    /// Asks whether QEMU lives, and does not wait.
+    /// Sends a liveness probe without waiting for the reply.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn knock(&mut self) -> Result<(), QmpError> {
         let ticket = self.talk.fire_and_forget(STATUS, &Value::Null)?;
         self.knocked = Some((ticket, Instant::now()));
         Ok(())
     }
 
-    /// Whether it has said so since; it has not been asked: it has.
+    /// Returns true if QEMU has replied to the probe or no probe is pending.
     ///
     /// # Errors
-    /// [`QmpError::Silent`] when it is too late for that, and the others.
+    /// [`QmpError::Silent`] if the probe has timed out, or another [`QmpError`].
     pub fn answers(&mut self) -> Result<bool, QmpError> {
         self.talk.pump()?;
         let Some((ticket, asked_at)) = self.knocked else {
@@ -143,7 +143,7 @@ impl Monitor {
     /// Stops the vCPUs.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn stop(&mut self) -> Result<(), QmpError> {
         if self.running {
             let asked_at = Instant::now();
@@ -158,18 +158,18 @@ impl Monitor {
         Ok(())
     }
 
-    /// Has QEMU stop the vCPUs, if they run, and save the state of CPUs and devices into `gate`, which is shut; returns when
-    /// QEMU waits there. When the gate is opened vCPUs that ran run on, unless they are to stay as they are then.
+    /// Makes QEMU stop the vCPUs and write the device state to the shut `gate`. Returns when QEMU blocks there. With
+    /// [`AfterSave::RunOn`], a running guest resumes when the gate opens.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn stop_and_save(&mut self, after: AfterSave, gate: &StateGate) -> Result<(), QmpError> {
         if after == AfterSave::Stay {
             self.stop()?;
         }
         self.saving = Some(self.orders.fire_and_forget(SAVE, &self.save_arguments)?);
         self.wait_at(gate)?;
-        // QEMU told first what it has met with while it stopped, and that it did.
+        // QEMU sent STOP, and any events raised while stopping, before it reached the gate.
         self.orders.pump()?;
         self.stop_heard = !self.orders.runs();
         self.talk.pump()
@@ -196,7 +196,7 @@ impl Monitor {
                 return Ok(());
             }
             if !answered.is_empty() {
-                // A refusal is an error here.
+                // Fails if QEMU rejected the save.
                 self.orders.pump()?;
             }
             if patience.is_zero() {
@@ -212,13 +212,13 @@ impl Monitor {
         }
     }
 
-    /// Waits until it is proven that the state is whole, which ended so. The gate has been opened.
+    /// Waits for confirmation that the state with the trailer `ending` is complete. The gate must be open.
     ///
-    /// QEMU's answer says it, but it comes only when the guest has had the processor. What QEMU says before, that the vCPUs run again,
-    /// proves that it has written the state to its end; and that no device has failed shows at the end of the state.
+    /// QEMU's reply confirms it, but arrives only after the vCPUs have been scheduled. The earlier RESUME event proves that
+    /// QEMU has finished writing. A known-good trailer then proves that no device failed.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn finish_save(&mut self, ending: Option<StateEnding>) -> Result<(), QmpError> {
         let Some(ticket) = self.saving.take() else {
             return Ok(());
@@ -235,15 +235,15 @@ impl Monitor {
         Ok(())
     }
 
-    /// Whether QEMU has not been asked whether the last state is whole.
+    /// Whether the last save is still unconfirmed.
     pub fn is_saving(&self) -> bool {
         self.saving.is_some()
     }
 
-    /// Whether QEMU is at a save still, whose outcome does not matter any more.
+    /// Whether QEMU is still executing an abandoned save.
     ///
     /// # Errors
-    /// A [`QmpError`], but for a refusal.
+    /// Any [`QmpError`] except [`QmpError::Refused`].
     pub fn awaits_save(&mut self) -> Result<bool, QmpError> {
         let Some(ticket) = self.saving else {
             return Ok(false);
@@ -259,10 +259,10 @@ impl Monitor {
         Ok(!is_over)
     }
 
-    /// Lets the vCPUs run. The answer is taken when it comes; a refusal shows as an error of a later call.
+    /// Resumes the vCPUs without waiting for the reply. If QEMU rejects the command, a later call fails.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn cont(&mut self) -> Result<(), QmpError> {
         if !self.running {
             self.orders.fire_and_forget(CONT, &Value::Null)?;
@@ -271,24 +271,24 @@ impl Monitor {
         Ok(())
     }
 
-    /// Reads what has arrived without waiting.
+    /// Reads pending messages without blocking.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn pump(&mut self) -> Result<(), QmpError> {
         self.talk.pump()?;
         self.orders.pump()
     }
 
-    /// The next event that concerns us, of those read so far.
+    /// Returns the next queued event.
     pub fn next_event(&mut self) -> Option<GuestEvent> {
         self.talk.next_event()
     }
 
-    /// As [`Qmp::wait_event`].
+    /// See [`Qmp::wait_event`].
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn wait_event(
         &mut self,
         name: &'static str,

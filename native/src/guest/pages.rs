@@ -4,8 +4,8 @@ use std::ops::Range;
 
 const WORD_BITS: usize = 64;
 
-/// One bit for each page of the guest. No operation allocates, and none but [`PageSet::fill`] costs more for a larger
-/// guest than one step for each 4,096 pages.
+/// A bitmap of guest pages. No operation allocates. Except in [`PageSet::fill`], guest size adds at most one step per 4,096
+/// pages.
 #[derive(Debug, Clone)]
 pub struct PageSet {
     words: Vec<u64>,
@@ -27,7 +27,7 @@ impl PageSet {
         }
     }
 
-    /// Pages of the guest.
+    /// The total number of guest pages.
     pub fn capacity(&self) -> usize {
         self.pages
     }
@@ -39,7 +39,7 @@ impl PageSet {
     pub fn insert(&mut self, range: Range<usize>) {
         assert!(
             range.end <= self.pages,
-            "page {} of {}",
+            "page range ends at {}, but the guest has {} pages",
             range.end,
             self.pages
         );
@@ -73,22 +73,22 @@ impl PageSet {
         self.members = 0;
     }
 
-    /// How many pages are in it.
+    /// The number of pages in the set.
     pub fn count(&self) -> usize {
         self.members
     }
 
-    /// Whether none is.
+    /// Whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.members == 0
     }
 
-    /// Whether `page` is in it.
+    /// Whether the set contains `page`.
     pub fn contains(&self, page: usize) -> bool {
         self.words[page / WORD_BITS] >> (page % WORD_BITS) & 1 == 1
     }
 
-    /// The first run of pages at or after `from`, at most `longest` pages of it.
+    /// Returns the first run of pages at or after `from`, truncated to `longest` pages.
     pub fn next_run(&self, from: usize, longest: usize) -> Option<Range<usize>> {
         let start = self.first_in(from)?;
         let end = self.first_not_in(start);
@@ -141,7 +141,7 @@ impl PageSet {
         Some(word * WORD_BITS + self.words[word].trailing_zeros() as usize)
     }
 
-    /// First page at or after `from` that is not in the set; the guest's end if all are.
+    /// Returns the first page at or after `from` that is not in the set, or the capacity if there is none.
     fn first_not_in(&self, from: usize) -> usize {
         let start = from / WORD_BITS;
         let mut gaps = !self.words[start] & (u64::MAX << (from % WORD_BITS));
@@ -157,7 +157,7 @@ impl PageSet {
     }
 }
 
-/// The words that hold `range`, with the bits of it in each.
+/// Yields the index and bit mask of each word that `range` covers.
 fn parts(range: Range<usize>) -> impl Iterator<Item = (usize, u64)> {
     let mut page = range.start;
     std::iter::from_fn(move || {
@@ -182,7 +182,7 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 
-    /// More than one word of the summary, and not a whole number of words.
+    /// Spans several summary words and ends in a partial word.
     const PAGES: usize = 4096 + 300;
 
     proptest! {

@@ -1,4 +1,4 @@
-//! QEMU stops a guest when its disks have answered all that it has asked of them, and a store may take its time.
+//! Extends QMP timeouts for slow storage. QEMU drains all disk I/O before it completes a stop.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use crate::alive::Alive;
 use crate::disk::Work;
 
-/// Between two lines of the log about the same wait.
+/// Minimum interval between warnings.
 const TOLD_EVERY: Duration = Duration::from_mins(1);
 
-/// For how long QEMU is waited for beyond the usual: as long as a disk is at work. This may be the only copy of the guest, and whether
-/// another host reaches the disks is for others to find out: they are told how long it has been.
+/// Keeps the engine waiting for QEMU while disk I/O is in flight, because this may be the only copy of the guest. The status
+/// reports the wait time, so that the supervisor can decide whether to fail over.
 #[derive(Debug)]
 pub struct Patience {
     work: Work,
@@ -19,7 +19,7 @@ pub struct Patience {
 }
 
 impl Patience {
-    /// That of a guest with these disks, for a thread that says by `alive` that it is.
+    /// `work` reports disk activity. `alive` is the waiting thread's heartbeat.
     pub fn new(work: Work, alive: Alive) -> Self {
         Self {
             work,
@@ -28,11 +28,11 @@ impl Patience {
         }
     }
 
-    /// Whether what began to be waited for at `since` is waited for still.
+    /// Returns whether to continue the wait that began at `since`.
     pub fn lasts(&self, since: Instant) -> bool {
         let lasts = self.work.is_under_way();
         if lasts {
-            // One that refuses what it is asked for has answered.
+            // A disk that returns I/O errors is not hung.
             let waited = if self.work.is_refused() {
                 Duration::ZERO
             } else {
@@ -41,7 +41,7 @@ impl Patience {
             self.alive.beat_at_disks(waited);
             if self.told.get().is_none_or(|at| at.elapsed() >= TOLD_EVERY) {
                 self.told.set(Some(Instant::now()));
-                tracing::warn!("the guest cannot be stopped yet: a disk has not answered it");
+                tracing::warn!("cannot pause the guest yet: waiting for disk I/O to complete");
             }
         }
         lasts

@@ -1,4 +1,4 @@
-//! What this host offers for a guest to run on.
+//! Host facilities for running a guest.
 
 use std::sync::Arc;
 
@@ -10,18 +10,18 @@ use crate::guest::dirty::choice::{self, Kind};
 /// Chosen once, when the engine starts.
 #[derive(Debug, Clone)]
 pub struct Platform {
-    /// How QEMU runs the guest.
+    /// The QEMU accelerator.
     pub accel: accel::Choice,
-    /// How the pages that it writes are found.
+    /// The dirty-page tracker.
     pub tracker: choice::Choice,
-    /// By the guest's disks: marks of those that this host has a copy of.
+    /// One entry per guest disk: its dirty bitmap, if the disk is replicated.
     pub marks: Vec<Option<Arc<Bitmap>>>,
-    /// Says that who waits for a guest is alive.
+    /// The heartbeat of the thread that waits for QEMU.
     pub alive: Alive,
 }
 
 impl Platform {
-    /// What was asked for, and not found by probing.
+    /// Creates a platform with the given accelerator and tracker, without probing the host.
     pub fn of(accel: Accel, kind: Kind) -> Self {
         Self {
             accel: accel::Choice {

@@ -1,4 +1,4 @@
-//! One QEMU from its start to its end, with everything that the engine holds of it.
+//! The lifecycle and resources of one QEMU process.
 
 mod network;
 mod saving;
@@ -49,10 +49,10 @@ use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::wake::Wake;
 use crate::wire::Fingerprint;
 
-/// What a QEMU says goes to one of these in the runtime folder: there may be another one beside it.
+/// Log files in the runtime directory. The active QEMU and a standby QEMU each use one.
 const LOGS: [&str; 2] = ["qemu.log", "qemu-next.log"];
 
-/// How a QEMU begins.
+/// The start mode of a QEMU process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
     /// Boots the machine (once [`Guest::resume`] is called).
@@ -70,19 +70,19 @@ pub struct Guest {
     pub monitor: Monitor,
     net: Interfaces<OwnedFd>,
     agent: Option<AgentPort>,
-    /// Its disks.
+    /// The guest's disks.
     pub disks: Disks,
     nvram: Option<NvramMemory>,
     ram_file: MemoryFile,
-    /// Guest RAM, as QEMU maps it too.
+    /// Guest RAM, shared with QEMU.
     pub ram: SharedMapping,
     /// Where the device state is saved.
     gate: StateGate,
-    /// How the state ended that was read last.
+    /// The trailer of the last device state read.
     state_ending: Option<StateEnding>,
-    /// Its time.
+    /// The guest's clocks.
     pub clock: GuestClock,
-    /// Of QEMU, until they are used.
+    /// QEMU's userfaultfds, until the tracker takes them.
     userfaults: Option<[OwnedFd; 2]>,
     tracker: Option<Tracker>,
     incoming: Option<Incoming>,
@@ -93,10 +93,10 @@ pub struct Guest {
 }
 
 impl Guest {
-    /// Starts QEMU with the vCPUs stopped and takes over its userfaultfds. `wake` is rung when there is news of its disks.
+    /// Starts QEMU with the vCPUs stopped and receives its userfaultfds. Disk events signal `wake`.
     ///
     /// # Errors
-    /// A [`GuestError`]; QEMU is gone then.
+    /// Returns a [`GuestError`] and leaves no QEMU running.
     pub fn start(
         spec: &Spec,
         platform: &Platform,
@@ -104,18 +104,18 @@ impl Guest {
         wake: Wake,
     ) -> Result<Self, GuestError> {
         let machine = &spec.machine;
-        // Video memory is carried as RAM is: it follows in the same file.
+        // Video memory follows RAM in the same file and is replicated with it.
         let bytes = machine.ram_bytes() + machine.video_bytes();
         let mib = u32::try_from(bytes >> 20).unwrap_or(u32::MAX);
         let ram_file = MemoryFile::create("kemari-ram", bytes).map_err(call("memfd_create"))?;
-        // A replica must never find out at promotion that the host is full.
+        // Reserve now, so that a promotion cannot fail for lack of memory.
         ram_file
             .reserve()
             .map_err(|source| GuestError::Memory { mib, source })?;
         Self::start_on(ram_file, LOGS[0], spec, platform, how, wake)
     }
 
-    /// The same on memory that is there; what QEMU says goes to the file `log` in the runtime folder.
+    /// Like [`Guest::start`], but uses existing memory. QEMU logs to the file `log` in the runtime directory.
     pub(super) fn start_on(
         ram_file: MemoryFile,
         log: &str,
@@ -130,14 +130,14 @@ impl Guest {
         let ram = SharedMapping::new(&ram_file).map_err(call("mapping guest RAM"))?;
         let tracker = match kind {
             Kind::PageTables => None,
-            // Its memory, too, must not be found missing when the guest runs.
+            // Reserve the reference copy before the guest runs, too.
             Kind::Compare => Some(Tracker::Compare(
                 Compare::new(&ram_file).map_err(|source| GuestError::Copy { mib, source })?,
             )),
         };
         let disks = stores::disks(spec, &platform.marks, wake)?;
         if how == Start::Cold {
-            // Until a guest runs here, another host may write to them.
+            // A secondary must not open the disks yet, because the primary may be writing to them.
             disks.open(Others::Live)?;
         }
         let agent = AgentPort::create(&spec.machine).map_err(call("socketpair"))?;
@@ -197,7 +197,7 @@ impl Guest {
         Ok(guest)
     }
 
-    /// What must be equal on the other host.
+    /// Returns the machine fingerprint, which must match the peer's.
     ///
     /// # Errors
     /// If a boot file cannot be read.
@@ -230,7 +230,7 @@ impl Guest {
         Ok(self.monitor.stop()?)
     }
 
-    /// Lets the vCPUs run.
+    /// Resumes the vCPUs.
     ///
     /// # Errors
     /// A [`GuestError`].
@@ -240,8 +240,8 @@ impl Guest {
         Ok(self.monitor.cont()?)
     }
 
-    /// Begins to track written pages, or begins anew: what was written before is forgotten. It has begun when
-    /// [`Guest::track_more`] says so.
+    /// Starts or restarts dirty-page tracking and discards earlier dirty pages. Tracking is active once
+    /// [`Guest::track_more`] returns true.
     ///
     /// # Errors
     /// A [`TrackerError`] as [`GuestError`].
@@ -251,12 +251,12 @@ impl Guest {
                 PageTables::attach(self.child.id(), userfaults, &self.ram_file, self.accel)?;
             self.tracker = Some(Tracker::PageTables(tracker));
         }
-        // One that could not even be attached was reported then, and has used up what QEMU had given for it.
+        // A failed attach has consumed the userfaultfds and cannot be retried. Its error was reported at the time.
         let tracker = self.tracker.as_mut().ok_or(TrackerError::Lost)?;
         Ok(tracker.begin()?)
     }
 
-    /// Goes on with what [`Guest::track`] has begun, for some milliseconds; true when all of RAM is tracked.
+    /// Continues the setup from [`Guest::track`] for a few milliseconds. Returns true when all RAM is tracked.
     ///
     /// # Errors
     /// A [`TrackerError`] as [`GuestError`].
@@ -265,7 +265,7 @@ impl Guest {
         Ok(tracker.protect_more()?)
     }
 
-    /// Copies `into.len()` bytes of RAM from `offset`, whole pages, as what the secondary is to have of them.
+    /// Copies whole pages at `offset` to `into`, for replication.
     pub fn capture(&mut self, offset: usize, into: &mut [u8]) {
         match &mut self.tracker {
             Some(tracker) => tracker.capture(&self.ram, offset, into),
@@ -273,7 +273,7 @@ impl Guest {
         }
     }
 
-    /// Adds the pages written since the last call to `pages`; calls `meanwhile` again and again if that takes long.
+    /// Adds the pages written since the last call to `pages`. Calls `on_progress` periodically during a long scan.
     ///
     /// # Errors
     /// A [`TrackerError`] as [`GuestError`].
@@ -289,8 +289,8 @@ impl Guest {
         Ok(tracker.collect(pages, meanwhile)?)
     }
 
-    /// The same for a guest that runs: `meanwhile` can take what it sends, and can have the search left where it is. Then pages
-    /// are missing, which the next call finds.
+    /// Like [`Guest::collect_dirty`], for a running guest. `on_progress` can receive guest packets and interrupt the scan.
+    /// The next call finds the skipped pages.
     ///
     /// # Errors
     /// A [`TrackerError`] as [`GuestError`].
@@ -308,8 +308,8 @@ impl Guest {
         Ok(found?)
     }
 
-    /// Pages that the next [`Guest::collect_dirty`] looks at one by one; `None` before [`Guest::track`] and where all of RAM is
-    /// compared.
+    /// The number of pages that the next [`Guest::collect_dirty`] scans. `None` before [`Guest::track`] and with the compare
+    /// tracker.
     pub fn hot_pages(&self) -> Option<usize> {
         match &self.tracker {
             Some(Tracker::PageTables(tracker)) => Some(tracker.hot_pages()),
@@ -317,15 +317,16 @@ impl Guest {
         }
     }
 
-    /// Loads a device state into a QEMU that was started with [`Start::Incoming`], whose RAM holds the replica. When it runs,
-    /// the guest's clocks have moved on since the capture. Take over the disks first: the UEFI variables come from there.
+    /// Loads a device state into a QEMU started with [`Start::Incoming`], whose RAM holds the replica. On resume, the
+    /// guest's clocks advance by the time since the capture. Take over the disks first, because they hold the UEFI
+    /// variables.
     ///
     /// # Errors
     /// A [`GuestError`]; the guest is unusable then.
     pub fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError> {
         self.clock.load(captured);
         let incoming = self.incoming.take().ok_or(GuestError::Load {
-            output: "this QEMU was not started to receive a state".to_owned(),
+            output: "QEMU is not waiting for incoming state".to_owned(),
         })?;
         if let Some((memory, contents)) = self.nvram.as_ref().zip(self.disks.flash_contents()) {
             memory.write(&contents)?;
@@ -333,20 +334,19 @@ impl Guest {
         incoming.load(&mut self.monitor, device_state, &self.output)
     }
 
-    /// Starts a QEMU that tries whether this host could go on with the state of a guest whose replica this RAM is; `wake` is
-    /// rung when it knows.
+    /// Starts a temporary QEMU for a test restore of this replica. Signals `wake` when the result is ready.
     ///
     /// # Errors
-    /// A [`GuestError`] if it cannot even be started.
+    /// Fails if the temporary QEMU cannot be spawned.
     pub fn begin_trial(&self, spec: &Spec, wake: Wake) -> Result<Scratch, GuestError> {
         Scratch::start(spec, self.accel, &self.ram_file, wake)
     }
 
-    /// Begins to start another QEMU on the same RAM, for when this guest has been handed over; `wake` is rung when it is there. It
-    /// must be built like `wanted`. The same thread takes what is needed `beside` it.
+    /// Starts a standby QEMU on the same RAM for a role reversal, in a background thread. Its fingerprint must equal
+    /// `wanted`. The thread also calls `allocate` for the secondary's buffers, and then signals `wake`.
     ///
     /// # Errors
-    /// A [`GuestError`] if it cannot even be tried.
+    /// Fails if the RAM descriptor cannot be duplicated or the thread cannot start.
     pub fn begin_successor<T: Send + 'static>(
         &self,
         spec: &Spec,
@@ -364,12 +364,12 @@ impl Guest {
             if guest.fingerprint(&spec)? != wanted {
                 return Err(GuestError::Replaced);
             }
-            let beside = beside().map_err(call("taking the memory of a replica"))?;
+            let beside = beside().map_err(call("allocating the replica's buffers"))?;
             Ok((guest, beside))
         })
     }
 
-    /// Whether [`Guest::track`] finds what is written without having seen all of RAM before.
+    /// Whether [`Guest::track`] works without an initial capture of all RAM.
     pub fn knows_first_writes(&self) -> bool {
         !matches!(self.tracker, Some(Tracker::Compare(_)))
     }
@@ -386,19 +386,19 @@ impl Guest {
         Ok(())
     }
 
-    /// Has QEMU show the guest's display, if there is one to be shown. The guest is more than its display: a failure is logged.
+    /// Starts the VNC listener, if configured. A failure is only logged, because the guest can run without it.
     pub fn show_display(&mut self) {
         let Some(vnc) = self.vnc else { return };
         match vnc::listen(&mut self.monitor, vnc) {
-            Ok(place) => tracing::info!(%place, "the display can be seen by VNC"),
+            Ok(place) => tracing::info!(%place, "VNC server is listening"),
             Err(error) => {
                 let error = report::chain(&error);
-                tracing::warn!(address = %vnc.address, port = vnc.port, error, "the display cannot be seen: does another program listen there?");
+                tracing::warn!(address = %vnc.address, port = vnc.port, error, "failed to start the VNC server; check whether the port is in use");
             }
         }
     }
 
-    /// Asks the guest to power itself off, as the button of a machine does. It may not listen.
+    /// Presses the ACPI power button. The guest may ignore it.
     ///
     /// # Errors
     /// A [`GuestError`].
@@ -407,7 +407,7 @@ impl Guest {
         Ok(())
     }
 
-    /// How QEMU says that the guest is.
+    /// Queries the guest's run state.
     ///
     /// # Errors
     /// A [`GuestError`].
@@ -416,7 +416,7 @@ impl Guest {
         Ok(RunState::from_answer(&answer))
     }
 
-    /// Asks QEMU whether it lives, and does not wait.
+    /// Sends QEMU a liveness probe without waiting for the reply.
     ///
     /// # Errors
     /// A [`GuestError`].
@@ -424,15 +424,15 @@ impl Guest {
         Ok(self.monitor.knock()?)
     }
 
-    /// Whether it has said so since.
+    /// Whether QEMU has replied to the liveness probe.
     ///
     /// # Errors
-    /// A [`GuestError`], also when it is too late for that.
+    /// Fails if the probe has timed out or QMP has failed.
     pub fn answers(&mut self) -> Result<bool, GuestError> {
         Ok(self.monitor.answers()?)
     }
 
-    /// Whether QEMU has ended, or does before `patience` is over.
+    /// Waits up to `patience` for QEMU to exit and returns whether it did.
     pub fn ends_within(&self, patience: Duration) -> bool {
         let Ok(timeout) = Timespec::try_from(patience) else {
             return false;
@@ -441,25 +441,25 @@ impl Guest {
         poll(&mut polled, Some(&timeout)).is_ok_and(|ready| ready > 0)
     }
 
-    /// Has the kernel end QEMU, and does not wait for that.
+    /// Sends SIGKILL to QEMU without waiting for its exit.
     pub fn end(&self) {
-        // By pidfd: a pid could belong to somebody else by now.
+        // Use the pidfd, because the pid may have been reused.
         let _ = rustix::process::pidfd_send_signal(&self.pidfd, Signal::KILL);
     }
 
-    /// How QEMU ended, once its pidfd says that it has.
+    /// Reaps QEMU and returns its exit status as an error. Call this once the pidfd is readable.
     pub fn obituary(&mut self) -> GuestError {
         let pid = self.child.id();
         let how = match self.child.wait() {
             Ok(status) => match (status.signal(), status.code()) {
-                (Some(signal), _) => format!("was ended by signal {signal}"),
+                (Some(signal), _) => format!("was killed by signal {signal}"),
                 (None, code) => format!(
                     "exited with code {}: {}",
                     code.unwrap_or(-1),
                     last_line(&self.output)
                 ),
             },
-            Err(error) => format!("cannot be waited for: {error}"),
+            Err(error) => format!("could not be reaped: {error}"),
         };
         GuestError::Gone { pid, how }
     }

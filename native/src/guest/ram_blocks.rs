@@ -1,14 +1,12 @@
-//! The memory of a machine, block by block. A replica has guest RAM and the devices' state; memory beside those would be
-//! lost with the primary.
+//! Validates QEMU's RAM blocks. A failover would lose any memory outside guest RAM and the device state.
 //!
 //! Source: QEMU's `ram_block_format()`, which prints `info ramblock`: name, page size, offset, used and total size; newer
 //! versions (8.1) add the host's address and whether the block is read-only.
 
 use serde_json::Value;
 
-/// Memory that QEMU makes from the firmware and from the machine's description: on both hosts the same, whatever the
-/// guest did. With the firmware as read-only flash the guest cannot write to the first three; the tables QEMU makes anew
-/// when the firmware asks for them.
+/// Blocks that QEMU builds identically on both hosts from the firmware and the machine configuration. The guest cannot write
+/// to the first three, because the firmware is read-only flash. QEMU regenerates the tables when the firmware reads them.
 const REBUILT: [&str; 7] = [
     "system.flash0",
     "isa-bios",
@@ -27,19 +25,19 @@ pub(super) const NVRAM_BLOCK: &str = "system.flash1";
 pub enum RamBlockError {
     /// A device has memory of its own.
     #[error(
-        "{device} has {kib} KiB of memory of its own (RAM block \"{block}\"), which no replica would have: {remedy}"
+        "cannot replicate RAM block \"{block}\": {remedy} ({device} has {kib} KiB of device memory)"
     )]
     Foreign {
         /// QEMU's name for the memory.
         block: String,
         /// Its size (KiB).
         kib: u64,
-        /// Whose it is.
+        /// The device that owns the block.
         device: String,
-        /// What to do.
+        /// The suggested fix.
         remedy: &'static str,
     },
-    /// Guest RAM is not what was asked for.
+    /// Guest RAM does not match the configuration.
     #[error("the guest's RAM is {found:?} bytes, expected one block \"ram\" of {expected}")]
     Ram {
         /// Sizes of the blocks with that name, bytes.
@@ -47,20 +45,20 @@ pub enum RamBlockError {
         /// Size of guest RAM, bytes.
         expected: u64,
     },
-    /// The display's memory is not what was asked for.
+    /// Video memory does not match the configuration.
     #[error(
-        "the display's memory is {found:?} bytes, expected one block \"…/vga.vram\" of {expected} and no other block as large"
+        "video memory is {found:?} bytes, expected one block \"…/vga.vram\" of {expected} and no other block of that size"
     )]
     Video {
         /// Sizes of the blocks of that name or size, bytes.
         found: Vec<u64>,
-        /// Its size, bytes.
+        /// The configured size in bytes.
         expected: u64,
     },
-    /// The list is not of a form that we know.
-    #[error("QEMU's list of RAM blocks cannot be read: {line:?}")]
+    /// The block list has an unknown format.
+    #[error("failed to parse QEMU's RAM block list: {line:?}")]
     Format {
-        /// The line that does not fit.
+        /// The invalid line.
         line: String,
     },
 }
@@ -68,16 +66,16 @@ pub enum RamBlockError {
 /// One block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RamBlock {
-    /// QEMU's name for it.
+    /// The block's name in QEMU.
     pub name: String,
-    /// Bytes that it may come to have.
+    /// The maximum size.
     pub bytes: u64,
 }
 
-/// Reads the answer to `info ramblock`.
+/// Parses the output of `info ramblock`.
 ///
 /// # Errors
-/// [`RamBlockError::Format`] for anything that is not exactly such a list.
+/// [`RamBlockError::Format`] if the output has an unknown format.
 pub fn parse(text: &str) -> Result<Vec<RamBlock>, RamBlockError> {
     let bad = |line: &str| RamBlockError::Format {
         line: line.chars().take(200).collect(),
@@ -87,7 +85,7 @@ pub fn parse(text: &str) -> Result<Vec<RamBlock>, RamBlockError> {
         .map(str::trim_end)
         .filter(|line| !line.is_empty());
     let header = lines.next().unwrap_or_default();
-    // "4 KiB" is two words; what else follows the name is one word each.
+    // The page size ("4 KiB") has two tokens. Every other column after the name has one.
     let words_behind_name = match header.split_whitespace().collect::<Vec<_>>()[..] {
         ["Block", "Name", "PSize", "Offset", "Used", "Total"] => 5,
         [
@@ -130,19 +128,19 @@ fn read(line: &str, words_behind_name: usize) -> Option<RamBlock> {
     })
 }
 
-/// Memory that a replica has.
+/// The memory that the engine replicates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Own {
     /// Guest RAM, bytes.
     pub ram: u64,
-    /// The display's, bytes; 0 if it has none.
+    /// Video memory in bytes, or 0 without a display.
     pub video: u64,
     /// Whether the engine restores the UEFI variables from their disk.
     pub nvram: bool,
 }
 
-/// Checks that nothing but what is our own and what QEMU makes itself is there; `pci` is QEMU's answer to `query-pci`, to name
-/// the device.
+/// Checks that every block is either replicated or rebuilt by QEMU. `pci` is the reply to `query-pci`, used to name the
+/// device in an error.
 ///
 /// # Errors
 /// [`RamBlockError`], with the first block that a replica would lack.
@@ -176,7 +174,7 @@ pub fn check(blocks: &[RamBlock], own: Own, pci: &Value) -> Result<(), RamBlockE
     }
 }
 
-/// The preload library makes the first memory of this size of our file: there must be only one.
+/// The preload library redirects the first mapping of this size, so only one block may have that size.
 fn check_video(blocks: &[&RamBlock], expected: u64) -> Result<(), RamBlockError> {
     let candidates = blocks
         .iter()
@@ -194,12 +192,12 @@ fn is_video(block: &RamBlock) -> bool {
     block.name.ends_with("/vga.vram")
 }
 
-/// Read-only, from a file whose content is compared.
+/// This block is read-only, and the fingerprint covers its file.
 fn is_video_firmware(block: &RamBlock) -> bool {
     block.name.ends_with("/vga.rom")
 }
 
-/// Whose memory it is. PCI devices' blocks are called `domain:bus:slot.function/name`.
+/// Describes the block's device. Blocks of PCI devices are named `domain:bus:slot.function/name`.
 fn owner(block: &str, pci: &Value) -> String {
     let Some((address, _)) = block.split_once('/').filter(|(path, _)| !path.is_empty()) else {
         return "a device".to_owned();
@@ -228,15 +226,15 @@ fn pci_class(address: &str, pci: &Value) -> Option<String> {
 fn remedy(block: &str) -> &'static str {
     let name = block.rsplit('/').next().unwrap_or(block);
     if name.contains("vga") || name.contains("vram") || name.contains("qxl") {
-        "give it a display of <model type='vga'/> or none; the guest has a serial console"
+        "use <model type='vga'/>, or only the serial console"
     } else if name.contains("flash") {
         "declare the writable flash with <nvram>"
     } else if name.contains("pmem") || name.contains("nvdimm") || name.contains("mem") {
-        "give the guest all of its memory as memory_mib, and no further memory device"
+        "remove the memory device and set all guest memory with memory_mib"
     } else if name.rsplit_once('.').is_some_and(|(_, kind)| kind == "rom") {
-        "leave its boot ROM out (romfile=)"
+        "disable the option ROM (romfile=)"
     } else {
-        "leave the device out"
+        "remove the device"
     }
 }
 
@@ -245,7 +243,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// QEMU 7.2, a machine as the engine makes it.
+    /// Output of QEMU 7.2 for the engine's default machine.
     const PLAIN: &str = "              Block Name    PSize              Offset               Used              Total
                      ram    4 KiB  0x0000000000000000 0x0000000008000000 0x0000000008000000
     /rom@etc/acpi/tables    4 KiB  0x00000000080c0000 0x0000000000020000 0x0000000000200000
@@ -285,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_with_nothing_but_guest_ram_and_firmware_is_accepted_in_both_forms() {
+    fn ram_and_firmware_are_accepted_in_both_formats() {
         assert_eq!(parse(PLAIN).expect("a list").len(), 7);
         assert_eq!(verdict(PLAIN), Ok(()));
         assert_eq!(verdict(NEWER), Ok(()));
@@ -293,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_of_a_device_is_refused_with_its_name_and_the_remedy() {
+    fn device_memory_is_rejected_with_its_name_and_a_remedy() {
         let told = |line: &str| {
             verdict(&format!("{PLAIN}{line}"))
                 .expect_err(line)
@@ -301,12 +299,11 @@ mod tests {
         };
         assert_eq!(
             told(VGA),
-            "the VGA controller at PCI address 0000:00:02.0 has 16384 KiB of memory of its own (RAM block \
-             \"0000:00:02.0/vga.vram\"), which no replica would have: give it a display of <model \
-             type='vga'/> or none; the guest has a serial console"
+            "cannot replicate RAM block \"0000:00:02.0/vga.vram\": use <model type='vga'/>, or only the serial console (the \
+             VGA controller at PCI address 0000:00:02.0 has 16384 KiB of device memory)"
         );
         for (name, expected) in [
-            ("pmem0", "no further memory device"),
+            ("pmem0", "remove the memory device"),
             ("system.flash1", "writable flash"),
             (
                 "0000:00:01.0/e1000.rom",
@@ -323,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn the_display_that_was_asked_for_is_the_only_one_and_no_other_memory_is_as_large() {
+    fn video_memory_must_be_the_only_block_of_its_size() {
         let rom = VGA
             .replace("vga.vram", "vga.rom")
             .replace("1000000", "0010000");
@@ -353,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn guest_ram_that_is_not_ours_is_refused() {
+    fn unexpected_guest_ram_is_rejected() {
         for (from, to, found) in [
             ("      ram ", "   pc.ram ", vec![]),
             (
@@ -375,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_such_a_list_is_not_read() {
+    fn malformed_block_lists_are_rejected() {
         for text in [
             String::new(),
             "unknown command: 'info ramblock'".to_owned(),

@@ -1,21 +1,21 @@
-//! How QEMU says that the guest is.
+//! Classifies QEMU's run state.
 
 use serde_json::Value;
 
-/// Whether the guest can run, now or when it is told to.
+/// Whether the guest is able to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RunState {
-    /// It runs, or waits to be told to.
+    /// The guest is running or can be resumed.
     Sound,
-    /// It does not run, and will not: QEMU's word for why.
+    /// The guest has stopped permanently, in the given QEMU run state.
     Broken(String),
 }
 
-/// QEMU's words (qapi/run-state.json, `RunState`) for a guest that something has stopped for good.
+/// Run states of a permanently stopped guest (`RunState` in qapi/run-state.json).
 const BROKEN: [&str; 4] = ["internal-error", "io-error", "guest-panicked", "watchdog"];
 
 impl RunState {
-    /// Of the answer to `query-status`. A word that is not known says nothing against the guest.
+    /// Parses the reply to `query-status`. An unknown state counts as healthy.
     pub fn from_answer(answer: &Value) -> Self {
         match answer["status"].as_str() {
             Some(word) if BROKEN.contains(&word) => Self::Broken(word.to_owned()),
@@ -30,7 +30,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn only_what_stops_a_guest_for_good_counts_against_it() {
+    fn only_permanent_stops_count_as_broken() {
         for word in [
             "running",
             "paused",

@@ -1,9 +1,9 @@
-//! A QEMU that loads a guest's state and is thrown away: whether this host could go on with the guest is known before it has
-//! to. It sees the replica's RAM, what it writes stays its own, and its vCPUs never run.
+//! Test restore: a temporary QEMU loads the device state to prove that this host can resume the guest. It maps the replica's
+//! RAM copy-on-write and never runs its vCPUs.
 //!
 //! ```text
-//!  data thread: start ──────────────► load(state) ─────────────────────────► verdict, drop (killed)
-//!  its thread:    └ waits until QEMU answers ─ hands the state over ─ waits for QEMU's verdict ─┘ rings
+//!  data thread: start ──────────────► load(state) ─────────────────────────► result, drop (killed)
+//!  worker:        └ negotiates QMP ─── sends the state ─── waits for QEMU ─────┘ signals `wake`
 //! ```
 
 use std::os::fd::{AsFd, AsRawFd};
@@ -30,16 +30,17 @@ use crate::sys::memory::MemoryFile;
 use crate::sys::process::spawn_bound;
 use crate::wake::Wake;
 
-/// A trial of a state, whoever makes it.
+/// A real or simulated test restore.
 pub trait Trial {
-    /// Loads `device_state`, which belongs to what RAM holds now; RAM must not change before the verdict. Once.
+    /// Loads `device_state`, which must match the current RAM. Call this once. RAM must not change until the result is
+    /// ready.
     fn load(&mut self, device_state: Vec<u8>);
 
-    /// Whether the guest could go on with it, and if not, why not; `None` while that is not known.
+    /// Returns the result, or `None` while the test is running.
     fn verdict(&mut self) -> Option<Result<(), String>>;
 }
 
-/// A scratch QEMU. Nobody waits for it: its verdict is there when the wake has been rung.
+/// The temporary QEMU of a test restore. It runs asynchronously and signals the caller when the result is ready.
 #[derive(Debug)]
 pub struct Scratch {
     child: Option<Child>,
@@ -48,17 +49,17 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Starts it beside a guest whose RAM is `ram`; it comes up while the caller does other things.
+    /// Starts QEMU on `ram` without waiting for it to initialise.
     ///
     /// # Errors
-    /// A [`GuestError`] if it cannot even be started.
+    /// Fails if the temporary QEMU cannot be spawned.
     pub fn start(
         spec: &Spec,
         accel: Accel,
         ram: &MemoryFile,
         wake: Wake,
     ) -> Result<Self, GuestError> {
-        // Nobody is at the other end of its network.
+        // Leave the network disconnected.
         let (_, nets) = network(spec).map_err(call("socketpair"))?;
         let net_numbers: Vec<i32> = nets.iter().map(AsRawFd::as_raw_fd).collect();
         let disks = stores::disks(spec, &[], wake.clone())?;
@@ -113,7 +114,7 @@ impl Scratch {
         thread::Builder::new()
             .name("trial".to_owned())
             .spawn(move || {
-                // Without a state there is nothing to try: the trial was given up.
+                // No state arrives if the test restore was cancelled.
                 if let Some(outcome) = sockets.serve(&state) {
                     let _ = verdict.send(outcome);
                     wake.ring();
@@ -126,7 +127,7 @@ impl Scratch {
 
 impl Trial for Scratch {
     fn load(&mut self, device_state: Vec<u8>) {
-        // A thread that is gone has left its verdict.
+        // If the thread has exited, `verdict` reports the result.
         let _ = self.states.send(device_state);
     }
 
@@ -134,7 +135,7 @@ impl Trial for Scratch {
         match self.verdicts.try_recv() {
             Ok(verdict) => Some(verdict),
             Err(TryRecvError::Empty) => None,
-            Err(TryRecvError::Disconnected) => Some(Err("the trial was broken off".to_owned())),
+            Err(TryRecvError::Disconnected) => Some(Err("the test restore was aborted".to_owned())),
         }
     }
 }
@@ -143,13 +144,13 @@ impl Drop for Scratch {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
-            // The kernel takes its time to free a large guest's page tables.
+            // Reap in the background, because freeing a large guest's page tables is slow.
             thread::spawn(move || child.wait());
         }
     }
 }
 
-/// Our ends of its sockets.
+/// The engine's ends of the temporary QEMU's sockets.
 struct Sockets {
     monitors: [UnixStream; 2],
     incoming: Incoming,
@@ -157,7 +158,7 @@ struct Sockets {
 }
 
 impl Sockets {
-    /// `None` if no state ever came.
+    /// Runs the test restore. Returns `None` if it is cancelled before a state arrives.
     fn serve(self, state: &Receiver<Vec<u8>>) -> Option<Result<(), String>> {
         let Self {
             monitors,
@@ -176,11 +177,11 @@ impl Sockets {
 fn negotiate([talk, orders]: [UnixStream; 2]) -> Result<Monitor, QmpError> {
     let talk = Qmp::negotiate(talk, Events::Keep, QEMU_START_TIMEOUT)?;
     let orders = Qmp::negotiate(orders, Events::Drop, QEMU_START_TIMEOUT)?;
-    // It never saves anything.
+    // This QEMU never saves, so it needs no state path.
     Monitor::new(talk, orders, "")
 }
 
-/// QEMU's own words, where it has said something.
+/// Describes `error`, preferring QEMU's own messages.
 fn explain(error: &GuestError, output: &Path) -> String {
     match error {
         GuestError::Load { output } => output.clone(),

@@ -1,13 +1,14 @@
-//! Where QEMU writes the state of CPUs and devices: a pipe that is shut until the engine is done with guest RAM.
+//! The pipe that receives the device state and blocks QEMU until the engine has captured guest RAM.
 //!
 //! ```text
-//!  engine    fire save           scan, copy         open ──► read
+//!  engine    send save           scan, copy         open ──► read
 //!  QEMU            stop, save, write ··· blocked ···     ──► written, close, cont
-//!                  └─────────── the guest stands still ──────────────┘
+//!                  └─────────── the guest is paused ─────────────────┘
 //! ```
-//! `xen-save-devices-state` stops the guest, saves, writes, and lets the guest run again. The pipe takes less than the state,
-//! so the command waits in its write until the gate is opened: one command, and one wake-up of QEMU's main thread, instead of
-//! stop, save and cont. QEMU closes the pipe before it lets the guest run, which proves afterwards that the guest stood still.
+//! `xen-save-devices-state` stops the guest, writes its state and resumes it. The shut pipe is smaller than the state, so
+//! the write blocks until the engine opens the gate by enlarging the pipe. One command and one wakeup of QEMU's main thread
+//! thus replace stop, save and cont. QEMU closes the pipe before it resumes the guest, so an open write end proves that the
+//! guest is still paused.
 
 use std::cell::RefCell;
 use std::ffi::CString;
@@ -22,25 +23,24 @@ use rustix::pipe::{PipeFlags, fcntl_setpipe_size, pipe_with};
 use crate::guest::error::{GuestError, call};
 use crate::limits::{DEVICE_STATE_GATE_BYTES, DEVICE_STATE_PIPE_BYTES};
 
-/// Where QEMU runs: its own descriptors.
+/// QEMU's working directory, in which a descriptor number is a valid path.
 pub const WORKING_FOLDER: &str = "/proc/self/fd";
 
 /// The pipe.
 #[derive(Debug)]
 pub struct StateGate {
     reader: OwnedFd,
-    /// A writing end of ours, until QEMU has one. A pipe without any is ready to say so all the time, and nobody could sleep who
-    /// waits for QEMU.
+    /// Keeps a write end open until QEMU opens one. Without a writer, poll(2) would return `POLLHUP` immediately.
     doorstop: RefCell<Option<OwnedFd>>,
-    /// Where we open it.
+    /// The pipe's path in the engine.
     path: CString,
 }
 
 impl StateGate {
-    /// An open one that nobody writes to.
+    /// Creates an open gate without a writer.
     ///
     /// # Errors
-    /// Whatever `pipe2(2)` reports.
+    /// Returns the error from `pipe2(2)`.
     pub fn create() -> io::Result<Self> {
         let (reader, _) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
         let path = format!("{WORKING_FOLDER}/{}", reader.as_raw_fd());
@@ -51,24 +51,24 @@ impl StateGate {
         })
     }
 
-    /// The path under which QEMU, having inherited the descriptor, opens it from [`WORKING_FOLDER`]: QEMU reads it byte by
-    /// byte at every checkpoint. What it inherits is the reading end, or the pipe would never be seen to be closed.
+    /// The pipe's path in QEMU, relative to [`WORKING_FOLDER`]. It is short because QEMU parses it byte by byte at every
+    /// checkpoint. QEMU inherits only the read end, because an inherited write end would prevent end of file.
     pub fn path_in_qemu(&self) -> String {
         self.reader.as_raw_fd().to_string()
     }
 
-    /// Shuts it, empty: of what is written from now on only [`DEVICE_STATE_GATE_BYTES`] are taken.
+    /// Shrinks the pipe to [`DEVICE_STATE_GATE_BYTES`]. The pipe must be empty.
     ///
     /// # Errors
-    /// Whatever `fcntl(2)` reports.
+    /// Returns the error from `fcntl(2)`.
     pub fn shut(&self) -> io::Result<()> {
         Ok(fcntl_setpipe_size(&self.reader, DEVICE_STATE_GATE_BYTES).map(|_| ())?)
     }
 
-    /// QEMU has been asked to save: from now on [`StateGate::is_reached`] can be waited for.
+    /// Prepares the pipe for polling after the save command was sent. See [`StateGate::is_reached`].
     ///
     /// # Errors
-    /// Whatever `open(2)` reports.
+    /// Returns the error from `open(2)`.
     pub fn await_writer(&self) -> io::Result<()> {
         let flags = OFlags::WRONLY | OFlags::CLOEXEC | OFlags::NONBLOCK;
         let doorstop = rustix::fs::open(&self.path, flags, Mode::empty())?;
@@ -76,32 +76,32 @@ impl StateGate {
         Ok(())
     }
 
-    /// Whether QEMU has begun to write: the guest stands still. Of its state as much has been taken as QEMU collects before it
-    /// writes (32 KiB); the rest of a longer one follows when the gate is open, still before the guest runs on. It is the same
-    /// state, for no device of ours writes to guest RAM when it is saved.
+    /// Whether QEMU has begun to write, which means that the guest is paused. QEMU has then serialised up to one write
+    /// buffer (32 KiB). It saves the rest after the gate opens and before the guest resumes. The checkpoint stays
+    /// consistent, because no supported device writes to guest RAM while it is saved.
     pub fn is_reached(&self, flags: PollFlags) -> bool {
         let is_reached = flags.contains(PollFlags::IN);
         if is_reached {
-            // From now on QEMU's end is the only one, and its end shows.
+            // Leave QEMU as the only writer, so that its close is visible.
             self.doorstop.take();
         }
         is_reached
     }
 
-    /// Whether QEMU is still kept from letting the guest run: true proves it for the time since the gate was reached.
+    /// Whether the gate still blocks QEMU. If so, the guest has not run since QEMU reached the gate.
     ///
     /// # Errors
-    /// Whatever `poll(2)` reports.
+    /// Returns the error from `poll(2)`.
     pub fn holds(&self) -> io::Result<bool> {
         let mut pipe = [PollFd::new(&self.reader, PollFlags::IN)];
         poll(&mut pipe, Some(&Timespec::default()))?;
         Ok(!pipe[0].revents().contains(PollFlags::HUP))
     }
 
-    /// Opens it for the QEMU `pid`, which it has held until now.
+    /// Verifies that the gate still blocks the QEMU process `pid`, then opens it.
     ///
     /// # Errors
-    /// [`GuestError::RanOn`] if it has not.
+    /// [`GuestError::RanOn`] if QEMU has already passed the gate.
     pub fn let_on(&self, pid: u32) -> Result<(), GuestError> {
         if !self.holds().map_err(call("poll"))? {
             return Err(GuestError::RanOn { pid });
@@ -109,10 +109,10 @@ impl StateGate {
         self.open().map_err(call("fcntl(F_SETPIPE_SZ)"))
     }
 
-    /// Opens it: QEMU writes the rest, closes, and goes on.
+    /// Enlarges the pipe, so that QEMU can finish writing and continue.
     ///
     /// # Errors
-    /// Whatever `fcntl(2)` reports.
+    /// Returns the error from `fcntl(2)`.
     pub fn open(&self) -> io::Result<()> {
         self.doorstop.take();
         Ok(fcntl_setpipe_size(&self.reader, DEVICE_STATE_PIPE_BYTES).map(|_| ())?)
@@ -138,10 +138,10 @@ impl StateGate {
         }
     }
 
-    /// Throws away what QEMU has written by now.
+    /// Discards the data in the pipe.
     ///
     /// # Errors
-    /// Whatever `read(2)` reports.
+    /// Returns the error from `read(2)`.
     pub fn empty(&self) -> io::Result<()> {
         let mut waste = [0; 16 << 10];
         loop {
@@ -184,7 +184,7 @@ mod tests {
         Instant::now() + Duration::from_secs(60)
     }
 
-    /// As QEMU: opens by path, writes, closes; then `gone_on`.
+    /// Imitates QEMU: opens the pipe by path, writes, closes, then sets `gone_on`.
     fn save(
         gate: &StateGate,
         state: Vec<u8>,
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_nobody_wants_is_not_in_the_way_of_the_next() {
+    fn discarded_state_does_not_block_the_next_save() {
         static GONE_ON: AtomicBool = AtomicBool::new(false);
         let gate = StateGate::create().expect("pipe");
         gate.shut().expect("empty");
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_saves_does_not_go_on_before_the_gate_is_opened_save_after_save() {
+    fn gate_blocks_the_writer_on_every_save() {
         static GONE_ON: AtomicBool = AtomicBool::new(false);
         let gate = StateGate::create().expect("pipe");
         for (round, bytes) in [10_050usize, 4097, 65_536, 300_000].into_iter().enumerate() {
@@ -239,10 +239,10 @@ mod tests {
             gate.await_writer().expect("open");
             let mut pipe = [PollFd::new(&gate, PollFlags::IN)];
             let ready = poll(&mut pipe, Some(&Timespec::default())).expect("poll");
-            assert_eq!(ready, 0, "nobody would sleep until it is reached");
+            assert_eq!(ready, 0, "poll must block until the writer reaches the gate");
             let saving = save(&gate, state.clone(), &GONE_ON);
             reached(&gate);
-            // Long enough for it to go on if it could.
+            // Give the writer time to finish if it is not blocked.
             std::thread::sleep(Duration::from_millis(20));
             assert!(gate.holds().expect("poll") && !GONE_ON.load(Ordering::SeqCst));
             gate.let_on(7).expect("held until now");
@@ -250,13 +250,13 @@ mod tests {
             let length = gate.read(&mut into, patience()).expect("read");
             assert_eq!(into[..length], state);
             assert!(!gate.holds().expect("poll"));
-            // It goes on when its file is closed, which may be after we have read all of it.
-            saving.join().expect("it went on");
+            // The writer may finish after the reader has seen end of file.
+            saving.join().expect("writer finished");
         }
     }
 
     #[test]
-    fn a_state_that_fits_into_the_gate_is_seen_not_to_have_been_held() {
+    fn state_too_small_to_block_the_writer_is_detected() {
         static GONE_ON: AtomicBool = AtomicBool::new(false);
         let gate = StateGate::create().expect("pipe");
         gate.shut().expect("empty");
@@ -265,13 +265,13 @@ mod tests {
             std::thread::yield_now();
         }
         assert!(!gate.holds().expect("poll"));
-        // What was read of RAM meanwhile belongs to no state.
-        let refused = gate.let_on(7).expect_err("nothing held it");
+        // RAM captured during this save could be inconsistent.
+        let refused = gate.let_on(7).expect_err("the writer was not blocked");
         assert!(matches!(refused, GuestError::RanOn { pid: 7 }));
     }
 
     #[test]
-    fn a_state_that_does_not_fit_and_one_that_does_not_end_are_errors() {
+    fn oversized_and_unterminated_states_are_errors() {
         static GONE_ON: AtomicBool = AtomicBool::new(false);
         let gate = StateGate::create().expect("pipe");
         save(&gate, vec![1; 100], &GONE_ON);
@@ -287,7 +287,7 @@ mod tests {
             .expect("opened");
         let error = gate
             .read(&mut [0; 50], Instant::now())
-            .expect_err("nobody writes");
+            .expect_err("the writer is idle");
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }
 }

@@ -1,4 +1,4 @@
-//! What is below the guest's disks.
+//! Sets up the storage backends of the guest's disks.
 
 use std::fs;
 use std::io;
@@ -53,10 +53,10 @@ fn stores(spec: &Spec, marks: &[Option<Arc<Bitmap>>]) -> Result<Vec<Store>, Gues
     Ok(found.collect::<Result<_, StoreError>>()?)
 }
 
-/// Where the copies of disks that this host has may differ from those of the other one.
+/// Opens or creates the dirty bitmap of each replicated disk.
 ///
 /// # Errors
-/// A [`GuestError`] if a disk is not there, or its marks can neither be read nor made.
+/// Fails if a disk is missing or its bitmap cannot be read or created.
 pub fn marks(spec: &Spec) -> Result<Vec<Option<Arc<Bitmap>>>, GuestError> {
     let disks = spec.machine.disks.iter();
     let marks = disks.map(|disk| {
@@ -73,26 +73,26 @@ pub fn marks(spec: &Spec) -> Result<Vec<Option<Arc<Bitmap>>>, GuestError> {
 
 fn marks_of(store: &Store, path: &Path, known: &Known) -> Result<Bitmap, GuestError> {
     if let Some(marks) = Bitmap::find(path, store.bytes(), known)? {
-        // What has no name may be another one, in the place of one that has died.
+        // A blank device without a stable identity may be the replacement for a failed disk.
         let is_sure = known.is_named || !marks.has_content() || !store.is_blank();
         if is_sure {
             return Ok(marks);
         }
     }
     let contents = match (Former::read(path, known), store.is_blank()) {
-        // The guest had something here, and would find nothing, or a mixture.
+        // The guest had data on this disk, which is now blank or inconsistent.
         (Former::Half, _) | (Former::Used, true) => Contents::Lost,
         (Former::New, true) => Contents::Nothing,
         (Former::Used | Former::New, false) => Contents::Something,
     };
     if contents == Contents::Lost {
         let disk = store.name();
-        tracing::warn!(disk, "what the guest had on this disk is not all there");
+        tracing::warn!(disk, "the local disk replica is blank or inconsistent and needs a resync");
     }
     Ok(Bitmap::create(path, store.bytes(), known, contents)?)
 }
 
-/// Whether every host that finds something there finds the same.
+/// Whether `source` refers to the same storage on every host that can reach it.
 fn is_same_everywhere(source: &DiskSource) -> io::Result<bool> {
     match source {
         DiskSource::Local { path } => is_named(path),
@@ -106,7 +106,7 @@ fn is_same_everywhere(source: &DiskSource) -> io::Result<bool> {
 
 fn find(spec: &Spec, disk: &Disk) -> Result<Store, StoreError> {
     let is_assumed = disk.assumed_shared && !disk.read_only && disk.marks.is_none();
-    // One that is not there is told of below.
+    // `Store::find` below reports a missing disk.
     if is_assumed && matches!(is_same_everywhere(&disk.source), Ok(false)) {
         let store = disk.source.to_string();
         return Err(StoreError::Unproven { store });
@@ -132,7 +132,7 @@ fn find(spec: &Spec, disk: &Disk) -> Result<Store, StoreError> {
     Ok(store)
 }
 
-/// The disk as QEMU is told of one.
+/// Returns the disk's QEMU blockdev options.
 fn node(disk: &Disk) -> Value {
     let below = match &disk.source {
         DiskSource::Local { path } => local(path),
@@ -165,23 +165,23 @@ mod tests {
     use crate::disk::Copy;
 
     #[test]
-    fn a_server_of_the_host_s_own_may_have_another_disk_elsewhere() {
+    fn loopback_nbd_server_is_not_assumed_to_be_shared() {
         let is_same = |host: &str| {
             let source = DiskSource::Nbd {
                 host: host.to_owned(),
                 port: 10809,
                 export: String::new(),
             };
-            is_same_everywhere(&source).expect("no file is looked at")
+            is_same_everywhere(&source).expect("NBD sources need no file access")
         };
         let own = ["127.0.0.1", "127.0.1.1", "::1", "localhost"].map(is_same);
         assert_eq!(own, [false; 4]);
         assert!(is_same("10.77.2.9") && is_same("san.example.org"));
     }
 
-    /// An empty image in the place of a disk that has died is not booted from, and one that was restored from a backup is.
+    /// A blank replacement for a failed disk is not bootable. An image restored from a backup is.
     #[test]
-    fn what_is_put_in_the_place_of_a_disk_is_whole_if_something_is_on_it() {
+    fn replacement_disk_is_consistent_only_if_it_has_data() {
         let folder = tempfile::tempdir().expect("a folder");
         let [path, marks] = ["disk", "marks"].map(|name| folder.path().join(name));
         let put = |content: u8| {
@@ -202,13 +202,13 @@ mod tests {
         assert!(is_whole("a guest"));
         put(0);
         assert!(!is_whole("a guest"));
-        assert!(!is_whole("a guest"), "nor later");
+        assert!(!is_whole("a guest"), "must stay inconsistent");
         assert!(is_whole("another guest"));
     }
 
-    /// So is what has no name to be told by: it is the same as far as anybody knows.
+    /// A device without a stable identity counts as unchanged while it has data.
     #[test]
-    fn a_device_without_a_name_is_another_one_if_nothing_is_on_it() {
+    fn blank_device_without_an_identity_counts_as_replaced() {
         let folder = tempfile::tempdir().expect("a folder");
         let [path, marks] = ["disk", "marks"].map(|name| folder.path().join(name));
         let known = Known {
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_copy_stays_one_whatever_is_done_to_its_file() {
+    fn inconsistent_replica_stays_inconsistent_after_a_resize() {
         let folder = tempfile::tempdir().expect("a folder");
         let [path, marks] = ["disk", "marks"].map(|name| folder.path().join(name));
         fs::write(&path, vec![1; 1 << 21]).expect("written");
@@ -245,8 +245,8 @@ mod tests {
             ..copy.copy()
         };
         copy.set_copy(half).expect("written");
-        let file = fs::File::options().write(true).open(&path).expect("there");
-        file.set_len(1 << 22).expect("it grows");
+        let file = fs::File::options().write(true).open(&path).expect("open");
+        file.set_len(1 << 22).expect("resize");
         assert!(!found().copy().is_whole);
     }
 }

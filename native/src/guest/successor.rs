@@ -1,7 +1,7 @@
-//! A QEMU that waits on the RAM of a guest which still runs in another one: when that guest has been handed over to the other host,
-//! what is left here is its replica, and complete at once.
+//! The standby QEMU for a role reversal. It maps the running guest's RAM, which becomes a complete replica at the
+//! switchover.
 //!
-//! Until then only the other QEMU writes to that RAM: one that waits for a state touches none of it.
+//! Sharing the RAM is safe, because a QEMU that waits for incoming state does not touch it.
 
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::thread;
@@ -13,26 +13,26 @@ use crate::guest::process::Guest;
 use crate::report;
 use crate::wake::Wake;
 
-/// A guest that takes the place of another on the same RAM, whoever runs them, and what is needed beside it.
+/// A real or simulated standby VM `V`, with its preallocated resources `T`.
 pub trait Successor<V, T> {
-    /// Whether it is there, and if it never will be, why not; `None` while that is not known.
+    /// Returns the result of the startup, or `None` while it is in progress.
     fn outcome(&mut self) -> Option<Result<(), String>>;
 
-    /// It waits for a state that belongs to its RAM. The guest before it has been stopped for good.
+    /// Returns the standby VM and its resources. The previous guest must be permanently stopped.
     ///
     /// # Panics
-    /// Unless it is there.
+    /// Panics unless `outcome` has reported success.
     fn into_parts(self) -> (V, T);
 }
 
-/// The next QEMU of this host. Nobody waits for it: it is there when the wake has been rung.
+/// A standby QEMU that starts in the background.
 pub struct NextGuest<T> {
     started: Receiver<Result<(Guest, T), GuestError>>,
     parts: Option<(Guest, T)>,
 }
 
 impl<T: Send + 'static> NextGuest<T> {
-    /// Has `begin` start it in a thread of its own, and rings `wake`.
+    /// Runs `begin` in a new thread and signals `wake` when it returns.
     pub(super) fn start(
         wake: Wake,
         begin: impl FnOnce() -> Result<(Guest, T), GuestError> + Send + 'static,
@@ -44,10 +44,10 @@ impl<T: Send + 'static> NextGuest<T> {
                 let parts = begin();
                 let guest = parts.as_ref().ok().map(|(guest, _)| guest);
                 let end = guest.and_then(|guest| guest.pidfd().try_clone_to_owned().ok());
-                // Nobody may want it any more.
+                // The switchover may have been cancelled.
                 let _ = sender.send(parts);
                 wake.ring();
-                // The kernel ends a QEMU with the thread that has started it.
+                // Keep this thread alive, because the kernel kills QEMU when its parent thread exits.
                 if let Some(end) = end {
                     while poll(&mut [PollFd::new(&end, PollFlags::IN)], None).is_err() {}
                 }
@@ -72,11 +72,11 @@ impl<T> Successor<Guest, T> for NextGuest<T> {
             }
             Ok(Err(error)) => Some(Err(report::chain(&error))),
             Err(TryRecvError::Empty) => None,
-            Err(TryRecvError::Disconnected) => Some(Err("its thread has ended".to_owned())),
+            Err(TryRecvError::Disconnected) => Some(Err("the standby QEMU's startup thread exited without a result".to_owned())),
         }
     }
 
     fn into_parts(self) -> (Guest, T) {
-        self.parts.expect("it was asked whether it is there")
+        self.parts.expect("the standby QEMU has started")
     }
 }

@@ -1,4 +1,4 @@
-//! What the roles ask of a guest, whoever runs it: a QEMU, or a simulator.
+//! The interface between the roles and a guest, implemented for QEMU and by the simulator.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -16,7 +16,7 @@ use crate::spec::Spec;
 use crate::sys::memory::SharedMapping;
 use crate::wire::Fingerprint;
 
-/// Guest RAM, which may change under our eyes: it is copied out and in, never borrowed.
+/// Guest RAM. It can change concurrently, so callers copy data and never borrow it.
 pub trait Ram {
     /// Size in bytes.
     fn bytes(&self) -> usize;
@@ -24,18 +24,18 @@ pub trait Ram {
     /// Copies `into.len()` bytes from `offset`.
     ///
     /// # Panics
-    /// If the range lies outside of RAM; so do the others.
+    /// Panics if the range lies outside RAM, like the other methods.
     fn copy_out(&self, offset: usize, into: &mut [u8]);
 
     /// Copies `from` to `offset`.
     fn copy_in(&mut self, offset: usize, from: &[u8]);
 
-    /// As [`Ram::copy_in`], for a lot of memory that is not soon written again.
+    /// Like [`Ram::copy_in`], for bulk data that will not be rewritten soon.
     fn write_through(&mut self, offset: usize, from: &[u8]) {
         self.copy_in(offset, from);
     }
 
-    /// Makes `bytes` bytes from `offset` zero.
+    /// Zeroes `bytes` bytes at `offset`.
     fn zero(&mut self, offset: usize, bytes: usize);
 }
 
@@ -61,42 +61,42 @@ impl Ram for SharedMapping {
     }
 }
 
-/// Takes one packet that a guest sent, as [`Vm::receive`], while it is busy with something that takes long.
+/// Receives one guest packet during a long operation. See [`Vm::receive`].
 pub type Receive<'a> = dyn Fn(&mut [u8]) -> io::Result<Option<usize>> + 'a;
 
-/// Called again and again by what takes long; `Break`: it is to be left where it is.
+/// A callback that runs periodically during a long operation. `Break` interrupts the operation.
 pub type Meanwhile<'a> = dyn FnMut(&Receive<'_>) -> ControlFlow<()> + 'a;
 
-/// A guest and whoever runs it. What each call does and reports is said at [`Guest`]'s methods of the same name. A
-/// [`GuestError`] means that the state of the guest is not known any more, unless [`Vm::give_up_save`] then succeeds.
-#[expect(clippy::missing_errors_doc, reason = "said once, at the trait")]
+/// A real or simulated VM. The [`Guest`] methods of the same names document the details. After a [`GuestError`], the guest's
+/// state is unknown unless [`Vm::give_up_save`] succeeds.
+#[expect(clippy::missing_errors_doc, reason = "documented on the trait")]
 pub trait Vm {
-    /// Its RAM.
+    /// Guest RAM.
     type Ram: Ram;
-    /// Its disks.
+    /// The guest's disks.
     type Disks: Storage;
 
-    /// What must be equal on the other host.
+    /// Returns the machine fingerprint, which must match the peer's.
     fn fingerprint(&self, spec: &Spec) -> Result<Fingerprint, GuestError>;
-    /// Process that runs it.
+    /// The id of the process that runs the guest.
     fn pid(&self) -> u32;
     /// Pages of RAM.
     fn pages(&self) -> usize;
-    /// Its RAM.
+    /// Guest RAM.
     fn ram(&self) -> &Self::Ram;
-    /// Its RAM, to be written.
+    /// Mutable access to guest RAM.
     fn ram_mut(&mut self) -> &mut Self::Ram;
-    /// Its disks.
+    /// The guest's disks.
     fn disks(&self) -> &Self::Disks;
     /// Takes one packet that the guest sent.
     fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>>;
     /// Gives the guest a packet; false if there was no room for it.
     fn deliver(&self, packet: &[u8]) -> io::Result<bool>;
-    /// Whether it has taken enough of what it was given.
+    /// Whether the receive queues have room for more packets.
     fn has_room(&self) -> bool {
         true
     }
-    /// What it takes of packets into its interface with that number; see [`Guest::offloads`].
+    /// See [`Guest::offloads`].
     fn offloads(&self, _interface: usize) -> u32 {
         0
     }
@@ -104,40 +104,39 @@ pub trait Vm {
     fn discard_agent_input(&self) {}
     /// Stops the vCPUs and saves the device state.
     fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError>;
-    /// Lets a guest that was saved run on, if it was to.
+    /// Ends the RAM capture and lets the guest resume, if requested.
     fn release(&mut self) -> Result<(), GuestError>;
     /// Copies the device state that was saved last into `into`, once; returns its length.
     fn read_device_state(&mut self, into: &mut [u8]) -> Result<usize, GuestError>;
-    /// Waits until it is proven that the device state that was read is whole.
+    /// Waits for confirmation that the device state is complete.
     fn confirm_state(&mut self) -> Result<(), GuestError>;
     /// See [`Guest::give_up_save`].
     fn give_up_save(&mut self) -> Result<(), GuestError>;
     /// Stops the vCPUs.
     fn pause(&mut self) -> Result<(), GuestError>;
-    /// Lets the vCPUs run.
+    /// Resumes the vCPUs.
     fn resume(&mut self) -> Result<(), GuestError>;
-    /// Begins to track written pages, or begins anew.
+    /// Starts or restarts dirty-page tracking.
     fn track(&mut self) -> Result<(), GuestError>;
     /// See [`Guest::knows_first_writes`].
     fn knows_first_writes(&self) -> bool {
         true
     }
-    /// Goes on with that; false: there is more to do before RAM is captured.
+    /// Continues the tracking setup. RAM may be captured once this returns true.
     fn track_more(&mut self) -> Result<bool, GuestError> {
         Ok(true)
     }
-    /// Copies RAM from `offset` on, as what the secondary is to have of it. Pages that were collected are captured after
-    /// that, and by this alone.
+    /// Copies RAM at `offset` for replication. Read dirty pages only with this method, and only after collecting them.
     fn capture(&mut self, offset: usize, into: &mut [u8]) {
         self.ram().copy_out(offset, into);
     }
-    /// Adds the pages written since the last call to `pages`; calls `meanwhile` again and again if that takes long.
+    /// Adds the pages written since the last call to `pages`. Calls `on_progress` periodically during a long scan.
     fn collect_dirty(
         &mut self,
         pages: &mut PageSet,
         meanwhile: &mut dyn FnMut(),
     ) -> Result<(), GuestError>;
-    /// See [`Guest::look_for_dirty`]; this is for a guest whose pages are found at once.
+    /// See [`Guest::look_for_dirty`]. The default suits a scan that finishes immediately.
     fn look_for_dirty(
         &mut self,
         pages: &mut PageSet,
@@ -146,13 +145,13 @@ pub trait Vm {
         let found = self.collect_dirty(pages, &mut || ());
         found.map(ControlFlow::Continue)
     }
-    /// Loads a device state that was captured then; RAM holds the replica.
+    /// Loads a device state. RAM must hold the matching replica.
     fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError>;
-    /// How the guest's clocks are doing; `None` if nobody keeps them.
+    /// Guest clock statistics, or `None` if clock correction is inactive.
     fn time(&self) -> Option<GuestTime>;
-    /// When the guest, which is stopped, was stopped, by the clock that other hosts have too; `None` if nobody knows.
+    /// The wall-clock start of the current pause, if known.
     fn stopped_at(&self) -> Option<SystemTime>;
-    /// Asks the guest to power itself off, as the button of a machine does. It may not listen.
+    /// Presses the ACPI power button. The guest may ignore it.
     fn press_power_button(&mut self) -> Result<(), GuestError>;
     /// Resets the paused machine. Called only after [`GuestEvent::Panicked`].
     fn reset(&mut self) -> Result<(), GuestError> {
@@ -170,13 +169,13 @@ pub trait Vm {
     }
     /// Announces the guest's address to the network.
     fn announce(&mut self) -> Result<(), GuestError>;
-    /// Has the guest's display shown here, if it has one.
+    /// Starts the VNC listener, if configured.
     fn show_display(&mut self) {}
-    /// Reads news of the guest.
+    /// Reads pending guest events without blocking.
     fn pump_events(&mut self) -> Result<(), GuestError>;
-    /// The next news, of those read so far.
+    /// Returns the next queued event.
     fn next_event(&mut self) -> Option<GuestEvent>;
-    /// How it ended.
+    /// Returns the process's exit status as an error.
     fn obituary(&mut self) -> GuestError;
 }
 

@@ -1,4 +1,4 @@
-//! QEMU's VNC server: where it listens, and since when.
+//! Starts QEMU's VNC listener.
 
 use serde_json::{Value, json};
 
@@ -7,10 +7,10 @@ use crate::limits::VNC_PORTS;
 use crate::qmp::QmpError;
 use crate::spec::Vnc;
 
-/// Has QEMU, whose server listens nowhere, listen at `vnc`; returns where it does.
+/// Makes QEMU's VNC server listen at `vnc`. Returns the bound address and port.
 ///
 /// # Errors
-/// If it cannot.
+/// Fails if QEMU cannot bind the address.
 pub(super) fn listen(monitor: &mut Monitor, vnc: Vnc) -> Result<String, QmpError> {
     let (least, most) = (*VNC_PORTS.start(), *VNC_PORTS.end());
     let port = vnc.port.unwrap_or(least);
@@ -27,7 +27,7 @@ pub(super) fn listen(monitor: &mut Monitor, vnc: Vnc) -> Result<String, QmpError
     Ok(place(&servers).unwrap_or_else(|| format!("{}, port {port}", vnc.address)))
 }
 
-/// Where the first server in the answer to `query-vnc-servers` listens.
+/// Returns the first server's address from the reply to `query-vnc-servers`.
 fn place(servers: &Value) -> Option<String> {
     let server = &servers[0]["server"][0];
     let (host, port) = (server["host"].as_str()?, server["service"].as_str()?);
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn qemus_answer_says_where_it_listens() {
+    fn listen_address_is_parsed_from_the_reply() {
         let answer = json!([{"auth": "none", "clients": [], "id": "default", "server": [
             {"auth": "none", "family": "ipv4", "service": "5917", "host": "127.0.0.1", "websocket": false}]}]);
         assert_eq!(place(&answer).as_deref(), Some("127.0.0.1, port 5917"));

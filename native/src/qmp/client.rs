@@ -1,4 +1,4 @@
-//! The client: commands and their answers in order, events kept for whoever asks.
+//! A QMP client that matches replies to commands by order and queues events.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
@@ -13,32 +13,32 @@ use serde_json::Value;
 use super::message::{GuestEvent, Line};
 use crate::limits::{QMP_LINE_MAX_BYTES, QMP_READ_BYTES, QMP_TIMEOUT};
 
-/// Why a conversation with QEMU failed. All but [`QmpError::Refused`] mean that QEMU is lost.
+/// A QMP failure. QEMU is unusable after any error except [`QmpError::Refused`].
 #[derive(Debug, thiserror::Error)]
 pub enum QmpError {
-    /// QEMU said no.
+    /// QEMU returned an error.
     #[error("QEMU refused {command}: {description}")]
     Refused {
-        /// What was asked.
+        /// The command name.
         command: &'static str,
-        /// QEMU's words.
+        /// QEMU's error description.
         description: String,
     },
-    /// QEMU said nothing.
+    /// The command timed out.
     #[error("QEMU did not answer {command} within {} ms", .waited.as_millis())]
     Silent {
-        /// What was asked.
+        /// The command name.
         command: &'static str,
-        /// For how long.
+        /// The timeout.
         waited: Duration,
     },
     /// QEMU closed the connection.
     #[error("QEMU closed its control connection")]
     Closed,
-    /// QEMU said something that is not QMP.
-    #[error("QEMU sent a line that is not QMP")]
+    /// QEMU sent invalid QMP.
+    #[error("failed to parse a QMP message from QEMU")]
     Parse(#[source] serde_json::Error),
-    /// A line without end.
+    /// A line exceeded the length limit.
     #[error("QEMU sent a line of more than {QMP_LINE_MAX_BYTES} bytes")]
     TooLong,
     /// The socket failed.
@@ -46,21 +46,21 @@ pub enum QmpError {
     Io(#[from] io::Error),
 }
 
-/// What becomes of the events on a connection. QEMU tells them on every one.
+/// Event handling for a connection. QEMU sends each event on all connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Events {
-    /// They are kept for [`Qmp::next_event`].
+    /// Queue events for [`Qmp::next_event`].
     Keep,
-    /// Another connection keeps them.
+    /// Discard events, because another connection queues them.
     Drop,
 }
 
-/// A command whose answer has not been taken yet. QEMU answers in the order in which it was asked.
+/// The sequence number of a sent command. QEMU replies in command order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ticket(u64);
 
-/// A connection to one QEMU, over a socket of either kind. Of a stream QEMU takes one byte at a time, with some seven system
-/// calls for each; of packets it takes a command at once, but what it says in one packet is bounded ([`QMP_READ_BYTES`]).
+/// A QMP connection over a stream or packet socket. QEMU reads a stream byte by byte, with about seven system calls per
+/// byte. It reads a packet at once, but each reply packet is limited to [`QMP_READ_BYTES`].
 #[derive(Debug)]
 pub struct Qmp {
     socket: OwnedFd,
@@ -69,11 +69,11 @@ pub struct Qmp {
     request: Vec<u8>,
     asked: u64,
     answered: u64,
-    /// The last command whose answer nobody waits for.
+    /// The last command sent without waiting, named in deferred errors.
     unawaited: &'static str,
     events: VecDeque<GuestEvent>,
     keep: Events,
-    /// Whether the last that was read of the vCPUs is that they run.
+    /// Whether the last STOP or RESUME event was RESUME.
     runs: bool,
 }
 
@@ -81,7 +81,7 @@ impl Qmp {
     /// Takes over a connected socket and reads the greeting.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn negotiate(
         socket: impl Into<OwnedFd>,
         keep: Events,
@@ -119,16 +119,16 @@ impl Qmp {
     /// Runs one command and waits for its answer.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn execute(&mut self, command: &'static str, arguments: &Value) -> Result<Value, QmpError> {
         let ticket = self.fire(command, arguments)?;
         self.wait(ticket, command)
     }
 
-    /// Asks for a command and does not wait.
+    /// Sends a command without waiting for the reply.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn fire(&mut self, command: &'static str, arguments: &Value) -> Result<Ticket, QmpError> {
         self.push(command, arguments)?;
         self.flush(command)?;
@@ -136,11 +136,10 @@ impl Qmp {
         Ok(Ticket(self.asked))
     }
 
-    /// As [`Qmp::fire`], for a command whose answer is taken when it comes: a refusal shows as an error of a later call. It may
-    /// be waited for all the same.
+    /// Like [`Qmp::fire`], but waiting for the reply is optional. If QEMU rejects the command, a later call fails.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn fire_and_forget(
         &mut self,
         command: &'static str,
@@ -150,14 +149,14 @@ impl Qmp {
         self.fire(command, arguments)
     }
 
-    /// Waits for the answer to a command that was fired.
+    /// Waits for the reply to a sent command.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn wait(&mut self, ticket: Ticket, command: &'static str) -> Result<Value, QmpError> {
         let deadline = Instant::now() + QMP_TIMEOUT;
         if self.has_answered(ticket) {
-            // Taken when it came; had it been a refusal, that would have been an error.
+            // An earlier call consumed the reply and would have returned any error.
             return Ok(Value::Null);
         }
         loop {
@@ -176,10 +175,10 @@ impl Qmp {
         }
     }
 
-    /// Waits until QEMU answers a command that was fired, or says that the vCPUs run. Whether it has answered.
+    /// Waits for the command's reply or a RESUME event. Returns whether the reply has arrived.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn wait_or_run(&mut self, ticket: Ticket, command: &'static str) -> Result<bool, QmpError> {
         let deadline = Instant::now() + QMP_TIMEOUT;
         while !self.runs && !self.has_answered(ticket) {
@@ -194,20 +193,20 @@ impl Qmp {
         Ok(self.has_answered(ticket))
     }
 
-    /// Whether the vCPUs run, as far as QEMU has said.
+    /// Whether the vCPUs are running, according to the events read so far.
     pub fn runs(&self) -> bool {
         self.runs
     }
 
-    /// Whether the answer to a command that was fired has been read.
+    /// Whether the reply to `ticket` has been read.
     pub fn has_answered(&self, ticket: Ticket) -> bool {
         self.answered >= ticket.0
     }
 
-    /// Reads what has arrived without waiting.
+    /// Reads pending messages without blocking.
     ///
     /// # Errors
-    /// A [`QmpError`].
+    /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn pump(&mut self) -> Result<(), QmpError> {
         while let Some(line) = self.next_line(Instant::now())? {
             self.sort(line, None)?;
@@ -215,12 +214,12 @@ impl Qmp {
         Ok(())
     }
 
-    /// The next event that concerns us, of those read so far.
+    /// Returns the next queued event.
     pub fn next_event(&mut self) -> Option<GuestEvent> {
         self.events.pop_front()
     }
 
-    /// Waits until `wanted` says that the event has come.
+    /// Waits for an event that matches `wanted`.
     ///
     /// # Errors
     /// [`QmpError::Silent`] after `timeout`.
@@ -285,7 +284,7 @@ impl Qmp {
         Ok(())
     }
 
-    /// Files a line; returns the answer if it is the one to `awaited`.
+    /// Dispatches a line. Returns the reply if it belongs to `awaited`.
     fn sort(
         &mut self,
         line: Line,
@@ -341,7 +340,7 @@ impl Qmp {
             match recv(&self.socket, &mut chunk[..], RecvFlags::DONTWAIT) {
                 Ok((0, _)) => return Err(QmpError::Closed),
                 Ok((count, _)) => self.received.extend_from_slice(&chunk[..count]),
-                // Who does not wait is not kept by another system call: most look while the guest stands still.
+                // Skip poll(2) for nonblocking reads, because most of them happen during a checkpoint pause.
                 Err(Errno::AGAIN) if Instant::now() >= deadline => return Ok(None),
                 Err(Errno::AGAIN) => {
                     if !self.poll(PollFlags::IN, deadline)? {
@@ -368,7 +367,7 @@ impl Qmp {
     }
 }
 
-/// What an error of the socket means.
+/// Converts a socket error.
 fn broken(error: Errno) -> QmpError {
     match error {
         Errno::PIPE | Errno::CONNRESET => QmpError::Closed,

@@ -1,4 +1,4 @@
-//! One line from QEMU, parsed into a type.
+//! Parses QMP messages.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -7,12 +7,12 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-/// Something that QEMU tells unasked and that concerns us.
+/// A QMP event that the engine handles.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GuestEvent {
     /// The guest powered itself off; QEMU has paused it (`-action shutdown=pause`).
     PoweredOff,
-    /// The machine was reset; it runs on by itself.
+    /// The machine was reset and continues to run.
     Reset,
     /// The watchdog expired.
     Watchdog,
@@ -20,9 +20,9 @@ pub enum GuestEvent {
     Panicked,
     /// The guest reported a panic that it handles itself, with a crash kernel.
     CrashLoaded,
-    /// The vCPUs stand still since this time of the host's clock (since 1970).
+    /// The vCPUs stopped at this Unix time.
     Stopped(Duration),
-    /// The vCPUs run again since this time of the host's clock (since 1970).
+    /// The vCPUs resumed at this Unix time.
     Resumed(Duration),
     /// The incoming device state has been loaded.
     Loaded,
@@ -30,23 +30,22 @@ pub enum GuestEvent {
     LoadFailed,
 }
 
-/// A line, sorted by what it is.
+/// A parsed QMP message.
 #[derive(Debug)]
 pub(super) enum Line {
     Greeting,
-    /// The answer to the command that has waited for longest.
+    /// A success reply to the oldest pending command.
     Return(Value),
-    /// The same, and the command was refused.
+    /// An error reply to the oldest pending command.
     Error {
         description: String,
     },
     Event(GuestEvent),
-    /// An event that means nothing to us.
+    /// An event that the engine ignores.
     Other,
 }
 
-/// What tells the kinds of lines apart. Text is borrowed: most lines come while the guest stands still, where nothing is
-/// allocated.
+/// The fields that determine the message type. Strings are borrowed to avoid allocation during a checkpoint pause.
 #[derive(Deserialize)]
 struct Raw<'a> {
     #[serde(rename = "QMP")]
@@ -62,7 +61,7 @@ struct Raw<'a> {
 #[derive(Deserialize)]
 struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 
-/// A line again, now that it is known to be of an event that says more.
+/// An event's payload, parsed in a second pass.
 #[derive(Deserialize)]
 struct Telling<T> {
     data: T,
@@ -130,7 +129,7 @@ fn event(
     Ok(match name {
         "SHUTDOWN" => {
             let told: Telling<Shutdown> = serde_json::from_slice(line)?;
-            // Not when QEMU is being ended from outside: that guest is to be continued elsewhere.
+            // Ignore a host-initiated shutdown, because the guest must then fail over.
             told.data.guest.then_some(GuestEvent::PoweredOff)
         }
         "STOP" => at.map(GuestEvent::Stopped),
@@ -156,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_sorted_by_what_they_are() {
+    fn lines_are_classified_by_message_type() {
         let parse = |text: &str| Line::parse(text.as_bytes()).expect("valid");
         assert!(matches!(parse(r#"{"QMP":{"version":{}}}"#), Line::Greeting));
         assert!(matches!(parse(r#"{"return":{}}"#), Line::Return(_)));

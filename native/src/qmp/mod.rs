@@ -1,4 +1,4 @@
-//! QEMU's control protocol (docs/interop/qmp-spec.rst), spoken over an inherited socket that nobody else can reach.
+//! QMP (docs/interop/qmp-spec.rst in QEMU) over a private socket that QEMU inherits.
 
 mod client;
 mod message;

@@ -1,16 +1,16 @@
-//! What the engine tells its subscribers.
+//! Events that the engine sends to subscribers.
 
 use serde::{Deserialize, Serialize};
 
 use super::status::{Role, State};
 
-/// What subscribers are told.
+/// An asynchronous notification from the engine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum Event {
     /// Role, state or generation changed.
     State {
-        /// Whose guest runs.
+        /// The engine's replication role.
         role: Role,
         /// State of the engine.
         state: State,
@@ -19,31 +19,31 @@ pub enum Event {
         /// The last epoch, as in [`Status::epoch`](super::Status::epoch).
         epoch: u64,
     },
-    /// The secondary's word that its replica of this generation is outdated.
+    /// The secondary confirmed that its replica is outdated.
     PeerOutdated {
         /// The generation.
         generation: u64,
     },
-    /// The secondary, on whom outputs wait, has said nothing for longer than one that lives does.
+    /// The secondary has missed its heartbeats while output release depends on it.
     PeerSilent {
         /// The generation of its replica.
         generation: u64,
     },
     /// The guest powered itself off.
     GuestEnded {
-        /// The generation that is over.
+        /// The guest's final generation.
         generation: u64,
     },
-    /// The engine is about to end.
+    /// The engine is about to exit after an error.
     Fatal {
-        /// Why.
+        /// The error message.
         message: String,
-        /// It is because a disk has refused something: what the guest wrote there is not still on its way.
+        /// Whether a disk I/O error caused the exit. The guest's writes to that disk are then no longer in flight.
         disks_refuse: bool,
     },
 }
 
-/// An event as it travels: `{"v":1,"event":…}`.
+/// The wire format of an event: `{"v":1,"event":…}`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventLine {
     /// [`CONTROL_VERSION`](crate::control::limits::CONTROL_VERSION).

@@ -1,4 +1,4 @@
-//! What the engine answers.
+//! Replies from the engine.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,47 +7,47 @@ use super::request::PromoteMode;
 use super::status::Status;
 use crate::checkpoint::Tuning;
 
-/// What became of the guest at a demotion.
+/// The result of a demotion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DemoteOutcome {
-    /// The secondary has it, complete.
+    /// The secondary holds the guest's final state.
     HandedOver,
-    /// The same, and what is here is its replica from now on.
+    /// The secondary holds the final state, and the local RAM is now the replica (role reversal).
     Swapped,
-    /// It is paused here; this is the only copy.
+    /// The guest is paused on this node, which has the only copy.
     Parked,
-    /// It had ended; there is nothing to keep.
+    /// The guest had powered off, so no state was kept.
     Discarded,
 }
 
-/// What went wrong with an order.
+/// The reason why a command failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ErrorCode {
-    /// The request cannot be read.
+    /// The request is invalid.
     BadRequest,
-    /// This engine is not what the order needs.
+    /// The engine's role or state does not allow the command.
     WrongRole,
     /// The replica is not complete.
     ReplicaIncomplete,
     /// The peer runs the guest.
     PeerIsPrimary,
-    /// The generation is not above the one held.
+    /// The generation is not newer than the current one.
     StaleGeneration,
-    /// The peer has not said that its replica is outdated.
+    /// The peer has not confirmed that its replica is outdated.
     PeerNotOutdated,
-    /// A disk is in use on another host, or was until that died, or cannot be reached by who would go on with a replica. That may pass.
+    /// A disk is held by another host (possibly a failed one) or is unreachable at promotion. A retry may succeed.
     DiskUnavailable,
-    /// Not done within the time given.
+    /// The command timed out.
     Timeout,
-    /// QEMU has stopped the guest for good.
+    /// QEMU has stopped the guest permanently.
     GuestBroken,
     /// The engine or QEMU failed.
     EngineFailed,
 }
 
-/// What a successful reply says.
+/// The body of a successful reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "OkFields", try_from = "OkFields")]
 pub enum OkBody {
@@ -59,7 +59,7 @@ pub enum OkBody {
     Promoted(PromoteMode),
     /// The guest does not run here any more.
     Demoted(DemoteOutcome),
-    /// The settings now in force.
+    /// The effective settings.
     Configured(Tuning),
 }
 
@@ -117,28 +117,28 @@ impl TryFrom<OkFields> for OkBody {
             (None, Some(mode), None, None) => Ok(Self::Promoted(mode)),
             (None, None, Some(outcome), None) => Ok(Self::Demoted(outcome)),
             (None, None, None, Some(tuning)) => Ok(Self::Configured(tuning)),
-            _ => Err("a reply says one thing only"),
+            _ => Err("a reply must contain at most one result"),
         }
     }
 }
 
-/// What a reply that is an error says.
+/// The body of an error reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ErrorBody {
-    /// For the program.
+    /// Machine-readable code.
     pub code: ErrorCode,
-    /// For a person.
+    /// Human-readable description.
     pub message: String,
 }
 
-/// How a request ended.
+/// The result of a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// Well.
+    /// Success.
     Ok(OkBody),
-    /// Not well.
+    /// Failure.
     Error(ErrorBody),
 }
 
@@ -147,15 +147,15 @@ pub enum Outcome {
 pub struct Reply {
     /// [`CONTROL_VERSION`].
     pub v: u64,
-    /// The request's number.
+    /// The request id.
     pub id: u64,
-    /// How it ended.
+    /// The result.
     #[serde(flatten)]
     pub outcome: Outcome,
 }
 
 impl Reply {
-    /// A reply of this engine's version.
+    /// Creates a reply with the current protocol version.
     pub fn new(id: u64, outcome: Outcome) -> Self {
         Self {
             v: CONTROL_VERSION,

@@ -1,4 +1,4 @@
-//! What the supervisor asks.
+//! Requests from the supervisor.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -17,17 +17,17 @@ pub enum PromoteMode {
     Hot,
 }
 
-/// What the supervisor asks.
+/// A control command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Command {
-    /// How are you?
+    /// Return the engine's status.
     Status {},
-    /// Tell me every event from now on.
+    /// Subscribe to all future events.
     Subscribe {},
-    /// Have the guest's disks take for good what it wrote last: the generation that is to go on from this replica begins after that.
+    /// Durably store the guest's last disk writes. This must finish before a new generation resumes from the replica.
     TakeOverDisks {
-        /// The generation that is to begin.
+        /// The new generation.
         generation: u64,
         /// See [`Command::Promote`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -35,75 +35,75 @@ pub enum Command {
     },
     /// Run the guest.
     Promote {
-        /// From where.
+        /// Cold start or resume from the replica.
         mode: PromoteMode,
-        /// The generation that begins.
+        /// The new generation.
         generation: u64,
-        /// How many connections there had been when the supervisor looked: after one more it is not done.
+        /// The peer connection count that the supervisor last saw. The command fails if a peer has connected since.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         connections: Option<u64>,
     },
-    /// Stop running the guest, without a loss.
+    /// Stop running the guest and preserve its state.
     Demote {
         /// How long to wait for a replica to be complete, milliseconds.
         timeout_ms: u64,
-        /// The generation that the other host begins if this one keeps the guest as its replica.
+        /// The peer's new generation after a role reversal.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         swap_generation: Option<u64>,
     },
-    /// Run without a replica: the secondary has left and said that it is outdated, or the supervisor has proof.
+    /// Run unprotected. Requires an outdate notice from the secondary or a fencing confirmation from the supervisor.
     EnterSolo {
-        /// The generation that begins.
+        /// The new generation.
         generation: u64,
-        /// What the supervisor's proof is about: no replica that was made over so many connections is gone on from.
+        /// The supervisor confirms that no replica built up to this connection count can be promoted.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         connections: Option<u64>,
     },
-    /// The disk does not say any more that the guest may be booted from it alone: the replica that waits for this may be made.
+    /// Allow the pending initial sync. The persistent state no longer permits an independent cold start.
     AdmitReplica {
-        /// Of which generation.
+        /// The generation to replicate.
         generation: u64,
     },
-    /// Drop the replica if it is of one of these generations, and take none of them any more.
+    /// Discard the replica if its generation is outdated, and reject those generations from now on.
     Outdate {
-        /// All up to this one.
+        /// The highest outdated generation.
         through: u64,
     },
-    /// Begin the quantiles of `status` anew.
+    /// Reset the quantiles in `status`.
     RestartStatistics {},
-    /// Synchronize differently from now on.
+    /// Change the replication settings.
     Configure {
-        /// What changes; the rest stays.
+        /// The settings to change. Omitted settings keep their values.
         tuning: TuningChange,
     },
-    /// Log so much from now on.
+    /// Set the log level.
     LogLevel {
-        /// How much.
+        /// The new level.
         level: LogLevel,
     },
     /// Ask the guest to power itself off.
     PressPowerButton {},
     /// Ask the guest agent to power the guest off. If that fails, press the power button.
     AgentShutdown {},
-    /// End the guest as if it had powered itself off: no replica of it goes on.
+    /// Terminate the guest as if it had powered off, so that no replica resumes it.
     EndGuest {},
-    /// Ask QEMU how the guest is; an answer without an error says that it is well.
+    /// Query the guest's run state. A successful reply means that the guest is healthy.
     CheckGuest {},
-    /// End QEMU and the engine.
+    /// Stop QEMU and the engine.
     Stop {},
 }
 
-/// How much is logged.
+/// Log verbosity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogLevel {
-    /// What failed.
+    /// Failures.
     Error,
-    /// What may be wrong.
+    /// Possible problems.
     Warn,
-    /// What happened.
+    /// Normal events.
     Info,
-    /// Why.
+    /// Diagnostic detail.
     Debug,
     /// Everything.
     Trace,
@@ -124,19 +124,19 @@ impl From<LogLevel> for LevelFilter {
 /// A request: `{"v":1,"id":…,"command":…}`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Request {
-    /// The client's number for it; the reply repeats it.
+    /// Client-assigned id, echoed in the reply.
     pub id: u64,
-    /// What is asked.
+    /// The command to execute.
     pub command: Command,
 }
 
-/// A request that cannot be read.
+/// A request that failed to parse.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{message}")]
 pub struct BadRequest {
-    /// The request's number if that much could be read, else 0.
+    /// The request id, or 0 if it could not be parsed.
     pub id: u64,
-    /// What is wrong with it.
+    /// The parse error.
     pub message: String,
 }
 
@@ -171,7 +171,7 @@ impl Request {
         let Some(id) = number else {
             return Err(bad(
                 0,
-                "field \"id\" is missing or not a whole number from 0".to_owned(),
+                "field \"id\" is missing or not a non-negative integer".to_owned(),
             ));
         };
         let command = serde_json::from_value(value)

@@ -1,11 +1,11 @@
-//! What an engine says about itself.
+//! The engine's status report.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::checkpoint::{EncodingName, Tuning};
 
-/// Whose guest runs.
+/// The engine's replication role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
@@ -21,27 +21,27 @@ pub enum Role {
 pub enum State {
     /// Secondary: QEMU waits with an empty replica.
     Empty,
-    /// Secondary: a baseline is arriving.
+    /// Secondary: the initial sync is in progress.
     Receiving,
     /// Secondary: a complete replica of the last acked epoch.
     InSync,
-    /// Secondary: the same, and the primary has given it the guest.
+    /// Secondary: holds the final checkpoint of a switchover.
     HandedOver,
-    /// Secondary: demoted while solo; the only copy, paused.
+    /// Secondary: demoted without a replica, and holds the only copy of the paused guest.
     Parked,
-    /// Primary: runs without a replica, allowed to.
+    /// Primary: authorised to run unprotected.
     Solo,
-    /// Primary: runs, a replica is being built.
+    /// Primary: the initial sync is in progress.
     Syncing,
-    /// Primary: runs, outputs are held until acked.
+    /// Primary: output is buffered until its checkpoint is acknowledged.
     Protected,
-    /// Primary: outputs are held because the replica may be gone.
+    /// Primary: output is suspended because the replica may be lost.
     Frozen,
     /// Primary: the guest powered itself off.
     Ended,
 }
 
-/// What the guest does.
+/// The guest's run state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GuestState {
@@ -57,42 +57,42 @@ pub enum GuestState {
     Ended,
 }
 
-/// For what a guest that is stopped waits; none of it for long, unless the other host or the link to it is slow.
+/// The reason why the guest is paused. These pauses are short unless the peer or the sync link is slow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PausedFor {
-    /// For room: the outputs that wait for an ack come near `hold_bytes`.
+    /// The output buffer is close to `hold_bytes`.
     Hold,
-    /// For the ack of its checkpoint, because `commit` is `sync`.
+    /// The guest waits for each checkpoint's ack, because `commit` is `sync`.
     Ack,
-    /// For the ack of the last checkpoint: since that it has run for `max_epoch_age_ms` or written `max_epoch_bytes`. Or for the
-    /// link, since it has written sixteen times as much without one.
+    /// The epoch reached `max_epoch_age_ms` or `max_epoch_bytes` before the previous ack. Without a link, the limit is
+    /// sixteen times `max_epoch_bytes`.
     Epoch,
-    /// For the other host: without it for `freeze_timeout_ms` its outputs went nowhere.
+    /// Output has been suspended for `freeze_timeout_ms` because the peer is unreachable.
     Freeze,
 }
 
-/// How the engines speak to each other.
+/// The transport of the sync link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Transport {
-    /// Within TLS 1.3, each with the key that both have.
+    /// TLS 1.3, authenticated with the shared key.
     Tls,
-    /// In clear.
+    /// Unencrypted TCP.
     Plain,
 }
 
-/// How QEMU runs the guest.
+/// The QEMU accelerator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Accel {
-    /// By KVM.
+    /// Hardware virtualization.
     Kvm,
-    /// By translation.
+    /// Software emulation.
     Tcg,
 }
 
-/// How changed pages are found.
+/// The dirty-page tracker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Tracker {
@@ -106,21 +106,21 @@ pub enum Tracker {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Peer {
-    /// Whether the link to it is up and its handshake accepted.
+    /// Whether the sync link is up and the handshake has succeeded.
     pub connected: bool,
-    /// It is connected, and has said nothing for longer than one that lives does.
+    /// Whether the peer is connected but has missed its heartbeats.
     pub silent: bool,
-    /// How long ago anything was last heard of any peer, or since this engine began, milliseconds. The board fills it in.
+    /// Milliseconds since the last message from any peer, or since engine start. Computed when the status is read.
     pub silence_ms: u64,
-    /// Its node name, once known.
+    /// The peer's node name, once known.
     pub node: Option<String>,
-    /// Its life, once known.
+    /// The peer's engine instance id, once known.
     pub engine_id: Option<Uuid>,
-    /// Connections to any peer so far, in this engine's life.
+    /// Number of peer connections since engine start.
     pub connections: u64,
 }
 
-/// How far the baseline is.
+/// Progress of the initial sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SyncProgress {
@@ -132,15 +132,15 @@ pub struct SyncProgress {
     pub bytes: u64,
     /// Rate, bytes per second.
     pub bytes_per_second: u64,
-    /// Bytes that the secondary lacks at this moment; what the guest writes meanwhile comes to that.
+    /// Bytes still to transfer. Guest writes increase this value.
     pub remaining_bytes: u64,
-    /// Estimate of how long it will take, seconds; null while nothing is known.
+    /// Estimated remaining time in seconds, or null if unknown.
     pub remaining_seconds: Option<u64>,
-    /// Share of the time for which the guest is paused because it writes faster than the link carries, percent.
+    /// Percentage of time for which the auto-converge throttle pauses the guest.
     pub brake_percent: u8,
 }
 
-/// Quantiles of a measure; the field's name has the unit.
+/// Quantiles of a metric. The name of the containing field gives the unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Quantiles {
@@ -152,26 +152,26 @@ pub struct Quantiles {
     pub max: u64,
 }
 
-/// What pauses were spent on, microseconds, in the order of the parts.
+/// Duration of each phase of a checkpoint pause, in microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PauseParts {
-    /// Until the vCPUs stand still.
+    /// Stopping the vCPUs.
     pub stop: Quantiles,
-    /// Until QEMU has saved the state of CPUs and devices.
+    /// Saving the CPU and device state.
     pub save: Quantiles,
-    /// Until the last outputs have been taken over.
+    /// Draining the guest's remaining output.
     pub drain: Quantiles,
-    /// Until the written pages are known.
+    /// Scanning for dirty pages.
     pub scan: Quantiles,
-    /// Until they have been copied.
+    /// Copying the dirty pages.
     pub copy: Quantiles,
-    /// Until the vCPUs run again.
+    /// Resuming the vCPUs.
     pub cont: Quantiles,
 }
 
 impl PauseParts {
-    /// From the parts in order; `None` if there is nothing to say of one.
+    /// Takes the phases in field order. Returns `None` if any phase has no samples.
     pub fn from_parts(parts: [Option<Quantiles>; 6]) -> Option<Self> {
         let [stop, save, drain, scan, copy, cont] = parts;
         Some(Self {
@@ -191,97 +191,97 @@ impl PauseParts {
 pub struct PromotionTimes {
     /// Loading the device state.
     pub load: u64,
-    /// All of it.
+    /// The whole promotion.
     pub total: u64,
 }
 
-/// What an engine and its host are, whatever becomes of the guest.
+/// Engine and host properties for the initial status.
 #[derive(Debug)]
 pub struct Setting {
-    /// This life of this engine.
+    /// The engine instance id, unique for each start.
     pub engine_id: Uuid,
     /// Name of the Pacemaker resource.
     pub resource: String,
     /// The other host, if it is known.
     pub peer: Option<String>,
-    /// How the engines speak to each other.
+    /// The transport of the sync link.
     pub transport: Transport,
-    /// How QEMU runs the guest, and why not otherwise.
+    /// The accelerator and the reason for any fallback.
     pub accel: (Accel, Option<String>),
-    /// How changed pages are found, and why not otherwise.
+    /// The dirty-page tracker and the reason for any fallback.
     pub tracker: (Tracker, Option<String>),
-    /// How the guest is to be kept in step.
+    /// The replication settings.
     pub tuning: Tuning,
     /// QEMU's process id, if it runs.
     pub qemu_pid: Option<u32>,
 }
 
-/// Everything that `status` says.
+/// The reply to `status`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Status {
-    /// This life of this engine.
+    /// The engine instance id, unique for each start.
     pub engine_id: Uuid,
     /// Version of this engine.
     pub engine_version: String,
     /// Name of the Pacemaker resource.
     pub resource: String,
-    /// Whose guest runs.
+    /// The engine's replication role.
     pub role: Role,
     /// State of the engine.
     pub state: State,
-    /// What the guest does.
+    /// The guest's run state.
     pub guest: GuestState,
-    /// For what, if it is paused and is to run on.
+    /// The reason for a temporary pause.
     pub paused_for: Option<PausedFor>,
     /// The guest's generation.
     pub generation: u64,
     /// The last acked epoch (primary) or the last epoch held (secondary).
     pub epoch: u64,
-    /// The generation to begin with a guest that was handed over, if its former host keeps a replica.
+    /// The generation to start after a switchover with role reversal.
     pub swap_generation: Option<u64>,
     /// The engine on the other host.
     pub peer: Peer,
-    /// How the engines speak to each other.
+    /// The transport of the sync link.
     pub transport: Transport,
-    /// How QEMU runs the guest.
+    /// The QEMU accelerator.
     pub accel: Accel,
-    /// Why not otherwise.
+    /// Why KVM is not in use.
     pub accel_reason: Option<String>,
-    /// How changed pages are found.
+    /// The dirty-page tracker.
     pub tracker: Tracker,
-    /// Why not otherwise.
+    /// Why `PAGEMAP_SCAN` is not in use.
     pub tracker_reason: Option<String>,
-    /// How epochs are sent, while the guest has a replica.
+    /// The checkpoint encoding, while the guest has a replica.
     pub encoding: Option<EncodingName>,
-    /// How the guest is kept in step.
+    /// The replication settings.
     pub tuning: Tuning,
     /// QEMU's process id, if it runs.
     pub qemu_pid: Option<u32>,
-    /// How far the baseline is, while there is one.
+    /// Progress of the initial sync, if one is running.
     pub sync_progress: Option<SyncProgress>,
     /// Packets that wait for an ack.
     pub held_packets: u64,
-    /// Their bytes.
+    /// Total size of the buffered packets.
     pub held_bytes: u64,
     /// Packets released since the engine started.
     pub released_packets: u64,
     /// Checkpoints acked since the engine started.
     pub checkpoints: u64,
-    /// Pages of all of them.
+    /// Total pages in those checkpoints.
     pub checkpoint_pages: u64,
-    /// Bytes of all of them on the wire.
+    /// Total size of those checkpoints on the wire.
     pub checkpoint_bytes: u64,
     /// How long the guest was paused for a checkpoint, microseconds. All quantiles are those since the last
     /// `restart-statistics`.
     pub pause_us: Option<Quantiles>,
-    /// What the pauses were spent on, microseconds.
+    /// Checkpoint pauses by phase, in microseconds.
     pub pause_parts_us: Option<PauseParts>,
-    /// Share of the last seconds in which the guest stood still; unknown for a guest that does not run here.
+    /// Percentage of the last few seconds for which the guest was paused. `None` unless the guest runs here.
     pub paused_percent: Option<u8>,
-    /// By how much the guest's clocks are behind the host's, milliseconds; likewise.
+    /// Lag of the guest's clocks behind the host's, in milliseconds. `None` unless the guest runs here.
     pub guest_lag_ms: Option<u64>,
-    /// For how long the guest ran from one checkpoint to the next, microseconds.
+    /// Guest run time between checkpoints, in microseconds.
     pub epoch_us: Option<Quantiles>,
     /// Pages of a checkpoint.
     pub dirty_pages: Option<Quantiles>,
@@ -289,20 +289,20 @@ pub struct Status {
     pub transaction_bytes: Option<Quantiles>,
     /// The last promotion, microseconds.
     pub promotion_us: Option<PromotionTimes>,
-    /// How long ago the data thread last went round its loop, milliseconds. The board fills it in.
+    /// Milliseconds since the data thread's last heartbeat. Computed when the status is read.
     pub data_thread_idle_ms: u64,
-    /// For how long the disks of the guest have taken nothing of what they are owed, milliseconds.
+    /// Milliseconds for which pending disk I/O has made no progress.
     pub disks_wait_ms: u64,
-    /// One refuses it: it is tried again and again.
+    /// Whether a disk returns I/O errors. The engine keeps retrying.
     pub disks_refuse: bool,
-    /// A copy of a disk that this host has is no whole one: the guest cannot be booted from it.
+    /// Whether a local disk replica is inconsistent, which prevents a cold start.
     pub half_copies: bool,
-    /// The last thing that went wrong.
+    /// The most recent error.
     pub last_error: Option<String>,
 }
 
 impl Status {
-    /// Of an engine whose first role has not said more: a secondary without a replica.
+    /// Returns the initial status: a secondary without a replica.
     pub fn at_start(setting: Setting) -> Self {
         let (accel, accel_reason) = setting.accel;
         let (tracker, tracker_reason) = setting.tracker;

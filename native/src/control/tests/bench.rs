@@ -1,4 +1,4 @@
-//! A server in a folder of its own, and callers that speak to it line by line.
+//! Test fixture: a server in a temporary directory, and line-based clients.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::fd::OwnedFd;
@@ -21,7 +21,7 @@ use crate::control::messages::*;
 use crate::control::server::{Attended, Others};
 use crate::control::{Server, StatusBoard, server};
 
-/// Longest wait for anything.
+/// Timeout for every wait.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(in super::super) fn status() -> Status {
@@ -51,12 +51,12 @@ struct Told(Sender<bool>);
 
 impl Attended for Told {
     fn changed(&mut self, attended: bool) {
-        // The bench may be gone.
+        // The fixture may have been dropped.
         let _ = self.0.send(attended);
     }
 }
 
-/// For a server whose surroundings do not matter.
+/// Returns callbacks that do nothing.
 pub(super) fn nobody() -> Others {
     Others {
         set_log_level: Box::new(|_| ()),
@@ -70,10 +70,10 @@ pub(super) struct Bench {
     pub(super) events: EventSender,
     pub(super) board: StatusBoard,
     pub(super) wake: Arc<OwnedFd>,
-    /// Whether somebody listens, each time that this has changed.
+    /// Receives each change in whether a subscriber is connected.
     pub(super) attended: Receiver<bool>,
     pub(super) path: PathBuf,
-    /// As much is to be logged, if somebody has said.
+    /// The last requested log level.
     pub(super) level: Arc<Mutex<Option<LevelFilter>>>,
     pub(super) _directory: TempDir,
 }

@@ -1,4 +1,4 @@
-//! What clients may do to the server: garbage, long lines, deafness, being many.
+//! Client handling: invalid input, long lines, stalled readers and the connection limit.
 
 use std::io::Write;
 use std::thread;
@@ -11,7 +11,7 @@ use crate::control::limits::{MAX_CLIENTS, MAX_LINE, MAX_QUEUED};
 use crate::control::messages::*;
 
 #[test]
-fn garbage_is_answered_and_the_caller_stays_connected() {
+fn invalid_requests_get_errors_and_keep_the_connection_open() {
     let bench = Bench::new();
     let mut caller = bench.connect();
     for garbage in [
@@ -38,7 +38,7 @@ fn garbage_is_answered_and_the_caller_stays_connected() {
 }
 
 #[test]
-fn requests_in_pieces_and_in_one_piece_are_answered_in_order() {
+fn fragmented_and_batched_requests_get_ordered_replies() {
     let bench = Bench::new();
     let mut caller = bench.connect();
     let requests: Vec<_> = (0..50)
@@ -58,11 +58,11 @@ fn requests_in_pieces_and_in_one_piece_are_answered_in_order() {
 }
 
 #[test]
-fn an_overlong_line_ends_the_connection_and_no_other() {
+fn overlong_line_closes_only_its_connection() {
     let bench = Bench::new();
     let (mut caller, mut other) = (bench.connect(), bench.connect());
     let line = " ".repeat(MAX_LINE + 1);
-    // The server may close before it has taken everything.
+    // The server may close the connection before the write completes.
     let _ = caller.stream.write_all(line.as_bytes());
     assert_eq!(
         error_of(&caller.read()),
@@ -76,7 +76,7 @@ fn an_overlong_line_ends_the_connection_and_no_other() {
 }
 
 #[test]
-fn the_longest_line_is_still_read() {
+fn line_of_maximum_length_is_accepted() {
     let bench = Bench::new();
     let mut caller = bench.connect();
     let request = r#"{"v":1,"id":5,"command":"status"}"#;
@@ -121,19 +121,19 @@ fn subscribers_get_events_and_others_do_not() {
 }
 
 #[test]
-fn a_subscriber_that_does_not_read_is_dropped_and_no_other() {
+fn only_the_stalled_subscriber_is_disconnected() {
     let bench = Bench::new();
     let (mut deaf, mut other) = (bench.connect(), bench.connect());
     deaf.ask(&json!({"v": 1, "id": 2, "command": "subscribe"}));
     let message = "x".repeat(32 << 10);
-    // The socket's own buffers come on top of the bound.
+    // Send enough to fill the socket buffers as well as the queue.
     for _ in 0..MAX_QUEUED * 8 / message.len() {
         bench.events.send(Event::Fatal {
             message: message.clone(),
             disks_refuse: false,
         });
     }
-    // This answer is behind the events in the inbox: when it is here, they have all been dealt with.
+    // This reply is queued after the events, so its arrival proves that they were processed.
     other.send(r#"{"v":1,"id":5,"command":"stop"}"#);
     bench.order().reply.ok(OkBody::Empty);
     assert_eq!(other.read(), json!({"v": 1, "id": 5, "ok": {}}));
@@ -141,7 +141,7 @@ fn a_subscriber_that_does_not_read_is_dropped_and_no_other() {
 }
 
 #[test]
-fn one_client_too_many_is_told_so() {
+fn client_above_the_limit_gets_an_error() {
     let bench = Bench::new();
     let mut callers: Vec<_> = (0..MAX_CLIENTS).map(|_| bench.connect()).collect();
     for caller in &mut callers {
@@ -150,12 +150,12 @@ fn one_client_too_many_is_told_so() {
     let mut refused = bench.connect();
     assert_eq!(
         error_of(&refused.read()),
-        ("bad-request", "16 clients are connected already")
+        ("bad-request", "control client limit of 16 reached")
     );
     assert!(refused.is_closed());
     callers.pop();
     let deadline = Instant::now() + PATIENCE;
-    // The server sees the hang-up some time later; until then it refuses.
+    // The server rejects new clients until it notices the disconnect.
     loop {
         let mut caller = bench.connect();
         let _ = caller
@@ -166,15 +166,15 @@ fn one_client_too_many_is_told_so() {
         }
         assert!(
             Instant::now() < deadline,
-            "the place of a client that left is given to the next"
+            "the slot of a disconnected client was not freed"
         );
     }
 }
 
 #[test]
-fn it_is_told_when_nobody_listens_any_more_whoever_else_calls() {
+fn observer_is_notified_when_the_last_subscriber_disconnects() {
     let bench = Bench::new();
-    let told = || bench.attended.recv_timeout(PATIENCE).expect("told");
+    let told = || bench.attended.recv_timeout(PATIENCE).expect("notification");
     let mut first = bench.connect();
     first.ask(&json!({"v": 1, "id": 1, "command": "subscribe"}));
     assert!(told());
@@ -188,5 +188,5 @@ fn it_is_told_when_nobody_listens_any_more_whoever_else_calls() {
     caller.ask(&json!({"v": 1, "id": 2, "command": "status"}));
     drop(caller);
     drop(bench.server);
-    assert!(bench.attended.try_recv().is_err(), "told twice");
+    assert!(bench.attended.try_recv().is_err(), "duplicate notification");
 }

@@ -1,4 +1,4 @@
-//! The server's end, and its socket in the file system.
+//! Server shutdown and socket file handling.
 
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::control::messages::*;
 use crate::control::{StatusBoard, server};
 
 #[test]
-fn the_last_answer_is_delivered_before_the_server_ends_and_its_socket_goes() {
+fn shutdown_flushes_replies_and_removes_the_socket() {
     let bench = Bench::new();
     let mut caller = bench.connect();
     caller.send(r#"{"v":1,"id":7,"command":"stop"}"#);
@@ -32,7 +32,7 @@ fn the_last_answer_is_delivered_before_the_server_ends_and_its_socket_goes() {
 }
 
 #[test]
-fn the_server_ends_in_time_when_a_client_does_not_read() {
+fn stalled_client_does_not_block_shutdown() {
     let bench = Bench::new();
     let mut deaf = bench.connect();
     deaf.ask(&json!({"v": 1, "id": 2, "command": "subscribe"}));
@@ -52,7 +52,7 @@ fn the_server_ends_in_time_when_a_client_does_not_read() {
 }
 
 #[test]
-fn the_socket_is_the_owners_alone_and_replaces_a_stale_one() {
+fn socket_is_owner_only_and_replaces_a_stale_socket() {
     let bench = Bench::new();
     let mode = std::fs::metadata(&bench.path)
         .expect("the socket")
@@ -72,7 +72,7 @@ fn the_socket_is_the_owners_alone_and_replaces_a_stale_one() {
     drop(server);
     assert!(
         path.exists(),
-        "the socket of the second server is not the first one's to remove"
+        "the first server removed the second server's socket"
     );
     drop(second);
     assert!(!path.exists());

@@ -1,4 +1,4 @@
-//! What is asked, and what is answered by whom.
+//! Command dispatch and replies.
 
 use std::sync::mpsc::TryRecvError;
 use std::thread;
@@ -14,7 +14,7 @@ use crate::control::limits::MAX_PENDING_ORDERS;
 use crate::control::messages::*;
 
 #[test]
-fn status_is_answered_while_the_data_thread_does_nothing() {
+fn status_works_while_the_data_thread_is_blocked() {
     let bench = Bench::new();
     bench.board.update(|status| status.epoch = 4711);
     thread::sleep(Duration::from_millis(30));
@@ -35,7 +35,7 @@ fn status_is_answered_while_the_data_thread_does_nothing() {
 }
 
 #[test]
-fn how_long_no_peer_was_heard_is_told_as_of_now() {
+fn peer_silence_is_computed_at_read_time() {
     let bench = Bench::new();
     let silence_ms = || bench.board.snapshot().peer.silence_ms;
     thread::sleep(Duration::from_millis(30));
@@ -43,7 +43,7 @@ fn how_long_no_peer_was_heard_is_told_as_of_now() {
     let heard_at = Instant::now();
     bench.board.note_heard(heard_at);
     thread::sleep(Duration::from_millis(30));
-    // Other news says nothing of that.
+    // Other status updates must not reset the timer.
     bench.board.update(|status| status.peer.connected = false);
     let silence_ms = Duration::from_millis(silence_ms());
     let most = heard_at.elapsed() + Duration::from_millis(1);
@@ -51,7 +51,7 @@ fn how_long_no_peer_was_heard_is_told_as_of_now() {
 }
 
 #[test]
-fn an_order_wakes_the_data_thread_and_is_answered_later_from_any_thread() {
+fn command_wakes_the_data_thread_and_any_thread_can_reply() {
     let bench = Bench::new();
     let mut caller = bench.connect();
     caller.send(r#"{"v":1,"id":3,"command":"promote","mode":"hot","generation":2}"#);
@@ -66,7 +66,7 @@ fn an_order_wakes_the_data_thread_and_is_answered_later_from_any_thread() {
     );
     assert!(bench.is_woken());
     let status = caller.ask(&json!({"v": 1, "id": 4, "command": "status"}));
-    assert_eq!(status["id"], 4, "status overtakes the order");
+    assert_eq!(status["status must not wait for the pending command"], 4, "status overtakes the order");
     thread::spawn(move || order.reply.promoted(PromoteMode::Hot))
         .join()
         .expect("answered");
@@ -77,7 +77,7 @@ fn an_order_wakes_the_data_thread_and_is_answered_later_from_any_thread() {
 }
 
 #[test]
-fn as_much_is_logged_as_was_said_last_and_the_data_thread_is_not_asked() {
+fn control_thread_sets_the_log_level() {
     let bench = Bench::new();
     let mut caller = bench.connect();
     caller.send(r#"{"v":1,"id":5,"command":"log-level","level":"debug"}"#);
@@ -88,7 +88,7 @@ fn as_much_is_logged_as_was_said_last_and_the_data_thread_is_not_asked() {
 }
 
 #[test]
-fn every_order_reaches_the_data_thread_and_errors_reach_the_caller() {
+fn commands_reach_the_data_thread_and_errors_reach_the_client() {
     let bench = Bench::new();
     let mut caller = bench.connect();
     for (request, expected) in [
@@ -160,7 +160,7 @@ fn every_order_reaches_the_data_thread_and_errors_reach_the_caller() {
 }
 
 #[test]
-fn an_order_that_is_dropped_is_answered_all_the_same() {
+fn dropped_command_gets_an_error_reply() {
     let bench = Bench::new();
     let mut caller = bench.connect();
     caller.send(r#"{"v":1,"id":7,"command":"stop"}"#);
@@ -174,7 +174,7 @@ fn an_order_that_is_dropped_is_answered_all_the_same() {
 }
 
 #[test]
-fn orders_of_one_client_are_bounded() {
+fn pending_commands_are_limited_per_client() {
     let bench = Bench::new();
     let mut caller = bench.connect();
     for id in 0..=MAX_PENDING_ORDERS {
@@ -190,7 +190,7 @@ fn orders_of_one_client_are_bounded() {
 }
 
 #[test]
-fn a_caller_that_only_closed_its_writing_side_still_gets_its_answers() {
+fn half_closed_client_still_gets_replies() {
     let bench = Bench::new();
     let mut caller = bench.connect();
     caller.send(r#"{"v":1,"id":7,"command":"stop"}"#);
@@ -204,7 +204,7 @@ fn a_caller_that_only_closed_its_writing_side_still_gets_its_answers() {
 }
 
 #[test]
-fn an_answer_for_a_caller_that_left_is_dropped() {
+fn reply_to_a_disconnected_client_is_dropped() {
     let bench = Bench::new();
     let mut caller = bench.connect();
     caller.send(r#"{"v":1,"id":7,"command":"stop"}"#);

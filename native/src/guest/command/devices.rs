@@ -19,8 +19,8 @@ pub fn options(
         list.push(("-device", plain_device(accel, device)));
     }
     for (number, (interface, socket)) in machine.interfaces.iter().zip(fds.nets).enumerate() {
-        // A socket pair, which the preload library makes a TAP device of. Never unix paths: a path's queue holds ten datagrams,
-        // and what QEMU could not send is dropped at every stop.
+        // The preload library presents this socket pair as a TAP device. A socket bound to a path would queue only ten
+        // datagrams, and QEMU drops unsent packets at every stop.
         let end = format!("tap,id=net{number},fd={socket},vhost=off");
         list.push(("-netdev", end));
         list.push(("-device", network_device(accel, number, interface)));
@@ -47,7 +47,7 @@ pub fn options(
         list.push(("-action", format!("watchdog={}", action.qemu_name())));
     }
     if machine.vnc.is_some() {
-        // Where it listens it is told when the guest runs here: the other host's QEMU has nothing to show.
+        // The engine sets the listen address once the guest runs here. A secondary has no display to serve.
         list.push(("-vnc", "none".to_owned()));
     }
     list
@@ -84,7 +84,7 @@ fn network_device(accel: Accel, number: usize, interface: &Interface) -> String 
     format!("virtio-net-pci,{common},{transport},mac={mac}{mtu}{properties}")
 }
 
-/// Its memory is made of the engine's file by the preload library.
+/// The preload library backs the video memory with the engine's memory file.
 fn video_device(video: &Video) -> String {
     format!(
         "VGA,vgamem_mb={},romfile={}{}",
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_device_has_no_memory_of_its_own() {
+    fn nic_has_no_option_rom() {
         let mut machine = machine();
         assert!(list(&machine).contains(" -device virtio-net-pci,netdev=net0,romfile=,"));
         assert!(list(&machine).contains(" -netdev tap,id=net0,fd=4,vhost=off "));
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_display_is_seen_nowhere_before_the_guest_runs() {
+    fn vnc_does_not_listen_before_the_guest_runs() {
         let mut machine = machine();
         assert!(!list(&machine).contains("VGA") && !list(&machine).contains("-vnc"));
         machine.video = Some(Video {
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn random_numbers_come_from_where_they_were_asked_from() {
+    fn rng_uses_the_configured_source() {
         let mut machine = machine();
         assert!(!list(&machine).contains("rng"));
         let rate = RngRate {

@@ -1,5 +1,5 @@
-//! The thread that answers writes to cold pages. It waits for nothing but them: a vCPU that waits for its answer cannot be
-//! stopped, so this must be neither the thread that stops it nor one that waits for that thread.
+//! The thread that resolves write faults on cold pages. QEMU cannot stop a vCPU that is blocked in a fault. This thread must
+//! therefore be separate from the thread that pauses the guest, and must not wait for that pause.
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -13,14 +13,14 @@ use super::TrackerError;
 use super::turns::{Cooled, Turns};
 use crate::wake::Wake;
 
-/// Changing chunks to cold takes at most one part in this many of a processor.
+/// Cooling chunks may use at most 1/N of a CPU.
 const COOLING_SHARE: u32 = 10;
-/// When nothing is idle, it is looked for again after this time.
+/// Retry delay if no chunk is idle.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
-/// While RAM is captured nothing is cooled; most captures take less than this.
+/// Retry delay if a capture prevents cooling. Most captures are shorter.
 const AFTER_CAPTURE: Duration = Duration::from_millis(2);
 
-/// The running thread; ended with this.
+/// Owns the thread and stops it on drop.
 #[derive(Debug)]
 pub(super) struct Answerer {
     stop: Wake,
@@ -28,7 +28,7 @@ pub(super) struct Answerer {
 }
 
 impl Answerer {
-    /// `faults` is ready when somebody waits for an answer.
+    /// Starts the thread. `faults` is readable while a write fault is pending.
     pub(super) fn start(turns: Arc<Turns>, faults: OwnedFd) -> io::Result<Self> {
         let stop = Wake::new()?;
         let told = stop.clone();
@@ -52,7 +52,7 @@ impl Drop for Answerer {
 }
 
 fn run(turns: &Turns, faults: &OwnedFd, stop: &Wake) {
-    // A vCPU waits for each answer. Where this is not allowed, it waits for its turn of the processor, too.
+    // Each fault blocks a vCPU, so raise the priority. A failure only adds scheduling latency.
     let _ = rustix::process::nice(-10);
     let mut next_cooling = Instant::now();
     loop {

@@ -1,4 +1,4 @@
-//! Which tracker can be used here, and if it is the slow one, why.
+//! Selects the dirty-page tracker and explains a fallback to comparison.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::pagemap::{Pagemap, Rearm, Region};
 use crate::sys::userfault::{Mode, Userfault};
 
-/// A way to find the pages that were written.
+/// A dirty-page tracking method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// [`super::PageTables`].
@@ -20,16 +20,16 @@ pub enum Kind {
 /// A tracker and, where it is a fallback, the reason.
 #[derive(Debug, Clone)]
 pub struct Choice {
-    /// What will be used.
+    /// The selected tracker.
     pub kind: Kind,
-    /// Why it is not the fast one.
+    /// Why the page-table tracker is not in use.
     pub reason: Option<String>,
 }
 
-/// Chooses by what the kernel offers.
+/// Selects a tracker that the kernel supports.
 ///
 /// # Errors
-/// A sentence, if page tables were demanded and cannot be used.
+/// Fails if the page-table tracker is required but unavailable.
 pub fn choose(wish: TrackerWish) -> Result<Choice, String> {
     decide(wish, || {
         obstacle().map(|error| crate::report::chain(&error))
@@ -40,7 +40,7 @@ fn decide(wish: TrackerWish, obstacle: impl FnOnce() -> Option<String>) -> Resul
     if wish == TrackerWish::Compare {
         return Ok(Choice {
             kind: Kind::Compare,
-            reason: Some("comparing was asked for".to_owned()),
+            reason: Some("the compare tracker was requested".to_owned()),
         });
     }
     match (wish, obstacle()) {
@@ -49,19 +49,19 @@ fn decide(wish: TrackerWish, obstacle: impl FnOnce() -> Option<String>) -> Resul
             reason: None,
         }),
         (TrackerWish::PagemapScan, Some(why)) => Err(format!(
-            "this kernel cannot track the guest's written pages ({why}): boot Linux 6.7 or later, or set tracker to \
-             \"auto\" to compare all of guest RAM at every checkpoint, which is slow"
+            "this kernel cannot track dirty pages: boot Linux 6.7 or later, or set tracker to \"auto\" to compare all guest \
+             RAM at every checkpoint, which is slow ({why})"
         )),
         (_, Some(why)) => Ok(Choice {
             kind: Kind::Compare,
             reason: Some(format!(
-                "this kernel cannot track written pages, which needs Linux 6.7 or later: {why}"
+                "this kernel cannot track dirty pages (requires Linux 6.7 or later): {why}"
             )),
         }),
     }
 }
 
-/// What the kernel lacks, found out on a page of our own.
+/// The reason why the probe on a test page failed.
 #[derive(Debug, thiserror::Error)]
 enum Obstacle {
     #[error("no userfaultfd")]
@@ -70,7 +70,7 @@ enum Obstacle {
     Protection(#[source] io::Error),
     #[error("no PAGEMAP_SCAN")]
     Scan(#[source] io::Error),
-    #[error("a page to try it on is not to be had")]
+    #[error("failed to allocate a test page for the dirty-tracking probe")]
     Page(#[source] io::Error),
 }
 
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_the_kernels_help_auto_compares_and_says_why() {
+    fn auto_falls_back_to_compare_with_a_reason() {
         let choice =
             decide(TrackerWish::Auto, || Some("no PAGEMAP_SCAN".to_owned())).expect("fallback");
         assert_eq!(choice.kind, Kind::Compare);
@@ -115,9 +115,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_demanded_is_used_or_refused() {
+    fn required_tracker_never_falls_back() {
         let missing = || Some("no userfaultfd".to_owned());
-        let refusal = decide(TrackerWish::PagemapScan, missing).expect_err("demanded");
+        let refusal = decide(TrackerWish::PagemapScan, missing).expect_err("required tracker is unavailable");
         assert!(
             refusal.contains("no userfaultfd") && refusal.contains("boot"),
             "{refusal}"
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn the_kernel_of_a_supported_host_passes_the_probe() {
-        // The suite runs where the engine does; a host that cannot is found out here and not by a hundred other tests.
+        // Report an unsupported test host here, where the cause is obvious.
         assert!(choose(TrackerWish::Auto).expect("auto").reason.is_none());
     }
 }

@@ -1,6 +1,6 @@
-//! The tracker for any kernel: compares all of guest RAM with what was last copied of it. It costs as much memory again as
-//! the guest has, and the guest's pause grows with RAM. So does the time between two looks at a running epoch
-//! (`checkpoint/growth.rs`): of a large guest the epoch's age comes before its bytes.
+//! The fallback tracker, which compares all guest RAM with the last captured contents. It works on any kernel but doubles
+//! the memory use. The checkpoint pause and the interval between mid-epoch scans both grow with RAM size
+//! (`checkpoint/growth.rs`). A large guest therefore reaches the epoch age limit before the size limit.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -9,7 +9,7 @@ use crate::guest::pages::PageSet;
 use crate::limits::PAGE_BYTES;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 
-/// Pages that are compared without a look at anything else: some milliseconds.
+/// Pages to compare between progress callbacks. This takes a few milliseconds.
 const PAGES_AT_ONCE: usize = 4096;
 
 /// A copy of guest RAM as it was captured.
@@ -20,8 +20,7 @@ pub struct Compare {
 }
 
 impl Compare {
-    /// Takes the memory for the copy. Nothing has been captured yet: the copy is all zero, and whoever wants to have all of
-    /// RAM captures all of it first.
+    /// Allocates the reference copy. It starts zeroed, so a caller that needs a full replica must first capture all RAM.
     ///
     /// # Errors
     /// `ENOMEM` or `ENOSPC` if the host does not have the memory.
@@ -34,8 +33,8 @@ impl Compare {
         })
     }
 
-    /// Adds every page that is not as it was captured to `pages`; calls `meanwhile` again and again, and looks no further if that
-    /// says so.
+    /// Adds every page that differs from its captured contents to `pages`. Calls `on_progress` periodically and stops on
+    /// `Break`.
     pub(super) fn look(
         &mut self,
         pages: &mut PageSet,
@@ -55,8 +54,8 @@ impl Compare {
         ControlFlow::Continue(())
     }
 
-    /// `content` is what has been captured of RAM from `offset` on: whatever the guest does to it later is a change to that,
-    /// even if it only takes back what it did between two looks of ours.
+    /// Updates the reference copy with the `content` captured at `offset`. A page then counts as dirty even if the guest
+    /// reverts it to its contents at the previous scan.
     pub(super) fn captured(&mut self, offset: usize, content: &[u8]) {
         self.copy.copy_in(offset, content);
     }
@@ -67,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_compares_much_says_now_and_then_that_he_is_alive() {
+    fn long_scan_calls_the_progress_callback() {
         let pages = 5 * PAGES_AT_ONCE / 2;
         let file = MemoryFile::create("compared", pages * PAGE_BYTES).expect("memfd");
         let mut ram = SharedMapping::new(&file).expect("map");
@@ -83,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_looked_at_because_somebody_could_not_wait_is_found_by_the_next_look() {
+    fn next_scan_finds_pages_that_an_interrupted_scan_skipped() {
         let pages = 2 * PAGES_AT_ONCE;
         let file = MemoryFile::create("compared", pages * PAGE_BYTES).expect("memfd");
         let mut ram = SharedMapping::new(&file).expect("map");

@@ -1,15 +1,15 @@
-//! Guest RAM as the page-table tracker divides it: hot chunks, where the kernel notes writes, and cold ones, where the
-//! first write to a page waits for us.
+//! Guest RAM divided into hot and cold chunks. The kernel records writes to hot chunks. The first write to a cold page
+//! blocks until the engine resolves the fault.
 //!
 //! ```text
-//!  cold: userfaultfd that reports                     hot: userfaultfd that notes (WP_ASYNC)
-//!    write ─► waits ─► note the page, let it pass       write ─► passes; found by PAGEMAP_SCAN
+//!  cold: synchronous userfaultfd                      hot: asynchronous userfaultfd (WP_ASYNC)
+//!    write ─► fault ─► mark dirty and unprotect         write ─► proceeds; found by PAGEMAP_SCAN
 //!                  └─► or make the chunk hot
 //! ```
-//! The invariant: a page that was written after the last collection is in `noted`, or lies in a hot chunk and its page
-//! table entry says so. A chunk that changes its temperature is under neither descriptor for some microseconds, in which
-//! any thread of QEMU may write to it unseen. So it is copied before and compared after that; the copy is what the last
-//! collection left, because until then every write to the chunk was caught. Nothing is captured meanwhile ([`super::turns`]).
+//! Invariant: a page changed since the last collection is in `dirty`, or is in a hot chunk with a dirty page table entry.
+//! During a hot/cold transition, neither userfaultfd covers the chunk for a few microseconds, so QEMU can write to it
+//! undetected. The tracker therefore copies the chunk before the transition and compares it afterwards. The copy is a valid
+//! reference, because every earlier write was tracked. No capture runs during a transition ([`super::turns`]).
 
 mod temperature;
 
@@ -25,42 +25,42 @@ use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
 use crate::sys::pagemap::{Pagemap, Rearm, Region};
 use crate::sys::userfault::Userfault;
 
-/// What the thread that collects and the thread that answers writes have in turn.
+/// Tracking state shared by the collecting thread and the fault handler.
 #[derive(Debug)]
 pub(super) struct Ground {
     cold: Userfault,
     hot: Userfault,
     pagemap: Pagemap,
     rearm: Rearm,
-    /// Our own mapping of guest RAM: what we read does not pass QEMU's page tables.
+    /// The engine's own mapping, so that its reads do not touch QEMU's page tables.
     ram: SharedMapping,
-    /// Where QEMU has guest RAM.
+    /// The addresses of guest RAM in QEMU.
     layout: Layout,
     heat: Heat,
     noted: PageSet,
     before: PrefaultedBuffer,
     regions: Box<[Region]>,
-    /// Pages may have been missed, until all begins anew: nothing is protected any more.
+    /// Pages may have been missed. Write protection stays off until a reset.
     failed: bool,
-    /// Why, until the collector has been told.
+    /// The error that the next collection returns.
     failure: Option<TrackerError>,
-    /// What a test's guest does at the worst moments.
+    /// Lets tests inject writes into race windows.
     #[cfg(test)]
     meanwhile: super::tests::Meanwhile,
 }
 
-/// When a test's guest, or a test, may do something.
+/// The points at which a test hook can run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Moment {
-    /// A chunk changes its temperature.
+    /// During a hot/cold transition.
     Change,
-    /// Somebody who waits to write is about to be answered.
+    /// Before a write fault is resolved.
     Answer,
-    /// A scan has found these pages.
+    /// After a scan has found dirty pages.
     Found,
 }
 
-/// With what a ground is made.
+/// Constructor arguments for [`Ground`].
 pub(super) struct Parts {
     pub(super) cold: Userfault,
     pub(super) hot: Userfault,
@@ -102,7 +102,7 @@ impl Ground {
             .map_err(TrackerError::call("UFFDIO_REGISTER"))
     }
 
-    /// Begins anew after a failure, as [`Ground::new`].
+    /// Restores the initial state after a failure.
     pub(super) fn start_over(&mut self) -> Result<(), TrackerError> {
         self.let_go();
         self.heat.forget();
@@ -112,18 +112,19 @@ impl Ground {
         Ok(())
     }
 
-    /// Pages that the next collection looks at.
+    /// The number of pages that the next collection scans.
     pub(super) fn hot_pages(&self) -> usize {
         self.heat.hot_pages()
     }
 
-    /// Forgets what was written before; returns all pages, which [`Ground::rearm`] is to protect.
+    /// Clears the dirty set. Returns the full page range, to be passed to [`Ground::rearm`].
     pub(super) fn forget(&mut self) -> Range<usize> {
         self.noted.clear();
         0..self.noted.capacity()
     }
 
-    /// Protects the first of `pages`; returns the rest. What is written to the others may be missed, and is captured later.
+    /// Write-protects the first batch of `pages` and returns the rest. Writes to the rest may be missed until the later full
+    /// capture.
     pub(super) fn rearm(&mut self, pages: Range<usize>) -> Result<Range<usize>, TrackerError> {
         let end = pages.end.min(pages.start + REARMED_AT_ONCE_PAGES);
         let protected = self.protect(pages.start..end);
@@ -133,7 +134,7 @@ impl Ground {
 
     /// Adds every page written since the last call to `pages` and protects it again.
     ///
-    /// After an error there are none to be had before all begins anew.
+    /// After an error, every collection fails until a reset.
     pub(super) fn collect(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
         if self.failed {
             return Err(self.failure.take().unwrap_or(TrackerError::Lost));
@@ -142,7 +143,7 @@ impl Ground {
         self.checked(collected)
     }
 
-    /// `result`; after an error nothing is protected any more.
+    /// Returns `result`, and removes all write protection if it is an error.
     fn checked(&mut self, result: Result<(), TrackerError>) -> Result<(), TrackerError> {
         if result.is_err() {
             self.failed = true;
@@ -195,7 +196,7 @@ impl Ground {
         Ok(())
     }
 
-    /// Answers somebody who waits to write to a cold page, and has not been answered yet; false if there is nobody.
+    /// Resolves one pending write fault. Returns false if none is pending or tracking has failed.
     pub(super) fn answer_next(&mut self, may_heat: bool) -> bool {
         if self.failed {
             return false;
@@ -210,13 +211,13 @@ impl Ground {
 
     fn answer(&mut self, address: u64, may_heat: bool) -> Result<(), TrackerError> {
         let page = self.layout.page_at(address).ok_or_else(|| {
-            let strange = io::Error::other(format!("{address:#x} is not guest RAM's"));
+            let strange = io::Error::other(format!("fault address {address:#x} is outside guest RAM"));
             TrackerError::call("reading a userfaultfd")(strange)
         })?;
         self.meanwhile(Moment::Answer, &(page..page + 1));
         let chunk = self.heat.chunk_of(page);
         if self.heat.is_hot(chunk) {
-            // It has become so since this writer began to wait.
+            // The chunk turned hot after this fault was queued.
             return self.wake(page..page + 1);
         }
         if self.heat.write(chunk) == Answer::Heat && may_heat && self.make_hot(chunk)? {
@@ -227,10 +228,10 @@ impl Ground {
             .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))
     }
 
-    /// The guest may write to `pages` here when a chunk changes, unseen or seen.
+    /// Runs the test hook, which may simulate guest writes to `pages`.
     #[cfg_attr(
         not(test),
-        expect(clippy::unused_self, reason = "a test's guest does write")
+        expect(clippy::unused_self, reason = "only test builds have a hook")
     )]
     fn meanwhile(&self, moment: Moment, pages: &Range<usize>) {
         #[cfg(test)]
@@ -248,7 +249,7 @@ impl Ground {
         self.protect_by_temperature(pages, true)
     }
 
-    /// A page that was noted before its chunk became hot is found by the scan if it was written again.
+    /// Skips pages whose chunk has turned hot. The scan finds them if they were written again.
     fn protect_cold(&self, pages: Range<usize>) -> Result<(), TrackerError> {
         self.protect_by_temperature(pages, false)
     }
@@ -273,41 +274,41 @@ impl Ground {
         Ok(())
     }
 
-    /// From now on this is what happens meanwhile.
+    /// Installs a test hook.
     #[cfg(test)]
     pub(super) fn set_meanwhile(&mut self, meanwhile: super::tests::Meanwhile) {
         self.meanwhile = meanwhile;
     }
 
-    /// Whether pages may have been missed, which the next collection says.
+    /// Whether tracking has failed. The next collection returns the error.
     pub(super) fn has_failed(&self) -> bool {
         self.failed
     }
 
-    /// Pages may have been missed.
+    /// Records a failure after which dirty pages may be missing.
     pub(super) fn fail(&mut self, error: TrackerError) {
-        tracing::error!(%error, "the guest's writes cannot be followed any more");
+        tracing::error!(%error, "dirty-page tracking failed");
         self.failure.get_or_insert(error);
         self.failed = true;
         self.let_go();
     }
 
-    /// Nobody waits for us any more: a guest that does cannot be stopped.
+    /// Removes all write protection and wakes all writers, because QEMU cannot stop a vCPU that is blocked in a fault.
     fn let_go(&self) {
         let chunks = self.heat.chunk_of(self.noted.capacity() - 1) + 1;
-        // One by one: which descriptor has a chunk whose change has failed is not known, and a call for more than one chunk may
-        // end at the first that the descriptor does not have.
+        // Unregister each chunk from both descriptors, because its owner is unknown after a failed transition. A call on a
+        // larger range could stop at the first chunk that the descriptor does not own.
         for chunk in 0..chunks {
             let pages = self.heat.pages_of(chunk..chunk + 1);
             for by in [&self.cold, &self.hot] {
                 let _ = self.on(by, pages.clone(), Userfault::unregister);
             }
-            // Unregistering does not.
+            // Unregistering does not wake blocked writers.
             let _ = self.wake(pages);
         }
     }
 
-    /// Has `userfault` do something with `pages`.
+    /// Applies a userfaultfd operation to the address ranges of `pages`.
     fn on(
         &self,
         userfault: &Userfault,
@@ -321,11 +322,11 @@ impl Ground {
     }
 }
 
-/// Where a scan goes on that came from `from` to `walked`.
+/// Returns the address at which the scan continues. Fails if it made no progress.
 fn step(from: u64, walked: u64) -> Result<u64, TrackerError> {
     if walked <= from {
-        // What lies behind would be taken for unwritten.
-        let stuck = io::Error::other(format!("the kernel's scan does not get beyond {from:#x}"));
+        // Stopping silently would treat the remaining pages as clean.
+        let stuck = io::Error::other(format!("the scan made no progress at address {from:#x}"));
         return Err(TrackerError::call("PAGEMAP_SCAN")(stuck));
     }
     Ok(walked)
@@ -336,10 +337,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scan_that_gets_nowhere_is_an_error_and_not_the_end() {
-        assert_eq!(step(4096, 8192).expect("further"), 8192);
+    fn scan_without_progress_is_an_error() {
+        assert_eq!(step(4096, 8192).expect("progress"), 8192);
         for walked in [0, 4096] {
-            let error = step(4096, walked).expect_err("nowhere");
+            let error = step(4096, walked).expect_err("no progress");
             assert!(crate::report::chain(&error).contains("0x1000"));
         }
     }

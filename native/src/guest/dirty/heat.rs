@@ -1,4 +1,4 @@
-//! Which parts of guest RAM are written often. Pure: it decides, [`super::ground`] acts.
+//! The policy that classifies RAM chunks as hot or cold. It does no I/O: [`super::ground`] applies its decisions.
 //!
 //! ```text
 //!            a few writes within a few collections
@@ -6,33 +6,33 @@
 //!        ◄───────────────────────────────────────────
 //!            no write for many collections
 //! ```
-//! A hot chunk costs every collection a look at its pages, 0.5 us where it has no hot neighbours. In a cold one a write
-//! costs the guest a few microseconds, once between two collections for each page, and the collection 0.3 us. Changing
-//! it either way costs about 30 us, though none of it in the guest's pause.
+//! Every collection scans each hot chunk, at 0.5 us for an isolated chunk. In a cold chunk, the first write to a page after
+//! a collection costs the guest a few microseconds and the next collection 0.3 us. A transition costs about 30 us, outside
+//! the checkpoint pause.
 
 use std::ops::Range;
 
 use crate::guest::pages::PageSet;
 
-/// Pages of the smallest chunk.
+/// Minimum chunk size in pages.
 const CHUNK_PAGES_MIN: usize = 64;
 /// Writes to a cold chunk that make it hot.
 const HEATING_WRITES: u32 = 4;
-/// Collections after which a write counts half.
+/// Half-life of a chunk's write count, in collections.
 const HALF_LIFE: u32 = 16;
 /// Collections without a write after which a hot chunk is cold.
 const COOLING_AGE: u32 = 40;
-/// Hot chunks that are looked at in one search for something to cool.
+/// Maximum hot chunks to examine per search for idle chunks.
 const SEARCH_CHUNKS: usize = 512;
-/// Pages cooled at once, if a chunk is not larger: whoever waits to write anywhere waits for all of them.
+/// Maximum pages to cool at once, unless one chunk is larger. All write faults wait during the transition.
 const COOLED_PAGES_MAX: usize = 64;
-/// As many idle chunks between hot ones cost less than a second look: they are left.
+/// Up to this many idle chunks between hot ones stay hot, because scanning them is cheaper than a second scan call.
 const GAP_CHUNKS: usize = 4;
 
 /// What to do about a write to a cold chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
-    /// Note the page and let the write pass.
+    /// Mark the page dirty and allow the write.
     Note,
     /// Make the chunk hot.
     Heat,
@@ -40,29 +40,28 @@ pub enum Answer {
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Chunk {
-    /// The collection in which it was last known to be written.
+    /// The collection number of the last known write.
     written_at: u32,
-    /// While it is cold: writes, halved with time.
+    /// Decaying write count, used while the chunk is cold.
     writes: u32,
 }
 
-/// The temperature of every chunk of guest RAM; all of them begin cold.
+/// The classification of every chunk of guest RAM. All chunks start cold.
 #[derive(Debug)]
 pub struct Heat {
     pages: usize,
     chunk_pages: usize,
     chunks: Box<[Chunk]>,
-    /// Of chunks, not of pages.
+    /// Indexed by chunk.
     hot: PageSet,
-    /// Collections so far; it may wrap, then a chunk that was idle for all that time counts as fresh.
+    /// Collection counter. After a wraparound, a long-idle chunk may count as recently written.
     now: u32,
-    /// Where the next search for something to cool begins.
+    /// The chunk at which the next idle search starts.
     hand: usize,
 }
 
 impl Heat {
-    /// For a guest of `pages` pages, in at most `chunks_max` chunks: a hot one beside a cold one is a mapping of its own
-    /// in QEMU.
+    /// Divides `pages` pages into at most `chunks_max` chunks. Each hot/cold boundary splits a mapping in QEMU.
     pub fn new(pages: usize, chunks_max: usize) -> Self {
         let chunk_pages = pages
             .div_ceil(chunks_max)
@@ -79,14 +78,14 @@ impl Heat {
         }
     }
 
-    /// All are cold, as at first.
+    /// Resets all chunks to cold.
     pub fn forget(&mut self) {
         self.hot.clear();
         self.chunks.fill(Chunk::default());
         self.hand = 0;
     }
 
-    /// The most pages that [`Heat::idle`] names, or that one chunk has.
+    /// The maximum number of pages in one transition.
     pub fn most_pages_at_once(&self) -> usize {
         self.chunk_pages * self.cooled_chunks_max()
     }
@@ -119,7 +118,7 @@ impl Heat {
         self.hot.count() * self.chunk_pages
     }
 
-    /// The pages of `pages`, all of one temperature, with which it begins; and whether that is hot.
+    /// Returns the longest prefix of `pages` that is all hot or all cold, and whether it is hot.
     pub fn split(&self, pages: Range<usize>) -> (Range<usize>, bool) {
         let chunk = self.chunk_of(pages.start);
         let is_hot = self.is_hot(chunk);
@@ -130,7 +129,7 @@ impl Heat {
         (pages.start..(end * self.chunk_pages).min(pages.end), is_hot)
     }
 
-    /// Somebody waits to write to a page of the cold `chunk`.
+    /// Counts a write fault in the cold `chunk` and decides how to resolve it.
     pub fn write(&mut self, chunk: usize) -> Answer {
         let now = self.now;
         let chunk = &mut self.chunks[chunk];
@@ -144,13 +143,13 @@ impl Heat {
         }
     }
 
-    /// `chunk` is hot now.
+    /// Marks `chunk` as hot.
     pub fn heat(&mut self, chunk: usize) {
         self.hot.insert(chunk..chunk + 1);
         self.chunks[chunk].written_at = self.now;
     }
 
-    /// These pages of hot chunks were found written.
+    /// Records that a scan found `pages` dirty.
     pub fn written(&mut self, pages: Range<usize>) {
         let chunks = self.chunk_of(pages.start)..pages.end.div_ceil(self.chunk_pages);
         for chunk in &mut self.chunks[chunks] {
@@ -158,7 +157,7 @@ impl Heat {
         }
     }
 
-    /// `chunks` are cold now.
+    /// Marks `chunks` as cold.
     pub fn cool(&mut self, chunks: Range<usize>) {
         self.hot.remove(chunks.clone());
         self.chunks[chunks].fill(Chunk {
@@ -167,17 +166,17 @@ impl Heat {
         });
     }
 
-    /// A collection has been made.
+    /// Counts a completed collection.
     pub fn tick(&mut self) {
         self.now = self.now.wrapping_add(1);
     }
 
-    /// Hot chunks that should be cold; `None` if this search, which is a bounded one, found nothing.
+    /// Returns idle hot chunks to cool. The search is bounded, so `None` does not prove that there are none.
     pub fn idle(&mut self) -> Option<Range<usize>> {
         let mut left = SEARCH_CHUNKS.min(self.hot.count());
         while left > 0 {
             let run = self.hot.next_run(self.hand, left).or_else(|| {
-                // Round again.
+                // Wrap around.
                 self.hand = 0;
                 self.hot.next_run(0, left)
             })?;
@@ -196,7 +195,7 @@ impl Heat {
                 && stretch.end < self.chunks.len()
                 && self.is_hot(stretch.end);
             if !is_gap {
-                // From one end to the other, so that what is left is no gap.
+                // Cool from one end, so that the remainder is not mistaken for a short gap.
                 self.hand = stretch.end.min(stretch.start + self.cooled_chunks_max());
                 return Some(stretch.start..self.hand);
             }
@@ -213,7 +212,7 @@ impl Heat {
             && self.now.wrapping_sub(self.chunks[chunk].written_at) >= COOLING_AGE
     }
 
-    /// The idle chunks around `chunk`, no more than may be cooled at once or are enough to be no gap.
+    /// Returns the idle run around `chunk`, limited to one cooling batch or one more than `GAP_CHUNKS`, whichever is larger.
     fn idle_stretch(&self, chunk: usize) -> Range<usize> {
         let most = self.cooled_chunks_max().max(GAP_CHUNKS + 1);
         let (mut start, mut end) = (chunk, chunk + 1);
@@ -248,7 +247,7 @@ mod tests {
         ]
     }
 
-    /// As the ground does: writes to hot chunks are seen at the next collection.
+    /// Reports a write to the policy in the same way as the tracker.
     fn write(heat: &mut Heat, page: usize) {
         let chunk = heat.chunk_of(page);
         if heat.is_hot(chunk) {
@@ -275,9 +274,9 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
-        /// What is cooled is hot, idle for long, and bounded; splitting covers a range by temperature.
+        /// Only idle hot chunks are cooled, in bounded batches. `split` partitions a range into hot and cold parts.
         #[test]
-        fn only_what_is_hot_and_idle_is_cooled(steps in vec(step(), 1..300), from in 0..4000usize, length in 1..500usize) {
+        fn only_idle_hot_chunks_are_cooled(steps in vec(step(), 1..300), from in 0..4000usize, length in 1..500usize) {
             let mut heat = Heat::new(4000, 1 << 16);
             let mut last_write = vec![None; heat.chunk_of(3999) + 1];
             let mut now = 0u32;
@@ -322,9 +321,8 @@ mod tests {
             prop_assert_eq!(hot, expected);
         }
 
-        /// Whatever was hot, a guest that writes nothing any more has nothing hot after a while.
         #[test]
-        fn an_idle_guest_is_cold_in_the_end(pages in vec(0..100_000usize, 1..2000)) {
+        fn all_chunks_of_an_idle_guest_eventually_turn_cold(pages in vec(0..100_000usize, 1..2000)) {
             let mut heat = Heat::new(100_000, 1 << 16);
             for page in pages {
                 for _ in 0..HEATING_WRITES {
@@ -333,7 +331,7 @@ mod tests {
             }
             prop_assert!(heat.hot_pages() > 0);
             collect(&mut heat, COOLING_AGE);
-            // A bounded search may find nothing; the next goes on where it ended.
+            // Each search is bounded and continues where the previous one stopped.
             for _ in 0..10 {
                 cool_all(&mut heat);
             }
@@ -342,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_and_a_steady_trickle_make_a_chunk_hot_and_a_rare_write_does_not() {
+    fn only_frequent_writes_make_a_chunk_hot() {
         let mut heat = Heat::new(4096, 1 << 16);
         for page in [0, 1, 2, 3] {
             write(&mut heat, page);
@@ -363,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_idle_gap_between_hot_chunks_stays_and_a_long_one_does_not() {
+    fn only_short_idle_gaps_stay_hot() {
         let mut heat = Heat::new(64 * 100, 1 << 16);
         (0..100).for_each(|chunk| heat.heat(chunk));
         let busy = |chunk: usize| chunk < 20 || chunk == 20 + GAP_CHUNKS || chunk > 60;

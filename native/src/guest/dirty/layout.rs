@@ -1,37 +1,37 @@
-//! Where QEMU has the pages of the guest's memory file: guest RAM and, behind it in the file, video memory are mappings of
-//! their own.
+//! Maps pages of the guest memory file to addresses in QEMU. The file holds guest RAM followed by video memory, which QEMU
+//! maps separately.
 
 use std::ops::Range;
 
 use crate::limits::PAGE_BYTES;
 
-/// Pages of the file by their addresses in QEMU.
+/// QEMU's mappings of the memory file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
-    /// In the order of the file, without a gap.
+    /// Sorted by file offset, without gaps.
     stretches: Vec<Stretch>,
 }
 
-/// Pages of the file that follow each other in QEMU, too.
+/// A page range that is contiguous in both the file and QEMU's address space.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Stretch {
     pages: Range<usize>,
     start: u64,
 }
 
-/// Some pages, and where they are.
+/// A contiguous page range and its addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
-    /// The first of them.
+    /// The first page.
     pub page: usize,
-    /// Its address.
+    /// The start address.
     pub start: u64,
-    /// The address behind the last.
+    /// The end address, exclusive.
     pub end: u64,
 }
 
 impl Span {
-    /// The page that an address of it is in; its end is the page behind.
+    /// Converts an address to a page number. `end` maps to the page after the span.
     pub fn page_at(&self, address: u64) -> usize {
         let behind = usize::try_from(address.saturating_sub(self.start));
         self.page + behind.expect("an address space fits in usize") / PAGE_BYTES
@@ -39,8 +39,8 @@ impl Span {
 }
 
 impl Layout {
-    /// As the text of `/proc/PID/maps` says (proc(5)), for a file of `bytes` bytes; `None` unless each byte of it is mapped, in
-    /// whole pages, exactly once.
+    /// Parses `/proc/PID/maps` (proc(5)) for a file of `bytes` bytes. Returns `None` unless the entire file is mapped
+    /// exactly once, in whole pages.
     pub fn read(maps: &str, inode: u64, bytes: usize) -> Option<Self> {
         let inode = inode.to_string();
         let mut found: Vec<(usize, u64, u64)> = maps
@@ -63,7 +63,7 @@ impl Layout {
         (next == bytes && bytes > 0).then_some(Self { stretches })
     }
 
-    /// Where `pages` are, in order.
+    /// Returns the address ranges of `pages`, in file order.
     pub fn spans(&self, pages: Range<usize>) -> impl Iterator<Item = Span> {
         self.stretches.iter().filter_map(move |stretch| {
             let first = pages.start.max(stretch.pages.start);
@@ -104,7 +104,7 @@ fn is_of(line: &str, inode: &str) -> bool {
             .is_some_and(|path| path.starts_with("/memfd:"))
 }
 
-/// Offset in the file, first address, and the address behind the last.
+/// Parses a line into the file offset, the start address and the exclusive end address.
 fn mapping(line: &str) -> Option<(usize, u64, u64)> {
     let mut fields = line.split_whitespace();
     let (start, end) = fields.next()?.split_once('-')?;
@@ -122,7 +122,7 @@ mod tests {
     const VIDEO: &str = "10000-12000 rw-s 00008000 00:01 42 /memfd:kemari-ram (deleted)\n";
 
     #[test]
-    fn a_file_that_is_mapped_once_in_one_piece_or_in_several_is_found() {
+    fn single_and_split_mappings_are_parsed() {
         let all = |layout: &Layout, pages| {
             layout
                 .spans(pages)
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_which_something_is_missing_or_mapped_twice_is_refused() {
+    fn incomplete_and_duplicate_mappings_are_rejected() {
         for (maps, bytes) in [
             (RAM.repeat(2), 0x8000),
             (RAM.to_owned(), 0xa000),
@@ -171,9 +171,8 @@ mod tests {
     }
 
     proptest! {
-        /// Every page has one address, and the address leads back to it.
         #[test]
-        fn pages_and_addresses_belong_together(cut in 1..8usize, from in 0..10usize, length in 0..10usize) {
+        fn pages_and_addresses_round_trip(cut in 1..8usize, from in 0..10usize, length in 0..10usize) {
             let video = format!("10000-{:x} rw-s {:08x} 00:01 42 /memfd:x", 0x10000 + (10 - cut) * 4096, cut * 4096);
             let ram = format!("90000-{:x} rw-s 00000000 00:01 42 /memfd:x", 0x90000 + cut * 4096);
             let layout = Layout::read(&format!("{video}\n{ram}\n"), 42, 10 * 4096).expect("mapped");

@@ -31,32 +31,32 @@ pub use page_tables::PageTables;
 use crate::guest::pages::PageSet;
 use crate::sys::memory::SharedMapping;
 
-/// Why the tracker cannot work.
+/// A dirty-page tracking error.
 #[derive(Debug, thiserror::Error)]
 pub enum TrackerError {
     /// The kernel is too old.
     #[error(
-        "this kernel has no userfaultfd with asynchronous write protection (Linux 6.7 or later is needed)"
+        "the kernel lacks asynchronous userfaultfd write protection: boot Linux 6.7 or later"
     )]
     Kernel(#[source] io::Error),
     /// QEMU does not map guest RAM as expected.
-    #[error("guest RAM is not mapped once and whole in QEMU (pid {pid})")]
+    #[error("QEMU (pid {pid}) does not map all guest RAM exactly once")]
     Mapping {
-        /// QEMU.
+        /// QEMU's process id.
         pid: u32,
     },
     /// A system call failed.
     #[error("{step} failed")]
     Call {
-        /// Which.
+        /// The failed operation.
         step: &'static str,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// It has failed before.
+    /// Tracking is disabled by an earlier failure.
     #[error(
-        "the guest's writes cannot be followed any more, after what was reported before: start the guest anew, or move it"
+        "dirty-page tracking is disabled after an earlier error: restart or move the guest"
     )]
     Lost,
 }
@@ -70,27 +70,28 @@ impl TrackerError {
 /// Finds the changed pages.
 #[derive(Debug)]
 pub enum Tracker {
-    /// By QEMU's page tables.
+    /// Uses QEMU's page tables.
     PageTables(PageTables),
-    /// By comparison with what was captured.
+    /// Compares RAM with the captured contents.
     Compare(Compare),
 }
 
 impl Tracker {
-    /// What was written before is forgotten: the caller captures all of RAM after [`Tracker::protect_more`] has said that all is
-    /// protected. After a failure all begins anew.
+    /// Starts tracking and discards earlier dirty pages and failures. The caller must capture all RAM once
+    /// [`Tracker::protect_more`] returns true.
     ///
     /// # Errors
     /// A [`TrackerError`].
     pub fn begin(&mut self) -> Result<(), TrackerError> {
         match self {
             Self::PageTables(tracker) => tracker.begin(),
-            // A page that is captured is compared with that.
+            // The full capture refreshes the reference copy.
             Self::Compare(_) => Ok(()),
         }
     }
 
-    /// Protects some of RAM, which takes some milliseconds, and more than a second for 16 GiB in all; true when nothing is left.
+    /// Write-protects the next batch of RAM and returns true when done. A batch takes a few milliseconds, and 16 GiB take
+    /// more than a second in total.
     ///
     /// # Errors
     /// A [`TrackerError`].
@@ -101,7 +102,7 @@ impl Tracker {
         }
     }
 
-    /// Both at once.
+    /// Starts tracking and write-protects all RAM in one call.
     ///
     /// # Errors
     /// A [`TrackerError`].
@@ -113,12 +114,11 @@ impl Tracker {
 
     /// Adds every page changed since the last call to `pages`. The guest may run. Calls `meanwhile` every few milliseconds.
     ///
-    /// The caller must not lose `pages` afterwards: nobody else knows of them any more (I5). It captures them after this,
-    /// not before.
+    /// `pages` is then the only record of these changes, so the caller must keep it (I5). The caller must capture the pages
+    /// after this call.
     ///
     /// # Errors
-    /// A [`TrackerError`]; some of the pages may be in `pages` already then, and others are lost: what is captured is
-    /// worth nothing before a [`Tracker::begin`].
+    /// After a [`TrackerError`], `pages` may be incomplete. Captures are invalid until the next [`Tracker::begin`].
     pub fn collect(
         &mut self,
         pages: &mut PageSet,
@@ -131,10 +131,10 @@ impl Tracker {
         self.look(pages, &mut on).map(|_| ())
     }
 
-    /// The same, but looks no further if `meanwhile` says so: pages are missing then, which the next call finds.
+    /// Like [`Tracker::collect`], but stops if `on_progress` returns `Break`. The next call finds the skipped pages.
     ///
     /// # Errors
-    /// As [`Tracker::collect`].
+    /// See [`Tracker::collect`].
     pub fn look(
         &mut self,
         pages: &mut PageSet,
@@ -146,7 +146,7 @@ impl Tracker {
         }
     }
 
-    /// Copies what `ram` has from `offset` on, whole pages, to `into`: from now on they are as captured. The guest may run.
+    /// Copies whole pages at `offset` to `into`. Later changes are relative to this copy. The guest may be running.
     pub fn capture(&mut self, ram: &SharedMapping, offset: usize, into: &mut [u8]) {
         match self {
             Self::PageTables(tracker) => tracker.capture(|| ram.copy_out(offset, into)),
@@ -157,14 +157,14 @@ impl Tracker {
         }
     }
 
-    /// The guest is about to be stopped for a capture: what costs time is done now.
+    /// Prepares a checkpoint pause, so that any waiting happens before the guest stops.
     pub fn begin_pause(&mut self) {
         if let Self::PageTables(tracker) = self {
             tracker.begin_pause();
         }
     }
 
-    /// The capture is over, the guest may run.
+    /// Ends the checkpoint pause.
     pub fn end_pause(&mut self) {
         if let Self::PageTables(tracker) = self {
             tracker.end_pause();

@@ -1,4 +1,4 @@
-//! The page-table tracker: QEMU's page tables are write-protected through userfaultfd, and what they say is collected.
+//! The page-table tracker, which finds dirty pages by write-protecting QEMU's memory with userfaultfd.
 
 use std::ops::Range;
 use std::os::fd::{AsFd, OwnedFd};
@@ -16,26 +16,26 @@ use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::pagemap::{Pagemap, Rearm};
 use crate::sys::userfault::{Mode, Userfault};
 
-/// Mappings that a process may have if the kernel does not say (`vm.max_map_count`).
+/// Fallback if `vm.max_map_count` cannot be read.
 const MAPPINGS_USUALLY: usize = 65_530;
 
 /// The tracker and its thread.
 #[derive(Debug)]
 pub struct PageTables {
-    // Dropped first: the thread ends before its descriptors are closed, which lets whoever still waits go on.
+    // Dropped first, so that the thread exits before the descriptors close. Closing them wakes any blocked writers.
     /// `None` after a failure: nothing is protected then.
     answerer: Option<Answerer>,
     turns: Arc<Turns>,
     faults: OwnedFd,
-    /// No chunk changes its temperature already.
+    /// Whether a checkpoint pause already blocks hot/cold transitions.
     in_pause: bool,
-    /// What is to be protected before anything is captured.
+    /// Pages to write-protect before the first capture.
     unprotected: Range<usize>,
 }
 
 impl PageTables {
-    /// Begins to track the memory file `ram` in process `pid`, by two fresh userfaultfds of that process; nothing counts as
-    /// written until the first [`PageTables::begin`].
+    /// Attaches to the memory file `ram` in process `pid`, using two unused userfaultfds of that process. Tracking starts
+    /// with [`PageTables::begin`].
     ///
     /// # Errors
     /// A [`TrackerError`].
@@ -77,10 +77,10 @@ impl PageTables {
         })
     }
 
-    /// As [`super::Tracker::begin`].
+    /// See [`super::Tracker::begin`].
     pub(super) fn begin(&mut self) -> Result<(), TrackerError> {
         if self.turns.take().has_failed() {
-            // It has ended, or is about to.
+            // The handler thread exits after a failure.
             self.answerer = None;
             self.turns.take().start_over()?;
         }
@@ -93,7 +93,7 @@ impl PageTables {
         Ok(())
     }
 
-    /// As [`super::Tracker::protect_more`].
+    /// See [`super::Tracker::protect_more`].
     pub(super) fn protect_more(&mut self) -> Result<bool, TrackerError> {
         if !self.unprotected.is_empty() {
             self.unprotected = self.turns.rearm(self.unprotected.clone())?;
@@ -101,12 +101,12 @@ impl PageTables {
         Ok(self.unprotected.is_empty())
     }
 
-    /// As [`super::Tracker::collect`].
+    /// See [`super::Tracker::collect`].
     pub(super) fn collect(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
         self.turns.take().collect(pages)
     }
 
-    /// As [`super::Tracker::capture`]: `copy` copies.
+    /// Runs `copy` with hot/cold transitions blocked. See [`super::Tracker::capture`].
     pub(super) fn capture(&self, copy: impl FnOnce()) {
         if self.in_pause {
             return copy();
@@ -116,31 +116,31 @@ impl PageTables {
         self.turns.end_capture();
     }
 
-    /// As [`super::Tracker::begin_pause`].
+    /// See [`super::Tracker::begin_pause`].
     pub(super) fn begin_pause(&mut self) {
         self.in_pause = true;
         self.turns.begin_capture();
     }
 
-    /// As [`super::Tracker::end_pause`].
+    /// See [`super::Tracker::end_pause`].
     pub(super) fn end_pause(&mut self) {
         self.in_pause = false;
         self.turns.end_capture();
     }
 
-    /// What the two threads share.
+    /// The state shared with the fault handler.
     #[cfg(test)]
     pub(super) fn turns(&self) -> &Arc<Turns> {
         &self.turns
     }
 
-    /// Pages that the next collection looks at, written or not.
+    /// The number of pages that the next collection scans, dirty or not.
     pub fn hot_pages(&self) -> usize {
         self.turns.take().hot_pages()
     }
 }
 
-/// Chunks that guest RAM may be divided into: QEMU needs mappings for itself, too.
+/// Returns the maximum chunk count, leaving room for QEMU's other mappings.
 fn chunks_max() -> usize {
     std::fs::read_to_string("/proc/sys/vm/max_map_count")
         .ok()

@@ -1,4 +1,4 @@
-//! What every tracker must do, on this process's own memory: the same kernel paths as QEMU's, without QEMU.
+//! Contract tests for all trackers. They track this process's memory, which uses the same kernel code as tracking QEMU.
 
 mod turns;
 
@@ -18,10 +18,10 @@ use crate::limits::PAGE_BYTES;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::userfault::Userfault;
 
-/// Not a whole number of chunks, more than one page table.
+/// Spans several page tables and ends in a partial chunk.
 const PAGES: usize = 3000;
 
-/// What a guest, or a test, does in the middle of something.
+/// An action to inject at a given point in the tracker.
 #[derive(Default)]
 pub(super) struct Meanwhile(Option<(Moment, Act)>);
 
@@ -47,7 +47,7 @@ impl std::fmt::Debug for Meanwhile {
     }
 }
 
-/// A guest's RAM, a tracker of it, and a replica that has what was captured.
+/// Guest RAM, its tracker, and a replica built from the captured pages.
 struct Rig {
     name: &'static str,
     /// Where the guest writes.
@@ -61,7 +61,7 @@ struct Rig {
 impl Rig {
     fn new(name: &'static str, pages: usize) -> Self {
         let file = MemoryFile::create("tracked", pages * PAGE_BYTES).expect("memfd");
-        // The only mapping there is when the tracker looks for QEMU's.
+        // This must be the file's only mapping when the tracker attaches.
         let guest = Arc::new(SharedMapping::new(&file).expect("map"));
         let attach = |accel| {
             let open = || Userfault::open_own().expect("userfaultfd");
@@ -107,7 +107,7 @@ impl Rig {
         }
     }
 
-    /// Pages written since the last call, which the replica has now.
+    /// Collects the dirty pages, copies them to the replica and returns their numbers.
     fn collect(&mut self) -> Vec<usize> {
         let mut pages = PageSet::new(self.engine.bytes() / PAGE_BYTES);
         self.tracker
@@ -125,7 +125,7 @@ impl Rig {
         }
     }
 
-    /// Pages of the replica that are not as the guest has them.
+    /// Returns the pages in which the replica differs from guest RAM.
     fn missed(&self) -> Vec<usize> {
         let pages = self.replica.chunks(PAGE_BYTES).enumerate();
         pages
@@ -142,10 +142,10 @@ impl Rig {
     }
 
     fn turns(&self) -> Arc<Turns> {
-        Arc::clone(self.page_tables().expect("this tracker").turns())
+        Arc::clone(self.page_tables().expect("page-table tracker").turns())
     }
 
-    /// Writes until the chunks of `pages` are hot, where there is such a thing.
+    /// Writes to `pages` often enough to make their chunks hot.
     fn heat(&mut self, pages: &[usize]) {
         for _ in 0..8 {
             self.write_all(pages.iter().copied());
@@ -158,7 +158,7 @@ impl Rig {
 }
 
 #[test]
-fn exactly_the_written_pages_are_seen_and_only_once() {
+fn dirty_pages_are_reported_exactly_once() {
     Rig::each(|mut rig| {
         let name = rig.name;
         assert_eq!(rig.collect(), Vec::<usize>::new(), "{name}");
@@ -194,7 +194,7 @@ fn changed_pages_are_reported_among_pages_rewritten_with_the_same_data() {
 }
 
 #[test]
-fn more_pages_than_one_look_can_report_are_all_seen() {
+fn dirty_pages_beyond_one_scan_buffer_are_reported() {
     Rig::each(|mut rig| {
         let written: Vec<usize> = (0..PAGES).step_by(2).collect();
         for round in 0..3 {
@@ -212,7 +212,7 @@ fn more_pages_than_one_look_can_report_are_all_seen() {
 }
 
 #[test]
-fn a_written_page_is_seen_although_its_page_table_entry_is_gone() {
+fn dirty_page_survives_the_loss_of_its_page_table_entry() {
     Rig::each(|mut rig| {
         rig.heat(&[5]);
         for page in [5, 6, 2000] {
@@ -225,7 +225,7 @@ fn a_written_page_is_seen_although_its_page_table_entry_is_gone() {
             [5, 6, 2000].iter().all(|page| seen.contains(page)),
             "{name}: {seen:?}"
         );
-        // And a clean one is still watched.
+        // Clean pages must still be tracked.
         for page in [7, 2001] {
             rig.write(page);
         }
@@ -238,7 +238,7 @@ fn a_written_page_is_seen_although_its_page_table_entry_is_gone() {
 }
 
 #[test]
-fn reading_is_not_writing() {
+fn reads_do_not_dirty_pages() {
     Rig::each(|mut rig| {
         let mut page = [0; PAGE_BYTES];
         (0..PAGES).for_each(|number| rig.guest.copy_out(number * PAGE_BYTES, &mut page));
@@ -248,13 +248,13 @@ fn reading_is_not_writing() {
 }
 
 #[test]
-fn a_write_at_any_moment_of_a_change_of_temperature_is_seen() {
+fn writes_during_a_transition_are_detected() {
     for name in ["page tables", "page tables of KVM"] {
         let mut rig = Rig::new(name, PAGES);
         let (guest, count) = (Arc::clone(&rig.guest), AtomicUsize::new(0));
         let meanwhile = Meanwhile::at(Moment::Change, move |pages| {
             let count = count.fetch_add(1, Ordering::Relaxed);
-            // Not at every moment: a chunk that is seen to be written is not cooled at all.
+            // Skip some points, because a chunk with detected writes is never cooled.
             if next(&mut (count as u64 + 1)).is_multiple_of(3) {
                 let page = pages.start + count % pages.len();
                 guest.store(page * PAGE_BYTES, count as u64 + 1);
@@ -263,7 +263,7 @@ fn a_write_at_any_moment_of_a_change_of_temperature_is_seen() {
         let mut random = 1;
         rig.turns().take().set_meanwhile(meanwhile);
         for round in 0..400 {
-            // Few chunks, so that each is changed both ways between two collections, or not.
+            // Use few chunks, so that some change in both directions between two collections.
             rig.turns().take().upset(next(&mut random) % 3);
             if round % 2 == 0 {
                 rig.collect();
@@ -274,7 +274,7 @@ fn a_write_at_any_moment_of_a_change_of_temperature_is_seen() {
 }
 
 #[test]
-fn what_was_written_before_a_new_beginning_is_forgotten() {
+fn rearm_discards_earlier_writes() {
     Rig::each(|mut rig| {
         rig.heat(&[100]);
         rig.write_all((90..110).chain(2000..2010));
@@ -291,15 +291,15 @@ fn what_was_written_before_a_new_beginning_is_forgotten() {
 }
 
 #[test]
-fn what_a_collection_costs_follows_what_is_written_often_and_not_ram() {
+fn collection_cost_scales_with_the_working_set() {
     for name in ["page tables", "page tables of KVM"] {
         let pages = 1 << 15;
         let mut rig = Rig::new(name, pages);
-        let hot_pages = |rig: &Rig| rig.page_tables().expect("this tracker").hot_pages();
+        let hot_pages = |rig: &Rig| rig.page_tables().expect("page-table tracker").hot_pages();
         let busy: Vec<usize> = (0..50).map(|index| index * 650).collect();
         rig.heat(&busy);
         assert!(hot_pages(&rig) <= 50 * 64, "{name}: {}", hot_pages(&rig));
-        // A guest that has written to all of its memory once, and is busy as before again, costs as before again.
+        // After one write to every page, the cost must return to its earlier level.
         for page in 0..pages {
             rig.guest.store(page * PAGE_BYTES, 1);
         }
@@ -321,7 +321,7 @@ fn what_a_collection_costs_follows_what_is_written_often_and_not_ram() {
 
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 4, ..ProptestConfig::default() })]
-    /// Whatever is written, by whomever, between whichever collections, the replica has it when the guest stands still.
+    /// With concurrent writers, the replica equals guest RAM after the writers stop and a final collection runs.
     #[test]
     fn no_page_is_lost_under_writing_threads(seed in any::<u64>(), stops in 1..4usize) {
         Rig::each(|mut rig| {
@@ -344,7 +344,7 @@ proptest! {
                         tracker.collect(&mut pages, &mut || ()).expect("collect");
                         capture(tracker, engine, replica, &pages);
                         if let Tracker::PageTables(tracker) = tracker {
-                            // As if it had become hot, or idle, just now.
+                            // Force transitions to race with the writers.
                             (0..8).for_each(|_| tracker.turns().take().upset(next(&mut random)));
                         }
                     }
@@ -364,7 +364,7 @@ fn capture(tracker: &mut Tracker, engine: &SharedMapping, replica: &mut [u8], pa
     }
 }
 
-/// Mostly near the same places; sometimes back to what was there before.
+/// Writes mostly to two small regions. Some writes restore a previous value.
 fn write_somewhere(guest: &SharedMapping, random: &mut u64) {
     let number = next(random);
     let page = match number % 4 {

@@ -1,9 +1,9 @@
-//! The two threads that have the ground in turn: one collects written pages and captures them, the other answers writes.
+//! Locking between the thread that collects and captures pages and the fault handler.
 //!
-//! A chunk that changes its temperature is compared with what it was before (see [`super::ground`]): a capture in the middle
-//! of that could copy what the guest takes back before the comparison, and the page would count as unwritten. So there are no
-//! changes from the beginning of a capture to its end, and a change that has begun is waited for. For a checkpoint that
-//! is done before the guest is asked to stop: in its pause nobody waits for a change, and nobody makes one.
+//! A hot/cold transition detects writes by comparison (see [`super::ground`]). A concurrent capture could copy a value that
+//! the guest reverts before the comparison, and the page would wrongly count as clean. A capture therefore waits for any
+//! running transition and blocks new ones. A checkpoint does this before it stops the guest, so transitions never extend the
+//! pause.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -13,26 +13,25 @@ use std::thread;
 use super::TrackerError;
 use super::ground::Ground;
 
-/// How often a thread that gives way looks whether the other one has come, which it does within microseconds if it gets
-/// a processor.
+/// Maximum yields while handing over the lock. The other thread takes it within microseconds once it is scheduled.
 const LOOKS_MAX: usize = 1000;
 
-/// What came of an attempt to cool.
+/// The result of an attempt to cool chunks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cooled {
-    /// Some chunks are cold now, or have been found busy.
+    /// Some chunks were cooled or turned out to be in use.
     Some,
-    /// There are none that should be cold.
+    /// No chunk was cooled.
     Nothing,
     /// RAM is being captured.
     NotNow,
 }
 
-/// The ground, and whether it may be changed.
+/// Guards the tracking state and blocks transitions during captures.
 #[derive(Debug)]
 pub(super) struct Turns {
     ground: Mutex<Ground>,
-    /// Threads that wait for it.
+    /// The number of threads waiting for the lock.
     waiting: AtomicUsize,
     capturing: AtomicBool,
 }
@@ -46,7 +45,7 @@ impl Turns {
         }
     }
 
-    /// A turn of its own for whoever asks.
+    /// Acquires the lock.
     pub(super) fn take(&self) -> MutexGuard<'_, Ground> {
         self.waiting.fetch_add(1, Ordering::Relaxed);
         let ground = self.ground.lock().unwrap_or_else(PoisonError::into_inner);
@@ -54,8 +53,7 @@ impl Turns {
         ground
     }
 
-    /// The other thread's turn, if it waits for one: the mutex alone would nearly always come back to the one that has just had
-    /// it.
+    /// Hands the lock to a waiting thread and reacquires it. The mutex is unfair and would otherwise favour its last owner.
     fn give_way<'a>(&'a self, ground: MutexGuard<'a, Ground>) -> MutexGuard<'a, Ground> {
         if self.waiting.load(Ordering::Relaxed) == 0 {
             return ground;
@@ -70,14 +68,14 @@ impl Turns {
         self.take()
     }
 
-    /// From now on no chunk changes its temperature.
+    /// Blocks hot/cold transitions.
     pub(super) fn begin_capture(&self) {
         self.capturing.store(true, Ordering::Release);
-        // Whoever is changing one now comes to its end first.
+        // Wait for a running transition to finish.
         drop(self.take());
     }
 
-    /// Chunks may change their temperature again.
+    /// Allows transitions again.
     pub(super) fn end_capture(&self) {
         self.capturing.store(false, Ordering::Release);
     }
@@ -86,7 +84,8 @@ impl Turns {
         !self.capturing.load(Ordering::Acquire)
     }
 
-    /// Protects the first of `pages`; returns the rest. Piece by piece, for a guest that writes meanwhile waits.
+    /// Write-protects the first batch of `pages` and returns the rest. Batching limits how long write faults wait for the
+    /// lock.
     pub(super) fn rearm(&self, pages: Range<usize>) -> Result<Range<usize>, TrackerError> {
         let mut ground = self.take();
         let rest = ground.rearm(pages)?;
@@ -94,8 +93,7 @@ impl Turns {
         Ok(rest)
     }
 
-    /// Answers everybody who waits to write to a cold page, and has not been answered yet; after each of them the other
-    /// thread has its turn if it waits for one.
+    /// Resolves all pending write faults. Offers the lock to the other thread after each one.
     pub(super) fn answer_all(&self) {
         let mut ground = self.take();
         while ground.answer_next(self.may_change()) {
@@ -103,10 +101,10 @@ impl Turns {
         }
     }
 
-    /// Makes some chunks cold that were not written for long.
+    /// Cools a batch of idle chunks.
     pub(super) fn cool(&self) -> Cooled {
         if !self.may_change() {
-            // Not even for a look: somebody else is about to need it.
+            // Do not contend for the lock with the capturing thread.
             return Cooled::NotNow;
         }
         let mut ground = self.take();

@@ -4,7 +4,7 @@ use crate::qmp::Events;
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 
-/// Reads until the sum of braces is even, and answers.
+/// Reads one request, delimited by balanced braces, and replies with `lines`.
 fn answer(socket: &mut UnixStream, lines: &str) -> String {
     let (mut request, mut byte) = (String::new(), [0]);
     let depth = |text: &str| text.matches('{').count() - text.matches('}').count();
@@ -21,22 +21,22 @@ fn connection() -> [UnixStream; 2] {
     UnixStream::pair().expect("pair").into()
 }
 
-/// A gate, and how who saves opens it.
+/// Returns a gate and the path that its writer opens.
 fn gate() -> (StateGate, String) {
     let gate = StateGate::create().expect("pipe");
     let path = format!("{WORKING_FOLDER}/{}", gate.path_in_qemu());
     (gate, path)
 }
 
-/// When QEMU has greeted on both connections.
+/// Negotiates both connections and creates the monitor.
 fn monitor(talk: UnixStream, orders: UnixStream, timeout: Duration) -> Monitor {
-    let talk = Qmp::negotiate(talk, Events::Keep, timeout).expect("talk");
-    let orders = Qmp::negotiate(orders, Events::Drop, timeout).expect("orders");
+    let talk = Qmp::negotiate(talk, Events::Keep, timeout).expect("general monitor");
+    let orders = Qmp::negotiate(orders, Events::Drop, timeout).expect("run control monitor");
     Monitor::new(talk, orders, "9").expect("monitor")
 }
 
 #[test]
-fn a_power_off_that_comes_while_the_state_is_saved_is_known_when_it_is() {
+fn power_off_during_a_save_is_reported_when_the_save_returns() {
     const OK: &str = "{\"return\":{}}\n";
     let ([talk, mut qemu_talk], [orders, mut qemu_orders]) = (connection(), connection());
     let (gate, path) = gate();
@@ -56,7 +56,7 @@ fn a_power_off_that_comes_while_the_state_is_saved_is_known_when_it_is() {
         pipe.write_all(&[7; 9000]).expect("written");
         drop(pipe);
         qemu_orders.write_all(OK.as_bytes()).expect("an answer");
-        // Open until the end.
+        // Keep the socket open until the test ends.
         (heard, qemu_talk)
     });
     let timeout = Duration::from_secs(20);
@@ -71,7 +71,7 @@ fn a_power_off_that_comes_while_the_state_is_saved_is_known_when_it_is() {
     gate.open().expect("opened");
     let deadline = Instant::now() + timeout;
     assert_eq!(gate.read(&mut [0; 10_000], deadline).expect("read"), 9000);
-    monitor.finish_save(None).expect("whole");
+    monitor.finish_save(None).expect("complete state");
     drop(monitor);
     let (heard, _) = qemu.join().expect("qemu");
     let save = r#"{"execute":"xen-save-devices-state","arguments":{"filename":"9","live":false}}"#;
@@ -79,7 +79,7 @@ fn a_power_off_that_comes_while_the_state_is_saved_is_known_when_it_is() {
     assert_eq!(heard[1..], wanted);
 }
 
-/// QEMU as it saves a state that ends with `ending`; `answer` comes only after somebody has sent a byte.
+/// Simulates QEMU saving a state whose last byte is `ending`. Sends `answer` after the RESUME event.
 fn save(orders: &mut UnixStream, pipe: &str, ending: u8, answer: &str) {
     const STOP: &[u8] = b"{\"event\":\"STOP\",\"timestamp\":{\"seconds\":1,\"microseconds\":2}}\n";
     const RESUME: &[u8] =
@@ -95,7 +95,7 @@ fn save(orders: &mut UnixStream, pipe: &str, ending: u8, answer: &str) {
 }
 
 #[test]
-fn a_state_is_whole_when_the_guest_runs_on_after_it_and_it_ends_as_whole_ones_do() {
+fn resume_event_and_known_trailer_confirm_a_save() {
     const OK: &str = "{\"return\":{}}\n";
     const NO: &str = "{\"error\":{\"class\":\"GenericError\",\"desc\":\"no\"}}\n";
     let ([talk, mut qemu_talk], [orders, mut qemu_orders]) = (connection(), connection());
@@ -107,7 +107,7 @@ fn a_state_is_whole_when_the_guest_runs_on_after_it_and_it_ends_as_whole_ones_do
         }
         answer(&mut qemu_talk, OK);
         save(&mut qemu_orders, &path, 1, OK);
-        // The answer to this one never comes before the next is asked for.
+        // Withhold this reply until the next save.
         save(&mut qemu_orders, &path, 1, "");
         save(&mut qemu_orders, &path, 2, &format!("{OK}{NO}"));
         (qemu_talk, qemu_orders)
@@ -125,15 +125,15 @@ fn a_state_is_whole_when_the_guest_runs_on_after_it_and_it_ends_as_whole_ones_do
         let length = gate.read(&mut state, deadline).expect("read");
         monitor.finish_save(state[..length].last_chunk().copied())
     };
-    saved().expect("QEMU has said so");
-    saved().expect("it shows");
+    saved().expect("confirmed by the reply");
+    saved().expect("confirmed by RESUME and the trailer");
     let refused = saved().expect_err("a device has failed");
     assert!(matches!(refused, QmpError::Refused { command: SAVE, .. }));
     drop(qemu.join().expect("qemu"));
 }
 
 #[test]
-fn a_save_that_is_refused_is_over_although_its_pipe_stays_open() {
+fn rejected_save_finishes_although_its_pipe_stays_open() {
     const OK: &str = "{\"return\":{}}\n";
     const NO: &str = "{\"error\":{\"class\":\"GenericError\",\"desc\":\"no\"}}\n";
     let ([talk, mut qemu_talk], [orders, mut qemu_orders]) = (connection(), connection());
@@ -159,9 +159,9 @@ fn a_save_that_is_refused_is_over_although_its_pipe_stays_open() {
         .expect_err("refused");
     assert!(matches!(refused, QmpError::Refused { command: SAVE, .. }));
     assert!(monitor.is_saving());
-    assert!(!monitor.awaits_save().expect("it answers"));
+    assert!(!monitor.awaits_save().expect("QEMU responds"));
     assert!(!monitor.is_saving());
-    // What is asked next is answered.
+    // Later commands must still work.
     monitor.cont().expect("cont");
     monitor.stop().expect("stop");
     drop(qemu.join().expect("qemu"));

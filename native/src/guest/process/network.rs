@@ -1,4 +1,4 @@
-//! Packets that the guest sends and gets.
+//! Packet I/O with the guest.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -11,7 +11,7 @@ use crate::guest::agent_port::AgentPort;
 use crate::interfaces::Interfaces;
 
 impl Guest {
-    /// Our end of the guest's network.
+    /// The engine's end of the guest's network.
     pub fn net(&self) -> BorrowedFd<'_> {
         self.net.as_fd()
     }
@@ -19,15 +19,15 @@ impl Guest {
     /// Takes one packet that the guest sent; `None` if none is waiting.
     ///
     /// # Errors
-    /// Whatever recv(2) reports.
+    /// Returns the error from recv(2).
     pub fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
         receive(&self.net, into)
     }
 
-    /// Gives the guest a packet; returns false if its queue is full, in which case it is lost as on any network.
+    /// Delivers a packet to the guest. If the queue is full, drops the packet and returns false.
     ///
     /// # Errors
-    /// Whatever send(2) reports.
+    /// Returns the error from send(2).
     pub fn deliver(&self, packet: &[u8]) -> io::Result<bool> {
         let Some((socket, frame)) = self.net.address(packet) else {
             return Ok(false);
@@ -55,12 +55,12 @@ impl Guest {
         }
     }
 
-    /// Whether QEMU has taken enough of the packets that it was given.
+    /// Whether QEMU's receive queues have room for more packets.
     pub fn has_room(&self) -> bool {
         self.net.has_room()
     }
 
-    /// What packets into its interface with that number may lack (`linux/if_tun.h`, `TUN_F_*`): its driver takes them so.
+    /// The receive offloads that the guest's driver accepts on `interface` (`TUN_F_*` in `linux/if_tun.h`).
     pub fn offloads(&self, interface: usize) -> u32 {
         self.clock.page().offloads(interface)
     }
@@ -75,7 +75,7 @@ pub(super) fn gather(
     Interfaces::with_agent(nets, agent.map(OwnedFd::from))
 }
 
-/// See [`Guest::receive`]; for whoever has the rest of the guest in use.
+/// Implements [`Guest::receive`] without borrowing the whole guest.
 pub(super) fn receive(net: &Interfaces<OwnedFd>, into: &mut [u8]) -> io::Result<Option<usize>> {
     net.receive(into, |socket, frame| {
         match rustix::net::recv(socket, frame, RecvFlags::DONTWAIT) {

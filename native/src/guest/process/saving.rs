@@ -1,4 +1,4 @@
-//! A guest's state is saved: from the order to stop until the state has been read, or is not wanted any more.
+//! Saves, reads and discards the guest's device state.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -8,16 +8,16 @@ use crate::guest::error::{GuestError, call};
 use crate::guest::monitor::AfterSave;
 use crate::limits::QMP_TIMEOUT;
 
-/// Between two looks at whether QEMU has given a save up.
+/// Poll interval while an abandoned save finishes.
 const SAVE_LOOK: Duration = Duration::from_millis(10);
-/// How long that may take. With the wait for the save itself it is less than what a monitor takes for a stuck engine.
+/// Timeout for an abandoned save. Together with the save timeout, it stays below the monitor's threshold for a hung engine.
 const GIVE_UP_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Guest {
-    /// Stops the vCPUs and saves the device state. The guest stands still from here to [`Guest::release`].
+    /// Stops the vCPUs and saves the device state. The guest stays paused until [`Guest::release`].
     ///
     /// # Errors
-    /// A [`GuestError`]; the guest must be given up then, its state is not known.
+    /// After a [`GuestError`], the guest's state is unknown.
     pub fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError> {
         self.discard_state()?;
         if let Some(tracker) = &mut self.tracker {
@@ -28,27 +28,27 @@ impl Guest {
         Ok(self.monitor.stop_and_save(after, &self.gate)?)
     }
 
-    /// The engine is done with the RAM of a guest that was saved: it runs on if it was to. What was read of its RAM and the
-    /// state belong together.
+    /// Ends the RAM capture and lets the guest resume, if requested. Success proves that the captured RAM matches the device
+    /// state.
     ///
     /// # Errors
-    /// [`GuestError::RanOn`] if they may not.
+    /// [`GuestError::RanOn`] if the guest may have run during the capture.
     pub fn release(&mut self) -> Result<(), GuestError> {
         self.disks.drain(false);
         self.gate.let_on(self.child.id())?;
         if let Some(tracker) = &mut self.tracker {
             tracker.end_pause();
         }
-        // Where QEMU was woken on our processor it goes first: the guest stands still until it has run.
+        // If QEMU woke up on this CPU, let it run first. The guest stays paused until it does.
         std::thread::yield_now();
         Ok(())
     }
 
-    /// Copies the state that was saved to `into`, once; returns its length. The guest must have been released. Nothing may
-    /// follow from it before [`Guest::confirm_state`].
+    /// Reads the saved state into `into` and returns its length. Call this once, after [`Guest::release`]. Do not commit the
+    /// state before [`Guest::confirm_state`].
     ///
     /// # Errors
-    /// A [`GuestError`]; the guest must be given up then.
+    /// After a [`GuestError`], the guest's state is unknown.
     pub fn read_device_state(&mut self, into: &mut [u8]) -> Result<usize, GuestError> {
         let read = self.gate.read(into, Instant::now() + QMP_TIMEOUT);
         let length = read.map_err(call("reading the guest's device state"))?;
@@ -56,19 +56,20 @@ impl Guest {
         Ok(length)
     }
 
-    /// Waits until it is proven that the state is whole: a QEMU that died in the middle of it closed the pipe, too.
+    /// Waits for confirmation that the state is complete. End of file is not enough, because a QEMU crash also closes the
+    /// pipe.
     ///
     /// # Errors
-    /// A [`GuestError`]; the guest must be given up then.
+    /// After a [`GuestError`], the guest's state is unknown.
     pub fn confirm_state(&mut self) -> Result<(), GuestError> {
         Ok(self.monitor.finish_save(self.state_ending.take())?)
     }
 
-    /// After a failure from [`Guest::stop_and_save`] on: nobody wants the state any more. A QEMU that has refused to save it, or has
-    /// saved more than was wanted, lets the guest go on as it was before; so does this.
+    /// Abandons a save after [`Guest::stop_and_save`] or a later step has failed. If QEMU rejected the save or the state was
+    /// too large, the guest returns to its previous run state.
     ///
     /// # Errors
-    /// A [`GuestError`] if QEMU does not answer any more; the guest must be given up then.
+    /// Fails if QEMU no longer responds. The guest is then unusable.
     pub fn give_up_save(&mut self) -> Result<(), GuestError> {
         if let Some(tracker) = &mut self.tracker {
             tracker.end_pause();
@@ -76,16 +77,16 @@ impl Guest {
         self.gate.open().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
         self.disks.drain(false);
         let deadline = Instant::now() + GIVE_UP_TIMEOUT;
-        // One that has failed in the middle keeps its end of the pipe, and one whose end is closed may yet say nothing.
+        // Wait for the QMP reply. A failed save can leave the pipe open, and a closed pipe does not guarantee a reply.
         while self.monitor.awaits_save()? {
             if Instant::now() >= deadline {
                 let error = io::ErrorKind::TimedOut.into();
-                return Err(call("waiting for the end of a save that has failed")(error));
+                return Err(call("waiting for QEMU to finish an abandoned save")(error));
             }
             self.waste_state()?;
             std::thread::sleep(SAVE_LOOK);
         }
-        // What it wrote before it answered would be in the way of the next one.
+        // Leftover data would corrupt the next state.
         self.waste_state()?;
         self.run_state().map(|_| ())
     }
@@ -95,7 +96,7 @@ impl Guest {
         wasted.map_err(call("reading the guest's device state"))
     }
 
-    /// Reads a state that nobody wanted in the end.
+    /// Drains a previous state that was never read.
     fn discard_state(&mut self) -> Result<(), GuestError> {
         while self.monitor.is_saving() {
             let mut waste = [0; 16 << 10];

@@ -1,4 +1,4 @@
-//! The client and a QEMU of a few lines.
+//! Client tests against a mock QEMU.
 
 use super::*;
 use serde_json::json;
@@ -6,7 +6,7 @@ use std::io::BufRead;
 use std::os::unix::net::UnixStream;
 use std::sync::mpsc;
 
-/// A QEMU of a few lines: for each command that it reads it writes the next of `answers`.
+/// Starts a mock QEMU that replies to each command with the next of `answers`.
 fn qemu(answers: &'static [&'static str]) -> (Result<Qmp, QmpError>, mpsc::Receiver<String>) {
     let (ours, theirs) = UnixStream::pair().expect("pair");
     let (told, heard) = mpsc::channel();
@@ -39,7 +39,7 @@ fn qemu(answers: &'static [&'static str]) -> (Result<Qmp, QmpError>, mpsc::Recei
 
 const READY: &str = r#"{"return":{}}"#;
 #[test]
-fn an_answer_is_told_from_what_comes_before_it() {
+fn reply_is_separated_from_preceding_events() {
     let (qmp, heard) = qemu(&[READY, "{\"event\":\"RESET\"}\n{\"return\":{\"n\":1}}"]);
     let mut qmp = qmp.expect("negotiated");
     heard.recv().expect("qmp_capabilities");
@@ -53,7 +53,7 @@ fn an_answer_is_told_from_what_comes_before_it() {
 }
 
 #[test]
-fn a_refusal_that_nobody_waited_for_is_an_error_of_the_next_call() {
+fn unawaited_error_fails_a_later_call() {
     let (qmp, _) = qemu(&[READY, r#"{"error":{"class":"x","desc":"reset required"}}"#]);
     let mut qmp = qmp.expect("negotiated");
     qmp.fire_and_forget("cont", &Value::Null).expect("sent");
@@ -67,7 +67,7 @@ fn a_refusal_that_nobody_waited_for_is_an_error_of_the_next_call() {
 }
 
 #[test]
-fn a_qemu_that_is_gone_is_named() {
+fn closed_connection_is_reported() {
     let (qmp, _) = qemu(&[READY]);
     let mut qmp = qmp.expect("negotiated");
     assert!(matches!(

@@ -1,4 +1,4 @@
-//! A chunk becomes hot or cold: for some microseconds neither descriptor has it.
+//! Hot/cold transitions, during which neither userfaultfd covers the chunk for a few microseconds.
 
 use std::io;
 use std::ops::Range;
@@ -18,14 +18,14 @@ impl Ground {
         let changed = self.change(pages.clone(), &self.cold, &self.hot)?;
         if changed {
             self.heat.heat(chunk);
-            // Unregistering does not.
+            // Unregistering does not wake blocked writers.
             self.wake(pages.clone())?;
         }
         self.note_changes(pages);
         Ok(changed)
     }
 
-    /// Makes some chunks cold that were not written for long. False if there are none.
+    /// Cools a batch of idle chunks. Returns false if it made no progress.
     pub(in super::super) fn cool(&mut self) -> bool {
         let Some(chunks) = self.heat.idle() else {
             return false;
@@ -41,7 +41,7 @@ impl Ground {
 
     fn make_cold(&mut self, chunks: Range<usize>) -> Result<bool, TrackerError> {
         let pages = self.heat.pages_of(chunks.clone());
-        // In this order: what is written before the scan is found by it, what is written later is not in the copy.
+        // Copy before scanning. The scan then finds earlier writes, and the comparison finds later ones.
         self.remember(pages.clone());
         self.meanwhile(Moment::Change, &pages);
         let mut written = 0;
@@ -53,7 +53,7 @@ impl Ground {
             written += found;
         }
         if written > 0 {
-            // Not idle any more, and its pages stay marked for the next collection.
+            // The chunk is no longer idle. Its pages stay dirty for the next collection.
             self.heat.written(pages);
             return Ok(true);
         }
@@ -66,8 +66,8 @@ impl Ground {
         Ok(changed)
     }
 
-    /// Takes pages from one descriptor to the other and protects them there. False if QEMU has too many mappings, and then
-    /// they are protected as they were; in any case they were not for a moment.
+    /// Moves `pages` to the other userfaultfd and write-protects them. If QEMU has too many mappings, restores the old
+    /// protection and returns false. In both cases the pages are briefly unprotected.
     fn change(
         &self,
         pages: Range<usize>,
@@ -75,8 +75,8 @@ impl Ground {
         to: &Userfault,
     ) -> Result<bool, TrackerError> {
         match self.on(from, pages.clone(), Userfault::unregister) {
-            // The kernel lifts the protection before it finds that it cannot split the mapping. In a chunk of two mappings the
-            // first may be unregistered already: then this fails, and all begins anew.
+            // The kernel removes the protection before it fails to split the mapping. If the chunk spans two mappings, the
+            // first may already be unregistered. Restoring the protection then fails, and tracking must be reset.
             Err(error) if error.kind() == io::ErrorKind::OutOfMemory => {
                 self.on(from, pages, Userfault::protect)
                     .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))?;
@@ -99,7 +99,7 @@ impl Ground {
             .copy_out(pages.start * PAGE_BYTES, &mut self.before[..bytes]);
     }
 
-    /// Notes the pages that are not as they were remembered.
+    /// Marks the pages that differ from the snapshot as dirty.
     fn note_changes(&mut self, pages: Range<usize>) {
         let (before, _) = self.before.as_chunks::<PAGE_BYTES>();
         for (page, before) in pages.zip(before) {
@@ -109,7 +109,7 @@ impl Ground {
         }
     }
 
-    /// Changes the temperature of one chunk for no reason.
+    /// Forces a hot/cold transition of one chunk.
     #[cfg(test)]
     pub(in super::super) fn upset(&mut self, number: u64) {
         let chunks = self.heat.chunk_of(self.noted.capacity() - 1) + 1;
@@ -122,7 +122,7 @@ impl Ground {
         assert!(done.expect("changed"));
     }
 
-    /// Leaves chunk `first` under the wrong descriptor and the next one under none, as a change that fails may.
+    /// Simulates a failed transition: chunk `first` has the wrong userfaultfd and the next chunk has none.
     #[cfg(test)]
     pub(in super::super) fn confuse(&mut self, first: usize) {
         assert!(self.make_hot(first).expect("changed"));

@@ -1,4 +1,4 @@
-//! What the two threads of the page-table tracker must not do to each other, to a capture, and to a guest.
+//! Concurrency tests for the collecting thread and the fault handler.
 
 use std::sync::Mutex;
 use std::sync::mpsc::channel;
@@ -7,7 +7,7 @@ use super::*;
 use crate::sys::pagemap::{Pagemap, Rearm, Region};
 
 const NAMES: [&str; 2] = ["page tables", "page tables of KVM"];
-/// Long enough for another thread to do what it should not be able to do.
+/// Long enough for another thread to proceed if it is not blocked.
 const LONG: Duration = Duration::from_millis(300);
 
 fn waited_for(what: &str, is_so: impl Fn() -> bool) {
@@ -19,7 +19,7 @@ fn waited_for(what: &str, is_so: impl Fn() -> bool) {
 }
 
 #[test]
-fn a_page_that_is_captured_while_its_chunk_changes_is_not_lost() {
+fn page_captured_during_a_transition_is_not_lost() {
     const OFFSET: usize = 9 * PAGE_BYTES;
     for name in NAMES {
         let mut rig = Rig::new(name, PAGES);
@@ -27,7 +27,7 @@ fn a_page_that_is_captured_while_its_chunk_changes_is_not_lost() {
         let mut owed = PageSet::new(PAGES);
         rig.tracker.collect(&mut owed, &mut || ()).expect("collect");
 
-        // Unseen, the guest changes the page while its chunk is under neither descriptor, and takes that back.
+        // The guest changes the page and reverts it while neither userfaultfd covers the chunk.
         let (written, is_written) = channel();
         let captured = Arc::new(AtomicBool::new(false));
         let (guest, is_captured) = (Arc::clone(&rig.guest), Arc::clone(&captured));
@@ -43,7 +43,7 @@ fn a_page_that_is_captured_while_its_chunk_changes_is_not_lost() {
                     return guest.store(OFFSET, before);
                 }
                 guest.store(OFFSET, before + 1);
-                written.send(()).expect("somebody listens");
+                written.send(()).expect("receiver is alive");
                 let since = Instant::now();
                 while !is_captured.load(Ordering::Relaxed) && since.elapsed() < LONG {
                     thread::yield_now();
@@ -62,30 +62,30 @@ fn a_page_that_is_captured_while_its_chunk_changes_is_not_lost() {
 }
 
 #[test]
-fn no_chunk_changes_its_temperature_in_a_pause() {
+fn no_transition_occurs_during_a_pause() {
     for name in NAMES {
         let mut rig = Rig::new(name, PAGES);
-        let hot_pages = |rig: &Rig| rig.page_tables().expect("this tracker").hot_pages();
+        let hot_pages = |rig: &Rig| rig.page_tables().expect("page-table tracker").hot_pages();
         rig.heat(&[5]);
         let hot = hot_pages(&rig);
         rig.tracker.begin_pause();
-        // As if it took that long: the chunk is idle.
+        // Run enough collections to make the chunk idle.
         for _ in 0..300 {
             assert_eq!(rig.collect(), Vec::<usize>::new(), "{name}");
         }
         assert_eq!(rig.turns().cool(), Cooled::NotNow, "{name}");
-        // Some vCPU does not stand still yet.
+        // Simulate a vCPU that has not stopped yet.
         rig.write_all(2000..2010);
         assert_eq!(hot_pages(&rig), hot, "{name}");
         rig.tracker.end_pause();
         assert_eq!(rig.collect(), (2000..2010).collect::<Vec<_>>(), "{name}");
-        waited_for("it is cooled afterwards", || hot_pages(&rig) == 0);
+        waited_for("cooling after the pause", || hot_pages(&rig) == 0);
         assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}");
     }
 }
 
 #[test]
-fn whoever_collects_does_not_wait_until_every_writer_has_been_answered() {
+fn pending_faults_do_not_starve_the_collector() {
     const WRITERS: usize = 60;
     let mut rig = Rig::new("page tables", PAGES);
     let (begun, answered) = (AtomicUsize::new(0), Arc::new(AtomicUsize::new(0)));
@@ -108,14 +108,14 @@ fn whoever_collects_does_not_wait_until_every_writer_has_been_answered() {
             });
         }
         waited_for("the writers", || begun.load(Ordering::Relaxed) == WRITERS);
-        waited_for("an answer", || answered.load(Ordering::Relaxed) > 0);
+        waited_for("the first fault", || answered.load(Ordering::Relaxed) > 0);
         thread::sleep(LONG);
         collecting.store(true, Ordering::Relaxed);
         rig.tracker
             .collect(&mut found, &mut || ())
             .expect("collect");
         let answered = answered.load(Ordering::Relaxed);
-        assert!(answered < WRITERS / 2, "{answered} were answered first");
+        assert!(answered < WRITERS / 2, "{answered} faults were handled before the collection");
     });
     rig.tracker
         .collect(&mut found, &mut || ())
@@ -124,11 +124,11 @@ fn whoever_collects_does_not_wait_until_every_writer_has_been_answered() {
 }
 
 #[test]
-fn after_a_failure_nobody_waits_and_all_can_begin_anew() {
+fn failure_unblocks_writers_and_allows_a_reset() {
     for name in NAMES {
         let mut rig = Rig::new(name, PAGES);
         rig.heat(&[5, 1500]);
-        // What a chunk is does not agree any more with what it is taken for.
+        // Make the kernel's registrations disagree with the tracker's state.
         rig.turns().take().confuse(2);
         let why = TrackerError::call("UFFDIO_REGISTER")(io::ErrorKind::OutOfMemory.into());
         rig.turns().take().fail(why);
@@ -141,7 +141,7 @@ fn after_a_failure_nobody_waits_and_all_can_begin_anew() {
         let failed = rig.tracker.collect(&mut pages, &mut || ());
         assert!(matches!(failed, Err(TrackerError::Lost)), "{failed:?}");
 
-        rig.tracker.rearm_all().expect("anew");
+        rig.tracker.rearm_all().expect("reset");
         pages.fill();
         rig.capture(&pages);
         assert_eq!(rig.collect(), Vec::<usize>::new(), "{name}");
@@ -150,19 +150,19 @@ fn after_a_failure_nobody_waits_and_all_can_begin_anew() {
             rig.write_all(written);
             assert_eq!(rig.collect(), written, "{name}");
         }
-        assert!(rig.page_tables().expect("this tracker").hot_pages() > 0);
+        assert!(rig.page_tables().expect("page-table tracker").hot_pages() > 0);
         assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}");
     }
 }
 
-/// A scan that protects would have KVM drop every second-level mapping in the range that it looks at.
+/// A write-protecting scan would make KVM drop every second-level mapping in the scanned range.
 #[test]
-fn under_kvm_a_scan_only_reads_and_just_the_written_ranges_are_protected() {
+fn kvm_scan_is_read_only_and_only_dirty_ranges_are_protected() {
     for (name, only_reads) in [(NAMES[0], false), (NAMES[1], true)] {
         let mut rig = Rig::new(name, PAGES);
         rig.heat(&[5, 20]);
         let found = Arc::new(Mutex::new(Vec::new()));
-        let pagemap = Pagemap::open(std::process::id()).expect("our own");
+        let pagemap = Pagemap::open(std::process::id()).expect("open pagemap");
         let (start, noted) = (rig.guest.address(), Arc::clone(&found));
         let looking = move |pages: &Range<usize>| {
             let address = |page: usize| start + (page * PAGE_BYTES) as u64;
