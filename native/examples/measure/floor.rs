@@ -65,8 +65,8 @@ impl Floor {
     pub fn run(mut self) -> Outcome<()> {
         let input = stdin();
         loop {
-            let [asked, from_world, from_guest, from_qmp] = self.wait(&input)?;
-            if from_world {
+            let [from_stdin, from_network, from_guest, from_qmp] = self.wait(&input)?;
+            if from_network {
                 self.take_inputs()?;
             }
             if from_guest {
@@ -75,12 +75,12 @@ impl Floor {
             if from_qmp {
                 self.guest.pump_events()?;
             }
-            if asked {
+            if from_stdin {
                 let mut line = String::new();
                 if input.lock().read_line(&mut line)? == 0 {
                     return Ok(());
                 }
-                std::mem::take(&mut self.times).tell();
+                std::mem::take(&mut self.times).print();
             }
         }
     }
@@ -131,7 +131,10 @@ impl Floor {
         self.guest.release()?;
         self.guest.read_device_state(&mut self.state)?;
         self.guest.confirm_state()?;
-        let (stopped_at, resumed_at) = (self.told(Told::Stopped)?, self.told(Told::Resumed)?);
+        let (stopped_at, resumed_at) = (
+            self.event_time(RunEvent::Stopped)?,
+            self.event_time(RunEvent::Resumed)?,
+        );
         let moments = [paused_at, stopped_at, saved_at, resumed_at];
         // Discard the sample if the host clock was stepped back.
         if moments.is_sorted() {
@@ -145,7 +148,7 @@ impl Floor {
     }
 
     /// Waits for QEMU's STOP or RESUME event and returns its timestamp.
-    fn told(&mut self, what: Told) -> Outcome<SystemTime> {
+    fn event_time(&mut self, what: RunEvent) -> Outcome<SystemTime> {
         let wanted = |event: &GuestEvent| time_of(event, what).is_some();
         let event = self
             .guest
@@ -157,16 +160,15 @@ impl Floor {
 }
 
 #[derive(Clone, Copy)]
-enum Told {
+enum RunEvent {
     Stopped,
     Resumed,
 }
 
-fn time_of(event: &GuestEvent, what: Told) -> Option<Duration> {
+fn time_of(event: &GuestEvent, what: RunEvent) -> Option<Duration> {
     match (event, what) {
-        (GuestEvent::Stopped(at), Told::Stopped) | (GuestEvent::Resumed(at), Told::Resumed) => {
-            Some(*at)
-        }
+        (GuestEvent::Stopped(at), RunEvent::Stopped)
+        | (GuestEvent::Resumed(at), RunEvent::Resumed) => Some(*at),
         _ => None,
     }
 }

@@ -17,11 +17,11 @@ use serde_json::{Value, json};
 #[derive(Parser)]
 struct Arguments {
     #[command(subcommand)]
-    what: What,
+    what: Benchmark,
 }
 
 #[derive(Subcommand)]
-enum What {
+enum Benchmark {
     /// Runs a guest and performs only stop, save and cont for each output.
     Floor {
         /// Engine specification file.
@@ -44,8 +44,8 @@ enum What {
 
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().what {
-        What::Floor { spec } => floor::Floor::begin(&spec).and_then(floor::Floor::run),
-        What::Scan { gib, hot, scans } => {
+        Benchmark::Floor { spec } => floor::Floor::begin(&spec).and_then(floor::Floor::run),
+        Benchmark::Scan { gib, hot, scans } => {
             scan::Scan::begin(gib, hot).and_then(|scan| scan.run(scans))
         }
     };
@@ -69,7 +69,7 @@ struct Times {
 
 impl Times {
     /// Prints the quantiles as one JSON line.
-    fn tell(self) {
+    fn print(self) {
         let parts: BTreeMap<_, _> = (self.parts_us.into_iter())
             .map(|(name, times)| (name, quantiles(times)))
             .collect();
@@ -83,8 +83,8 @@ impl Times {
 fn quantiles(mut times_us: Vec<u64>) -> Value {
     times_us.sort_unstable();
     let at = |percent: usize| {
-        let place = times_us.len() * percent / 100;
-        times_us.get(place.min(times_us.len().saturating_sub(1)))
+        let index = times_us.len() * percent / 100;
+        times_us.get(index.min(times_us.len().saturating_sub(1)))
     };
     json!({"p50_us": at(50), "p99_us": at(99)})
 }

@@ -15,7 +15,7 @@ use super::{Outcome, Times};
 /// Unmeasured scans at the start of a round, which let idle memory turn cold.
 const WARM_UP: usize = 20;
 /// Adjacent dirty pages per cluster. The clusters are spread evenly across RAM.
-const TOGETHER: usize = 8;
+const CLUSTER_PAGES: usize = 8;
 
 pub struct Scan {
     // Must be dropped before `ram`.
@@ -37,9 +37,9 @@ impl Scan {
         let tables = PageTables::attach(std::process::id(), userfaults, &file, Accel::Tcg)?;
         let mut tracker = Tracker::PageTables(tables);
         tracker.rearm_all()?;
-        let places = hot.div_ceil(TOGETHER).max(1);
+        let clusters = hot.div_ceil(CLUSTER_PAGES).max(1);
         let hot = (0..hot)
-            .map(|number| number / TOGETHER * (pages / places) + number % TOGETHER)
+            .map(|number| number / CLUSTER_PAGES * (pages / clusters) + number % CLUSTER_PAGES)
             .collect();
         Ok(Self {
             tracker,
@@ -54,7 +54,7 @@ impl Scan {
     pub fn run(mut self, scans: usize) -> Outcome<()> {
         for line in std::io::stdin().lines() {
             line?;
-            self.round(scans)?.tell();
+            self.round(scans)?.print();
         }
         Ok(())
     }

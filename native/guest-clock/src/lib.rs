@@ -14,10 +14,10 @@
 //! same. No error accumulates, no thread sees guest time go backwards, and both clocks stay consistent. After a pause longer
 //! than the catch-up limit, the clocks advance only by that limit. A loaded state counts as paused since its capture.
 //!
-//! [`Keeper`] implements the arithmetic. [`Page`] holds the clock and network state that the engine shares with the library.
+//! [`ClockCorrector`] implements the arithmetic. [`Page`] holds the clock and network state that the engine shares with the library.
 
-mod keeper;
+mod corrector;
 mod page;
 
-pub use keeper::{Keeper, Moment, Told, forward_ns};
+pub use corrector::{ClockCorrector, Reading, Timestamp, forward_ns};
 pub use page::{HEADER_BYTES, INTERFACES, PAGE_BYTES, Page};

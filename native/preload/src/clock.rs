@@ -8,7 +8,7 @@ use std::mem::transmute;
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
-use kemari_guest_clock::{Keeper, Moment, PAGE_BYTES, Page, Told};
+use kemari_guest_clock::{ClockCorrector, PAGE_BYTES, Page, Reading, Timestamp};
 
 use crate::main_thread::{self, MainThread};
 use crate::trap;
@@ -28,14 +28,14 @@ static PTHREAD_CREATE: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
 
 static PAGE: AtomicPtr<Page> = AtomicPtr::new(null_mut());
 static STATE: MainThread<State> = MainThread::new(State {
-    keeper: Keeper::new(Moment { ns: 0, ticks: 0 }, 0),
-    answer_ns: None,
+    corrector: ClockCorrector::new(Timestamp { ns: 0, ticks: 0 }, 0),
+    override_ns: None,
 });
 
 struct State {
-    keeper: Keeper,
+    corrector: ClockCorrector,
     /// The value to return for the next `CLOCK_MONOTONIC` read.
-    answer_ns: Option<u64>,
+    override_ns: Option<u64>,
 }
 
 /// Returns the page shared with the engine, if clock correction is enabled.
@@ -45,7 +45,7 @@ pub(crate) fn page() -> Option<&'static Page> {
 }
 
 /// Maps the shared page from `descriptor` and enables clock correction in the calling thread.
-pub(crate) fn take_charge(descriptor: c_int) {
+pub(crate) fn init(descriptor: c_int) {
     for (function, name) in [
         (&CLOCK_GETTIME, c"clock_gettime"),
         (&GETTIMEOFDAY, c"gettimeofday"),
@@ -71,44 +71,44 @@ pub(crate) fn take_charge(descriptor: c_int) {
         return;
     }
     PAGE.store(page.cast(), Ordering::Release);
-    main_thread::become_it();
-    let born = Moment {
+    main_thread::register();
+    let created_at = Timestamp {
         ns: monotonic_ns(),
         ticks: trap::read_plain(),
     };
     let catch_up_max_ns = self::page().map_or(0, Page::catch_up_max_ns);
-    STATE.with(|state| state.keeper = Keeper::new(born, catch_up_max_ns));
-    trap::begin();
+    STATE.with(|state| state.corrector = ClockCorrector::new(created_at, catch_up_max_ns));
+    trap::init();
 }
 
 /// Returns the TSC value for a main-thread read at QEMU address `site`. `ticks` is the real value.
 pub(crate) fn read(site: usize, ticks: u64) -> u64 {
     let Some(page) = page() else { return ticks };
-    let now = Moment {
+    let now = Timestamp {
         ns: monotonic_ns(),
         ticks,
     };
-    let told = STATE.with(|state| {
-        let told = state.keeper.read(site, now, page.still_since_ns())?;
-        let moment = match told {
-            Told::Stopped(moment) | Told::Started { moment, .. } => moment,
+    let reading = STATE.with(|state| {
+        let reading = state.corrector.read(site, now, page.still_since_ns())?;
+        let timestamp = match reading {
+            Reading::Stopped(timestamp) | Reading::Started { timestamp, .. } => timestamp,
         };
-        state.answer_ns = Some(moment.ns);
-        Some((told, moment))
+        state.override_ns = Some(timestamp.ns);
+        Some((reading, timestamp))
     });
-    match told.flatten() {
-        Some((Told::Stopped(_), moment)) => {
-            page.note_stop(moment.ns);
-            moment.ticks
+    match reading.flatten() {
+        Some((Reading::Stopped(_), timestamp)) => {
+            page.note_stop(timestamp.ns);
+            timestamp.ticks
         }
         Some((
-            Told::Started {
+            Reading::Started {
                 stood_ns, lost_ns, ..
             },
-            moment,
+            timestamp,
         )) => {
             page.note_start(stood_ns, lost_ns);
-            moment.ticks
+            timestamp.ticks
         }
         None => ticks,
     }
@@ -139,18 +139,18 @@ fn next(name: &CStr) -> *mut c_void {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, into: *mut libc::timespec) -> c_int {
     let real = CLOCK_GETTIME.load(Ordering::Acquire);
-    if !main_thread::is_this() && !real.is_null() {
+    if !main_thread::is_current() && !real.is_null() {
         // SAFETY: dlsym found the function of this name, which has this type; the caller guarantees valid arguments.
         return unsafe { transmute::<*mut c_void, ClockGettime>(real)(clock, into) };
     }
     if clock == libc::CLOCK_MONOTONIC
-        && let Some(answer_ns) = STATE.with(|state| state.answer_ns.take()).flatten()
+        && let Some(override_ns) = STATE.with(|state| state.override_ns.take()).flatten()
     {
         let part = |part: u64| i64::try_from(part).unwrap_or(i64::MAX);
         // SAFETY: the caller guarantees valid arguments.
         unsafe {
-            (*into).tv_sec = part(answer_ns / 1_000_000_000);
-            (*into).tv_nsec = part(answer_ns % 1_000_000_000);
+            (*into).tv_sec = part(override_ns / 1_000_000_000);
+            (*into).tv_nsec = part(override_ns % 1_000_000_000);
         }
         return 0;
     }
@@ -166,7 +166,7 @@ pub unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, into: *mut libc::
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn gettimeofday(into: *mut libc::timeval, zone: *mut c_void) -> c_int {
     let real = GETTIMEOFDAY.load(Ordering::Acquire);
-    if !main_thread::is_this() && !real.is_null() {
+    if !main_thread::is_current() && !real.is_null() {
         // SAFETY: dlsym found the function of this name, which has this type; the caller guarantees valid arguments.
         return unsafe { transmute::<*mut c_void, Gettimeofday>(real)(into, zone) };
     }
@@ -193,7 +193,7 @@ pub unsafe extern "C" fn pthread_create(
     if real.is_null() {
         return libc::ENOSYS;
     }
-    let faults = main_thread::is_this();
+    let faults = main_thread::is_current();
     if faults {
         trap::set(false);
     }

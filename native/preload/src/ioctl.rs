@@ -6,7 +6,7 @@ use crate::{kvm, tap};
 
 /// The kernel uses only the low 32 bits of a request. QEMU passes an `int`, which arrives sign-extended (`kvm_vm_ioctl`,
 /// accel/kvm/kvm-all.c).
-const SEEN_BY_KERNEL: c_ulong = 0xffff_ffff;
+const REQUEST_MASK: c_ulong = 0xffff_ffff;
 
 /// Interposes ioctl(2). It is variadic in C; on `x86_64` the third argument is passed in the same way.
 ///
@@ -18,11 +18,11 @@ pub unsafe extern "C" fn ioctl(
     request: c_ulong,
     argument: *mut c_void,
 ) -> c_int {
-    let request = request & SEEN_BY_KERNEL;
+    let request = request & REQUEST_MASK;
     // SAFETY: the caller guarantees that `argument` is valid for `request`.
-    match unsafe { tap::answer(descriptor, request, argument) } {
-        Some(answer) => answer,
+    match unsafe { tap::emulate_ioctl(descriptor, request, argument) } {
+        Some(emulate_ioctl) => emulate_ioctl,
         // SAFETY: as above.
-        None => unsafe { kvm::ask(descriptor, request, argument) },
+        None => unsafe { kvm::forward(descriptor, request, argument) },
     }
 }

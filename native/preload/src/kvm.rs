@@ -65,30 +65,30 @@ const _: () = assert!(size_of::<MsrsHeader>() == 8 && size_of::<MsrEntry>() == 1
 
 /// The age of the kvmclock value that QEMU sets next.
 #[derive(Clone, Copy)]
-enum Still {
+enum ClockState {
     /// The guest has not run in this process. The shared page has the stop time.
     Unset,
     /// QEMU read the clock at this time.
     SinceNs(u64),
     /// The clock is running and needs no correction.
-    Runs,
+    Running,
 }
 
-static STILL: MainThread<Still> = MainThread::new(Still::Unset);
+static CLOCK_STATE: MainThread<ClockState> = MainThread::new(ClockState::Unset);
 
 /// Passes an ioctl to the kernel and adjusts the KVM clock requests.
 ///
 /// # Safety
 /// The requirements of ioctl(2) apply.
-pub(crate) unsafe fn ask(descriptor: c_int, request: u64, argument: *mut c_void) -> c_int {
+pub(crate) unsafe fn forward(descriptor: c_int, request: u64, argument: *mut c_void) -> c_int {
     match request {
         GET_CLOCK => {
             // SAFETY: the caller guarantees valid arguments.
             let result = unsafe { real(descriptor, request, argument) };
-            STILL.with(|still| {
+            CLOCK_STATE.with(|state| {
                 // A read before the first start does not return guest time.
-                if !matches!(still, Still::Unset) {
-                    *still = Still::SinceNs(clock::monotonic_ns());
+                if !matches!(state, ClockState::Unset) {
+                    *state = ClockState::SinceNs(clock::monotonic_ns());
                 }
             });
             result
@@ -122,11 +122,11 @@ unsafe fn real(descriptor: c_int, request: u64, argument: *mut c_void) -> c_int 
 /// Returns the correction for the kvmclock value that QEMU is setting, capped at the catch-up limit.
 fn stood_ns() -> u64 {
     let Some(page) = clock::page() else { return 0 };
-    let still = STILL.with(|still| std::mem::replace(still, Still::Runs));
-    let since_ns = match still {
-        Some(Still::Unset) => page.still_since_ns(),
-        Some(Still::SinceNs(ns)) => Some(ns),
-        Some(Still::Runs) | None => None,
+    let state = CLOCK_STATE.with(|state| std::mem::replace(state, ClockState::Running));
+    let since_ns = match state {
+        Some(ClockState::Unset) => page.still_since_ns(),
+        Some(ClockState::SinceNs(ns)) => Some(ns),
+        Some(ClockState::Running) | None => None,
     };
     since_ns.map_or(0, |ns| {
         forward_ns(ns, clock::monotonic_ns(), page.catch_up_max_ns())

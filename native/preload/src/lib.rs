@@ -13,7 +13,7 @@ mod clock;
 mod ioctl;
 mod kvm;
 mod main_thread;
-mod orders;
+mod qmp_socket;
 mod tap;
 mod trap;
 mod userfault;
@@ -22,39 +22,39 @@ mod video;
 use std::ffi::{CStr, c_char, c_int};
 
 const SOCKET_VARIABLE: &CStr = c"KEMARI_PRELOAD_SOCKET";
-const ORDERS_VARIABLE: &CStr = c"KEMARI_PRELOAD_ORDERS";
+const QMP_VARIABLE: &CStr = c"KEMARI_PRELOAD_ORDERS";
 const CLOCK_VARIABLE: &CStr = c"KEMARI_PRELOAD_CLOCK";
 const TAPS_VARIABLE: &CStr = c"KEMARI_PRELOAD_TAPS";
 const VIDEO_VARIABLE: &CStr = c"KEMARI_PRELOAD_VIDEO";
 
 #[used]
 #[unsafe(link_section = ".init_array")]
-static CONSTRUCTOR: extern "C" fn() = begin;
+static CONSTRUCTOR: extern "C" fn() = init;
 
-extern "C" fn begin() {
+extern "C" fn init() {
     if is_interpreter() {
         return;
     }
-    let (socket, orders, page) = (
+    let (socket, qmp_socket, page) = (
         take(SOCKET_VARIABLE),
-        take(ORDERS_VARIABLE),
+        take(QMP_VARIABLE),
         take(CLOCK_VARIABLE),
     );
-    let taps = take_text(TAPS_VARIABLE, tap::take_over);
-    if socket.is_none() && orders.is_none() && page.is_none() && taps.is_none() {
+    let taps = take_text(TAPS_VARIABLE, tap::register);
+    if socket.is_none() && qmp_socket.is_none() && page.is_none() && taps.is_none() {
         return;
     }
     // SAFETY: a constructor runs before any other thread exists, so the environment cannot change meanwhile.
     unsafe { libc::unsetenv(c"LD_PRELOAD".as_ptr()) };
     take_text(VIDEO_VARIABLE, video::expect);
-    if let Some(orders) = orders {
-        orders::hand_over(orders);
+    if let Some(qmp_socket) = qmp_socket {
+        qmp_socket::init(qmp_socket);
     }
     if let Some(page) = page {
-        clock::take_charge(page);
+        clock::init(page);
     }
     if let Some(socket) = socket {
-        userfault::hand_over(socket);
+        userfault::init(socket);
     }
 }
 

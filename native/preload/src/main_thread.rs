@@ -11,12 +11,12 @@ fn this_thread() -> libc::pthread_t {
 }
 
 /// Registers the calling thread as the main thread.
-pub(crate) fn become_it() {
+pub(crate) fn register() {
     MAIN.store(this_thread(), Ordering::Release);
 }
 
 /// Whether the calling thread is the main one.
-pub(crate) fn is_this() -> bool {
+pub(crate) fn is_current() -> bool {
     MAIN.load(Ordering::Acquire) == this_thread()
 }
 
@@ -32,12 +32,12 @@ impl<T> MainThread<T> {
     }
 
     /// Calls `action` on the value if this is the main thread. `action` must not re-enter this method or read the TSC.
-    pub(crate) fn with<R>(&self, what: impl FnOnce(&mut T) -> R) -> Option<R> {
-        if !is_this() {
+    pub(crate) fn with<R>(&self, action: impl FnOnce(&mut T) -> R) -> Option<R> {
+        if !is_current() {
             return None;
         }
         // SAFETY: only one thread gets here. Calls do not nest, because the trap handler is entered from QEMU's code and
         // never from `action`.
-        Some(what(unsafe { &mut *self.0.get() }))
+        Some(action(unsafe { &mut *self.0.get() }))
     }
 }

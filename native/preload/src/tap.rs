@@ -50,7 +50,7 @@ static DEVICES: [Device; INTERFACES] = [const {
 }; INTERFACES];
 
 /// Registers a comma-separated list of descriptors as emulated TAP devices.
-pub(crate) fn take_over(text: &str) {
+pub(crate) fn register(text: &str) {
     let numbers = text.split(',').filter_map(|number| number.parse().ok());
     for (device, number) in DEVICES.iter().zip(numbers) {
         device.descriptor.store(number, Ordering::Release);
@@ -62,11 +62,11 @@ fn device(descriptor: c_int) -> Option<(usize, &'static Device)> {
     if descriptor == 0 {
         return None;
     }
-    let is_it = |device: &&Device| device.descriptor.load(Ordering::Relaxed) == descriptor;
+    let is_match = |device: &&Device| device.descriptor.load(Ordering::Relaxed) == descriptor;
     // Stop at the first unused slot. This lookup runs in every interposed system call, for all descriptors.
     let mut taken =
         (DEVICES.iter()).take_while(|device| device.descriptor.load(Ordering::Relaxed) != 0);
-    let number = taken.clone().position(|device| is_it(&device))?;
+    let number = taken.clone().position(|device| is_match(&device))?;
     Some((number, taken.nth(number)?))
 }
 
@@ -74,7 +74,7 @@ fn device(descriptor: c_int) -> Option<(usize, &'static Device)> {
 ///
 /// # Safety
 /// The requirements of ioctl(2) apply.
-pub(crate) unsafe fn answer(
+pub(crate) unsafe fn emulate_ioctl(
     descriptor: c_int,
     request: u64,
     argument: *mut c_void,
@@ -94,7 +94,7 @@ pub(crate) unsafe fn answer(
             // The argument is passed by value.
             let offloads = u32::try_from(argument.addr()).unwrap_or(u32::MAX);
             if offloads & !OFFLOADS != 0 {
-                return Some(refuse());
+                return Some(fail_with_einval());
             }
             if let Some(page) = clock::page() {
                 page.set_offloads(number, offloads);
@@ -112,17 +112,17 @@ pub(crate) unsafe fn answer(
                 Ok(bytes) if (HEADER_BYTES..=HEADER_MAX_BYTES).contains(&bytes) => {
                     header.store(bytes, Ordering::Relaxed);
                 }
-                _ => return Some(refuse()),
+                _ => return Some(fail_with_einval()),
             }
         }
         // These need no action: the engine sizes the socket buffer, the byte order is native, and there is only one queue.
         TUNSETSNDBUF | TUNSETVNETLE | TUNSETSTEERINGEBPF => {}
-        _ => return Some(refuse()),
+        _ => return Some(fail_with_einval()),
     }
     Some(0)
 }
 
-fn refuse() -> c_int {
+fn fail_with_einval() -> c_int {
     // SAFETY: errno is thread-local.
     unsafe { *libc::__errno_location() = libc::EINVAL };
     -1
@@ -143,7 +143,7 @@ fn excess(descriptor: c_int) -> Option<usize> {
 pub unsafe extern "C" fn read(descriptor: c_int, into: *mut c_void, bytes: usize) -> isize {
     let Some(excess) = excess(descriptor).filter(|excess| bytes > HEADER_BYTES + excess) else {
         // SAFETY: the caller guarantees valid arguments.
-        return whole(unsafe { libc::syscall(libc::SYS_read, descriptor, into, bytes) });
+        return to_isize(unsafe { libc::syscall(libc::SYS_read, descriptor, into, bytes) });
     };
     // SAFETY: both iovecs and the gap between them lie within the caller's buffer.
     let received = unsafe {
@@ -155,7 +155,7 @@ pub unsafe extern "C" fn read(descriptor: c_int, into: *mut c_void, bytes: usize
         let count: c_int = 2;
         let received = libc::syscall(libc::SYS_readv, descriptor, parts.as_ptr(), count);
         into.byte_add(HEADER_BYTES).write_bytes(0, excess);
-        whole(received)
+        to_isize(received)
     };
     let is_packet = usize::try_from(received).is_ok_and(|received| received >= HEADER_BYTES);
     if is_packet {
@@ -177,7 +177,7 @@ pub unsafe extern "C" fn writev(
 ) -> isize {
     let plain = || {
         // SAFETY: the caller guarantees valid arguments.
-        whole(unsafe { libc::syscall(libc::SYS_writev, descriptor, parts, count) })
+        to_isize(unsafe { libc::syscall(libc::SYS_writev, descriptor, parts, count) })
     };
     let Some(excess) = excess(descriptor) else {
         return plain();
@@ -194,7 +194,7 @@ pub unsafe extern "C" fn writev(
     };
     // SAFETY: `shorter` has `length` iovecs, each within one of the caller's buffers.
     let sent = unsafe { libc::syscall(libc::SYS_writev, descriptor, shorter.as_ptr(), length) };
-    match whole(sent) {
+    match to_isize(sent) {
         // A datagram is never sent partially.
         sent if sent >= 0 => sent + excess.cast_signed(),
         failed => failed,
@@ -236,6 +236,6 @@ fn part(base: *mut c_void, bytes: usize) -> libc::iovec {
     }
 }
 
-fn whole(result: libc::c_long) -> isize {
+fn to_isize(result: libc::c_long) -> isize {
     isize::try_from(result).unwrap_or(-1)
 }

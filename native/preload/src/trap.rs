@@ -17,7 +17,7 @@ const SI_KERNEL: c_int = 0x80;
 static CODE: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
 
 /// Installs the handler and enables the trap in the calling thread. Returns false on failure.
-pub(crate) fn begin() -> bool {
+pub(crate) fn init() -> bool {
     // SAFETY: `find_code` has the callback type of `dl_iterate_phdr` and does not retain its arguments.
     unsafe { libc::dl_iterate_phdr(Some(find_code), std::ptr::null_mut()) };
     // SAFETY: sigaction is plain data, for which all zeros is a valid value.
@@ -84,7 +84,7 @@ unsafe extern "C" fn find_code(info: *mut libc::dl_phdr_info, _: usize, _: *mut 
     1
 }
 
-fn is_qemus(site: usize) -> bool {
+fn is_qemu_code(site: usize) -> bool {
     let [from, to] = [&CODE[0], &CODE[1]].map(|word| word.load(Ordering::Relaxed));
     (from..to).contains(&site)
 }
@@ -116,22 +116,22 @@ extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, context: *mut 
     } else {
         None
     };
-    let Some((length, tells_processor)) = instruction else {
-        die_of(signal, code);
+    let Some((length, is_rdtscp)) = instruction else {
+        reraise(signal, code);
         return;
     };
     // SAFETY: errno is thread-local. It is saved because the interrupted code may be about to read it.
     let errno = unsafe { *libc::__errno_location() };
     let (ticks, processor) = read_host();
-    let told = if is_qemus(site) {
+    let reading = if is_qemu_code(site) {
         clock::read(site, ticks)
     } else {
         ticks
     };
     let half = |half: u64| i64::try_from(half).expect("value fits in 32 bits");
-    registers[at(libc::REG_RAX)] = half(told & u64::from(u32::MAX));
-    registers[at(libc::REG_RDX)] = half(told >> 32);
-    if tells_processor {
+    registers[at(libc::REG_RAX)] = half(reading & u64::from(u32::MAX));
+    registers[at(libc::REG_RDX)] = half(reading >> 32);
+    if is_rdtscp {
         registers[at(libc::REG_RCX)] = i64::from(processor);
     }
     registers[at(libc::REG_RIP)] += length;
@@ -140,7 +140,7 @@ extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, context: *mut 
 }
 
 /// Applies the default action to any other SIGSEGV, which terminates QEMU.
-fn die_of(signal: c_int, code: c_int) {
+fn reraise(signal: c_int, code: c_int) {
     // SAFETY: no pointers.
     unsafe {
         libc::signal(signal, libc::SIG_DFL);

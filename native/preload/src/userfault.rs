@@ -4,7 +4,7 @@ use std::ffi::c_int;
 
 /// Opens two userfaultfds and sends them over `socket`. The message is one byte: 0 with the descriptors attached, or the
 /// errno of userfaultfd(2).
-pub(crate) fn hand_over(socket: c_int) {
+pub(crate) fn init(socket: c_int) {
     let opened = [open(), open()];
     match opened {
         [Ok(one), Ok(other)] => send(socket, 0, Some([one, other])),

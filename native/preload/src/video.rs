@@ -8,38 +8,38 @@ use std::ffi::{c_int, c_long, c_void};
 use std::sync::Mutex;
 
 /// The file range that backs video memory.
-struct Piece {
+struct FileRange {
     file: c_int,
     offset: libc::off_t,
     bytes: usize,
 }
 
-static WAITING: Mutex<Option<Piece>> = Mutex::new(None);
+static PENDING: Mutex<Option<FileRange>> = Mutex::new(None);
 
 /// Redirects the next anonymous fixed-address mapping of matching length to the range `FILE:OFFSET:BYTES`. The descriptor
 /// stays open.
 pub(crate) fn expect(text: &str) {
     let mut parts = text.split(':');
-    let piece = (|| {
-        Some(Piece {
+    let range = (|| {
+        Some(FileRange {
             file: parts.next()?.parse().ok()?,
             offset: parts.next()?.parse().ok()?,
             bytes: parts.next()?.parse().ok()?,
         })
     })();
-    if let Ok(mut waiting) = WAITING.lock() {
-        *waiting = piece;
+    if let Ok(mut pending) = PENDING.lock() {
+        *pending = range;
     }
 }
 
 /// Takes the pending file range if this mapping matches it.
-fn take(bytes: usize, protection: c_int, flags: c_int) -> Option<Piece> {
+fn take(bytes: usize, protection: c_int, flags: c_int) -> Option<FileRange> {
     const WANTED: c_int = libc::MAP_ANONYMOUS | libc::MAP_FIXED | libc::MAP_PRIVATE;
     if flags & WANTED != WANTED || protection != libc::PROT_READ | libc::PROT_WRITE {
         return None;
     }
-    let mut waiting = WAITING.lock().ok()?;
-    waiting.take_if(|piece| piece.bytes == bytes)
+    let mut pending = PENDING.lock().ok()?;
+    pending.take_if(|range| range.bytes == bytes)
 }
 
 /// Interposes mmap(2).
@@ -56,11 +56,11 @@ pub unsafe extern "C" fn mmap(
     offset: libc::off_t,
 ) -> *mut c_void {
     let (flags, descriptor, offset) = match take(bytes, protection, flags) {
-        Some(piece) => (libc::MAP_SHARED | libc::MAP_FIXED, piece.file, piece.offset),
+        Some(range) => (libc::MAP_SHARED | libc::MAP_FIXED, range.file, range.offset),
         None => (flags, descriptor, offset),
     };
     // SAFETY: the caller guarantees valid arguments. A redirected mapping covers the same addresses.
-    let place: c_long = unsafe {
+    let mapped: c_long = unsafe {
         libc::syscall(
             libc::SYS_mmap,
             address,
@@ -72,7 +72,7 @@ pub unsafe extern "C" fn mmap(
         )
     };
     // -1 is MAP_FAILED.
-    place as *mut c_void
+    mapped as *mut c_void
 }
 
 /// Interposes mmap64(3), which equals mmap(2) on this platform.

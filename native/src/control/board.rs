@@ -17,7 +17,7 @@ pub struct StatusBoard {
 struct Shared {
     status: Mutex<Status>,
     alive: Alive,
-    made: Instant,
+    created: Instant,
     /// Time of the last message from a peer, in milliseconds since `created`.
     heard_ms: AtomicU64,
 }
@@ -28,7 +28,7 @@ impl StatusBoard {
         let shared = Shared {
             status: Mutex::new(status),
             alive,
-            made: Instant::now(),
+            created: Instant::now(),
             heard_ms: AtomicU64::new(0),
         };
         Self {
@@ -53,10 +53,10 @@ impl StatusBoard {
 
     /// Records the time of the last message from a peer. This is as cheap as `beat`.
     pub fn note_heard(&self, at: Instant) {
-        let since_made = at.saturating_duration_since(self.shared.made);
+        let since_creation = at.saturating_duration_since(self.shared.created);
         self.shared
             .heard_ms
-            .store(millis(since_made), Ordering::Relaxed);
+            .store(millis(since_creation), Ordering::Relaxed);
     }
 
     /// Replaces the status and records a heartbeat. `snapshot` updates the time-dependent fields.
@@ -76,7 +76,7 @@ impl StatusBoard {
         let mut status = self.lock().clone();
         status.data_thread_idle_ms = self.shared.alive.idle_ms();
         let heard_ms = self.shared.heard_ms.load(Ordering::Relaxed);
-        status.peer.silence_ms = millis(self.shared.made.elapsed()).saturating_sub(heard_ms);
+        status.peer.silence_ms = millis(self.shared.created.elapsed()).saturating_sub(heard_ms);
         let waited_ms = self.shared.alive.disks_wait_ms();
         // An I/O error published before the current wait may no longer apply.
         status.disks_refuse &= waited_ms == 0;

@@ -12,7 +12,7 @@ use super::limits::{MAX_LINE, MAX_QUEUED};
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line {
     /// A complete line, without its newline.
-    Whole(Vec<u8>),
+    Complete(Vec<u8>),
     /// The line exceeds the length limit. Later input cannot be parsed reliably.
     TooLong,
 }
@@ -24,7 +24,7 @@ pub(super) struct Client {
     /// Whether the client has subscribed to events.
     pub(super) subscribed: bool,
     /// Number of commands that await a reply.
-    pub(super) pending_orders: usize,
+    pub(super) pending_commands: usize,
     stream: UnixStream,
     incoming: Vec<u8>,
     searched: usize,
@@ -39,7 +39,7 @@ impl Client {
         Self {
             key,
             subscribed: false,
-            pending_orders: 0,
+            pending_commands: 0,
             stream,
             incoming: Vec::new(),
             searched: 0,
@@ -62,7 +62,7 @@ impl Client {
 
     /// Whether the connection can be closed.
     pub(super) fn is_finished(&self) -> bool {
-        let silent = self.outgoing.is_empty() && self.pending_orders == 0 && !self.subscribed;
+        let silent = self.outgoing.is_empty() && self.pending_commands == 0 && !self.subscribed;
         self.dead || (self.read_ended && silent)
     }
 
@@ -85,7 +85,7 @@ impl Client {
         match self.stream.read(&mut chunk) {
             Ok(0) => self.read_ended = true,
             Ok(bytes) => self.incoming.extend_from_slice(&chunk[..bytes]),
-            Err(error) => self.tolerate(&error),
+            Err(error) => self.handle_error(&error),
         }
     }
 
@@ -104,11 +104,11 @@ impl Client {
         }
         let mut line: Vec<u8> = self.incoming.drain(..=length).collect();
         line.pop();
-        Some(Line::Whole(line))
+        Some(Line::Complete(line))
     }
 
     /// Queues one message. Disconnects the client if its queue exceeds the limit.
-    pub(super) fn say(&mut self, message: &impl Serialize) {
+    pub(super) fn send(&mut self, message: &impl Serialize) {
         if self.dead {
             return;
         }
@@ -134,14 +134,14 @@ impl Client {
                 Ok(0) => self.dead = true,
                 Ok(bytes) => self.written += bytes,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
-                Err(error) => self.tolerate(&error),
+                Err(error) => self.handle_error(&error),
             }
         }
         self.outgoing.drain(..self.written);
         self.written = 0;
     }
 
-    fn tolerate(&mut self, error: &io::Error) {
+    fn handle_error(&mut self, error: &io::Error) {
         if !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) {
             self.dead = true;
         }

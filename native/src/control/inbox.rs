@@ -89,15 +89,15 @@ pub struct Order {
 pub struct ReplyHandle {
     client: u64,
     id: u64,
-    post: Option<Post>,
+    inbox_sender: Option<InboxSender>,
 }
 
 impl ReplyHandle {
-    pub(super) fn new(client: u64, id: u64, post: Post) -> Self {
+    pub(super) fn new(client: u64, id: u64, inbox_sender: InboxSender) -> Self {
         Self {
             client,
             id,
-            post: Some(post),
+            inbox_sender: Some(inbox_sender),
         }
     }
 
@@ -106,7 +106,7 @@ impl ReplyHandle {
         Self {
             client: 0,
             id: 0,
-            post: None,
+            inbox_sender: None,
         }
     }
 
@@ -142,8 +142,8 @@ impl ReplyHandle {
     }
 
     fn answer(&mut self, outcome: Outcome) {
-        if let Some(post) = self.post.take() {
-            post.send(Letter::Reply {
+        if let Some(inbox_sender) = self.inbox_sender.take() {
+            inbox_sender.send(Message::Reply {
                 client: self.client,
                 reply: Reply::new(self.id, outcome),
             });
@@ -164,12 +164,12 @@ impl Drop for ReplyHandle {
 /// Sends events to all subscribers, from any thread. Clones send to the same server.
 #[derive(Debug, Clone)]
 pub struct EventSender {
-    post: Post,
+    inbox_sender: InboxSender,
 }
 
 impl EventSender {
-    pub(super) fn new(post: Post) -> Self {
-        Self { post }
+    pub(super) fn new(inbox_sender: InboxSender) -> Self {
+        Self { inbox_sender }
     }
 
     /// Creates a sender that discards all events.
@@ -177,19 +177,19 @@ impl EventSender {
     /// # Errors
     /// Fails if no eventfd can be created.
     pub fn to_nobody() -> io::Result<Self> {
-        let (post, _) = Inbox::new()?;
-        Ok(Self { post })
+        let (inbox_sender, _) = Inbox::new()?;
+        Ok(Self { inbox_sender })
     }
 
     /// Sends `event` without blocking. Does nothing after the server has stopped.
     pub fn send(&self, event: Event) {
-        self.post.send(Letter::Event(event));
+        self.inbox_sender.send(Message::Event(event));
     }
 }
 
 /// A message for the control thread.
 #[derive(Debug)]
-pub(super) enum Letter {
+pub(super) enum Message {
     /// A reply for one client.
     Reply { client: u64, reply: Reply },
     /// An event for all subscribers.
@@ -200,15 +200,15 @@ pub(super) enum Letter {
 
 /// The sending end of the inbox.
 #[derive(Debug, Clone)]
-pub(super) struct Post {
-    letters: Sender<Letter>,
-    bell: Arc<OwnedFd>,
+pub(super) struct InboxSender {
+    messages: Sender<Message>,
+    notifier: Arc<OwnedFd>,
 }
 
-impl Post {
-    pub(super) fn send(&self, letter: Letter) {
-        if self.letters.send(letter).is_ok() {
-            ring(&self.bell);
+impl InboxSender {
+    pub(super) fn send(&self, message: Message) {
+        if self.messages.send(message).is_ok() {
+            notify(&self.notifier);
         }
     }
 }
@@ -216,43 +216,43 @@ impl Post {
 /// The receiving end, owned by the control thread.
 #[derive(Debug)]
 pub(super) struct Inbox {
-    letters: Receiver<Letter>,
-    bell: Arc<OwnedFd>,
+    messages: Receiver<Message>,
+    notifier: Arc<OwnedFd>,
 }
 
 impl Inbox {
-    pub(super) fn new() -> io::Result<(Post, Self)> {
-        let bell = Arc::new(eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?);
-        let (sender, letters) = channel();
+    pub(super) fn new() -> io::Result<(InboxSender, Self)> {
+        let notifier = Arc::new(eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?);
+        let (sender, messages) = channel();
         Ok((
-            Post {
-                letters: sender,
-                bell: Arc::clone(&bell),
+            InboxSender {
+                messages: sender,
+                notifier: Arc::clone(&notifier),
             },
-            Self { letters, bell },
+            Self { messages, notifier },
         ))
     }
 
     /// Becomes readable when a message may be pending.
-    pub(super) fn bell(&self) -> BorrowedFd<'_> {
-        self.bell.as_fd()
+    pub(super) fn notifier(&self) -> BorrowedFd<'_> {
+        self.notifier.as_fd()
     }
 
     /// Resets the eventfd. Call this before draining the inbox, so that no wakeup is lost.
-    pub(super) fn silence(&self) {
+    pub(super) fn reset_notifier(&self) {
         // EAGAIN means that the counter was already zero.
-        let _ = rustix::io::read(&self.bell, &mut [0; 8]);
+        let _ = rustix::io::read(&self.notifier, &mut [0; 8]);
     }
 
-    pub(super) fn take(&self) -> Option<Letter> {
-        self.letters.try_recv().ok()
+    pub(super) fn take(&self) -> Option<Message> {
+        self.messages.try_recv().ok()
     }
 }
 
 /// Adds 1 to an eventfd.
-pub(super) fn ring(bell: impl AsFd) {
+pub(super) fn notify(notifier: impl AsFd) {
     // EAGAIN means that the counter is full, so a wakeup is already pending.
-    let _ = rustix::io::write(bell, &1u64.to_ne_bytes());
+    let _ = rustix::io::write(notifier, &1u64.to_ne_bytes());
 }
 
 /// Engine output received by a test that acts as the supervisor.
@@ -269,31 +269,34 @@ pub(crate) enum News {
 #[cfg(test)]
 #[derive(Debug)]
 pub(crate) struct Desk {
-    post: Post,
+    inbox_sender: InboxSender,
     inbox: Inbox,
 }
 
 #[cfg(test)]
 impl Desk {
     pub(crate) fn new() -> Self {
-        let (post, inbox) = Inbox::new().expect("an eventfd");
-        Self { post, inbox }
+        let (inbox_sender, inbox) = Inbox::new().expect("an eventfd");
+        Self {
+            inbox_sender,
+            inbox,
+        }
     }
 
     pub(crate) fn events(&self) -> EventSender {
-        EventSender::new(self.post.clone())
+        EventSender::new(self.inbox_sender.clone())
     }
 
     pub(crate) fn order(&self, number: u64, command: OrderCommand) -> Order {
-        let reply = ReplyHandle::new(0, number, self.post.clone());
+        let reply = ReplyHandle::new(0, number, self.inbox_sender.clone());
         Order { command, reply }
     }
 
     pub(crate) fn news(&self) -> Option<News> {
-        self.inbox.take().and_then(|letter| match letter {
-            Letter::Reply { reply, .. } => Some(News::Reply(reply.id, reply.outcome)),
-            Letter::Event(event) => Some(News::Event(event)),
-            Letter::Stop => None,
+        self.inbox.take().and_then(|message| match message {
+            Message::Reply { reply, .. } => Some(News::Reply(reply.id, reply.outcome)),
+            Message::Event(event) => Some(News::Event(event)),
+            Message::Stop => None,
         })
     }
 }

@@ -35,12 +35,12 @@ impl Listener {
         fchmod(&socket, Mode::from_raw_mode(SOCKET_MODE))?;
         bind(&socket, &SocketAddrUnix::new(path)?)?;
         fs::set_permissions(path, fs::Permissions::from_mode(SOCKET_MODE))?;
-        let made = fs::symlink_metadata(path)?;
+        let created = fs::symlink_metadata(path)?;
         listen(&socket, LISTEN_BACKLOG)?;
         Ok(Self {
             socket: UnixListener::from(socket),
             path: path.to_owned(),
-            identity: (made.dev(), made.ino()),
+            identity: (created.dev(), created.ino()),
         })
     }
 

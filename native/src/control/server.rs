@@ -12,21 +12,25 @@ use tracing::level_filters::LevelFilter;
 
 use super::board::StatusBoard;
 use super::client::{Client, Line};
-use super::inbox::{EventSender, Inbox, Letter, Order, OrderCommand, Post, ReplyHandle, ring};
-use super::limits::{CONTROL_VERSION, FAREWELL_TIME, MAX_CLIENTS, MAX_LINE, MAX_PENDING_ORDERS};
+use super::inbox::{
+    EventSender, Inbox, InboxSender, Message, Order, OrderCommand, ReplyHandle, notify,
+};
+use super::limits::{
+    CONTROL_VERSION, MAX_CLIENTS, MAX_LINE, MAX_PENDING_COMMANDS, SHUTDOWN_FLUSH_TIMEOUT,
+};
 use super::listener::Listener;
 use super::messages::{Command, ErrorBody, ErrorCode, EventLine, OkBody, Outcome, Reply, Request};
 
 /// The running server. Dropping it flushes queued output for up to half a second, stops the thread and removes the socket.
 #[derive(Debug)]
 pub struct Server {
-    post: Post,
+    inbox_sender: InboxSender,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.post.send(Letter::Stop);
+        self.inbox_sender.send(Message::Stop);
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
@@ -68,74 +72,74 @@ pub fn start<W>(
     path: &Path,
     board: StatusBoard,
     wake: W,
-    others: Others,
+    callbacks: Others,
 ) -> io::Result<(Server, Receiver<Order>, EventSender)>
 where
     W: AsFd + Send + 'static,
 {
     let listener = Listener::bind(path)?;
-    let (post, inbox) = Inbox::new()?;
-    let (orders, receiver) = channel();
-    let room = Room {
+    let (inbox_sender, inbox) = Inbox::new()?;
+    let (commands, receiver) = channel();
+    let event_loop = EventLoop {
         listener,
         inbox,
-        post: post.clone(),
+        inbox_sender: inbox_sender.clone(),
         board,
-        orders,
+        commands,
         wake,
-        others,
-        is_attended: false,
+        callbacks,
+        has_subscriber: false,
         clients: Vec::new(),
         next_key: 1,
     };
     let thread = thread::Builder::new()
         .name("control".to_owned())
-        .spawn(move || room.run())?;
+        .spawn(move || event_loop.run())?;
     Ok((
         Server {
-            post: post.clone(),
+            inbox_sender: inbox_sender.clone(),
             thread: Some(thread),
         },
         receiver,
-        EventSender::new(post),
+        EventSender::new(inbox_sender),
     ))
 }
 
 /// Everything that the control thread owns.
-struct Room<W> {
+struct EventLoop<W> {
     listener: Listener,
     inbox: Inbox,
-    post: Post,
+    inbox_sender: InboxSender,
     board: StatusBoard,
-    orders: Sender<Order>,
+    commands: Sender<Order>,
     wake: W,
-    others: Others,
-    is_attended: bool,
+    callbacks: Others,
+    has_subscriber: bool,
     clients: Vec<Client>,
     next_key: u64,
 }
 
 /// Poll results, copied so that they do not borrow the event loop.
 struct Ready {
-    bell: bool,
+    notifier: bool,
     connection: bool,
     clients: Vec<PollFlags>,
 }
 
-impl<W: AsFd> Room<W> {
+impl<W: AsFd> EventLoop<W> {
     fn run(mut self) {
         loop {
             match self.wait(None) {
                 Ok(ready) => {
                     self.serve(&ready.clients);
-                    if ready.bell && self.read_letters() {
+                    if ready.notifier && self.drain_inbox() {
                         break;
                     }
                     if ready.connection {
                         self.accept();
                     }
                     self.clients.retain(|client| !client.is_finished());
-                    self.look_who_attends();
+                    self.update_subscriber_state();
                 }
                 Err(error) => {
                     tracing::error!(%error, "failed to poll the control sockets");
@@ -143,22 +147,25 @@ impl<W: AsFd> Room<W> {
                 }
             }
         }
-        self.look_who_attends();
-        self.say_farewell();
+        self.update_subscriber_state();
+        self.flush_before_exit();
     }
 
-    fn look_who_attends(&mut self) {
-        let is_attended = self.clients.iter().any(|client| client.subscribed);
-        if is_attended != self.is_attended {
-            self.is_attended = is_attended;
-            self.others.attended.changed(is_attended);
+    fn update_subscriber_state(&mut self) {
+        let has_subscriber = self.clients.iter().any(|client| client.subscribed);
+        if has_subscriber != self.has_subscriber {
+            self.has_subscriber = has_subscriber;
+            self.callbacks.attended.changed(has_subscriber);
         }
     }
 
     /// Waits for socket activity. With a deadline, waits only for clients to accept queued output.
     fn wait(&self, deadline: Option<Instant>) -> io::Result<Ready> {
         let mut sockets = Vec::with_capacity(2 + self.clients.len());
-        sockets.push(PollFd::from_borrowed_fd(self.inbox.bell(), PollFlags::IN));
+        sockets.push(PollFd::from_borrowed_fd(
+            self.inbox.notifier(),
+            PollFlags::IN,
+        ));
         sockets.push(PollFd::new(&self.listener, PollFlags::IN));
         for client in &self.clients {
             let mut interest = PollFlags::empty();
@@ -181,7 +188,7 @@ impl<W: AsFd> Room<W> {
         }
         let readable = |at: usize| skip == 0 && !sockets[at].revents().is_empty();
         Ok(Ready {
-            bell: readable(0),
+            notifier: readable(0),
             connection: readable(1),
             clients: sockets[2..].iter().map(PollFd::revents).collect(),
         })
@@ -204,35 +211,37 @@ impl<W: AsFd> Room<W> {
     fn read_lines(&mut self, at: usize) {
         while let Some(line) = self.clients[at].next_line() {
             match line {
-                Line::Whole(line) => self.obey(at, &line),
+                Line::Complete(line) => self.dispatch(at, &line),
                 Line::TooLong => {
                     let message = format!("line is longer than {MAX_LINE} bytes");
                     let client = &mut self.clients[at];
-                    client.say(&refusal(0, ErrorCode::BadRequest, message));
+                    client.send(&error_reply(0, ErrorCode::BadRequest, message));
                     client.stop_reading();
                 }
             }
         }
     }
 
-    fn obey(&mut self, at: usize, line: &[u8]) {
+    fn dispatch(&mut self, at: usize, line: &[u8]) {
         let client = &mut self.clients[at];
         let Request { id, command } = match Request::parse(line) {
             Ok(request) => request,
-            Err(bad) => return client.say(&refusal(bad.id, ErrorCode::BadRequest, bad.message)),
+            Err(bad) => {
+                return client.send(&error_reply(bad.id, ErrorCode::BadRequest, bad.message));
+            }
         };
         let command = match command {
             Command::Status {} => {
                 let status = Box::new(self.board.snapshot());
-                return client.say(&Reply::new(id, Outcome::Ok(OkBody::Status(status))));
+                return client.send(&Reply::new(id, Outcome::Ok(OkBody::Status(status))));
             }
             Command::Subscribe {} => {
                 client.subscribed = true;
-                return client.say(&Reply::new(id, Outcome::Ok(OkBody::Empty)));
+                return client.send(&Reply::new(id, Outcome::Ok(OkBody::Empty)));
             }
             Command::LogLevel { level } => {
-                (self.others.set_log_level)(level.into());
-                return client.say(&Reply::new(id, Outcome::Ok(OkBody::Empty)));
+                (self.callbacks.set_log_level)(level.into());
+                return client.send(&Reply::new(id, Outcome::Ok(OkBody::Empty)));
             }
             Command::TakeOverDisks {
                 generation,
@@ -274,41 +283,42 @@ impl<W: AsFd> Room<W> {
             Command::CheckGuest {} => OrderCommand::CheckGuest,
             Command::Stop {} => OrderCommand::Stop,
         };
-        if client.pending_orders == MAX_PENDING_ORDERS {
-            let message =
-                format!("this client already has {MAX_PENDING_ORDERS} pending commands; wait for a reply");
-            return client.say(&refusal(id, ErrorCode::BadRequest, message));
+        if client.pending_commands == MAX_PENDING_COMMANDS {
+            let message = format!(
+                "this client already has {MAX_PENDING_COMMANDS} pending commands; wait for a reply"
+            );
+            return client.send(&error_reply(id, ErrorCode::BadRequest, message));
         }
-        client.pending_orders += 1;
-        let reply = ReplyHandle::new(client.key, id, self.post.clone());
+        client.pending_commands += 1;
+        let reply = ReplyHandle::new(client.key, id, self.inbox_sender.clone());
         // If the data thread has exited, the command is dropped and its handle replies with an error.
-        if self.orders.send(Order { command, reply }).is_ok() {
-            ring(&self.wake);
+        if self.commands.send(Order { command, reply }).is_ok() {
+            notify(&self.wake);
         }
     }
 
     /// Dispatches pending messages. Returns true if the server must stop.
-    fn read_letters(&mut self) -> bool {
-        self.inbox.silence();
-        while let Some(letter) = self.inbox.take() {
-            match letter {
-                Letter::Reply { client, reply } => {
+    fn drain_inbox(&mut self) -> bool {
+        self.inbox.reset_notifier();
+        while let Some(message) = self.inbox.take() {
+            match message {
+                Message::Reply { client, reply } => {
                     if let Some(client) = self.clients.iter_mut().find(|found| found.key == client)
                     {
-                        client.pending_orders -= 1;
-                        client.say(&reply);
+                        client.pending_commands -= 1;
+                        client.send(&reply);
                     }
                 }
-                Letter::Event(event) => {
+                Message::Event(event) => {
                     let line = EventLine {
                         v: CONTROL_VERSION,
                         event,
                     };
                     for client in self.clients.iter_mut().filter(|client| client.subscribed) {
-                        client.say(&line);
+                        client.send(&line);
                     }
                 }
-                Letter::Stop => return true,
+                Message::Stop => return true,
             }
         }
         false
@@ -324,7 +334,7 @@ impl<W: AsFd> Room<W> {
                     self.clients.push(client);
                 } else {
                     let message = format!("control client limit of {MAX_CLIENTS} reached");
-                    client.say(&refusal(0, ErrorCode::BadRequest, message));
+                    client.send(&error_reply(0, ErrorCode::BadRequest, message));
                 }
             }
             Err(error) => {
@@ -336,8 +346,8 @@ impl<W: AsFd> Room<W> {
     }
 
     /// Flushes queued output until the shutdown timeout.
-    fn say_farewell(mut self) {
-        let deadline = Instant::now() + FAREWELL_TIME;
+    fn flush_before_exit(mut self) {
+        let deadline = Instant::now() + SHUTDOWN_FLUSH_TIMEOUT;
         self.clients.retain(Client::wants_to_write);
         while !self.clients.is_empty() && Instant::now() < deadline {
             let Ok(ready) = self.wait(Some(deadline)) else {
@@ -355,6 +365,6 @@ impl<W: AsFd> Room<W> {
     }
 }
 
-fn refusal(id: u64, code: ErrorCode, message: String) -> Reply {
+fn error_reply(id: u64, code: ErrorCode, message: String) -> Reply {
     Reply::new(id, Outcome::Error(ErrorBody { code, message }))
 }

@@ -48,18 +48,18 @@ pub struct Choice {
 ///
 /// # Errors
 /// Fails if KVM is required but unavailable.
-pub fn choose(wish: AccelWish) -> Result<Choice, String> {
+pub fn choose(requested: AccelWish) -> Result<Choice, String> {
     decide(
-        wish,
-        obstacle(
+        requested,
+        kvm_error(
             Path::new("/dev/kvm"),
             &fs::read_to_string("/proc/cpuinfo").unwrap_or_default(),
         ),
     )
 }
 
-fn decide(wish: AccelWish, obstacle: Option<String>) -> Result<Choice, String> {
-    match (wish, obstacle) {
+fn decide(requested: AccelWish, kvm_error: Option<String>) -> Result<Choice, String> {
+    match (requested, kvm_error) {
         (AccelWish::Tcg, _) => Ok(Choice {
             accel: Accel::Tcg,
             reason: Some("TCG was requested".to_owned()),
@@ -79,7 +79,7 @@ fn decide(wish: AccelWish, obstacle: Option<String>) -> Result<Choice, String> {
 }
 
 /// Returns why KVM is unusable. `/dev/kvm` can exist even if the CPU lacks hardware virtualization.
-fn obstacle(device: &Path, cpuinfo: &str) -> Option<String> {
+fn kvm_error(device: &Path, cpuinfo: &str) -> Option<String> {
     if !device.exists() {
         return Some(format!("{} does not exist", device.display()));
     }
@@ -133,11 +133,12 @@ mod tests {
     fn kvm_requires_cpu_virtualization_flags() {
         let exists = Path::new("/dev/null");
         assert!(
-            obstacle(exists, "flags : fpu sse hypervisor\n").is_some_and(|why| why.contains("vmx"))
+            kvm_error(exists, "flags : fpu sse hypervisor\n")
+                .is_some_and(|why| why.contains("vmx"))
         );
-        assert_eq!(obstacle(exists, "flags : fpu vmx\n"), None);
+        assert_eq!(kvm_error(exists, "flags : fpu vmx\n"), None);
         assert!(
-            obstacle(Path::new("/nonexistent"), "flags : vmx\n")
+            kvm_error(Path::new("/nonexistent"), "flags : vmx\n")
                 .is_some_and(|why| why.contains("/nonexistent"))
         );
     }

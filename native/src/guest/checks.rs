@@ -36,7 +36,7 @@ pub(super) fn memory(
     file: &MemoryFile,
     pid: u32,
 ) -> Result<(), GuestError> {
-    let list = identity::human(monitor, "info ramblock")?;
+    let list = identity::hmp(monitor, "info ramblock")?;
     let blocks = ram_blocks::parse(list.as_str().unwrap_or_default())?;
     let pci = monitor.execute("query-pci", &Value::Null)?;
     let own = Own {

@@ -21,10 +21,10 @@ pub struct Descriptors<'a> {
     /// The guest agent channel, if the machine has one: a stream socket.
     pub agent: Option<i32>,
     /// QMP: a stream socket.
-    pub talk: i32,
+    pub general: i32,
     /// QMP for stop, save and cont: a packet socket that the preload library substitutes for a UDP socket. A test restore
     /// sends none of these commands and uses a stream socket.
-    pub orders: i32,
+    pub run_control: i32,
     /// The socket that the device state arrives on.
     pub incoming: i32,
 }
@@ -44,13 +44,13 @@ pub enum Purpose {
     /// Boot the guest.
     Boot,
     /// Wait for incoming state and resume the guest from it.
-    Await,
+    Incoming,
     /// Test a restore. Guest RAM is mapped copy-on-write.
-    Try,
+    TestRestore,
 }
 
 /// The addresses of a UDP socket that is never opened.
-const NOWHERE: &str = "host=127.0.0.1,port=9,localaddr=127.0.0.1,localport=9";
+const PLACEHOLDER_ADDRESSES: &str = "host=127.0.0.1,port=9,localaddr=127.0.0.1,localport=9";
 
 /// Returns the arguments for `machine`. `purpose` does not affect the device state.
 pub fn arguments(
@@ -67,8 +67,8 @@ pub fn arguments(
     };
     let memory = machine.memory_mib;
     let (suffix, share) = match purpose {
-        Purpose::Boot | Purpose::Await => ("", "on"),
-        Purpose::Try => ("-trial", "off"),
+        Purpose::Boot | Purpose::Incoming => ("", "on"),
+        Purpose::TestRestore => ("-trial", "off"),
     };
     let name = format!("guest={resource}{suffix},debug-threads=on");
     add("-name", name.into());
@@ -127,15 +127,18 @@ pub fn arguments(
         format!(
             "file,id=console,path={},append=on",
             match purpose {
-                Purpose::Try => "/dev/null".to_owned(),
-                Purpose::Boot | Purpose::Await => escaped(&machine.console_log),
+                Purpose::TestRestore => "/dev/null".to_owned(),
+                Purpose::Boot | Purpose::Incoming => escaped(&machine.console_log),
             }
         )
         .into(),
     );
     add("-serial", "chardev:console".into());
-    add("-chardev", format!("socket,id=talk,fd={}", fds.talk).into());
-    add("-chardev", orders(purpose, fds).into());
+    add(
+        "-chardev",
+        format!("socket,id=talk,fd={}", fds.general).into(),
+    );
+    add("-chardev", run_control(purpose, fds).into());
     for id in ["talk", "orders"] {
         add("-mon", format!("chardev={id},mode=control").into());
     }
@@ -183,11 +186,13 @@ fn escaped(path: &Path) -> String {
 }
 
 /// Returns the chardev of the monitor for stop, save and cont.
-fn orders(purpose: Purpose, fds: Descriptors<'_>) -> String {
+fn run_control(purpose: Purpose, fds: Descriptors<'_>) -> String {
     match purpose {
-        Purpose::Try => format!("socket,id=orders,fd={}", fds.orders),
+        Purpose::TestRestore => format!("socket,id=orders,fd={}", fds.run_control),
         // QEMU reads UDP by packet and all other back ends by byte. The monitor gets its open event only with mux=on.
-        Purpose::Boot | Purpose::Await => format!("udp,id=orders,{NOWHERE},mux=on"),
+        Purpose::Boot | Purpose::Incoming => {
+            format!("udp,id=orders,{PLACEHOLDER_ADDRESSES},mux=on")
+        }
     }
 }
 
@@ -200,8 +205,8 @@ mod tests {
         nets: &[4],
         disks: &[],
         agent: None,
-        talk: 5,
-        orders: 6,
+        general: 5,
+        run_control: 6,
         incoming: 7,
     };
 
@@ -262,7 +267,7 @@ mod tests {
         let mut machine = machine();
         let words = ["-device", "i6300esb", "-action", "watchdog=reset"];
         machine.qemu_arguments = words.map(str::to_owned).to_vec();
-        for purpose in [Purpose::Boot, Purpose::Await, Purpose::Try] {
+        for purpose in [Purpose::Boot, Purpose::Incoming, Purpose::TestRestore] {
             let list = arguments(&machine, "vm1", Accel::Tcg, FDS, purpose);
             assert!(list.ends_with(&words.map(OsString::from)), "{list:?}");
             machine.qemu_arguments.clear();
@@ -276,14 +281,14 @@ mod tests {
     fn primary_and_secondary_differ_only_in_incoming() {
         let with = |purpose| arguments(&machine(), "vm1", Accel::Tcg, FDS, purpose);
         let primary = with(Purpose::Boot);
-        let mut secondary = with(Purpose::Await);
+        let mut secondary = with(Purpose::Incoming);
         let at = secondary
             .iter()
             .position(|a| a == "-incoming")
             .expect("incoming");
         secondary.drain(at..at + 2);
         assert_eq!(primary, secondary);
-        let (waits, tries) = (with(Purpose::Await), with(Purpose::Try));
+        let (waits, tries) = (with(Purpose::Incoming), with(Purpose::TestRestore));
         assert_eq!(waits.len(), tries.len());
         let differs: Vec<_> = waits.iter().zip(&tries).filter(|(w, t)| w != t).collect();
         let wanted = [

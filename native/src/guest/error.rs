@@ -49,9 +49,7 @@ pub enum GuestError {
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The preload library did not send the userfaultfds.
-    #[error(
-        "no userfaultfds from QEMU: check the preload library {library} ({detail})"
-    )]
+    #[error("no userfaultfds from QEMU: check the preload library {library} ({detail})")]
     Preload {
         /// The library's path.
         library: PathBuf,
@@ -75,9 +73,7 @@ pub enum GuestError {
         name: String,
     },
     /// The standby QEMU's fingerprint differs from the running guest's.
-    #[error(
-        "QEMU or the guest's boot files have changed since the guest started on this node"
-    )]
+    #[error("QEMU or the guest's boot files have changed since the guest started on this node")]
     Replaced,
     /// QEMU has exited.
     #[error("QEMU (pid {pid}) {how}")]

@@ -49,9 +49,9 @@ pub fn of(
             value(name, &digest(file)?);
         }
     }
-    let of_each = |told: fn(&Interface) -> String| {
-        let told: Vec<String> = machine.interfaces.iter().map(told).collect();
-        told.join(", ")
+    let of_each = |text: fn(&Interface) -> String| {
+        let text: Vec<String> = machine.interfaces.iter().map(text).collect();
+        text.join(", ")
     };
     value("MAC address", &of_each(|one| one.mac.to_lowercase()));
     value(
@@ -138,7 +138,7 @@ fn shortened(value: &str) -> String {
 
 /// Joins arguments with quoting, so that different lists give different strings.
 fn words(words: &[String]) -> String {
-    let told: Vec<String> = words
+    let text: Vec<String> = words
         .iter()
         .map(|word| {
             if word.contains([' ', '"']) {
@@ -148,7 +148,7 @@ fn words(words: &[String]) -> String {
             }
         })
         .collect();
-    told.join(" ")
+    text.join(" ")
 }
 
 /// Returns QEMU's options without host-specific details: paths, descriptor numbers and `-incoming`. File contents and extra
@@ -184,8 +184,8 @@ fn arguments(
         nets: &[0; INTERFACES_MAX],
         disks: &disks,
         agent: Some(0),
-        talk: 0,
-        orders: 0,
+        general: 0,
+        run_control: 0,
         incoming: 0,
     };
     let list = command::arguments(&machine, resource, accel, descriptors, Purpose::Boot);
@@ -245,11 +245,11 @@ mod tests {
             of(machine, "vm1", accel, identity).expect("fingerprint")
         };
         let one = print(&machine, Accel::Tcg, &identity());
-        let told = |other: &Fingerprint| one.difference("n1", other, "n2").unwrap_or_default();
+        let text = |other: &Fingerprint| one.difference("n1", other, "n2").unwrap_or_default();
         let changed = |change: fn(&mut Machine)| {
             let mut other = machine.clone();
             change(&mut other);
-            told(&print(&other, Accel::Tcg, &identity()))
+            text(&print(&other, Accel::Tcg, &identity()))
         };
         assert_eq!(changed(|_| ()), "");
         assert_eq!(
@@ -269,11 +269,11 @@ mod tests {
             changed(|m| m.qemu_arguments = vec!["-rtc".to_owned(), "base=utc".to_owned()]),
             "QEMU's further arguments: nothing on n1, \"-rtc base=utc\" on n2"
         );
-        assert!(told(&kvm).starts_with("accelerator: \"tcg\" on n1, \"kvm\" on n2"));
+        assert!(text(&kvm).starts_with("accelerator: \"tcg\" on n1, \"kvm\" on n2"));
         let with = |change: fn(&mut Identity)| {
             let mut other = identity();
             change(&mut other);
-            told(&print(&machine, Accel::Tcg, &other))
+            text(&print(&machine, Accel::Tcg, &other))
         };
         assert!(with(|i| i.build = "0".to_owned()).starts_with("QEMU build: \"d9541fd6\" on n1"));
         assert!(with(|i| i.version = "10.0.0".to_owned()).starts_with("QEMU version"));
@@ -308,12 +308,12 @@ mod tests {
             "usb-tablet",
         ]);
         for other in [turned, spaced, thrice] {
-            let told = pair.difference("n1", &other, "n2");
+            let text = pair.difference("n1", &other, "n2");
             assert!(
-                told.as_ref().is_some_and(
-                    |told| told.starts_with("QEMU's further arguments: \"-device usb-kbd")
+                text.as_ref().is_some_and(
+                    |text| text.starts_with("QEMU's further arguments: \"-device usb-kbd")
                 ),
-                "{told:?}"
+                "{text:?}"
             );
         }
     }
@@ -330,8 +330,8 @@ mod tests {
         assert_eq!(print(&one), print(&other));
         let kernel = there.path().join("kernel");
         fs::write(&kernel, "another").expect("write");
-        let told = print(&one).difference("n1", &print(&other), "n2");
-        assert!(told.is_some_and(|told| told.starts_with("kernel: ") && !told.contains("also")));
+        let text = print(&one).difference("n1", &print(&other), "n2");
+        assert!(text.is_some_and(|text| text.starts_with("kernel: ") && !text.contains("also")));
         fs::remove_file(&kernel).expect("remove");
         let missing = of(&other, "vm1", Accel::Tcg, &identity()).expect_err("missing");
         assert!(missing.to_string().contains("kernel"), "{missing}");

@@ -12,7 +12,7 @@ use crate::qmp::QmpError;
 use crate::spec::Machine;
 
 /// Properties that identify a CPU instance and do not describe its features.
-const OF_ONE_CPU: [&str; 9] = [
+const CPU_INSTANCE_PROPERTIES: [&str; 9] = [
     "apic-id",
     "cluster-id",
     "core-id",
@@ -64,7 +64,7 @@ impl Identity {
         let expansion = monitor.execute("query-cpu-model-expansion", &model)?;
         let answers = Answers {
             expansion,
-            tree: human(monitor, "info qtree")?,
+            tree: hmp(monitor, "info qtree")?,
             version: monitor.execute("query-version", &Value::Null)?,
             words: feature_words(monitor)?,
         };
@@ -99,7 +99,7 @@ pub struct Answers {
 }
 
 /// Runs an HMP command.
-pub(super) fn human(monitor: &mut Monitor, line: &'static str) -> Result<Value, QmpError> {
+pub(super) fn hmp(monitor: &mut Monitor, line: &'static str) -> Result<Value, QmpError> {
     monitor.execute("human-monitor-command", &json!({ "command-line": line }))
 }
 
@@ -129,8 +129,9 @@ fn model_name(cpu: &str) -> &str {
 
 /// Returns the enabled flags and property values. Normalises names, because QEMU reports many flags in several spellings.
 fn features(properties: &Value) -> BTreeSet<String> {
-    let told = properties.as_object().into_iter().flatten();
-    told.filter(|(name, _)| !OF_ONE_CPU.contains(&name.as_str()))
+    let entries = properties.as_object().into_iter().flatten();
+    entries
+        .filter(|(name, _)| !CPU_INSTANCE_PROPERTIES.contains(&name.as_str()))
         .filter_map(|(name, value)| {
             let name = name.replace(['_', '.'], "-");
             match value {

@@ -15,7 +15,7 @@ use crate::limits::QMP_TIMEOUT;
 use crate::qmp::{GuestEvent, QmpError};
 
 /// Maximum characters of QEMU output to quote in an error.
-const WORDS_MAX: usize = 500;
+const QUOTE_MAX_CHARS: usize = 500;
 
 /// The engine's end of the single-use migration socket.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl Incoming {
         match (written, outcome) {
             (Ok(()), Ok(GuestEvent::Loaded)) => Ok(()),
             (_, Err(QmpError::Closed) | Ok(_)) => Err(GuestError::Load {
-                output: words(output),
+                output: load_errors(output),
             }),
             (Err(source), _) => Err(GuestError::Call {
                 step: "sending the device state to QEMU",
@@ -69,28 +69,32 @@ impl Incoming {
 }
 
 /// Returns QEMU's messages about a failed load. The first names the device and the last reports the failure.
-pub(super) fn words(output: &Path) -> String {
+pub(super) fn load_errors(output: &Path) -> String {
     let text = fs::read_to_string(output).unwrap_or_default();
-    let said = sentences(&text);
-    if said.is_empty() {
+    let message = error_lines(&text);
+    if message.is_empty() {
         last_line(output)
     } else {
-        said
+        message
     }
 }
 
-fn sentences(text: &str) -> String {
-    let sentences: Vec<&str> = text
+fn error_lines(text: &str) -> String {
+    let error_lines: Vec<&str> = text
         .lines()
         .filter_map(|line| {
             line.split_once(": ")
                 .filter(|(name, _)| name.starts_with("qemu"))
         })
-        .map(|(_, said)| said.trim())
+        .map(|(_, message)| message.trim())
         // Saved states never have a vmdescription section, so QEMU always complains about it.
-        .filter(|said| !said.starts_with("warning: ") && !said.contains("vmdescription"))
+        .filter(|message| !message.starts_with("warning: ") && !message.contains("vmdescription"))
         .collect();
-    sentences.join("; ").chars().take(WORDS_MAX).collect()
+    error_lines
+        .join("; ")
+        .chars()
+        .take(QUOTE_MAX_CHARS)
+        .collect()
 }
 
 #[cfg(test)]
@@ -99,18 +103,18 @@ mod tests {
 
     #[test]
     fn load_errors_are_extracted_in_log_order() {
-        let said = "qemu-system-x86_64: warning: TCG doesn't support requested feature\n\
+        let message = "qemu-system-x86_64: warning: TCG doesn't support requested feature\n\
                     noise\n\
                     qemu-system-x86_64: Unknown savevm section or instance 'x' 0.\n\
                     qemu-system-x86_64: Expected vmdescription section, but got 0\n\
                     qemu-system-x86_64: load of migration failed: Invalid argument\n";
         assert_eq!(
-            sentences(said),
+            error_lines(message),
             "Unknown savevm section or instance 'x' 0.; load of migration failed: Invalid argument"
         );
-        assert_eq!(sentences("hello\n"), "");
-        assert_eq!(words(Path::new("/nonexistent")), "no error output");
-        let long = format!("qemu: {}", "é".repeat(2 * WORDS_MAX));
-        assert_eq!(sentences(&long).chars().count(), WORDS_MAX);
+        assert_eq!(error_lines("hello\n"), "");
+        assert_eq!(load_errors(Path::new("/nonexistent")), "no error output");
+        let long = format!("qemu: {}", "é".repeat(2 * QUOTE_MAX_CHARS));
+        assert_eq!(error_lines(&long).chars().count(), QUOTE_MAX_CHARS);
     }
 }

@@ -20,7 +20,7 @@ use crate::guest::monitor::Monitor;
 use crate::guest::output::last_line;
 use crate::guest::platform::Platform;
 use crate::guest::process::Start;
-use crate::guest::state_gate::{StateGate, WORKING_FOLDER};
+use crate::guest::state_gate::{StateGate, WORKING_DIRECTORY};
 use crate::limits::{NET_SOCKET_BYTES, QEMU_START_TIMEOUT};
 use crate::qmp::{Events, Qmp};
 use crate::spec::Spec;
@@ -76,8 +76,8 @@ pub(super) fn launch(
     let qemu_numbers: Vec<i32> = qemu_nets.iter().map(AsRawFd::as_raw_fd).collect();
     let (disk_sockets, qemu_disks) = disk_sockets(spec).map_err(call("socketpair"))?;
     let disk_ends = ends(&qemu_disks, &disks.sizes());
-    let (talk, qemu_talk) = UnixStream::pair().map_err(call("socketpair"))?;
-    let (orders, qemu_orders) = descriptor::packet_pair().map_err(call("socketpair"))?;
+    let (general, qemu_general) = UnixStream::pair().map_err(call("socketpair"))?;
+    let (run_control, qemu_run_control) = descriptor::packet_pair().map_err(call("socketpair"))?;
     let (incoming, qemu_incoming) = UnixStream::pair().map_err(call("socketpair"))?;
     let (preload, qemu_preload) = UnixStream::pair().map_err(call("socketpair"))?;
     let fds = Descriptors {
@@ -85,20 +85,23 @@ pub(super) fn launch(
         nets: &qemu_numbers,
         disks: &disk_ends,
         agent: agent.map(AgentPort::qemu_descriptor),
-        talk: qemu_talk.as_raw_fd(),
-        orders: qemu_orders.as_raw_fd(),
+        general: qemu_general.as_raw_fd(),
+        run_control: qemu_run_control.as_raw_fd(),
         incoming: qemu_incoming.as_raw_fd(),
     };
     let purpose = match how {
         Start::Cold => Purpose::Boot,
-        Start::Incoming => Purpose::Await,
+        Start::Incoming => Purpose::Incoming,
     };
     let mut qemu = qemu_command(spec, platform.accel.accel, purpose, fds, output)?;
     qemu.env(
         "KEMARI_PRELOAD_SOCKET",
         qemu_preload.as_raw_fd().to_string(),
     );
-    qemu.env("KEMARI_PRELOAD_ORDERS", qemu_orders.as_raw_fd().to_string());
+    qemu.env(
+        "KEMARI_PRELOAD_ORDERS",
+        qemu_run_control.as_raw_fd().to_string(),
+    );
     qemu.env(
         "KEMARI_PRELOAD_CLOCK",
         clock.as_fd().as_raw_fd().to_string(),
@@ -113,8 +116,8 @@ pub(super) fn launch(
     let mut inherit = vec![
         ram.as_fd(),
         state.as_fd(),
-        qemu_talk.as_fd(),
-        qemu_orders.as_fd(),
+        qemu_general.as_fd(),
+        qemu_run_control.as_fd(),
         qemu_incoming.as_fd(),
         qemu_preload.as_fd(),
         clock.as_fd(),
@@ -128,12 +131,18 @@ pub(super) fn launch(
             .serve(number, socket)
             .map_err(call("starting a thread"))?;
     }
-    let child = Unfinished::spawn(qemu, &inherit, spec)?;
+    let child = ChildGuard::spawn(qemu, &inherit, spec)?;
     // Close the engine's copies of QEMU's ends, so that the sockets report QEMU's exit.
-    drop((qemu_nets, qemu_disks, qemu_talk, qemu_orders, qemu_preload));
+    drop((
+        qemu_nets,
+        qemu_disks,
+        qemu_general,
+        qemu_run_control,
+        qemu_preload,
+    ));
     let incoming = (how == Start::Incoming).then(|| Incoming::new(incoming, fds.incoming));
     let kind = platform.tracker.kind;
-    match take_over(&preload, (talk, orders), state, spec, kind) {
+    match connect(&preload, (general, run_control), state, spec, kind) {
         Ok((userfaults, monitor)) => Ok(Launched {
             child: child.keep(),
             monitor,
@@ -188,7 +197,7 @@ pub(super) fn qemu_command(
     let taps: Vec<String> = fds.nets.iter().map(ToString::to_string).collect();
     let mut qemu = Command::new(&spec.machine.qemu);
     qemu.args(arguments)
-        .current_dir(WORKING_FOLDER)
+        .current_dir(WORKING_DIRECTORY)
         .env_clear()
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
         .env("LD_PRELOAD", &spec.preload)
@@ -199,9 +208,9 @@ pub(super) fn qemu_command(
     Ok(qemu)
 }
 
-fn take_over(
+fn connect(
     preload: &UnixStream,
-    (talk, orders): (UnixStream, OwnedFd),
+    (general, run_control): (UnixStream, OwnedFd),
     state: &StateGate,
     spec: &Spec,
     kind: Kind,
@@ -226,18 +235,18 @@ fn take_over(
         let left = deadline.saturating_duration_since(Instant::now());
         left.max(Duration::from_millis(1))
     };
-    let talk = Qmp::negotiate(talk, Events::Keep, left())?;
-    let orders = Qmp::negotiate(orders, Events::Drop, left())?;
-    let monitor = Monitor::new(talk, orders, &state.path_in_qemu())?;
+    let general = Qmp::negotiate(general, Events::Keep, left())?;
+    let run_control = Qmp::negotiate(run_control, Events::Drop, left())?;
+    let monitor = Monitor::new(general, run_control, &state.path_in_qemu())?;
     Ok((userfaults, monitor))
 }
 
 /// Adds QEMU's own message, which explains a startup failure better than the engine's socket error.
-fn explain(error: GuestError, said: String) -> GuestError {
+fn explain(error: GuestError, message: String) -> GuestError {
     match error {
-        GuestError::Preload { .. } if !said.starts_with("qemu") => error,
+        GuestError::Preload { .. } if !message.starts_with("qemu") => error,
         GuestError::Preload { .. } | GuestError::Qmp(_) => GuestError::Start {
-            output: said,
+            output: message,
             source: Box::new(error),
         },
         other => other,
@@ -245,9 +254,9 @@ fn explain(error: GuestError, said: String) -> GuestError {
 }
 
 /// Kills the child on drop, unless `keep` was called.
-struct Unfinished(Option<Child>);
+struct ChildGuard(Option<Child>);
 
-impl Unfinished {
+impl ChildGuard {
     fn spawn(
         qemu: Command,
         inherit: &[std::os::fd::BorrowedFd<'_>],
@@ -265,7 +274,7 @@ impl Unfinished {
     }
 }
 
-impl Drop for Unfinished {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         if let Some(child) = &mut self.0 {
             let _ = child.kill();

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
-use crate::guest::patience::Patience;
+use crate::guest::drain_timeout::IoDrainTimeout;
 use crate::guest::state_gate::StateGate;
 use crate::limits::QMP_TIMEOUT;
 use crate::qmp::{GuestEvent, Qmp, QmpError, Ticket};
@@ -37,60 +37,60 @@ pub enum AfterSave {
 /// A QEMU's monitors.
 #[derive(Debug)]
 pub struct Monitor {
-    talk: Qmp,
-    orders: Qmp,
+    general: Qmp,
+    run_control: Qmp,
     /// Arguments of the save command.
     save_arguments: Value,
     running: bool,
     /// The save whose completion is not yet confirmed.
     saving: Option<Ticket>,
     /// Whether QEMU reported the vCPUs as stopped before it wrote the current state.
-    stop_heard: bool,
+    stop_seen: bool,
     /// The trailer of the last state that QEMU confirmed as complete.
-    whole_ending: Option<StateEnding>,
+    confirmed_trailer: Option<StateTrailer>,
     /// The pending liveness probe and the time at which it was sent.
-    knocked: Option<(Ticket, Instant)>,
-    patience: Option<Patience>,
+    pending_probe: Option<(Ticket, Instant)>,
+    drain_timeout: Option<IoDrainTimeout>,
 }
 
 /// The trailer of a device state: the last section's footer with its per-process id, then the EOF marker
 /// (`qemu_save_device_state()`, migration/savevm.c). QEMU writes neither if a device fails to save.
-pub type StateEnding = [u8; 6];
+pub type StateTrailer = [u8; 6];
 
 impl Monitor {
-    /// Sets up the monitors of a paused QEMU. QEMU opens `state_path` to save its state. `talk` must keep events.
+    /// Sets up the monitors of a paused QEMU. QEMU opens `state_path` to save its state. `general` must keep events.
     ///
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
-    pub fn new(mut talk: Qmp, orders: Qmp, state_path: &str) -> Result<Self, QmpError> {
+    pub fn new(mut general: Qmp, run_control: Qmp, state_path: &str) -> Result<Self, QmpError> {
         let capabilities = json!({"capabilities": [{"capability": "events", "state": true}]});
-        talk.execute("migrate-set-capabilities", &capabilities)?;
+        general.execute("migrate-set-capabilities", &capabilities)?;
         Ok(Self {
-            talk,
-            orders,
+            general,
+            run_control,
             // A live save of a stopped guest inactivates its block devices, and a second one aborts QEMU. The guest can stop
             // at any time: by a panic, a watchdog timeout or a suspend.
             save_arguments: json!({"filename": state_path, "live": false}),
             running: false,
             saving: None,
-            stop_heard: false,
-            whole_ending: None,
-            knocked: None,
-            patience: None,
+            stop_seen: false,
+            confirmed_trailer: None,
+            pending_probe: None,
+            drain_timeout: None,
         })
     }
 
     /// Extends QMP timeouts while disk I/O is in flight, because that I/O can delay a stop.
     #[must_use]
-    pub fn with_patience(self, patience: Patience) -> Self {
+    pub fn with_drain_timeout(self, drain_timeout: IoDrainTimeout) -> Self {
         Self {
-            patience: Some(patience),
+            drain_timeout: Some(drain_timeout),
             ..self
         }
     }
 
-    fn waits_on(&self, since: Instant) -> bool {
-        (self.patience.as_ref()).is_some_and(|patience| patience.lasts(since))
+    fn should_wait(&self, since: Instant) -> bool {
+        (self.drain_timeout.as_ref()).is_some_and(|drain_timeout| drain_timeout.should_wait(since))
     }
 
     /// Runs any other command. QEMU cannot answer during a write to the UEFI variables, so this also waits for slow disks.
@@ -98,11 +98,11 @@ impl Monitor {
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn execute(&mut self, command: &'static str, arguments: &Value) -> Result<Value, QmpError> {
-        let asked_at = Instant::now();
-        let ticket = self.talk.fire(command, arguments)?;
+        let sent_at = Instant::now();
+        let ticket = self.general.send(command, arguments)?;
         loop {
-            match self.talk.wait(ticket, command) {
-                Err(QmpError::Silent { .. }) if self.waits_on(asked_at) => {}
+            match self.general.wait(ticket, command) {
+                Err(QmpError::Silent { .. }) if self.should_wait(sent_at) => {}
                 answer => return answer,
             }
         }
@@ -113,8 +113,8 @@ impl Monitor {
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn knock(&mut self) -> Result<(), QmpError> {
-        let ticket = self.talk.fire_and_forget(STATUS, &Value::Null)?;
-        self.knocked = Some((ticket, Instant::now()));
+        let ticket = self.general.send_unawaited(STATUS, &Value::Null)?;
+        self.pending_probe = Some((ticket, Instant::now()));
         Ok(())
     }
 
@@ -123,15 +123,15 @@ impl Monitor {
     /// # Errors
     /// [`QmpError::Silent`] if the probe has timed out, or another [`QmpError`].
     pub fn answers(&mut self) -> Result<bool, QmpError> {
-        self.talk.pump()?;
-        let Some((ticket, asked_at)) = self.knocked else {
+        self.general.pump()?;
+        let Some((ticket, sent_at)) = self.pending_probe else {
             return Ok(true);
         };
-        if self.talk.has_answered(ticket) {
-            self.knocked = None;
+        if self.general.has_reply(ticket) {
+            self.pending_probe = None;
             return Ok(true);
         }
-        if asked_at.elapsed() < QMP_TIMEOUT {
+        if sent_at.elapsed() < QMP_TIMEOUT {
             return Ok(false);
         }
         Err(QmpError::Silent {
@@ -146,11 +146,11 @@ impl Monitor {
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn stop(&mut self) -> Result<(), QmpError> {
         if self.running {
-            let asked_at = Instant::now();
-            let ticket = self.orders.fire(STOP, &Value::Null)?;
-            let mut answer = self.orders.wait(ticket, STOP);
-            while matches!(answer, Err(QmpError::Silent { .. })) && self.waits_on(asked_at) {
-                answer = self.orders.wait(ticket, STOP);
+            let sent_at = Instant::now();
+            let ticket = self.run_control.send(STOP, &Value::Null)?;
+            let mut answer = self.run_control.wait(ticket, STOP);
+            while matches!(answer, Err(QmpError::Silent { .. })) && self.should_wait(sent_at) {
+                answer = self.run_control.wait(ticket, STOP);
             }
             answer?;
             self.running = false;
@@ -167,25 +167,28 @@ impl Monitor {
         if after == AfterSave::Stay {
             self.stop()?;
         }
-        self.saving = Some(self.orders.fire_and_forget(SAVE, &self.save_arguments)?);
+        self.saving = Some(
+            self.run_control
+                .send_unawaited(SAVE, &self.save_arguments)?,
+        );
         self.wait_at(gate)?;
         // QEMU sent STOP, and any events raised while stopping, before it reached the gate.
-        self.orders.pump()?;
-        self.stop_heard = !self.orders.runs();
-        self.talk.pump()
+        self.run_control.pump()?;
+        self.stop_seen = !self.run_control.is_running();
+        self.general.pump()
     }
 
     /// Waits until QEMU has reached the gate.
     fn wait_at(&mut self, gate: &StateGate) -> Result<(), QmpError> {
-        let asked_at = Instant::now();
-        let mut deadline = asked_at + QMP_TIMEOUT;
+        let sent_at = Instant::now();
+        let mut deadline = sent_at + QMP_TIMEOUT;
         gate.await_writer()?;
         loop {
-            let patience = deadline.saturating_duration_since(Instant::now());
-            let timeout = Timespec::try_from(patience).map_err(io::Error::other)?;
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            let timeout = Timespec::try_from(remaining).map_err(io::Error::other)?;
             let mut ready = [
                 PollFd::new(gate, PollFlags::IN),
-                PollFd::new(&self.orders, PollFlags::IN),
+                PollFd::new(&self.run_control, PollFlags::IN),
             ];
             match poll(&mut ready, Some(&timeout)) {
                 Ok(_) | Err(rustix::io::Errno::INTR) => {}
@@ -197,10 +200,10 @@ impl Monitor {
             }
             if !answered.is_empty() {
                 // Fails if QEMU rejected the save.
-                self.orders.pump()?;
+                self.run_control.pump()?;
             }
-            if patience.is_zero() {
-                if self.waits_on(asked_at) {
+            if remaining.is_zero() {
+                if self.should_wait(sent_at) {
                     deadline += QMP_TIMEOUT;
                     continue;
                 }
@@ -212,26 +215,26 @@ impl Monitor {
         }
     }
 
-    /// Waits for confirmation that the state with the trailer `ending` is complete. The gate must be open.
+    /// Waits for confirmation that the state with the trailer `trailer` is complete. The gate must be open.
     ///
     /// QEMU's reply confirms it, but arrives only after the vCPUs have been scheduled. The earlier RESUME event proves that
     /// QEMU has finished writing. A known-good trailer then proves that no device failed.
     ///
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
-    pub fn finish_save(&mut self, ending: Option<StateEnding>) -> Result<(), QmpError> {
+    pub fn finish_save(&mut self, trailer: Option<StateTrailer>) -> Result<(), QmpError> {
         let Some(ticket) = self.saving.take() else {
             return Ok(());
         };
-        if self.stop_heard
-            && ending.is_some()
-            && ending == self.whole_ending
-            && !self.orders.wait_or_run(ticket, SAVE)?
+        if self.stop_seen
+            && trailer.is_some()
+            && trailer == self.confirmed_trailer
+            && !self.run_control.wait_for_reply_or_resume(ticket, SAVE)?
         {
             return Ok(());
         }
-        self.orders.wait(ticket, SAVE)?;
-        self.whole_ending = ending;
+        self.run_control.wait(ticket, SAVE)?;
+        self.confirmed_trailer = trailer;
         Ok(())
     }
 
@@ -248,11 +251,11 @@ impl Monitor {
         let Some(ticket) = self.saving else {
             return Ok(false);
         };
-        match self.orders.pump() {
+        match self.run_control.pump() {
             Ok(()) | Err(QmpError::Refused { .. }) => {}
             Err(error) => return Err(error),
         }
-        let is_over = self.orders.has_answered(ticket);
+        let is_over = self.run_control.has_reply(ticket);
         if is_over {
             self.saving = None;
         }
@@ -265,7 +268,7 @@ impl Monitor {
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn cont(&mut self) -> Result<(), QmpError> {
         if !self.running {
-            self.orders.fire_and_forget(CONT, &Value::Null)?;
+            self.run_control.send_unawaited(CONT, &Value::Null)?;
             self.running = true;
         }
         Ok(())
@@ -276,13 +279,13 @@ impl Monitor {
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn pump(&mut self) -> Result<(), QmpError> {
-        self.talk.pump()?;
-        self.orders.pump()
+        self.general.pump()?;
+        self.run_control.pump()
     }
 
     /// Returns the next queued event.
     pub fn next_event(&mut self) -> Option<GuestEvent> {
-        self.talk.next_event()
+        self.general.next_event()
     }
 
     /// See [`Qmp::wait_event`].
@@ -295,13 +298,13 @@ impl Monitor {
         timeout: Duration,
         wanted: impl Fn(&GuestEvent) -> bool,
     ) -> Result<GuestEvent, QmpError> {
-        self.talk.wait_event(name, timeout, wanted)
+        self.general.wait_event(name, timeout, wanted)
     }
 }
 
 impl AsFd for Monitor {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.talk.as_fd()
+        self.general.as_fd()
     }
 }
 

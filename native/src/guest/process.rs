@@ -23,16 +23,16 @@ use crate::guest::checks;
 use crate::guest::clock::{CapturedAt, GuestClock};
 use crate::guest::dirty::choice::Kind;
 use crate::guest::dirty::{Compare, PageTables, Tracker, TrackerError};
+use crate::guest::drain_timeout::IoDrainTimeout;
 use crate::guest::error::{GuestError, call};
 use crate::guest::fingerprint;
 use crate::guest::identity::Identity;
 use crate::guest::incoming::Incoming;
 use crate::guest::launch;
-use crate::guest::monitor::{Monitor, StateEnding};
+use crate::guest::monitor::{Monitor, StateTrailer};
 use crate::guest::nvram::NvramMemory;
 use crate::guest::output::last_line;
 use crate::guest::pages::PageSet;
-use crate::guest::patience::Patience;
 use crate::guest::platform::Platform;
 use crate::guest::run_state::RunState;
 use crate::guest::scratch::Scratch;
@@ -79,7 +79,7 @@ pub struct Guest {
     /// Where the device state is saved.
     gate: StateGate,
     /// The trailer of the last device state read.
-    state_ending: Option<StateEnding>,
+    state_trailer: Option<StateTrailer>,
     /// The guest's clocks.
     pub clock: GuestClock,
     /// QEMU's userfaultfds, until the tracker takes them.
@@ -163,11 +163,11 @@ impl Guest {
             step: "pidfd_open",
             source: e.into(),
         })?;
-        let patience = Patience::new(disks.work(), platform.alive.clone());
+        let drain_timeout = IoDrainTimeout::new(disks.work(), platform.alive.clone());
         let mut guest = Self {
             child: launched.child,
             pidfd,
-            monitor: launched.monitor.with_patience(patience),
+            monitor: launched.monitor.with_drain_timeout(drain_timeout),
             net: network::gather(launched.nets, agent.as_ref()).map_err(call("epoll_create"))?,
             agent,
             disks,
@@ -175,7 +175,7 @@ impl Guest {
             ram_file,
             ram,
             gate,
-            state_ending: None,
+            state_trailer: None,
             clock,
             userfaults: launched.userfaults,
             tracker,
@@ -283,10 +283,10 @@ impl Guest {
     pub fn collect_dirty(
         &mut self,
         pages: &mut PageSet,
-        meanwhile: &mut dyn FnMut(),
+        on_progress: &mut dyn FnMut(),
     ) -> Result<(), GuestError> {
         let tracker = self.tracker.as_mut().expect("tracking has begun");
-        Ok(tracker.collect(pages, meanwhile)?)
+        Ok(tracker.collect(pages, on_progress)?)
     }
 
     /// Like [`Guest::collect_dirty`], for a running guest. `on_progress` can receive guest packets and interrupt the scan.
@@ -300,11 +300,11 @@ impl Guest {
     pub fn look_for_dirty(
         &mut self,
         pages: &mut PageSet,
-        meanwhile: &mut Meanwhile<'_>,
+        on_progress: &mut Meanwhile<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
         let tracker = self.tracker.as_mut().expect("tracking has begun");
         let net = &self.net;
-        let found = tracker.look(pages, &mut || meanwhile(&|into| receive(net, into)));
+        let found = tracker.scan(pages, &mut || on_progress(&|into| receive(net, into)));
         Ok(found?)
     }
 
@@ -352,7 +352,7 @@ impl Guest {
         spec: &Spec,
         platform: &Platform,
         wanted: &Fingerprint,
-        beside: impl FnOnce() -> io::Result<T> + Send + 'static,
+        allocate: impl FnOnce() -> io::Result<T> + Send + 'static,
         wake: Wake,
     ) -> Result<NextGuest<T>, GuestError> {
         let ram_file = self.ram_file.share().map_err(call("dup"))?;
@@ -364,8 +364,8 @@ impl Guest {
             if guest.fingerprint(&spec)? != wanted {
                 return Err(GuestError::Replaced);
             }
-            let beside = beside().map_err(call("allocating the replica's buffers"))?;
-            Ok((guest, beside))
+            let buffers = allocate().map_err(call("allocating the replica's buffers"))?;
+            Ok((guest, buffers))
         })
     }
 
@@ -432,9 +432,9 @@ impl Guest {
         Ok(self.monitor.answers()?)
     }
 
-    /// Waits up to `patience` for QEMU to exit and returns whether it did.
-    pub fn ends_within(&self, patience: Duration) -> bool {
-        let Ok(timeout) = Timespec::try_from(patience) else {
+    /// Waits up to `timeout` for QEMU to exit and returns whether it did.
+    pub fn ends_within(&self, timeout: Duration) -> bool {
+        let Ok(timeout) = Timespec::try_from(timeout) else {
             return false;
         };
         let mut polled = [PollFd::new(&self.pidfd, PollFlags::IN)];

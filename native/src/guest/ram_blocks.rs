@@ -86,7 +86,7 @@ pub fn parse(text: &str) -> Result<Vec<RamBlock>, RamBlockError> {
         .filter(|line| !line.is_empty());
     let header = lines.next().unwrap_or_default();
     // The page size ("4 KiB") has two tokens. Every other column after the name has one.
-    let words_behind_name = match header.split_whitespace().collect::<Vec<_>>()[..] {
+    let tokens_after_name = match header.split_whitespace().collect::<Vec<_>>()[..] {
         ["Block", "Name", "PSize", "Offset", "Used", "Total"] => 5,
         [
             "Block",
@@ -101,13 +101,13 @@ pub fn parse(text: &str) -> Result<Vec<RamBlock>, RamBlockError> {
         _ => return Err(bad(header)),
     };
     lines
-        .map(|line| read(line, words_behind_name).ok_or_else(|| bad(line)))
+        .map(|line| read(line, tokens_after_name).ok_or_else(|| bad(line)))
         .collect()
 }
 
-fn read(line: &str, words_behind_name: usize) -> Option<RamBlock> {
+fn read(line: &str, tokens_after_name: usize) -> Option<RamBlock> {
     let words: Vec<&str> = line.split_whitespace().collect();
-    let (name, rest) = words.split_at(words.len().checked_sub(words_behind_name)?);
+    let (name, rest) = words.split_at(words.len().checked_sub(tokens_after_name)?);
     let hexadecimal = |word: &str| u64::from_str_radix(word.strip_prefix("0x")?, 16).ok();
     let (sizes, tail) = rest.split_at(5);
     let [page, unit, offset, used, total] = sizes else {
@@ -121,8 +121,8 @@ fn read(line: &str, words_behind_name: usize) -> Option<RamBlock> {
         [address, read_only] => hexadecimal(address).is_some() && ["ro", "rw"].contains(read_only),
         _ => false,
     };
-    let is_sound = ["B", "KiB", "MiB", "GiB"].contains(unit) && used <= bytes && tail_is_known;
-    (is_sound && !name.is_empty()).then(|| RamBlock {
+    let is_valid = ["B", "KiB", "MiB", "GiB"].contains(unit) && used <= bytes && tail_is_known;
+    (is_valid && !name.is_empty()).then(|| RamBlock {
         name: name.join(" "),
         bytes,
     })
@@ -292,13 +292,13 @@ mod tests {
 
     #[test]
     fn device_memory_is_rejected_with_its_name_and_a_remedy() {
-        let told = |line: &str| {
+        let text = |line: &str| {
             verdict(&format!("{PLAIN}{line}"))
                 .expect_err(line)
                 .to_string()
         };
         assert_eq!(
-            told(VGA),
+            text(VGA),
             "cannot replicate RAM block \"0000:00:02.0/vga.vram\": use <model type='vga'/>, or only the serial console (the \
              VGA controller at PCI address 0000:00:02.0 has 16384 KiB of device memory)"
         );
@@ -315,7 +315,7 @@ mod tests {
             ("shmem name", "RAM block \"shmem name\""),
         ] {
             let line = VGA.replace("0000:00:02.0/vga.vram", name);
-            assert!(told(&line).contains(expected), "{}", told(&line));
+            assert!(text(&line).contains(expected), "{}", text(&line));
         }
     }
 

@@ -18,7 +18,7 @@ use crate::guest::accel::Accel;
 use crate::guest::agent_port::AgentPort;
 use crate::guest::command::{Descriptors, Purpose};
 use crate::guest::error::{GuestError, call};
-use crate::guest::incoming::{Incoming, words};
+use crate::guest::incoming::{Incoming, load_errors};
 use crate::guest::launch::{disk_sockets, ends, network, qemu_command};
 use crate::guest::monitor::Monitor;
 use crate::guest::stores;
@@ -66,24 +66,24 @@ impl Scratch {
         let (disk_sockets, qemu_disks) = disk_sockets(spec).map_err(call("socketpair"))?;
         let disk_ends = ends(&qemu_disks, &disks.sizes());
         let agent = AgentPort::create(&spec.machine).map_err(call("socketpair"))?;
-        let (talk, qemu_talk) = UnixStream::pair().map_err(call("socketpair"))?;
-        let (orders, qemu_orders) = UnixStream::pair().map_err(call("socketpair"))?;
+        let (general, qemu_general) = UnixStream::pair().map_err(call("socketpair"))?;
+        let (run_control, qemu_run_control) = UnixStream::pair().map_err(call("socketpair"))?;
         let (incoming, qemu_incoming) = UnixStream::pair().map_err(call("socketpair"))?;
         let fds = Descriptors {
             ram: ram.as_fd().as_raw_fd(),
             nets: &net_numbers,
             disks: &disk_ends,
             agent: agent.as_ref().map(AgentPort::qemu_descriptor),
-            talk: qemu_talk.as_raw_fd(),
-            orders: qemu_orders.as_raw_fd(),
+            general: qemu_general.as_raw_fd(),
+            run_control: qemu_run_control.as_raw_fd(),
             incoming: qemu_incoming.as_raw_fd(),
         };
         let output = spec.runtime_dir.join("qemu-trial.log");
-        let qemu = qemu_command(spec, accel, Purpose::Try, fds, &output)?;
+        let qemu = qemu_command(spec, accel, Purpose::TestRestore, fds, &output)?;
         let mut inherit = vec![
             ram.as_fd(),
-            qemu_talk.as_fd(),
-            qemu_orders.as_fd(),
+            qemu_general.as_fd(),
+            qemu_run_control.as_fd(),
             qemu_incoming.as_fd(),
         ];
         inherit.extend(nets.iter().map(AsFd::as_fd));
@@ -107,7 +107,7 @@ impl Scratch {
             verdicts,
         };
         let sockets = Sockets {
-            monitors: [talk, orders],
+            monitors: [general, run_control],
             incoming: Incoming::new(incoming, fds.incoming),
             output,
         };
@@ -174,18 +174,18 @@ impl Sockets {
     }
 }
 
-fn negotiate([talk, orders]: [UnixStream; 2]) -> Result<Monitor, QmpError> {
-    let talk = Qmp::negotiate(talk, Events::Keep, QEMU_START_TIMEOUT)?;
-    let orders = Qmp::negotiate(orders, Events::Drop, QEMU_START_TIMEOUT)?;
+fn negotiate([general, run_control]: [UnixStream; 2]) -> Result<Monitor, QmpError> {
+    let general = Qmp::negotiate(general, Events::Keep, QEMU_START_TIMEOUT)?;
+    let run_control = Qmp::negotiate(run_control, Events::Drop, QEMU_START_TIMEOUT)?;
     // This QEMU never saves, so it needs no state path.
-    Monitor::new(talk, orders, "")
+    Monitor::new(general, run_control, "")
 }
 
 /// Describes `error`, preferring QEMU's own messages.
 fn explain(error: &GuestError, output: &Path) -> String {
     match error {
         GuestError::Load { output } => output.clone(),
-        GuestError::Qmp(QmpError::Closed) => words(output),
+        GuestError::Qmp(QmpError::Closed) => load_errors(output),
         other => report::chain(other),
     }
 }

@@ -24,14 +24,14 @@ use crate::guest::error::{GuestError, call};
 use crate::limits::{DEVICE_STATE_GATE_BYTES, DEVICE_STATE_PIPE_BYTES};
 
 /// QEMU's working directory, in which a descriptor number is a valid path.
-pub const WORKING_FOLDER: &str = "/proc/self/fd";
+pub const WORKING_DIRECTORY: &str = "/proc/self/fd";
 
 /// The pipe.
 #[derive(Debug)]
 pub struct StateGate {
     reader: OwnedFd,
     /// Keeps a write end open until QEMU opens one. Without a writer, poll(2) would return `POLLHUP` immediately.
-    doorstop: RefCell<Option<OwnedFd>>,
+    placeholder_writer: RefCell<Option<OwnedFd>>,
     /// The pipe's path in the engine.
     path: CString,
 }
@@ -43,15 +43,15 @@ impl StateGate {
     /// Returns the error from `pipe2(2)`.
     pub fn create() -> io::Result<Self> {
         let (reader, _) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
-        let path = format!("{WORKING_FOLDER}/{}", reader.as_raw_fd());
+        let path = format!("{WORKING_DIRECTORY}/{}", reader.as_raw_fd());
         Ok(Self {
             reader,
-            doorstop: RefCell::default(),
+            placeholder_writer: RefCell::default(),
             path: CString::new(path)?,
         })
     }
 
-    /// The pipe's path in QEMU, relative to [`WORKING_FOLDER`]. It is short because QEMU parses it byte by byte at every
+    /// The pipe's path in QEMU, relative to [`WORKING_DIRECTORY`]. It is short because QEMU parses it byte by byte at every
     /// checkpoint. QEMU inherits only the read end, because an inherited write end would prevent end of file.
     pub fn path_in_qemu(&self) -> String {
         self.reader.as_raw_fd().to_string()
@@ -71,8 +71,8 @@ impl StateGate {
     /// Returns the error from `open(2)`.
     pub fn await_writer(&self) -> io::Result<()> {
         let flags = OFlags::WRONLY | OFlags::CLOEXEC | OFlags::NONBLOCK;
-        let doorstop = rustix::fs::open(&self.path, flags, Mode::empty())?;
-        self.doorstop.replace(Some(doorstop));
+        let placeholder_writer = rustix::fs::open(&self.path, flags, Mode::empty())?;
+        self.placeholder_writer.replace(Some(placeholder_writer));
         Ok(())
     }
 
@@ -83,7 +83,7 @@ impl StateGate {
         let is_reached = flags.contains(PollFlags::IN);
         if is_reached {
             // Leave QEMU as the only writer, so that its close is visible.
-            self.doorstop.take();
+            self.placeholder_writer.take();
         }
         is_reached
     }
@@ -102,7 +102,7 @@ impl StateGate {
     ///
     /// # Errors
     /// [`GuestError::RanOn`] if QEMU has already passed the gate.
-    pub fn let_on(&self, pid: u32) -> Result<(), GuestError> {
+    pub fn release(&self, pid: u32) -> Result<(), GuestError> {
         if !self.holds().map_err(call("poll"))? {
             return Err(GuestError::RanOn { pid });
         }
@@ -114,7 +114,7 @@ impl StateGate {
     /// # Errors
     /// Returns the error from `fcntl(2)`.
     pub fn open(&self) -> io::Result<()> {
-        self.doorstop.take();
+        self.placeholder_writer.take();
         Ok(fcntl_setpipe_size(&self.reader, DEVICE_STATE_PIPE_BYTES).map(|_| ())?)
     }
 
@@ -143,9 +143,9 @@ impl StateGate {
     /// # Errors
     /// Returns the error from `read(2)`.
     pub fn empty(&self) -> io::Result<()> {
-        let mut waste = [0; 16 << 10];
+        let mut discarded = [0; 16 << 10];
         loop {
-            match rustix::io::read(&self.reader, &mut waste) {
+            match rustix::io::read(&self.reader, &mut discarded) {
                 Ok(0) | Err(rustix::io::Errno::AGAIN) => return Ok(()),
                 Ok(_) | Err(rustix::io::Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
@@ -180,15 +180,15 @@ mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
     use std::time::Duration;
 
-    fn patience() -> Instant {
+    fn test_deadline() -> Instant {
         Instant::now() + Duration::from_secs(60)
     }
 
-    /// Imitates QEMU: opens the pipe by path, writes, closes, then sets `gone_on`.
+    /// Imitates QEMU: opens the pipe by path, writes, closes, then sets `finished`.
     fn save(
         gate: &StateGate,
         state: Vec<u8>,
-        gone_on: &'static AtomicBool,
+        finished: &'static AtomicBool,
     ) -> std::thread::JoinHandle<()> {
         let path = format!("/proc/self/fd/{}", gate.path_in_qemu());
         std::thread::spawn(move || {
@@ -200,7 +200,7 @@ mod tests {
                 .expect("a pipe is opened for writing");
             file.write_all(&state).expect("written");
             drop(file);
-            gone_on.store(true, Ordering::SeqCst);
+            finished.store(true, Ordering::SeqCst);
         })
     }
 
@@ -214,10 +214,10 @@ mod tests {
 
     #[test]
     fn discarded_state_does_not_block_the_next_save() {
-        static GONE_ON: AtomicBool = AtomicBool::new(false);
+        static FINISHED: AtomicBool = AtomicBool::new(false);
         let gate = StateGate::create().expect("pipe");
         gate.shut().expect("empty");
-        let saving = save(&gate, vec![7; 100_000], &GONE_ON);
+        let saving = save(&gate, vec![7; 100_000], &FINISHED);
         reached(&gate);
         gate.open().expect("room for all of it");
         saving.join().expect("written");
@@ -228,26 +228,29 @@ mod tests {
 
     #[test]
     fn gate_blocks_the_writer_on_every_save() {
-        static GONE_ON: AtomicBool = AtomicBool::new(false);
+        static FINISHED: AtomicBool = AtomicBool::new(false);
         let gate = StateGate::create().expect("pipe");
         for (round, bytes) in [10_050usize, 4097, 65_536, 300_000].into_iter().enumerate() {
             let state: Vec<u8> = (0..bytes)
                 .map(|n| u8::try_from((n + round) % 251).expect("small"))
                 .collect();
-            GONE_ON.store(false, Ordering::SeqCst);
+            FINISHED.store(false, Ordering::SeqCst);
             gate.shut().expect("empty");
             gate.await_writer().expect("open");
             let mut pipe = [PollFd::new(&gate, PollFlags::IN)];
             let ready = poll(&mut pipe, Some(&Timespec::default())).expect("poll");
-            assert_eq!(ready, 0, "poll must block until the writer reaches the gate");
-            let saving = save(&gate, state.clone(), &GONE_ON);
+            assert_eq!(
+                ready, 0,
+                "poll must block until the writer reaches the gate"
+            );
+            let saving = save(&gate, state.clone(), &FINISHED);
             reached(&gate);
             // Give the writer time to finish if it is not blocked.
             std::thread::sleep(Duration::from_millis(20));
-            assert!(gate.holds().expect("poll") && !GONE_ON.load(Ordering::SeqCst));
-            gate.let_on(7).expect("held until now");
+            assert!(gate.holds().expect("poll") && !FINISHED.load(Ordering::SeqCst));
+            gate.release(7).expect("held until now");
             let mut into = vec![0; bytes + 1];
-            let length = gate.read(&mut into, patience()).expect("read");
+            let length = gate.read(&mut into, test_deadline()).expect("read");
             assert_eq!(into[..length], state);
             assert!(!gate.holds().expect("poll"));
             // The writer may finish after the reader has seen end of file.
@@ -257,26 +260,28 @@ mod tests {
 
     #[test]
     fn state_too_small_to_block_the_writer_is_detected() {
-        static GONE_ON: AtomicBool = AtomicBool::new(false);
+        static FINISHED: AtomicBool = AtomicBool::new(false);
         let gate = StateGate::create().expect("pipe");
         gate.shut().expect("empty");
-        save(&gate, vec![1; 4096], &GONE_ON);
-        while !GONE_ON.load(Ordering::SeqCst) {
+        save(&gate, vec![1; 4096], &FINISHED);
+        while !FINISHED.load(Ordering::SeqCst) {
             std::thread::yield_now();
         }
         assert!(!gate.holds().expect("poll"));
         // RAM captured during this save could be inconsistent.
-        let refused = gate.let_on(7).expect_err("the writer was not blocked");
+        let refused = gate.release(7).expect_err("the writer was not blocked");
         assert!(matches!(refused, GuestError::RanOn { pid: 7 }));
     }
 
     #[test]
     fn oversized_and_unterminated_states_are_errors() {
-        static GONE_ON: AtomicBool = AtomicBool::new(false);
+        static FINISHED: AtomicBool = AtomicBool::new(false);
         let gate = StateGate::create().expect("pipe");
-        save(&gate, vec![1; 100], &GONE_ON);
+        save(&gate, vec![1; 100], &FINISHED);
         reached(&gate);
-        let error = gate.read(&mut [0; 50], patience()).expect_err("too large");
+        let error = gate
+            .read(&mut [0; 50], test_deadline())
+            .expect_err("too large");
         assert_eq!(error.kind(), io::ErrorKind::FileTooLarge);
 
         let gate = StateGate::create().expect("pipe");

@@ -87,7 +87,10 @@ fn marks_of(store: &Store, path: &Path, known: &Known) -> Result<Bitmap, GuestEr
     };
     if contents == Contents::Lost {
         let disk = store.name();
-        tracing::warn!(disk, "the local disk replica is blank or inconsistent and needs a resync");
+        tracing::warn!(
+            disk,
+            "the local disk replica is blank or inconsistent and needs a resync"
+        );
     }
     Ok(Bitmap::create(path, store.bytes(), known, contents)?)
 }

@@ -72,7 +72,9 @@ impl<T> Successor<Guest, T> for NextGuest<T> {
             }
             Ok(Err(error)) => Some(Err(report::chain(&error))),
             Err(TryRecvError::Empty) => None,
-            Err(TryRecvError::Disconnected) => Some(Err("the standby QEMU's startup thread exited without a result".to_owned())),
+            Err(TryRecvError::Disconnected) => Some(Err(
+                "the standby QEMU's startup thread exited without a result".to_owned(),
+            )),
         }
     }
 

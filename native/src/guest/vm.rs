@@ -134,7 +134,7 @@ pub trait Vm {
     fn collect_dirty(
         &mut self,
         pages: &mut PageSet,
-        meanwhile: &mut dyn FnMut(),
+        on_progress: &mut dyn FnMut(),
     ) -> Result<(), GuestError>;
     /// See [`Guest::look_for_dirty`]. The default suits a scan that finishes immediately.
     fn look_for_dirty(
@@ -270,17 +270,17 @@ impl Vm for Guest {
     fn collect_dirty(
         &mut self,
         pages: &mut PageSet,
-        meanwhile: &mut dyn FnMut(),
+        on_progress: &mut dyn FnMut(),
     ) -> Result<(), GuestError> {
-        Self::collect_dirty(self, pages, meanwhile)
+        Self::collect_dirty(self, pages, on_progress)
     }
 
     fn look_for_dirty(
         &mut self,
         pages: &mut PageSet,
-        meanwhile: &mut Meanwhile<'_>,
+        on_progress: &mut Meanwhile<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
-        Self::look_for_dirty(self, pages, meanwhile)
+        Self::look_for_dirty(self, pages, on_progress)
     }
 
     fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError> {

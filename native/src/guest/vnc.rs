@@ -21,14 +21,14 @@ pub(super) fn listen(monitor: &mut Monitor, vnc: Vnc) -> Result<String, QmpError
     if vnc.port.is_none() {
         address["to"] = json!(most);
     }
-    let order = json!({"type": "vnc", "addresses": [address]});
-    monitor.execute("display-update", &order)?;
+    let arguments = json!({"type": "vnc", "addresses": [address]});
+    monitor.execute("display-update", &arguments)?;
     let servers = monitor.execute("query-vnc-servers", &Value::Null)?;
-    Ok(place(&servers).unwrap_or_else(|| format!("{}, port {port}", vnc.address)))
+    Ok(listen_address(&servers).unwrap_or_else(|| format!("{}, port {port}", vnc.address)))
 }
 
 /// Returns the first server's address from the reply to `query-vnc-servers`.
-fn place(servers: &Value) -> Option<String> {
+fn listen_address(servers: &Value) -> Option<String> {
     let server = &servers[0]["server"][0];
     let (host, port) = (server["host"].as_str()?, server["service"].as_str()?);
     Some(format!("{host}, port {port}"))
@@ -42,9 +42,12 @@ mod tests {
     fn listen_address_is_parsed_from_the_reply() {
         let answer = json!([{"auth": "none", "clients": [], "id": "default", "server": [
             {"auth": "none", "family": "ipv4", "service": "5917", "host": "127.0.0.1", "websocket": false}]}]);
-        assert_eq!(place(&answer).as_deref(), Some("127.0.0.1, port 5917"));
-        for strange in [json!([]), json!([{"server": []}]), Value::Null] {
-            assert_eq!(place(&strange), None);
+        assert_eq!(
+            listen_address(&answer).as_deref(),
+            Some("127.0.0.1, port 5917")
+        );
+        for invalid in [json!([]), json!([{"server": []}]), Value::Null] {
+            assert_eq!(listen_address(&invalid), None);
         }
     }
 }

@@ -67,14 +67,14 @@ pub struct Qmp {
     received: Vec<u8>,
     consumed: usize,
     request: Vec<u8>,
-    asked: u64,
-    answered: u64,
+    commands_sent: u64,
+    replies_read: u64,
     /// The last command sent without waiting, named in deferred errors.
     unawaited: &'static str,
     events: VecDeque<GuestEvent>,
     keep: Events,
     /// Whether the last STOP or RESUME event was RESUME.
-    runs: bool,
+    is_running: bool,
 }
 
 impl Qmp {
@@ -92,12 +92,12 @@ impl Qmp {
             received: Vec::with_capacity(64 * 1024),
             consumed: 0,
             request: Vec::with_capacity(512),
-            asked: 0,
-            answered: 0,
+            commands_sent: 0,
+            replies_read: 0,
             unawaited: "nothing",
             events: VecDeque::with_capacity(16),
             keep,
-            runs: false,
+            is_running: false,
         };
         let deadline = Instant::now() + timeout;
         loop {
@@ -121,7 +121,7 @@ impl Qmp {
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn execute(&mut self, command: &'static str, arguments: &Value) -> Result<Value, QmpError> {
-        let ticket = self.fire(command, arguments)?;
+        let ticket = self.send(command, arguments)?;
         self.wait(ticket, command)
     }
 
@@ -129,24 +129,24 @@ impl Qmp {
     ///
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
-    pub fn fire(&mut self, command: &'static str, arguments: &Value) -> Result<Ticket, QmpError> {
+    pub fn send(&mut self, command: &'static str, arguments: &Value) -> Result<Ticket, QmpError> {
         self.push(command, arguments)?;
         self.flush(command)?;
-        self.asked += 1;
-        Ok(Ticket(self.asked))
+        self.commands_sent += 1;
+        Ok(Ticket(self.commands_sent))
     }
 
-    /// Like [`Qmp::fire`], but waiting for the reply is optional. If QEMU rejects the command, a later call fails.
+    /// Like [`Qmp::send`], but waiting for the reply is optional. If QEMU rejects the command, a later call fails.
     ///
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
-    pub fn fire_and_forget(
+    pub fn send_unawaited(
         &mut self,
         command: &'static str,
         arguments: &Value,
     ) -> Result<Ticket, QmpError> {
         self.unawaited = command;
-        self.fire(command, arguments)
+        self.send(command, arguments)
     }
 
     /// Waits for the reply to a sent command.
@@ -155,7 +155,7 @@ impl Qmp {
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn wait(&mut self, ticket: Ticket, command: &'static str) -> Result<Value, QmpError> {
         let deadline = Instant::now() + QMP_TIMEOUT;
-        if self.has_answered(ticket) {
+        if self.has_reply(ticket) {
             // An earlier call consumed the reply and would have returned any error.
             return Ok(Value::Null);
         }
@@ -166,8 +166,8 @@ impl Qmp {
                     waited: QMP_TIMEOUT,
                 });
             };
-            if let Some(answer) = self.sort(line, Some(ticket))? {
-                return answer.map_err(|description| QmpError::Refused {
+            if let Some(reply) = self.dispatch(line, Some(ticket))? {
+                return reply.map_err(|description| QmpError::Refused {
                     command,
                     description,
                 });
@@ -179,28 +179,32 @@ impl Qmp {
     ///
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
-    pub fn wait_or_run(&mut self, ticket: Ticket, command: &'static str) -> Result<bool, QmpError> {
+    pub fn wait_for_reply_or_resume(
+        &mut self,
+        ticket: Ticket,
+        command: &'static str,
+    ) -> Result<bool, QmpError> {
         let deadline = Instant::now() + QMP_TIMEOUT;
-        while !self.runs && !self.has_answered(ticket) {
+        while !self.is_running && !self.has_reply(ticket) {
             let Some(line) = self.next_line(deadline)? else {
                 return Err(QmpError::Silent {
                     command,
                     waited: QMP_TIMEOUT,
                 });
             };
-            self.sort(line, None)?;
+            self.dispatch(line, None)?;
         }
-        Ok(self.has_answered(ticket))
+        Ok(self.has_reply(ticket))
     }
 
     /// Whether the vCPUs are running, according to the events read so far.
-    pub fn runs(&self) -> bool {
-        self.runs
+    pub fn is_running(&self) -> bool {
+        self.is_running
     }
 
     /// Whether the reply to `ticket` has been read.
-    pub fn has_answered(&self, ticket: Ticket) -> bool {
-        self.answered >= ticket.0
+    pub fn has_reply(&self, ticket: Ticket) -> bool {
+        self.replies_read >= ticket.0
     }
 
     /// Reads pending messages without blocking.
@@ -209,7 +213,7 @@ impl Qmp {
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn pump(&mut self) -> Result<(), QmpError> {
         while let Some(line) = self.next_line(Instant::now())? {
-            self.sort(line, None)?;
+            self.dispatch(line, None)?;
         }
         Ok(())
     }
@@ -245,7 +249,7 @@ impl Qmp {
                     waited: timeout,
                 });
             };
-            self.sort(line, None)?;
+            self.dispatch(line, None)?;
         }
     }
 
@@ -277,7 +281,7 @@ impl Qmp {
                     }
                 }
                 Err(Errno::INTR) => {}
-                Err(error) => return Err(broken(error)),
+                Err(error) => return Err(socket_error(error)),
             }
         }
         self.request.clear();
@@ -285,16 +289,16 @@ impl Qmp {
     }
 
     /// Dispatches a line. Returns the reply if it belongs to `awaited`.
-    fn sort(
+    fn dispatch(
         &mut self,
         line: Line,
         awaited: Option<Ticket>,
     ) -> Result<Option<Result<Value, String>>, QmpError> {
-        let answer = match line {
+        let reply = match line {
             Line::Event(event) => {
                 match event {
-                    GuestEvent::Stopped(_) => self.runs = false,
-                    GuestEvent::Resumed(_) => self.runs = true,
+                    GuestEvent::Stopped(_) => self.is_running = false,
+                    GuestEvent::Resumed(_) => self.is_running = true,
                     _ => {}
                 }
                 if self.keep == Events::Keep {
@@ -306,11 +310,11 @@ impl Qmp {
             Line::Return(value) => Ok(value),
             Line::Error { description } => Err(description),
         };
-        self.answered += 1;
-        if awaited == Some(Ticket(self.answered)) {
-            return Ok(Some(answer));
+        self.replies_read += 1;
+        if awaited == Some(Ticket(self.replies_read)) {
+            return Ok(Some(reply));
         }
-        match answer {
+        match reply {
             Ok(_) => Ok(None),
             Err(description) => Err(QmpError::Refused {
                 command: self.unawaited,
@@ -348,7 +352,7 @@ impl Qmp {
                     }
                 }
                 Err(Errno::INTR) => {}
-                Err(error) => return Err(broken(error)),
+                Err(error) => return Err(socket_error(error)),
             }
         }
     }
@@ -361,14 +365,14 @@ impl Qmp {
             match poll(&mut [PollFd::new(&self.socket, flags)], Some(&timeout)) {
                 Ok(ready) => return Ok(ready > 0),
                 Err(Errno::INTR) => {}
-                Err(error) => return Err(broken(error)),
+                Err(error) => return Err(socket_error(error)),
             }
         }
     }
 }
 
 /// Converts a socket error.
-fn broken(error: Errno) -> QmpError {
+fn socket_error(error: Errno) -> QmpError {
     match error {
         Errno::PIPE | Errno::CONNRESET => QmpError::Closed,
         other => QmpError::Io(other.into()),

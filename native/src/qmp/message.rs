@@ -63,7 +63,7 @@ struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 
 /// An event's payload, parsed in a second pass.
 #[derive(Deserialize)]
-struct Telling<T> {
+struct Payload<T> {
     data: T,
 }
 
@@ -85,7 +85,7 @@ struct Timestamp {
 }
 
 impl Timestamp {
-    fn since_1970(&self) -> Duration {
+    fn unix_time(&self) -> Duration {
         Duration::from_secs(self.seconds) + Duration::from_micros(self.microseconds)
     }
 }
@@ -125,12 +125,12 @@ fn event(
     line: &[u8],
     timestamp: Option<&Timestamp>,
 ) -> Result<Option<GuestEvent>, serde_json::Error> {
-    let at = timestamp.map(Timestamp::since_1970);
+    let at = timestamp.map(Timestamp::unix_time);
     Ok(match name {
         "SHUTDOWN" => {
-            let told: Telling<Shutdown> = serde_json::from_slice(line)?;
+            let payload: Payload<Shutdown> = serde_json::from_slice(line)?;
             // Ignore a host-initiated shutdown, because the guest must then fail over.
-            told.data.guest.then_some(GuestEvent::PoweredOff)
+            payload.data.guest.then_some(GuestEvent::PoweredOff)
         }
         "STOP" => at.map(GuestEvent::Stopped),
         "RESUME" => at.map(GuestEvent::Resumed),
@@ -139,8 +139,8 @@ fn event(
         "GUEST_PANICKED" => Some(GuestEvent::Panicked),
         "GUEST_CRASHLOADED" => Some(GuestEvent::CrashLoaded),
         "MIGRATION" => {
-            let told: Telling<Migration<'_>> = serde_json::from_slice(line)?;
-            match &*told.data.status {
+            let payload: Payload<Migration<'_>> = serde_json::from_slice(line)?;
+            match &*payload.data.status {
                 "completed" => Some(GuestEvent::Loaded),
                 "failed" => Some(GuestEvent::LoadFailed),
                 _ => None,

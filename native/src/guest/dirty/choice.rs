@@ -30,20 +30,23 @@ pub struct Choice {
 ///
 /// # Errors
 /// Fails if the page-table tracker is required but unavailable.
-pub fn choose(wish: TrackerWish) -> Result<Choice, String> {
-    decide(wish, || {
-        obstacle().map(|error| crate::report::chain(&error))
+pub fn choose(requested: TrackerWish) -> Result<Choice, String> {
+    decide(requested, || {
+        probe_error().map(|error| crate::report::chain(&error))
     })
 }
 
-fn decide(wish: TrackerWish, obstacle: impl FnOnce() -> Option<String>) -> Result<Choice, String> {
-    if wish == TrackerWish::Compare {
+fn decide(
+    requested: TrackerWish,
+    probe_error: impl FnOnce() -> Option<String>,
+) -> Result<Choice, String> {
+    if requested == TrackerWish::Compare {
         return Ok(Choice {
             kind: Kind::Compare,
             reason: Some("the compare tracker was requested".to_owned()),
         });
     }
-    match (wish, obstacle()) {
+    match (requested, probe_error()) {
         (_, None) => Ok(Choice {
             kind: Kind::PageTables,
             reason: None,
@@ -63,7 +66,7 @@ fn decide(wish: TrackerWish, obstacle: impl FnOnce() -> Option<String>) -> Resul
 
 /// The reason why the probe on a test page failed.
 #[derive(Debug, thiserror::Error)]
-enum Obstacle {
+enum ProbeError {
     #[error("no userfaultfd")]
     Userfault(#[source] io::Error),
     #[error("no asynchronous write protection of shared memory")]
@@ -74,27 +77,27 @@ enum Obstacle {
     Page(#[source] io::Error),
 }
 
-fn obstacle() -> Option<Obstacle> {
-    try_out().err()
+fn probe_error() -> Option<ProbeError> {
+    probe().err()
 }
 
-fn try_out() -> Result<(), Obstacle> {
-    let file = MemoryFile::create("kemari-probe", PAGE_BYTES).map_err(Obstacle::Page)?;
-    let page = SharedMapping::new(&file).map_err(Obstacle::Page)?;
+fn probe() -> Result<(), ProbeError> {
+    let file = MemoryFile::create("kemari-probe", PAGE_BYTES).map_err(ProbeError::Page)?;
+    let page = SharedMapping::new(&file).map_err(ProbeError::Page)?;
     let (start, bytes) = (page.address(), PAGE_BYTES as u64);
-    let open = || Userfault::open_own().map_err(Obstacle::Userfault);
-    Userfault::negotiate(open()?, Mode::Reported).map_err(Obstacle::Protection)?;
-    let notes = Userfault::negotiate(open()?, Mode::Noted).map_err(Obstacle::Protection)?;
+    let open = || Userfault::open_own().map_err(ProbeError::Userfault);
+    Userfault::negotiate(open()?, Mode::Reported).map_err(ProbeError::Protection)?;
+    let notes = Userfault::negotiate(open()?, Mode::Noted).map_err(ProbeError::Protection)?;
     notes
         .register(start, bytes)
         .and_then(|()| notes.protect(start, bytes))
-        .map_err(Obstacle::Protection)?;
+        .map_err(ProbeError::Protection)?;
     Pagemap::open(std::process::id())
         .and_then(|pagemap| {
             let mut regions = [Region::default()];
             pagemap.scan(start, start + bytes, Rearm::Atomically, &mut regions)
         })
-        .map_err(Obstacle::Scan)?;
+        .map_err(ProbeError::Scan)?;
     Ok(())
 }
 
@@ -117,13 +120,14 @@ mod tests {
     #[test]
     fn required_tracker_never_falls_back() {
         let missing = || Some("no userfaultfd".to_owned());
-        let refusal = decide(TrackerWish::PagemapScan, missing).expect_err("required tracker is unavailable");
+        let refusal =
+            decide(TrackerWish::PagemapScan, missing).expect_err("required tracker is unavailable");
         assert!(
             refusal.contains("no userfaultfd") && refusal.contains("boot"),
             "{refusal}"
         );
-        for wish in [TrackerWish::Auto, TrackerWish::PagemapScan] {
-            let choice = decide(wish, || None).expect("possible");
+        for requested in [TrackerWish::Auto, TrackerWish::PagemapScan] {
+            let choice = decide(requested, || None).expect("possible");
             assert_eq!((choice.kind, choice.reason), (Kind::PageTables, None));
         }
         let choice = decide(TrackerWish::Compare, || None).expect("always possible");

@@ -35,14 +35,14 @@ impl Compare {
 
     /// Adds every page that differs from its captured contents to `pages`. Calls `on_progress` periodically and stops on
     /// `Break`.
-    pub(super) fn look(
+    pub(super) fn scan(
         &mut self,
         pages: &mut PageSet,
-        meanwhile: &mut dyn FnMut() -> ControlFlow<()>,
+        on_progress: &mut dyn FnMut() -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         for page in 0..self.ram.bytes() / PAGE_BYTES {
             if page % PAGES_AT_ONCE == PAGES_AT_ONCE - 1 {
-                meanwhile()?;
+                on_progress()?;
             }
             if self
                 .ram
@@ -73,7 +73,7 @@ mod tests {
         let mut compare = Compare::new(&file).expect("memory");
         ram.copy_in((pages - 1) * PAGE_BYTES, &[1]);
         let (mut found, mut times) = (PageSet::new(pages), 0);
-        let whole = compare.look(&mut found, &mut || {
+        let whole = compare.scan(&mut found, &mut || {
             times += 1;
             ControlFlow::Continue(())
         });
@@ -91,10 +91,10 @@ mod tests {
             ram.copy_in(page * PAGE_BYTES, &[1]);
         }
         let mut found = PageSet::new(pages);
-        let left = compare.look(&mut found, &mut || ControlFlow::Break(()));
+        let left = compare.scan(&mut found, &mut || ControlFlow::Break(()));
         assert!(left.is_break());
         assert_eq!(found.runs().collect::<Vec<_>>(), [0..1]);
-        let whole = compare.look(&mut found, &mut || ControlFlow::Continue(()));
+        let whole = compare.scan(&mut found, &mut || ControlFlow::Continue(()));
         assert!(whole.is_continue());
         assert_eq!(found.count(), 2);
     }

@@ -9,12 +9,12 @@ use crate::limits::PAGE_BYTES;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
     /// Sorted by file offset, without gaps.
-    stretches: Vec<Stretch>,
+    extents: Vec<Extent>,
 }
 
 /// A page range that is contiguous in both the file and QEMU's address space.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Stretch {
+struct Extent {
     pages: Range<usize>,
     start: u64,
 }
@@ -33,8 +33,8 @@ pub struct Span {
 impl Span {
     /// Converts an address to a page number. `end` maps to the page after the span.
     pub fn page_at(&self, address: u64) -> usize {
-        let behind = usize::try_from(address.saturating_sub(self.start));
-        self.page + behind.expect("an address space fits in usize") / PAGE_BYTES
+        let offset = usize::try_from(address.saturating_sub(self.start));
+        self.page + offset.expect("an address space fits in usize") / PAGE_BYTES
     }
 }
 
@@ -49,7 +49,7 @@ impl Layout {
             .map(mapping)
             .collect::<Option<_>>()?;
         found.sort_unstable();
-        let (mut stretches, mut next) = (Vec::with_capacity(found.len()), 0);
+        let (mut extents, mut next) = (Vec::with_capacity(found.len()), 0);
         for (offset, start, end) in found {
             let length = usize::try_from(end.checked_sub(start)?).ok()?;
             let is_whole = offset.is_multiple_of(PAGE_BYTES) && length.is_multiple_of(PAGE_BYTES);
@@ -58,17 +58,17 @@ impl Layout {
             }
             next = offset.checked_add(length)?;
             let pages = offset / PAGE_BYTES..next / PAGE_BYTES;
-            stretches.push(Stretch { pages, start });
+            extents.push(Extent { pages, start });
         }
-        (next == bytes && bytes > 0).then_some(Self { stretches })
+        (next == bytes && bytes > 0).then_some(Self { extents })
     }
 
     /// Returns the address ranges of `pages`, in file order.
     pub fn spans(&self, pages: Range<usize>) -> impl Iterator<Item = Span> {
-        self.stretches.iter().filter_map(move |stretch| {
-            let first = pages.start.max(stretch.pages.start);
-            let end = pages.end.min(stretch.pages.end);
-            let address = |page: usize| stretch.start + bytes(page - stretch.pages.start);
+        self.extents.iter().filter_map(move |extent| {
+            let first = pages.start.max(extent.pages.start);
+            let end = pages.end.min(extent.pages.end);
+            let address = |page: usize| extent.start + bytes(page - extent.pages.start);
             (first < end).then(|| Span {
                 page: first,
                 start: address(first),
@@ -84,10 +84,10 @@ impl Layout {
 
     /// The page that has this address.
     pub fn page_at(&self, address: u64) -> Option<usize> {
-        self.stretches.iter().find_map(|stretch| {
-            let behind = address.checked_sub(stretch.start)?;
-            let page = stretch.pages.start + usize::try_from(behind).ok()? / PAGE_BYTES;
-            stretch.pages.contains(&page).then_some(page)
+        self.extents.iter().find_map(|extent| {
+            let offset = address.checked_sub(extent.start)?;
+            let page = extent.pages.start + usize::try_from(offset).ok()? / PAGE_BYTES;
+            extent.pages.contains(&page).then_some(page)
         })
     }
 }

@@ -10,16 +10,16 @@
 //!
 //! [`page_tables`] needs Linux 6.7. [`compare`] works on any kernel but is slow. [`choice`] selects one of them.
 
-mod answerer;
 pub mod choice;
 mod compare;
-mod ground;
-mod heat;
+mod fault_handler;
+mod hotness;
 mod layout;
 mod page_tables;
+mod ram_lock;
 #[cfg(test)]
 mod tests;
-mod turns;
+mod tracked_ram;
 
 use std::io;
 use std::ops::ControlFlow;
@@ -35,9 +35,7 @@ use crate::sys::memory::SharedMapping;
 #[derive(Debug, thiserror::Error)]
 pub enum TrackerError {
     /// The kernel is too old.
-    #[error(
-        "the kernel lacks asynchronous userfaultfd write protection: boot Linux 6.7 or later"
-    )]
+    #[error("the kernel lacks asynchronous userfaultfd write protection: boot Linux 6.7 or later")]
     Kernel(#[source] io::Error),
     /// QEMU does not map guest RAM as expected.
     #[error("QEMU (pid {pid}) does not map all guest RAM exactly once")]
@@ -55,9 +53,7 @@ pub enum TrackerError {
         source: io::Error,
     },
     /// Tracking is disabled by an earlier failure.
-    #[error(
-        "dirty-page tracking is disabled after an earlier error: restart or move the guest"
-    )]
+    #[error("dirty-page tracking is disabled after an earlier error: restart or move the guest")]
     Lost,
 }
 
@@ -112,7 +108,7 @@ impl Tracker {
         Ok(())
     }
 
-    /// Adds every page changed since the last call to `pages`. The guest may run. Calls `meanwhile` every few milliseconds.
+    /// Adds every page changed since the last call to `pages`. The guest may run. Calls `on_progress` every few milliseconds.
     ///
     /// `pages` is then the only record of these changes, so the caller must keep it (I5). The caller must capture the pages
     /// after this call.
@@ -122,27 +118,27 @@ impl Tracker {
     pub fn collect(
         &mut self,
         pages: &mut PageSet,
-        meanwhile: &mut dyn FnMut(),
+        on_progress: &mut dyn FnMut(),
     ) -> Result<(), TrackerError> {
         let mut on = || {
-            meanwhile();
+            on_progress();
             ControlFlow::Continue(())
         };
-        self.look(pages, &mut on).map(|_| ())
+        self.scan(pages, &mut on).map(|_| ())
     }
 
     /// Like [`Tracker::collect`], but stops if `on_progress` returns `Break`. The next call finds the skipped pages.
     ///
     /// # Errors
     /// See [`Tracker::collect`].
-    pub fn look(
+    pub fn scan(
         &mut self,
         pages: &mut PageSet,
-        meanwhile: &mut dyn FnMut() -> ControlFlow<()>,
+        on_progress: &mut dyn FnMut() -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, TrackerError> {
         match self {
             Self::PageTables(tracker) => tracker.collect(pages).map(ControlFlow::Continue),
-            Self::Compare(tracker) => Ok(tracker.look(pages, meanwhile)),
+            Self::Compare(tracker) => Ok(tracker.scan(pages, on_progress)),
         }
     }
 

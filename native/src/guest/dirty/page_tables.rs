@@ -5,10 +5,10 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
 
 use super::TrackerError;
-use super::answerer::Answerer;
-use super::ground::{Ground, Parts};
+use super::fault_handler::FaultHandler;
 use super::layout::Layout;
-use super::turns::Turns;
+use super::ram_lock::RamLock;
+use super::tracked_ram::{Parts, TrackedRam};
 use crate::guest::accel::Accel;
 use crate::guest::pages::PageSet;
 use crate::limits::QEMU_MAPPINGS;
@@ -17,15 +17,15 @@ use crate::sys::pagemap::{Pagemap, Rearm};
 use crate::sys::userfault::{Mode, Userfault};
 
 /// Fallback if `vm.max_map_count` cannot be read.
-const MAPPINGS_USUALLY: usize = 65_530;
+const DEFAULT_MAX_MAP_COUNT: usize = 65_530;
 
 /// The tracker and its thread.
 #[derive(Debug)]
 pub struct PageTables {
     // Dropped first, so that the thread exits before the descriptors close. Closing them wakes any blocked writers.
     /// `None` after a failure: nothing is protected then.
-    answerer: Option<Answerer>,
-    turns: Arc<Turns>,
+    fault_handler: Option<FaultHandler>,
+    ram_lock: Arc<RamLock>,
     faults: OwnedFd,
     /// Whether a checkpoint pause already blocks hot/cold transitions.
     in_pause: bool,
@@ -56,7 +56,7 @@ impl PageTables {
             .as_fd()
             .try_clone_to_owned()
             .map_err(TrackerError::call("dup"))?;
-        let ground = Ground::new(Parts {
+        let tracked_ram = TrackedRam::new(Parts {
             cold,
             hot,
             pagemap: Pagemap::open(pid).map_err(TrackerError::call("opening QEMU's page map"))?,
@@ -69,8 +69,8 @@ impl PageTables {
             chunks_max: chunks_max(),
         })?;
         Ok(Self {
-            answerer: None,
-            turns: Arc::new(Turns::new(ground)),
+            fault_handler: None,
+            ram_lock: Arc::new(RamLock::new(tracked_ram)),
             faults,
             in_pause: false,
             unprotected: 0..0,
@@ -79,31 +79,32 @@ impl PageTables {
 
     /// See [`super::Tracker::begin`].
     pub(super) fn begin(&mut self) -> Result<(), TrackerError> {
-        if self.turns.take().has_failed() {
+        if self.ram_lock.lock().has_failed() {
             // The handler thread exits after a failure.
-            self.answerer = None;
-            self.turns.take().start_over()?;
+            self.fault_handler = None;
+            self.ram_lock.lock().reset()?;
         }
-        if self.answerer.is_none() {
+        if self.fault_handler.is_none() {
             let faults = (self.faults.try_clone()).map_err(TrackerError::call("dup"))?;
-            let answerer = Answerer::start(Arc::clone(&self.turns), faults);
-            self.answerer = Some(answerer.map_err(TrackerError::call("starting a thread"))?);
+            let fault_handler = FaultHandler::start(Arc::clone(&self.ram_lock), faults);
+            self.fault_handler =
+                Some(fault_handler.map_err(TrackerError::call("starting a thread"))?);
         }
-        self.unprotected = self.turns.take().forget();
+        self.unprotected = self.ram_lock.lock().clear();
         Ok(())
     }
 
     /// See [`super::Tracker::protect_more`].
     pub(super) fn protect_more(&mut self) -> Result<bool, TrackerError> {
         if !self.unprotected.is_empty() {
-            self.unprotected = self.turns.rearm(self.unprotected.clone())?;
+            self.unprotected = self.ram_lock.rearm(self.unprotected.clone())?;
         }
         Ok(self.unprotected.is_empty())
     }
 
     /// See [`super::Tracker::collect`].
     pub(super) fn collect(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
-        self.turns.take().collect(pages)
+        self.ram_lock.lock().collect(pages)
     }
 
     /// Runs `copy` with hot/cold transitions blocked. See [`super::Tracker::capture`].
@@ -111,32 +112,32 @@ impl PageTables {
         if self.in_pause {
             return copy();
         }
-        self.turns.begin_capture();
+        self.ram_lock.begin_capture();
         copy();
-        self.turns.end_capture();
+        self.ram_lock.end_capture();
     }
 
     /// See [`super::Tracker::begin_pause`].
     pub(super) fn begin_pause(&mut self) {
         self.in_pause = true;
-        self.turns.begin_capture();
+        self.ram_lock.begin_capture();
     }
 
     /// See [`super::Tracker::end_pause`].
     pub(super) fn end_pause(&mut self) {
         self.in_pause = false;
-        self.turns.end_capture();
+        self.ram_lock.end_capture();
     }
 
     /// The state shared with the fault handler.
     #[cfg(test)]
-    pub(super) fn turns(&self) -> &Arc<Turns> {
-        &self.turns
+    pub(super) fn ram_lock(&self) -> &Arc<RamLock> {
+        &self.ram_lock
     }
 
     /// The number of pages that the next collection scans, dirty or not.
     pub fn hot_pages(&self) -> usize {
-        self.turns.take().hot_pages()
+        self.ram_lock.lock().hot_pages()
     }
 }
 
@@ -145,7 +146,7 @@ fn chunks_max() -> usize {
     std::fs::read_to_string("/proc/sys/vm/max_map_count")
         .ok()
         .and_then(|text| text.trim().parse().ok())
-        .unwrap_or(MAPPINGS_USUALLY)
+        .unwrap_or(DEFAULT_MAX_MAP_COUNT)
         .saturating_sub(QEMU_MAPPINGS)
         .max(1)
 }

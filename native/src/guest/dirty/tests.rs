@@ -1,6 +1,6 @@
 //! Contract tests for all trackers. They track this process's memory, which uses the same kernel code as tracking QEMU.
 
-mod turns;
+mod ram_lock;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 
-use super::ground::Moment;
-use super::turns::{Cooled, Turns};
+use super::ram_lock::{Cooled, RamLock};
+use super::tracked_ram::HookPoint;
 use super::*;
 use crate::guest::accel::Accel;
 use crate::limits::PAGE_BYTES;
@@ -23,27 +23,27 @@ const PAGES: usize = 3000;
 
 /// An action to inject at a given point in the tracker.
 #[derive(Default)]
-pub(super) struct Meanwhile(Option<(Moment, Act)>);
+pub(super) struct TestHook(Option<(HookPoint, Act)>);
 
 type Act = Box<dyn Fn(&Range<usize>) + Send>;
 
-impl Meanwhile {
-    fn at(moment: Moment, act: impl Fn(&Range<usize>) + Send + 'static) -> Self {
-        Self(Some((moment, Box::new(act))))
+impl TestHook {
+    fn at(point: HookPoint, act: impl Fn(&Range<usize>) + Send + 'static) -> Self {
+        Self(Some((point, Box::new(act))))
     }
 
-    pub(super) fn happen(&self, moment: Moment, pages: &Range<usize>) {
+    pub(super) fn run(&self, point: HookPoint, pages: &Range<usize>) {
         if let Self(Some((when, act))) = self
-            && *when == moment
+            && *when == point
         {
             act(pages);
         }
     }
 }
 
-impl std::fmt::Debug for Meanwhile {
+impl std::fmt::Debug for TestHook {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("Meanwhile")
+        formatter.write_str("TestHook")
     }
 }
 
@@ -141,12 +141,12 @@ impl Rig {
         }
     }
 
-    fn turns(&self) -> Arc<Turns> {
-        Arc::clone(self.page_tables().expect("page-table tracker").turns())
+    fn ram_lock(&self) -> Arc<RamLock> {
+        Arc::clone(self.page_tables().expect("page-table tracker").ram_lock())
     }
 
     /// Writes to `pages` often enough to make their chunks hot.
-    fn heat(&mut self, pages: &[usize]) {
+    fn mark_hot(&mut self, pages: &[usize]) {
         for _ in 0..8 {
             self.write_all(pages.iter().copied());
             self.collect();
@@ -214,7 +214,7 @@ fn dirty_pages_beyond_one_scan_buffer_are_reported() {
 #[test]
 fn dirty_page_survives_the_loss_of_its_page_table_entry() {
     Rig::each(|mut rig| {
-        rig.heat(&[5]);
+        rig.mark_hot(&[5]);
         for page in [5, 6, 2000] {
             rig.write(page);
         }
@@ -252,7 +252,7 @@ fn writes_during_a_transition_are_detected() {
     for name in ["page tables", "page tables of KVM"] {
         let mut rig = Rig::new(name, PAGES);
         let (guest, count) = (Arc::clone(&rig.guest), AtomicUsize::new(0));
-        let meanwhile = Meanwhile::at(Moment::Change, move |pages| {
+        let hook = TestHook::at(HookPoint::Transition, move |pages| {
             let count = count.fetch_add(1, Ordering::Relaxed);
             // Skip some points, because a chunk with detected writes is never cooled.
             if next(&mut (count as u64 + 1)).is_multiple_of(3) {
@@ -261,10 +261,12 @@ fn writes_during_a_transition_are_detected() {
             }
         });
         let mut random = 1;
-        rig.turns().take().set_meanwhile(meanwhile);
+        rig.ram_lock().lock().set_hook(hook);
         for round in 0..400 {
             // Use few chunks, so that some change in both directions between two collections.
-            rig.turns().take().upset(next(&mut random) % 3);
+            rig.ram_lock()
+                .lock()
+                .force_transition(next(&mut random) % 3);
             if round % 2 == 0 {
                 rig.collect();
                 assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}, round {round}");
@@ -276,7 +278,7 @@ fn writes_during_a_transition_are_detected() {
 #[test]
 fn rearm_discards_earlier_writes() {
     Rig::each(|mut rig| {
-        rig.heat(&[100]);
+        rig.mark_hot(&[100]);
         rig.write_all((90..110).chain(2000..2010));
         rig.tracker.rearm_all().expect("arm");
         let mut all = PageSet::new(PAGES);
@@ -297,7 +299,7 @@ fn collection_cost_scales_with_the_working_set() {
         let mut rig = Rig::new(name, pages);
         let hot_pages = |rig: &Rig| rig.page_tables().expect("page-table tracker").hot_pages();
         let busy: Vec<usize> = (0..50).map(|index| index * 650).collect();
-        rig.heat(&busy);
+        rig.mark_hot(&busy);
         assert!(hot_pages(&rig) <= 50 * 64, "{name}: {}", hot_pages(&rig));
         // After one write to every page, the cost must return to its earlier level.
         for page in 0..pages {
@@ -345,7 +347,7 @@ proptest! {
                         capture(tracker, engine, replica, &pages);
                         if let Tracker::PageTables(tracker) = tracker {
                             // Force transitions to race with the writers.
-                            (0..8).for_each(|_| tracker.turns().take().upset(next(&mut random)));
+                            (0..8).for_each(|_| tracker.ram_lock().lock().force_transition(next(&mut random)));
                         }
                     }
                     running.store(false, Ordering::Relaxed);

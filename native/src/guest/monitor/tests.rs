@@ -1,5 +1,5 @@
 use super::*;
-use crate::guest::state_gate::WORKING_FOLDER;
+use crate::guest::state_gate::WORKING_DIRECTORY;
 use crate::qmp::Events;
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
@@ -24,43 +24,50 @@ fn connection() -> [UnixStream; 2] {
 /// Returns a gate and the path that its writer opens.
 fn gate() -> (StateGate, String) {
     let gate = StateGate::create().expect("pipe");
-    let path = format!("{WORKING_FOLDER}/{}", gate.path_in_qemu());
+    let path = format!("{WORKING_DIRECTORY}/{}", gate.path_in_qemu());
     (gate, path)
 }
 
 /// Negotiates both connections and creates the monitor.
-fn monitor(talk: UnixStream, orders: UnixStream, timeout: Duration) -> Monitor {
-    let talk = Qmp::negotiate(talk, Events::Keep, timeout).expect("general monitor");
-    let orders = Qmp::negotiate(orders, Events::Drop, timeout).expect("run control monitor");
-    Monitor::new(talk, orders, "9").expect("monitor")
+fn monitor(general: UnixStream, run_control: UnixStream, timeout: Duration) -> Monitor {
+    let general = Qmp::negotiate(general, Events::Keep, timeout).expect("general monitor");
+    let run_control =
+        Qmp::negotiate(run_control, Events::Drop, timeout).expect("run control monitor");
+    Monitor::new(general, run_control, "9").expect("monitor")
 }
 
 #[test]
 fn power_off_during_a_save_is_reported_when_the_save_returns() {
     const OK: &str = "{\"return\":{}}\n";
-    let ([talk, mut qemu_talk], [orders, mut qemu_orders]) = (connection(), connection());
+    let ([general, mut qemu_general], [run_control, mut qemu_run_control]) =
+        (connection(), connection());
     let (gate, path) = gate();
     let qemu = std::thread::spawn(move || {
-        for socket in [&mut qemu_talk, &mut qemu_orders] {
+        for socket in [&mut qemu_general, &mut qemu_run_control] {
             socket.write_all(b"{\"QMP\":{}}\n").expect("greeting");
             answer(socket, OK);
         }
-        let mut heard = vec![answer(&mut qemu_talk, OK), answer(&mut qemu_orders, OK)];
+        let mut received = vec![
+            answer(&mut qemu_general, OK),
+            answer(&mut qemu_run_control, OK),
+        ];
         let event = "{\"event\":\"SHUTDOWN\",\"data\":{\"guest\":true}}\n";
-        qemu_talk.write_all(event.as_bytes()).expect("an event");
-        heard.push(answer(&mut qemu_orders, ""));
+        qemu_general.write_all(event.as_bytes()).expect("an event");
+        received.push(answer(&mut qemu_run_control, ""));
         let mut pipe = std::fs::OpenOptions::new()
             .write(true)
             .open(path)
             .expect("pipe");
         pipe.write_all(&[7; 9000]).expect("written");
         drop(pipe);
-        qemu_orders.write_all(OK.as_bytes()).expect("an answer");
+        qemu_run_control
+            .write_all(OK.as_bytes())
+            .expect("an answer");
         // Keep the socket open until the test ends.
-        (heard, qemu_talk)
+        (received, qemu_general)
     });
     let timeout = Duration::from_secs(20);
-    let mut monitor = monitor(talk, orders, timeout);
+    let mut monitor = monitor(general, run_control, timeout);
     monitor.cont().expect("cont");
     gate.shut().expect("empty");
     monitor
@@ -73,47 +80,48 @@ fn power_off_during_a_save_is_reported_when_the_save_returns() {
     assert_eq!(gate.read(&mut [0; 10_000], deadline).expect("read"), 9000);
     monitor.finish_save(None).expect("complete state");
     drop(monitor);
-    let (heard, _) = qemu.join().expect("qemu");
+    let (received, _) = qemu.join().expect("qemu");
     let save = r#"{"execute":"xen-save-devices-state","arguments":{"filename":"9","live":false}}"#;
     let wanted = [r#"{"execute":"cont"}"#, save];
-    assert_eq!(heard[1..], wanted);
+    assert_eq!(received[1..], wanted);
 }
 
-/// Simulates QEMU saving a state whose last byte is `ending`. Sends `answer` after the RESUME event.
-fn save(orders: &mut UnixStream, pipe: &str, ending: u8, answer: &str) {
+/// Simulates QEMU saving a state whose last byte is `trailer`. Sends `answer` after the RESUME event.
+fn save(run_control: &mut UnixStream, pipe: &str, trailer: u8, answer: &str) {
     const STOP: &[u8] = b"{\"event\":\"STOP\",\"timestamp\":{\"seconds\":1,\"microseconds\":2}}\n";
     const RESUME: &[u8] =
         b"{\"event\":\"RESUME\",\"timestamp\":{\"seconds\":1,\"microseconds\":3}}\n";
-    self::answer(orders, "");
-    orders.write_all(STOP).expect("an event");
+    self::answer(run_control, "");
+    run_control.write_all(STOP).expect("an event");
     let file = std::fs::OpenOptions::new().write(true).open(pipe);
     let mut state = vec![7; 9000];
-    state.push(ending);
+    state.push(trailer);
     file.expect("pipe").write_all(&state).expect("written");
-    orders.write_all(RESUME).expect("an event");
-    orders.write_all(answer.as_bytes()).expect("an answer");
+    run_control.write_all(RESUME).expect("an event");
+    run_control.write_all(answer.as_bytes()).expect("an answer");
 }
 
 #[test]
 fn resume_event_and_known_trailer_confirm_a_save() {
     const OK: &str = "{\"return\":{}}\n";
     const NO: &str = "{\"error\":{\"class\":\"GenericError\",\"desc\":\"no\"}}\n";
-    let ([talk, mut qemu_talk], [orders, mut qemu_orders]) = (connection(), connection());
+    let ([general, mut qemu_general], [run_control, mut qemu_run_control]) =
+        (connection(), connection());
     let (gate, path) = gate();
     let qemu = std::thread::spawn(move || {
-        for socket in [&mut qemu_talk, &mut qemu_orders] {
+        for socket in [&mut qemu_general, &mut qemu_run_control] {
             socket.write_all(b"{\"QMP\":{}}\n").expect("greeting");
             answer(socket, OK);
         }
-        answer(&mut qemu_talk, OK);
-        save(&mut qemu_orders, &path, 1, OK);
+        answer(&mut qemu_general, OK);
+        save(&mut qemu_run_control, &path, 1, OK);
         // Withhold this reply until the next save.
-        save(&mut qemu_orders, &path, 1, "");
-        save(&mut qemu_orders, &path, 2, &format!("{OK}{NO}"));
-        (qemu_talk, qemu_orders)
+        save(&mut qemu_run_control, &path, 1, "");
+        save(&mut qemu_run_control, &path, 2, &format!("{OK}{NO}"));
+        (qemu_general, qemu_run_control)
     });
     let timeout = Duration::from_secs(20);
-    let mut monitor = monitor(talk, orders, timeout);
+    let mut monitor = monitor(general, run_control, timeout);
     let mut state = [0; 10_000];
     let mut saved = || {
         gate.shut().expect("empty");
@@ -136,23 +144,24 @@ fn resume_event_and_known_trailer_confirm_a_save() {
 fn rejected_save_finishes_although_its_pipe_stays_open() {
     const OK: &str = "{\"return\":{}}\n";
     const NO: &str = "{\"error\":{\"class\":\"GenericError\",\"desc\":\"no\"}}\n";
-    let ([talk, mut qemu_talk], [orders, mut qemu_orders]) = (connection(), connection());
+    let ([general, mut qemu_general], [run_control, mut qemu_run_control]) =
+        (connection(), connection());
     let (gate, path) = gate();
     let qemu = std::thread::spawn(move || {
-        for socket in [&mut qemu_talk, &mut qemu_orders] {
+        for socket in [&mut qemu_general, &mut qemu_run_control] {
             socket.write_all(b"{\"QMP\":{}}\n").expect("greeting");
             answer(socket, OK);
         }
-        answer(&mut qemu_talk, OK);
+        answer(&mut qemu_general, OK);
         let mut file = std::fs::OpenOptions::new();
         let pipe = file.write(true).open(path).expect("pipe");
         for line in [NO, OK, OK] {
-            answer(&mut qemu_orders, line);
+            answer(&mut qemu_run_control, line);
         }
-        (pipe, qemu_talk)
+        (pipe, qemu_general)
     });
     let timeout = Duration::from_secs(20);
-    let mut monitor = monitor(talk, orders, timeout);
+    let mut monitor = monitor(general, run_control, timeout);
     gate.shut().expect("empty");
     let refused = monitor
         .stop_and_save(AfterSave::RunOn, &gate)

@@ -9,7 +9,7 @@ use crate::guest::monitor::AfterSave;
 use crate::limits::QMP_TIMEOUT;
 
 /// Poll interval while an abandoned save finishes.
-const SAVE_LOOK: Duration = Duration::from_millis(10);
+const SAVE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Timeout for an abandoned save. Together with the save timeout, it stays below the monitor's threshold for a hung engine.
 const GIVE_UP_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -35,7 +35,7 @@ impl Guest {
     /// [`GuestError::RanOn`] if the guest may have run during the capture.
     pub fn release(&mut self) -> Result<(), GuestError> {
         self.disks.drain(false);
-        self.gate.let_on(self.child.id())?;
+        self.gate.release(self.child.id())?;
         if let Some(tracker) = &mut self.tracker {
             tracker.end_pause();
         }
@@ -52,7 +52,7 @@ impl Guest {
     pub fn read_device_state(&mut self, into: &mut [u8]) -> Result<usize, GuestError> {
         let read = self.gate.read(into, Instant::now() + QMP_TIMEOUT);
         let length = read.map_err(call("reading the guest's device state"))?;
-        self.state_ending = into[..length].last_chunk().copied();
+        self.state_trailer = into[..length].last_chunk().copied();
         Ok(length)
     }
 
@@ -62,7 +62,7 @@ impl Guest {
     /// # Errors
     /// After a [`GuestError`], the guest's state is unknown.
     pub fn confirm_state(&mut self) -> Result<(), GuestError> {
-        Ok(self.monitor.finish_save(self.state_ending.take())?)
+        Ok(self.monitor.finish_save(self.state_trailer.take())?)
     }
 
     /// Abandons a save after [`Guest::stop_and_save`] or a later step has failed. If QEMU rejected the save or the state was
@@ -83,25 +83,25 @@ impl Guest {
                 let error = io::ErrorKind::TimedOut.into();
                 return Err(call("waiting for QEMU to finish an abandoned save")(error));
             }
-            self.waste_state()?;
-            std::thread::sleep(SAVE_LOOK);
+            self.drain_state()?;
+            std::thread::sleep(SAVE_POLL_INTERVAL);
         }
         // Leftover data would corrupt the next state.
-        self.waste_state()?;
+        self.drain_state()?;
         self.run_state().map(|_| ())
     }
 
-    fn waste_state(&self) -> Result<(), GuestError> {
-        let wasted = self.gate.empty();
-        wasted.map_err(call("reading the guest's device state"))
+    fn drain_state(&self) -> Result<(), GuestError> {
+        let drained = self.gate.empty();
+        drained.map_err(call("reading the guest's device state"))
     }
 
     /// Drains a previous state that was never read.
     fn discard_state(&mut self) -> Result<(), GuestError> {
         while self.monitor.is_saving() {
-            let mut waste = [0; 16 << 10];
+            let mut discarded = [0; 16 << 10];
             self.gate.open().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
-            let read = self.gate.read(&mut waste, Instant::now() + QMP_TIMEOUT);
+            let read = self.gate.read(&mut discarded, Instant::now() + QMP_TIMEOUT);
             match read {
                 Ok(_) => self.monitor.finish_save(None)?,
                 Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {}

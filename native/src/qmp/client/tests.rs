@@ -9,7 +9,7 @@ use std::sync::mpsc;
 /// Starts a mock QEMU that replies to each command with the next of `answers`.
 fn qemu(answers: &'static [&'static str]) -> (Result<Qmp, QmpError>, mpsc::Receiver<String>) {
     let (ours, theirs) = UnixStream::pair().expect("pair");
-    let (told, heard) = mpsc::channel();
+    let (sender, received) = mpsc::channel();
     std::thread::spawn(move || {
         let mut out = theirs.try_clone().expect("clone");
         let mut requests = io::BufReader::new(theirs);
@@ -26,27 +26,27 @@ fn qemu(answers: &'static [&'static str]) -> (Result<Qmp, QmpError>, mpsc::Recei
                     return;
                 }
             }
-            let _ = told.send(String::from_utf8(request).expect("text"));
+            let _ = sender.send(String::from_utf8(request).expect("text"));
             out.write_all(answer.as_bytes()).expect("write");
             out.write_all(b"\n").expect("write");
         }
     });
     (
         Qmp::negotiate(ours, Events::Keep, Duration::from_secs(20)),
-        heard,
+        received,
     )
 }
 
 const READY: &str = r#"{"return":{}}"#;
 #[test]
 fn reply_is_separated_from_preceding_events() {
-    let (qmp, heard) = qemu(&[READY, "{\"event\":\"RESET\"}\n{\"return\":{\"n\":1}}"]);
+    let (qmp, received) = qemu(&[READY, "{\"event\":\"RESET\"}\n{\"return\":{\"n\":1}}"]);
     let mut qmp = qmp.expect("negotiated");
-    heard.recv().expect("qmp_capabilities");
-    let ticket = qmp.fire("save", &json!({"a": {"b": 1}})).expect("sent");
+    received.recv().expect("qmp_capabilities");
+    let ticket = qmp.send("save", &json!({"a": {"b": 1}})).expect("sent");
     assert_eq!(qmp.wait(ticket, "save").expect("answer")["n"], 1);
     assert_eq!(
-        heard.recv().expect("save"),
+        received.recv().expect("save"),
         r#"{"execute":"save","arguments":{"a":{"b":1}}}"#
     );
     assert_eq!(qmp.next_event(), Some(GuestEvent::Reset));
@@ -56,7 +56,7 @@ fn reply_is_separated_from_preceding_events() {
 fn unawaited_error_fails_a_later_call() {
     let (qmp, _) = qemu(&[READY, r#"{"error":{"class":"x","desc":"reset required"}}"#]);
     let mut qmp = qmp.expect("negotiated");
-    qmp.fire_and_forget("cont", &Value::Null).expect("sent");
+    qmp.send_unawaited("cont", &Value::Null).expect("sent");
     let error = loop {
         match qmp.pump() {
             Ok(()) => std::thread::yield_now(),

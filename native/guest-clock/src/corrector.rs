@@ -2,7 +2,7 @@
 
 /// A simultaneous reading of the two host clocks from which QEMU derives guest time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Moment {
+pub struct Timestamp {
     /// `CLOCK_MONOTONIC`, nanoseconds.
     pub ns: u64,
     /// TSC.
@@ -11,13 +11,13 @@ pub struct Moment {
 
 /// The result of an intercepted clock read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Told {
+pub enum Reading {
     /// The guest is stopping. QEMU receives the real time.
-    Stopped(Moment),
+    Stopped(Timestamp),
     /// The guest starts.
     Started {
         /// The adjusted time that QEMU receives.
-        moment: Moment,
+        timestamp: Timestamp,
         /// Duration of the pause.
         stood_ns: u64,
         /// The part of the pause that the guest's clocks do not recover.
@@ -28,14 +28,14 @@ pub enum Told {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Guest {
     New,
-    Stopped(Moment),
-    Runs,
+    Stopped(Timestamp),
+    Running,
 }
 
 /// Tracks whether the guest is paused, and since when.
 #[derive(Debug)]
-pub struct Keeper {
-    born: Moment,
+pub struct ClockCorrector {
+    created_at: Timestamp,
     catch_up_max_ns: u64,
     guest: Guest,
     start_site: usize,
@@ -44,11 +44,11 @@ pub struct Keeper {
     is_stop_site_certain: bool,
 }
 
-impl Keeper {
+impl ClockCorrector {
     /// Creates the state for a QEMU process that started at about `created_at`.
-    pub const fn new(born: Moment, catch_up_max_ns: u64) -> Self {
+    pub const fn new(created_at: Timestamp, catch_up_max_ns: u64) -> Self {
         Self {
-            born,
+            created_at,
             catch_up_max_ns,
             guest: Guest::New,
             start_site: 0,
@@ -63,10 +63,15 @@ impl Keeper {
     /// QEMU has one such instruction for stop and one for start, and they strictly alternate (`cpu_ticks_enabled`). Any
     /// other read returns `None`. The stop site is the last read before the second start. Until then, every site except the
     /// start site counts as a stop. This is harmless, because a stop receives the real time.
-    pub fn read(&mut self, site: usize, now: Moment, still_since_ns: Option<u64>) -> Option<Told> {
+    pub fn read(
+        &mut self,
+        site: usize,
+        now: Timestamp,
+        still_since_ns: Option<u64>,
+    ) -> Option<Reading> {
         match self.guest {
             Guest::New => {
-                let since = self.moment_of(still_since_ns?, now);
+                let since = self.timestamp_at(still_since_ns?, now);
                 self.start_site = site;
                 Some(self.start(since, now))
             }
@@ -74,47 +79,51 @@ impl Keeper {
                 self.is_stop_site_certain = true;
                 Some(self.start(since, now))
             }
-            Guest::Runs if self.is_stop_site_certain && site == self.stop_site => {
+            Guest::Running if self.is_stop_site_certain && site == self.stop_site => {
                 self.guest = Guest::Stopped(now);
-                Some(Told::Stopped(now))
+                Some(Reading::Stopped(now))
             }
-            Guest::Runs | Guest::Stopped(_)
+            Guest::Running | Guest::Stopped(_)
                 if !self.is_stop_site_certain && site != self.start_site =>
             {
                 self.stop_site = site;
                 self.guest = Guest::Stopped(now);
-                Some(Told::Stopped(now))
+                Some(Reading::Stopped(now))
             }
             _ => None,
         }
     }
 
-    fn start(&mut self, since: Moment, now: Moment) -> Told {
-        self.guest = Guest::Runs;
+    fn start(&mut self, since: Timestamp, now: Timestamp) -> Reading {
+        self.guest = Guest::Running;
         let stood_ns = now.ns.saturating_sub(since.ns);
         let forward_ns = forward_ns(since.ns, now.ns, self.catch_up_max_ns);
-        let moment = if forward_ns == stood_ns {
+        let timestamp = if forward_ns == stood_ns {
             since
         } else {
-            let stood_ticks = now.ticks.saturating_sub(since.ticks);
-            Moment {
+            let paused_ticks = now.ticks.saturating_sub(since.ticks);
+            Timestamp {
                 ns: now.ns - forward_ns,
-                ticks: now.ticks - share(stood_ticks, forward_ns, stood_ns),
+                ticks: now.ticks - scale(paused_ticks, forward_ns, stood_ns),
             }
         };
-        Told::Started {
-            moment,
+        Reading::Started {
+            timestamp,
             stood_ns,
             lost_ns: stood_ns - forward_ns,
         }
     }
 
     /// Estimates the TSC at `CLOCK_MONOTONIC` time `ns` from the average TSC rate since process start.
-    fn moment_of(&self, ns: u64, now: Moment) -> Moment {
+    fn timestamp_at(&self, ns: u64, now: Timestamp) -> Timestamp {
         let ns = ns.min(now.ns);
-        let ticks = now.ticks.saturating_sub(self.born.ticks);
-        let back = share(ticks, now.ns - ns, now.ns.saturating_sub(self.born.ns));
-        Moment {
+        let ticks = now.ticks.saturating_sub(self.created_at.ticks);
+        let back = scale(
+            ticks,
+            now.ns - ns,
+            now.ns.saturating_sub(self.created_at.ns),
+        );
+        Timestamp {
             ns,
             ticks: now.ticks.saturating_sub(back),
         }
@@ -127,9 +136,9 @@ pub fn forward_ns(since_ns: u64, now_ns: u64, catch_up_max_ns: u64) -> u64 {
 }
 
 /// `whole * part / of`, in ticks.
-fn share(whole: u64, part: u64, of: u64) -> u64 {
-    let share = u128::from(whole) * u128::from(part) / u128::from(of.max(1));
-    u64::try_from(share).unwrap_or(u64::MAX)
+fn scale(whole: u64, part: u64, of: u64) -> u64 {
+    let scale = u128::from(whole) * u128::from(part) / u128::from(of.max(1));
+    u64::try_from(scale).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
@@ -139,22 +148,22 @@ mod tests {
 
     const START: usize = 0x1000;
     const STOP: usize = 0x2000;
-    const BORN: Moment = Moment {
+    const CREATED_AT: Timestamp = Timestamp {
         ns: 7_000_000,
         ticks: 900,
     };
     const BOUND_NS: u64 = 15_000_000_000;
     /// 2.5 ticks a nanosecond.
-    fn at(ns: u64) -> Moment {
-        Moment {
-            ns: BORN.ns + ns,
-            ticks: BORN.ticks + ns * 5 / 2,
+    fn at(ns: u64) -> Timestamp {
+        Timestamp {
+            ns: CREATED_AT.ns + ns,
+            ticks: CREATED_AT.ticks + ns * 5 / 2,
         }
     }
 
     /// Models QEMU's clock arithmetic (softmmu/cpu-timers.c).
     struct Qemu {
-        keeper: Keeper,
+        corrector: ClockCorrector,
         still_since_ns: Option<u64>,
         clock_offset: u64,
         ticks_offset: u64,
@@ -163,9 +172,9 @@ mod tests {
     }
 
     impl Qemu {
-        fn new(catch_up_max_ns: u64, loaded: Moment, still_since_ns: u64) -> Self {
+        fn new(catch_up_max_ns: u64, loaded: Timestamp, still_since_ns: u64) -> Self {
             Self {
-                keeper: Keeper::new(BORN, catch_up_max_ns),
+                corrector: ClockCorrector::new(CREATED_AT, catch_up_max_ns),
                 still_since_ns: Some(still_since_ns),
                 clock_offset: loaded.ns,
                 ticks_offset: loaded.ticks,
@@ -174,46 +183,46 @@ mod tests {
             }
         }
 
-        fn guest(&self, now: Moment) -> Moment {
+        fn guest(&self, now: Timestamp) -> Timestamp {
             if self.runs {
-                Moment {
+                Timestamp {
                     ns: self.clock_offset.wrapping_add(now.ns),
                     ticks: self.ticks_offset.wrapping_add(now.ticks),
                 }
             } else {
-                Moment {
+                Timestamp {
                     ns: self.clock_offset,
                     ticks: self.ticks_offset,
                 }
             }
         }
 
-        fn stop(&mut self, now: Moment) {
-            let told = self.keeper.read(STOP, now, self.still_since_ns);
-            let Some(Told::Stopped(told)) = told else {
-                panic!("{told:?}")
+        fn stop(&mut self, now: Timestamp) {
+            let reading = self.corrector.read(STOP, now, self.still_since_ns);
+            let Some(Reading::Stopped(reading)) = reading else {
+                panic!("{reading:?}")
             };
-            let guest = self.guest(told);
+            let guest = self.guest(reading);
             (self.clock_offset, self.ticks_offset, self.runs) = (guest.ns, guest.ticks, false);
         }
 
-        fn start(&mut self, now: Moment) {
-            let told = self.keeper.read(START, now, self.still_since_ns);
-            let Some(Told::Started {
-                moment, lost_ns, ..
-            }) = told
+        fn start(&mut self, now: Timestamp) {
+            let reading = self.corrector.read(START, now, self.still_since_ns);
+            let Some(Reading::Started {
+                timestamp, lost_ns, ..
+            }) = reading
             else {
-                panic!("{told:?}")
+                panic!("{reading:?}")
             };
-            self.clock_offset = self.clock_offset.wrapping_sub(moment.ns);
-            self.ticks_offset = self.ticks_offset.wrapping_sub(moment.ticks);
+            self.clock_offset = self.clock_offset.wrapping_sub(timestamp.ns);
+            self.ticks_offset = self.ticks_offset.wrapping_sub(timestamp.ticks);
             self.runs = true;
             self.lost_ns += lost_ns;
         }
     }
 
     fn cold(catch_up_max_ns: u64) -> Qemu {
-        let nothing = Moment { ns: 0, ticks: 0 };
+        let nothing = Timestamp { ns: 0, ticks: 0 };
         let mut qemu = Qemu::new(catch_up_max_ns, nothing, at(1000).ns);
         qemu.start(at(1000));
         qemu
@@ -247,7 +256,7 @@ mod tests {
     #[test]
     fn loaded_state_counts_as_paused_since_capture() {
         // Captured on another host at a guest uptime of 40 s.
-        let captured = Moment {
+        let captured = Timestamp {
             ns: 40_000_000_000,
             ticks: 100_000_000_000,
         };
@@ -261,40 +270,50 @@ mod tests {
 
     #[test]
     fn unrelated_tsc_reads_are_not_adjusted() {
-        let mut keeper = Keeper::new(BORN, BOUND_NS);
-        assert_eq!(keeper.read(START, at(1), None), None, "no guest yet");
+        let mut corrector = ClockCorrector::new(CREATED_AT, BOUND_NS);
+        assert_eq!(corrector.read(START, at(1), None), None, "no guest yet");
         let since = Some(at(2).ns);
-        assert!(keeper.read(START, at(2), since).is_some());
-        assert_eq!(keeper.read(START, at(3), since), None, "already running");
-        assert!(keeper.read(STOP, at(4), since).is_some());
-        assert_eq!(keeper.read(START, at(7), since).map(stood), Some(3));
-        assert_eq!(keeper.read(0x3000, at(8), since), None);
-        assert!(keeper.read(STOP, at(9), since).is_some());
-        assert_eq!(keeper.read(0x3000, at(10), since), None);
-        assert_eq!(keeper.read(STOP, at(11), since), None, "already stopped");
-        assert_eq!(keeper.read(START, at(12), since).map(stood), Some(3));
+        assert!(corrector.read(START, at(2), since).is_some());
+        assert_eq!(corrector.read(START, at(3), since), None, "already running");
+        assert!(corrector.read(STOP, at(4), since).is_some());
+        assert_eq!(corrector.read(START, at(7), since).map(pause_ns), Some(3));
+        assert_eq!(corrector.read(0x3000, at(8), since), None);
+        assert!(corrector.read(STOP, at(9), since).is_some());
+        assert_eq!(corrector.read(0x3000, at(10), since), None);
+        assert_eq!(corrector.read(STOP, at(11), since), None, "already stopped");
+        assert_eq!(corrector.read(START, at(12), since).map(pause_ns), Some(3));
     }
 
     #[test]
     fn unrelated_read_before_the_first_stop_does_not_advance_the_guest() {
-        let mut keeper = Keeper::new(BORN, BOUND_NS);
+        let mut corrector = ClockCorrector::new(CREATED_AT, BOUND_NS);
         let since = Some(at(2).ns);
-        assert!(keeper.read(START, at(2), since).is_some());
+        assert!(corrector.read(START, at(2), since).is_some());
         for (site, ns) in [(0x3000, 10), (0x4000, 900), (0x3000, 1000)] {
-            let told = keeper.read(site, at(ns), since);
-            assert_eq!(told, Some(Told::Stopped(at(ns))), "expected the real time");
+            let reading = corrector.read(site, at(ns), since);
+            assert_eq!(
+                reading,
+                Some(Reading::Stopped(at(ns))),
+                "expected the real time"
+            );
         }
-        assert!(keeper.read(STOP, at(5000), since).is_some());
-        assert_eq!(keeper.read(START, at(5007), since).map(stood), Some(7));
-        assert_eq!(keeper.read(0x3000, at(6000), since), None);
-        assert!(keeper.read(STOP, at(7000), since).is_some());
-        assert_eq!(keeper.read(START, at(7005), since).map(stood), Some(5));
+        assert!(corrector.read(STOP, at(5000), since).is_some());
+        assert_eq!(
+            corrector.read(START, at(5007), since).map(pause_ns),
+            Some(7)
+        );
+        assert_eq!(corrector.read(0x3000, at(6000), since), None);
+        assert!(corrector.read(STOP, at(7000), since).is_some());
+        assert_eq!(
+            corrector.read(START, at(7005), since).map(pause_ns),
+            Some(5)
+        );
     }
 
-    fn stood(told: Told) -> u64 {
-        match told {
-            Told::Started { stood_ns, .. } => stood_ns,
-            Told::Stopped(_) => panic!("{told:?}"),
+    fn pause_ns(reading: Reading) -> u64 {
+        match reading {
+            Reading::Started { stood_ns, .. } => stood_ns,
+            Reading::Stopped(_) => panic!("{reading:?}"),
         }
     }
 
@@ -307,7 +326,7 @@ mod tests {
             behind_ns in 0..20_000_000_000_u64,
             steps in prop::collection::vec((0..50_000_000_u64, 0..10_000_000_000_u64), 0..60),
         ) {
-            let captured = Moment { ns: 1 << 40, ticks: 1 << 41 };
+            let captured = Timestamp { ns: 1 << 40, ticks: 1 << 41 };
             let mut now = 30_000_000_000;
             let mut qemu = Qemu::new(catch_up_max_ns, captured, at(now - behind_ns).ns);
             let origin = now - behind_ns;

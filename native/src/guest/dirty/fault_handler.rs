@@ -10,31 +10,31 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::TrackerError;
-use super::turns::{Cooled, Turns};
+use super::ram_lock::{Cooled, RamLock};
 use crate::wake::Wake;
 
 /// Cooling chunks may use at most 1/N of a CPU.
 const COOLING_SHARE: u32 = 10;
 /// Retry delay if no chunk is idle.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const IDLE_RETRY: Duration = Duration::from_millis(50);
 /// Retry delay if a capture prevents cooling. Most captures are shorter.
 const AFTER_CAPTURE: Duration = Duration::from_millis(2);
 
 /// Owns the thread and stops it on drop.
 #[derive(Debug)]
-pub(super) struct Answerer {
+pub(super) struct FaultHandler {
     stop: Wake,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Answerer {
+impl FaultHandler {
     /// Starts the thread. `faults` is readable while a write fault is pending.
-    pub(super) fn start(turns: Arc<Turns>, faults: OwnedFd) -> io::Result<Self> {
+    pub(super) fn start(ram_lock: Arc<RamLock>, faults: OwnedFd) -> io::Result<Self> {
         let stop = Wake::new()?;
-        let told = stop.clone();
+        let stop_signal = stop.clone();
         let thread = thread::Builder::new()
             .name("first-writes".to_owned())
-            .spawn(move || run(&turns, &faults, &told))?;
+            .spawn(move || run(&ram_lock, &faults, &stop_signal))?;
         Ok(Self {
             stop,
             thread: Some(thread),
@@ -42,7 +42,7 @@ impl Answerer {
     }
 }
 
-impl Drop for Answerer {
+impl Drop for FaultHandler {
     fn drop(&mut self) {
         self.stop.ring();
         if let Some(thread) = self.thread.take() {
@@ -51,7 +51,7 @@ impl Drop for Answerer {
     }
 }
 
-fn run(turns: &Turns, faults: &OwnedFd, stop: &Wake) {
+fn run(ram_lock: &RamLock, faults: &OwnedFd, stop: &Wake) {
     // Each fault blocks a vCPU, so raise the priority. A failure only adds scheduling latency.
     let _ = rustix::process::nice(-10);
     let mut next_cooling = Instant::now();
@@ -59,20 +59,20 @@ fn run(turns: &Turns, faults: &OwnedFd, stop: &Wake) {
         let left = next_cooling.saturating_duration_since(Instant::now());
         match wait(faults, stop, left) {
             Ok(Ready::Stop) => return,
-            Ok(Ready::Faults) => turns.answer_all(),
+            Ok(Ready::Faults) => ram_lock.handle_faults(),
             Ok(Ready::Nothing) => {}
-            Err(error) => turns.take().fail(TrackerError::call("poll")(error)),
+            Err(error) => ram_lock.lock().fail(TrackerError::call("poll")(error)),
         }
-        if turns.take().has_failed() {
+        if ram_lock.lock().has_failed() {
             return;
         }
         let began = Instant::now();
         if began < next_cooling {
             continue;
         }
-        let rest = match turns.cool() {
+        let rest = match ram_lock.cool() {
             Cooled::Some => began.elapsed() * (COOLING_SHARE - 1),
-            Cooled::Nothing => LOOK_AGAIN,
+            Cooled::Nothing => IDLE_RETRY,
             Cooled::NotNow => AFTER_CAPTURE,
         };
         next_cooling = Instant::now() + rest;

@@ -1,6 +1,6 @@
 //! Locking between the thread that collects and captures pages and the fault handler.
 //!
-//! A hot/cold transition detects writes by comparison (see [`super::ground`]). A concurrent capture could copy a value that
+//! A hot/cold transition detects writes by comparison (see [`super::tracked_ram`]). A concurrent capture could copy a value that
 //! the guest reverts before the comparison, and the page would wrongly count as clean. A capture therefore waits for any
 //! running transition and blocks new ones. A checkpoint does this before it stops the guest, so transitions never extend the
 //! pause.
@@ -11,10 +11,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use super::TrackerError;
-use super::ground::Ground;
+use super::tracked_ram::TrackedRam;
 
 /// Maximum yields while handing over the lock. The other thread takes it within microseconds once it is scheduled.
-const LOOKS_MAX: usize = 1000;
+const YIELDS_MAX: usize = 1000;
 
 /// The result of an attempt to cool chunks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,50 +29,56 @@ pub(super) enum Cooled {
 
 /// Guards the tracking state and blocks transitions during captures.
 #[derive(Debug)]
-pub(super) struct Turns {
-    ground: Mutex<Ground>,
+pub(super) struct RamLock {
+    tracked_ram: Mutex<TrackedRam>,
     /// The number of threads waiting for the lock.
     waiting: AtomicUsize,
     capturing: AtomicBool,
 }
 
-impl Turns {
-    pub(super) fn new(ground: Ground) -> Self {
+impl RamLock {
+    pub(super) fn new(tracked_ram: TrackedRam) -> Self {
         Self {
-            ground: Mutex::new(ground),
+            tracked_ram: Mutex::new(tracked_ram),
             waiting: AtomicUsize::new(0),
             capturing: AtomicBool::new(false),
         }
     }
 
     /// Acquires the lock.
-    pub(super) fn take(&self) -> MutexGuard<'_, Ground> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, TrackedRam> {
         self.waiting.fetch_add(1, Ordering::Relaxed);
-        let ground = self.ground.lock().unwrap_or_else(PoisonError::into_inner);
+        let tracked_ram = self
+            .tracked_ram
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         self.waiting.fetch_sub(1, Ordering::Relaxed);
-        ground
+        tracked_ram
     }
 
     /// Hands the lock to a waiting thread and reacquires it. The mutex is unfair and would otherwise favour its last owner.
-    fn give_way<'a>(&'a self, ground: MutexGuard<'a, Ground>) -> MutexGuard<'a, Ground> {
+    fn yield_lock<'a>(
+        &'a self,
+        tracked_ram: MutexGuard<'a, TrackedRam>,
+    ) -> MutexGuard<'a, TrackedRam> {
         if self.waiting.load(Ordering::Relaxed) == 0 {
-            return ground;
+            return tracked_ram;
         }
-        drop(ground);
-        for _ in 0..LOOKS_MAX {
+        drop(tracked_ram);
+        for _ in 0..YIELDS_MAX {
             if self.waiting.load(Ordering::Relaxed) == 0 {
                 break;
             }
             thread::yield_now();
         }
-        self.take()
+        self.lock()
     }
 
     /// Blocks hot/cold transitions.
     pub(super) fn begin_capture(&self) {
         self.capturing.store(true, Ordering::Release);
         // Wait for a running transition to finish.
-        drop(self.take());
+        drop(self.lock());
     }
 
     /// Allows transitions again.
@@ -87,17 +93,17 @@ impl Turns {
     /// Write-protects the first batch of `pages` and returns the rest. Batching limits how long write faults wait for the
     /// lock.
     pub(super) fn rearm(&self, pages: Range<usize>) -> Result<Range<usize>, TrackerError> {
-        let mut ground = self.take();
-        let rest = ground.rearm(pages)?;
-        drop(self.give_way(ground));
+        let mut tracked_ram = self.lock();
+        let rest = tracked_ram.rearm(pages)?;
+        drop(self.yield_lock(tracked_ram));
         Ok(rest)
     }
 
     /// Resolves all pending write faults. Offers the lock to the other thread after each one.
-    pub(super) fn answer_all(&self) {
-        let mut ground = self.take();
-        while ground.answer_next(self.may_change()) {
-            ground = self.give_way(ground);
+    pub(super) fn handle_faults(&self) {
+        let mut tracked_ram = self.lock();
+        while tracked_ram.handle_next_fault(self.may_change()) {
+            tracked_ram = self.yield_lock(tracked_ram);
         }
     }
 
@@ -107,10 +113,10 @@ impl Turns {
             // Do not contend for the lock with the capturing thread.
             return Cooled::NotNow;
         }
-        let mut ground = self.take();
+        let mut tracked_ram = self.lock();
         if !self.may_change() {
             Cooled::NotNow
-        } else if ground.cool() {
+        } else if tracked_ram.cool() {
             Cooled::Some
         } else {
             Cooled::Nothing

@@ -9,15 +9,15 @@
 //! Invariant: a page changed since the last collection is in `dirty`, or is in a hot chunk with a dirty page table entry.
 //! During a hot/cold transition, neither userfaultfd covers the chunk for a few microseconds, so QEMU can write to it
 //! undetected. The tracker therefore copies the chunk before the transition and compares it afterwards. The copy is a valid
-//! reference, because every earlier write was tracked. No capture runs during a transition ([`super::turns`]).
+//! reference, because every earlier write was tracked. No capture runs during a transition ([`super::ram_lock`]).
 
-mod temperature;
+mod transition;
 
 use std::io;
 use std::ops::Range;
 
 use super::TrackerError;
-use super::heat::{Answer, Heat};
+use super::hotness::{FaultAction, Hotness};
 use super::layout::{Layout, Span};
 use crate::guest::pages::PageSet;
 use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES, SCAN_REGIONS};
@@ -27,7 +27,7 @@ use crate::sys::userfault::Userfault;
 
 /// Tracking state shared by the collecting thread and the fault handler.
 #[derive(Debug)]
-pub(super) struct Ground {
+pub(super) struct TrackedRam {
     cold: Userfault,
     hot: Userfault,
     pagemap: Pagemap,
@@ -36,8 +36,8 @@ pub(super) struct Ground {
     ram: SharedMapping,
     /// The addresses of guest RAM in QEMU.
     layout: Layout,
-    heat: Heat,
-    noted: PageSet,
+    hotness: Hotness,
+    dirty: PageSet,
     before: PrefaultedBuffer,
     regions: Box<[Region]>,
     /// Pages may have been missed. Write protection stays off until a reset.
@@ -46,21 +46,21 @@ pub(super) struct Ground {
     failure: Option<TrackerError>,
     /// Lets tests inject writes into race windows.
     #[cfg(test)]
-    meanwhile: super::tests::Meanwhile,
+    hook: super::tests::TestHook,
 }
 
 /// The points at which a test hook can run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Moment {
+pub(super) enum HookPoint {
     /// During a hot/cold transition.
-    Change,
+    Transition,
     /// Before a write fault is resolved.
-    Answer,
+    Fault,
     /// After a scan has found dirty pages.
     Found,
 }
 
-/// Constructor arguments for [`Ground`].
+/// Constructor arguments for [`TrackedRam`].
 pub(super) struct Parts {
     pub(super) cold: Userfault,
     pub(super) hot: Userfault,
@@ -71,42 +71,42 @@ pub(super) struct Parts {
     pub(super) chunks_max: usize,
 }
 
-impl Ground {
-    /// Registers all of RAM as cold; nothing is protected before [`Ground::rearm`].
+impl TrackedRam {
+    /// Registers all of RAM as cold; nothing is protected before [`TrackedRam::rearm`].
     pub(super) fn new(parts: Parts) -> Result<Self, TrackerError> {
         let pages = parts.ram.bytes() / PAGE_BYTES;
-        let heat = Heat::new(pages, parts.chunks_max);
-        let ground = Self {
+        let hotness = Hotness::new(pages, parts.chunks_max);
+        let tracked_ram = Self {
             cold: parts.cold,
             hot: parts.hot,
             pagemap: parts.pagemap,
             rearm: parts.rearm,
-            before: PrefaultedBuffer::new(heat.most_pages_at_once() * PAGE_BYTES)
+            before: PrefaultedBuffer::new(hotness.most_pages_at_once() * PAGE_BYTES)
                 .map_err(TrackerError::call("mmap"))?,
             regions: vec![Region::default(); SCAN_REGIONS].into_boxed_slice(),
             ram: parts.ram,
             layout: parts.layout,
-            heat,
-            noted: PageSet::new(pages),
+            hotness,
+            dirty: PageSet::new(pages),
             failed: false,
             failure: None,
             #[cfg(test)]
-            meanwhile: super::tests::Meanwhile::default(),
+            hook: super::tests::TestHook::default(),
         };
-        ground.register_all()?;
-        Ok(ground)
+        tracked_ram.register_all()?;
+        Ok(tracked_ram)
     }
 
     fn register_all(&self) -> Result<(), TrackerError> {
-        self.on(&self.cold, 0..self.noted.capacity(), Userfault::register)
+        self.on(&self.cold, 0..self.dirty.capacity(), Userfault::register)
             .map_err(TrackerError::call("UFFDIO_REGISTER"))
     }
 
     /// Restores the initial state after a failure.
-    pub(super) fn start_over(&mut self) -> Result<(), TrackerError> {
-        self.let_go();
-        self.heat.forget();
-        self.noted.clear();
+    pub(super) fn reset(&mut self) -> Result<(), TrackerError> {
+        self.unprotect_all();
+        self.hotness.clear();
+        self.dirty.clear();
         self.register_all()?;
         (self.failed, self.failure) = (false, None);
         Ok(())
@@ -114,13 +114,13 @@ impl Ground {
 
     /// The number of pages that the next collection scans.
     pub(super) fn hot_pages(&self) -> usize {
-        self.heat.hot_pages()
+        self.hotness.hot_pages()
     }
 
-    /// Clears the dirty set. Returns the full page range, to be passed to [`Ground::rearm`].
-    pub(super) fn forget(&mut self) -> Range<usize> {
-        self.noted.clear();
-        0..self.noted.capacity()
+    /// Clears the dirty set. Returns the full page range, to be passed to [`TrackedRam::rearm`].
+    pub(super) fn clear(&mut self) -> Range<usize> {
+        self.dirty.clear();
+        0..self.dirty.capacity()
     }
 
     /// Write-protects the first batch of `pages` and returns the rest. Writes to the rest may be missed until the later full
@@ -147,21 +147,21 @@ impl Ground {
     fn checked(&mut self, result: Result<(), TrackerError>) -> Result<(), TrackerError> {
         if result.is_err() {
             self.failed = true;
-            self.let_go();
+            self.unprotect_all();
         }
         result
     }
 
     fn find_written(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
         let mut next = 0;
-        while let Some(run) = self.noted.next_run(next, usize::MAX) {
+        while let Some(run) = self.dirty.next_run(next, usize::MAX) {
             next = run.end;
             pages.insert(run.clone());
             self.protect_cold(run)?;
         }
-        self.noted.clear();
+        self.dirty.clear();
         let mut next = 0;
-        while let Some(run) = self.heat.next_hot(next) {
+        while let Some(run) = self.hotness.next_hot(next) {
             next = run.end;
             let mut rest = run;
             while let Some(span) = self.layout.first_span(rest.clone()) {
@@ -169,7 +169,7 @@ impl Ground {
                 self.scan(span, pages)?;
             }
         }
-        self.heat.tick();
+        self.hotness.tick();
         Ok(())
     }
 
@@ -183,12 +183,12 @@ impl Ground {
             for index in 0..count {
                 let Region { start, end, .. } = self.regions[index];
                 let written = span.page_at(start)..span.page_at(end);
-                self.meanwhile(Moment::Found, &written);
+                self.hook(HookPoint::Found, &written);
                 if self.rearm == Rearm::ByCaller {
                     self.on(&self.hot, written.clone(), Userfault::protect)
                         .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))?;
                 }
-                self.heat.written(written.clone());
+                self.hotness.written(written.clone());
                 pages.insert(written);
             }
             from = step(from, walked)?;
@@ -197,33 +197,34 @@ impl Ground {
     }
 
     /// Resolves one pending write fault. Returns false if none is pending or tracking has failed.
-    pub(super) fn answer_next(&mut self, may_heat: bool) -> bool {
+    pub(super) fn handle_next_fault(&mut self, may_heat: bool) -> bool {
         if self.failed {
             return false;
         }
-        let answered = match self.cold.next_fault() {
+        let handled = match self.cold.next_fault() {
             Ok(None) => return false,
-            Ok(Some(address)) => self.answer(address, may_heat),
+            Ok(Some(address)) => self.handle_fault(address, may_heat),
             Err(error) => Err(TrackerError::call("reading a userfaultfd")(error)),
         };
-        answered.map_err(|error| self.fail(error)).is_ok()
+        handled.map_err(|error| self.fail(error)).is_ok()
     }
 
-    fn answer(&mut self, address: u64, may_heat: bool) -> Result<(), TrackerError> {
+    fn handle_fault(&mut self, address: u64, may_heat: bool) -> Result<(), TrackerError> {
         let page = self.layout.page_at(address).ok_or_else(|| {
-            let strange = io::Error::other(format!("fault address {address:#x} is outside guest RAM"));
-            TrackerError::call("reading a userfaultfd")(strange)
+            let error =
+                io::Error::other(format!("fault address {address:#x} is outside guest RAM"));
+            TrackerError::call("reading a userfaultfd")(error)
         })?;
-        self.meanwhile(Moment::Answer, &(page..page + 1));
-        let chunk = self.heat.chunk_of(page);
-        if self.heat.is_hot(chunk) {
+        self.hook(HookPoint::Fault, &(page..page + 1));
+        let chunk = self.hotness.chunk_of(page);
+        if self.hotness.is_hot(chunk) {
             // The chunk turned hot after this fault was queued.
             return self.wake(page..page + 1);
         }
-        if self.heat.write(chunk) == Answer::Heat && may_heat && self.make_hot(chunk)? {
+        if self.hotness.write(chunk) == FaultAction::MakeHot && may_heat && self.make_hot(chunk)? {
             return Ok(());
         }
-        self.noted.insert(page..page + 1);
+        self.dirty.insert(page..page + 1);
         self.on(&self.cold, page..page + 1, Userfault::allow)
             .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))
     }
@@ -233,11 +234,11 @@ impl Ground {
         not(test),
         expect(clippy::unused_self, reason = "only test builds have a hook")
     )]
-    fn meanwhile(&self, moment: Moment, pages: &Range<usize>) {
+    fn hook(&self, point: HookPoint, pages: &Range<usize>) {
         #[cfg(test)]
-        self.meanwhile.happen(moment, pages);
+        self.hook.run(point, pages);
         #[cfg(not(test))]
-        let _ = (moment, pages);
+        let _ = (point, pages);
     }
 
     fn wake(&self, pages: Range<usize>) -> Result<(), TrackerError> {
@@ -261,7 +262,7 @@ impl Ground {
     ) -> Result<(), TrackerError> {
         let mut rest = pages;
         while !rest.is_empty() {
-            let (part, is_hot) = self.heat.split(rest.clone());
+            let (part, is_hot) = self.hotness.split(rest.clone());
             rest.start = part.end;
             let by = match (is_hot, hot_too) {
                 (true, false) => continue,
@@ -276,8 +277,8 @@ impl Ground {
 
     /// Installs a test hook.
     #[cfg(test)]
-    pub(super) fn set_meanwhile(&mut self, meanwhile: super::tests::Meanwhile) {
-        self.meanwhile = meanwhile;
+    pub(super) fn set_hook(&mut self, hook: super::tests::TestHook) {
+        self.hook = hook;
     }
 
     /// Whether tracking has failed. The next collection returns the error.
@@ -290,16 +291,16 @@ impl Ground {
         tracing::error!(%error, "dirty-page tracking failed");
         self.failure.get_or_insert(error);
         self.failed = true;
-        self.let_go();
+        self.unprotect_all();
     }
 
     /// Removes all write protection and wakes all writers, because QEMU cannot stop a vCPU that is blocked in a fault.
-    fn let_go(&self) {
-        let chunks = self.heat.chunk_of(self.noted.capacity() - 1) + 1;
+    fn unprotect_all(&self) {
+        let chunks = self.hotness.chunk_of(self.dirty.capacity() - 1) + 1;
         // Unregister each chunk from both descriptors, because its owner is unknown after a failed transition. A call on a
         // larger range could stop at the first chunk that the descriptor does not own.
         for chunk in 0..chunks {
-            let pages = self.heat.pages_of(chunk..chunk + 1);
+            let pages = self.hotness.pages_of(chunk..chunk + 1);
             for by in [&self.cold, &self.hot] {
                 let _ = self.on(by, pages.clone(), Userfault::unregister);
             }

@@ -7,31 +7,31 @@ use crate::alive::Alive;
 use crate::disk::Work;
 
 /// Minimum interval between warnings.
-const TOLD_EVERY: Duration = Duration::from_mins(1);
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Keeps the engine waiting for QEMU while disk I/O is in flight, because this may be the only copy of the guest. The status
 /// reports the wait time, so that the supervisor can decide whether to fail over.
 #[derive(Debug)]
-pub struct Patience {
+pub struct IoDrainTimeout {
     work: Work,
     alive: Alive,
-    told: Cell<Option<Instant>>,
+    logged_at: Cell<Option<Instant>>,
 }
 
-impl Patience {
+impl IoDrainTimeout {
     /// `work` reports disk activity. `alive` is the waiting thread's heartbeat.
     pub fn new(work: Work, alive: Alive) -> Self {
         Self {
             work,
             alive,
-            told: Cell::default(),
+            logged_at: Cell::default(),
         }
     }
 
     /// Returns whether to continue the wait that began at `since`.
-    pub fn lasts(&self, since: Instant) -> bool {
-        let lasts = self.work.is_under_way();
-        if lasts {
+    pub fn should_wait(&self, since: Instant) -> bool {
+        let should_wait = self.work.is_under_way();
+        if should_wait {
             // A disk that returns I/O errors is not hung.
             let waited = if self.work.is_refused() {
                 Duration::ZERO
@@ -39,11 +39,15 @@ impl Patience {
                 since.elapsed()
             };
             self.alive.beat_at_disks(waited);
-            if self.told.get().is_none_or(|at| at.elapsed() >= TOLD_EVERY) {
-                self.told.set(Some(Instant::now()));
+            if self
+                .logged_at
+                .get()
+                .is_none_or(|at| at.elapsed() >= LOG_INTERVAL)
+            {
+                self.logged_at.set(Some(Instant::now()));
                 tracing::warn!("cannot pause the guest yet: waiting for disk I/O to complete");
             }
         }
-        lasts
+        should_wait
     }
 }

@@ -10,17 +10,17 @@ use std::sync::atomic::{AtomicI32, Ordering};
 const NONE: c_int = -1;
 
 /// The descriptor to return for the first UDP socket.
-static WAITING: AtomicI32 = AtomicI32::new(NONE);
+static PENDING: AtomicI32 = AtomicI32::new(NONE);
 /// That descriptor, once QEMU has received it.
-static GIVEN: AtomicI32 = AtomicI32::new(NONE);
+static SUBSTITUTED: AtomicI32 = AtomicI32::new(NONE);
 
 /// Makes the next request for a UDP socket return `descriptor`.
-pub(crate) fn hand_over(descriptor: c_int) {
-    WAITING.store(descriptor, Ordering::Release);
+pub(crate) fn init(descriptor: c_int) {
+    PENDING.store(descriptor, Ordering::Release);
 }
 
-fn is_ours(descriptor: c_int) -> bool {
-    descriptor != NONE && descriptor == GIVEN.load(Ordering::Acquire)
+fn is_substituted(descriptor: c_int) -> bool {
+    descriptor != NONE && descriptor == SUBSTITUTED.load(Ordering::Acquire)
 }
 
 /// Interposes socket(2).
@@ -32,9 +32,9 @@ pub unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> 
     let is_udp = domain == libc::AF_INET
         && kind & !(libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK) == libc::SOCK_DGRAM;
     if is_udp {
-        let descriptor = WAITING.swap(NONE, Ordering::AcqRel);
+        let descriptor = PENDING.swap(NONE, Ordering::AcqRel);
         if descriptor != NONE {
-            GIVEN.store(descriptor, Ordering::Release);
+            SUBSTITUTED.store(descriptor, Ordering::Release);
             // SAFETY: the call takes no pointers. It only keeps QEMU's children from inheriting the descriptor.
             unsafe { libc::fcntl(descriptor, libc::F_SETFD, libc::FD_CLOEXEC) };
             return descriptor;
@@ -54,7 +54,7 @@ pub unsafe extern "C" fn bind(
     address: *const libc::sockaddr,
     length: libc::socklen_t,
 ) -> c_int {
-    if is_ours(descriptor) {
+    if is_substituted(descriptor) {
         return 0;
     }
     // SAFETY: the caller's arguments are forwarded unchanged.
@@ -71,7 +71,7 @@ pub unsafe extern "C" fn connect(
     address: *const libc::sockaddr,
     length: libc::socklen_t,
 ) -> c_int {
-    if is_ours(descriptor) {
+    if is_substituted(descriptor) {
         return 0;
     }
     // SAFETY: the caller's arguments are forwarded unchanged.

@@ -22,7 +22,7 @@ use crate::control::server::{Attended, Others};
 use crate::control::{Server, StatusBoard, server};
 
 /// Timeout for every wait.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(in super::super) fn status() -> Status {
     Status::at_start(Setting {
@@ -47,9 +47,9 @@ pub(in super::super) fn status() -> Status {
     })
 }
 
-struct Told(Sender<bool>);
+struct Observer(Sender<bool>);
 
-impl Attended for Told {
+impl Attended for Observer {
     fn changed(&mut self, attended: bool) {
         // The fixture may have been dropped.
         let _ = self.0.send(attended);
@@ -57,16 +57,16 @@ impl Attended for Told {
 }
 
 /// Returns callbacks that do nothing.
-pub(super) fn nobody() -> Others {
+pub(super) fn noop_callbacks() -> Others {
     Others {
         set_log_level: Box::new(|_| ()),
         attended: Box::new(()),
     }
 }
 
-pub(super) struct Bench {
+pub(super) struct Fixture {
     pub(super) server: Server,
-    pub(super) orders: Receiver<Order>,
+    pub(super) commands: Receiver<Order>,
     pub(super) events: EventSender,
     pub(super) board: StatusBoard,
     pub(super) wake: Arc<OwnedFd>,
@@ -78,7 +78,7 @@ pub(super) struct Bench {
     pub(super) _directory: TempDir,
 }
 
-impl Bench {
+impl Fixture {
     pub(super) fn new() -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().join("engine.sock");
@@ -89,17 +89,17 @@ impl Bench {
         let level = Arc::new(Mutex::new(None));
         let shared = Arc::clone(&level);
         let set_level = move |wanted| *shared.lock().expect("not poisoned") = Some(wanted);
-        let (tell, attended) = channel();
-        let others = Others {
+        let (sender, attended) = channel();
+        let callbacks = Others {
             set_log_level: Box::new(set_level),
-            attended: Box::new(Told(tell)),
+            attended: Box::new(Observer(sender)),
         };
-        let (server, orders, events) =
-            server::start(&path, board.clone(), Arc::clone(&wake), others).expect("a server");
+        let (server, commands, events) =
+            server::start(&path, board.clone(), Arc::clone(&wake), callbacks).expect("a server");
         Self {
             level,
             server,
-            orders,
+            commands,
             events,
             board,
             wake,
@@ -109,32 +109,32 @@ impl Bench {
         }
     }
 
-    pub(super) fn connect(&self) -> Caller {
-        Caller::new(UnixStream::connect(&self.path).expect("a connection"))
+    pub(super) fn connect(&self) -> TestClient {
+        TestClient::new(UnixStream::connect(&self.path).expect("a connection"))
     }
 
     pub(super) fn order(&self) -> Order {
-        self.orders.recv_timeout(PATIENCE).expect("an order")
+        self.commands.recv_timeout(TIMEOUT).expect("an order")
     }
 
     pub(super) fn is_woken(&self) -> bool {
         let mut sockets = [PollFd::new(&self.wake, PollFlags::IN)];
         let second = Timespec {
-            tv_sec: PATIENCE.as_secs().cast_signed(),
+            tv_sec: TIMEOUT.as_secs().cast_signed(),
             tv_nsec: 0,
         };
         poll(&mut sockets, Some(&second)).expect("poll") == 1
     }
 }
 
-pub(super) struct Caller {
+pub(super) struct TestClient {
     pub(super) stream: UnixStream,
     lines: BufReader<UnixStream>,
 }
 
-impl Caller {
+impl TestClient {
     fn new(stream: UnixStream) -> Self {
-        stream.set_read_timeout(Some(PATIENCE)).expect("a time-out");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a time-out");
         let lines = BufReader::new(stream.try_clone().expect("a descriptor"));
         Self { stream, lines }
     }
@@ -152,7 +152,7 @@ impl Caller {
         serde_json::from_str(&line).unwrap_or_else(|error| panic!("{line:?}: {error}"))
     }
 
-    pub(super) fn ask(&mut self, request: &Value) -> Value {
+    pub(super) fn request(&mut self, request: &Value) -> Value {
         self.send(&request.to_string());
         self.read()
     }

@@ -7,44 +7,47 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use tracing::level_filters::LevelFilter;
 
-use super::bench::{Bench, error_of};
+use super::fixture::{Fixture, error_of};
 use crate::checkpoint::{SyncMode, TuningChange};
 use crate::control::inbox::OrderCommand;
-use crate::control::limits::MAX_PENDING_ORDERS;
+use crate::control::limits::MAX_PENDING_COMMANDS;
 use crate::control::messages::*;
 
 #[test]
 fn status_works_while_the_data_thread_is_blocked() {
-    let bench = Bench::new();
-    bench.board.update(|status| status.epoch = 4711);
+    let fixture = Fixture::new();
+    fixture.board.update(|status| status.epoch = 4711);
     thread::sleep(Duration::from_millis(30));
-    let mut caller = bench.connect();
-    let reply = caller.ask(&json!({"v": 1, "id": 9, "command": "status"}));
+    let mut client = fixture.connect();
+    let reply = client.request(&json!({"v": 1, "id": 9, "command": "status"}));
     assert_eq!((&reply["v"], &reply["id"]), (&json!(1), &json!(9)));
     let status = &reply["ok"]["status"];
     assert_eq!(status["epoch"], 4711);
     let idle_ms = status["data_thread_idle_ms"].as_u64().expect("a number");
     assert!((29..10_000).contains(&idle_ms), "{idle_ms}");
-    bench.board.beat();
-    let reply = caller.ask(&json!({"v": 1, "id": 10, "command": "status"}));
+    fixture.board.beat();
+    let reply = client.request(&json!({"v": 1, "id": 10, "command": "status"}));
     let after_beat_ms = reply["ok"]["status"]["data_thread_idle_ms"]
         .as_u64()
         .expect("a number");
     assert!(after_beat_ms <= idle_ms, "{after_beat_ms}");
-    assert!(matches!(bench.orders.try_recv(), Err(TryRecvError::Empty)));
+    assert!(matches!(
+        fixture.commands.try_recv(),
+        Err(TryRecvError::Empty)
+    ));
 }
 
 #[test]
 fn peer_silence_is_computed_at_read_time() {
-    let bench = Bench::new();
-    let silence_ms = || bench.board.snapshot().peer.silence_ms;
+    let fixture = Fixture::new();
+    let silence_ms = || fixture.board.snapshot().peer.silence_ms;
     thread::sleep(Duration::from_millis(30));
     assert!(silence_ms() >= 29, "since the engine began");
     let heard_at = Instant::now();
-    bench.board.note_heard(heard_at);
+    fixture.board.note_heard(heard_at);
     thread::sleep(Duration::from_millis(30));
     // Other status updates must not reset the timer.
-    bench.board.update(|status| status.peer.connected = false);
+    fixture.board.update(|status| status.peer.connected = false);
     let silence_ms = Duration::from_millis(silence_ms());
     let most = heard_at.elapsed() + Duration::from_millis(1);
     assert!(silence_ms >= Duration::from_millis(29) && silence_ms <= most);
@@ -52,10 +55,10 @@ fn peer_silence_is_computed_at_read_time() {
 
 #[test]
 fn command_wakes_the_data_thread_and_any_thread_can_reply() {
-    let bench = Bench::new();
-    let mut caller = bench.connect();
-    caller.send(r#"{"v":1,"id":3,"command":"promote","mode":"hot","generation":2}"#);
-    let order = bench.order();
+    let fixture = Fixture::new();
+    let mut client = fixture.connect();
+    client.send(r#"{"v":1,"id":3,"command":"promote","mode":"hot","generation":2}"#);
+    let order = fixture.order();
     assert_eq!(
         order.command,
         OrderCommand::Promote {
@@ -64,33 +67,39 @@ fn command_wakes_the_data_thread_and_any_thread_can_reply() {
             connections: None,
         }
     );
-    assert!(bench.is_woken());
-    let status = caller.ask(&json!({"v": 1, "id": 4, "command": "status"}));
-    assert_eq!(status["status must not wait for the pending command"], 4, "status overtakes the order");
+    assert!(fixture.is_woken());
+    let status = client.request(&json!({"v": 1, "id": 4, "command": "status"}));
+    assert_eq!(
+        status["status must not wait for the pending command"], 4,
+        "status overtakes the order"
+    );
     thread::spawn(move || order.reply.promoted(PromoteMode::Hot))
         .join()
         .expect("answered");
     assert_eq!(
-        caller.read(),
+        client.read(),
         json!({"v": 1, "id": 3, "ok": {"promoted": "hot"}})
     );
 }
 
 #[test]
 fn control_thread_sets_the_log_level() {
-    let bench = Bench::new();
-    let mut caller = bench.connect();
-    caller.send(r#"{"v":1,"id":5,"command":"log-level","level":"debug"}"#);
-    assert_eq!(caller.read()["ok"], json!({}));
-    assert_eq!(*bench.level.lock().expect("set"), Some(LevelFilter::DEBUG));
-    caller.send(r#"{"v":1,"id":6,"command":"log-level","level":"loud"}"#);
-    assert_eq!(caller.read()["error"]["code"], "bad-request");
+    let fixture = Fixture::new();
+    let mut client = fixture.connect();
+    client.send(r#"{"v":1,"id":5,"command":"log-level","level":"debug"}"#);
+    assert_eq!(client.read()["ok"], json!({}));
+    assert_eq!(
+        *fixture.level.lock().expect("set"),
+        Some(LevelFilter::DEBUG)
+    );
+    client.send(r#"{"v":1,"id":6,"command":"log-level","level":"loud"}"#);
+    assert_eq!(client.read()["error"]["code"], "bad-request");
 }
 
 #[test]
 fn commands_reach_the_data_thread_and_errors_reach_the_client() {
-    let bench = Bench::new();
-    let mut caller = bench.connect();
+    let fixture = Fixture::new();
+    let mut client = fixture.connect();
     for (request, expected) in [
         (
             json!({"v":1,"id":5,"command":"demote","timeout_ms":60}),
@@ -148,12 +157,12 @@ fn commands_reach_the_data_thread_and_errors_reach_the_client() {
         ),
         (json!({"v":1,"id":7,"command":"stop"}), OrderCommand::Stop),
     ] {
-        caller.send(&request.to_string());
-        let order = bench.order();
+        client.send(&request.to_string());
+        let order = fixture.order();
         assert_eq!(order.command, expected);
         order.reply.error(ErrorCode::WrongRole, "no");
         assert_eq!(
-            caller.read()["error"],
+            client.read()["error"],
             json!({"code": "wrong-role", "message": "no"})
         );
     }
@@ -161,60 +170,62 @@ fn commands_reach_the_data_thread_and_errors_reach_the_client() {
 
 #[test]
 fn dropped_command_gets_an_error_reply() {
-    let bench = Bench::new();
-    let mut caller = bench.connect();
-    caller.send(r#"{"v":1,"id":7,"command":"stop"}"#);
-    drop(bench.order());
-    assert_eq!(error_of(&caller.read()).0, "engine-failed");
-    let Bench { orders, server, .. } = bench;
-    drop(orders);
-    caller.send(r#"{"v":1,"id":8,"command":"stop"}"#);
-    assert_eq!(error_of(&caller.read()).0, "engine-failed");
+    let fixture = Fixture::new();
+    let mut client = fixture.connect();
+    client.send(r#"{"v":1,"id":7,"command":"stop"}"#);
+    drop(fixture.order());
+    assert_eq!(error_of(&client.read()).0, "engine-failed");
+    let Fixture {
+        commands, server, ..
+    } = fixture;
+    drop(commands);
+    client.send(r#"{"v":1,"id":8,"command":"stop"}"#);
+    assert_eq!(error_of(&client.read()).0, "engine-failed");
     drop(server);
 }
 
 #[test]
 fn pending_commands_are_limited_per_client() {
-    let bench = Bench::new();
-    let mut caller = bench.connect();
-    for id in 0..=MAX_PENDING_ORDERS {
-        caller.send(&json!({"v": 1, "id": id, "command": "stop"}).to_string());
+    let fixture = Fixture::new();
+    let mut client = fixture.connect();
+    for id in 0..=MAX_PENDING_COMMANDS {
+        client.send(&json!({"v": 1, "id": id, "command": "stop"}).to_string());
     }
-    let reply = caller.read();
+    let reply = client.read();
     assert_eq!(
         (reply["id"].as_u64(), error_of(&reply).0),
-        (Some(MAX_PENDING_ORDERS as u64), "bad-request")
+        (Some(MAX_PENDING_COMMANDS as u64), "bad-request")
     );
-    bench.order().reply.ok(OkBody::Empty);
-    assert_eq!(caller.read(), json!({"v": 1, "id": 0, "ok": {}}));
+    fixture.order().reply.ok(OkBody::Empty);
+    assert_eq!(client.read(), json!({"v": 1, "id": 0, "ok": {}}));
 }
 
 #[test]
 fn half_closed_client_still_gets_replies() {
-    let bench = Bench::new();
-    let mut caller = bench.connect();
-    caller.send(r#"{"v":1,"id":7,"command":"stop"}"#);
-    caller
+    let fixture = Fixture::new();
+    let mut client = fixture.connect();
+    client.send(r#"{"v":1,"id":7,"command":"stop"}"#);
+    client
         .stream
         .shutdown(std::net::Shutdown::Write)
         .expect("half closed");
-    bench.order().reply.ok(OkBody::Empty);
-    assert_eq!(caller.read(), json!({"v": 1, "id": 7, "ok": {}}));
-    assert!(caller.is_closed());
+    fixture.order().reply.ok(OkBody::Empty);
+    assert_eq!(client.read(), json!({"v": 1, "id": 7, "ok": {}}));
+    assert!(client.is_closed());
 }
 
 #[test]
 fn reply_to_a_disconnected_client_is_dropped() {
-    let bench = Bench::new();
-    let mut caller = bench.connect();
-    caller.send(r#"{"v":1,"id":7,"command":"stop"}"#);
-    let order = bench.order();
-    drop(caller);
+    let fixture = Fixture::new();
+    let mut client = fixture.connect();
+    client.send(r#"{"v":1,"id":7,"command":"stop"}"#);
+    let order = fixture.order();
+    drop(client);
     order.reply.ok(OkBody::Empty);
     assert_eq!(
-        bench
+        fixture
             .connect()
-            .ask(&json!({"v": 1, "id": 5, "command": "status"}))["id"],
+            .request(&json!({"v": 1, "id": 5, "command": "status"}))["id"],
         5
     );
 }

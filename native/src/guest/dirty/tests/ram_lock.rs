@@ -10,9 +10,9 @@ const NAMES: [&str; 2] = ["page tables", "page tables of KVM"];
 /// Long enough for another thread to proceed if it is not blocked.
 const LONG: Duration = Duration::from_millis(300);
 
-fn waited_for(what: &str, is_so: impl Fn() -> bool) {
+fn wait_until(what: &str, condition: impl Fn() -> bool) {
     let started = Instant::now();
-    while !is_so() {
+    while !condition() {
         assert!(started.elapsed() < Duration::from_secs(90), "{what}");
         thread::sleep(Duration::from_millis(1));
     }
@@ -24,8 +24,10 @@ fn page_captured_during_a_transition_is_not_lost() {
     for name in NAMES {
         let mut rig = Rig::new(name, PAGES);
         rig.write(9);
-        let mut owed = PageSet::new(PAGES);
-        rig.tracker.collect(&mut owed, &mut || ()).expect("collect");
+        let mut pending = PageSet::new(PAGES);
+        rig.tracker
+            .collect(&mut pending, &mut || ())
+            .expect("collect");
 
         // The guest changes the page and reverts it while neither userfaultfd covers the chunk.
         let (written, is_written) = channel();
@@ -35,10 +37,10 @@ fn page_captured_during_a_transition_is_not_lost() {
         let mut before = [0; 8];
         rig.engine.copy_out(OFFSET, &mut before);
         let before = u64::from_ne_bytes(before);
-        let turns = rig.turns();
-        turns
-            .take()
-            .set_meanwhile(Meanwhile::at(Moment::Change, move |_| {
+        let ram_lock = rig.ram_lock();
+        ram_lock
+            .lock()
+            .set_hook(TestHook::at(HookPoint::Transition, move |_| {
                 if steps.fetch_add(1, Ordering::Relaxed) > 0 {
                     return guest.store(OFFSET, before);
                 }
@@ -49,13 +51,13 @@ fn page_captured_during_a_transition_is_not_lost() {
                     thread::yield_now();
                 }
             }));
-        let changing = thread::spawn(move || turns.take().upset(0));
+        let changing = thread::spawn(move || ram_lock.lock().force_transition(0));
         is_written.recv().expect("a change");
-        rig.capture(&owed);
+        rig.capture(&pending);
         captured.store(true, Ordering::Relaxed);
         changing.join().expect("changed");
 
-        rig.turns().take().set_meanwhile(Meanwhile::default());
+        rig.ram_lock().lock().set_hook(TestHook::default());
         rig.collect();
         assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}");
     }
@@ -66,20 +68,20 @@ fn no_transition_occurs_during_a_pause() {
     for name in NAMES {
         let mut rig = Rig::new(name, PAGES);
         let hot_pages = |rig: &Rig| rig.page_tables().expect("page-table tracker").hot_pages();
-        rig.heat(&[5]);
+        rig.mark_hot(&[5]);
         let hot = hot_pages(&rig);
         rig.tracker.begin_pause();
         // Run enough collections to make the chunk idle.
         for _ in 0..300 {
             assert_eq!(rig.collect(), Vec::<usize>::new(), "{name}");
         }
-        assert_eq!(rig.turns().cool(), Cooled::NotNow, "{name}");
+        assert_eq!(rig.ram_lock().cool(), Cooled::NotNow, "{name}");
         // Simulate a vCPU that has not stopped yet.
         rig.write_all(2000..2010);
         assert_eq!(hot_pages(&rig), hot, "{name}");
         rig.tracker.end_pause();
         assert_eq!(rig.collect(), (2000..2010).collect::<Vec<_>>(), "{name}");
-        waited_for("cooling after the pause", || hot_pages(&rig) == 0);
+        wait_until("cooling after the pause", || hot_pages(&rig) == 0);
         assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}");
     }
 }
@@ -88,15 +90,15 @@ fn no_transition_occurs_during_a_pause() {
 fn pending_faults_do_not_starve_the_collector() {
     const WRITERS: usize = 60;
     let mut rig = Rig::new("page tables", PAGES);
-    let (begun, answered) = (AtomicUsize::new(0), Arc::new(AtomicUsize::new(0)));
+    let (begun, handled) = (AtomicUsize::new(0), Arc::new(AtomicUsize::new(0)));
     let collecting = Arc::new(AtomicBool::new(false));
-    let (count, is_collecting) = (Arc::clone(&answered), Arc::clone(&collecting));
+    let (count, is_collecting) = (Arc::clone(&handled), Arc::clone(&collecting));
     let slowly = move |_: &Range<usize>| {
         count.fetch_add(1, Ordering::Relaxed);
-        waited_for("a collection", || is_collecting.load(Ordering::Relaxed));
+        wait_until("a collection", || is_collecting.load(Ordering::Relaxed));
         thread::sleep(Duration::from_millis(2));
     };
-    (rig.turns().take()).set_meanwhile(Meanwhile::at(Moment::Answer, slowly));
+    (rig.ram_lock().lock()).set_hook(TestHook::at(HookPoint::Fault, slowly));
     let written: Vec<usize> = (0..WRITERS).map(|writer| writer * 50).collect();
     let mut found = PageSet::new(PAGES);
     thread::scope(|scope| {
@@ -107,15 +109,18 @@ fn pending_faults_do_not_starve_the_collector() {
                 guest.store(page * PAGE_BYTES, 1);
             });
         }
-        waited_for("the writers", || begun.load(Ordering::Relaxed) == WRITERS);
-        waited_for("the first fault", || answered.load(Ordering::Relaxed) > 0);
+        wait_until("the writers", || begun.load(Ordering::Relaxed) == WRITERS);
+        wait_until("the first fault", || handled.load(Ordering::Relaxed) > 0);
         thread::sleep(LONG);
         collecting.store(true, Ordering::Relaxed);
         rig.tracker
             .collect(&mut found, &mut || ())
             .expect("collect");
-        let answered = answered.load(Ordering::Relaxed);
-        assert!(answered < WRITERS / 2, "{answered} faults were handled before the collection");
+        let handled = handled.load(Ordering::Relaxed);
+        assert!(
+            handled < WRITERS / 2,
+            "{handled} faults were handled before the collection"
+        );
     });
     rig.tracker
         .collect(&mut found, &mut || ())
@@ -127,11 +132,11 @@ fn pending_faults_do_not_starve_the_collector() {
 fn failure_unblocks_writers_and_allows_a_reset() {
     for name in NAMES {
         let mut rig = Rig::new(name, PAGES);
-        rig.heat(&[5, 1500]);
+        rig.mark_hot(&[5, 1500]);
         // Make the kernel's registrations disagree with the tracker's state.
-        rig.turns().take().confuse(2);
+        rig.ram_lock().lock().corrupt_registration(2);
         let why = TrackerError::call("UFFDIO_REGISTER")(io::ErrorKind::OutOfMemory.into());
-        rig.turns().take().fail(why);
+        rig.ram_lock().lock().fail(why);
         rig.write_all(0..PAGES);
         let mut pages = PageSet::new(PAGES);
         let failed = rig.tracker.collect(&mut pages, &mut || ());
@@ -160,11 +165,11 @@ fn failure_unblocks_writers_and_allows_a_reset() {
 fn kvm_scan_is_read_only_and_only_dirty_ranges_are_protected() {
     for (name, only_reads) in [(NAMES[0], false), (NAMES[1], true)] {
         let mut rig = Rig::new(name, PAGES);
-        rig.heat(&[5, 20]);
+        rig.mark_hot(&[5, 20]);
         let found = Arc::new(Mutex::new(Vec::new()));
         let pagemap = Pagemap::open(std::process::id()).expect("open pagemap");
-        let (start, noted) = (rig.guest.address(), Arc::clone(&found));
-        let looking = move |pages: &Range<usize>| {
+        let (start, dirty) = (rig.guest.address(), Arc::clone(&found));
+        let inspect = move |pages: &Range<usize>| {
             let address = |page: usize| start + (page * PAGE_BYTES) as u64;
             let mut regions = [Region::default(); 4];
             let scanned = pagemap.scan(
@@ -178,9 +183,9 @@ fn kvm_scan_is_read_only_and_only_dirty_ranges_are_protected() {
             let unprotected = usize::try_from(bytes).expect("small") / PAGE_BYTES;
             let expected = if only_reads { pages.len() } else { 0 };
             assert_eq!(unprotected, expected, "{name}: after the scan");
-            noted.lock().expect("no panic").extend(pages.clone());
+            dirty.lock().expect("no panic").extend(pages.clone());
         };
-        (rig.turns().take()).set_meanwhile(Meanwhile::at(Moment::Found, looking));
+        (rig.ram_lock().lock()).set_hook(TestHook::at(HookPoint::Found, inspect));
         let written = [5, 6, 7, 20];
         rig.write_all(written);
         assert_eq!(rig.collect(), written, "{name}");

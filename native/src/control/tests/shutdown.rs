@@ -7,43 +7,43 @@ use std::time::{Duration, Instant};
 use rustix::event::{EventfdFlags, eventfd};
 use serde_json::json;
 
-use super::bench::{Bench, nobody, status};
+use super::fixture::{Fixture, noop_callbacks, status};
 use crate::alive::Alive;
 use crate::control::messages::*;
 use crate::control::{StatusBoard, server};
 
 #[test]
 fn shutdown_flushes_replies_and_removes_the_socket() {
-    let bench = Bench::new();
-    let mut caller = bench.connect();
-    caller.send(r#"{"v":1,"id":7,"command":"stop"}"#);
-    bench.order().reply.ok(OkBody::Empty);
-    let Bench {
+    let fixture = Fixture::new();
+    let mut client = fixture.connect();
+    client.send(r#"{"v":1,"id":7,"command":"stop"}"#);
+    fixture.order().reply.ok(OkBody::Empty);
+    let Fixture {
         server,
         path,
         _directory,
         ..
-    } = bench;
+    } = fixture;
     assert!(path.exists());
     drop(server);
     assert!(!path.exists());
-    assert_eq!(caller.read(), json!({"v": 1, "id": 7, "ok": {}}));
-    assert!(caller.is_closed());
+    assert_eq!(client.read(), json!({"v": 1, "id": 7, "ok": {}}));
+    assert!(client.is_closed());
 }
 
 #[test]
 fn stalled_client_does_not_block_shutdown() {
-    let bench = Bench::new();
-    let mut deaf = bench.connect();
-    deaf.ask(&json!({"v": 1, "id": 2, "command": "subscribe"}));
+    let fixture = Fixture::new();
+    let mut stalled = fixture.connect();
+    stalled.request(&json!({"v": 1, "id": 2, "command": "subscribe"}));
     for _ in 0..12 {
-        bench.events.send(Event::Fatal {
+        fixture.events.send(Event::Fatal {
             message: "x".repeat(32 << 10),
             disks_refuse: false,
         });
     }
     let before = Instant::now();
-    drop(bench);
+    drop(fixture);
     assert!(
         before.elapsed() < Duration::from_secs(3),
         "{:?}",
@@ -53,22 +53,22 @@ fn stalled_client_does_not_block_shutdown() {
 
 #[test]
 fn socket_is_owner_only_and_replaces_a_stale_socket() {
-    let bench = Bench::new();
-    let mode = std::fs::metadata(&bench.path)
+    let fixture = Fixture::new();
+    let mode = std::fs::metadata(&fixture.path)
         .expect("the socket")
         .permissions()
         .mode();
     assert_eq!(mode & 0o7777, 0o600);
-    let wake = Arc::clone(&bench.wake);
-    let (second, _orders, _events) =
-        server::start(&bench.path, bench.board.clone(), wake, nobody())
+    let wake = Arc::clone(&fixture.wake);
+    let (second, _commands, _events) =
+        server::start(&fixture.path, fixture.board.clone(), wake, noop_callbacks())
             .expect("a stale socket is replaced");
-    let Bench {
+    let Fixture {
         server,
         path,
         _directory,
         ..
-    } = bench;
+    } = fixture;
     drop(server);
     assert!(
         path.exists(),
@@ -88,7 +88,7 @@ fn a_file_that_is_not_a_socket_is_left_alone() {
         &path,
         StatusBoard::new(status(), Alive::default()),
         wake,
-        nobody(),
+        noop_callbacks(),
     )
     .expect_err("refused");
     assert_eq!(error.kind(), std::io::ErrorKind::AlreadyExists);

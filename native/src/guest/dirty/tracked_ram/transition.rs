@@ -3,31 +3,31 @@
 use std::io;
 use std::ops::Range;
 
-use super::{Ground, Moment};
+use super::{HookPoint, TrackedRam};
 use crate::guest::dirty::TrackerError;
 use crate::guest::dirty::layout::Span;
 use crate::limits::PAGE_BYTES;
 use crate::sys::pagemap::Rearm;
 use crate::sys::userfault::Userfault;
 
-impl Ground {
+impl TrackedRam {
     /// False if QEMU has too many mappings for another hot chunk.
     pub(super) fn make_hot(&mut self, chunk: usize) -> Result<bool, TrackerError> {
-        let pages = self.heat.pages_of(chunk..chunk + 1);
-        self.remember(pages.clone());
+        let pages = self.hotness.pages_of(chunk..chunk + 1);
+        self.snapshot(pages.clone());
         let changed = self.change(pages.clone(), &self.cold, &self.hot)?;
         if changed {
-            self.heat.heat(chunk);
+            self.hotness.mark_hot(chunk);
             // Unregistering does not wake blocked writers.
             self.wake(pages.clone())?;
         }
-        self.note_changes(pages);
+        self.mark_changed_pages(pages);
         Ok(changed)
     }
 
     /// Cools a batch of idle chunks. Returns false if it made no progress.
     pub(in super::super) fn cool(&mut self) -> bool {
-        let Some(chunks) = self.heat.idle() else {
+        let Some(chunks) = self.hotness.idle() else {
             return false;
         };
         match self.make_cold(chunks) {
@@ -40,10 +40,10 @@ impl Ground {
     }
 
     fn make_cold(&mut self, chunks: Range<usize>) -> Result<bool, TrackerError> {
-        let pages = self.heat.pages_of(chunks.clone());
+        let pages = self.hotness.pages_of(chunks.clone());
         // Copy before scanning. The scan then finds earlier writes, and the comparison finds later ones.
-        self.remember(pages.clone());
-        self.meanwhile(Moment::Change, &pages);
+        self.snapshot(pages.clone());
+        self.hook(HookPoint::Transition, &pages);
         let mut written = 0;
         for Span { start, end, .. } in self.layout.spans(pages.clone()) {
             let (found, _) = self
@@ -54,15 +54,15 @@ impl Ground {
         }
         if written > 0 {
             // The chunk is no longer idle. Its pages stay dirty for the next collection.
-            self.heat.written(pages);
+            self.hotness.written(pages);
             return Ok(true);
         }
-        self.meanwhile(Moment::Change, &pages);
+        self.hook(HookPoint::Transition, &pages);
         let changed = self.change(pages.clone(), &self.hot, &self.cold)?;
         if changed {
-            self.heat.cool(chunks);
+            self.hotness.cool(chunks);
         }
-        self.note_changes(pages);
+        self.mark_changed_pages(pages);
         Ok(changed)
     }
 
@@ -84,37 +84,37 @@ impl Ground {
             }
             other => other.map_err(TrackerError::call("UFFDIO_UNREGISTER"))?,
         }
-        self.meanwhile(Moment::Change, &pages);
+        self.hook(HookPoint::Transition, &pages);
         self.on(to, pages.clone(), Userfault::register)
             .map_err(TrackerError::call("UFFDIO_REGISTER"))?;
-        self.meanwhile(Moment::Change, &pages);
+        self.hook(HookPoint::Transition, &pages);
         self.on(to, pages, Userfault::protect)
             .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))?;
         Ok(true)
     }
 
-    fn remember(&mut self, pages: Range<usize>) {
+    fn snapshot(&mut self, pages: Range<usize>) {
         let bytes = pages.len() * PAGE_BYTES;
         self.ram
             .copy_out(pages.start * PAGE_BYTES, &mut self.before[..bytes]);
     }
 
     /// Marks the pages that differ from the snapshot as dirty.
-    fn note_changes(&mut self, pages: Range<usize>) {
+    fn mark_changed_pages(&mut self, pages: Range<usize>) {
         let (before, _) = self.before.as_chunks::<PAGE_BYTES>();
         for (page, before) in pages.zip(before) {
             if self.ram.differs(page * PAGE_BYTES, before) {
-                self.noted.insert(page..page + 1);
+                self.dirty.insert(page..page + 1);
             }
         }
     }
 
     /// Forces a hot/cold transition of one chunk.
     #[cfg(test)]
-    pub(in super::super) fn upset(&mut self, number: u64) {
-        let chunks = self.heat.chunk_of(self.noted.capacity() - 1) + 1;
+    pub(in super::super) fn force_transition(&mut self, number: u64) {
+        let chunks = self.hotness.chunk_of(self.dirty.capacity() - 1) + 1;
         let chunk = usize::try_from(number).expect("64 bits") % chunks;
-        let done = if self.heat.is_hot(chunk) {
+        let done = if self.hotness.is_hot(chunk) {
             self.make_cold(chunk..chunk + 1)
         } else {
             self.make_hot(chunk)
@@ -124,10 +124,10 @@ impl Ground {
 
     /// Simulates a failed transition: chunk `first` has the wrong userfaultfd and the next chunk has none.
     #[cfg(test)]
-    pub(in super::super) fn confuse(&mut self, first: usize) {
+    pub(in super::super) fn corrupt_registration(&mut self, first: usize) {
         assert!(self.make_hot(first).expect("changed"));
-        self.heat.cool(first..first + 1);
-        let next = self.heat.pages_of(first + 1..first + 2);
+        self.hotness.cool(first..first + 1);
+        let next = self.hotness.pages_of(first + 1..first + 2);
         self.on(&self.cold, next, Userfault::unregister)
             .expect("unregistered");
     }

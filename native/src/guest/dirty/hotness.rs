@@ -1,4 +1,4 @@
-//! The policy that classifies RAM chunks as hot or cold. It does no I/O: [`super::ground`] applies its decisions.
+//! The policy that classifies RAM chunks as hot or cold. It does no I/O: [`super::tracked_ram`] applies its decisions.
 //!
 //! ```text
 //!            a few writes within a few collections
@@ -31,11 +31,11 @@ const GAP_CHUNKS: usize = 4;
 
 /// What to do about a write to a cold chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
+pub enum FaultAction {
     /// Mark the page dirty and allow the write.
-    Note,
+    MarkDirty,
     /// Make the chunk hot.
-    Heat,
+    MakeHot,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -48,7 +48,7 @@ struct Chunk {
 
 /// The classification of every chunk of guest RAM. All chunks start cold.
 #[derive(Debug)]
-pub struct Heat {
+pub struct Hotness {
     pages: usize,
     chunk_pages: usize,
     chunks: Box<[Chunk]>,
@@ -57,10 +57,10 @@ pub struct Heat {
     /// Collection counter. After a wraparound, a long-idle chunk may count as recently written.
     now: u32,
     /// The chunk at which the next idle search starts.
-    hand: usize,
+    cursor: usize,
 }
 
-impl Heat {
+impl Hotness {
     /// Divides `pages` pages into at most `chunks_max` chunks. Each hot/cold boundary splits a mapping in QEMU.
     pub fn new(pages: usize, chunks_max: usize) -> Self {
         let chunk_pages = pages
@@ -74,15 +74,15 @@ impl Heat {
             chunks: vec![Chunk::default(); chunks].into_boxed_slice(),
             hot: PageSet::new(chunks),
             now: 0,
-            hand: 0,
+            cursor: 0,
         }
     }
 
     /// Resets all chunks to cold.
-    pub fn forget(&mut self) {
+    pub fn clear(&mut self) {
         self.hot.clear();
         self.chunks.fill(Chunk::default());
-        self.hand = 0;
+        self.cursor = 0;
     }
 
     /// The maximum number of pages in one transition.
@@ -130,21 +130,21 @@ impl Heat {
     }
 
     /// Counts a write fault in the cold `chunk` and decides how to resolve it.
-    pub fn write(&mut self, chunk: usize) -> Answer {
+    pub fn write(&mut self, chunk: usize) -> FaultAction {
         let now = self.now;
         let chunk = &mut self.chunks[chunk];
         let half_lives = now.wrapping_sub(chunk.written_at) / HALF_LIFE;
         chunk.writes = chunk.writes.checked_shr(half_lives).unwrap_or(0) + 1;
         chunk.written_at = now;
         if chunk.writes >= HEATING_WRITES {
-            Answer::Heat
+            FaultAction::MakeHot
         } else {
-            Answer::Note
+            FaultAction::MarkDirty
         }
     }
 
     /// Marks `chunk` as hot.
-    pub fn heat(&mut self, chunk: usize) {
+    pub fn mark_hot(&mut self, chunk: usize) {
         self.hot.insert(chunk..chunk + 1);
         self.chunks[chunk].written_at = self.now;
     }
@@ -175,29 +175,29 @@ impl Heat {
     pub fn idle(&mut self) -> Option<Range<usize>> {
         let mut left = SEARCH_CHUNKS.min(self.hot.count());
         while left > 0 {
-            let run = self.hot.next_run(self.hand, left).or_else(|| {
+            let run = self.hot.next_run(self.cursor, left).or_else(|| {
                 // Wrap around.
-                self.hand = 0;
+                self.cursor = 0;
                 self.hot.next_run(0, left)
             })?;
             let start = run.clone().find(|&chunk| self.is_idle(chunk));
             let Some(start) = start else {
                 left -= run.len();
-                self.hand = run.end;
+                self.cursor = run.end;
                 continue;
             };
             left -= start + 1 - run.start;
-            let stretch = self.idle_stretch(start);
-            self.hand = stretch.end;
-            let is_gap = stretch.len() <= GAP_CHUNKS
-                && stretch.start > 0
-                && self.is_hot(stretch.start - 1)
-                && stretch.end < self.chunks.len()
-                && self.is_hot(stretch.end);
+            let extent = self.idle_extent(start);
+            self.cursor = extent.end;
+            let is_gap = extent.len() <= GAP_CHUNKS
+                && extent.start > 0
+                && self.is_hot(extent.start - 1)
+                && extent.end < self.chunks.len()
+                && self.is_hot(extent.end);
             if !is_gap {
                 // Cool from one end, so that the remainder is not mistaken for a short gap.
-                self.hand = stretch.end.min(stretch.start + self.cooled_chunks_max());
-                return Some(stretch.start..self.hand);
+                self.cursor = extent.end.min(extent.start + self.cooled_chunks_max());
+                return Some(extent.start..self.cursor);
             }
         }
         None
@@ -213,7 +213,7 @@ impl Heat {
     }
 
     /// Returns the idle run around `chunk`, limited to one cooling batch or one more than `GAP_CHUNKS`, whichever is larger.
-    fn idle_stretch(&self, chunk: usize) -> Range<usize> {
+    fn idle_extent(&self, chunk: usize) -> Range<usize> {
         let most = self.cooled_chunks_max().max(GAP_CHUNKS + 1);
         let (mut start, mut end) = (chunk, chunk + 1);
         while end < self.chunks.len() && end - start < most && self.is_idle(end) {
@@ -248,25 +248,25 @@ mod tests {
     }
 
     /// Reports a write to the policy in the same way as the tracker.
-    fn write(heat: &mut Heat, page: usize) {
-        let chunk = heat.chunk_of(page);
-        if heat.is_hot(chunk) {
-            heat.written(page..page + 1);
-        } else if heat.write(chunk) == Answer::Heat {
-            heat.heat(chunk);
+    fn write(hotness: &mut Hotness, page: usize) {
+        let chunk = hotness.chunk_of(page);
+        if hotness.is_hot(chunk) {
+            hotness.written(page..page + 1);
+        } else if hotness.write(chunk) == FaultAction::MakeHot {
+            hotness.mark_hot(chunk);
         }
     }
 
-    fn collect(heat: &mut Heat, times: u32) {
+    fn collect(hotness: &mut Hotness, times: u32) {
         for _ in 0..times {
-            heat.tick();
+            hotness.tick();
         }
     }
 
-    fn cool_all(heat: &mut Heat) -> Vec<Range<usize>> {
+    fn cool_all(hotness: &mut Hotness) -> Vec<Range<usize>> {
         let mut cooled = Vec::new();
-        while let Some(chunks) = heat.idle() {
-            heat.cool(chunks.clone());
+        while let Some(chunks) = hotness.idle() {
+            hotness.cool(chunks.clone());
             cooled.push(chunks);
         }
         cooled
@@ -277,28 +277,28 @@ mod tests {
         /// Only idle hot chunks are cooled, in bounded batches. `split` partitions a range into hot and cold parts.
         #[test]
         fn only_idle_hot_chunks_are_cooled(steps in vec(step(), 1..300), from in 0..4000usize, length in 1..500usize) {
-            let mut heat = Heat::new(4000, 1 << 16);
-            let mut last_write = vec![None; heat.chunk_of(3999) + 1];
+            let mut hotness = Hotness::new(4000, 1 << 16);
+            let mut last_write = vec![None; hotness.chunk_of(3999) + 1];
             let mut now = 0u32;
             for step in steps {
                 match step {
                     Step::Write(page) => {
-                        write(&mut heat, page);
-                        last_write[heat.chunk_of(page)] = Some(now);
+                        write(&mut hotness, page);
+                        last_write[hotness.chunk_of(page)] = Some(now);
                     }
                     Step::Collect(times) => {
-                        collect(&mut heat, u32::from(times));
+                        collect(&mut hotness, u32::from(times));
                         now += u32::from(times);
                     }
                     Step::Cool => {
-                        if let Some(chunks) = heat.idle() {
-                            prop_assert!(heat.pages_of(chunks.clone()).len() <= heat.most_pages_at_once());
+                        if let Some(chunks) = hotness.idle() {
+                            prop_assert!(hotness.pages_of(chunks.clone()).len() <= hotness.most_pages_at_once());
                             for chunk in chunks.clone() {
-                                prop_assert!(heat.is_hot(chunk));
+                                prop_assert!(hotness.is_hot(chunk));
                                 prop_assert!(last_write[chunk].is_none_or(|at| now - at >= COOLING_AGE));
                             }
-                            heat.cool(chunks.clone());
-                            prop_assert!(chunks.into_iter().all(|chunk| !heat.is_hot(chunk)));
+                            hotness.cool(chunks.clone());
+                            prop_assert!(chunks.into_iter().all(|chunk| !hotness.is_hot(chunk)));
                         }
                     }
                 }
@@ -306,73 +306,76 @@ mod tests {
             let range = from..(from + length).min(4000);
             let mut at = range.start;
             while at < range.end {
-                let (part, is_hot) = heat.split(at..range.end);
+                let (part, is_hot) = hotness.split(at..range.end);
                 prop_assert!(part.start == at && part.end > at && part.end <= range.end);
-                prop_assert!(part.clone().all(|page| heat.is_hot(heat.chunk_of(page)) == is_hot));
+                prop_assert!(part.clone().all(|page| hotness.is_hot(hotness.chunk_of(page)) == is_hot));
                 at = part.end;
             }
             let mut hot = Vec::new();
             let mut next = 0;
-            while let Some(run) = heat.next_hot(next) {
+            while let Some(run) = hotness.next_hot(next) {
                 next = run.end;
                 hot.extend(run);
             }
-            let expected: Vec<usize> = (0..4000).filter(|&page| heat.is_hot(heat.chunk_of(page))).collect();
+            let expected: Vec<usize> = (0..4000).filter(|&page| hotness.is_hot(hotness.chunk_of(page))).collect();
             prop_assert_eq!(hot, expected);
         }
 
         #[test]
         fn all_chunks_of_an_idle_guest_eventually_turn_cold(pages in vec(0..100_000usize, 1..2000)) {
-            let mut heat = Heat::new(100_000, 1 << 16);
+            let mut hotness = Hotness::new(100_000, 1 << 16);
             for page in pages {
                 for _ in 0..HEATING_WRITES {
-                    write(&mut heat, page);
+                    write(&mut hotness, page);
                 }
             }
-            prop_assert!(heat.hot_pages() > 0);
-            collect(&mut heat, COOLING_AGE);
+            prop_assert!(hotness.hot_pages() > 0);
+            collect(&mut hotness, COOLING_AGE);
             // Each search is bounded and continues where the previous one stopped.
             for _ in 0..10 {
-                cool_all(&mut heat);
+                cool_all(&mut hotness);
             }
-            prop_assert_eq!(heat.hot_pages(), 0);
+            prop_assert_eq!(hotness.hot_pages(), 0);
         }
     }
 
     #[test]
     fn only_frequent_writes_make_a_chunk_hot() {
-        let mut heat = Heat::new(4096, 1 << 16);
+        let mut hotness = Hotness::new(4096, 1 << 16);
         for page in [0, 1, 2, 3] {
-            write(&mut heat, page);
+            write(&mut hotness, page);
         }
-        assert!(heat.is_hot(0), "a burst");
+        assert!(hotness.is_hot(0), "a burst");
         for _ in 0..2 * HALF_LIFE {
-            write(&mut heat, 64);
-            collect(&mut heat, 5);
-            write(&mut heat, 128);
-            collect(&mut heat, 3 * HALF_LIFE);
+            write(&mut hotness, 64);
+            collect(&mut hotness, 5);
+            write(&mut hotness, 128);
+            collect(&mut hotness, 3 * HALF_LIFE);
         }
-        assert!(heat.is_hot(0) && !heat.is_hot(1) && !heat.is_hot(2), "rare");
+        assert!(
+            hotness.is_hot(0) && !hotness.is_hot(1) && !hotness.is_hot(2),
+            "rare"
+        );
         for _ in 0..HEATING_WRITES {
-            write(&mut heat, 64);
-            collect(&mut heat, 1);
+            write(&mut hotness, 64);
+            collect(&mut hotness, 1);
         }
-        assert!(heat.is_hot(1), "in every collection");
+        assert!(hotness.is_hot(1), "in every collection");
     }
 
     #[test]
     fn only_short_idle_gaps_stay_hot() {
-        let mut heat = Heat::new(64 * 100, 1 << 16);
-        (0..100).for_each(|chunk| heat.heat(chunk));
+        let mut hotness = Hotness::new(64 * 100, 1 << 16);
+        (0..100).for_each(|chunk| hotness.mark_hot(chunk));
         let busy = |chunk: usize| chunk < 20 || chunk == 20 + GAP_CHUNKS || chunk > 60;
         for _ in 0..COOLING_AGE {
-            heat.tick();
+            hotness.tick();
             for chunk in (0..100).filter(|&chunk| busy(chunk)) {
-                heat.written(heat.pages_of(chunk..chunk + 1));
+                hotness.written(hotness.pages_of(chunk..chunk + 1));
             }
         }
-        cool_all(&mut heat);
-        let cold: Vec<usize> = (0..100).filter(|&chunk| !heat.is_hot(chunk)).collect();
+        cool_all(&mut hotness);
+        let cold: Vec<usize> = (0..100).filter(|&chunk| !hotness.is_hot(chunk)).collect();
         assert_eq!(cold, (21 + GAP_CHUNKS..=60).collect::<Vec<_>>());
     }
 
@@ -384,9 +387,9 @@ mod tests {
             (16_384, 57_344, 128),
             (1 << 20, 57_344, 8192),
         ] {
-            let heat = Heat::new(mib * 256, chunks_max);
-            assert_eq!(heat.chunk_pages, chunk_pages, "{mib} MiB");
-            assert!(heat.chunks.len() <= chunks_max);
+            let hotness = Hotness::new(mib * 256, chunks_max);
+            assert_eq!(hotness.chunk_pages, chunk_pages, "{mib} MiB");
+            assert!(hotness.chunks.len() <= chunks_max);
         }
     }
 }
