@@ -1,21 +1,24 @@
 import type { EngineEvidence } from './evidence.js';
 
-/** What of the cluster has to be looked at. Each look costs three or four processes: nothing is asked without need. */
+/** The part of the cluster state to poll. Each poll spawns three or four processes, so it is kept minimal. */
 export type Watch = 'nothing' | 'asks' | 'quorum' | 'everything';
 
 export interface WatchEvidence {
-  /** undefined: it is dead. */
+  /** Undefined if the engine is dead. */
   readonly engine: Pick<EngineEvidence, 'state' | 'connected' | 'silent'> | undefined;
-  /** The replica has left, and has said that it is outdated. */
+  /** The secondary sent an outdate notice and disconnected. */
   readonly has_left: boolean;
-  /** A claim may be there that nobody needs any more, and it is time to look. */
+  /** A check for a stale fencing constraint is due. */
   readonly untidy: boolean;
 }
 
-/** Pure. A pair that is protected, and hears of each other, looks at nothing; whoever may be asked, or may have to take over, looks. */
+/**
+ * A connected, protected pair polls nothing. A node polls if it may get an outdate request or have to fail over.
+ * Pure.
+ */
 export function decideWatch({ engine, has_left, untidy }: WatchEvidence): Watch {
   switch (engine?.state) {
-    // Its supervisor still has to answer for it.
+    // The supervisor of a dead engine must still answer outdate requests.
     case undefined:
     case 'empty':
     case 'receiving':

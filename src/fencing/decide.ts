@@ -6,23 +6,29 @@ import type { Evidence, EngineEvidence } from './evidence.js';
 import { byHand, whyFencingProvesNothing, whyGone } from './proof.js';
 import { sameWord, type Word, type Words } from './words.js';
 
-/** Why a guest may go on without its replica (I2). */
+/**
+ * The evidence that permits the guest to run unprotected (I2). These values appear in the log: `farewell` is an
+ * outdate notice over the sync link, and `said` is an acknowledged outdate request.
+ */
 export type SoloProof = 'farewell' | 'said' | 'fenced' | 'stopped';
 
 /**
- * The next step. Each is one thing that is done or written; after it everything is looked at again, so a step that fails, or
- * a crash after it, leaves a state from which the same function goes on.
+ * The next step. Each step is one action, after which the caller collects new evidence. `decide` can therefore
+ * continue after a failed step or a crash.
  */
 export type Decision =
   | { readonly kind: 'nothing' }
   | { readonly kind: 'wait'; readonly reason: string }
   | { readonly kind: 'place-claim'; readonly claim: Claim; readonly target: string }
   | ({ readonly kind: 'replace-claim' | 'take-over-claim' } & Replacement)
-  /** `is_used`: its owner may have begun that generation. */
+  /** `is_used`: the owner may have started that generation. */
   | { readonly kind: 'remove-claim'; readonly claim: Claim; readonly is_used?: true }
   | { readonly kind: 'ask-peer'; readonly ask: Word }
   | { readonly kind: 'withdraw-ask' }
-  /** `last_copy`: the asker is seen for a while after it has died, and should it be dead, nobody else has what is here. */
+  /**
+   * `last_copy`: this replica is the only copy if the requester is dead. A request stays visible briefly after its
+   * node dies.
+   */
   | ({ readonly kind: 'say-outdated'; readonly last_copy: boolean } & Ask)
   | { readonly kind: 'enter-solo'; readonly generation: number; readonly proof: SoloProof }
   | { readonly kind: 'give-up'; readonly reason: string };
@@ -32,12 +38,12 @@ const NOTHING: Decision = { kind: 'nothing' };
 const wait = (reason: string): Decision => ({ kind: 'wait', reason });
 
 /**
- * What this node does about the guest and the other node. Pure.
+ * Selects this node's next fencing step. Pure.
  *
  *   primary, frozen:    place-claim ─► ask-peer ─► (said | fenced | stopped) ─► enter-solo
  *                            └── a later claim of another node: give-up          ▲
- *                       the replica has left in order ───────────────────────────┘
- *   primary, protected: withdraw-ask, remove-claim; if nobody is at the other end of the link any more, as if it was frozen
+ *                       the secondary sent an outdate notice ────────────────────┘
+ *   primary, protected: withdraw-ask, remove-claim; treated as frozen if the peer is unresponsive and fenced
  *   secondary:          asked: say-outdated │ the primary fenced after its claim, before it asked: take-over-claim
  *                       the primary ended after its claim, before it went solo: remove-claim
  */
@@ -50,7 +56,8 @@ export function decide(evidence: Evidence): Decision {
     case 'protected':
       if (engine.silent && isPeerGone(evidence)) return decideFrozen(evidence, engine);
       return decideProtected(evidence, engine);
-    // What it has asked holds until there is a new replica: an old one may come back, whatever was proven of its host.
+    // Keep the outdate request until a new replica exists. The old one may return if a fencing confirmation was
+    // wrong.
     case 'solo':
     case 'syncing':
       return NOTHING;
@@ -64,35 +71,37 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
   if (engine.connected && !engine.silent) return NOTHING;
   const hasLeft = evidence.farewell === engine.generation;
   if (engine.linkless_ms < limits.reconnect_grace_ms && !hasLeft && !isPeerGone(evidence))
-    return wait('the link may come back at once');
+    return wait('the sync link is within its reconnect grace period');
   const unquorate = whyNoQuorum(evidence);
   if (unquorate !== undefined) return wait(unquorate);
-  // What was used up by a try that came to nothing is not given out again.
+  // Never reuse a generation that a failed attempt has recorded.
   const generation = Math.max(engine.generation, disk.generation) + 1;
   if (hasLeft && disk.writable) {
-    // It comes from the very engine that had the only replica, and that node's disk said so before: nobody has to be asked or barred.
+    // The only replica's node persisted "outdated" before it sent the notice. No request or constraint is needed.
     return { kind: 'enter-solo', generation, proof: 'farewell' };
   }
-  if (cluster?.dc === undefined)
-    return wait('the cluster does not answer: no DC, or a CIB that cannot be read');
+  if (cluster?.dc === undefined) return wait('the cluster does not answer: no DC, or the CIB is unreadable');
   const { claim, target } = cluster;
-  if (claim === null) return wait('the CIB has a claim that cannot be read: look at its constraints');
+  if (claim === null) return wait('the fencing constraint is malformed: check the constraints in the CIB');
   if (claim && claim.owner !== me && claim.generation > engine.generation) {
     return {
       kind: 'give-up',
-      reason: `${claim.owner} goes on with the guest in generation ${claim.generation}, ours is ${engine.generation}`,
+      reason: `${claim.owner} took over the guest in generation ${claim.generation} (local: ${engine.generation}): clean up the resource to resync this node`,
     };
   }
   const successor = successorOf(evidence, engine);
   if (successor !== undefined)
-    return { kind: 'give-up', reason: `${successor} says that it runs the guest in a later generation` };
+    return {
+      kind: 'give-up',
+      reason: `${successor} runs the guest in a later generation: clean up the resource to resync this node`,
+    };
   const ask: Word = { through: engine.generation, engine_id: engine.engine_id };
   const proof = proofOf(evidence, cluster, ask);
-  // Who cannot go on alone bars nobody, and asks nobody to drop the other copy.
+  // A node that cannot record a new generation must not ban its peer or outdate the other copy.
   if (!disk.writable) return wait('state.json cannot be written');
   const heir = holders(evidence).find((node) => evidence.others.get(node)?.has_copy === true);
   if (engine.disks_stand && !proof && heir !== undefined)
-    return wait(`the guest's disks do not answer here, and ${heir}, which has its replica, may reach them`);
+    return wait(`the guest's disks are unresponsive on this node, and the replica on ${heir} may reach them`);
   const wanted: Claim = { owner: me, generation, engine_id: engine.engine_id };
   const isOurs =
     claim !== undefined && isOwn(claim, evidence, engine) && claim.generation > engine.generation;
@@ -106,12 +115,10 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
   if (proof) return { kind: 'enter-solo', generation, proof };
   const unfenced = whyFencingProvesNothing(cluster, evidence.allow_unfenced);
   const then = unfenced === undefined ? `: ${byHand(holders(evidence))}` : `, and ${unfenced}`;
-  return wait(
-    `${holders(evidence).join(' and ')} has neither said that its replica is outdated nor is proven to be down${then}`,
-  );
+  return wait(`${holders(evidence).join(' and ')} is neither outdated nor confirmed down${then}`);
 }
 
-/** Who went on with the guest from a replica, without a claim: a wrong word of a person has let it, and nobody was to be barred. */
+/** Finds a peer that runs a later generation without a constraint. A wrong manual fencing confirmation can cause this. */
 function successorOf({ peers, others }: Evidence, { generation }: EngineEvidence): string | undefined {
   return peers.find((peer) => {
     const other = others.get(peer);
@@ -119,7 +126,7 @@ function successorOf({ peers, others }: Evidence, { generation }: EngineEvidence
   });
 }
 
-/** Everybody who may have the replica is fenced: nobody comes back over the link with it. */
+/** Whether every node that may hold the replica is fenced, so that none can reconnect with it. */
 function isPeerGone(evidence: Evidence): boolean {
   const { cluster, allow_unfenced } = evidence;
   return (
@@ -132,12 +139,12 @@ export function isOwn(claim: Claim, { me }: Evidence, { engine_id }: EngineEvide
   return claim.owner === me && claim.engine_id === engine_id;
 }
 
-/** Who may have the replica: of whom nothing is known, everybody. */
+/** The nodes that may hold the replica: all peers if the holder is unknown. */
 function holders({ holder, peers }: Evidence): readonly string[] {
   return holder === undefined ? peers : [holder];
 }
 
-/** Proof about every node that may have a replica of what runs here; of several the weakest is named. */
+/** Requires proof for every node that may hold the replica, and returns the weakest one. */
 function proofOf(evidence: Evidence, cluster: ClusterView, ask: Word): SoloProof | undefined {
   const { words, allow_unfenced } = evidence;
   const proofs = holders(evidence).map((node): SoloProof | undefined => {
@@ -149,29 +156,30 @@ function proofOf(evidence: Evidence, cluster: ClusterView, ask: Word): SoloProof
 
 function decideProtected(evidence: Evidence, engine: EngineEvidence): Decision {
   const { me, cluster, asks, quorate } = evidence;
-  if (engine.silent) return wait(`${holders(evidence).join(' and ')} is silent, and not proven to be down`);
+  if (engine.silent) return wait(`${holders(evidence).join(' and ')} is unresponsive but not confirmed down`);
   if (asks.has(me)) return { kind: 'withdraw-ask' };
   const claim = cluster?.claim;
   if (!claim || !quorate) return NOTHING;
-  // The replica is of this generation: nothing older is anywhere, and nobody needs to be barred any more. A later claim of ours was
-  // made for nothing, or by an earlier life that the disks have forgotten.
+  // The replica has the current generation, so no node needs to be banned. A later constraint of this node is either
+  // unused or left by an earlier engine whose persistent state is lost.
   const isDone = claim.generation <= engine.generation || claim.owner === me;
   return isDone ? { kind: 'remove-claim', claim } : NOTHING;
 }
 
 function decideSecondary(evidence: Evidence, engine: EngineEvidence | undefined): Decision {
   const { asks, words, me, peers, disk, others, cluster } = evidence;
-  // The guest that was asked for has ended.
+  // The guest for which this node made the request no longer runs here.
   if (asks.has(me)) return { kind: 'withdraw-ask' };
   const ask = lastAsk(peers, asks);
   if (ask && !isNeeded(engine, ask.word) && !sameWord(words.get(me), ask.word)) {
-    if (!disk.writable) return wait('state.json cannot be written, so nothing can be said to the other node');
+    if (!disk.writable)
+      return wait('state.json cannot be written, so the outdate request cannot be acknowledged');
     const { asker, word } = ask;
-    // What has gone on in a later generation is never gone on from here, whether it lives or not.
+    // Once the requester has started a later generation, this replica is never promoted, even if the requester dies.
     const hasGoneOn = (others.get(asker)?.generation ?? 0) > word.through;
     const last_copy = engine !== undefined && isComplete(engine) && !hasGoneOn;
     if (last_copy && cluster?.nodes.get(asker)?.membership === 'unclear')
-      return wait(`${asker} asks for the end of this replica, and may be about to be fenced`);
+      return wait(`${asker} sent an outdate request, but may be about to be fenced`);
     return { kind: 'say-outdated', last_copy, ...ask };
   }
   return (
@@ -187,7 +195,7 @@ interface Ask {
   readonly word: Word;
 }
 
-/** One of a guest that is over may stand beside it. */
+/** Returns the request with the highest generation. Stale requests of former primaries may still exist. */
 function lastAsk(peers: readonly string[], asks: Words): Ask | undefined {
   const all = peers.flatMap((asker): readonly Ask[] => {
     const word = asks.get(asker);
@@ -196,18 +204,18 @@ function lastAsk(peers: readonly string[], asks: Words): Ask | undefined {
   return all.sort((one, other) => other.word.through - one.word.through)[0];
 }
 
-/** Something that can be gone on from. */
+/** Whether the engine holds a copy from which the guest can resume. */
 export function isComplete({ state }: Pick<EngineEvidence, 'state'>): boolean {
   return state === 'in-sync' || state === 'handed-over' || state === 'parked';
 }
 
-/** Whoever asks counts on what is here, has given the guest away, or is behind it. */
+/** Whether to keep the replica: the requester still uses it, has handed the guest over, or has an older generation. */
 function isNeeded(engine: EngineEvidence | undefined, ask: Word): boolean {
   if (!engine || !isComplete(engine)) return false;
   return engine.connected || engine.state !== 'in-sync' || engine.generation > ask.through;
 }
 
-/** A claim of a guest that ended before it had begun that generation: nothing was released under it, and it is in everybody's way. */
+/** Removes a constraint whose guest stopped before that generation started. No output was released under it. */
 function decideUnbegun({
   me,
   engine,
@@ -220,20 +228,20 @@ function decideUnbegun({
   const claim = cluster?.claim;
   if (!claim || !quorate || !cluster.quorate) return undefined;
   const view = cluster.nodes.get(claim.owner);
-  // Only a node itself knows whether it is about to boot what it has claimed. Beside a replica nobody does.
+  // Only the owner knows whether it is about to boot the guest. No node boots it while a replica exists.
   const isIdle = claim.owner === me ? !promoting : engine !== undefined && isComplete(engine);
   const isDown =
     view?.membership === 'online' && (view.role === 'stopped' || (view.role === 'unpromoted' && isIdle));
   const owner = claim.owner === me ? { runs: false, ...disk } : others.get(claim.owner);
-  // One that has forgotten may have begun it, and its claim is all that says so.
+  // An owner that lost its state may have started the generation. The constraint is then the only record of it.
   const isKnown = owner !== undefined && owner.has_forgotten !== true;
   const isUnbegun = isDown && isKnown && !owner.runs && owner.generation < claim.generation;
   return isUnbegun ? { kind: 'remove-claim', claim } : undefined;
 }
 
 /**
- * A claim of a guest that was lost with its node, where any node may boot it anew: what it bars the others from is gone. Whoever has a
- * copy in memory is needed first.
+ * With boot_elsewhere, removes the constraint of a guest that was lost with its node, so that another node can boot
+ * it. The constraint stays while any node may have a copy in memory.
  */
 function decideForsaken(evidence: Evidence, engine: EngineEvidence | undefined): Decision | undefined {
   const { me, peers, cluster, quorate, boot_elsewhere, allow_unfenced } = evidence;
@@ -245,8 +253,8 @@ function decideForsaken(evidence: Evidence, engine: EngineEvidence | undefined):
 }
 
 /**
- * Its owner has claimed the next generation, and was fenced before it had asked anybody: it has released nothing under it. We
- * were there all the time, and would have had to be asked.
+ * Takes over a constraint whose owner was fenced before it outdated this replica. The owner cannot have released
+ * output in the new generation, because that required this node's acknowledgement.
  */
 function decideTakeOver(evidence: Evidence, engine: EngineEvidence): Decision | undefined {
   const { me, cluster, quorate, disk } = evidence;
@@ -278,7 +286,7 @@ export function mayTakeOver(
   );
 }
 
-/** A claim of ours in the place of one that is over. */
+/** Replaces a stale fencing constraint with one that this node owns. */
 export interface Replacement {
   readonly stale: Claim;
   readonly claim: Claim;
@@ -286,8 +294,8 @@ export interface Replacement {
 }
 
 /**
- * What the former host of a guest that was handed over has left in the CIB: it would bar this node from booting the guest anew,
- * for as long as there is no replica. Pure.
+ * Replaces the former primary's constraint after a switchover. It would otherwise ban a cold start on this node until
+ * a replica exists. Pure.
  */
 export function decideSuccession({ me, engine, cluster }: Evidence): Replacement | undefined {
   const { claim: stale, target } = cluster ?? {};
@@ -296,10 +304,12 @@ export function decideSuccession({ me, engine, cluster }: Evidence): Replacement
   return { stale, claim: { owner: me, generation: engine.generation, engine_id: engine.engine_id }, target };
 }
 
-/** Why nothing is promoted in this partition, if so. */
+/** Returns the reason if this partition lacks quorum. */
 export function whyNoQuorum({ me, quorate, cluster }: Evidence): string | undefined {
   if (!quorate && !cluster)
-    return `the cluster does not answer on ${me}, so nobody knows whether there is quorum: look whether Pacemaker runs here`;
-  if (!quorate) return `${me} has no quorum: the other partition may go on`;
-  return cluster?.quorate === false ? 'the partition of the DC has no quorum' : undefined;
+    return `the cluster does not answer on ${me}, so quorum is unknown: check that Pacemaker is running`;
+  if (!quorate) return `${me} has no quorum: start the missing nodes or repair the cluster network`;
+  return cluster?.quorate === false
+    ? 'the partition of the DC has no quorum: start the missing nodes or repair the cluster network'
+    : undefined;
 }

@@ -3,8 +3,8 @@ import type { Evidence } from './evidence.js';
 import { whyNotPromoted } from './proof.js';
 
 /**
- * What is recorded of a member's operations is believed only beside what its own supervisor says. Where everything is stopped there may
- * be none: this node's own word shows then whether any could be heard.
+ * Whether the guest may run on `peer`. An online peer's operation history counts only together with its node state
+ * attribute. A stopped peer may have no attribute. This node's own attribute then proves that the query worked.
  */
 export function mayRunOn(
   peer: string,
@@ -12,7 +12,7 @@ export function mayRunOn(
   cluster: ClusterView,
 ): boolean {
   const other = others.get(peer);
-  // Whoever was handed the guest that has left its replica here goes on with it at any moment.
+  // After a role reversal, the switchover target may resume the guest at any moment.
   const isHeir = engine?.state === 'in-sync' && !engine.kept && other?.has_copy === true;
   if (other?.runs === true || isHeir) return true;
   switch (whyNotPromoted(cluster, peer, allow_unfenced)) {

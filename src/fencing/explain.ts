@@ -7,50 +7,50 @@ import type { Promotion } from './decide-promotion.js';
 import type { Evidence } from './evidence.js';
 import { whyGone } from './proof.js';
 
-/** What was seen, a line each, as a person would say it. Pure. */
+/** Formats the evidence for the operator, one fact per line. Pure. */
 export function explainEvidence(evidence: Evidence, fencings: ReadonlyMap<string, FencingRecord>): string[] {
   const { me, engine, disk, quorate, cluster, asks, words, peers, holder, farewell } = evidence;
   const lines = [
     engine
       ? `engine on ${me}: ${engine.role}, ${engine.state}, generation ${engine.generation}, ${engine.connected ? 'connected to the other node' : `without a link for ${Math.round(engine.linkless_ms / 1000)} s`}`
       : `engine on ${me}: dead`,
-    `disk of ${me}: generation ${disk.generation}, owner ${disk.owner ?? 'nobody'}${disk.outdated_through > 0 ? `, outdated through generation ${disk.outdated_through}` : ''}${disk.writable ? '' : ', takes no write'}`,
+    `state.json on ${me}: generation ${disk.generation}, owner ${disk.owner ?? 'none'}${disk.outdated_through > 0 ? `, outdated through generation ${disk.outdated_through}` : ''}${disk.writable ? '' : ', not writable'}`,
     `quorum on ${me}: ${quorate ? 'yes' : 'no'}`,
   ];
-  if (!cluster) return [...lines, 'cluster: nobody answers (no DC, or a CIB that cannot be read)'];
+  if (!cluster) return [...lines, 'cluster: no answer (no DC, or the CIB is unreadable)'];
   const { claim } = cluster;
   lines.push(
     `cluster: DC ${cluster.dc ?? 'none'}, ${cluster.quorate ? 'with' : 'without'} quorum, fencing is ${cluster.fencing ? 'on' : 'off'}`,
     claim
-      ? `claim: ${claim.owner}, generation ${claim.generation}${claim.engine_id === engine?.engine_id ? ' (ours)' : ''}`
-      : `claim: ${claim === null ? 'one that cannot be read' : 'none'}`,
+      ? `fencing constraint: ${claim.owner}, generation ${claim.generation}${claim.engine_id === engine?.engine_id ? ' (ours)' : ''}`
+      : `fencing constraint: ${claim === null ? 'malformed' : 'none'}`,
   );
-  // Of a guest that runs alone it is known who had one, and of a replica who has the guest.
+  // In other states, `holder` is the former secondary or the current primary.
   const isCopied = engine?.state === 'protected' || engine?.state === 'frozen';
   for (const peer of peers) {
     const gone = whyGone(cluster, peer, evidence.allow_unfenced);
     const word = words.get(peer);
     const said =
       word &&
-      `has said that it is outdated through generation ${word.through}${word.engine_id === engine?.engine_id ? '' : ', to somebody else'}`;
+      `marked outdated through generation ${word.through}${word.engine_id === engine?.engine_id ? '' : ', for another engine'}`;
     lines.push(
-      `${peer}${isCopied && peer === holder ? ' (has the replica)' : ''}: ${nodeWords(peer, cluster.nodes.get(peer))}${gone ? `: proven to be gone (${gone})` : ', not proven to be gone'}${fencingWords(fencings.get(peer))}${said === undefined ? '' : `; ${said}`}${asks.has(peer) ? '; asks this node to become outdated' : ''}`,
+      `${peer}${isCopied && peer === holder ? ' (has the replica)' : ''}: ${nodeWords(peer, cluster.nodes.get(peer))}${gone ? `: confirmed down (${gone})` : ', not confirmed down'}${fencingWords(fencings.get(peer))}${said === undefined ? '' : `; ${said}`}${asks.has(peer) ? '; sent an outdate request' : ''}`,
     );
   }
-  if (asks.has(me)) lines.push(`${me} asks the others to become outdated`);
-  if (farewell !== undefined) lines.push(`the other node left in order in generation ${farewell}`);
+  if (asks.has(me)) lines.push(`${me} sent an outdate request to its peers`);
+  if (farewell !== undefined) lines.push(`the peer stopped cleanly in generation ${farewell}`);
   return lines;
 }
 
 function fencingWords(record: FencingRecord | undefined): string {
   if (!record) return '';
   const { before } = record;
-  const earlier = before?.status === 'failed' ? `; the one before, ${fencingWord(before)}` : '';
+  const earlier = before?.status === 'failed' ? `; previous attempt, ${fencingWord(before)}` : '';
   return `; its last fencing, ${fencingWord(record)}${earlier}`;
 }
 
 function fencingWord({ status, action, completed, reason }: FencingRecord): string {
-  const word = { success: 'succeeded', failed: 'failed', pending: 'is under way' }[status];
+  const word = { success: 'succeeded', failed: 'failed', pending: 'is pending' }[status];
   const at = completed === undefined ? '' : ` at ${printable(completed)}`;
   const why = reason === undefined || reason === '' ? '' : ` (${printable(quote(reason))})`;
   return `${printable(action)}, ${word}${at}${why}`;
@@ -59,20 +59,17 @@ function fencingWord({ status, action, completed, reason }: FencingRecord): stri
 function nodeWords(name: string, view: NodeView | undefined): string {
   if (!view) return 'unknown to the cluster';
   const membership = {
-    online: 'a member',
+    online: 'online',
     fenced: 'fenced',
-    forgotten: `away, and nobody remembers that it was fenced (pcs stonith fence ${name}, or stonith_admin --confirm ${name} if it is off)`,
-    left: 'stopped in order',
+    forgotten: `offline, with no record of fencing (pcs stonith fence ${name}, or stonith_admin --confirm ${name} if it is off)`,
+    left: 'shut down cleanly',
     unclear: 'lost, or joining, and not fenced',
   }[view.membership];
-  const role =
-    view.role === 'unknown'
-      ? ', nothing is recorded of the resource there'
-      : `, the resource there is ${view.role}`;
+  const role = view.role === 'unknown' ? ', no resource history' : `, the resource there is ${view.role}`;
   return `${membership}${view.membership === 'online' ? role : ''}${view.maintenance ? ', in maintenance' : ''}`;
 }
 
-/** Whether a replica could be promoted now, as a person would say it. Pure. */
+/** Formats a promotion decision for the operator. Pure. */
 export function explainPromotion(me: string, promotion: Promotion): string {
   switch (promotion.kind) {
     case 'allow':
@@ -85,30 +82,30 @@ export function explainPromotion(me: string, promotion: Promotion): string {
   }
 }
 
-/** What is done next, as a person would say it. Pure. */
+/** Formats the next fencing step for the operator. Pure. */
 export function explainDecision(decision: Decision): string {
   switch (decision.kind) {
     case 'nothing':
-      return 'nothing has to be done';
+      return 'no action is needed';
     case 'wait':
       return `wait: ${decision.reason}`;
     case 'place-claim':
-      return `claim generation ${decision.claim.generation} in the CIB`;
+      return `create the fencing constraint for generation ${decision.claim.generation}`;
     case 'replace-claim':
-      return `claim generation ${decision.claim.generation} in the place of ${decision.stale.owner}'s claim of generation ${decision.stale.generation}, which is over`;
+      return `replace the stale fencing constraint of ${decision.stale.owner} (generation ${decision.stale.generation}) with one for generation ${decision.claim.generation}`;
     case 'take-over-claim':
-      return `take over the claim of ${decision.stale.owner}, which was fenced before it had asked anybody`;
+      return `take over the fencing constraint of ${decision.stale.owner}, which was fenced before it outdated this replica`;
     case 'remove-claim':
-      return `take the claim of ${decision.claim.owner} out of the CIB: it bars nobody any more`;
+      return `remove the obsolete fencing constraint of ${decision.claim.owner}`;
     case 'ask-peer':
-      return `ask the other node to become outdated through generation ${decision.ask.through}`;
+      return `ask the peer to mark its replica outdated through generation ${decision.ask.through}`;
     case 'withdraw-ask':
-      return 'withdraw what was asked: nobody needs it any more';
+      return 'withdraw the obsolete outdate request';
     case 'say-outdated':
-      return `write to the disk, then say, that no replica up to generation ${decision.word.through} is gone on from here`;
+      return `mark the local replica outdated through generation ${decision.word.through}, then acknowledge the request`;
     case 'enter-solo':
-      return `go on without a replica in generation ${decision.generation} (${decision.proof})`;
+      return `run unprotected in generation ${decision.generation} (${decision.proof})`;
     case 'give-up':
-      return `end the guest here: ${decision.reason}`;
+      return `kill the local guest: ${decision.reason}`;
   }
 }

@@ -1,19 +1,19 @@
 import type { EngineRole, EngineState } from '../engine/messages.js';
 import type { Decision, SoloProof } from './decide.js';
 
-/** How an attempt to go on without the other node ended: the exit codes of DRBD's fence-peer handlers. */
+/** The results of `kemari fence-peer`. The exit codes are those of DRBD's fence-peer handlers. */
 export const outcomeCode = {
-  /** Nobody here is to go on: to DRBD a handler that has failed. */
+  /** No guest runs on this node. DRBD treats this code as a handler failure. */
   idle: 1,
-  /** Its replica is not complete: nothing is to be fenced. */
+  /** The peer's replica is incomplete, so no fencing is needed. */
   inconsistent: 3,
-  /** It has said that it is outdated. */
+  /** The peer has marked its replica outdated. */
   outdated: 4,
-  /** Neither is there a word nor proof, or none is needed: outputs wait for the other node's acknowledgement. */
+  /** The peer is neither outdated nor confirmed down. Output waits for its acknowledgement. */
   unreachable: 5,
-  /** It goes on with the guest: ours is ended. */
+  /** The peer runs the guest, and the local copy is killed. */
   primary: 6,
-  /** Nothing of it runs: fenced, also by the word of a person (stonith_admin --confirm), or stopped. */
+  /** The peer is stopped or fenced. A manual `stonith_admin --confirm` counts as fencing. */
   gone: 7,
 } as const;
 
@@ -36,15 +36,15 @@ const BY_PROOF: Readonly<Record<SoloProof, Outcome>> = {
   stopped: 'gone',
 };
 
-/** How it would end with the step that is next; undefined: nobody knows yet. Pure. */
+/** The outcome that the next step would produce, if it is the final step. Pure. */
 export function prospectOf(decision: Decision): Outcome | undefined {
   if (decision.kind === 'give-up') return 'primary';
   return decision.kind === 'enter-solo' ? BY_PROOF[decision.proof] : undefined;
 }
 
 /**
- * @param proof what the guest has gone on with in this generation, if that is known
- * @returns undefined: there is a next step, or something is waited for. Pure.
+ * @param proof the evidence on which the guest runs unprotected in this generation, if known
+ * @returns undefined while a step or a wait is pending. Pure.
  */
 export function outcomeOf(
   decision: Decision,

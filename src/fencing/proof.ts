@@ -1,17 +1,19 @@
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { fencingBar } from '../pacemaker/unfit-fencing.js';
 
-/** Why a node cannot go on with the guest that was here. */
+/** Why a node cannot resume the guest. */
 export type Gone =
-  /** The cluster has fenced it, or it has left in order and has stopped what ran on it. */
+  /** The node was fenced, or it stopped the resource and left the cluster cleanly. */
   | 'fenced'
-  /** It is a member, and has stopped the resource. */
+  /** The node is online and has stopped the resource. */
   | 'stopped';
 
 /**
- * What proves that nothing of the resource runs on a node; undefined: nothing does. Pure. A node that nobody sees proves
- * nothing, and neither does one that has left and is not on record to have stopped the resource: nobody was to, or it has failed, or
- * what was recorded is lost. Where fencing is off or leaves hosts running only a member proves anything.
+ * Returns the proof, if any, that the resource does not run on `node`. Pure.
+ *
+ * Being unreachable is no proof. Neither is leaving without a recorded stop: the resource may have been unmanaged,
+ * the stop may have failed, or the history may be lost. If fencing is disabled or does not power nodes off, only an
+ * online node can provide proof.
  */
 export function whyGone(cluster: ClusterView, node: string, allowUnfenced: boolean): Gone | undefined {
   const { nodes, managed, fencing } = cluster;
@@ -24,13 +26,13 @@ export function whyGone(cluster: ClusterView, node: string, allowUnfenced: boole
   return allowUnfenced && !fencing && managed && !view.maintenance ? 'fenced' : undefined;
 }
 
-/** What a person can do when fencing does not come to an end. */
+/** The operator's remedy when fencing does not complete. */
 export function byHand(nodes: readonly string[]): string {
   const commands = nodes.map((node) => `stonith_admin --confirm ${node}`);
-  return `if that stays so and you have seen that it is off, ${commands.join(' or ')}`;
+  return `only if it is powered off, run: ${commands.join(' or ')}`;
 }
 
-/** Why nothing can be proven by fencing, unless that is what somebody wants. Pure. */
+/** Returns why fencing is unreliable, unless `allow_unfenced` accepts that. Pure. */
 export function whyFencingProvesNothing(
   { fencing, unfit_fencing }: ClusterView,
   allowUnfenced: boolean,
@@ -38,17 +40,14 @@ export function whyFencingProvesNothing(
   return allowUnfenced ? undefined : fencingBar(fencing, unfit_fencing);
 }
 
-/**
- * Whether the cluster has lost a node, and fences it or has done so: a guest that was handed over to a replica there would die with
- * it. Pure.
- */
+/** Whether `node` is fenced or about to be fenced. A switchover to such a node would lose the guest. Pure. */
 export function isLost({ nodes, fencing, target }: ClusterView, node: string): boolean {
   const membership = nodes.get(node)?.membership;
   const isAway = membership === 'unclear' || membership === 'fenced' || membership === 'forgotten';
   return fencing && target !== undefined && isAway;
 }
 
-/** What proves that the guest itself does not run on a node. Pure. */
+/** Returns the proof, if any, that `node` does not run the guest. The node may still hold a replica. Pure. */
 export function whyNotPromoted(
   cluster: ClusterView,
   node: string,

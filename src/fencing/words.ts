@@ -1,20 +1,20 @@
 /**
- * What the supervisors of two nodes say to each other over the cluster's own network, as private node attributes: never in the
- * CIB, and forgotten when their node leaves.
+ * The value of an outdate request or acknowledgement. Supervisors exchange it over the cluster network as a private
+ * node attribute. Such attributes are not in the CIB and disappear when their node leaves.
  */
 export interface Word {
-  /** For every generation up to this one. */
+  /** The last outdated generation. */
   readonly through: number;
-  /** The asking primary's engine, of this one life: an answer to an earlier one is none. */
+  /** The requesting engine instance. An acknowledgement for an earlier instance does not count. */
   readonly engine_id: string;
 }
 
-/** On the primary's node: "become outdated". */
+/** The primary's outdate request. */
 export function askAttribute(resource: string): string {
   return `kemari-ask-${resource}`;
 }
 
-/** On the secondary's node: "I am, and it is on my disk". */
+/** The secondary's acknowledgement, set after it has updated state.json. */
 export function outdatedAttribute(resource: string): string {
   return `kemari-outdated-${resource}`;
 }
@@ -23,7 +23,7 @@ export function formatWord({ through, engine_id }: Word): string {
   return `${through}:${engine_id}`;
 }
 
-/** @returns undefined when it is no such word: then nothing was said. */
+/** @returns undefined if the attribute is missing or malformed */
 export function parseWord(text: string | undefined): Word | undefined {
   const [, through, engine_id] = /^(\d{1,15}):([0-9a-f-]{36})$/.exec(text ?? '') ?? [];
   return through === undefined || engine_id === undefined

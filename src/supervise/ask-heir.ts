@@ -2,10 +2,10 @@ import { queryAttributes } from '../pacemaker/tools.js';
 import { diskAttribute, parseDiskWord } from './disk-word.js';
 
 /**
- * The generation that the node with the replica is to begin with the guest, if this one keeps it as a replica. Only of a node that says
- * already what it has: whatever it says later is then newer than the handover, and tells whether the guest has gone on there.
- * @param known the last generation that is known here
- * @returns undefined: it says nothing, or something else. Never throws.
+ * Chooses the generation that the switchover target starts after a role reversal. The target must already publish its
+ * replica. Any later change of its attribute then shows whether it has resumed the guest. Never throws.
+ * @param known the latest generation known to this node
+ * @returns undefined if the target does not report a replica
  */
 export async function askHeir(
   resource: string,

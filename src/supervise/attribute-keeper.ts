@@ -9,18 +9,18 @@ export interface AttributeWriter {
 }
 
 /**
- * Brings one node attribute to the value that is wanted, in the background: written only on change, one call at a time,
- * tried again until it is so. Nothing waits for it, because a cluster daemon that hangs must not fail a guest.
+ * Keeps one node attribute at its desired value. Writes happen only on change, one at a time, and are retried until
+ * they succeed. They run in the background, because a hung cluster daemon must not fail the guest.
  */
 export class AttributeKeeper {
   readonly #writer: AttributeWriter;
   readonly #onError: (message: string) => void;
-  /** undefined: nothing was ever wanted; what is there is another's. */
+  /** Undefined until the first `want`. The existing value is left alone until then. */
   #wanted: string | null | undefined;
-  /** undefined: not known, as at the start, when an earlier life may have left anything. */
+  /** Undefined if unknown, for example at startup, when an earlier supervisor may have left a value. */
   #written: string | null | undefined;
   #work: Promise<void> | undefined;
-  /** It is to be gone for a moment, whatever is wanted. */
+  /** The attribute must be deleted once before it is set again. */
   #renewing = false;
 
   constructor(writer: AttributeWriter, onError: (message: string) => void) {
@@ -38,7 +38,7 @@ export class AttributeKeeper {
     if (this.#written !== value) this.#work ??= this.#bring();
   }
 
-  /** Takes a value away and brings it back: whoever decides by it looks again. */
+  /** Deletes and restores the value, which makes Pacemaker run its scheduler again. */
   renew(): void {
     if (this.wanted === null) return;
     this.#renewing = true;
@@ -46,10 +46,9 @@ export class AttributeKeeper {
   }
 
   /**
-   * Attributes vanish behind our back: attrd forgets a node's when its membership ends, also when the resource went on
-   * (maintenance, a restart of Pacemaker). So it is read now and then, and written again if it is not as wanted.
-   *
-   * @returns whether it was as wanted
+   * Reads the attribute and rewrites it if it differs. attrd drops the attributes of a node that leaves the cluster,
+   * even if the resource keeps running (maintenance mode, Pacemaker restart).
+   * @returns false if the attribute had to be rewritten
    */
   async verify(): Promise<boolean> {
     if (this.#work || this.#wanted === undefined) return true;
@@ -60,7 +59,7 @@ export class AttributeKeeper {
     return false;
   }
 
-  /** Waits until the attribute is as wanted, but no longer than the time. */
+  /** Waits up to `timeoutMs` for pending writes. */
   async settle(timeoutMs: number): Promise<void> {
     const timer = new AbortController();
     await Promise.race([
@@ -78,7 +77,7 @@ export class AttributeKeeper {
         this.#written = value;
         if (value === null) this.#renewing = false;
       } catch (error) {
-        // It may have arrived all the same.
+        // The write may have taken effect despite the error.
         this.#written = undefined;
         this.#onError(messageOf(error));
         await sleep(limits.tick_ms);
@@ -89,8 +88,8 @@ export class AttributeKeeper {
 }
 
 /**
- * Verifies one attribute at a time, because each look starts a program: every other time the score, by which Pacemaker decides. They
- * vanish together, so when one has, all are looked at.
+ * Verifies one attribute per call, because each query spawns a process. Every second call checks the promotion score.
+ * Attributes disappear together, so one mismatch triggers a check of all.
  */
 export class AttributeRound {
   readonly #keepers: readonly [score: AttributeKeeper, ...others: AttributeKeeper[]];

@@ -6,10 +6,10 @@ import type { EngineSession } from './engine-session.js';
 import type { Guardian } from './guardian.js';
 
 /**
- * A replica whose host is about to be fenced would take the guest along that is handed over to it. The guardian goes on beside
- * this: when that host is gone the guest is alone, and stays.
- * @param deadline by `monotonic`
- * @throws AgentError refused: nobody has fenced it by then
+ * Waits while the switchover target is about to be fenced, because the guest would die with it. The fencing
+ * coordinator runs concurrently. Once the target is fenced, the guest stays here unprotected.
+ * @param deadline monotonic time
+ * @throws AgentError refused: the target is still unfenced at the deadline
  */
 export async function awaitHeir(session: EngineSession, guardian: Guardian, deadline: number): Promise<void> {
   for (;;) {
@@ -19,7 +19,7 @@ export async function awaitHeir(session: EngineSession, guardian: Guardian, dead
     if (monotonic() >= deadline) {
       throw new AgentError(
         'refused',
-        `the cluster has lost ${peer.node}, which has the replica, and has not fenced it yet: the guest was not handed over to it`,
+        `switchover refused: ${peer.node} is lost and not yet fenced; check the fencing devices`,
       );
     }
     await sleep(limits.guard_poll_ms);

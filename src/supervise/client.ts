@@ -20,13 +20,13 @@ type Command =
   | { readonly command: 'unheeded'; readonly why: string }
   | { readonly command: 'reload'; readonly tuning: Tuning; readonly log_level: LogLevel };
 
-/** @throws AgentError what the supervisor says, not-running when there is none, timeout when it hangs */
+/** @throws AgentError the supervisor's error, not-running if there is no supervisor, or timeout */
 export async function askSupervisor(socket: string, command: Command, timeoutMs: number): Promise<Message> {
   const channel = await LineChannel.open(socket, 'the supervisor', timeoutMs);
   try {
     return readAnswer(await channel.request(command, timeoutMs));
   } finally {
-    // A turn later: a monitor has ended by then, and is spared it.
+    // Defer the close. A monitor exits first and avoids its cost.
     setImmediate(() => {
       channel.close();
     });

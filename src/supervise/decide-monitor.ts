@@ -7,39 +7,40 @@ export type Phase = 'starting' | 'running' | 'failed' | 'lost' | 'stopping';
 
 export interface MonitorEvidence {
   readonly phase: Phase;
-  /** undefined: the engine does not answer. */
+  /** Undefined if the engine does not respond. */
   readonly engine:
     | Pick<
         EngineStatus,
         'role' | 'state' | 'data_thread_idle_ms' | 'sync_progress' | 'paused_for' | 'half_copies'
       >
     | undefined;
-  /** The guest ran here when the engine was last heard of. */
+  /** The guest ran on this node at the last engine status. */
   readonly was_promoted: boolean;
-  /** The guest was handed over and runs here, and Pacemaker has yet to promote this node; left out: no. */
+  /** The guest resumed here after a switchover, and Pacemaker's promote is pending. */
   readonly is_ahead?: boolean;
-  /** Pacemaker has demoted this node since the guest ran here; left out: no. */
+  /** Pacemaker has demoted this node since the guest ran here. */
   readonly is_demoted?: boolean;
-  /** What the disk says; left out: it was not asked. */
+  /** The replication state in state.json, if it was read. */
   readonly sync?: SyncWord | undefined;
-  /** Of a lost engine: Pacemaker is told as soon as nothing is due in the cluster. */
+  /** An engine failure will be reported to Pacemaker once the cluster is idle. */
   readonly report_due?: boolean;
-  /** Why the VM runs with other values than its parameters have; left out: it does not. */
+  /** Why the last parameter change could not be applied. */
   readonly unheeded?: string | undefined;
   readonly failure: string | undefined;
 }
 
 export interface MonitorVerdict {
-  /** For a probe and a call by hand. */
+  /** The code for a probe or a manual call. */
   readonly code: ExitCode;
   /**
-   * For a recurring monitor: the same, or 191 in the place of 8. Pacemaker 2.1 takes one for the other in scheduler and controller
-   * alike (pcmk__effective_rc), but lists 191 with the failed actions; a probe (cleanup, reprobe, a call by hand) asks only what
-   * runs here, so it gets the plain code. A replica is never 190: its monitor is cancelled for a promotion, and of one whose last
-   * result was no 0 Pacemaker may wait 80 s for the end, with nobody running the guest.
+   * The code for a recurring monitor, which may be 191 (degraded) instead of 8. Pacemaker 2.1 treats both alike in
+   * the scheduler and controller (pcmk__effective_rc), but lists 191 under failed actions.
+   *
+   * A secondary never returns 190. Pacemaker cancels its monitor before a promotion. If the last result was not 0, it
+   * may wait 80 s for the cancellation while the guest is down.
    */
   readonly recurring: ExitCode;
-  /** For a recurring monitor that has just begun, if it is not `code`: why is said in `degraded-monitors.ts`. */
+  /** The first result of a recurring monitor, if it differs from `code`. See `degraded-monitors.ts`. */
   readonly first?: ExitCode;
   readonly reason: string | undefined;
 }
@@ -69,7 +70,8 @@ function judge(evidence: MonitorEvidence): MonitorVerdict {
       return plain(exitCode.not_running, failure);
     case 'lost':
       if (was_promoted) return plain(exitCode.failed_promoted, failure);
-      // A failure found now, as by the monitor that begins after a demote, would start this one before the other is promoted.
+      // A failure in the first monitor after a demote would make Pacemaker restart this instance before it promotes
+      // the peer.
       return report_due
         ? { code: exitCode.not_running, recurring: exitCode.ok, reason: failure }
         : plain(exitCode.not_running, failure);
@@ -113,7 +115,7 @@ function judge(evidence: MonitorEvidence): MonitorVerdict {
     case 'ended':
       return {
         ...plain(exitCode.not_running, 'the guest has powered itself off'),
-        // The demote follows at once, and a monitor begins then: its second result leads to the next boot.
+        // A new monitor starts right after the demote. Its second result triggers the next boot.
         ...(evidence.is_demoted === true && { first: exitCode.ok }),
       };
     case 'in-sync':
@@ -128,13 +130,11 @@ function judge(evidence: MonitorEvidence): MonitorVerdict {
       if (engine.half_copies)
         return plain(
           exitCode.ok,
-          'no replica yet, and a disk here is no whole copy: if no other node runs the guest, see docs/troubleshooting.md',
+          'no replica yet, and a local disk is inconsistent: if no other node runs the guest, see docs/troubleshooting.md',
         );
       return plain(
         exitCode.ok,
-        sync === 'outdated'
-          ? 'outdated: what was here is left behind, and there is no new replica yet'
-          : 'there is no replica yet',
+        sync === 'outdated' ? 'outdated: this node is waiting for a new replica' : 'there is no replica yet',
       );
   }
 }

@@ -45,6 +45,6 @@ export function nvramRefusal(evidence: NvramEvidence, resource: string, me: stri
   if (peer === undefined) return undefined;
   const state = evidence.peer_disks.get(peer);
   return state && (state.nvram || state.role !== 'stopped')
-    ? `${peer} has newer UEFI variables: boot ${resource} there, or disable ${resource}, copy the NVRAM file to ${me} and enable it`
+    ? `${peer} has newer UEFI variables: boot ${resource} there, or disable it, copy the NVRAM file here and enable it`
     : `the UEFI variables on ${peer} are unknown: start ${resource} there, or install its XML and refresh the resource`;
 }

@@ -15,7 +15,7 @@ export interface PromotionEvidence extends NvramEvidence {
   readonly blank_disks?: boolean;
 }
 
-/** `sync`: what the disk says from then on. */
+/** A generation to start, and the replication state to persist with it. */
 export interface Begun {
   readonly generation: number;
   readonly sync: 'solo' | 'protected';
@@ -27,9 +27,9 @@ export type Promotion =
   | { readonly kind: 'refuse'; readonly reason: string };
 
 /**
- * What begins with the copy that is here. Pure. Above every generation that was ever seen here; of a guest whose former node keeps a
- * replica that node has asked before, and has prepared for just that one.
- * @returns undefined: it has been used since
+ * Chooses the generation for resuming the local copy. It normally exceeds every generation known here. A role
+ * reversal must use the generation that the former primary has prepared. Pure.
+ * @returns undefined if the prepared generation has been superseded
  */
 export function nextGeneration(
   { generation, swap_generation }: Pick<EngineStatus, 'generation' | 'swap_generation'>,
@@ -37,13 +37,13 @@ export function nextGeneration(
 ): Begun | undefined {
   if (swap_generation === null)
     return { generation: Math.max(durable.generation, generation) + 1, sync: 'solo' };
-  // The same: written here, and its engine was never told.
+  // They are equal if an earlier attempt persisted the generation but did not reach the engine.
   return swap_generation >= durable.generation
     ? { generation: swap_generation, sync: 'protected' }
     : undefined;
 }
 
-/** How to promote, or the sentence that says why not. Pure. */
+/** Selects a hot promotion, a cold start or a refusal. Pure. */
 export function decidePromotion(evidence: PromotionEvidence): Promotion {
   const { engine, durable, resource, me } = evidence;
   switch (engine.state) {
@@ -62,25 +62,25 @@ export function decidePromotion(evidence: PromotionEvidence): Promotion {
     case 'parked': {
       const begun = nextGeneration(engine, durable);
       if (begun) return { kind: 'hot', ...begun };
-      const reason = `generation ${durable.generation} has begun on ${me} since the guest of ${resource} was handed over for generation ${engine.swap_generation}: promote the node that it came from`;
+      const reason = `switchover generation ${engine.swap_generation} is older than generation ${durable.generation} on ${me}: promote the former primary`;
       return { kind: 'refuse', reason };
     }
     case 'receiving': {
       const progress = engine.sync_progress ? ` (${engine.sync_progress.percent}%)` : '';
       return {
         kind: 'refuse',
-        reason: `the replica on ${me} is not complete${progress}: promoting it would start a broken guest`,
+        reason: `the replica on ${me} is not complete${progress}: wait for the initial sync, or start the former primary`,
       };
     }
     case 'empty':
-      // Whether the disk takes a write is seen when it is written to.
+      // The promotion's own write detects an unwritable state.json.
       return decideScore({ ...evidence, disk_writable: true }) === null
         ? { kind: 'refuse', reason: coldRefusal(evidence) }
         : { kind: 'cold', generation: newestGeneration(evidence) + 1, sync: 'solo' };
   }
 }
 
-/** That anybody here has heard of. */
+/** The highest generation that this node or a peer reports. */
 function newestGeneration({ engine, durable, peer_disks }: PromotionEvidence): number {
   const others = [...peer_disks.values()].map((disk) => disk?.generation ?? 0);
   return Math.max(durable.generation, engine.generation, ...others);
@@ -89,26 +89,26 @@ function newestGeneration({ engine, durable, peer_disks }: PromotionEvidence): n
 function coldRefusal(evidence: PromotionEvidence): string {
   const { resource, me, engine, durable, peer_disks } = evidence;
   if (engine.half_copies)
-    return `a disk of ${resource} on ${me} is no whole copy: the guest is booted where there is one. If it is not, see docs/troubleshooting.md`;
+    return `a disk on ${me} is inconsistent: boot ${resource} on the other node, or see docs/troubleshooting.md`;
   for (const [peer, disk] of peer_disks) {
     if (disk?.role === 'primary')
-      return `${peer} runs the guest of ${resource}: a cold start on ${me} would make a second one`;
+      return `${peer} runs the guest of ${resource}: demote it before you promote ${me}`;
   }
   for (const [peer, disk] of peer_disks) {
     if (disk?.role === 'replica')
-      return `${peer} has a complete replica of the guest of ${resource}: promote ${peer}, a cold start on ${me} would lose it`;
+      return `a cold start would discard the complete replica of ${resource} on ${peer}: promote ${peer}`;
   }
   const unclear = (whose: string, than: string) =>
-    `nothing tells whether the disks of ${resource} on ${whose} are newer than those on ${than}: see docs/troubleshooting.md`;
+    `cannot determine whether the disks on ${whose} are newer than on ${than}: see docs/troubleshooting.md`;
   for (const [peer, disk] of peer_disks) {
     if (!disk || !isNewer(disk, durable, me)) continue;
     return durable.sync === 'unknown'
       ? unclear(me, peer)
-      : `${peer} has the newer guest of ${resource} (generation ${disk.generation}, here ${durable.generation}): promote ${peer}`;
+      : `${peer} has newer state of ${resource} (generation ${disk.generation}, here ${durable.generation}): promote ${peer}`;
   }
   if (mayLackTheGuest(evidence)) {
     const others = [...peer_disks].filter(([, disk]) => disk?.sync !== 'blank').map(([peer]) => peer);
-    return `nothing is on the disks of ${resource} on ${me}, and something may be on those of ${others.join(' and ')}: start it there first`;
+    return `the local disks are blank, and ${others.join(' and ')} may have the guest's data: start it there first`;
   }
   const nvramReason = nvramRefusal(evidence, resource, me);
   if (nvramReason !== undefined) return nvramReason;
@@ -116,10 +116,10 @@ function coldRefusal(evidence: PromotionEvidence): string {
   if (stranger !== undefined) return unclear(stranger, me);
   const [[stopped, disk] = []] = [...peer_disks];
   if (peer_disks.size === 1 && disk && stopped !== undefined)
-    return `${stopped}, where ${resource} is stopped, may boot the same guest on its own: start ${stopped}`;
+    return `${resource} is stopped on ${stopped}, which may boot it independently: start ${stopped}`;
   const unknown = [...peer_disks].filter(([, disk]) => !disk).map(([peer]) => peer);
   const away = unknown.join(' and ');
   if (durable.sync === 'outdated' && durable.outdated_through >= durable.generation)
-    return `the replica of ${resource} on ${me} is outdated since generation ${durable.outdated_through}: the guest went on without it. Start ${away}`;
-  return `${me} has no replica of ${resource} and cannot prove that its own state (generation ${durable.generation}, ${durable.sync}) is the newest while ${away} ${unknown.length > 1 ? 'are' : 'is'} away: start ${away}`;
+    return `the local replica of ${resource} is outdated since generation ${durable.outdated_through}: start ${away}`;
+  return `no replica, and an absent node may have newer state: start ${away} (local state: generation ${durable.generation}, ${durable.sync})`;
 }

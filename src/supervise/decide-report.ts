@@ -6,18 +6,20 @@ export interface ReportEvidence {
   readonly phase: Phase;
   /** The guest ran here when the engine was lost, and has not been demoted since. */
   readonly was_promoted: boolean;
-  /** What the cluster's controller is at; undefined: it does not say. */
+  /** The state of Pacemaker's controller, or undefined if the query failed. */
   readonly controller: string | undefined;
   readonly since_loss_ms: number;
 }
 
 /**
- * Is Pacemaker told that the engine here is lost, or does it find out by itself? Pure.
+ * Decides whether to report an engine failure to Pacemaker before the next monitor. Pure.
  *
- * Never of a promoted one: it would be started here again before the replica is promoted. That its score has gone leads to the
- * replica at once. What dies under an operation fails that operation, and a transition that is under way may be the promotion of
- * the other node, which a start here would then come before: so only when nothing is due. A cluster that does not come to
- * rest is left to the next monitor.
+ * A promoted instance is never reported, because Pacemaker would restart it before it promotes the replica. Removing
+ * its score already triggers the failover.
+ *
+ * Other failures are reported only while the controller is idle. A running transition may be promoting the peer, and
+ * a restart here would delay it. A failure during an operation fails that operation anyway. If the cluster stays
+ * busy, the next monitor reports the failure.
  */
 export function decideReport(evidence: ReportEvidence): 'report' | 'wait' | 'never' {
   const { phase, was_promoted, controller, since_loss_ms } = evidence;

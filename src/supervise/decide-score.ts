@@ -6,7 +6,7 @@ import { isNew } from './durable-transition.js';
 
 export interface ScoreEvidence extends NvramEvidence {
   readonly me: string;
-  /** undefined: no engine, or it is lost. */
+  /** Undefined if there is no live engine. */
   readonly engine:
     | {
         readonly role: EngineRole;
@@ -16,25 +16,25 @@ export interface ScoreEvidence extends NvramEvidence {
       }
     | undefined;
   readonly durable: DurableState;
-  /** Of all other nodes that may have had the guest; undefined: that node is away, or has not spoken. */
+  /** The state of every peer that may have run the guest. A value is undefined if the peer has published none. */
   readonly peer_disks: DiskWords;
-  /** The disk took the last write: a promotion begins with one. */
+  /** The last write of state.json succeeded. A promotion starts with such a write. */
   readonly disk_writable: boolean;
   /** This host may be about to fail. */
   readonly host_trouble?: boolean;
-  /** The guest may be booted where it was not last: what it keeps is on disks that all nodes reach. */
+  /** Any node may boot the guest, because its disks are shared. */
   readonly boot_elsewhere?: boolean;
-  /** The copies of the disks that this node has for itself had nothing on them when it started. */
+  /** This node's replicated disks were blank at start. */
   readonly blank_disks?: boolean;
 }
 
 /** null: no score, so Pacemaker never promotes this node. */
 export type Score = 10000 | 2000 | 1000 | 500 | 100 | 10 | 5 | null;
 
-/** May this node be promoted, and how much rather than the other? Pure. */
+/** Computes this node's promotion score. Pure. */
 export function decideScore(evidence: ScoreEvidence): Score {
   const score = scoreOf(evidence);
-  // A guest that runs needs no write, and without its score Pacemaker would demote it.
+  // A running guest needs no state write, and Pacemaker would demote it without a score.
   return evidence.engine?.role === 'primary' || evidence.disk_writable ? score : null;
 }
 
@@ -43,7 +43,7 @@ function scoreOf(evidence: ScoreEvidence): Score {
   switch (engine?.state) {
     case undefined:
       return null;
-    // A replica elsewhere has more than a guest on a host in trouble, and less if its own is in trouble, too.
+    // A primary with a host health warning ranks below a healthy secondary, but above a secondary with a warning.
     case 'protected':
       return host_trouble ? 500 : 10000;
     case 'solo':
@@ -51,7 +51,7 @@ function scoreOf(evidence: ScoreEvidence): Score {
     case 'frozen':
       return 10000;
     case 'in-sync':
-      // Whoever may have given it away has a replica at once, and waits for this node.
+      // In a role reversal, the former primary may already be a secondary that waits for this node. Outrank it.
       if (typeof engine.swap_generation === 'number') return 2000;
       return host_trouble ? 100 : 1000;
     case 'handed-over':
@@ -66,20 +66,17 @@ function scoreOf(evidence: ScoreEvidence): Score {
   }
 }
 
-/**
- * Where any disk will do, whoever is lost is fenced before anybody is promoted, and the promote looks at that again
- * (`fencing/decide-promotion.ts`).
- */
+/** With boot_elsewhere, Pacemaker fences lost nodes before any promote. `decideColdStart` verifies that. */
 function coldStartScore(evidence: ScoreEvidence): Score {
   const { me, durable, peer_disks, boot_elsewhere = false } = evidence;
   if (mayLackTheGuest(evidence) || peerWithBetterNvram(evidence) !== undefined) return null;
-  // A copy in memory has what no disk has.
+  // A copy in memory is newer than any disk.
   const isThere = [...peer_disks.values()].some((one) => one?.role === 'primary' || one?.role === 'replica');
   if (isThere) return null;
   return newestDiskScore(me, durable, peer_disks) ?? (boot_elsewhere ? 5 : null);
 }
 
-/** No guest has ever run, and nothing is on the disks here: it may be on another node's, which would get this nothing. */
+/** Whether a first boot from this node's blank disks could overwrite the guest's data on a peer. */
 export function mayLackTheGuest({
   blank_disks = false,
   durable,
@@ -90,8 +87,9 @@ export function mayLackTheGuest({
 }
 
 /**
- * A cold start needs proof that no newer guest exists: all other disks are seen, or ours says it. Ours alone says it only
- * if there is one other node: of more, one may have had the word of another and begun a newer guest while we were away.
+ * A cold start requires proof that no newer guest exists. Either all peers have published their state, or the local
+ * state proves it. The local state suffices only with a single peer. Several peers may have started a newer
+ * generation among themselves while this node was offline.
  */
 function newestDiskScore(me: string, durable: DurableState, peers: DiskWords): Score {
   const iAmOwner = durable.owner === me;
@@ -99,7 +97,7 @@ function newestDiskScore(me: string, durable: DurableState, peers: DiskWords): S
   const mayBeAlone = peers.size === 1 && iAmOwner && (durable.sync === 'solo' || durable.sync === 'clean');
   if (isUnknown && !mayBeAlone) return null;
   const known = [...peers.values()].filter((one) => one !== undefined);
-  // The same right elsewhere, where nobody would hear that this node has used it.
+  // The stopped peer may also boot on its own, and would not learn that this node has done so.
   const [[peer, disk] = []] = peers.size === 1 ? [...peers] : [];
   if (disk?.role === 'stopped' && disk.owner === peer && (disk.sync === 'solo' || disk.sync === 'clean'))
     return null;
@@ -109,9 +107,11 @@ function newestDiskScore(me: string, durable: DurableState, peers: DiskWords): S
 }
 
 /**
- * Whether a node has lost its memory, and may have had the guest after this one. One among several may as well have come with something on
- * its disks, and never run: it has not if this node's guest was the last one, or if another node remembers the same generation. Those two
- * had it together then, and who loses its replica begins a new one.
+ * Whether a peer has lost its state.json and may have run the guest after this node.
+ *
+ * One of several peers may also have joined with disk data and never run the guest. That is the case if this node ran
+ * it last, or if another node has the same generation. Those two nodes were then the pair, because a primary that
+ * loses its replica starts a new generation.
  */
 export function mayHaveForgotten(peer: string, me: string, durable: DurableState, disks: DiskWords): boolean {
   if (disks.get(peer)?.sync !== 'unknown' || isNew(durable)) return false;
@@ -121,7 +121,7 @@ export function mayHaveForgotten(peer: string, me: string, durable: DurableState
   return !wasLast && !isShared;
 }
 
-/** Whether what another disk speaks of is newer than ours: also the guest that we have handed over, in the same generation. */
+/** Whether a peer's state is newer. After a switchover, the target is newer even within the same generation. */
 export function isNewer(other: DiskWord, { generation, sync, owner }: DurableState, me: string): boolean {
   if (other.generation !== generation) return other.generation > generation;
   return owner === me && sync === 'outdated' && other.sync !== 'outdated';

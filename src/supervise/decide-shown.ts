@@ -4,16 +4,16 @@ import type { SyncWord } from './durable-state.js';
 
 export interface ShownEvidence {
   readonly phase: Phase;
-  /** undefined: it does not answer, or there is none. */
+  /** Undefined if the engine is absent or unresponsive. */
   readonly engine: Pick<EngineStatus, 'state' | 'sync_progress' | 'guest_lag_ms' | 'paused_for'> | undefined;
   readonly sync: SyncWord;
-  /** The guest could not go on here: its disks cannot be reached. */
+  /** The guest's disks are unreachable from this node. */
   readonly lacks_disks?: boolean;
-  /** Since when its outputs have waited, ms since 1970; undefined: they do not, or nobody saw them begin to. */
+  /** When the output was suspended, in Unix milliseconds, if known. */
   readonly frozen_since?: number | undefined;
 }
 
-/** Since when outputs wait, told of every state that is seen. Of a guest that was found frozen nobody knows it. */
+/** Tracks when the engine became frozen. The time is unknown if it was already frozen at the first observation. */
 export class FrozenSince {
   #state: EngineState | undefined;
   #since: number | undefined;
@@ -29,12 +29,12 @@ export class FrozenSince {
   }
 }
 
-/** Each change is a write of the CIB: a copy is shown in so many steps. */
+/** Sync progress is rounded down to this step, because each change writes to the CIB. */
 const PERCENT_STEP = 10;
-/** Clocks that are behind by less say nothing. */
+/** A smaller guest clock lag is not shown. */
 const LAG_MIN_MS = 1000;
 
-/** What a person sees of a node at a glance; null: nothing. Pure. */
+/** Returns the status attribute for `crm_mon -A`, or null to delete it. Pure. */
 export function decideShown(evidence: ShownEvidence): string | null {
   const { phase, engine, sync, lacks_disks = false, frozen_since } = evidence;
   if (phase === 'lost' || phase === 'failed') return 'lost';
@@ -47,7 +47,7 @@ export function decideShown(evidence: ShownEvidence): string | null {
     case 'protected':
       return `${engine.state}${lag}`;
     case 'frozen':
-      // The clocks of one that is paused are behind by more each second, and nobody can do anything about that.
+      // Omit the lag of a paused guest. It grows every second, and the operator cannot act on it.
       return `frozen${since(frozen_since)}${standsFrozen(engine) ? ', paused' : lag}`;
     case 'syncing':
       return `syncing ${percent}%${lag}`;
@@ -66,12 +66,12 @@ export function decideShown(evidence: ShownEvidence): string | null {
   }
 }
 
-/** The moment, as crm_mon writes its own, and not how long ago it is: that would be a write each second. */
+/** Uses a timestamp, as crm_mon does. An elapsed time would need a CIB write every second. */
 function since(moment: number | undefined): string {
   return moment === undefined ? '' : ` since ${shownMoment(moment)}`;
 }
 
-/** `2026-01-02 03:04:05Z`; of milliseconds since 1970. */
+/** Formats Unix milliseconds as `2026-01-02 03:04:05Z`. */
 export function shownMoment(moment: number): string {
   return new Date(moment).toISOString().replace('T', ' ').replace(/\.\d+/, '');
 }

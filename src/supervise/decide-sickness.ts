@@ -1,18 +1,18 @@
 import type { EngineState } from '../engine/messages.js';
 import { limits } from '../common/limits.js';
 
-/** How the guest's outputs fare at a moment. */
+/** A sample of the guest's output state. */
 export interface Flow {
-  /** For how long they have gone without having to wait for the other node; null: the guest does not run here, or they wait. */
+  /** How long output has flowed without suspension. Null if it is suspended or the guest does not run here. */
   readonly flowing_ms: number | null;
-  /** The guest is paused for a share of the time, so that a copy of it can be completed. */
+  /** Auto-converge is throttling the guest. */
   readonly braked: boolean;
   readonly generation: number;
 }
 
 const FLOWING: readonly EngineState[] = ['solo', 'syncing', 'protected'];
 
-/** Since when outputs flow, told of every state that the engine is in. */
+/** Tracks how long output has flowed. The caller must report every engine state. */
 export class OutputFlow {
   #since: number | undefined;
 
@@ -25,14 +25,14 @@ export class OutputFlow {
   }
 }
 
-/** A script that talks to the guest can only succeed while its outputs flow. Pure. */
+/** Whether a health check can reach the guest. That requires flowing output and no throttling. Pure. */
 export function canBeAsked(flow: Flow): boolean {
   return flow.flowing_ms !== null && !flow.braked;
 }
 
 /**
- * Whether a script's failure is the guest's own, and not that of a guest whose outputs had to wait meanwhile: that one is well,
- * and may be the only copy. Pure.
+ * Whether a failed health check counts against the guest. It does not if output was suspended during the check. Such
+ * a guest may be healthy, and may be the only copy. Pure.
  */
 export function isGuestsFault(before: Flow, after: Flow, tookMs: number): boolean {
   return (

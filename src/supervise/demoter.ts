@@ -38,7 +38,7 @@ export class Demoter {
   readonly #node: Demotable;
   readonly #beside = new Mailbox();
   #isUnderWay = false;
-  /** The guest of this generation has powered itself off. */
+  /** The generation in which the guest powered off. */
   #endedGeneration: number | undefined;
 
   constructor(
@@ -81,21 +81,21 @@ export class Demoter {
   async #demote(until: EndOfGuest): Promise<void> {
     const session = await this.#node.begin();
     if (!session) {
-      // The guest is dead: that is demoted. Monitor says not running from here on.
+      // A dead guest counts as demoted. From now on, monitor reports "not running".
       await this.#node.endGuest();
       return;
     }
     const engine = await this.#node.observe(session).catch((error: unknown) => messageOf(error));
     if (typeof engine === 'string' || engine.data_thread_idle_ms > limits.data_thread_stuck_ms) {
       const why = typeof engine === 'string' ? engine : "the engine's data thread is stuck";
-      const reason = `${why}: it was killed so that another node can go on`;
+      const reason = `${why}: killed the engine to allow a failover`;
       await this.#node.endGuest(new AgentError('engine-failed', reason));
       return;
     }
     if (engine.role === 'primary') {
       const better = await this.#giveAwayInTime(session, engine, until);
       if (better !== undefined) {
-        const reason = `the guest's disks do not answer: it was killed so that ${better} can go on`;
+        const reason = `the guest's disks are unresponsive: killed the guest to fail over to ${better}`;
         await this.#node.endGuest(new AgentError('engine-failed', reason));
         return;
       }
@@ -103,7 +103,7 @@ export class Demoter {
     await this.#node.end(engine.role);
   }
 
-  /** @returns whose replica is to go on instead, because this guest's disks hang, and its engine with them */
+  /** @returns the node to fail over to, if hung disks block the switchover */
   async #giveAwayInTime(
     session: EngineSession,
     engine: EngineStatus,
@@ -125,12 +125,12 @@ export class Demoter {
         if (better !== undefined) return better;
       }
     };
-    // What comes of the handover then is of no matter.
+    // Ignore a switchover error that arrives after the disk check has won the race.
     given.catch(() => undefined);
     return await Promise.race([given.then(() => undefined), hangs()]);
   }
 
-  /** One that has ended or runs solo is the newest there is; only a handover makes it outdated. */
+  /** A powered-off or unprotected guest remains the newest copy. Only a switchover makes it outdated. */
   async #giveAway(session: EngineSession, engine: EngineStatus, until: EndOfGuest): Promise<void> {
     const { launch, ledger, score } = this.#parts;
     await this.#node.follow(session, engine);
@@ -140,7 +140,8 @@ export class Demoter {
       return;
     }
     if (engine.state === 'ended') return;
-    // What Pacemaker does next it decides by the score: it goes while the guest still runs, and not while nobody does.
+    // Pacemaker schedules its next action by the score. Remove it while the guest still runs, to keep the downtime
+    // short.
     let swapGeneration: number | undefined;
     if (engine.state === 'protected') {
       score.want(null);
@@ -154,8 +155,8 @@ export class Demoter {
   }
 
   /**
-   * To the replica. That of a frozen guest may be out of reach: the guardian goes on beside this, and once nobody else can go on with
-   * the guest it stays here, to be promoted again or shut down by the stop that follows.
+   * Hands the guest over to the secondary, which may be unreachable if the guest is frozen. The fencing coordinator
+   * runs concurrently. Once no peer can resume the guest, it stays here for a later promote or stop.
    */
   async #handOver(
     session: EngineSession,
@@ -165,16 +166,16 @@ export class Demoter {
     const { ledger, log } = this.#parts;
     const outcome = await session.demote(Math.max(until.end - monotonic(), 1), swapGeneration);
     log.info({ outcome }, 'demoted');
-    // What has begun beside this ends first: the last word on the disk is that of the demote.
+    // Drain concurrent fencing steps, so that the demote writes state.json last.
     this.#isUnderWay = false;
     await this.#beside.run(() => Promise.resolve());
-    // What is here is the replica of the other node's guest from now on, unless it has died since.
+    // After a role reversal this engine holds the replica, unless it has died since.
     const replica = outcome === 'swapped' ? await session.status().catch(() => undefined) : undefined;
     if (replica) {
       await ledger.saveAfter(replica);
       return;
     }
-    // One that has powered itself off meanwhile has ended its generation: this node may boot it anew.
+    // A guest that powered off meanwhile has ended its generation, so this node may boot it again.
     const { sync: left, generation } = ledger.known();
     const hasEnded = outcome === 'discarded' && (left === 'clean' || this.#endedGeneration === generation);
     const sync = hasEnded ? 'clean' : 'outdated';

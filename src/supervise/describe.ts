@@ -11,7 +11,7 @@ export interface Seen {
   readonly failure: AgentError | undefined;
 }
 
-/** What `kemari status` and a monitor are told (`read-status.ts`). */
+/** Builds the status reply for `kemari status` and monitor. `read-status.ts` parses it. */
 export function describe(
   { launch, ledger, score }: PublisherParts,
   publisher: Publisher,

@@ -5,11 +5,12 @@ import type { DurableState, SyncWord } from './durable-state.js';
 export interface DiskWord {
   readonly generation: number;
   readonly owner: string | null;
-  /** `blank`: no guest has run, and the copies of its disks that this node has for itself have nothing on them. */
+  /** `blank`: no guest has run, and the node's replicated disks are empty. */
   readonly sync: SyncWord | 'blank';
   /**
-   * primary: a guest runs there now. replica: there is a complete copy in memory. stopped: nobody is there who would hear of a
-   * newer one.
+   * - `primary`: the node runs the guest.
+   * - `replica`: the node has a complete copy in memory.
+   * - `stopped`: no supervisor runs there, so the node cannot learn of a newer generation.
    */
   readonly role: 'primary' | 'replica' | 'secondary' | 'stopped';
   /** Only for a VM with replicated UEFI variables: `CONTENTS,MTIME,DIGEST`. */
@@ -35,10 +36,10 @@ export function formatDiskWord(
   return `${generation}:${owner ?? '-'}:${blank_disks && sync === 'none' ? 'blank' : sync}:${role}${suffix}`;
 }
 
-/** What other nodes have said of their disks; undefined: nothing is known of that one. */
+/** The published state of each peer, or undefined if it is unknown. */
 export type DiskWords = ReadonlyMap<string, DiskWord | undefined>;
 
-/** @returns undefined when it is not such a word: then nothing is known about the other disk. */
+/** @returns undefined if the attribute is missing or malformed */
 export function parseDiskWord(text: string | undefined): DiskWord | undefined {
   const match =
     /^(\d{1,15}):([^:]+):(none|blank|unknown|protected|solo|outdated|clean):(primary|replica|secondary|stopped)(?::(template|variables|boot-entries),(\d{1,15}),([0-9a-f]{1,16}))?$/.exec(

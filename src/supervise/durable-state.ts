@@ -8,16 +8,16 @@ import type { ResourcePaths } from '../common/paths.js';
 import type { OwnCopies } from '../config/copied-disks.js';
 
 /**
- * What this node knows about the guest's history after a crash: the truth that scores, promotion and solo rest on.
+ * The guest's history as this node persists it. Scores, promotion and running unprotected depend on it.
  *
  *   none ── promote ──► solo ──► protected ──► (solo | outdated | clean)
  *
  * sync: none       never had the guest
- *       unknown    nothing was known here of the guest, and its copies of the disks had something on them: it may be the newest
- *       protected  a replica of the last generation seen here was made, or was being made: the other node may have gone on
- *       solo       this node's guest went on without a replica
+ *       unknown    state.json was missing, but the replicated disks have data, which may be the newest
+ *       protected  this generation had a complete or partial replica, so the peer may have resumed the guest
+ *       solo       this node ran the guest without a replica
  *       outdated   the other node has, or may have, a newer guest
- *       clean      the guest was ended in order here, nothing newer exists
+ *       clean      the guest stopped cleanly on this node, and no newer state exists
  */
 export const durableState = v.strictObject({
   version: v.literal(2),
@@ -27,7 +27,7 @@ export const durableState = v.strictObject({
   role: v.picklist(['primary', 'secondary']),
   sync: v.picklist(['none', 'unknown', 'protected', 'solo', 'outdated', 'clean']),
   boot_id: v.string(),
-  /** This node has told the cluster that no replica up to this generation is gone on from here. */
+  /** This node has promised never to promote a replica of this or an earlier generation. */
   outdated_through: v.pipe(v.number(), v.integer(), v.minValue(0)),
 });
 export type DurableState = v.InferOutput<typeof durableState>;
@@ -41,7 +41,7 @@ function bootId(): string {
   }
 }
 
-/** Of a node that has nothing but, perhaps, copies of the disks. */
+/** The state of a node without state.json. Its replicated disks may still have data. */
 export function initialState(vmUuid: string, copies: OwnCopies = 'none'): DurableState {
   return {
     version: 2,
@@ -76,8 +76,8 @@ export class DurableStore {
   }
 
   /**
-   * @returns undefined when there is none: this node never had the guest.
-   * @throws AgentError state-unusable: a state that cannot be trusted is not guessed.
+   * @returns undefined if the file does not exist
+   * @throws AgentError state-unusable: the file is unreadable or invalid
    */
   async load(): Promise<DurableState | undefined> {
     const path = this.#paths.state;
@@ -88,7 +88,7 @@ export class DurableStore {
       if (systemCodeOf(error) === 'ENOENT') return undefined;
       throw new AgentError(
         'state-unusable',
-        `${path} cannot be read (${messageOf(error)}): mend the disk or the permissions`,
+        `${path} cannot be read: check the disk and the permissions (${messageOf(error)})`,
         {
           cause: error,
         },
@@ -107,7 +107,7 @@ export class DurableStore {
         `${path} has version ${version}, this kemari reads versions 1 and 2: install the newer kemari on this node again`,
       );
     }
-    // The first version knew of no such word.
+    // Version 1 has no `outdated_through`.
     const known = version === 1 ? { ...(json as object), version: 2, outdated_through: 0 } : json;
     const parsed = v.safeParse(durableState, known);
     if (!parsed.success) {
@@ -119,7 +119,7 @@ export class DurableStore {
   }
 
   /**
-   * The state of this VM, written again: proves before anything starts that the folder takes a write.
+   * Loads and rewrites the state, which proves that the directory is writable before the engine starts.
    * @throws AgentError state-unusable
    */
   async open(vmUuid: string, copies: OwnCopies = 'none'): Promise<DurableState> {
@@ -127,17 +127,17 @@ export class DurableStore {
     if (found && found.vm_uuid !== vmUuid) {
       throw new AgentError(
         'state-unusable',
-        `${this.#paths.state} belongs to VM ${found.vm_uuid}, the config names ${vmUuid}: give the config its uuid back, or remove the file if the old VM is gone for good`,
+        `state.json belongs to VM ${found.vm_uuid}: restore that UUID, or remove the file if that VM was deleted (${this.#paths.state}; configured UUID: ${vmUuid})`,
       );
     }
     const initial = initialState(vmUuid, copies);
     if (!found) return await this.write(initial);
-    // Copies of which nobody knows how old they are may have been emptied since.
+    // The operator may have wiped disks of unknown age since the last start.
     const sync = found.sync === 'unknown' ? initial.sync : found.sync;
     return await this.write({ ...found, role: 'secondary', sync });
   }
 
-  /** @throws AgentError state-unusable: disk full, read-only, gone. The old state is still there then. */
+  /** @throws AgentError state-unusable: the file system is full, read-only or missing. The old state remains. */
   async write(state: DurableState): Promise<DurableState> {
     const next = { ...state, boot_id: bootId() };
     try {
@@ -146,7 +146,7 @@ export class DurableStore {
     } catch (error) {
       throw new AgentError(
         'state-unusable',
-        `${this.#paths.state} cannot be written (${messageOf(error)}): free space or mend the file system of ${this.#paths.state_dir}`,
+        `${this.#paths.state} cannot be written (${systemCodeOf(error) ?? 'error'}): free space or repair the file system (${messageOf(error)})`,
         { cause: error },
       );
     }
@@ -166,5 +166,5 @@ export class DurableStore {
 }
 
 function corrupt(path: string, why: string): string {
-  return `${path} is damaged (${why}): which guest is the newest cannot be known from it; restore it, or remove it if the other node has the newer guest`;
+  return `${path} is damaged: restore it, or remove it if the other node has the newer guest (${why})`;
 }

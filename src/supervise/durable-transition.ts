@@ -8,15 +8,15 @@ export interface EngineView {
 }
 
 /**
- * What the disk must say once the engine is in this state; `peer` is whom it is connected to, or was last. Pure. Two rules:
+ * Returns the state to persist for an engine state. `peer` is the current or last connected node. Pure.
  *
- * `solo`, the right to boot alone, is written only while the engine itself is solo. From the moment a replica is being
- * made (`syncing`) the other node may hold a complete one: its ack, and with it the engine's next state, may be lost.
- * The guest then waits for the other node, and what that one really has decides.
+ * `solo` permits a cold start without the peer, so a running guest gets it only while the engine is solo. From
+ * `syncing` on, the peer may hold a complete replica whose ack was lost. A cold start must then wait for the peer's
+ * state.
  *
- * The generation goes back only where a guest runs that has not begun it (a supervisor died half-way to solo, and the link is back): its
- * replica would be promoted into the same number, and later nobody could tell which of the two is the newer. Any other engine that is
- * behind the disk is one whose promotion has not come, or never will: its replica counts all the same.
+ * The generation decreases only if a running guest never started it. That happens when a supervisor dies on the way
+ * to solo and the link recovers. The replica would otherwise be promoted into the same number, and the two histories
+ * could not be ordered. Any other engine behind state.json has an unfinished promotion, and its replica stays valid.
  */
 export function durableAfter(
   durable: DurableState,
@@ -39,26 +39,26 @@ export function durableAfter(
       return { ...durable, role: 'secondary', sync: 'solo' };
     case 'in-sync':
     case 'handed-over':
-      // It is outdated already, and the engine was asked a moment ago.
+      // The replica was marked outdated after this engine status was read.
       if (engine.generation <= durable.outdated_through) return durable;
       return { ...durable, generation, owner: peer, role: 'secondary', sync: 'protected' };
     case 'receiving':
-      // The other node's guest runs on; a boot from here alone would be a boot of an old one.
+      // The peer runs the guest, so a cold start from this node would use stale data.
       return { ...durable, role: 'secondary', sync: isNew(durable) ? 'none' : 'outdated' };
     case 'empty':
       return { ...durable, role: 'secondary' };
   }
 }
 
-/** No guest has begun here, as far as this node knows. */
+/** Whether this node has no record of any generation. */
 export function isNew({ sync }: Pick<DurableState, 'sync'>): boolean {
   return sync === 'none' || sync === 'unknown';
 }
 
 /**
- * What the disk must say before the engine is told to stop. Pure. The engine's farewell tells the primary that this
- * replica is outdated, so that it may go solo: the disk has to hold that word first (I2).
- * @param engine undefined when it does not answer
+ * Returns the state to persist before stopping the engine. The engine's outdate notice lets the primary run
+ * unprotected, so state.json must record "outdated" first (I2). Pure.
+ * @param engine undefined if the engine does not respond
  */
 export function durableAtStop(durable: DurableState, engine: EngineView | undefined): DurableState {
   const outdated: DurableState = { ...durable, role: 'secondary', sync: 'outdated' };

@@ -10,17 +10,16 @@ import type { EngineSession } from './engine-session.js';
 /** How to stop an unhealthy guest, and the deadlines. */
 export interface EndOfGuest {
   readonly mode: ShutdownMode;
-  /** It may power itself off. */
+  /** The deadline for a graceful shutdown. */
   readonly shutdown: number;
-  /** It has ended, one way or the other. */
+  /** The deadline for the whole operation. */
   readonly end: number;
 }
 
 /**
- * Ends a sick guest and with it its generation: the other node hears that it has ended and throws its copy, which is as sick,
- * away. It may power itself off first, so that it loses nothing that it still can save.
- *
- * @returns the engine of the guest that has ended; nothing if the other node could not be told.
+ * Stops an unhealthy guest and ends its generation. The secondary then discards its replica, which has the same
+ * fault. A graceful shutdown is tried first, so that the guest can save its data.
+ * @returns the final engine status, or undefined if the secondary could not be notified
  */
 export async function endSickGuest(
   session: EngineSession,
@@ -32,12 +31,12 @@ export async function endSickGuest(
       await requestShutdown(session, mode);
       const ended = await awaitEnded(session, shutdown);
       if (ended) return ended;
-      log.warn('the sick guest did not power itself off in time: it is ended like by a power cut');
+      log.warn('the unhealthy guest did not shut down in time; forcing power off');
     }
     await session.endGuest();
     return await awaitEnded(session, end);
   } catch (error) {
-    log.warn({ error: messageOf(error) }, 'the sick guest could not be ended in order');
+    log.warn({ error: messageOf(error) }, 'failed to stop the unhealthy guest cleanly');
     return undefined;
   }
 }

@@ -16,12 +16,12 @@ import { childrenOf, storageDaemons } from './process-record.js';
 
 export interface SessionOwner {
   onEvent(event: EngineEvent): void;
-  /** Once, when the engine is gone or hangs for good and was not told to stop. */
+  /** Called once if the engine exits unexpectedly or becomes permanently unreachable. */
   onLost(reason: AgentError): void;
 }
 
 /**
- * One life of one engine, as this supervisor sees it: started here, or found alive after an earlier supervisor's crash.
+ * The connection to one engine process. The supervisor either starts the engine or attaches after a supervisor crash.
  *
  *   start/attach ──► connected ──(connection ends, process lives)──► reconnecting ──► connected | lost
  *                        └────────(process ended)──► lost
@@ -31,9 +31,9 @@ export class EngineSession {
   readonly #paths: ResourcePaths;
   readonly #owner: SessionOwner;
   readonly #log: Logger;
-  /** Where this engine's own words begin in a log that outlives it. */
+  /** Where this engine's output starts in the shared log file. */
   readonly #logOffset: number;
-  /** Events and status; each command has a connection of its own, so that none waits behind a long one. */
+  /** Carries events and status. Each command uses its own connection, so a slow command blocks no other. */
   #events: EngineClient | undefined;
   #command: EngineClient | undefined;
   #qemu: ProcessIdentity | undefined;
@@ -54,8 +54,8 @@ export class EngineSession {
   }
 
   /**
-   * @param outdatedThrough no replica up to this generation is taken
-   * @throws AgentError the engine's own reason when it ends before it is ready
+   * @param outdatedThrough the engine rejects replicas up to this generation
+   * @throws AgentError the engine's error if it exits before it is ready
    */
   static async start(
     executable: string,
@@ -83,7 +83,7 @@ export class EngineSession {
     return session;
   }
 
-  /** @throws AgentError when it does not answer: the caller decides what becomes of it */
+  /** @throws AgentError if the engine does not respond. The caller decides whether to kill it. */
   static async attach(
     engine: ProcessIdentity,
     qemu: ProcessIdentity | undefined,
@@ -106,7 +106,7 @@ export class EngineSession {
   /** @throws AgentError timeout, not-running, protocol */
   async status(): Promise<EngineStatus> {
     const events = this.#events;
-    if (!events) throw new AgentError('not-running', 'the engine is gone');
+    if (!events) throw new AgentError('not-running', 'the engine is not connected');
     const status = await events.status();
     if (status.qemu_pid !== null && status.qemu_pid !== this.#qemu?.pid)
       this.#qemu = identify(status.qemu_pid);
@@ -126,7 +126,7 @@ export class EngineSession {
     return this.#run((engine) => engine.demote(...order));
   }
 
-  // These go beside a command that is under way: a demote may wait for what they lead to.
+  // The next three commands run concurrently with others, because a demote may be waiting for their effect.
   enterSolo(generation: number, connections: number | undefined): Promise<void> {
     return withEngine(this.#paths.engine_socket, (engine) => engine.enterSolo(generation, connections));
   }
@@ -148,22 +148,25 @@ export class EngineSession {
     return this.#run((engine) => engine.agentShutdown());
   }
 
-  /** Ends the guest as if it had powered itself off. */
+  /** Forces the guest off. The engine treats this like a guest power-off. */
   endGuest(): Promise<void> {
     return this.#run((engine) => engine.endGuest());
   }
 
-  /** Has QEMU say how the guest is, beside any command that is under way. @throws EngineRefusal guest-broken */
+  /**
+   * Queries QEMU's run state, concurrently with other commands.
+   * @throws EngineRefusal guest-broken
+   */
   checkGuest(timeoutMs: number): Promise<void> {
     return withEngine(this.#paths.engine_socket, (engine) => engine.checkGuest(timeoutMs));
   }
 
-  /** Changes how the guest is kept in step, for this engine's life. */
+  /** Changes replication settings until the engine exits. */
   configure(change: TuningChange): Promise<void> {
     return this.#run((engine) => engine.configure(change));
   }
 
-  /** Synchronizes and logs differently from now on. */
+  /** Applies new replication settings and a new log level. */
   reload(tuning: Tuning, level: LogLevel): Promise<void> {
     return this.#run(async (engine) => {
       await engine.configure(tuning);
@@ -171,25 +174,31 @@ export class EngineSession {
     });
   }
 
-  /** Ends a command that is under way, so that `stop` need not wait behind a `demote`. */
+  /** Stops waiting for the current command, so that `stop` does not queue behind a `demote`. */
   abandonCommand(): void {
     this.#command?.close();
   }
 
-  /** From here on the engine's end is what was wanted. */
+  /** Marks the engine's exit as expected, which suppresses `onLost`. */
   expectEnd(): void {
     this.#over = true;
   }
 
-  /** The engine says farewell to its peer and ends. @throws AgentError when it does not answer */
+  /**
+   * Makes the engine notify its peer and exit.
+   * @throws AgentError if the engine does not respond
+   */
   async stop(): Promise<void> {
     await this.#run((engine) => engine.stop());
   }
 
-  /** SIGKILL to the engine and all that works for it. @returns those that outlived it by this time. */
+  /**
+   * Sends SIGKILL to the engine, QEMU and their helpers.
+   * @returns the processes still alive at the timeout
+   */
   async kill(timeoutMs: number = limits.kill_ms): Promise<readonly ProcessIdentity[]> {
     this.#over = true;
-    // A supervisor that the engine has brought back is its child: this very one must live to tell.
+    // A respawned supervisor is a child of the engine, and must not kill itself.
     const children = (await childrenOf(this.engine.pid)).filter(({ pid }) => pid !== process.pid);
     const targets = [
       this.engine,
@@ -219,7 +228,7 @@ export class EngineSession {
     await client.subscribe(
       (event) => {
         this.#owner.onEvent(event);
-        // Its end may take seconds: it gives back the memory of its guest.
+        // Do not wait for the exit: freeing the guest's memory can take seconds.
         if (event.event === 'fatal') this.#lose(new AgentError('engine-failed', event.message));
       },
       (why) => {
@@ -229,29 +238,32 @@ export class EngineSession {
     );
   }
 
-  /** The connection is gone: at a dead engine this is the first sign of it, before its parent hears. */
+  /** Handles a closed connection. If the engine died, this happens before its exit status arrives. */
   async #reconnect(why: AgentError): Promise<void> {
     const deadline = monotonic() + limits.engine_reconnect_ms;
     let pause = 1;
     while (!this.#over) {
       if (!isAlive(this.engine)) {
-        // A child's exit code says more than its log, and is here within a moment.
+        // Wait briefly for the exit code, which is more precise than the log.
         await sleep(limits.exit_code_ms);
         this.#lose(engineEndError({}, readLastWords(this.#paths.engine_log, this.#logOffset)));
         return;
       }
       if (monotonic() >= deadline) {
         this.#lose(
-          new AgentError('engine-failed', `the engine lives but cannot be spoken to: ${why.message}`),
+          new AgentError(
+            'engine-failed',
+            `the engine is running, but its control socket is unreachable: ${why.message}`,
+          ),
         );
         return;
       }
       try {
         await this.#use(await EngineClient.open(this.#paths.engine_socket));
-        this.#log.warn({ why: why.message }, 'connection to the engine was lost and is back');
+        this.#log.warn({ why: why.message }, 'reconnected to the engine');
         return;
       } catch (error) {
-        this.#log.debug({ error: messageOf(error) }, 'the engine does not take a connection');
+        this.#log.debug({ error: messageOf(error) }, 'failed to reconnect to the engine');
       }
       await sleep(pause);
       pause = Math.min(pause * 2, limits.poll_ms);

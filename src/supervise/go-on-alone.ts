@@ -4,17 +4,18 @@ import { hasQuorum } from '../pacemaker/tools.js';
 import type { EngineSession } from './engine-session.js';
 import type { PublisherParts } from './publisher.js';
 
-/** What a guest that goes on alone goes on with. */
+/** The parameters for running unprotected. */
 export interface Solo {
   readonly generation: number;
-  /** What there is proof about: replicas that were made over so many connections. undefined: the replica's own last word. */
+  /** The engine's connection count when the proof was collected. Undefined for an outdate notice. */
   readonly connections: number | undefined;
   readonly proof: SoloProof;
 }
 
 /**
- * Writes the new generation, asks for quorum again, because a disk may take its time, and then lets the engine go on.
- * @throws AgentError refused: nothing waits for the other node any more; unavailable: there is no quorum
+ * Persists the new generation and tells the engine to run unprotected. The write can be slow, so quorum is checked
+ * again in between.
+ * @throws AgentError refused: the proof no longer applies; unavailable: quorum was lost
  */
 export async function goOnAlone(
   session: EngineSession,
@@ -26,10 +27,12 @@ export async function goOnAlone(
   const waits = state === 'frozen' || state === 'protected';
   const isHeard = peer.connected && !peer.silent;
   if (!waits || isHeard || !isProven)
-    throw new AgentError('refused', 'the guest does not wait for the other node any more');
-  const obstacle = async () =>
-    (await hasQuorum()) ? undefined : 'quorum was lost while the disk was written to';
+    throw new AgentError('refused', 'the guest is no longer waiting for the peer');
+  const obstacle = async () => ((await hasQuorum()) ? undefined : 'quorum was lost while writing state.json');
   const begun = { generation, sync: 'solo' } as const;
   await ledger.beginGeneration(begun, () => session.enterSolo(generation, connections), obstacle);
-  log.warn({ generation, proof }, `going on without the replica on ${peer.node ?? 'the other node'}`);
+  log.warn(
+    { generation, proof },
+    `running unprotected, without the replica on ${peer.node ?? 'the other node'}`,
+  );
 }

@@ -3,9 +3,9 @@ import type { EngineSession } from './engine-session.js';
 import type { Ledger } from './ledger.js';
 
 /**
- * Goes on with the copy of the guest that is here. Its disks first: a generation that they lack the end of never begins.
- * @param connections of replicas, when that was decided: another one makes it void
- * @throws AgentError the engine's reason, or state-unusable: then nothing goes on
+ * Resumes the guest from the local copy. The last epoch's disk writes must complete before the new generation starts.
+ * @param connections the connection count at the time of the decision. The engine refuses if it has changed.
+ * @throws AgentError the engine's error, or state-unusable
  */
 export async function goOnHere(
   session: EngineSession,

@@ -58,43 +58,42 @@ interface Explanation {
   readonly seen: readonly string[];
   readonly next: string;
   readonly outcome: Outcome | null;
-  /** With the step that is next. */
+  /** The outcome that the next step would produce. */
   readonly prospect: Outcome | null;
 }
 
 type SayOutdated = Extract<Decision, { readonly kind: 'say-outdated' }>;
 
-/** Whether a promotion may go on, once its claim is in place. */
+/** A promotion decision that needs no further constraint change. */
 type Judgement = Exclude<Promotion | ColdStart, { readonly kind: 'place-claim' | 'replace-claim' }>;
 
-/** What came of a look: there is more to do now, or later, or nothing. */
+/** When to run the next step: immediately, after a delay, or at the next `watch` call. */
 type Pace = 'again' | 'later' | 'rest';
 
 /**
- * Carries out what src/fencing decides, a step at a time: look, decide, do, look again. It owns nothing that lasts: what was done is
- * in the CIB, in attributes, on the disk and in the engine, so another supervisor goes on from there.
+ * Executes the decisions of src/fencing in a loop: query, decide, act. All lasting state is in the CIB, node
+ * attributes, state.json and the engine, so a restarted supervisor can continue at any step.
  */
 export class Guardian {
   readonly #launch: Launch;
   readonly #ledger: Ledger;
   readonly #log: Logger;
   readonly #ward: Ward;
-  /** The secondary's last word over the link: the generation that it calls outdated. */
+  /** The generation in the secondary's outdate notice. */
   #farewell: number | undefined;
   #linklessSince: number | undefined;
-  /** There may be a claim or an ask that nobody needs any more. */
+  /** A stale constraint or outdate request may exist. */
   #untidy = true;
-  /** When nothing was found to be tidied the last time, by `monotonic`. */
+  /** The monotonic time of the last check that found nothing stale. */
   #tidyAt = 0;
-  /** An earlier supervisor may have, too. */
   #hasAsked = true;
   #dc_ms: number = limits.dc_haste_ms;
   #isWatching = false;
   #isPromoting = false;
   #said = '';
-  /** How the guest came to be alone in this generation. */
+  /** The proof on which the guest runs unprotected in this generation. */
   #solo: { readonly generation: number; readonly proof: SoloProof } | undefined;
-  /** Generation of the guest that was ended here because the other node goes on with it. */
+  /** The generation of the local guest that was killed because a peer took over. */
   #givenUp: number | undefined;
 
   constructor(launch: Launch, ledger: Ledger, log: Logger, ward: Ward) {
@@ -108,17 +107,17 @@ export class Guardian {
     this.#farewell = generation;
   }
 
-  /** Whether the node with the replica of this generation has left, and has said that it is outdated. */
+  /** Whether the secondary sent an outdate notice for this generation. */
   hasLeft(generation: number): boolean {
     return this.#farewell === generation;
   }
 
-  /** Whether there is anything to look at, in this state of the engine. */
+  /** Whether this engine state requires polling the cluster. */
   isNeeded(status: EngineStatus | undefined): boolean {
     return this.#watchOf(status) !== 'nothing';
   }
 
-  /** Looks, and goes on for as long as there is something to do; at once if it is doing so already. Never throws. */
+  /** Runs fencing steps until none is left. Returns immediately if the loop is already running. Never throws. */
   async watch(): Promise<void> {
     if (this.#isWatching) return;
     this.#isWatching = true;
@@ -130,8 +129,8 @@ export class Guardian {
           await sleep(this.#linkless_ms < limits.guard_haste_ms ? limits.guard_poll_ms : limits.tick_ms);
       }
     } catch (error) {
-      // The engine does not say how it is. The next tick looks again.
-      this.#log.debug({ error: messageOf(error) }, 'the guardian cannot see the engine');
+      // The next tick retries.
+      this.#log.debug({ error: messageOf(error) }, 'fencing step skipped: failed to read the engine status');
     } finally {
       this.#isWatching = false;
     }
@@ -146,9 +145,9 @@ export class Guardian {
     });
   }
 
-  /** What is known, what follows from it, and how it ended or would end, if that is known; nothing is done. For people and handlers. */
+  /** Reports the evidence, the next step and the outcome for `kemari fence-peer`. Executes no step. */
   async explain(): Promise<Explanation> {
-    // What is left of a guest that was given up may not answer.
+    // The engine may not respond after the guest was killed for a peer's takeover.
     const status = await this.#ward.status().catch((error: unknown) => {
       if (this.#givenUp !== undefined) return undefined;
       throw error;
@@ -159,7 +158,7 @@ export class Guardian {
     const { resource, node } = this.#launch;
     const proof = this.#solo?.generation === status?.generation ? this.#solo?.proof : undefined;
     const seen = explainEvidence(evidence, fencings);
-    // Of a replica people want to know what keeps it from going on.
+    // On a secondary, the operator wants to know what blocks a promotion.
     const next =
       decision.kind === 'nothing' && status?.role === 'secondary' && status.state !== 'empty'
         ? explainPromotion(node, decideHotPromotion(evidence, resource))
@@ -170,7 +169,7 @@ export class Guardian {
     return { seen, next, outcome, prospect: prospectOf(decision) ?? null };
   }
 
-  /** What is claimed for a promotion is nobody's to remove until that has ended. */
+  /** Runs a promotion and protects its constraint from cleanup meanwhile. */
   async during<Result>(promotion: () => Promise<Result>): Promise<Result> {
     this.#isPromoting = true;
     try {
@@ -180,32 +179,35 @@ export class Guardian {
     }
   }
 
-  /** Whether this replica may be promoted; `look` must have been begun after the promotion was asked for. */
+  /** Decides whether the replica may be promoted. The cluster query must have started after the promote request. */
   async judgePromotion(status: EngineStatus, look: Promise<Look>): Promise<Judgement> {
     return await this.#claimFor(
       decideHotPromotion(this.#evidence(status, await look), this.#launch.resource),
     );
   }
 
-  /** Whether the disks here may boot the guest in this generation, as far as the cluster knows. */
+  /** Decides whether the cluster state permits a cold start in this generation. */
   async judgeColdStart(status: EngineStatus, generation: number, look: Promise<Look>): Promise<Judgement> {
     const evidence = this.#evidence(status, await look);
     return await this.#claimFor(decideColdStart(evidence, this.#launch.resource, generation));
   }
 
-  /** What allowed it has to be seen once more when the claim is in place. */
+  /** Creates the constraint if needed. The caller must then retry with new evidence. */
   async #claimFor(promotion: Promotion | ColdStart): Promise<Judgement> {
     if (promotion.kind !== 'place-claim' && promotion.kind !== 'replace-claim') return promotion;
     try {
       await this.#carryOut(promotion, undefined);
-      return { kind: 'retry', reason: 'the claim in the CIB has just been placed' };
+      return {
+        kind: 'retry',
+        reason: 'the new fencing constraint is not verified yet: increase the promote timeout',
+      };
     } catch (error) {
-      // Somebody was faster, or the cluster is in trouble: whichever it is, the next look shows.
+      // Another node won the race, or the cluster failed. The next query shows which.
       return { kind: 'retry', reason: messageOf(error) };
     }
   }
 
-  /** A guest that was handed over has this node for good: no claim of its former host is in its way. Never throws. */
+  /** Replaces the former primary's constraint after a switchover. Never throws. */
   async succeed(status: EngineStatus, look: Promise<Look>): Promise<void> {
     let seen = await look;
     for (
@@ -218,7 +220,7 @@ export class Guardian {
     }
   }
 
-  /** @returns false when the cluster did not answer: it may in a moment. */
+  /** @returns false if the cluster did not respond and the caller should retry */
   async #succeeds(status: EngineStatus, look: Look): Promise<boolean> {
     try {
       const replacement = decideSuccession(this.#evidence(status, look));
@@ -236,7 +238,7 @@ export class Guardian {
     await placeClaim(resource, target, claim);
   }
 
-  /** Whether the node with the replica is about to be fenced, or has just been: it is no place for the guest. */
+  /** Whether the switchover target is fenced or about to be fenced. */
   async isHeirLost(heir: string): Promise<boolean> {
     const { resource, node } = this.#launch;
     const cluster = await clusterView(resource, node, limits.dc_haste_ms).catch(() => undefined);
@@ -250,9 +252,9 @@ export class Guardian {
   #watchOf(status: EngineStatus | undefined): Watch {
     if (status && (!status.peer.connected || status.peer.silent)) this.#linklessSince ??= monotonic();
     else this.#linklessSince = undefined;
-    // There is a new replica, about which nothing has been said.
+    // An earlier outdate notice does not apply to a new replica.
     if (status?.state === 'protected' && status.peer.connected) this.#farewell = undefined;
-    // Where there is no guest one may be barred by a claim of who is gone: that is looked at now and then.
+    // A node without a guest periodically checks for an orphaned constraint that bans it.
     const isBarred = status?.role !== 'primary' && monotonic() - this.#tidyAt >= limits.tidy_ms;
     if (isBarred || (status?.role === 'primary' && status.state !== 'protected')) this.#untidy = true;
     const engine = status && { state: status.state, ...status.peer };
@@ -269,7 +271,7 @@ export class Guardian {
     const evidence = this.#evidence(status, look);
     const decision = decide(evidence);
     if (decision.kind === 'nothing') {
-      // Without quorum nothing is tidied.
+      // Cleanup requires quorum, so a check without quorum does not count.
       if (evidence.cluster && evidence.quorate) [this.#untidy, this.#tidyAt] = [false, monotonic()];
       return 'rest';
     }
@@ -280,7 +282,7 @@ export class Guardian {
       await this.#carryOut(decision, status?.peer.connections);
       return 'again';
     } catch (error) {
-      // Somebody was faster, or the cluster is in trouble: whichever it is, the next look shows.
+      // Another node won the race, or the cluster failed. The next query shows which.
       this.#tell(messageOf(error));
       return 'later';
     }
@@ -297,7 +299,7 @@ export class Guardian {
         await this.#replaceClaim(decision);
         return;
       case 'remove-claim':
-        // A number that was used is not given out again, whoever has used it.
+        // Never reuse a generation, even one that another node started.
         if (decision.is_used) await this.#ledger.noteUsed(decision.claim.generation);
         await removeClaim(resource, decision.claim);
         return;
@@ -325,13 +327,14 @@ export class Guardian {
 
   async #sayOutdated({ asker, word, last_copy }: SayOutdated): Promise<void> {
     const { resource, node } = this.#launch;
-    // It has to have lived after its question was read. Should it be dead, the question goes, and this replica is needed.
+    // Verify that the requester is alive after reading its request. If it is dead, this replica is needed for the
+    // failover.
     if (last_copy) await checkAnswers(asker);
     await this.#ward.outdate(word.through, last_copy ? monotonic() + limits.answer_holds_ms : Infinity);
     await setPrivateAttribute(outdatedAttribute(resource), node, formatWord(word));
   }
 
-  /** What the engine has heard itself it needs no proof of, and knows best whether it still holds. */
+  /** An outdate notice needs no connection count: the engine received it and checks its validity itself. */
   async #enterSolo(generation: number, connections: number | undefined, proof: SoloProof): Promise<void> {
     try {
       await this.#ward.enterSolo({
@@ -371,15 +374,15 @@ export class Guardian {
     };
   }
 
-  /** The same again is no news. */
+  /** Logs a message unless it repeats the previous one. */
   #tell(message: string): void {
     if (message === this.#said) return;
     this.#said = message;
-    this.#log.info({ guardian: message }, 'who may go on with the guest');
+    this.#log.info({ guardian: message }, 'fencing step');
   }
 }
 
-/** Or all of a replica: the other end of the link had the other one of these. */
+/** Whether the engine has the guest or a complete replica. Its peer then had the counterpart. */
 function hasGuest(status: EngineStatus | undefined): boolean {
   return status?.role === 'primary' || (status !== undefined && isComplete(status));
 }

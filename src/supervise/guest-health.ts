@@ -6,8 +6,8 @@ import { endSickGuest, type EndOfGuest } from './end-sick-guest.js';
 import type { EngineSession } from './engine-session.js';
 
 /**
- * Whether the guest that runs here is well, in the eyes of QEMU and of whoever talks to it. A sick one is not handed over:
- * the copy on the other node has the same memory, so it is ended on both, and Pacemaker boots it anew.
+ * Tracks the results of guest health checks. An unhealthy guest is not switched over, because its replica has the
+ * same memory. A demote discards both copies, and Pacemaker boots the guest again.
  */
 export class GuestHealth {
   readonly #log: Logger;
@@ -18,12 +18,12 @@ export class GuestHealth {
     this.#log = log;
   }
 
-  /** Every state of the engine that is heard of. */
+  /** Must be called for every observed engine state. */
   see({ state }: Pick<EngineStatus, 'state'> | Extract<EngineEvent, { event: 'state' }>): void {
     this.#flow.see(state, monotonic());
   }
 
-  /** What the actions are told. */
+  /** The health fields of the status reply. */
   view(engine: EngineStatus | undefined): { readonly sick: string | null; readonly flow: Flow } {
     const flow = {
       flowing_ms: this.#flow.flowingMs(monotonic()),
@@ -33,27 +33,37 @@ export class GuestHealth {
     return { sick: this.#sick ?? null, flow };
   }
 
-  /** What who talks to the guest found: why it is sick, or that it is not. */
+  /** Records the result of a health check: the failure reason, or null if it passed. */
   note(sick: string | null): void {
     if (sick === (this.#sick ?? null)) return;
     this.#sick = sick ?? undefined;
-    if (sick === null) this.#log.info('the guest is well again');
-    else this.#log.error({ sick }, 'the guest is sick: a demote ends it and does not hand it over');
+    if (sick === null) this.#log.info('the guest is healthy again');
+    else
+      this.#log.error(
+        { sick },
+        'the guest is unhealthy: the next demote will stop it instead of switching over',
+      );
   }
 
-  /** Another guest, or none. */
+  /** Clears the result when the guest is replaced or leaves this node. */
   forget(): void {
     this.#sick = undefined;
   }
 
-  /** Ends a guest that is sick. @returns the engine of one that has ended, here and on the other node. */
+  /**
+   * Stops the guest if it is unhealthy.
+   * @returns the engine status if both copies have ended
+   */
   async endIfSick(
     session: EngineSession,
     engine: EngineStatus,
     until: EndOfGuest,
   ): Promise<EngineStatus | undefined> {
     if (this.#sick === undefined || engine.state === 'ended') return undefined;
-    this.#log.warn({ sick: this.#sick }, 'the guest is ended and not handed over: its copy is as sick');
+    this.#log.warn(
+      { sick: this.#sick },
+      'stopping the unhealthy guest without a switchover: its replica has the same fault',
+    );
     return await endSickGuest(session, this.#log, until);
   }
 }

@@ -6,7 +6,7 @@ import { scoreAttribute } from './disk-word.js';
 /** Score of a replica whose host reaches the guest's disks (`decide-score.ts`). */
 const READY = 1000;
 
-/** Whether the guest's disks owe an answer. One that refuses has given it. */
+/** Whether disk I/O is stalled. An I/O error is a response, so it does not count. */
 export function disksHang({
   role,
   disks_wait_ms,
@@ -16,14 +16,14 @@ export function disksHang({
 }
 
 /**
- * Where a guest would go on whose disks here have hung or refused for long: on a node with a replica that reaches them, as far as it knows. If none
- * does, its host is not the one that is in trouble: the guest waits, as it would for any disk, and is still there afterwards.
+ * Returns a failover target if the local disks have hung or failed for too long. The target must have a replica and
+ * report that it reaches the disks. Without such a node the fault is probably in the storage, and the guest waits.
  */
 export async function whereDisksAnswer(
   { resource, node }: { readonly resource: string; readonly node: string },
   { state, disks_wait_ms, disks_refuse }: Pick<EngineStatus, 'state' | 'disks_wait_ms' | 'disks_refuse'>,
 ): Promise<string | undefined> {
-  // Of one that is alone nobody has a copy.
+  // An unprotected guest has no replica.
   if (state !== 'protected' && state !== 'frozen') return undefined;
   if (disks_wait_ms < (disks_refuse ? limits.refusing_disks_ms : limits.guest_disks_ms)) return undefined;
   const scores = await queryAttributes(scoreAttribute(resource));

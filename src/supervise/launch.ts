@@ -8,7 +8,7 @@ import type { Tuning } from '../common/tuning.js';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
 
-/** What a supervisor needs and cannot ask: written by `start`, read by each supervisor until `stop`. */
+/** The runtime configuration in launch.json. `start` writes it, and every supervisor reads it until `stop`. */
 const launchRecord = v.strictObject({
   version: v.literal(1),
   resource: v.string(),
@@ -19,13 +19,13 @@ const launchRecord = v.strictObject({
   log_level: v.picklist(logLevels),
   /** The resource may run in a cluster without fencing. */
   allow_unfenced: v.optional(v.boolean(), false),
-  /** The guest may be booted where it was not last. */
+  /** Any node may boot the guest. */
   boot_elsewhere: v.optional(v.boolean(), false),
-  /** What was on the copies of the disks that this node has for itself (`config/copied-disks.ts`). */
+  /** The contents of this node's replicated disks at start. */
   copies: v.optional(v.picklist(['none', 'blank', 'written']), 'none'),
-  /** Of a kemari before this one, under which the VM was started. */
+  /** Unused. Accepted because an older version may have started the VM. */
   blank_disks: v.optional(v.boolean()),
-  /** Paths and NBD addresses of the disks that all nodes reach and the guest writes to. */
+  /** Paths and NBD addresses of the writable shared disks. */
   shared_disks: v.optional(v.array(v.string()), []),
   /** This node's copy of replicated UEFI variables at start, and the generation in state.json at that time. */
   nvram: v.optional(v.strictObject({ summary: nvramSummary, generation: v.number() })),
@@ -33,8 +33,8 @@ const launchRecord = v.strictObject({
 export type Launch = v.InferOutput<typeof launchRecord>;
 
 /**
- * Makes the run folder with all that a supervisor needs in it, in one step (rename of a folder): of two starts at once
- * one makes it, and neither ever sees a half of it.
+ * Creates the populated run directory atomically, by rename. If two starts race, one wins and neither sees partial
+ * contents.
  * @throws AgentError state-unusable
  */
 export async function createRunDir(paths: ResourcePaths, launch: Launch, spec: EngineSpec): Promise<void> {
@@ -50,13 +50,13 @@ export async function createRunDir(paths: ResourcePaths, launch: Launch, spec: E
     await rm(aside, { recursive: true, force: true });
     const code = systemCodeOf(error);
     if (code === 'ENOTEMPTY' || code === 'EEXIST') return;
-    throw new AgentError('state-unusable', `${paths.run_dir} cannot be made: ${messageOf(error)}`, {
+    throw new AgentError('state-unusable', `failed to create ${paths.run_dir}: ${messageOf(error)}`, {
       cause: error,
     });
   }
 }
 
-/** A disk that is no copy any more is written to without marks: what its copies had in common nobody may believe later. */
+/** Deletes the dirty bitmaps of disks that are no longer replicated. Untracked writes would make them invalid. */
 async function dropOldMarks({ state_dir }: ResourcePaths, { machine }: EngineSpec): Promise<void> {
   const used = new Set(machine.disks.map(({ marks }) => marks));
   const files = await readdir(state_dir).catch(() => []);
@@ -76,13 +76,16 @@ export async function readLaunch(path: string): Promise<Launch> {
   }
 }
 
-/** What of a start can be changed later. */
+/** The settings that can change while the VM runs. */
 export interface Reloadable {
   readonly tuning: Tuning;
   readonly log_level: LogLevel;
 }
 
-/** Changes what a later supervisor will read. @throws AgentError state-unusable */
+/**
+ * Saves reloaded settings for later supervisors.
+ * @throws AgentError state-unusable
+ */
 export async function saveReload(paths: ResourcePaths, { tuning, log_level }: Reloadable): Promise<void> {
   const launch = await readLaunch(paths.launch);
   try {
@@ -90,7 +93,7 @@ export async function saveReload(paths: ResourcePaths, { tuning, log_level }: Re
     await replace(paths.spec, `${JSON.stringify({ ...spec, tuning }, null, 2)}\n`);
     await replace(paths.launch, `${JSON.stringify({ ...launch, log_level })}\n`);
   } catch (error) {
-    throw new AgentError('state-unusable', `${paths.run_dir} cannot be changed: ${quote(messageOf(error))}`, {
+    throw new AgentError('state-unusable', `failed to update ${paths.run_dir}: ${quote(messageOf(error))}`, {
       cause: error,
     });
   }

@@ -12,7 +12,7 @@ import type { Launch } from './launch.js';
 import { Mailbox } from './mailbox.js';
 import { writeProcessRecord } from './process-record.js';
 
-/** What the supervisor keeps outside itself: state.json for after a crash of the host, the record for `stop`. */
+/** Owns state.json, which survives a host crash, and processes.json, which `stop` uses. */
 export class Ledger {
   readonly #paths: ResourcePaths;
   readonly #launch: Launch;
@@ -32,18 +32,24 @@ export class Ledger {
     this.#log = log;
   }
 
-  /** undefined until it was opened. */
+  /** Undefined until the store is opened. */
   get durable(): DurableState | undefined {
     return this.#durable;
   }
 
-  /** Before an engine is started. @throws AgentError state-unusable: then none is */
+  /**
+   * Opens the store before an engine starts.
+   * @throws AgentError state-unusable: the engine must not start
+   */
   async open(): Promise<void> {
     this.#durable = await this.#store.open(this.#launch.vm_uuid, this.#launch.copies);
     this.#triedAt = monotonic();
   }
 
-  /** Beside an engine that runs. A state.json that broke is made again from what the engine says: the guest goes on. */
+  /**
+   * Opens the store for a running engine. A damaged state.json is rebuilt from the engine status, and the guest keeps
+   * running.
+   */
   async openBeside(): Promise<void> {
     try {
       const found = await this.#store.load();
@@ -51,7 +57,9 @@ export class Ledger {
         this.#durable = found;
         return;
       }
-      this.#log.error('state.json has vanished or changed its VM under a running resource');
+      this.#log.error(
+        'state.json is missing or belongs to another VM; rebuilding it from the running engine',
+      );
     } catch (error) {
       this.#log.error(messageOf(error));
     }
@@ -63,12 +71,15 @@ export class Ledger {
     return this.#durable;
   }
 
-  /** Written only on change. @throws AgentError state-unusable: the old state stands then */
+  /**
+   * Writes only on change.
+   * @throws AgentError state-unusable: the old state remains
+   */
   save(change: Partial<DurableState>): Promise<DurableState> {
     return this.#change((known) => ({ ...known, ...change }));
   }
 
-  /** One after another, each of what the one before has left: a demote and the guardian write at the same time. */
+  /** Serializes updates, because a demote and the fencing coordinator write concurrently. */
   #change(from: (known: DurableState) => DurableState): Promise<DurableState> {
     return this.#writes.run(async () => {
       const next = from(this.known());
@@ -82,15 +93,16 @@ export class Ledger {
     return this.#failure;
   }
 
-  /** Whether the disk took the last write, and is not stuck in one. */
+  /** Whether the last write succeeded and no write is stalled. */
   get writable(): boolean {
     const since = this.#writingSince;
     return this.#failure === undefined && (since === undefined || monotonic() - since < limits.disk_stuck_ms);
   }
 
   /**
-   * Writes what is there already, every few seconds: a promotion begins with a write, and that the disk is full is
-   * better known before Pacemaker counts on this node. @throws AgentError state-unusable
+   * Rewrites the state every few seconds. A promotion starts with a write, so a full disk must be detected before
+   * Pacemaker selects this node.
+   * @throws AgentError state-unusable
    */
   async probe(): Promise<void> {
     if (monotonic() - this.#triedAt < limits.disk_probe_ms) return;
@@ -113,17 +125,17 @@ export class Ledger {
     }
   }
 
-  /** What the disk must say once the engine is in this state. */
+  /** Persists the state that follows from this engine status. */
   saveAfter(engine: EngineStatus): Promise<DurableState> {
     return this.#change((known) => durableAfter(known, engine, this.#launch.node, engine.peer.node));
   }
 
   /**
-   * A new generation: durable before the engine is told, because a number that was used must never be given out again; taken back
-   * only if the engine refuses before it has touched anything, or is not told.
-   * @param begun `protected` if there is a replica already: then this node alone may not boot the guest
-   * @param obstacle looked for when it is durable: a disk may take its time
-   * @throws AgentError unavailable: there is one
+   * Persists a new generation and then tells the engine, so that a used number is never reused. The write is rolled
+   * back only if the engine is not told, or refuses without changing anything.
+   * @param begun has sync `protected` if a replica already exists, which forbids a cold start without the peer
+   * @param obstacle a final check that runs after the write, which can be slow
+   * @throws AgentError unavailable: the final check failed
    */
   async beginGeneration(
     begun: { readonly generation: number; readonly sync: 'solo' | 'protected' },
@@ -131,7 +143,7 @@ export class Ledger {
     obstacle: () => Promise<string | undefined> = () => Promise.resolve(undefined),
   ): Promise<void> {
     const before = this.known();
-    // A disk that fails now is told to the log; the next look at the engine mends what it says.
+    // `#write` logs a failed rollback, and the next refresh corrects the file.
     const takeBack = () => this.save(before).catch(() => undefined);
     await this.save({ ...begun, owner: this.#launch.node, role: 'primary' });
     const why = await obstacle();
@@ -152,7 +164,10 @@ export class Ledger {
     await this.#change((known) => ({ ...known, generation: Math.max(known.generation, generation) }));
   }
 
-  /** No replica up to this generation is gone on from here, whatever comes. @throws AgentError state-unusable */
+  /**
+   * Permanently forbids promoting a replica up to this generation.
+   * @throws AgentError state-unusable
+   */
   async outdate(through: number): Promise<void> {
     await this.#change((known) => ({
       ...known,
@@ -161,7 +176,7 @@ export class Ledger {
     }));
   }
 
-  /** Whom `stop` must kill if nothing answers any more. */
+  /** Records the processes that `stop` must kill if they do not respond. */
   async record(
     engine: ProcessIdentity | undefined,
     qemu: ProcessIdentity | undefined,

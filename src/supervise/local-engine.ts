@@ -19,14 +19,14 @@ export interface LocalEngineParts {
   readonly log: Logger;
 }
 
-/** What an earlier supervisor has left by crashing. */
+/** An engine left by a supervisor that crashed. */
 export type EarlierEngine = ProcessRecord & {
   readonly engine: ProcessIdentity;
-  /** false: it was found by its arguments, and its record is lost. */
+  /** False if the record was lost and the engine was found by its command line. */
   readonly is_recorded: boolean;
 };
 
-/** This node's engine, from one supervisor to the next: found or started, what it last said, and the record of it. */
+/** Starts or attaches to this node's engine, caches its status and maintains its process record. */
 export class LocalEngine {
   readonly #parts: LocalEngineParts;
   readonly #takeover: Takeover;
@@ -36,7 +36,7 @@ export class LocalEngine {
   #wasPromoted = false;
   #isDemoted = false;
   #mayWriteLate = false;
-  /** The last try to write the record failed. */
+  /** The last write of the record failed. */
   #unrecorded = false;
 
   constructor(parts: LocalEngineParts, takeover: Takeover, health: GuestHealth) {
@@ -49,27 +49,27 @@ export class LocalEngine {
     return this.#session;
   }
 
-  /** What it said last. */
+  /** The last observed status. */
   get seen(): EngineStatus | undefined {
     return this.#seen;
   }
 
-  /** The guest is here for Pacemaker, or was when it died. */
+  /** The instance is promoted, or was promoted when the engine died. */
   get wasPromoted(): boolean {
     return this.#wasPromoted;
   }
 
-  /** Pacemaker has said last that the guest is not to be here. */
+  /** The last role change was a demotion. */
   get isDemoted(): boolean {
     return this.#isDemoted;
   }
 
-  /** Disks that other nodes reach hung when it was seen last: they may get what the guest wrote when everything here is dead. */
+  /** Shared disks were hung at the last status. Pending writes may still reach them after all local processes exit. */
   get mayWriteLate(): boolean {
     return this.#mayWriteLate;
   }
 
-  /** It has ended after its last write, or because that was refused. */
+  /** Records that no write is pending: the engine's last write completed or failed. */
   noteAnswered(): void {
     this.#mayWriteLate = false;
   }
@@ -79,7 +79,7 @@ export class LocalEngine {
     this.#isDemoted = !is;
   }
 
-  /** A record that is lost or damaged does not make its engine go away: none is started beside it. */
+  /** Finds an existing engine even without a valid record, so that a second one is never started. */
   async findEarlier(): Promise<EarlierEngine | undefined> {
     const { paths } = this.#parts;
     const record = await readProcessRecord(paths);
@@ -89,7 +89,7 @@ export class LocalEngine {
     return engine && { ...record, engine, is_recorded: record.engine !== undefined };
   }
 
-  /** @returns why that is not possible: it is dead, or as good as that */
+  /** @returns the error if the engine is dead or unresponsive */
   async attach({ engine, qemu }: EarlierEngine, owner: SessionOwner): Promise<AgentError | undefined> {
     const { paths, log } = this.#parts;
     try {
@@ -102,7 +102,7 @@ export class LocalEngine {
     return undefined;
   }
 
-  /** @throws AgentError state-unusable: none was started; else the engine's own reason */
+  /** @throws AgentError state-unusable before the engine starts, or the engine's error */
   async start(owner: SessionOwner): Promise<void> {
     const { paths, ledger, log, engine_executable: executable } = this.#parts;
     await this.record();
@@ -112,7 +112,7 @@ export class LocalEngine {
     this.#session = await EngineSession.start(executable, outdated_through, paths, owner, log, note);
   }
 
-  /** @throws AgentError it does not answer */
+  /** @throws AgentError if the engine does not respond */
   async observe(session: EngineSession): Promise<EngineStatus> {
     const engine = await session.status();
     this.#seen = engine;
@@ -123,7 +123,7 @@ export class LocalEngine {
     return engine;
   }
 
-  /** Never throws. A full disk ends no guest: whoever has no record is found by the arguments of the processes. */
+  /** Never throws, because a full disk must not stop the guest. Unrecorded processes are found by their command lines. */
   async record(): Promise<void> {
     try {
       const { engine, qemu } = this.#session ?? {};

@@ -6,10 +6,13 @@ import { clusterView, hasQuorum, queryAttributes } from '../pacemaker/tools.js';
 import { diskAttribute, parseDiskWord } from './disk-word.js';
 import type { Launch } from './launch.js';
 
-/** What the cluster knows, as far as it was looked at. */
+/** The queried part of the cluster state. */
 export type Look = Pick<Evidence, 'cluster' | 'quorate' | 'asks' | 'words' | 'others'>;
 
-/** `others`: who else may run the guest, and not what is said about replicas. Asks all at once, each with its own time-out. Who does not answer is not known, and nothing follows from that. */
+/**
+ * Runs the cluster queries in parallel, each with its own timeout. A failed query yields no evidence. The scope
+ * `others` covers everything except outdate requests and acknowledgements.
+ */
 export async function lookAt(
   { resource, node, peers }: Pick<Launch, 'resource' | 'node' | 'peers'>,
   watch: Watch | 'others',

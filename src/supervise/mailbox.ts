@@ -1,4 +1,4 @@
-/** One thing at a time, in order: the supervisor's state has one owner, and this is its door. */
+/** Runs asynchronous tasks one at a time, in submission order. */
 export class Mailbox {
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;

@@ -11,23 +11,23 @@ const processRecord = v.strictObject({
   supervisor: v.optional(identity),
   engine: v.optional(identity),
   qemu: v.optional(identity),
-  /** The guest ran here when this was written: a monitor that finds nobody alive needs it. */
+  /** The instance was promoted. Monitor needs this when all processes are dead. */
   promoted: v.boolean(),
-  /** It was handed over and ran here before Pacemaker had promoted this node: since when, by `monotonic`. */
+  /** The monotonic time of an early resume whose promote is still pending. */
   ahead_since: v.optional(v.number()),
-  /** The disks that it shares with other nodes hung when the guest was seen last. */
+  /** Shared disks were hung at the last engine status. */
   writes_late: v.optional(v.boolean()),
 });
 export type ProcessRecord = v.InferOutput<typeof processRecord>;
 
-/** No fsync: the run folder does not outlive the kernel that the processes run on. */
+/** Needs no fsync, because neither the run directory nor the processes survive a reboot. */
 export async function writeProcessRecord(paths: ResourcePaths, record: ProcessRecord): Promise<void> {
   const aside = `${paths.processes}.new`;
   await writeFile(aside, JSON.stringify(record), { mode: 0o600 });
   await rename(aside, paths.processes);
 }
 
-/** @returns an empty record when there is none, or none that can be read: `stop` must go on. */
+/** @returns an empty record if the file is missing or invalid, so that `stop` can continue */
 export async function readProcessRecord(paths: ResourcePaths): Promise<ProcessRecord> {
   try {
     return v.parse(processRecord, JSON.parse(await readFile(paths.processes, 'utf8')));
@@ -37,8 +37,8 @@ export async function readProcessRecord(paths: ResourcePaths): Promise<ProcessRe
 }
 
 /**
- * The resource's processes by their exact arguments, for when the run folder is gone or a crash came before the
- * record. Only those of this mount namespace: the same paths in another container are another host's.
+ * Finds the resource's processes by command line, for use when the record is missing. Searches only this mount
+ * namespace, because the same paths in another container belong to another node.
  */
 export async function findProcesses(
   paths: ResourcePaths,
@@ -61,8 +61,8 @@ export async function findProcesses(
 }
 
 /**
- * Those who read and write images for the engine (native/src/disk/daemon.rs). They end with it, unless the kernel holds one in a
- * write: that may reach the disk when another node has the guest.
+ * Finds the engine's qemu-storage-daemon processes. They exit with the engine unless they are blocked in a write.
+ * Such a write could reach the disk after a failover.
  */
 export async function storageDaemons({ run_dir }: ResourcePaths): Promise<readonly ProcessIdentity[]> {
   const files = await readdir(run_dir).catch(() => []);
@@ -74,7 +74,8 @@ export async function storageDaemons({ run_dir }: ResourcePaths): Promise<readon
       if (!Number.isInteger(pid) || pid <= 0) return undefined;
       const read = (what: string) => readFile(`/proc/${pid}/${what}`, 'utf8').catch(() => '');
       const argv = (await read('cmdline')).split('\0');
-      // The file may be old, and its pid somebody else's. One whose threads have ended but for the one in a write has its name only.
+      // The pid may have been reused. An exiting daemon with one thread blocked in a write has a name but no command
+      // line.
       const isIt =
         hasPair(argv, '--pidfile', file) ||
         (argv.length === 1 && (await read('comm')).startsWith('qemu-storage'));
@@ -88,7 +89,7 @@ function hasPair(argv: readonly string[], first: string, second: string): boolea
   return index > 0 && argv[index + 1] === second;
 }
 
-/** The direct children of a process: QEMU, before the engine has told its pid. */
+/** Lists the direct children of a process. This finds QEMU before the engine has reported its pid. */
 export async function childrenOf(pid: number): Promise<readonly ProcessIdentity[]> {
   const tasks = await readdir(`/proc/${pid}/task`).catch(() => []);
   const lists = await Promise.all(

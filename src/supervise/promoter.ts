@@ -26,13 +26,13 @@ export interface Promotable {
   mayGoOn(): boolean;
 }
 
-/** What is in the way of a promotion and passes, and how long until the next look. */
+/** The retry delay for each transient error code. */
 const PASSES = new Map<string | undefined, number>([
   ['state-unusable', limits.tick_ms],
   ['unavailable', limits.proof_poll_ms],
 ]);
 
-/** A promotion, from the look at the cluster to the engine's word that the guest runs. */
+/** Runs the promote operation, from the cluster query until the guest runs. */
 export class Promoter {
   readonly #parts: PublisherParts;
   readonly #publisher: Publisher;
@@ -52,7 +52,7 @@ export class Promoter {
     return this.#isUnderWay;
   }
 
-  /** Whether the last promotion has failed; told once. */
+  /** Returns and clears the failure flag of the last promotion. */
   takeFailure(): boolean {
     const hasFailed = this.#hasFailed;
     this.#hasFailed = false;
@@ -72,7 +72,7 @@ export class Promoter {
     }
   }
 
-  /** Whether this node may boot the guest, as a person would say it; undefined: there is something to go on from, or no engine. */
+  /** Explains whether this node may cold-start the guest. Returns undefined unless the engine is empty. */
   async explainColdStart(): Promise<string | undefined> {
     const engine = await this.#node.running().status();
     if (engine.state !== 'empty') return undefined;
@@ -81,7 +81,7 @@ export class Promoter {
     const decision = this.#decide(engine, ledger.known());
     return decision.kind === 'refuse'
       ? `${launch.node} may not boot the guest: ${decision.reason}`
-      : `${launch.node} may boot the guest, unless a claim in the CIB says that another node had it last`;
+      : `${launch.node} may boot the guest, unless another node holds the fencing constraint`;
   }
 
   #decide(engine: EngineStatus, durable: DurableState): Promotion {
@@ -103,10 +103,10 @@ export class Promoter {
         const pause = PASSES.get(error instanceof AgentError ? error.code : undefined);
         const patience = deadline - monotonic() - limits.promote_reserve_ms - limits.tick_ms;
         if (pause === undefined || patience < 0) throw error;
-        // Several times a second: the same again is no news.
+        // Retries run several times a second, so log only changes.
         if (messageOf(error) !== obstacle) {
           obstacle = messageOf(error);
-          this.#parts.log.warn({ obstacle }, 'the guest cannot go on here yet: it is tried again');
+          this.#parts.log.warn({ obstacle }, 'promotion is blocked; retrying');
         }
         await sleep(pause);
         if (!this.#node.mayGoOn()) throw error;
@@ -120,7 +120,7 @@ export class Promoter {
     const look = lookAt(launch, 'others');
     const wasAhead = await this.#node.endTakeover();
     const engine = await this.#node.observe(session);
-    // A guest that runs waits for no disk.
+    // If the guest already runs, do not wait for a state write.
     const durable = engine.role === 'primary' ? ledger.known() : await ledger.saveAfter(engine);
     const isAnswered = engine.state !== 'empty' || (await this.#publisher.askPeerDisks());
     const decision = this.#decide(engine, durable);
@@ -143,7 +143,10 @@ export class Promoter {
     return mode;
   }
 
-  /** Nobody else runs the guest, or has gone on with it (I3). @throws AgentError unavailable: that is not known yet; refused */
+  /**
+   * Verifies that no other node runs the guest or has a later generation (I3).
+   * @throws AgentError unavailable: not proven yet; refused: promotion is forbidden
+   */
   async #proveAlone(
     { kind, generation }: { readonly kind: 'hot' | 'cold' } & Begun,
     engine: EngineStatus,

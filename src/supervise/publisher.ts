@@ -18,14 +18,14 @@ export interface PublisherParts {
   readonly ledger: Ledger;
   readonly score: AttributeKeeper;
   readonly disk: AttributeKeeper;
-  /** What a claim in the CIB is compared with. */
+  /** The attribute that the fencing constraint's rule tests. */
   readonly generation: AttributeKeeper;
-  /** For people. */
+  /** The status attribute for `crm_mon -A`. */
   readonly shown: AttributeKeeper;
   readonly log: Logger;
 }
 
-/** What the cluster is told of this node, and what the other nodes have told. */
+/** Publishes this node's attributes and caches the state attributes of its peers. */
 export class Publisher {
   readonly #parts: PublisherParts;
   readonly #frozen = new FrozenSince();
@@ -38,45 +38,53 @@ export class Publisher {
     this.#peerDisks = new Map(parts.launch.peers.map((node) => [node, undefined]));
   }
 
-  /** What the other nodes' disks said when they were asked last. */
+  /** The peers' states at the last query. */
   get peerDisks(): DiskWords {
     return this.#peerDisks;
   }
 
-  /** The same for people; null: that one has said nothing. */
+  /** The peers' states for the status reply. Null means unknown. */
   get peerDisksShown(): Readonly<Record<string, DiskWord | null>> {
     return Object.fromEntries([...this.#peerDisks].map(([node, disk]) => [node, disk ?? null]));
   }
 
-  /** Since when the guest's outputs have waited, ms since 1970; null: they do not, or nobody saw them begin to. */
+  /** When the output was suspended, in Unix milliseconds. Null if it is flowing or the time is unknown. */
   get frozenSince(): number | null {
     return this.#frozen.since ?? null;
   }
 
   /**
-   * Why this host may be about to fail. Of a node that has given its guest away nobody asks any more, and what was found there holds: two
-   * hosts in trouble would else give it to each other for ever.
+   * The host health warning. It persists after a switchover, although the checks stop. Two unhealthy hosts would
+   * otherwise pass the guest back and forth.
    */
   get hostTrouble(): string | null {
     return this.#trouble ?? this.#diskTrouble;
   }
 
-  /** Why a replica here could not go on with the guest's disks; null: nothing says so. */
+  /** Records why this secondary cannot reach the guest's disks. Null clears the error. */
   noteDisks(trouble: string | null): void {
     if (trouble === this.#diskTrouble) return;
     this.#diskTrouble = trouble;
     if (trouble === null) this.#parts.log.info('the disks of the guest can be reached again');
-    else this.#parts.log.error({ trouble }, 'if the guest had to go on here now, it could not');
+    else
+      this.#parts.log.error(
+        { trouble },
+        "failover to this node would fail: the guest's disks are unreachable",
+      );
   }
 
   noteHost(trouble: string | null): void {
     if (trouble === this.#trouble) return;
     this.#trouble = trouble;
-    if (trouble === null) this.#parts.log.info('nothing says any more that this host may fail');
-    else this.#parts.log.warn({ trouble }, 'this host may be about to fail: the guest is to move');
+    if (trouble === null) this.#parts.log.info('the host health warning has cleared');
+    else
+      this.#parts.log.warn(
+        { trouble },
+        'this host may be about to fail: lowering its promotion score to move the guest',
+      );
   }
 
-  /** @returns whether the cluster answered: this node's own word is there if any can be heard. */
+  /** @returns whether the query worked, as shown by the presence of this node's own attribute */
   async askPeerDisks(): Promise<boolean> {
     const { resource, node: me, peers } = this.#parts.launch;
     const words = await queryAttributes(diskAttribute(resource));
@@ -84,7 +92,10 @@ export class Publisher {
     return words.has(me);
   }
 
-  /** Score, disk and face of an engine as it was seen last; `mayRun`: its guest, which is lost. Nothing before the disk is known. */
+  /**
+   * Updates all attributes from the last engine status. Does nothing until state.json is loaded.
+   * @param mayRun the engine has failed, but its guest may still be running
+   */
   publish(phase: Phase, engine: EngineStatus | undefined, mayRun = false): void {
     const { launch, ledger, score, disk, generation, shown } = this.#parts;
     const { durable } = ledger;
@@ -113,7 +124,7 @@ export class Publisher {
     shown.want(decideShown({ phase, engine: alive, sync: durable.sync, lacks_disks, frozen_since }));
   }
 
-  /** Says again what is not heard any more, as after a restart of Pacemaker, which decides by it next. Does not take long. */
+  /** Restores missing attributes, for example after a Pacemaker restart. Waits at most one tick. */
   async repeat(): Promise<void> {
     const repeated = this.#keepers.map(async (keeper) => {
       await keeper.verify();
@@ -122,12 +133,12 @@ export class Publisher {
     await Promise.race([Promise.all(repeated), sleep(limits.tick_ms)]);
   }
 
-  /** Nothing of this node is said any more: what is on its disk may still change, and is said when the stop is over. */
+  /** Deletes all attributes. state.json may still change, so the stop action publishes it afterwards. */
   withdraw(): void {
     for (const keeper of this.#keepers) keeper.want(null);
   }
 
-  /** Waits until that has arrived, but not for long. */
+  /** Waits a limited time for the deletions. */
   async withdrawn(): Promise<void> {
     await Promise.all(this.#keepers.map((keeper) => keeper.settle(limits.cluster_tool_ms)));
   }
@@ -138,7 +149,7 @@ export class Publisher {
   }
 }
 
-/** What there is of the guest, as the other nodes are told. */
+/** The role field of the node state attribute. */
 function roleOf(engine: EngineStatus | undefined): 'primary' | 'replica' | 'secondary' {
   switch (engine?.state) {
     case 'solo':

@@ -3,8 +3,8 @@ import type { Message } from '../common/message.js';
 import type { Flow } from './decide-sickness.js';
 
 /**
- * What a supervisor says of itself. It is read by every monitor, without a schema library: both ends are of one installation, and
- * what is used of an answer is checked by hand.
+ * The supervisor's status reply. Every monitor parses it, so this module avoids loading a schema library. Both ends
+ * belong to one installation, and only the fields in use are validated.
  */
 export interface SupervisorStatus {
   readonly phase: string;
@@ -15,10 +15,10 @@ export interface SupervisorStatus {
     readonly reason: string | null;
   };
   readonly failure: { readonly code: ErrorCode; readonly message: string } | null;
-  /** Why the guest is held for sick, if it is. */
+  /** Why the last health check failed, if it did. */
   readonly sick: string | null;
   readonly flow: Flow;
-  /** Everything, for `kemari status`. */
+  /** The complete reply, for `kemari status`. */
   readonly details: Message;
 }
 
@@ -30,17 +30,17 @@ function errorCode(value: unknown): ErrorCode {
   return errorCodes.find((code) => code === value) ?? 'protocol';
 }
 
-/** @throws AgentError what the supervisor says */
+/** @throws AgentError the error in the reply */
 export function readAnswer(reply: Message): Message {
   if (isObject(reply['ok'])) return reply['ok'];
   const error = reply['error'];
   if (isObject(error) && typeof error['message'] === 'string') {
     throw new AgentError(errorCode(error['code']), error['message']);
   }
-  throw new AgentError('protocol', 'the supervisor gave neither an answer nor an error');
+  throw new AgentError('protocol', 'invalid supervisor reply: it has neither a result nor an error');
 }
 
-/** Nothing flows of which nothing is known. */
+/** Treats missing fields as suspended output. */
 function flowOf(value: unknown): Flow {
   const { flowing_ms, braked, generation } = isObject(value) ? value : {};
   return {
@@ -61,7 +61,7 @@ export function readStatus(details: Message): SupervisorStatus {
   ) {
     throw new AgentError(
       'protocol',
-      "the supervisor's status is not of this version: stop and start the resource",
+      "the supervisor's status has an incompatible format: stop and start the resource",
     );
   }
   const { code, recurring, first, reason } = monitor;
@@ -70,7 +70,7 @@ export function readStatus(details: Message): SupervisorStatus {
     monitor: {
       code,
       recurring,
-      // One that was started before an update does not say it.
+      // A supervisor of an older version omits this field.
       first: typeof first === 'number' ? first : code,
       reason: typeof reason === 'string' ? reason : null,
     },

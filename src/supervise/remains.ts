@@ -8,14 +8,14 @@ import type { LocalEngine } from './local-engine.js';
 import { reportLoss } from './report-loss.js';
 import { lateWritesError, survivorError } from './survivor-error.js';
 
-/** Of an engine that is lost, and its QEMU: whom SIGKILL did not end, and whether Pacemaker has still to be told. */
+/** Cleans up after an engine failure: kills the remaining processes and reports the failure to Pacemaker. */
 export class Remains {
   readonly #launch: Launch;
   readonly #log: Logger;
   #survivors: readonly ProcessIdentity[] = [];
   /** SIGKILL was sent and waited for. */
   #isCleanedUp = false;
-  /** The guest died here and has been demoted since: the other node is to be promoted before anything is found to have failed. */
+  /** The failed primary has been demoted. Pacemaker must promote the peer before it sees another failure here. */
   #isDemoted = false;
   #report: 'none' | 'due' | 'over' = 'none';
 
@@ -24,17 +24,17 @@ export class Remains {
     this.#log = log;
   }
 
-  /** There are none, and that is certain. */
+  /** All processes are confirmed dead. */
   get areGone(): boolean {
     return this.#isCleanedUp && this.#survivors.length === 0;
   }
 
-  /** Pacemaker is told as soon as nothing is due in the cluster. */
+  /** The failure will be reported once the cluster is idle. */
   get isReportDue(): boolean {
     return this.#report === 'due' && this.#isDemoted;
   }
 
-  /** Ends an engine that no supervisor has spoken to. */
+  /** Kills the processes of an engine that has no session. */
   async endProcesses(processes: readonly ProcessIdentity[]): Promise<void> {
     this.#survivors = await killAndWait(processes);
     this.#isCleanedUp = true;
@@ -48,14 +48,14 @@ export class Remains {
   }
 
   /**
-   * For a demote: Pacemaker promotes the other node on its success, so the guest here must be gone, not only ordered to.
+   * Kills the guest and verifies that it is dead, because Pacemaker promotes the peer after a successful demote.
    * @throws AgentError survivor
    */
   async endForDemote(
     session: EngineSession | undefined,
     { wasPromoted, mayWriteLate }: Pick<LocalEngine, 'wasPromoted' | 'mayWriteLate'>,
   ): Promise<void> {
-    // One that the kernel holds is not waited for: the other node's turn comes when this one is stopped or fenced.
+    // Wait only briefly for a process blocked in the kernel. Stopping or fencing this node then permits the failover.
     if (this.#survivors.length > 0)
       this.#survivors = await killAndWait(this.#survivors, limits.kill_ms, limits.exit_ms);
     await this.end(session);
@@ -65,8 +65,8 @@ export class Remains {
   }
 
   /**
-   * Has Pacemaker told, once. Nothing waits for it. At the loss itself it is for a replica, after a demote for where the guest was.
-   * @param seen the supervisor, as it is when this is called
+   * Reports the failure once, in the background. A secondary reports when it fails, and a primary after its demote.
+   * @param seen returns the current resource state
    */
   report(seen: () => Pick<ReportEvidence, 'phase' | 'was_promoted'>): void {
     if (this.#report !== 'none' || seen().was_promoted) return;

@@ -5,10 +5,11 @@ import { isReachable } from '../host/reachable.js';
 import type { EngineSession } from './engine-session.js';
 
 /**
- * A QEMU that waits with a replica does nothing, and the disks that the nodes share are not touched here: that it hangs, or that they have
- * gone, would be found out by the promotion, when it is too late. So both are looked at now and then. An engine whose QEMU does not
- * answer ends, and Pacemaker starts another one. A disk may be back soon, and the replica is all that there is beside the guest: it stays,
- * with a lower score.
+ * Periodically checks a secondary's QEMU and shared disks. Both are idle, so a fault would otherwise go unnoticed
+ * until the promotion.
+ *
+ * If QEMU is unresponsive, the engine exits and Pacemaker restarts it. An unreachable disk only lowers the score,
+ * because it may recover and the replica is the only other copy.
  */
 export class ReplicaWatch {
   readonly #disks: readonly string[];
@@ -16,7 +17,7 @@ export class ReplicaWatch {
   #askedAt = monotonic();
   #isLooking = false;
 
-  /** @param tell why the guest could not go on here; null: nothing says so */
+  /** @param tell receives the disk error, or null if there is none */
   constructor(disks: readonly string[], tell: (trouble: string | null) => void) {
     this.#disks = disks;
     this.#tell = tell;
@@ -30,9 +31,9 @@ export class ReplicaWatch {
     }
     if (monotonic() - this.#askedAt < limits.replica_look_ms) return;
     this.#askedAt = monotonic();
-    // What is wrong the end of the engine tells.
+    // The engine reports a failed check by exiting.
     void session.checkGuest(limits.engine_command_ms).catch(() => undefined);
-    // One that hangs is asked once.
+    // Do not start another disk check while one is hung.
     if (this.#isLooking) this.#tell('the disks of the guest do not answer on this host');
     else void this.#lookAtDisks();
   }
@@ -42,7 +43,7 @@ export class ReplicaWatch {
     try {
       const found = await Promise.all(this.#disks.map(isReachable));
       const lost = this.#disks.find((_, at) => found[at] === false);
-      this.#tell(lost === undefined ? null : `${lost}, a disk of the guest, cannot be reached on this host`);
+      this.#tell(lost === undefined ? null : `guest disk ${lost} cannot be reached on this host`);
     } finally {
       this.#isLooking = false;
     }

@@ -10,17 +10,17 @@ import type { Launch } from './launch.js';
 export interface Loss {
   readonly launch: Launch;
   readonly log: Logger;
-  /** The supervisor, as it is when this is called. */
+  /** Returns the current resource state. */
   readonly seen: () => Pick<ReportEvidence, 'phase' | 'was_promoted'>;
 }
 
-/** Tells Pacemaker of an engine that is lost, once and if it helps, so that no monitor has to find it. Never throws. */
+/** Reports an engine failure to Pacemaker when `decideReport` permits it. Never throws. */
 export async function reportLoss({ launch, log, seen }: Loss): Promise<void> {
   const lost_at = monotonic();
   const decide = (controller?: string) =>
     decideReport({ ...seen(), controller, since_loss_ms: monotonic() - lost_at });
   for (;;) {
-    // The cluster is not asked about what is clear without it, and things go on while it is.
+    // Skip the controller query if possible. Decide again after it, because the state may have changed.
     const decision = decide() === 'never' ? 'never' : decide(await controllerState());
     if (decision === 'never') return;
     if (decision === 'report') break;
@@ -28,8 +28,11 @@ export async function reportLoss({ launch, log, seen }: Loss): Promise<void> {
   }
   try {
     await reportFailure(launch.resource, launch.node);
-    log.info('Pacemaker has been told that the engine is lost');
+    log.info('reported the engine failure to Pacemaker');
   } catch (error) {
-    log.warn({ error: messageOf(error) }, 'Pacemaker was not told that the engine is lost: a monitor will');
+    log.warn(
+      { error: messageOf(error) },
+      'failed to report the engine failure to Pacemaker; the next monitor will report it',
+    );
   }
 }

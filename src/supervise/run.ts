@@ -35,7 +35,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     sync: true,
     maxLength: limits.log_backlog_bytes,
   });
-  // A disk that is full takes no line. What cannot be told must not end who keeps the guest.
+  // Ignore log write errors such as ENOSPC: a logging failure must not crash the supervisor.
   lines.on('error', () => undefined);
   const log = pino({ level: launch.log_level, base: { resource: launch.resource, pid: process.pid } }, lines);
   const keeper = (name: string, set: typeof setAttribute) =>
@@ -72,7 +72,8 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     process.exit(70);
   });
 
-  // Beside an engine that runs nobody is to hear that nothing does: until this one knows it, the engine itself is asked.
+  // Attach before listening, so that a monitor never gets "not running" for a live engine. Until then, monitors query
+  // the engine directly.
   const { engine } = await readProcessRecord(paths);
   const attached = engine && supervisor.boot();
   if (attached) await Promise.race([attached, sleep(limits.attach_ms)]);
@@ -90,7 +91,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   await stopped;
   clearInterval(ticker);
   clearInterval(verifier);
-  // The answer to `stop` is on its way.
+  // Allow time to send the reply to `stop`.
   await sleep(limits.poll_ms);
   return 0;
 }

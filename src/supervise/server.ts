@@ -8,7 +8,7 @@ import { parseLine } from '../common/message.js';
 import { supervisorRequest, type SupervisorRequest } from './protocol.js';
 import type { Supervisor } from './supervisor.js';
 
-/** supervisor.sock. The lock is held by now, so a socket file that is there already belongs to nobody. */
+/** Listens on supervisor.sock. This process holds the lock, so an existing socket file is stale. */
 export async function serve(
   path: string,
   supervisor: Supervisor,
@@ -28,7 +28,7 @@ export async function serve(
 }
 
 function converse(socket: Socket, supervisor: Supervisor, log: Logger, onStopped: () => void): void {
-  // Whoever asked has gone; what was asked is done all the same.
+  // A request completes even if its client disconnects.
   socket.on('error', () => undefined);
   const answer = (body: Record<string, unknown>, after?: () => void) => {
     socket.write(`${JSON.stringify({ v: 1, ...body })}\n`, after);
@@ -42,13 +42,13 @@ function converse(socket: Socket, supervisor: Supervisor, log: Logger, onStopped
       (line) => {
         const request = v.safeParse(supervisorRequest, parseLine(line));
         if (!request.success) {
-          refuse(`the request is not of version 1: ${quote(request.issues[0].message)}`);
+          refuse(`invalid request for protocol version 1: ${quote(request.issues[0].message)}`);
           return;
         }
         const { id, command } = request.output;
         void perform(supervisor, request.output).then(
           (ok) => {
-            // Told even if the asker has hung up: the supervisor's life ends with its last answer.
+            // Exit after a stop even if the client has disconnected.
             if (command === 'stop') onStopped();
             answer({ id, ok });
           },

@@ -10,19 +10,22 @@ import { goOnHere } from './go-on-here.js';
 import type { Ledger } from './ledger.js';
 
 /**
- * Its only copy is here, stopped: demoted without a peer, or handed over by a primary that goes no further with it. Pacemaker
- * demotes before it stops; so this is how a VM that is to end on both nodes arrives here.
+ * The states in which this node holds the only copy, paused. Pacemaker demotes before it stops, so a VM that is
+ * stopped on both nodes reaches one of them.
  */
 const HERE_ALONE: readonly EngineState[] = ['parked', 'handed-over'];
 
-/** Asks a guest that runs here to power itself off, and nothing else. @returns whether it was asked */
+/**
+ * Requests a guest shutdown without waiting for it.
+ * @returns whether the request was sent
+ */
 export async function askEarly(session: EngineSession, log: Logger, mode: ShutdownMode): Promise<boolean> {
   try {
     const isAsked = await askToPowerOff(session, mode);
-    if (isAsked) log.info('the guest has been asked to power itself off, beside what is under way');
+    if (isAsked) log.info('requested guest shutdown while another operation is still running');
     return isAsked;
   } catch (error) {
-    log.warn({ error: messageOf(error) }, 'the guest could not be asked to power itself off yet');
+    log.warn({ error: messageOf(error) }, 'the early guest shutdown request failed');
     return false;
   }
 }
@@ -30,13 +33,14 @@ export async function askEarly(session: EngineSession, log: Logger, mode: Shutdo
 export interface ShutdownParts {
   readonly ledger: Ledger;
   readonly log: Logger;
-  /** Whether the node with the replica of this generation has said, as its last word, that it is outdated. */
+  /** Whether the secondary sent an outdate notice for this generation. */
   readonly hasLeft: (generation: number) => boolean;
 }
 
 /**
- * Lets a guest whose only copy is here power itself off; `isAsked`: one that runs has been asked. Whatever fails, or is too late:
- * its engine is ended next.
+ * Gracefully shuts down a guest whose only copy is on this node. The caller stops the engine next, even after an
+ * error or timeout.
+ * @param isAsked the shutdown request was already sent
  */
 export async function shutDownGuest(
   session: EngineSession,
@@ -50,18 +54,18 @@ export async function shutDownGuest(
     if (HERE_ALONE.includes(engine.state)) {
       const begun = nextGeneration(engine, ledger.known());
       if (!begun) return;
-      log.info({ generation: begun.generation }, 'going on with the guest, so that it can be shut down');
+      log.info({ generation: begun.generation }, 'resuming the guest to shut it down');
       await goOnHere(session, ledger, begun, Math.max(deadline - monotonic(), 1)).catch((error: unknown) => {
-        // An order to go on that was given up for this stop is carried out all the same, and may have been first.
+        // The engine still executes a promote that this stop abandoned, so the guest may already be running.
         if (!(error instanceof EngineRefusal)) throw error;
-        log.info({ reason: error.message }, 'the guest is not gone on with again');
+        log.info({ reason: error.message }, 'engine rejected the resume request; continuing with shutdown');
       });
     }
     if (!isAsked) {
       if (!(await askToPowerOff(session, mode))) return;
-      log.info('the guest has been asked to power itself off');
+      log.info('requested guest shutdown');
     }
-    // Pacemaker stops both nodes at the same time: what the guest says last waits for nobody who has gone.
+    // Pacemaker stops both nodes concurrently. The guest's final output must not wait for a stopped secondary.
     const letTalk = async ({ state, generation }: EngineStatus) => {
       if (state !== 'frozen' || !hasLeft(generation)) return;
       const next = Math.max(generation, ledger.known().generation) + 1;
@@ -70,11 +74,8 @@ export async function shutDownGuest(
       );
     };
     if (await hasPoweredOff(session, deadline, letTalk)) log.info('the guest has powered itself off');
-    else log.warn('the guest did not power itself off in time: it is ended like by a power cut');
+    else log.warn('the guest did not shut down in time; forcing power off');
   } catch (error) {
-    log.warn(
-      { error: messageOf(error) },
-      'the guest could not be shut down: it is ended like by a power cut',
-    );
+    log.warn({ error: messageOf(error) }, 'failed to shut down the guest; forcing power off');
   }
 }

@@ -6,21 +6,21 @@ import type { Environment, ResourcePaths } from '../common/paths.js';
 import { selfCommand } from '../common/self-command.js';
 
 export interface SupervisorChild {
-  /** Its exit code once it has ended; undefined while it lives. */
+  /** Returns undefined while the process is running. */
   exitCode(): number | undefined;
 }
 
-/** flock(1) leaves with this when another process holds the lock. */
+/** The exit code of flock(1) when another process holds the lock. */
 export const lockedExitCode = 75;
 
 /**
- * What V8 sets aside for new objects grows to 16 MiB twice over in the months that a supervisor lives, and stays so; its work
- * fits into this. Node takes it from the environment only, where the single executable starts. With it the code that was compiled
- * ahead is not taken; a warning says so, in a log that is lines of JSON: warnings are logged by the supervisor itself.
+ * Limits V8's two semi-spaces, which otherwise grow to 16 MiB each and never shrink. A single executable accepts this
+ * option only from the environment. The option invalidates the code cache, and Node's warning about that would
+ * corrupt the JSON log. The supervisor therefore logs warnings itself.
  */
 const nodeSettings = { NODE_OPTIONS: '--max-semi-space-size=2', NODE_NO_WARNINGS: '1' };
 
-/** Variables of one action mean nothing to a process that outlives it; the last two slow down or bend Node. */
+/** Drops per-action variables, and variables that slow down Node or change its behaviour. */
 function lastingEnvironment(env: Environment): Record<string, string> {
   const kept: Record<string, string> = {};
   for (const [name, value] of Object.entries(env)) {
@@ -31,8 +31,8 @@ function lastingEnvironment(env: Environment): Record<string, string> {
 }
 
 /**
- * The command of a supervisor. flock(1) makes it the only one: the lock is inherited through exec and goes with the
- * process, so there is no lock file to delete by hand.
+ * The supervisor's command line. flock(1) ensures a single instance. The lock survives exec and is released at exit,
+ * so it never becomes stale.
  */
 export function supervisorCommand(paths: ResourcePaths): readonly string[] {
   const lock = ['--nonblock', '--conflict-exit-code', String(lockedExitCode), '--no-fork', paths.lock];

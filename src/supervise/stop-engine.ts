@@ -9,8 +9,8 @@ import type { Ledger } from './ledger.js';
 import type { LocalEngine } from './local-engine.js';
 
 /**
- * Ends an engine: in order if it takes it, else by SIGKILL.
- * @returns what SIGKILL did not end, and whether it was not needed
+ * Stops the engine gracefully, with SIGKILL as the fallback.
+ * @returns the processes that survived SIGKILL, and whether the graceful stop succeeded
  */
 export async function stopEngine(
   session: EngineSession,
@@ -27,14 +27,14 @@ export async function stopEngine(
   const { durable } = ledger;
   if (durable) {
     await ledger.save(durableAtStop(durable, engine)).catch((error: unknown) => {
-      // The farewell would say "outdated" without a disk that holds it: no farewell then.
+      // A graceful stop sends an outdate notice, which is unsafe unless state.json records it.
       log.error(messageOf(error));
       farewell = false;
     });
   }
   if (farewell) {
     await session.stop().catch((error: unknown) => {
-      log.warn({ error: messageOf(error) }, 'the engine did not stop in order; it will be killed');
+      log.warn({ error: messageOf(error) }, 'the engine did not stop gracefully; it will be killed');
       farewell = false;
     });
   }

@@ -40,8 +40,8 @@ export class Stopper {
   }
 
   /**
-   * Ends engine and guest in order if they take it, by SIGKILL if not: a guest whose only copy is here is asked to power
-   * itself off first, for `shutdownMs`. Never fails for the disk's or cluster's sake. Who asks later waits for the same end.
+   * Stops the guest and the engine, with SIGKILL as the fallback. A guest whose only copy is here gets `shutdownMs`
+   * to shut down. State write errors and cluster errors never fail the stop. Concurrent callers share one result.
    */
   stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
     this.#stopped ??= this.#stop(shutdownMs, mode).catch((error: unknown) => {
@@ -53,11 +53,11 @@ export class Stopper {
 
   #stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
     const deadline = monotonic() + shutdownMs;
-    // What an earlier stop does is no command to be given up for this one.
+    // Do not abandon a command that an earlier stop has sent.
     if (!this.#isWanted) this.#local.session?.abandonCommand();
     this.#isWanted = true;
     this.#local.session?.expectEnd();
-    // A disk that hangs holds up the mailbox, and the guest must not end like by a power cut for that.
+    // A hung state write blocks the queue. Request the shutdown anyway, to avoid a forced power-off.
     let asked = Promise.resolve(false);
     const early = setTimeout(() => {
       const { session } = this.#local;
@@ -76,7 +76,7 @@ export class Stopper {
         }
         const { survivors, in_order } = await stopEngine(session, this.#parts, this.#local);
         if (in_order) this.#local.noteAnswered();
-        // For a monitor that finds nobody any more: no guest was lost. One that SIGKILL did not end is not nobody.
+        // Once all processes are dead, clear the flag so that a later monitor does not report a failed primary.
         if (survivors.length === 0) this.#local.notePromoted(false);
         await this.#local.record();
       }

@@ -338,7 +338,7 @@ export class Supervisor {
     this.#soon(async () => {
       if (this.#phase !== 'running' || !this.#takeover.isForsaken) return;
       const outcome = await this.#running().demote(1);
-      this.#parts.log.warn({ outcome }, 'handed over, and nobody promotes this node: the guest is paused');
+      this.#parts.log.warn({ outcome }, 'no promote followed the switchover; paused the guest');
       await this.#refresh();
     });
   }
@@ -389,7 +389,10 @@ export class Supervisor {
     const better = await whereDisksAnswer(this.#parts.launch, engine);
     if (better !== undefined)
       this.#abandon(
-        new AgentError('engine-failed', `the guest's disks do not answer here: ${better} has it`),
+        new AgentError(
+          'engine-failed',
+          `the guest's disks are unresponsive on this node: failing over to ${better}`,
+        ),
       );
   }
 
@@ -411,7 +414,10 @@ export class Supervisor {
   async #outdate(through: number, until: number): Promise<void> {
     if ((await this.#wardStatus()) !== undefined) {
       if (monotonic() > until)
-        throw new AgentError('unavailable', 'who asks for the end of this replica may have died meanwhile');
+        throw new AgentError(
+          'unavailable',
+          'replica not marked outdated: the liveness check of the requesting node has expired',
+        );
       await this.#running().outdate(through);
     }
     await this.#parts.ledger.outdate(through);

@@ -11,12 +11,12 @@ export function survivorError(resource: string, survivors: readonly ProcessIdent
 }
 
 /**
- * Another one: who was killed may still write. What an NBD server or a network file system has been given is written when the store
- * answers again, and another node would have written something newer there by then. Only the end of this host takes it back.
+ * Fails a stop or demote while writes may be pending. An NBD server or network file system completes them when the
+ * storage recovers, which could overwrite the new primary's data. Only fencing this node cancels them.
  */
 export function lateWritesError(resource: string): AgentError {
   return new AgentError(
     'survivor',
-    `the disks of ${resource} hung when it was killed and may yet get what it wrote: the node must be fenced`,
+    `the disks of ${resource} hung when it was killed, and writes may be pending: the node must be fenced`,
   );
 }

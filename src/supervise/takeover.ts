@@ -8,13 +8,13 @@ import { goOnHere } from './go-on-here.js';
 import type { Ledger } from './ledger.js';
 
 /**
- * A guest that was handed over goes on here at once. Pacemaker's promote may have to wait for what else is to be stopped on the other
- * node, and finds it running. Nobody else can go on with it (I3): the other engine has stopped it for good before it offered it, and
- * that node's disk lost the right to boot it alone before there was a replica here.
+ * Resumes the guest on the switchover target before Pacemaker's promote, which may wait for other resources to stop.
+ * No other node can run the guest (I3). The source stopped it permanently before offering it, and gave up independent
+ * cold starts before this replica existed.
  *
- * Until that promote the guest gets no replica but the one that it has left where it came from: that a node is recorded as
- * unpromoted is proof that no guest runs there, for whoever else has a replica of it. One that nobody promotes does not run on for
- * ever, against what the administrator wants.
+ * Until the promote, the only permitted replica is the one from a role reversal. Any other secondary would take this
+ * node's Unpromoted role as proof that no guest runs here. If no promote arrives in time, the supervisor pauses the
+ * guest.
  */
 export class Takeover {
   readonly #ledger: Ledger;
@@ -26,7 +26,7 @@ export class Takeover {
     this.#log = log;
   }
 
-  /** The guest runs here, and Pacemaker has yet to promote this node: since when, by `monotonic`. */
+  /** The monotonic time of the early resume, while the promote is pending. */
   get since(): number | undefined {
     return this.#since;
   }
@@ -35,19 +35,20 @@ export class Takeover {
     return this.#since !== undefined;
   }
 
-  /** Nobody promotes this node. */
+  /** The promote did not arrive in time. */
   get isForsaken(): boolean {
     return this.#since !== undefined && monotonic() - this.#since >= limits.unpromoted_ms;
   }
 
-  /** What an earlier supervisor has left. */
+  /** Restores the time that an earlier supervisor recorded. */
   resume(since: number | undefined): void {
     this.#since = since;
   }
 
   /**
-   * Goes on with the guest if it was handed over; `record`: keeps `since` for a later supervisor.
-   * @throws AgentError if it does not: then it waits to be promoted
+   * Resumes the guest if it was handed over.
+   * @param record saves `since` for a later supervisor
+   * @throws AgentError if the resume fails. The guest then waits for the promote.
    */
   async begin(session: EngineSession, record: () => Promise<void>): Promise<void> {
     const engine = await session.status();
@@ -57,15 +58,15 @@ export class Takeover {
     this.#since = monotonic();
     await record();
     await goOnHere(session, this.#ledger, begun, limits.engine_command_ms, engine.peer.connections);
-    this.#log.info({ mode: 'hot', ...begun }, 'the guest was handed over and goes on here');
+    this.#log.info({ mode: 'hot', ...begun }, 'resumed the guest after the switchover');
   }
 
-  /** Notes what the engine says: where no guest runs nothing is ahead. */
+  /** Clears the pending promotion if the guest no longer runs here. */
   see({ role, state }: EngineStatus): void {
     if (role === 'secondary' || state === 'ended') this.#since = undefined;
   }
 
-  /** Pacemaker has come: from here on the guest is one like any other. */
+  /** Clears the pending promotion when Pacemaker promotes or demotes this node. */
   end(): void {
     this.#since = undefined;
   }

@@ -26,16 +26,16 @@ const primaryIs = (peer: typeof online, change = {}) =>
   claimedByPrimary(8, peer, { claim: undefined, ...change });
 test.each<[string, Partial<Evidence>, string]>([
   ['the primary is fenced', {}, 'allow'],
-  ['it is demoted', primaryIs({ ...online, role: 'unpromoted' }), 'allow'],
-  ['it is stopped', primaryIs(stopped), 'allow'],
+  ['the primary is demoted', primaryIs({ ...online, role: 'unpromoted' }), 'allow'],
+  ['the primary is stopped', primaryIs(stopped), 'allow'],
   [
-    'it is recorded as demoted, and nobody can be heard',
+    'the primary is recorded as demoted, but no attributes are readable',
     { ...primaryIs(online), others: new Map() },
     'retry',
   ],
-  ['it is fenced, and nobody can be heard', { others: new Map() }, 'allow'],
+  ['the primary is fenced, and no attributes are readable', { others: new Map() }, 'allow'],
   [
-    'it was handed the guest, and has yet to go on with it',
+    'the switchover target has not resumed the guest yet',
     {
       ...primaryIs({ ...online, role: 'unpromoted' }),
       others: new Map([
@@ -46,7 +46,7 @@ test.each<[string, Partial<Evidence>, string]>([
     'retry',
   ],
   [
-    'it may have left a replica on its former host, which says so',
+    'the former primary reports a replica from a role reversal',
     {
       ...primaryIs({ ...online, role: 'unpromoted' }),
       engine: engine({ role: 'secondary', state: 'in-sync', kept: true }),
@@ -63,25 +63,29 @@ test.each<[string, Partial<Evidence>, string]>([
   ['it is promoted', primaryIs({ ...online, role: 'promoted' }), 'retry'],
   ['it is lost', primaryIs(unclear), 'retry'],
   ['it has left in maintenance', primaryIs({ ...left, maintenance: true, role: 'promoted' }), 'retry'],
-  ['the CIB has lost what it knew of it, and Pacemaker promotes', primaryIs(forgotten), 'retry'],
+  ['the CIB has no history of the primary', primaryIs(forgotten), 'retry'],
   ['no quorum', { quorate: false }, 'retry'],
-  ['no quorum where the DC is', { cluster: cluster({ quorate: false }) }, 'retry'],
-  ['nobody answers', { cluster: undefined }, 'retry'],
+  ['the DC has no quorum', { cluster: cluster({ quorate: false }) }, 'retry'],
+  ['the cluster does not respond', { cluster: undefined }, 'retry'],
   [
     'the replica is outdated',
     { disk: { generation: 7, owner: 'n1', outdated_through: 7, writable: true } },
     'refuse',
   ],
-  ['there is none', { engine: engine({ role: 'secondary', state: 'empty' }) }, 'refuse'],
-  ['the primary has gone on', claimedByPrimary(9), 'refuse'],
-  ['the primary had claimed, asked nobody, and is fenced', claimedByPrimary(), 'replace-claim'],
-  ['a claim that is over', claimedByPrimary(6), 'replace-claim'],
+  ['there is no replica', { engine: engine({ role: 'secondary', state: 'empty' }) }, 'refuse'],
+  ['the primary has a later generation', claimedByPrimary(9), 'refuse'],
+  [
+    'the primary was fenced between its constraint and its outdate request',
+    claimedByPrimary(),
+    'replace-claim',
+  ],
+  ['a stale constraint', claimedByPrimary(6), 'replace-claim'],
   [
     'it says that it runs the guest',
     { others: new Map([['n1', { runs: true, has_copy: false, generation: 7 }]]) },
     'retry',
   ],
-  ['a claim that cannot be read', { cluster: cluster({ claim: null }) }, 'refuse'],
+  ['a malformed constraint', { cluster: cluster({ claim: null }) }, 'refuse'],
   ['fencing is turned off, and it is demoted', primaryIs(online, { fencing: false }), 'allow'],
   ['fencing is turned off, and it is stopped', primaryIs(stopped, { fencing: false }), 'allow'],
   [
@@ -97,13 +101,13 @@ test.each<[string, Partial<Evidence>, string]>([
   ],
   ['fencing leaves hosts running', primaryIs(fenced, { unfit_fencing: 'fence_scsi' }), 'refuse'],
   [
-    'fencing leaves hosts running, and its claim is to be taken over',
+    'fencing leaves hosts running, and the primary holds the constraint',
     claimedByPrimary(8, fenced, { unfit_fencing: 'fence_scsi' }),
     'refuse',
   ],
-  ['it is not in the CIB', { cluster: cluster({ target: undefined }) }, 'retry'],
+  ['the resource is not in the CIB', { cluster: cluster({ target: undefined }) }, 'retry'],
   [
-    'it is not in the CIB, and was kept here when it ran alone',
+    'the resource is not in the CIB, and the guest is parked',
     { cluster: cluster({ target: undefined }), engine: engine({ role: 'secondary', state: 'parked' }) },
     'allow',
   ],
@@ -113,7 +117,7 @@ test.each<[string, Partial<Evidence>, string]>([
   if ('reason' in promotion) expect(promotion.reason).toMatch(/vm1|n[12]|fencing|the DC/);
 });
 
-test('a refusal says since when the replica is outdated', () => {
+test('a refusal names the outdated generation', () => {
   const disk = { generation: 9, owner: 'n1', outdated_through: 8, writable: true };
   expect(decideHotPromotion(replica({ disk }), 'vm1')).toMatchObject({
     reason: expect.stringContaining('outdated since generation 8') as string,
@@ -123,7 +127,7 @@ test('a refusal says since when the replica is outdated', () => {
 const NEXT = GENERATION + 1;
 const boot = (change: Partial<Evidence>) => decideColdStart(frozen(change), 'vm1', NEXT);
 
-test('a disk is booted under a claim of that very boot, and never under that of another node', () => {
+test('a cold start requires a constraint for this node, engine and generation', () => {
   const bootWith = (claim: Claim | undefined) => boot({ cluster: cluster({ claim }) });
   const [claim, target] = [claimOf('n1', NEXT), 'vm1-clone'];
   expect(bootWith(undefined)).toEqual({ kind: 'place-claim', claim, target });
@@ -136,17 +140,17 @@ test('a disk is booted under a claim of that very boot, and never under that of 
   const others = new Map([['n2', { ...nothingThere, has_forgotten: true }]]);
   expect(boot({ cluster: cluster({ claim: claimOf('n2', NEXT) }), others })).toMatchObject({
     kind: 'refuse',
-    reason: expect.stringContaining('n2 has claimed generation 8 of vm1 and has lost what it knew') as string,
+    reason: expect.stringContaining('n2 has claimed generation 8 of vm1 but lost its state.json') as string,
   });
-  // Whoever cannot read the claims does not know of any.
+  // An unreadable CIB may contain a constraint.
   expect(boot({ cluster: undefined }).kind).toBe('retry');
   expect(boot({ cluster: cluster({ dc: undefined }) }).kind).toBe('retry');
   expect(boot({ cluster: cluster({ claim: null }) }).kind).toBe('refuse');
-  // By hand, where the resource is in no cluster.
+  // A manual run, outside the cluster configuration.
   expect(boot({ cluster: cluster({ target: undefined }) }).kind).toBe('allow');
 });
 
-test('a disk is booted only with quorum, and beside nobody who has a copy in memory', () => {
+test('a cold start requires quorum and no copy in memory on any peer', () => {
   const claimed = cluster({ claim: claimOf('n1', NEXT) });
   const others = new Map([['n2', nothingThere]]);
   expect(boot({ cluster: claimed, others }).kind).toBe('allow');
@@ -157,7 +161,7 @@ test('a disk is booted only with quorum, and beside nobody who has a copy in mem
     kind: 'refuse',
     reason: expect.stringContaining('promote n2') as string,
   });
-  // Where any node may boot it each has to say that it has none, or be gone.
+  // With boot_elsewhere, each peer must report that it has no copy, or be confirmed down.
   const elsewhere = { cluster: claimed, boot_elsewhere: true };
   expect(boot({ ...elsewhere, others: new Map() }).kind).toBe('retry');
   expect(boot({ ...elsewhere, others }).kind).toBe('allow');
@@ -170,9 +174,9 @@ test.each<[string, NodeView, Partial<Evidence>, string]>([
   ['is a member, and has stopped it', stopped, {}, 'allow'],
   ['is a member, and is being demoted', { ...online, role: 'unclear' }, {}, 'retry'],
   ['is lost', unclear, {}, 'refuse'],
-  ['is called fenced', fenced, {}, 'refuse'],
-  ['is lost, which somebody wants to be enough', unclear, { allow_unfenced: true }, 'allow'],
-])('without fencing a disk is booted or not when the other node %s', (_, peer, change, kind) => {
+  ['is recorded as fenced', fenced, {}, 'refuse'],
+  ['is lost, and allow_unfenced is set', unclear, { allow_unfenced: true }, 'allow'],
+])('cold start without fencing when the peer %s', (_, peer, change, kind) => {
   const others = new Map(['n1', 'n2'].map((node) => [node, nothingThere]));
   const evidence = frozen({
     others,
@@ -182,7 +186,7 @@ test.each<[string, NodeView, Partial<Evidence>, string]>([
   const start = decideColdStart(evidence, 'vm1', NEXT);
   expect(start.kind).toBe(kind);
   if (start.kind === 'refuse')
-    expect(start.reason).toMatch(/^nothing proves that the guest of vm1 does not run on n2: fencing is/);
-  // With fencing Pacemaker has seen to it.
+    expect(start.reason).toMatch(/^n2 is offline and may still run vm1; .*: fencing is/);
+  // With fencing enabled, Pacemaker fences a lost peer before the promote.
   expect(boot({ others, cluster: cluster({ claim: claimOf('n1', NEXT) }, peer) }).kind).toBe('allow');
 });

@@ -45,101 +45,105 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   ['the link is back', { engine: engine({ connected: true }) }, 'nothing'],
   ['no quorum here', { quorate: false }, 'wait'],
   ['no quorum at the DC', { cluster: cluster({ quorate: false }) }, 'wait'],
-  ['nobody answers', { cluster: undefined }, 'wait'],
+  ['the cluster does not respond', { cluster: undefined }, 'wait'],
   ['no DC', { cluster: cluster({ dc: undefined }) }, 'wait'],
-  ['no claim', {}, 'place-claim'],
-  ['its disks do not answer, and the other node has its replica', { ...diskless, ...kept }, 'wait'],
-  ['they do not, and the other node has nothing', diskless, 'place-claim'],
+  ['no constraint', {}, 'place-claim'],
+  ['the disks are stalled, and the peer has a replica', { ...diskless, ...kept }, 'wait'],
+  ['the disks are stalled, and the peer has no replica', diskless, 'place-claim'],
   [
-    'they do not, and the other node is fenced',
+    'the disks are stalled, and the peer is fenced',
     { ...diskless, ...kept, cluster: cluster({}, fenced) },
     'place-claim',
   ],
-  ['a claim that cannot be read', { cluster: cluster({ claim: null }) }, 'wait'],
+  ['a malformed constraint', { cluster: cluster({ claim: null }) }, 'wait'],
   [
-    'another node says that it runs a later one',
+    'a peer reports running a later generation',
     { others: new Map([['n2', { runs: true, has_copy: false, generation: GENERATION + 1 }]]) },
     'give-up',
   ],
   [
-    'another node has yet to say that it runs an earlier one no more',
+    'a peer still publishes a stale primary role',
     { others: new Map([['n2', { runs: true, has_copy: false, generation: GENERATION }]]) },
     'place-claim',
   ],
   ['no resource in the CIB', { cluster: cluster({ target: undefined }) }, 'wait'],
   [
-    'a claim of ours, of an earlier generation',
+    'own constraint from an earlier generation',
     { cluster: cluster({ claim: claimOf('n1', 7) }) },
     'replace-claim',
   ],
   [
-    'a claim of an earlier life of ours',
+    'own constraint from an earlier engine',
     { cluster: cluster({ claim: claimOf('n1', 8, OTHER_LIFE) }) },
     'replace-claim',
   ],
+  ['a stale constraint of the peer', { cluster: cluster({ claim: claimOf('n2', 7) }) }, 'replace-claim'],
+  ['the peer has taken over', { cluster: cluster({ claim: claimOf('n2', 8, OTHER_LIFE) }) }, 'give-up'],
+  ['own constraint exists', claimed(), 'ask-peer'],
   [
-    'a claim of the other node that is over',
-    { cluster: cluster({ claim: claimOf('n2', 7) }) },
-    'replace-claim',
-  ],
-  ['the other node goes on', { cluster: cluster({ claim: claimOf('n2', 8, OTHER_LIFE) }) }, 'give-up'],
-  ['our claim is there', claimed(), 'ask-peer'],
-  [
-    'an ask of an earlier generation',
+    'an outdate request from an earlier generation',
     { ...claimed(), asks: new Map([['n1', { ...ask, through: 6 }]]) },
     'ask-peer',
   ],
-  ['the other node has been asked', { ...claimed(), ...asked }, 'wait'],
-  ['it has said so', { ...claimed(), ...asked, ...said }, 'enter-solo'],
-  ['it has said so, but there is no claim', { ...asked, ...said }, 'place-claim'],
+  ['the outdate request is pending', { ...claimed(), ...asked }, 'wait'],
+  ['the peer acknowledged the request', { ...claimed(), ...asked, ...said }, 'enter-solo'],
+  ['the peer acknowledged, but there is no constraint', { ...asked, ...said }, 'place-claim'],
   [
-    'it has said so of an earlier generation',
+    'the peer acknowledged an earlier generation',
     { ...claimed(), ...asked, words: new Map([['n2', { ...ask, through: 6 }]]) },
     'wait',
   ],
   [
-    'it has said so to an earlier life',
+    'the peer acknowledged the request of an earlier engine',
     { ...claimed(), ...asked, words: new Map([['n2', { ...ask, engine_id: OTHER_LIFE }]]) },
     'wait',
   ],
-  ['it is fenced', { ...claimed(fenced), ...asked }, 'enter-solo'],
-  ['it is fenced, and was not asked: its replica may be back before ours is', claimed(fenced), 'ask-peer'],
-  ['it is lost, and not fenced yet', { ...claimed(unclear), ...asked }, 'wait'],
-  ['it is fenced in maintenance', { ...claimed({ ...fenced, maintenance: true }), ...asked }, 'enter-solo'],
-  ['it has left in order', { ...claimed(left), ...asked }, 'enter-solo'],
+  ['the peer is fenced', { ...claimed(fenced), ...asked }, 'enter-solo'],
+  ['the peer is fenced, but needs a request in case its replica returns', claimed(fenced), 'ask-peer'],
+  ['the peer is lost and not fenced yet', { ...claimed(unclear), ...asked }, 'wait'],
   [
-    'it has left in maintenance',
+    'the peer is fenced in maintenance',
+    { ...claimed({ ...fenced, maintenance: true }), ...asked },
+    'enter-solo',
+  ],
+  ['the peer shut down cleanly', { ...claimed(left), ...asked }, 'enter-solo'],
+  [
+    'the peer left in maintenance',
     { ...claimed({ ...left, maintenance: true, role: 'unpromoted' }), ...asked },
     'wait',
   ],
-  ['it has left, and nothing is on record', { ...claimed({ ...left, role: 'unknown' }), ...asked }, 'wait'],
-  ['it is away, and the CIB has forgotten why', { ...claimed(forgotten), ...asked }, 'wait'],
+  ['the peer left without resource history', { ...claimed({ ...left, role: 'unknown' }), ...asked }, 'wait'],
+  ['the peer is offline without a fencing record', { ...claimed(forgotten), ...asked }, 'wait'],
   [
-    'it has left in maintenance, after a stop',
+    'the peer left in maintenance, after a stop',
     { ...claimed({ ...left, maintenance: true, role: 'stopped' }), ...asked },
     'enter-solo',
   ],
   [
-    'it has left in a maintenance that is over: its replica lives',
+    'the peer left during an earlier maintenance and kept its replica',
     { ...claimed({ ...left, role: 'unpromoted' }), ...asked },
     'wait',
   ],
-  ['it has left, and its stop had failed', { ...claimed({ ...left, role: 'unclear' }), ...asked }, 'wait'],
-  ['it has stopped the resource', { ...claimed(stopped), ...asked }, 'enter-solo'],
+  ['the peer left after a failed stop', { ...claimed({ ...left, role: 'unclear' }), ...asked }, 'wait'],
+  ['the peer stopped the resource', { ...claimed(stopped), ...asked }, 'enter-solo'],
   [
-    'it is lost, and had stopped the resource',
+    'the peer was lost after it stopped the resource',
     { ...claimed({ ...unclear, role: 'stopped' }), ...asked },
     'wait',
   ],
-  ['it has left in order', { farewell: GENERATION, ...claimed() }, 'enter-solo'],
+  ['the peer sent an outdate notice', { farewell: GENERATION, ...claimed() }, 'enter-solo'],
   [
-    'it has left in order just now',
+    'the peer sent an outdate notice within the grace period',
     { farewell: GENERATION, engine: engine({ linkless_ms: 0 }), cluster: undefined },
     'enter-solo',
   ],
-  ['it left in order a generation ago', { farewell: GENERATION - 1, ...claimed(), ...asked }, 'wait'],
   [
-    'the disk takes no write',
+    'the outdate notice is from an earlier generation',
+    { farewell: GENERATION - 1, ...claimed(), ...asked },
+    'wait',
+  ],
+  [
+    'state.json is not writable',
     {
       ...claimed(fenced),
       ...asked,
@@ -148,18 +152,22 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     'wait',
   ],
   [
-    'the disk takes no write, and nobody has been asked to drop the other copy for that',
+    'state.json is not writable, and no request was sent yet',
     { disk: { generation: 7, owner: 'n1', outdated_through: 0, writable: false } },
     'wait',
   ],
   [
-    'nobody knows who has the replica: each must be gone',
+    'the replica holder is unknown, and all peers are down',
     { ...claimed(fenced), ...asked, holder: undefined },
     'enter-solo',
   ],
-  ['one of those is not', { ...claimed(fenced), holder: undefined, peers: ['n2', 'n3'], ...asked }, 'wait'],
   [
-    'without fencing, where that is allowed, a node that is away is down',
+    'the replica holder is unknown, and one peer is not confirmed down',
+    { ...claimed(fenced), holder: undefined, peers: ['n2', 'n3'], ...asked },
+    'wait',
+  ],
+  [
+    'allow_unfenced treats an offline peer as down',
     { ...claimed(unclear, { fencing: false }), ...asked, allow_unfenced: true },
     'enter-solo',
   ],
@@ -170,29 +178,26 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
 test.each([
   ['is turned off', { fencing: false }],
   ['leaves hosts running', { unfit_fencing: 'fence_scsi' }],
-])(
-  'where fencing %s a frozen guest goes on with what a member or its engine says, and with nothing else',
-  (_, off) => {
-    const next = (peer: NodeView, change: Partial<Evidence> = {}) =>
-      decide(frozen({ ...claimed(peer, off), ...asked, ...change }));
-    expect(next(online, said)).toMatchObject({ kind: 'enter-solo', proof: 'said' });
-    expect(next(unclear, { farewell: GENERATION })).toMatchObject({ kind: 'enter-solo', proof: 'farewell' });
-    expect(next(stopped)).toMatchObject({ kind: 'enter-solo', proof: 'stopped' });
-    for (const peer of [fenced, left, unclear]) {
-      const reason = expect.stringMatching(
-        /^n2 has neither said .*, and (fencing is|fence_scsi leaves)/,
-      ) as string;
-      expect(next(peer)).toEqual({ kind: 'wait', reason });
-    }
-  },
-);
+])('if fencing %s, only an online peer or an outdate notice permits running unprotected', (_, off) => {
+  const next = (peer: NodeView, change: Partial<Evidence> = {}) =>
+    decide(frozen({ ...claimed(peer, off), ...asked, ...change }));
+  expect(next(online, said)).toMatchObject({ kind: 'enter-solo', proof: 'said' });
+  expect(next(unclear, { farewell: GENERATION })).toMatchObject({ kind: 'enter-solo', proof: 'farewell' });
+  expect(next(stopped)).toMatchObject({ kind: 'enter-solo', proof: 'stopped' });
+  for (const peer of [fenced, left, unclear]) {
+    const reason = expect.stringMatching(
+      /^n2 is neither outdated .*, and (fencing is|fence_scsi leaves)/,
+    ) as string;
+    expect(next(peer)).toEqual({ kind: 'wait', reason });
+  }
+});
 
 test.each<[string, Partial<Evidence>, Partial<Record<string, unknown>>]>([
-  ['a member', { cluster: cluster() }, { kind: 'say-outdated', last_copy: true }],
-  ['of whom the cluster says nothing', { cluster: undefined }, { kind: 'say-outdated', last_copy: true }],
+  ['online', { cluster: cluster() }, { kind: 'say-outdated', last_copy: true }],
+  ['in an unknown state', { cluster: undefined }, { kind: 'say-outdated', last_copy: true }],
   ['about to be fenced', { cluster: lostPrimary }, { kind: 'wait' }],
   [
-    'about to be fenced, and has gone on in a later generation',
+    'about to be fenced, and has started a later generation',
     {
       cluster: lostPrimary,
       others: new Map([['n1', { runs: true, has_copy: false, generation: GENERATION + 1 }]]),
@@ -204,11 +209,11 @@ test.each<[string, Partial<Evidence>, Partial<Record<string, unknown>>]>([
     { cluster: lostPrimary, engine: engine({ role: 'secondary', state: 'empty' }) },
     { kind: 'say-outdated', last_copy: false },
   ],
-])('a copy may be the last one when who asks for its end is %s', (_, change, decision) => {
+])('last-copy check when the requester is %s', (_, change, decision) => {
   expect(decide(replica({ ...asked, ...change }))).toMatchObject(decision);
 });
 
-test('a claim and the step to solo are of a generation above all that was used', () => {
+test('the constraint and enter-solo use a generation above all used ones', () => {
   const disk = { generation: 9, owner: 'n1', outdated_through: 0, writable: true };
   expect(decide(frozen({ disk }))).toMatchObject({ claim: { generation: 10 } });
   const claim = claimOf('n1', 10);
@@ -225,38 +230,42 @@ const silent = (peer: NodeView, change = {}) => ({
   cluster: cluster(change, peer),
 });
 test.each<[string, Partial<Evidence>, Decision['kind']]>([
-  ['nothing is left to tidy', {}, 'nothing'],
-  ['an ask is left', asked, 'withdraw-ask'],
+  ['nothing is stale', {}, 'nothing'],
+  ['a stale outdate request', asked, 'withdraw-ask'],
   [
-    'the claim of this generation',
+    'the constraint of this generation',
     { cluster: cluster({ claim: claimOf('n1', GENERATION) }) },
     'remove-claim',
   ],
-  ['an older claim of the other node', { cluster: cluster({ claim: claimOf('n2', 3) }) }, 'remove-claim'],
-  ['a claim for nothing: the link came back', { cluster: cluster({ claim: own }) }, 'remove-claim'],
+  ['an older constraint of the peer', { cluster: cluster({ claim: claimOf('n2', 3) }) }, 'remove-claim'],
+  ['an unused constraint after the link recovered', { cluster: cluster({ claim: own }) }, 'remove-claim'],
   [
-    'a later claim of an earlier life of ours, which the disks have forgotten',
+    'a later constraint of an earlier local engine whose state is lost',
     { cluster: cluster({ claim: claimOf('n1', 9, OTHER_LIFE) }) },
     'remove-claim',
   ],
-  ['a later claim of the other node', { cluster: cluster({ claim: claimOf('n2', 9) }) }, 'nothing'],
+  ['a later constraint of the peer', { cluster: cluster({ claim: claimOf('n2', 9) }) }, 'nothing'],
   ['no quorum', { quorate: false, cluster: cluster({ claim: own }) }, 'nothing'],
-  ['silent, and nobody knows more', silent(online), 'wait'],
-  ['silent, and lost, but not fenced', silent(unclear), 'wait'],
-  ['silent, and fenced: as if the link was lost', silent(fenced), 'place-claim'],
-  ['silent, fenced and claimed', { ...asked, ...silent(fenced, { claim: own }) }, 'enter-solo'],
-  ['silent a moment ago, and fenced', { cluster: cluster({}, fenced) }, 'nothing'],
+  ['the peer is unresponsive but online', silent(online), 'wait'],
+  ['the peer is unresponsive and lost, but not fenced', silent(unclear), 'wait'],
+  ['the peer is unresponsive and fenced', silent(fenced), 'place-claim'],
+  [
+    'the peer is unresponsive and fenced, and the constraint exists',
+    { ...asked, ...silent(fenced, { claim: own }) },
+    'enter-solo',
+  ],
+  ['the peer is recorded as fenced but responds', { cluster: cluster({}, fenced) }, 'nothing'],
 ])('protected, %s', (_, change, kind) => {
   expect(kindOf(frozen({ engine: protectedEngine, ...change }))).toBe(kind);
 });
 
-test('a guest that has powered itself off needs nobody to be outdated', () => {
+test('a guest power-off withdraws the outdate request', () => {
   const ended = { engine: engine({ state: 'ended' }) };
   expect(kindOf(frozen({ ...ended, ...asked }))).toBe('withdraw-ask');
   expect(kindOf(frozen(ended))).toBe('nothing');
 });
 
-test('before the first checkpoint of a generation its claim and what was asked stay', () => {
+test('the constraint and the request remain until the first checkpoint of a generation', () => {
   for (const state of ['solo', 'syncing'] as const) {
     const evidence = frozen({
       ...asked,
@@ -272,7 +281,7 @@ const endedAfterClaim = (generation: number, runs = false, has_forgotten = false
   others: new Map([['n1', { runs, has_copy: false, generation, has_forgotten }]]),
 });
 
-/** The primary went on alone, and was fenced; what was here is outdated. */
+/** The primary ran unprotected and was then fenced. The local replica is outdated. */
 const forsaken: Partial<Evidence> = {
   ...claimedByPrimary(9),
   engine: engine({ role: 'secondary', state: 'empty' }),
@@ -281,20 +290,20 @@ const forsaken: Partial<Evidence> = {
 };
 
 test.each<[string, Partial<Evidence>, Decision['kind']]>([
-  ['nobody asks', {}, 'nothing'],
-  ['asked, without a link', asked, 'say-outdated'],
+  ['no outdate request', {}, 'nothing'],
+  ['a request with the link down', asked, 'say-outdated'],
   [
-    'asked, while the link is there',
+    'a request with the link up',
     { ...asked, engine: engine({ role: 'secondary', state: 'in-sync', connected: true }) },
     'nothing',
   ],
   [
-    'asked, while a replica is being made',
+    'a request during the initial sync',
     { ...asked, engine: engine({ role: 'secondary', state: 'receiving', connected: true }) },
     'say-outdated',
   ],
   [
-    'asked, beside what a third node has left over',
+    'a request and a stale request of a third node',
     {
       peers: ['n3', 'n1'],
       asks: new Map([
@@ -304,33 +313,41 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     },
     'say-outdated',
   ],
-  ['asked, and the engine is dead', { ...asked, engine: undefined }, 'say-outdated'],
-  ['asked, and it has been said', { ...asked, words: new Map([['n2', ask]]) }, 'nothing'],
+  ['a request while the engine is dead', { ...asked, engine: undefined }, 'say-outdated'],
+  ['a request that is already acknowledged', { ...asked, words: new Map([['n2', ask]]) }, 'nothing'],
   [
-    'asked, and the disk takes no write',
+    'a request while state.json is not writable',
     { ...asked, disk: { generation: 7, owner: 'n1', outdated_through: 0, writable: false } },
     'wait',
   ],
-  ['the primary was fenced after its claim', claimedByPrimary(), 'take-over-claim'],
-  ['the guest was lost with its node, where any may boot it', forsaken, 'remove-claim'],
-  ['the same, where it is booted where it ran last', { ...forsaken, boot_elsewhere: false }, 'nothing'],
-  ['the same, and its node is only lost', { ...forsaken, ...claimedByPrimary(9, unclear) }, 'nothing'],
+  ['the primary was fenced after it created its constraint', claimedByPrimary(), 'take-over-claim'],
+  ['an orphaned constraint with boot_elsewhere', forsaken, 'remove-claim'],
+  ['an orphaned constraint without boot_elsewhere', { ...forsaken, boot_elsewhere: false }, 'nothing'],
   [
-    'the same, and a third node has a replica',
+    'an orphaned constraint whose owner is not fenced',
+    { ...forsaken, ...claimedByPrimary(9, unclear) },
+    'nothing',
+  ],
+  [
+    'an orphaned constraint, and a third node has a replica',
     { ...forsaken, ...third({ runs: false, has_copy: true, generation: 9 }) },
     'nothing',
   ],
   [
-    'the same, and a third node says that it has none',
+    'an orphaned constraint, and a third node reports no replica',
     { ...forsaken, ...third(nothingThere) },
     'remove-claim',
   ],
-  ['the same, and nobody has heard the third node', { ...forsaken, ...third(undefined) }, 'nothing'],
-  ['it has claimed, and lives', { ...claimedByPrimary(8, online), others: new Map() }, 'nothing'],
-  ['it has claimed, and is lost', claimedByPrimary(8, unclear), 'nothing'],
-  ['its claim is of a later generation: it has gone on', claimedByPrimary(9), 'nothing'],
   [
-    'we have said that we are outdated',
+    'an orphaned constraint, and the state of a third node is unknown',
+    { ...forsaken, ...third(undefined) },
+    'nothing',
+  ],
+  ['the constraint owner is online', { ...claimedByPrimary(8, online), others: new Map() }, 'nothing'],
+  ['the constraint owner is lost', claimedByPrimary(8, unclear), 'nothing'],
+  ['the constraint is more than one generation ahead', claimedByPrimary(9), 'nothing'],
+  [
+    'the local replica is outdated',
     { ...claimedByPrimary(), disk: { generation: 7, owner: 'n1', outdated_through: 7, writable: true } },
     'nothing',
   ],
@@ -339,29 +356,29 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     { ...claimedByPrimary(), engine: engine({ role: 'secondary', state: 'receiving' }) },
     'nothing',
   ],
-  ['it has left in maintenance', claimedByPrimary(8, { ...left, role: 'promoted' }), 'nothing'],
-  ['the CIB has forgotten why it is away', claimedByPrimary(8, forgotten), 'nothing'],
+  ['the constraint owner left in maintenance', claimedByPrimary(8, { ...left, role: 'promoted' }), 'nothing'],
+  ['the constraint owner is offline without a fencing record', claimedByPrimary(8, forgotten), 'nothing'],
   ['no quorum', { ...claimedByPrimary(), quorate: false }, 'nothing'],
-  ['it has claimed, and ended before it went solo', endedAfterClaim(7), 'remove-claim'],
-  ['it has claimed, and ended after that', endedAfterClaim(8), 'nothing'],
-  ['it has claimed, and forgotten what it began since', endedAfterClaim(0, false, true), 'nothing'],
-  ['it has claimed, and runs, whatever is recorded', endedAfterClaim(7, true), 'nothing'],
+  ['the constraint owner stopped before it ran unprotected', endedAfterClaim(7), 'remove-claim'],
+  ['the constraint owner stopped after it ran unprotected', endedAfterClaim(8), 'nothing'],
+  ['the constraint owner lost its state', endedAfterClaim(0, false, true), 'nothing'],
+  ['the constraint owner reports a running guest despite its history', endedAfterClaim(7, true), 'nothing'],
   [
-    'asked about a generation before the one that is here',
+    'a request for an earlier generation',
     { asks: new Map([['n1', { ...ask, through: GENERATION - 1 }]]) },
     'nothing',
   ],
   [
-    'asked by who has handed the guest over',
+    'a request from the switchover source',
     { ...asked, engine: engine({ role: 'secondary', state: 'handed-over' }) },
     'nothing',
   ],
-  ['it has asked itself, when it was a primary', { asks: new Map([['n2', ask]]) }, 'withdraw-ask'],
+  ['its own request from when it was primary', { asks: new Map([['n2', ask]]) }, 'withdraw-ask'],
 ])('secondary, %s', (_, change, kind) => {
   expect(kindOf(replica(change))).toBe(kind);
 });
 
-test('a claim under which nothing was begun goes, but not while its owner may be about to', () => {
+test('an unused constraint is removed unless its owner may be about to boot the guest', () => {
   const idle = engine({ role: 'secondary', state: 'empty' });
   const decideWith = (claim: Claim, role: NodeView['role'], promoting = false, has_forgotten = false) => {
     const nodes = new Map<string, NodeView>([

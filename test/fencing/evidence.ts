@@ -1,4 +1,4 @@
-// What fencing decisions are made from: a frozen primary n1 whose secondary is n2, and what may differ from that.
+// Builders for fencing evidence. The default is a frozen primary n1 with the secondary n2.
 import type { Claim } from '../../src/pacemaker/claim.js';
 import type { ClusterView, NodeView } from '../../src/pacemaker/cluster-view.js';
 import type { EngineEvidence, Evidence, OtherEvidence } from '../../src/fencing/evidence.js';
@@ -10,11 +10,11 @@ export const GENERATION = 7;
 export const online: NodeView = { membership: 'online', maintenance: false, role: 'unpromoted' };
 export const fenced: NodeView = { membership: 'fenced', maintenance: false, role: 'unclear' };
 export const left: NodeView = { membership: 'left', maintenance: false, role: 'stopped' };
-/** The CIB has lost what it knew. */
+/** Offline, without resource history in the CIB. */
 export const forgotten: NodeView = { ...fenced, membership: 'forgotten' };
 export const unclear: NodeView = { membership: 'unclear', maintenance: false, role: 'unclear' };
 
-/** What a node says on which neither the guest nor a copy of it is. */
+/** The published state of a node with neither the guest nor a replica. */
 export const nothingThere: OtherEvidence = { runs: false, has_copy: false, generation: GENERATION };
 
 export function claimOf(owner: string, generation: number, engine_id = LIFE): Claim {
@@ -53,7 +53,7 @@ export function engine(change: Partial<EngineEvidence> = {}): EngineEvidence {
   };
 }
 
-/** Of the primary n1. */
+/** The evidence on the primary n1. */
 export function frozen(change: Partial<Evidence> = {}): Evidence {
   return {
     me: 'n1',
@@ -74,7 +74,7 @@ export function frozen(change: Partial<Evidence> = {}): Evidence {
   };
 }
 
-/** Of the secondary n2 with a complete replica, whose primary n1 has been fenced. */
+/** The evidence on the secondary n2, which has a complete replica. The primary n1 is fenced. */
 export function replica(change: Partial<Evidence> = {}): Evidence {
   return frozen({
     me: 'n2',
@@ -107,7 +107,7 @@ export const claimedByPrimary = (generation = GENERATION + 1, peer = fenced, cha
   }),
 });
 
-/** There is a third node, which is a member and says this of itself. */
+/** Adds an online third node that publishes the given state. */
 export const third = (word: OtherEvidence | undefined): Partial<Evidence> => ({
   peers: ['n1', 'n3'],
   cluster: cluster({

@@ -1,9 +1,9 @@
-// The model that is searched (native/tests/cluster_model) speaks of the decisions of src/fencing by their names.
+// The model checker in native/tests/cluster_model must use the decision names of src/fencing.
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { Decision } from '../../src/fencing/decide.js';
 
-/** Whether anything is changed by it: then the model has a transition for it. */
+/** Whether a decision changes state, and therefore needs a transition in the model. */
 const CHANGES = {
   nothing: false,
   wait: false,

@@ -1,5 +1,5 @@
-// Whatever the evidence is, contradictory evidence included: nothing is decided that an invariant forbids. fast-check prints
-// the seed and the smallest evidence of a failure.
+// No decision may violate an invariant, even with contradictory evidence. On failure, fast-check prints the seed and
+// a minimal example.
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Membership, NodeView, RecordedRole } from '../../src/pacemaker/cluster-view.js';
@@ -10,9 +10,9 @@ import { sameWord } from '../../src/fencing/words.js';
 import { LIFE, OTHER_LIFE } from './evidence.js';
 
 const RUNS = 20_000;
-/** A property of what is never decided says nothing. */
+/** Each decision must occur more often than this, or its property holds vacuously. */
 const DECIDED_MIN = 5;
-/** Mostly what lets a decision through: all of it at once would hardly ever come. */
+/** Biases a flag towards its usual value. Uniform flags would rarely meet all preconditions of a decision. */
 const mostly = (usual: boolean) => fc.integer({ min: 0, max: 9 }).map((dice) => (dice > 0 ? usual : !usual));
 const generation = fc.integer({ min: 1, max: 3 });
 const node = fc.constantFrom('n1', 'n1', 'n2', 'n2', 'n3');
@@ -83,11 +83,11 @@ const evidence: fc.Arbitrary<Evidence> = fc.record({
 
 const mayHaveReplica = ({ holder, peers }: Evidence) => (holder === undefined ? peers : [holder]);
 
-/** Who is fenced runs nothing, or somebody wants that to be believed. */
+/** Whether fencing is reliable or `allow_unfenced` is set. */
 const isFencingProof = ({ cluster, allow_unfenced }: Evidence) =>
   allow_unfenced || (cluster?.fencing === true && cluster.unfit_fencing === undefined);
 
-/** Nothing of the resource can run on `peer`, read from the evidence anew. */
+/** An independent implementation of the check that the resource cannot run on `peer`. */
 function isGone(all: Evidence, peer: string): boolean {
   const { cluster, allow_unfenced } = all;
   const seen = cluster?.nodes.get(peer);
@@ -99,7 +99,7 @@ function isGone(all: Evidence, peer: string): boolean {
   return unfenced && cluster.managed && !seen.maintenance;
 }
 
-/** Proven by fencing, or by what is recorded of a member that can be heard and does not say otherwise. */
+/** Requires fencing, or the history of an online node whose attribute does not contradict it. */
 function expectNoGuest(all: Evidence, peer: string): void {
   const seen = all.cluster?.nodes.get(peer);
   const word = all.others.get(peer);
@@ -109,7 +109,7 @@ function expectNoGuest(all: Evidence, peer: string): void {
   expect(seen?.membership !== 'online' || word !== undefined || all.others.has(all.me)).toBe(true);
 }
 
-test('solo needs quorum, the own claim, a disk, and the word or the end of everybody who may have the replica (I2)', () => {
+test('solo requires quorum, the constraint, writable state, and every replica outdated or down (I2)', () => {
   let decided = 0;
   fc.assert(
     fc.property(evidence, (all) => {
@@ -125,7 +125,7 @@ test('solo needs quorum, the own claim, a disk, and the word or the end of every
       expect(disk.writable).toBe(true);
       const word = { through: primary?.generation ?? NaN, engine_id: primary?.engine_id ?? '' };
       const isSafe = (peer: string) => sameWord(all.words.get(peer), word) || isGone(all, peer);
-      // Who had the only replica has said itself that nobody has one any more.
+      // An outdate notice comes from the only replica, so it needs no further proof.
       expect(decision.proof === 'farewell').toBe(all.farewell === primary?.generation);
       if (decision.proof === 'farewell') return;
       expect(cluster?.quorate).toBe(true);
@@ -139,7 +139,7 @@ test('solo needs quorum, the own claim, a disk, and the word or the end of every
   expect(decided).toBeGreaterThan(DECIDED_MIN);
 });
 
-test('a replica is promoted only with proof that its primary does not run, and never after the word that it is outdated (I3)', () => {
+test('promotion requires proof that the primary is down, and a replica that is not outdated (I3)', () => {
   let decided = 0;
   fc.assert(
     fc.property(evidence, (all) => {
@@ -153,7 +153,7 @@ test('a replica is promoted only with proof that its primary does not run, and n
       const begins = promotion.kind === 'allow' ? promotion.generation : promotion.claim.generation;
       expect(begins).toBeGreaterThan(Math.max(secondary?.generation ?? Infinity, disk.generation));
       if (cluster?.target === undefined) {
-        // Run by hand: only what was kept here when there was no other copy.
+        // A manual run may resume only a parked guest, which has no other copy.
         expect(secondary?.state).toBe('parked');
         return;
       }
@@ -164,7 +164,7 @@ test('a replica is promoted only with proof that its primary does not run, and n
       expect(cluster.quorate).toBe(true);
       const claimed = cluster.claim;
       if (claimed && claimed.owner !== me && claimed.generation > (secondary?.generation ?? Infinity)) {
-        // Only one that was made for nothing.
+        // Only an unused constraint may be taken over.
         expect(claimed.generation).toBe((secondary?.generation ?? NaN) + 1);
         expect(cluster.nodes.get(claimed.owner)?.membership).not.toBe('online');
       }
@@ -174,7 +174,7 @@ test('a replica is promoted only with proof that its primary does not run, and n
   expect(decided).toBeGreaterThan(DECIDED_MIN);
 });
 
-test('a disk is booted only where the claims can be read and bar nobody, and without fencing only beside members without a guest', () => {
+test('a cold start requires no foreign constraint and, without fencing, online peers without a guest', () => {
   const decided = { fenced: 0, unfenced: 0 };
   fc.assert(
     fc.property(evidence, (all) => {
@@ -196,7 +196,7 @@ test('a disk is booted only where the claims can be read and bar nobody, and wit
   for (const count of Object.values(decided)) expect(count).toBeGreaterThan(DECIDED_MIN);
 });
 
-test('a guest that was handed over replaces just the claim of another node that its own generation has overtaken', () => {
+test('a switchover target replaces only a foreign constraint that its generation supersedes', () => {
   let decided = 0;
   fc.assert(
     fc.property(evidence, (all) => {
@@ -218,7 +218,7 @@ test('a guest that was handed over replaces just the claim of another node that 
   expect(decided).toBeGreaterThan(DECIDED_MIN);
 });
 
-test('a node that says that it is outdated runs no guest, and has no replica that its primary still reaches', () => {
+test('a node that marks itself outdated has no guest and no connected replica', () => {
   let decided = 0;
   fc.assert(
     fc.property(evidence, (all) => {
@@ -233,7 +233,7 @@ test('a node that says that it is outdated runs no guest, and has no replica tha
         expect(all.asks.get(one)?.through ?? 0).toBeLessThanOrEqual(decision.word.through);
       const isInUse = all.engine?.connected === true && all.engine.state === 'in-sync';
       expect(isInUse).toBe(false);
-      // Of an asker that has not gone on yet it is made sure that it lives.
+      // A requester that has not started a later generation needs a liveness check.
       const hasGoneOn = (all.others.get(decision.asker)?.generation ?? 0) > decision.word.through;
       expect(decision.last_copy).toBe(all.engine?.state === 'in-sync' && !hasGoneOn);
     }),
@@ -242,7 +242,7 @@ test('a node that says that it is outdated runs no guest, and has no replica tha
   expect(decided).toBeGreaterThan(DECIDED_MIN);
 });
 
-test('a guest is given up only for a later one, and a claim is taken away only when it bars nobody rightly', () => {
+test('a guest is killed only for a later generation, and only obsolete constraints are removed', () => {
   const kinds = new Map<string, number>();
   fc.assert(
     fc.property(evidence, (all) => {
@@ -261,14 +261,14 @@ test('a guest is given up only for a later one, and a claim is taken away only w
         const owner = all.others.get(decision.claim.owner);
         if (all.engine?.role !== 'primary') {
           if (decision.is_used) {
-            // It is lost with its node, and nobody has a copy: where any node may boot it, it bars them for nothing.
+            // The guest was lost with its node and no copy exists, so boot_elsewhere makes the constraint obsolete.
             expect(all.boot_elsewhere && all.engine?.state === 'empty').toBe(true);
             expect(isGone(all, decision.claim.owner)).toBe(true);
             expect(all.peers.some((peer) => all.others.get(peer)?.has_copy)).toBe(false);
             for (const peer of all.peers) expectNoGuest(all, peer);
             return;
           }
-          // Its guest has ended before it had begun that generation.
+          // The guest stopped before that generation started.
           const known = decision.claim.owner === all.me ? all.disk : owner;
           expect(known?.generation).toBeLessThan(decision.claim.generation);
           expect(owner?.runs === true && decision.claim.owner !== all.me).toBe(false);

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { AttributeKeeper, AttributeRound } from '../../src/supervise/attribute-keeper.js';
 import { eventually } from '../fixtures/eventually.js';
 
-/** An attrd in memory that fails as often as it is told to. */
+/** An in-memory attrd that fails a configurable number of writes. */
 class Attrd {
-  value: string | undefined = 'left by an earlier life';
+  value: string | undefined = 'stale value';
   calls: (string | null)[] = [];
   failures = 0;
 
@@ -28,7 +28,7 @@ class Attrd {
   }
 }
 
-test('it writes on change only, and first takes away what an earlier life left', async () => {
+test('deletes a stale value and then writes only on change', async () => {
   const attrd = new Attrd();
   const keeper = new AttributeKeeper(attrd, () => undefined);
   keeper.want(null);
@@ -41,7 +41,7 @@ test('it writes on change only, and first takes away what an earlier life left',
   expect(attrd.calls).toEqual([null, '1000']);
 });
 
-test('of many wishes at once the last one holds', async () => {
+test('the last of several pending values wins', async () => {
   const attrd = new Attrd();
   const keeper = new AttributeKeeper(attrd, () => undefined);
   for (const value of ['5', '10', null, '1000']) keeper.want(value);
@@ -50,7 +50,7 @@ test('of many wishes at once the last one holds', async () => {
   expect(attrd.calls.length).toBeLessThanOrEqual(2);
 });
 
-test('a value that is renewed is gone for a moment, also when it is just being written', async () => {
+test('renew deletes and restores the value, even during a write', async () => {
   const attrd = new Attrd();
   const keeper = new AttributeKeeper(attrd, () => undefined);
   keeper.want('1000');
@@ -68,7 +68,7 @@ test('a value that is renewed is gone for a moment, also when it is just being w
   expect(attrd.calls.slice(before)).toEqual([null]);
 });
 
-test('a renewal that attrd does not take ends with the next wish: what runs is not taken away', async () => {
+test('a new value cancels a failed renewal, so a running guest keeps its score', async () => {
   const attrd = new Attrd();
   const keeper = new AttributeKeeper(attrd, () => undefined);
   keeper.want('1000');
@@ -82,7 +82,7 @@ test('a renewal that attrd does not take ends with the next wish: what runs is n
   expect(attrd.value).toBe('10000');
 });
 
-test('a failure is told and tried again until it is as wanted', async () => {
+test('a failed write is reported and retried', async () => {
   const attrd = new Attrd();
   attrd.failures = 1;
   const errors: string[] = [];
@@ -92,7 +92,7 @@ test('a failure is told and tried again until it is as wanted', async () => {
   expect(errors).toEqual(['attrd does not answer']);
 });
 
-test('an attribute that vanished is written again at the next look, one that is there is not', async () => {
+test('verify rewrites only a missing attribute', async () => {
   const attrd = new Attrd();
   const keeper = new AttributeKeeper(attrd, () => undefined);
   keeper.want('1000');
@@ -105,7 +105,7 @@ test('an attribute that vanished is written again at the next look, one that is 
   expect(attrd.value).toBe('1000');
 });
 
-test('one attribute is verified at a time, the score most often; when one has vanished, all are', async () => {
+test('attributes are verified in turn, the score most often, and all after a mismatch', async () => {
   const looks: string[] = [];
   const make = async (name: string): Promise<[Attrd, AttributeKeeper]> => {
     const attrd = new Attrd();
@@ -126,7 +126,7 @@ test('one attribute is verified at a time, the score most often; when one has va
   for (let time = 0; time < 5; time += 1) await round.next();
   expect(looks).toEqual(['score', 'disk', 'score', 'shown', 'score']);
   looks.length = 0;
-  // As when attrd has forgotten the node.
+  // Simulate attrd dropping the node's attributes.
   for (const [attrd] of [score, disk, shown]) attrd.value = undefined;
   await round.next();
   expect(looks).toEqual(['disk', 'score', 'shown']);

@@ -33,7 +33,7 @@ test.each([
   expect(shown(state)).toBe(word);
 });
 
-test('what is outdated or lost, and clocks that are behind, are named', () => {
+test('shows an outdated replica, a failed engine and clock lag', () => {
   expect(shown('empty', { sync: 'outdated' })).toBe('outdated');
   expect(shown('in-sync', { lacks_disks: true })).toBe('in sync, disks out of reach');
   expect(shown('protected', {}, 999)).toBe('protected');
@@ -46,7 +46,7 @@ test('what is outdated or lost, and clocks that are behind, are named', () => {
   expect(decideShown({ phase: 'starting', engine: undefined, sync: 'none' })).toBeNull();
 });
 
-test('since when a guest has been frozen is shown as a moment, which no later look changes', () => {
+test('a frozen guest shows a constant timestamp', () => {
   const since = Date.parse('2026-01-02T03:04:05.678Z');
   const clock = new FrozenSince();
   clock.see('protected', since - 1000);
@@ -61,7 +61,7 @@ test('since when a guest has been frozen is shown as a moment, which no later lo
   expect(clock.since).toBeUndefined();
 });
 
-test('a supervisor that finds a guest frozen does not say since when', () => {
+test('the timestamp is unknown if the guest was already frozen', () => {
   const clock = new FrozenSince();
   clock.see('frozen', 5000);
   clock.see('frozen', 6000);

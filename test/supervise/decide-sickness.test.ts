@@ -9,24 +9,24 @@ const flow = (change: Partial<Flow> = {}): Flow => ({
   ...change,
 });
 
-describe('whose fault a failed script is', () => {
-  test('the guest’s, if its outputs went all the time', () => {
+describe('a failed health check', () => {
+  test('counts if output flowed throughout', () => {
     expect(isGuestsFault(flow(), flow({ flowing_ms: 65_000 }), 5000)).toBe(true);
   });
 
   test.each<[string, Flow, Flow]>([
-    ['its outputs wait now', flow(), flow({ flowing_ms: null })],
-    ['they waited when it was asked', flow({ flowing_ms: null }), flow()],
-    ['they waited meanwhile', flow(), flow({ flowing_ms: 4000 })],
-    ['they waited just before', flow({ flowing_ms: 100 }), flow({ flowing_ms: 5100 })],
-    ['it was braked', flow({ braked: true }), flow()],
-    ['it is braked', flow(), flow({ braked: true })],
-    ['it is another generation', flow(), flow({ generation: 4 })],
-  ])('nobody’s, if %s', (_, before, after) => {
+    ['output is suspended now', flow(), flow({ flowing_ms: null })],
+    ['output was suspended at the start', flow({ flowing_ms: null }), flow()],
+    ['output was suspended during the check', flow(), flow({ flowing_ms: 4000 })],
+    ['output was suspended just before the check', flow({ flowing_ms: 100 }), flow({ flowing_ms: 5100 })],
+    ['the guest was throttled', flow({ braked: true }), flow()],
+    ['the guest is throttled', flow(), flow({ braked: true })],
+    ['the generation changed', flow(), flow({ generation: 4 })],
+  ])('is ignored if %s', (_, before, after) => {
     expect(isGuestsFault(before, after, 5000)).toBe(false);
   });
 
-  test('whatever takes time, nothing that was not asked can be sick', () => {
+  test('never counts if the guest was unreachable, whatever its duration', () => {
     for (const flowing_ms of [null, 0, 1, 3000, 1e6])
       for (const braked of [false, true])
         for (const took of [0, 1, 5000, 1e6]) {
@@ -39,7 +39,7 @@ describe('whose fault a failed script is', () => {
   });
 });
 
-test('outputs flow from the first state in which they do until the first in which they do not', () => {
+test('the flow time resets in every state that suspends output', () => {
   for (const { state } of engines) {
     const seen = new OutputFlow();
     seen.see('solo', 1000);

@@ -27,7 +27,7 @@ describe('decideScore', () => {
     ['handed-over', 2000],
     ['parked', 1000],
     ['receiving', null],
-  ])('an engine that is %s scores %s, whatever the disks say', (state, score) => {
+  ])('an engine that is %s scores %s, regardless of persistent state', (state, score) => {
     const engine = engines.find((one) => one.state === state);
     for (const sync of syncWords) {
       for (const peer of ['-', '9:n2:protected:primary', '0:-:none:secondary']) {
@@ -54,22 +54,27 @@ describe('decideScore', () => {
     ['peer runs the guest', disk(9, 'n1', 'solo'), '3:n2:solo:primary', null],
     ['own generation higher', disk(4, 'n2', 'outdated'), '3:n2:solo:secondary', 10],
     ['own generation lower', disk(3, 'n1', 'solo'), '4:n2:outdated:secondary', null],
-    ['equal, I am the owner', disk(3, 'n1', 'protected'), '3:n1:protected:secondary', 10],
+    ['equal generation, this node is the owner', disk(3, 'n1', 'protected'), '3:n1:protected:secondary', 10],
     [
-      'equal, I am the owner, but it was handed over',
+      'equal generation, this node handed the guest over',
       disk(3, 'n1', 'outdated'),
       '3:n1:protected:secondary',
       null,
     ],
-    ['equal, handed over, and lost there too', disk(3, 'n1', 'outdated'), '3:n1:outdated:secondary', 10],
-    ['equal, the other is', disk(3, 'n2', 'protected'), '3:n2:protected:secondary', 5],
-    ['equal, nobody ever was', disk(0, null, 'none'), '0:-:none:secondary', 5],
+    ['equal generation, both nodes are outdated', disk(3, 'n1', 'outdated'), '3:n1:outdated:secondary', 10],
+    ['equal generation, the peer is the owner', disk(3, 'n2', 'protected'), '3:n2:protected:secondary', 5],
+    ['equal generation, no owner', disk(0, null, 'none'), '0:-:none:secondary', 5],
     ['the other is stopped and may boot alone', disk(3, 'n2', 'protected'), '3:n2:clean:stopped', null],
     ['the other is stopped and may not', disk(3, 'n2', 'outdated'), '3:n2:protected:stopped', 5],
-    ['the other says nonsense', disk(3, 'n1', 'protected'), '3:n1:fine', null],
-    ['the other has forgotten what it has', disk(3, 'n2', 'outdated'), '0:-:unknown:secondary', null],
-    ['the same, and ours is the newest for sure', disk(3, 'n1', 'solo'), '0:-:unknown:secondary', 10],
-    ['neither knows what it has', disk(0, null, 'unknown'), '0:-:unknown:secondary', 5],
+    ['the peer attribute is malformed', disk(3, 'n1', 'protected'), '3:n1:fine', null],
+    ['the peer lost its state', disk(3, 'n2', 'outdated'), '0:-:unknown:secondary', null],
+    [
+      'the peer lost its state, and this node ran unprotected',
+      disk(3, 'n1', 'solo'),
+      '0:-:unknown:secondary',
+      10,
+    ],
+    ['both nodes lost their state', disk(0, null, 'unknown'), '0:-:unknown:secondary', 5],
   ])('empty engine, %s', (_, durable, peer, score) => {
     const engine = { role: 'secondary', state: 'empty' } as const;
     expect(
@@ -77,7 +82,7 @@ describe('decideScore', () => {
     ).toBe(score);
   });
 
-  test('where any node may boot the guest, nothing but a copy in memory keeps one from it', () => {
+  test('with boot_elsewhere, only a copy in memory prevents a cold start', () => {
     const engine = { role: 'secondary', state: 'empty' } as const;
     for (const durable of allDisks)
       for (const said of [
@@ -94,7 +99,7 @@ describe('decideScore', () => {
       }
   });
 
-  test('a disk that takes no write takes the score away, except from a guest that runs', () => {
+  test('an unwritable state.json removes the score unless the guest is running', () => {
     for (const engine of engines) {
       for (const durable of allDisks) {
         const evidence = { me: 'n1', engine, durable, peer_disks: onlyPeer(word('0:-:none:secondary')) };
@@ -116,7 +121,7 @@ describe('decideScore', () => {
     ).toBeNull();
   });
 
-  test('of two empty nodes that see each other, never do both think they are the better one', () => {
+  test('two empty nodes never both get the preferred score', () => {
     const engine = { role: 'secondary', state: 'empty' } as const;
     for (const [one, other] of pairsOfDisks()) {
       const scores = [
@@ -155,7 +160,7 @@ describe('a cold start among three nodes', () => {
       disk_writable: true,
     });
 
-  test('needs the word of every other node, whatever the own disk says', () => {
+  test('requires the state of every peer, regardless of the local state', () => {
     for (const durable of allDisks)
       for (const said of words) {
         expect(score(durable, said, '-')).toBeNull();
@@ -163,7 +168,7 @@ describe('a cold start among three nodes', () => {
       }
   });
 
-  test('does not wait for a node that has something on its disks, and never had the guest', () => {
+  test('does not wait for a node that has disk data but never ran the guest', () => {
     const [stranger, replica] = ['0:-:unknown:stopped', '3:n1:protected:secondary'];
     expect(score(disk(3, 'n1', 'protected'), replica, stranger)).toBe(10);
     expect(score(disk(3, 'n1', 'clean'), '2:n1:outdated:secondary', stranger)).toBe(10);
@@ -171,26 +176,26 @@ describe('a cold start among three nodes', () => {
     expect(score(disk(3, 'n1', 'protected'), '0:-:none:secondary', stranger), 'it had a replica').toBeNull();
   });
 
-  test('is for the one whose guest nobody has overtaken', () => {
+  test('is permitted only on a node with the newest state', () => {
     for (const durable of allDisks)
       for (const one of words.slice(1))
         for (const other of words.slice(1)) {
           const both = score(durable, one, other);
-          // As beside each of them alone, and not more.
+          // The score is the minimum of the scores against each single peer.
           const alone = [score(durable, one), score(durable, other)];
           if (alone.includes(null)) expect(both).toBeNull();
           else expect(both).toBe(Math.min(...alone.map(Number)));
         }
   });
 
-  test('names those who are away', () => {
+  test('names the absent nodes in its refusal', () => {
     const evidence = { resource: 'vm1', me: 'n1', durable: disk(3, 'n1', 'clean'), engine: status({}) };
     const peer_disks = new Map([
       ['n2', word('3:n1:outdated:secondary')],
       ['n3', undefined],
     ]);
     const decision = decidePromotion({ ...evidence, peer_disks });
-    expect('reason' in decision && decision.reason).toContain('while n3 is away: start n3');
+    expect('reason' in decision && decision.reason).toContain('may have newer state: start n3');
   });
 });
 
@@ -210,16 +215,16 @@ describe('decidePromotion', () => {
     });
   });
 
-  test('a guest whose former node keeps it as a replica begins the generation that this has prepared for', () => {
+  test('a role reversal starts the generation that the former primary prepared', () => {
     const engine = status({ state: 'handed-over', generation: 4, swap_generation: 5 });
     expect(decidePromotion({ ...base, engine })).toEqual({ kind: 'hot', generation: 5, sync: 'protected' });
-    // Written here, and its engine was never told.
+    // An earlier attempt persisted the generation but did not reach the engine.
     const again = { ...base, durable: disk(5, 'n2', 'protected'), engine };
     expect(decidePromotion(again)).toMatchObject({ kind: 'hot', generation: 5 });
     const later = { ...base, durable: disk(6, 'n1', 'protected'), engine };
     expect(decidePromotion(later)).toMatchObject({
       kind: 'refuse',
-      reason: expect.stringContaining('generation 6 has begun on n2') as string,
+      reason: expect.stringContaining('is older than generation 6 on n2') as string,
     });
   });
 
@@ -254,27 +259,28 @@ describe('decidePromotion', () => {
     };
     expect(decidePromotion({ ...base, engine: status({ state: 'receiving', sync_progress }) })).toEqual({
       kind: 'refuse',
-      reason: 'the replica on n2 is not complete (43%): promoting it would start a broken guest',
+      reason:
+        'the replica on n2 is not complete (43%): wait for the initial sync, or start the former primary',
     });
   });
 
   test.each([
-    ['-', 'while n1 is away: start n1'],
+    ['-', 'may have newer state: start n1'],
     ['4:n1:protected:primary', 'n1 runs the guest of vm1'],
-    ['0:-:unknown:secondary', 'whether the disks of vm1 on n1 are newer than those on n2'],
-    ['5:n1:solo:secondary', 'n1 has the newer guest of vm1 (generation 5, here 4): promote n1'],
-  ])('an empty engine beside %s is refused', (peer, reason) => {
+    ['0:-:unknown:secondary', 'whether the disks on n1 are newer than on n2'],
+    ['5:n1:solo:secondary', 'n1 has newer state of vm1 (generation 5, here 4): promote n1'],
+  ])('a cold start is refused with peer state %s', (peer, reason) => {
     const decision = decidePromotion({ ...base, engine: status({}), peer_disks: onlyPeer(word(peer), 'n1') });
     expect(decision).toMatchObject({ kind: 'refuse' });
     expect('reason' in decision && decision.reason).toContain(reason);
   });
 
-  test('who has forgotten how new its disks are is not sent to those of another node', () => {
+  test('a node that lost its state does not recommend promoting the peer', () => {
     const durable = { ...base.durable, generation: 0, owner: null, sync: 'unknown' as const };
     const peer_disks = onlyPeer(word('4:n2:outdated:secondary'), 'n1');
     expect(decidePromotion({ ...base, durable, engine: status({}), peer_disks })).toMatchObject({
       kind: 'refuse',
-      reason: expect.stringContaining('whether the disks of vm1 on n2 are newer than those on n1') as string,
+      reason: expect.stringContaining('whether the disks on n2 are newer than on n1') as string,
     });
   });
 
@@ -283,7 +289,7 @@ describe('decidePromotion', () => {
     ['0:-:none:secondary', 'start it there first'],
     ['0:-:none:stopped', 'start it there first'],
     ['-', 'start it there first'],
-  ])('a guest that never ran is not booted from blank disks beside %s', (peer, reason) => {
+  ])('first boot from blank disks with peer state %s', (peer, reason) => {
     const evidence = {
       ...{ me: 'n2', durable: disk(0, null, 'none'), blank_disks: true },
       ...{ engine: status({ generation: 0 }), peer_disks: onlyPeer(word(peer), 'n1') },
@@ -292,7 +298,7 @@ describe('decidePromotion', () => {
     expect(decision.kind).toBe(reason === undefined ? 'cold' : 'refuse');
     if ('reason' in decision) expect(decision.reason).toContain(reason);
     expect(decideScore({ ...evidence, disk_writable: true }) === null).toBe(reason !== undefined);
-    // Whoever has something, or has been given it, is asked no more.
+    // The check no longer applies once the node has had the guest.
     const ran = {
       ...base,
       ...evidence,
@@ -302,26 +308,24 @@ describe('decidePromotion', () => {
     expect(decidePromotion(ran).kind).toBe('cold');
   });
 
-  test('a guest is not booted from half a copy, whoever had it last', () => {
+  test('an inconsistent disk prevents a cold start, even on the last owner', () => {
     const engine = status({ half_copies: true });
     const evidence = { ...base, engine, durable: disk(5, 'n2', 'clean') };
     const decision = decidePromotion(evidence);
-    expect('reason' in decision && decision.reason).toContain('is no whole copy');
+    expect('reason' in decision && decision.reason).toContain('is inconsistent');
     expect(decideScore({ ...evidence, disk_writable: true })).toBeNull();
     expect(decidePromotion({ ...evidence, engine: status({}) }).kind).toBe('cold');
   });
 
-  test('a refusal names only what has made this very replica outdated', () => {
+  test('a refusal mentions an outdate request only if it covers the current generation', () => {
     const reasonAfter = (outdated_through: number) => {
       const durable = { ...disk(4, 'n1', 'outdated'), outdated_through };
       const decision = decidePromotion({ ...base, durable, engine: status({}) });
       return 'reason' in decision ? decision.reason : undefined;
     };
-    expect(reasonAfter(4)).toContain('is outdated since generation 4: the guest went on without it');
-    // Since then it has had the guest, and has given it away.
-    expect(reasonAfter(2)).toContain(
-      'cannot prove that its own state (generation 4, outdated) is the newest',
-    );
+    expect(reasonAfter(4)).toContain('is outdated since generation 4: start n1');
+    // The node has since run the guest and handed it over.
+    expect(reasonAfter(2)).toContain('may have newer state: start n1 (local state: generation 4, outdated)');
   });
 
   test('an empty engine is promoted cold exactly when it has a score', () => {
@@ -370,15 +374,15 @@ describe('decideMonitor', () => {
     expect(verdict).toMatchObject({ code, recurring });
   });
 
-  test('the monitor that begins after the demote of a guest that has ended is sound at first', () => {
+  test('the first monitor after the demote of a powered-off guest succeeds', () => {
     const engine = status({ role: 'primary', state: 'ended' });
     const ended = { phase: 'running', engine, was_promoted: false, failure: undefined } as const;
     expect(decideMonitor(ended).first).toBeUndefined();
     expect(decideMonitor({ ...ended, is_demoted: true })).toMatchObject({ code: 7, recurring: 7, first: 0 });
   });
 
-  // Pacemaker would wait 80 s for the end of its monitor before it promotes it.
-  test('a replica is never degraded, whatever is said of it', () => {
+  // Pacemaker would wait 80 s for the monitor's cancellation before a promotion.
+  test('a secondary is never degraded', () => {
     const engine = status({ role: 'secondary', state: 'empty' });
     const left = { phase: 'running', engine, was_promoted: false, failure: undefined } as const;
     const verdict = decideMonitor({ ...left, sync: 'outdated' });
@@ -389,14 +393,14 @@ describe('decideMonitor', () => {
       expect(decideMonitor({ ...left, sync })).toMatchObject({ code: 0, recurring: 0 });
     const half = decideMonitor({ ...left, engine: { ...engine, half_copies: true } });
     expect(half).toMatchObject({ code: 0, recurring: 0 });
-    expect(half.reason).toContain('no whole copy');
+    expect(half.reason).toContain('is inconsistent');
     expect(Buffer.byteLength(half.reason ?? '')).toBeLessThanOrEqual(128);
   });
 
   test.each([
     ['primary', 'protected', 8, 191],
     ['secondary', 'in-sync', 0, 0],
-  ] as const)('what a %s has not taken of its parameters is said', (role, state, code, recurring) => {
+  ] as const)('a %s reports a reload error', (role, state, code, recurring) => {
     const engine = status({ role, state });
     const verdict = {
       phase: 'running',
@@ -407,17 +411,20 @@ describe('decideMonitor', () => {
     expect(decideMonitor({ ...verdict, unheeded: 'why' })).toEqual({ code, recurring, reason: 'why' });
   });
 
-  test.each(['freeze', 'ack'])('a frozen guest that is paused (%s) is degraded and lives', (paused_for) => {
-    const engine = status({ role: 'primary', state: 'frozen', guest: 'paused', paused_for });
-    const verdict = decideMonitor({ phase: 'running', engine, was_promoted: true, failure: undefined });
-    expect(verdict).toMatchObject({ code: 8, recurring: 191 });
-    expect(verdict.reason).toContain('the guest is paused until the other node is back');
-    expect(Buffer.byteLength(verdict.reason ?? '')).toBeLessThanOrEqual(128);
-    // For a checkpoint that is on its way it is paused for moments only.
-    const waits = status({ role: 'primary', state: 'protected', guest: 'paused', paused_for: 'ack' });
-    const well = decideMonitor({ phase: 'running', engine: waits, was_promoted: true, failure: undefined });
-    expect(well).toMatchObject({ code: 8, recurring: 8 });
-  });
+  test.each(['a frozen guest that is paused (%s) is degraded, not failed', 'ack'])(
+    'a frozen guest that is paused (%s) is degraded and lives',
+    (paused_for) => {
+      const engine = status({ role: 'primary', state: 'frozen', guest: 'paused', paused_for });
+      const verdict = decideMonitor({ phase: 'running', engine, was_promoted: true, failure: undefined });
+      expect(verdict).toMatchObject({ code: 8, recurring: 191 });
+      expect(verdict.reason).toContain('the guest is paused until the other node is back');
+      expect(Buffer.byteLength(verdict.reason ?? '')).toBeLessThanOrEqual(128);
+      // A pause for a checkpoint in flight is brief.
+      const waits = status({ role: 'primary', state: 'protected', guest: 'paused', paused_for: 'ack' });
+      const well = decideMonitor({ phase: 'running', engine: waits, was_promoted: true, failure: undefined });
+      expect(well).toMatchObject({ code: 8, recurring: 8 });
+    },
+  );
 
   test.each([
     ['primary', 9],
@@ -438,7 +445,7 @@ describe('decideMonitor', () => {
     expect(verdict.reason).toContain('15 s');
   });
 
-  test('a lost engine that Pacemaker is still to be told of is no loss yet to a recurring monitor, once it is demoted', () => {
+  test('a recurring monitor succeeds after the demote while the failure report is pending', () => {
     const lost = { phase: 'lost', engine: undefined, failure: 'gone', report_due: true } as const;
     expect(decideMonitor({ ...lost, was_promoted: false })).toMatchObject({ code: 7, recurring: 0 });
     expect(decideMonitor({ ...lost, was_promoted: true })).toMatchObject({ code: 9, recurring: 9 });

@@ -1,10 +1,10 @@
-// What works less well than it could is degraded to a recurring monitor, and as it is to whoever asks what runs here.
+// Only recurring monitors return the degraded code. Probes and manual calls return the plain code.
 import { expect, test } from 'vitest';
 import { Host } from '../fixtures/host.js';
 
 const recurring = { OCF_RESKEY_CRM_meta_interval: '10000' };
 
-test('a monitor that has just begun is not degraded: Pacemaker would take it for one that never ends', async () => {
+test('the first result of a monitor is not degraded, because Pacemaker would treat it as pending', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'solo', generation: 2 } });
   await host.run('start');
   const codes = async (...envs: readonly Readonly<Record<string, string>>[]) => {
@@ -14,7 +14,7 @@ test('a monitor that has just begun is not degraded: Pacemaker would take it for
   };
   const other = { OCF_RESKEY_CRM_meta_interval: '31000' };
   expect(await codes(recurring, recurring, other, other)).toEqual([8, 191, 8, 191]);
-  // Whoever calls by hand changes nothing; a probe is followed by new monitors, and so is a promote, a demote or a reload.
+  // A manual call changes nothing. New monitors start after a probe, promote, demote or reload.
   expect(await codes({ OCF_RESKEY_CRM_meta_on_node: '' }, recurring)).toEqual([8, 191]);
   expect(await codes({}, recurring, recurring)).toEqual([8, 8, 191]);
   await host.direct({ demoted: 'parked' });

@@ -18,14 +18,14 @@ async function emptyFolder(): Promise<ResourcePaths> {
   return pathsOf('vm1', { KEMARI_STATE_DIR: folder });
 }
 
-test('what was written is read, and nothing else is left beside it', async () => {
+test('the state round-trips and leaves no temporary file', async () => {
   const paths = await emptyFolder();
   await new DurableStore(paths).write(state);
   expect(await new DurableStore(paths).load()).toMatchObject({ generation: 3, owner: 'n1', sync: 'solo' });
   expect(await readdir(paths.state_dir)).toEqual(['state.json']);
 });
 
-test('copies of which nothing is known are unknown until they are emptied', async () => {
+test('disk data without state stays unknown until the disks are wiped', async () => {
   const store = new DurableStore(await emptyFolder());
   const said = async (copies: OwnCopies) => (await store.open(uuid, copies)).sync;
   expect([await said('written'), await said('written'), await said('blank')]).toEqual([
@@ -33,10 +33,10 @@ test('copies of which nothing is known are unknown until they are emptied', asyn
     'unknown',
     'none',
   ]);
-  expect(await said('written'), 'its own').toBe('none');
+  expect(await said('data written after the wipe'), 'its own').toBe('none');
 });
 
-test('a crash between writing aside and renaming leaves the old state', async () => {
+test('a crash before the rename leaves the old state', async () => {
   const paths = await emptyFolder();
   const store = new DurableStore(paths);
   await store.write(state);
@@ -49,12 +49,12 @@ test('a crash between writing aside and renaming leaves the old state', async ()
 test.each([
   ['empty', ''],
   ['torn', '{"version":1,"vm_uuid":"6f1c'],
-  ['of zeros', '\0'.repeat(200)],
+  ['zero-filled', '\0'.repeat(200)],
   ['without generation', JSON.stringify({ ...state, generation: undefined })],
-  ['of a negative generation', JSON.stringify({ ...state, generation: -1 })],
-  ['with an unknown word', JSON.stringify({ ...state, sync: 'fine' })],
+  ['with a negative generation', JSON.stringify({ ...state, generation: -1 })],
+  ['with an unknown sync value', JSON.stringify({ ...state, sync: 'fine' })],
   ['with an unknown key', JSON.stringify({ ...state, more: 1 })],
-])('a state %s is refused, not guessed', async (_, content) => {
+])('rejects an invalid state file: %s', async (_, content) => {
   const paths = await emptyFolder();
   await mkdir(paths.state_dir);
   await writeFile(paths.state, content);
@@ -63,14 +63,14 @@ test.each([
   await expect(load).rejects.toThrow('is damaged');
 });
 
-test('a state of a newer kemari is refused with what to do', async () => {
+test('a newer state version is rejected with a remedy', async () => {
   const paths = await emptyFolder();
   await mkdir(paths.state_dir);
   await writeFile(paths.state, JSON.stringify({ version: 3, words: [] }));
   await expect(new DurableStore(paths).load()).rejects.toThrow('install the newer kemari');
 });
 
-test('a state of the first version is read, and has called nothing outdated', async () => {
+test('a version 1 state loads with outdated_through 0', async () => {
   const paths = await emptyFolder();
   await mkdir(paths.state_dir);
   await writeFile(paths.state, JSON.stringify({ ...state, version: 1, outdated_through: undefined }));
@@ -120,11 +120,11 @@ testWith('root')('a full state folder refuses the start before any engine', asyn
   expect(await host.journal()).toEqual([]);
 });
 
-/** What the engine was told, but for what comes before a generation. */
+/** The engine's commands, except the disk takeover that precedes a new generation. */
 const orders = async (host: Host) =>
   (await host.journal()).filter((line) => !line.includes('take-over-disks'));
 
-testWith('root')('a state folder that fills up refuses the promotion before the guest goes on', async () => {
+testWith('root')('a full state directory fails the promotion before the guest resumes', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   const folder = await tinyDisk(host);
   await host.run('start');
@@ -137,7 +137,7 @@ testWith('root')('a state folder that fills up refuses the promotion before the 
   expect(await orders(host)).toEqual(['start']);
   expect(await host.attribute('master-vm1')).toBeUndefined();
   expect(await host.state()).toMatchObject({ generation: 2, sync: 'protected' });
-  // The farewell would say "outdated", and no disk holds that word: no farewell.
+  // The engine must not send an outdate notice that state.json does not record.
   expect(await host.run('stop')).toMatchObject({ code: 0 });
   expect(await orders(host)).toEqual(['start']);
 });
@@ -158,7 +158,7 @@ testWith('root')('a replica on a full state folder has no score until there is s
   await host.awaitScore('1000');
 });
 
-testWith('root')('a promotion waits for space, and has its score when it answers', async () => {
+testWith('root')('a promotion waits for free space and publishes its score before it returns', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   const folder = await tinyDisk(host);
   await host.run('start');

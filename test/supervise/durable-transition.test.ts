@@ -5,8 +5,8 @@ import type { DurableState } from '../../src/supervise/durable-state.js';
 import { durableAfter, durableAtStop, type EngineView } from '../../src/supervise/durable-transition.js';
 import { allDisks, disk, engines, onlyPeer, word } from '../fixtures/evidence.js';
 
-describe('what the disk says', () => {
-  test('the generation goes back only where a guest runs that has not begun it', () => {
+describe('persistent state transitions', () => {
+  test('the generation decreases only if the running guest never started it', () => {
     for (const durable of allDisks) {
       for (const engine of engines) {
         for (const generation of [0, 1, 2, 3]) {
@@ -20,7 +20,7 @@ describe('what the disk says', () => {
     }
   });
 
-  test('a replica, complete or not, never leaves a disk that may boot alone after a stop or a crash', () => {
+  test('a node with a complete or partial replica cannot boot alone after a stop or crash', () => {
     for (const durable of allDisks.filter(({ sync }) => sync !== 'none')) {
       for (const state of ['receiving', 'in-sync', 'handed-over'] as const) {
         const view: EngineView = { role: 'secondary', state, generation: 3 };
@@ -55,7 +55,7 @@ describe('what the disk says', () => {
           const view: EngineView = { role: 'primary', state, generation };
           const after = durableAfter(durable, view, 'n1', 'n2');
           expect(after).toMatchObject({ owner: 'n1', role: 'primary', sync: 'protected' });
-          // The stop may come before the disk has followed the engine.
+          // The stop may arrive before state.json reflects the engine state.
           const stops = [durableAtStop(durable, view), durableAtStop(after, view)];
           for (const left of [after, durableAtStop(after, undefined), ...stops]) {
             expect(left.sync).toBe('protected');
@@ -75,25 +75,25 @@ describe('what the disk says', () => {
   });
 
   test.each<[string, DurableState, EngineView['state'], number, Partial<DurableState>]>([
-    ['a replica begins', disk(5, 'n1', 'solo'), 'syncing', 5, { generation: 5, sync: 'protected' }],
-    ['it is given up', disk(5, 'n1', 'protected'), 'solo', 5, { generation: 5, sync: 'solo' }],
+    ['the initial sync starts', disk(5, 'n1', 'solo'), 'syncing', 5, { generation: 5, sync: 'protected' }],
+    ['the replica is abandoned', disk(5, 'n1', 'protected'), 'solo', 5, { generation: 5, sync: 'solo' }],
     ['its first ack is lost', disk(5, 'n1', 'solo'), 'frozen', 5, { generation: 5, sync: 'protected' }],
     [
-      'a step to solo that was only written, link back',
+      'solo was persisted but not executed, link up',
       disk(5, 'n1', 'solo'),
       'protected',
       4,
       { generation: 4, owner: 'n1', sync: 'protected' },
     ],
     [
-      'a step to solo that was only written, no link',
+      'solo was persisted but not executed, link down',
       disk(5, 'n1', 'solo'),
       'frozen',
       4,
       { generation: 4, owner: 'n1', sync: 'protected' },
     ],
     [
-      'a promotion that was only written',
+      'a promotion was persisted but not executed',
       disk(5, 'n1', 'solo'),
       'in-sync',
       4,
@@ -112,7 +112,7 @@ describe('what the disk says', () => {
     expect(durableAfter(durable, { role, state, generation }, 'n1', 'n2')).toMatchObject(after);
   });
 
-  test('a primary that dies over a replica, complete or not, starts cold once both nodes are there', () => {
+  test('a primary that died during the initial sync cold-starts once both nodes are online', () => {
     const empty = { role: 'secondary', state: 'empty' } as const;
     const lost: EngineView = { role: 'primary', state: 'syncing', generation: 3 };
     const one = durableAtStop(durableAfter(disk(3, 'n1', 'solo'), lost, 'n1', 'n2'), undefined);
@@ -147,7 +147,7 @@ describe('what the disk says', () => {
     expect(durableAtStop(durable, { role: 'secondary', state: 'empty', generation: 0 })).toBe(durable);
   });
 
-  test('the word for the other node survives the way there, and nonsense is no word', () => {
+  test('the node state attribute round-trips, and malformed values are rejected', () => {
     for (const durable of allDisks) {
       const { generation, owner, sync } = durable;
       expect(parseDiskWord(formatDiskWord(durable, 'primary'))).toEqual({

@@ -42,22 +42,22 @@ function goOn(status: object = {}): Promise<void> {
   );
 }
 
-test('quorum is asked for after the disk was written, and a guest without it stays frozen', async () => {
+test('quorum is checked after the state write, and the guest stays frozen without it', async () => {
   vi.mocked(hasQuorum).mockImplementation(() => {
     steps.push('asked');
     return Promise.resolve(steps.length > 2);
   });
-  await expect(goOn()).rejects.toThrow('quorum was lost while the disk was written to');
+  await expect(goOn()).rejects.toThrow('quorum was lost while writing state.json');
   expect(steps).toEqual(['written', 'asked']);
   await goOn();
   expect(steps).toEqual(['written', 'asked', 'written', 'asked', 'told']);
 });
 
 test.each([
-  ['has a new replica on its way', { peer: { connected: true, node: 'n2', connections: 2 } }],
-  ['has had one since the proof', { peer: { connected: false, node: 'n2', connections: 3 } }],
-  ['runs alone already', { state: 'solo' }],
-])('a guest that %s does not go on by that proof', async (_, status) => {
+  ['has a connected peer again', { peer: { connected: true, node: 'n2', connections: 2 } }],
+  ['has had a new connection since the proof', { peer: { connected: false, node: 'n2', connections: 3 } }],
+  ['already runs unprotected', { state: 'solo' }],
+])('the proof is rejected for a guest that %s', async (_, status) => {
   await expect(goOn(status)).rejects.toMatchObject({ code: 'refused' });
   expect(steps).toEqual([]);
 });

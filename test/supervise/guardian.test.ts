@@ -1,4 +1,4 @@
-// The supervisor carries out what src/fencing decides: in this order, and nothing of it without what it rests on.
+// The supervisor must execute fencing decisions in order, and only while their preconditions hold.
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -39,13 +39,13 @@ const lost = (cib: string) =>
 const unfenced = (cib: string) =>
   cib.replace('name="stonith-enabled" value="true"', 'name="stonith-enabled" value="false"');
 
-test('a frozen primary claims the next generation, asks, and goes on with the word of the other node', async () => {
+test('a frozen primary creates the constraint, sends a request and runs unprotected after the acknowledgement', async () => {
   const host = await started({ status: { ...frozen, peer: lonely } });
   await hasSaid(host, `kemari-ask-vm1=4:${LIFE}`);
   expect(await cibOf(host)).toContain(`kemari-claim-vm1-5-${LIFE}`);
   await sleep(1000);
   expect(await orders(host)).toEqual([]);
-  // To an earlier life of this engine.
+  // An acknowledgement for an earlier engine instance.
   await host.setAttribute('kemari-outdated-vm1', 'n2', `4:${OTHER_LIFE}`);
   await sleep(1000);
   expect(await orders(host)).toEqual([]);
@@ -60,7 +60,7 @@ test('a frozen primary claims the next generation, asks, and goes on with the wo
   expect(await host.attribute('kemari-ask-vm1')).toBeUndefined();
 });
 
-test('a fenced node is asked, but not waited for: its replica may have outlived a wrong word', async () => {
+test('a fenced peer gets an outdate request in case the confirmation was wrong, but need not answer', async () => {
   const host = await started({ status: { ...frozen, peer: lonely } }, (one) => one.setCib('fenced'));
   await eventually('solo', async () => (await orders(host)).includes(SOLO));
   await sleep(1500);
@@ -68,7 +68,7 @@ test('a fenced node is asked, but not waited for: its replica may have outlived 
 });
 
 test.each(['protected', 'frozen'])(
-  '%s: a fenced node is not waited for until the link is given up',
+  '%s: the primary does not wait for the link timeout once the peer is fenced',
   async (state) => {
     const silent = { ...lonely, connected: true, silent: true };
     const host = await started({ status: { ...frozen, state, peer: silent } });
@@ -79,7 +79,7 @@ test.each(['protected', 'frozen'])(
   },
 );
 
-test('the last word of a replica says nothing about the next one of the same generation', async () => {
+test('an outdate notice does not apply to the next replica of the same generation', async () => {
   const host = await started({ status: { ...frozen, peer: lonely } }, (one) => one.setCluster('no-quorum'));
   const events = [{ event: 'peer-outdated', generation: 4 }];
   await host.direct({ status: { ...frozen, peer: lonely }, events });
@@ -92,7 +92,7 @@ test('the last word of a replica says nothing about the next one of the same gen
   expect(await orders(host)).toEqual([]);
 });
 
-test('a claim of a guest that never went on under it is removed also by who has nothing', async () => {
+test('an empty secondary removes an unused constraint', async () => {
   const host = await started({}, async (one) => {
     const stopped = (cib: string) =>
       cib.replace('vm1_start_0" operation="start"', 'vm1_stop_0" operation="stop"');
@@ -118,16 +118,16 @@ test.each([
   expect(await cibOf(host)).not.toContain('kemari-claim');
 });
 
-test('a later claim of the other node ends the guest here', async () => {
+test('a later constraint of the peer kills the local guest', async () => {
   const host = await started({ status: { ...frozen, peer: lonely } }, (one) =>
     one.setCib('protected', claimedBy('n2', 5)),
   );
   await eventually('given up', async () => (await host.run('monitor')).code === 9);
-  expect((await host.run('monitor')).reason).toContain('n2 goes on with the guest in generation 5');
+  expect((await host.run('monitor')).reason).toContain('n2 took over the guest in generation 5');
   expect(await orders(host)).toEqual([]);
 });
 
-test('a secondary that is asked drops its replica, writes that down, and then says so', async () => {
+test('a secondary discards its replica, persists that, and then acknowledges the request', async () => {
   const host = await started({ status: replica });
   await host.awaitState('protected', 4);
   await host.setAttribute('kemari-ask-vm1', 'n2', `4:${OTHER_LIFE}`);
@@ -139,10 +139,10 @@ test('a secondary that is asked drops its replica, writes that down, and then sa
   await host.silenceOther();
   const promoted = await host.run('promote', { OCF_RESKEY_CRM_meta_timeout: '12000' });
   expect(promoted).toMatchObject({ code: 1 });
-  expect(promoted.reason).toContain('outdated since generation 4: the guest went on without it. Start n2');
+  expect(promoted.reason).toContain('outdated since generation 4: start n2');
 });
 
-test('a secondary keeps its replica when who has asked for it is dead, though that is still seen', async () => {
+test('a secondary keeps its replica if the requester is dead but its request is still visible', async () => {
   const host = await started({ status: replica });
   await host.awaitState('protected', 4);
   await host.setCluster('n2-is-silent');
@@ -150,23 +150,23 @@ test('a secondary keeps its replica when who has asked for it is dead, though th
   await hasLogged(host, 'cibadmin failed: did not answer');
   expect(await orders(host)).toEqual([]);
   expect(await host.state()).toMatchObject({ outdated_through: 0, sync: 'protected' });
-  // A slow one is believed as soon as it answers.
+  // A slow requester passes the liveness check as soon as it responds.
   await host.setCluster('n2-is-silent', false);
   await hasSaid(host, `kemari-outdated-vm1=4:${OTHER_LIFE}`);
 });
 
-test('a secondary keeps its replica when who has asked for it may have died since it answered', async () => {
+test('a secondary keeps its replica if the liveness check has expired', async () => {
   const host = await started({ status: replica });
   await host.awaitState('protected', 4);
   await host.direct({ status: replica, slow: 700 });
   await host.setAttribute('kemari-ask-vm1', 'n2', `4:${OTHER_LIFE}`);
-  await hasLogged(host, 'may have died meanwhile');
+  await hasLogged(host, 'the liveness check of the requesting node has expired');
   expect(await orders(host)).toEqual([]);
   await host.direct({ status: replica });
   await hasSaid(host, `kemari-outdated-vm1=4:${OTHER_LIFE}`);
 });
 
-test('a secondary that another guest has left behind drops its replica also when that one is dead', async () => {
+test('a secondary discards a superseded replica even if the requester is dead', async () => {
   const host = await started({ status: replica });
   await host.awaitState('protected', 4);
   await host.setCluster('n2-is-silent');
@@ -176,13 +176,13 @@ test('a secondary that another guest has left behind drops its replica also when
   expect(await host.state()).toMatchObject({ outdated_through: 4, sync: 'outdated' });
 });
 
-test('a promotion that the disk holds up does not forget that the other node was fenced when that is back', async () => {
-  // The engine has not given the link up yet, but has heard nothing since before the fencing.
+test('a promotion delayed by a state write still counts the fencing of a peer that has rejoined', async () => {
+  // The link has not timed out yet, but the last heartbeat predates the fencing.
   const peer = { ...lonely, connected: true, silence_ms: 60_000 };
   const host = await started({ status: { ...replica, peer } });
   await host.awaitState('protected', 4);
   await host.setCib('fenced');
-  // In the place of the file: nothing can be renamed to it.
+  // A directory at the file's path makes the rename fail.
   await rm(host.paths.state);
   await mkdir(host.paths.state);
   const promotion = host.run('promote');
@@ -195,15 +195,15 @@ test('a promotion that the disk holds up does not forget that the other node was
   expect(await orders(host)).toContainEqual(expect.stringContaining('"command":"promote"'));
 });
 
-test('a frozen primary whose disk takes no write costs nobody the other copy', async () => {
+test('a frozen primary with an unwritable state.json does not outdate the replica', async () => {
   const host = await started({
     status: { ...frozen, state: 'protected', peer: { ...lonely, connected: true } },
   });
   await host.awaitState('protected', 4);
-  // In the place of the file: nothing can be renamed to it.
+  // A directory at the file's path makes the rename fail.
   await rm(host.paths.state);
   await mkdir(host.paths.state);
-  // The last write was good, and is believed for a while.
+  // The last successful write counts until the next probe.
   await sleep(limits.disk_probe_ms);
   await host.direct({ status: { ...frozen, peer: lonely } });
   await hasLogged(host, 'wait: state.json cannot be written');
@@ -213,14 +213,14 @@ test('a frozen primary whose disk takes no write costs nobody the other copy', a
   await hasSaid(host, `kemari-ask-vm1=4:${LIFE}`);
 });
 
-test('a guest that is lost while its host asks for the end of the other copy asks no more', async () => {
+test('an engine failure withdraws the outdate request', async () => {
   const host = await started({ status: { ...frozen, peer: lonely } });
   await hasSaid(host, `kemari-ask-vm1=4:${LIFE}`);
   await host.direct({ status: frozen, exit: { code: 4, name: 'guest-lost', message: 'QEMU was killed' } });
   await eventually('withdrawn', async () => (await host.attribute('kemari-ask-vm1')) === undefined);
 });
 
-test('a secondary whose engine will not let go of its replica says nothing', async () => {
+test('a secondary does not acknowledge if its engine refuses to discard the replica', async () => {
   const refusal = { code: 'peer-is-primary', message: 'the replica of generation 4 is in use' };
   const host = await started({ status: replica, refuse: { outdate: refusal } });
   await host.awaitState('protected', 4);
@@ -231,7 +231,7 @@ test('a secondary whose engine will not let go of its replica says nothing', asy
   expect(await host.state()).toMatchObject({ outdated_through: 0, sync: 'protected' });
 });
 
-test('a dead engine has no replica: its supervisor says so at once', async () => {
+test('the supervisor of a dead engine acknowledges an outdate request immediately', async () => {
   const host = await started({ status: replica });
   await host.awaitState('protected', 4);
   await host.setAttribute('kemari-ask-vm1', 'n2', `4:${OTHER_LIFE}`);
@@ -244,13 +244,13 @@ test.each<[string, (cib: string) => string, RegExp]>([
   [
     'the other node is lost and not fenced',
     lost,
-    /n2 is not proven to be down: the guest of vm1 may still run there/,
+    /n2 is not fenced or demoted; .*stonith_admin --confirm n2/,
   ],
-  ['it has gone on', claimedBy('n2', 5), /n2 has claimed generation 5 of vm1, .*: start n2/],
+  ['the peer has a later generation', claimedBy('n2', 5), /n2 has claimed generation 5, .*: start n2/],
   [
     'the other node is lost and fencing is turned off',
     (cib) => unfenced(lost(cib)),
-    /does not run on n2: fencing is turned off/,
+    /n2 is offline and may still run vm1; .*: fencing is turned off/,
   ],
 ])('a replica is not promoted while %s, and the reason says so', async (_, change, reason) => {
   const host = await started({ status: replica });
@@ -263,14 +263,14 @@ test.each<[string, (cib: string) => string, RegExp]>([
   expect(await orders(host)).toEqual([]);
 });
 
-test('without fencing a replica is promoted while the other node is a member that runs nothing', async () => {
+test('without fencing, a replica is promoted if the peer is online and runs no guest', async () => {
   const host = await started({ status: replica });
   await host.awaitState('protected', 4);
   await host.setCib('protected', unfenced);
   expect(await host.run('promote')).toMatchObject({ code: 0 });
 });
 
-test('a promotion waits until the other node does not say any more that it runs the guest', async () => {
+test('a promotion waits until the peer stops reporting a running guest', async () => {
   const host = await started({ status: replica });
   await host.awaitState('protected', 4);
   await host.setAttribute('kemari-vm1-disk', 'n2', '4:n2:protected:primary');
@@ -285,10 +285,10 @@ test('a promotion waits until the other node does not say any more that it runs 
   ]);
 });
 
-test('a replica is admitted when the disk has lost the right to boot alone, and not before', async () => {
+test('a replica is admitted only after state.json forbids an independent cold start', async () => {
   const host = await started({ status: { role: 'primary', state: 'solo', generation: 4 } });
   await host.awaitState('solo', 4);
-  // In the place of the file: nothing can be renamed to it.
+  // A directory at the file's path makes the rename fail.
   await rm(host.paths.state);
   await mkdir(host.paths.state);
   await host.direct({ status: { role: 'primary', state: 'syncing', generation: 4 } });
@@ -304,11 +304,11 @@ test('a replica is admitted when the disk has lost the right to boot alone, and 
 test.each([
   ['is fenced', lonely],
   ['is back, is lost again, and is fenced', { ...lonely, connected: true }],
-])('a frozen guest whose other node %s during its demote is kept', async (_, peer) => {
+])('a frozen guest is kept if its peer %s during the demote', async (_, peer) => {
   const host = await started({ status: { ...frozen, peer }, mute: 'demote' });
   const demoting = host.run('demote', { OCF_RESKEY_CRM_meta_timeout: '15000' });
   await eventually('demoting', async () => (await orders(host)).some((line) => line.includes('demote')));
-  // The engine tells of its state, and that is the same.
+  // The state is unchanged, so the engine sends no event.
   await host.direct({ status: { ...frozen, peer: lonely }, mute: 'demote', quiet: true });
   await host.setCib('fenced', (cib) => cib);
   await eventually('solo', async () => (await orders(host)).includes(SOLO));

@@ -1,5 +1,5 @@
-// A guest that is handed over stands still until the other node runs it: all that can be done before is done before, and what the
-// cluster does comes after.
+// A switchover pauses the guest until the target resumes it. Preparation must precede that pause, and cluster actions
+// must follow it.
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
@@ -12,7 +12,7 @@ const CONNECTED = { connected: true, node: 'n2', engine_id: null, connections: 4
 const OTHER = '0d6c2a54-88c3-4a5e-9e5a-3d1f0c2b7a99';
 const unpromoted = { OCF_RESKEY_CRM_meta_interval: '6000', OCF_RESKEY_CRM_meta_role: 'Unpromoted' };
 
-test('the score goes while the guest still runs, and comes back if it is not handed over', async () => {
+test('the score is removed before the switchover and restored if it fails', async () => {
   const host = await Host.create({
     status: { role: 'primary', state: 'protected', generation: 2 },
     mute: 'demote',
@@ -25,7 +25,7 @@ test('the score goes while the guest still runs, and comes back if it is not han
   await host.awaitScore('10000');
 });
 
-test('a guest leaves its replica where it was handed over by a node whose heir says what it has', async () => {
+test('the source reverses roles if the target publishes its replica', async () => {
   const host = await Host.create({
     status: { role: 'primary', state: 'protected', generation: 2, peer: CONNECTED },
     demoted: 'swapped',
@@ -47,7 +47,7 @@ test('a guest leaves its replica where it was handed over by a node whose heir s
   expect(await host.run('monitor')).toMatchObject({ code: 0 });
 });
 
-test('a guest that powers itself off while it is handed over leaves a disk that may boot it anew', async () => {
+test('a power-off during the switchover leaves a clean state', async () => {
   const status = { role: 'primary', state: 'protected', generation: 2 };
   const host = await Host.create({ status });
   await host.run('start');
@@ -71,7 +71,7 @@ test('a guest is not handed over to a node that is about to be fenced', async ()
   await host.awaitScore(undefined);
   await sleep(1000);
   expect((await host.journal()).filter((line) => line.includes('"command":"demote"'))).toEqual([]);
-  // It is back.
+  // The peer rejoins.
   await host.setCib('protected');
   expect(await demoting).toMatchObject({ code: 0 });
 });
@@ -87,7 +87,7 @@ describe('a guest that was handed over', () => {
     return host;
   }
 
-  /** Until the engine has the order, not only the disk: before that, a new word to it would be lost in the order. */
+  /** Waits until the engine has executed the promote, which would otherwise overwrite the test's next scripted status. */
   async function goneOn(host: Host): Promise<void> {
     await host.awaitState('solo', 3);
     await host.awaitScore('10000');
@@ -96,7 +96,7 @@ describe('a guest that was handed over', () => {
   const orders = async (host: Host, command: string) =>
     (await host.journal()).filter((line) => line.includes(`"command":"${command}"`));
 
-  test('goes on before its node is promoted, and the promote finds it running', async () => {
+  test('resumes before the promote, which finds it running', async () => {
     const host = await handedOver();
     await goneOn(host);
     expect(await orders(host, 'promote')).toEqual([
@@ -108,7 +108,7 @@ describe('a guest that was handed over', () => {
     expect(await orders(host, 'promote')).toHaveLength(1);
   });
 
-  test('is protected from the start by the replica that it has left', async () => {
+  test('is protected immediately after a role reversal', async () => {
     const host = await Host.create({ status: { ...replica, state: 'in-sync' } });
     await host.run('start');
     await host.awaitScore('1000');
@@ -131,14 +131,14 @@ describe('a guest that was handed over', () => {
       ((await host.attribute('kemari-vm1')) ?? '').startsWith('syncing'),
     );
     expect(await orders(host, 'admit-replica')).toEqual([]);
-    // It may boot the guest alone, as long as there is none.
+    // Without a replica, this node may still cold-start the guest on its own.
     expect(await host.state()).toMatchObject({ sync: 'solo', generation: 3 });
     await host.run('promote');
     await host.awaitState('protected', 3);
     await eventually('a replica', async () => (await orders(host, 'admit-replica')).length > 0);
   });
 
-  test('is known to have gone on to a supervisor that comes later', async () => {
+  test('keeps its pending promotion across a supervisor restart', async () => {
     const host = await handedOver();
     await goneOn(host);
     const { supervisor } = await host.record();
@@ -159,7 +159,7 @@ describe('a guest that was handed over', () => {
     expect(await host.run('monitor', unpromoted)).toMatchObject({ code: 7 });
   });
 
-  test('takes the place of a claim of its former host', async () => {
+  test('replaces the constraint of the former primary', async () => {
     const host = await handedOver();
     await goneOn(host);
     const claim = formatClaim('vm1', 'vm1-clone', { owner: 'n2', generation: 2, engine_id: OTHER });
@@ -170,10 +170,10 @@ describe('a guest that was handed over', () => {
     );
   });
 
-  test('waits for the promote if the engine will not have it go on', async () => {
+  test('waits for the promote if the engine refuses the early resume', async () => {
     const refusal = { code: 'peer-is-primary', message: 'another primary of vm1 has connected meanwhile' };
     const host = await handedOver({ refuse: { promote: refusal } });
-    await eventually('a try', async () => (await orders(host, 'promote')).length === 1);
+    await eventually('a resume attempt', async () => (await orders(host, 'promote')).length === 1);
     await host.awaitState('protected', 2);
     await host.awaitScore('2000');
     await host.direct({ status: { ...replica, state: 'handed-over' } });

@@ -8,7 +8,7 @@ import { Ledger } from '../../src/supervise/ledger.js';
 
 const uuid = '6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f';
 
-test('a generation that must not be begun after all is taken back, and the engine is not told', async () => {
+test('a failed final check rolls the generation back without telling the engine', async () => {
   const folder = await mkdtemp('/tmp/kemari-ledger-');
   onTestFinished(() => rm(folder, { recursive: true }));
   const paths = pathsOf('vm1', { KEMARI_STATE_DIR: folder });
@@ -20,7 +20,7 @@ test('a generation that must not be begun after all is taken back, and the engin
   const tellEngine = vi.fn(() => Promise.resolve());
 
   const begun = ledger.beginGeneration({ generation: 5, sync: 'solo' }, tellEngine, async () => {
-    // What it is looked for after.
+    // The final check runs after the write.
     expect(await store.load()).toMatchObject({ generation: 5, sync: 'solo' });
     return 'no quorum any more';
   });

@@ -41,11 +41,11 @@ const hung = { ...protectedPrimary, disks_wait_ms: 61_000 };
 const refused = { ...protectedPrimary, disks_wait_ms: 11_000, disks_refuse: true };
 const linkless = { connected: false, node: 'n2', engine_id: null, connections: 1 };
 test.each([
-  ['hang is given up for a replica that reaches them', hung, '1000', 9],
+  ['hang fails over to a replica that reaches them', hung, '1000', 9],
   ['hang waits if no other host reaches them', hung, '100', 8],
-  ['hang, and that is alone, waits', { ...hung, state: 'solo' }, '1000', 8],
+  ['hang waits if it is unprotected', { ...hung, state: 'solo' }, '1000', 8],
   [
-    'refuse what it wrote is given up for a replica that it has lost',
+    'return I/O errors fails over to a disconnected replica',
     { ...refused, state: 'frozen', peer: linkless },
     '1000',
     9,
@@ -57,7 +57,7 @@ test.each([
   await host.awaitScore('10000');
   await host.direct({ status });
   if (code === 9) await host.awaitScore(undefined);
-  // It is looked at every second.
+  // The supervisor checks once a second.
   else await sleep(3000);
   expect(await host.run('monitor')).toMatchObject({ code });
 });
@@ -80,10 +80,10 @@ const killed = 'the disks of vm1 hung when it was killed';
 const fatal = (disks_refuse: boolean) => [{ event: 'fatal', message: 'it has ended', disks_refuse }];
 test.each([
   ['hung', hung, [], killed],
-  ['refused', { ...refused, disks_wait_ms: 61_000 }, [], undefined],
-  ['hung, and it ended for something else', hangs, fatal(false), killed],
-  ['hung, and refused then', hangs, fatal(true), undefined],
-])('a guest whose shared disks %s when it was given up', async (_, status, events, reason) => {
+  ['returned I/O errors', { ...refused, disks_wait_ms: 61_000 }, [], undefined],
+  ['hung before an unrelated engine failure', hangs, fatal(false), killed],
+  ['hung and then returned I/O errors', hangs, fatal(true), undefined],
+])('demote and stop of a failed guest whose shared disks %s', async (_, status, events, reason) => {
   const host = await Host.create({ status: protectedPrimary });
   const image = join(host.folder, 'vm1.img');
   await writeFile(image, Buffer.alloc(4096));
@@ -95,7 +95,7 @@ test.each([
   await host.awaitScore('10000');
   await host.direct({ status });
   if (events.length > 0) {
-    await eventually('it is noted', async () =>
+    await eventually('the pending writes are recorded', async () =>
       (await readFile(host.paths.processes, 'utf8')).includes('late'),
     );
     await host.direct({ status, events, exit: { code: 4 } });
@@ -117,15 +117,15 @@ test('the loss of a secondary engine is reported to Pacemaker, once', async () =
   await host.awaitScore('1000');
   send('SIGKILL', (await host.record()).engine);
   await eventually('it is reported', async () => (await reports(host)).length > 0);
-  // Looks at everything, monitors and what follows a report bring no second one.
+  // Neither a refresh, a monitor nor the stop causes a second report.
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
   expect(await host.run('stop')).toMatchObject({ code: 0 });
   expect(await reports(host)).toEqual(['vm1 failed on n1']);
   // There was no guest to be shut down.
-  expect(await readFile(host.paths.log, 'utf8')).not.toContain('like by a power cut');
+  expect(await readFile(host.paths.log, 'utf8')).not.toContain('forcing power off');
 });
 
-test('the loss of a promoted engine is reported when it has been demoted and the other node has had its turn', async () => {
+test('a failed primary is reported after its demote, once the cluster is idle', async () => {
   const host = await Host.create({ status: protectedPrimary });
   await host.run('start');
   await host.awaitScore('10000');
@@ -136,7 +136,7 @@ test('the loss of a promoted engine is reported when it has been demoted and the
   expect((await host.run('monitor', recurring)).code).toBe(9);
   expect((await host.clusterCalls()).filter((call) => /failed on|asked/.test(call))).toEqual([]);
   expect(await host.run('demote')).toMatchObject({ code: 0 });
-  // The monitor that begins now must not have it started before the other node is promoted.
+  // The new monitor must not cause a restart before the peer is promoted.
   expect((await host.run('monitor', recurring)).code).toBe(0);
   expect((await host.run('monitor')).code).toBe(7);
   expect(await reports(host)).toEqual([]);
@@ -148,20 +148,20 @@ test('the loss of a promoted engine is reported when it has been demoted and the
   expect(await reports(host)).toEqual(['vm1 failed on n1']);
 });
 
-test('a loss is not reported into a transition that is under way, nor when a stop has come', async () => {
+test('a failure is not reported during a transition or after a stop', async () => {
   const host = await Host.create({ status: inSync });
   await host.run('start');
   await host.awaitScore('1000');
   await host.setCluster('busy');
   send('SIGKILL', (await host.record()).engine);
   const looks = async () => (await host.clusterCalls()).filter((call) => call.includes('asked n2'));
-  await eventually('it is waited for', async () => (await looks()).length > 2);
+  await eventually('the supervisor polls the controller', async () => (await looks()).length > 2);
   expect(await host.run('stop')).toMatchObject({ code: 0 });
   await host.setCluster('busy', false);
   expect(await reports(host)).toEqual([]);
 });
 
-test('a demote of a dead or hanging engine is done when its score has gone', async () => {
+test('the demote of a dead or hung engine returns only after the score is removed', async () => {
   const host = await Host.create({ status: { ...protectedPrimary, data_thread_idle_ms: 20_000 } });
   await host.run('start');
   await host.awaitScore('10000');
@@ -170,7 +170,7 @@ test('a demote of a dead or hanging engine is done when its score has gone', asy
   expect(await host.attribute('master-vm1')).toBeUndefined();
 });
 
-test('an engine that ends by itself gives its own reason', async () => {
+test('monitor reports the exit reason of the engine', async () => {
   const host = await Host.create({ status: protectedPrimary });
   await host.run('start');
   await host.awaitScore('10000');
@@ -180,7 +180,7 @@ test('an engine that ends by itself gives its own reason', async () => {
   expect(await host.run('monitor')).toMatchObject({ code: 9, reason: exit.message });
 });
 
-test('a supervisor that is killed is replaced by the next monitor; the engine lives on', async () => {
+test('the next monitor replaces a killed supervisor, and the engine keeps running', async () => {
   const host = await Host.create({ status: protectedPrimary });
   await host.run('start');
   await host.awaitScore('10000');
@@ -196,7 +196,7 @@ test('a supervisor that is killed is replaced by the next monitor; the engine li
   expect(after.supervisor?.pid).not.toBe(before.supervisor?.pid);
   expect(after.engine).toEqual(before.engine);
   expect(await host.journal()).toEqual(['start']);
-  // It notices the engine's end although it is not its parent.
+  // The new supervisor detects the engine's exit without being its parent.
   send('SIGKILL', after.engine);
   await host.awaitScore(undefined);
   await eventually('monitor says failed', async () => (await host.run('monitor')).code === 9);
@@ -237,7 +237,7 @@ test('a primary whose data thread is stuck fails its monitor; demote kills it an
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
 });
 
-test('sockets, spec and state are for root alone, and a running resource shows its status', async () => {
+test('only root can access sockets, spec and state, and a running resource shows its status', async () => {
   const host = await Host.create({ status: inSync });
   await host.run('start');
   for (const file of [
@@ -274,7 +274,7 @@ test('demote of a primary whose engine is a stopped process kills it and succeed
   await host.awaitScore(undefined);
 });
 
-test('a demote that waits is given up for a stop', async () => {
+test('a stop aborts a waiting demote', async () => {
   const host = await Host.create({ behaviour: 'walks', mute: 'demote', status: protectedPrimary });
   await host.run('start');
   const demoting = host.run('demote');
@@ -297,7 +297,7 @@ test('a supervisor that hangs is replaced by the next monitor', async () => {
   expect(supervisor && isAlive(supervisor)).toBe(false);
 });
 
-test('after a promote that failed and the demote that follows, the replica is offered again', async () => {
+test('the score is renewed after a failed promote and the following demote', async () => {
   const refuse = { promote: { code: 'timeout', message: 'the device state did not load in time' } };
   const host = await Host.create({ status: inSync, refuse });
   await host.run('start');
@@ -307,7 +307,7 @@ test('after a promote that failed and the demote that follows, the replica is of
   expect((await host.run('promote')).code).toBe(1);
   expect(await host.run('demote')).toMatchObject({ code: 0 });
   const renewed = [...before, 'master-vm1 deleted', 'master-vm1=1000'];
-  await eventually('another offer', async () => (await offers()).length === renewed.length);
+  await eventually('the score is renewed', async () => (await offers()).length === renewed.length);
   expect(await offers()).toEqual(renewed);
   await host.direct({});
   expect(await host.run('promote')).toMatchObject({ code: 0 });

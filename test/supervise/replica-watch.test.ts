@@ -9,7 +9,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test('the QEMU of a replica is asked now and then, and no other; who does not answer fails nothing here', () => {
+test('QEMU is checked periodically only while in sync, and a failed check does not throw', () => {
   vi.useFakeTimers();
   const checkGuest = vi.fn(() => Promise.reject(new Error('no answer')));
   const watch = new ReplicaWatch([], vi.fn());
@@ -26,7 +26,7 @@ test('the QEMU of a replica is asked now and then, and no other; who does not an
   expect(after(limits.replica_look_ms, 'in-sync')).toBe(2);
 });
 
-test('who has a replica notices that a disk of the guest has gone, and that it is back', async () => {
+test('a secondary detects the loss and the recovery of a shared disk', async () => {
   vi.useFakeTimers({ toFake: ['hrtime'] });
   const folder = await mkdtemp('/tmp/kemari-watch-');
   onTestFinished(() => rm(folder, { recursive: true }));
@@ -43,14 +43,14 @@ test('who has a replica notices that a disk of the guest has gone, and that it i
     });
     return told.mock.calls[0]?.[0] as string | null;
   };
-  expect(await look('in-sync')).toBe(`${disk}, a disk of the guest, cannot be reached on this host`);
+  expect(await look('in-sync')).toBe(`guest disk ${disk} cannot be reached on this host`);
   await writeFile(disk, '');
   expect(await look('in-sync')).toBeNull();
   await rm(disk);
-  // Its own writes tell who runs the guest.
+  // A primary detects disk faults through its own writes.
   expect(await look('solo')).toBeNull();
 });
 
-test('an NBD server that nobody has started is no disk to go on with', async () => {
+test('an NBD export without a server is unreachable', async () => {
   expect(await isReachable('nbd://127.0.0.1:1/')).toBe(false);
 });

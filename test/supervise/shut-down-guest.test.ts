@@ -7,7 +7,7 @@ import type { EngineSession } from '../../src/supervise/engine-session.js';
 import type { Ledger } from '../../src/supervise/ledger.js';
 import { shutDownGuest } from '../../src/supervise/shut-down-guest.js';
 
-test('a guest that goes on by an order which the stop has given up is shut down all the same', async () => {
+test('a guest resumed by an abandoned promote is still shut down', async () => {
   const states: EngineState[] = ['handed-over', 'solo', 'solo', 'ended'];
   const pressPowerButton = vi.fn(() => Promise.resolve());
   const session = {
@@ -30,7 +30,7 @@ test('a guest that goes on by an order which the stop has given up is shut down 
   expect(states).toEqual([]);
 });
 
-test('what a guest says last waits for nobody who has left', async () => {
+test('output during shutdown does not wait for a stopped secondary', async () => {
   const states: EngineState[] = ['protected', 'protected', 'frozen', 'solo', 'ended'];
   const enterSolo = vi.fn(() => Promise.resolve());
   const session = {

@@ -1,4 +1,4 @@
-// Processes that the kernel holds for a while: SIGKILL ends them late, and only who waits for that spares the node a fencing.
+// A process blocked in the kernel exits late after SIGKILL. Waiting for it avoids fencing the node.
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { execa } from 'execa';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -13,7 +13,7 @@ vi.mock('../../src/common/limits.js', async (original) => {
   return { limits: { ...limits, kill_ms: 200 } };
 });
 
-/** QEMU, as far as the record says, that ends after so many seconds and not by a signal. */
+/** Records a process that receives no signals and exits after `seconds`. */
 async function held(
   seconds: number,
   promoted = false,
@@ -38,22 +38,22 @@ async function held(
   return { paths, qemu };
 }
 
-test('a stop waits for as long as its time allows', async () => {
+test('a stop waits until its deadline', async () => {
   const { paths } = await held(1.5);
   await sweep(paths, undefined, monotonic() + 10_000);
 });
 
-test('a stop whose time is over names who is left', async () => {
+test('a stop that times out names the remaining processes', async () => {
   const { paths, qemu } = await held(3);
   await expect(sweep(paths, undefined, monotonic() + 500)).rejects.toThrow(`processes ${qemu.pid} of vm1`);
 });
 
-test('where the guest ran, another node waits for its turn: the stop gives up early', async () => {
+test('a stop on the primary gives up early, because a failover is waiting', async () => {
   const { paths, qemu } = await held(3, true);
   await expect(sweep(paths, undefined, monotonic() + 10_000)).rejects.toThrow(`processes ${qemu.pid} of vm1`);
 });
 
-test('a storage daemon is found that has outlived its engine, and nobody else with its pid', async () => {
+test('finds a storage daemon that outlived its engine, and ignores a reused pid', async () => {
   const { paths, qemu } = await held(1);
   const file = `${paths.run_dir}/disk-3.pid`;
   const daemon = execa('bash', ['-c', 'sleep 1; true', 'qemu-storage-daemon', '--pidfile', file]);

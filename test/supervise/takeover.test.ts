@@ -10,7 +10,7 @@ afterEach(() => {
 
 const log = pino({ level: 'silent' });
 
-/** What a takeover asks of the two, and nothing else. */
+/** Minimal stubs of the engine session and the state store. */
 function parts(state: string, outdated_through = 0, swap_generation: number | null = null) {
   const promote = vi.fn(() => Promise.resolve());
   const takeOverDisks = vi.fn(() => Promise.resolve());
@@ -36,7 +36,7 @@ function parts(state: string, outdated_through = 0, swap_generation: number | nu
   };
 }
 
-test('a guest that nobody promotes does not run on for ever', async () => {
+test('an early resume times out without a promote', async () => {
   vi.useFakeTimers();
   const { session, ledger, promote } = parts('handed-over');
   const takeover = new Takeover(ledger, log);
@@ -55,8 +55,8 @@ test('a guest that nobody promotes does not run on for ever', async () => {
 test.each([
   ['that waits for its primary', 'in-sync', 0],
   ['that runs already', 'solo', 0],
-  ['that this node has called outdated', 'handed-over', 7],
-])('a guest %s is not gone on with', async (_, state, outdated_through) => {
+  ['that is marked outdated', 'handed-over', 7],
+])('a guest %s is not resumed', async (_, state, outdated_through) => {
   const { session, ledger, promote } = parts(state, outdated_through);
   const takeover = new Takeover(ledger, log);
   await takeover.begin(session, () => Promise.resolve());
@@ -65,9 +65,9 @@ test.each([
 });
 
 test.each([
-  ['nobody else has', null, { generation: 10, sync: 'solo' }],
+  ['has no other copy', null, { generation: 10, sync: 'solo' }],
   ['its former node keeps as a replica', 12, { generation: 12, sync: 'protected' }],
-])('a guest that %s begins the generation that is due', async (_, swap, expected) => {
+])('a guest that %s starts the correct generation', async (_, swap, expected) => {
   const { session, ledger, takeOverDisks, promote, begun } = parts('handed-over', 0, swap);
   await new Takeover(ledger, log).begin(session, () => Promise.resolve());
   expect(takeOverDisks).toHaveBeenCalledBefore(begun);
@@ -75,7 +75,7 @@ test.each([
   expect(promote).toHaveBeenCalledExactlyOnceWith('hot', expected.generation, expect.any(Number), 2);
 });
 
-test('a generation that was prepared for, and used since, is not begun', async () => {
+test('a prepared generation that has been superseded is not started', async () => {
   const { session, ledger, promote } = parts('handed-over', 0, 8);
   await new Takeover(ledger, log).begin(session, () => Promise.resolve());
   expect(promote).not.toHaveBeenCalled();
