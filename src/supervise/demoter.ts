@@ -3,65 +3,27 @@ import { monotonic } from '../common/clock.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
+import { forgetDegraded } from '../pacemaker/degraded-monitors.js';
 import { askHeir } from './ask-heir.js';
 import { awaitHeir } from './await-heir.js';
 import type { EndOfGuest } from './end-sick-guest.js';
 import type { EngineSession } from './engine-session.js';
 import type { Guardian } from './guardian.js';
-import type { GuestHealth } from './guest-health.js';
 import { whereDisksAnswer } from './hanging-disks.js';
-import { Mailbox } from './mailbox.js';
-import type { PublisherParts } from './publisher.js';
+import type { ResourceState, SupervisorParts } from './resource-state.js';
 
-/** The supervisor's part. */
-export interface Demotable {
-  /** Its turn has come. @returns the engine; nothing if none runs here */
-  begin(): Promise<EngineSession | undefined>;
-  observe(session: EngineSession): Promise<EngineStatus>;
-  /** The disk follows the engine. */
-  follow(session: EngineSession, engine: EngineStatus): Promise<void>;
-  /** Kills what is left of the guest, and for `reason` what runs. @throws AgentError survivor */
-  endGuest(reason?: AgentError): Promise<void>;
-  /** It is over, and this is what this node had. */
-  end(had: EngineStatus['role']): Promise<void>;
-}
-
-/**
- * A demotion, from the order to the last word on the disk. It holds the supervisor's mailbox, and may have to wait for what the
- * guardian does about the other node: that is done beside it.
- */
+/** Runs the demote operation. It occupies the queue and may wait for fencing steps, which run concurrently. */
 export class Demoter {
-  readonly #parts: PublisherParts;
-  readonly #mailbox: Mailbox;
+  readonly #parts: SupervisorParts;
+  readonly #state: ResourceState;
   readonly #guardian: Guardian;
-  readonly #health: GuestHealth;
-  readonly #node: Demotable;
-  readonly #beside = new Mailbox();
-  #isUnderWay = false;
   /** The generation in which the guest powered off. */
   #endedGeneration: number | undefined;
 
-  constructor(
-    parts: PublisherParts,
-    mailbox: Mailbox,
-    guardian: Guardian,
-    health: GuestHealth,
-    node: Demotable,
-  ) {
+  constructor(parts: SupervisorParts, state: ResourceState, guardian: Guardian) {
     this.#parts = parts;
-    this.#mailbox = mailbox;
+    this.#state = state;
     this.#guardian = guardian;
-    this.#health = health;
-    this.#node = node;
-  }
-
-  get isUnderWay(): boolean {
-    return this.#isUnderWay;
-  }
-
-  /** Behind what is under way, but not behind a demotion. */
-  exclusively<Result>(work: () => Promise<Result>): Promise<Result> {
-    return (this.#isUnderWay ? this.#beside : this.#mailbox).run(work);
   }
 
   noteEnded(generation: number): void {
@@ -69,38 +31,66 @@ export class Demoter {
   }
 
   demote(until: EndOfGuest): Promise<void> {
-    this.#isUnderWay = true;
+    this.#state.setDemoting(true);
     void this.#guardian.watch();
-    return this.#mailbox
+    return this.#state.mailbox
       .run(() => this.#demote(until))
       .finally(() => {
-        this.#isUnderWay = false;
+        this.#state.setDemoting(false);
       });
   }
 
   async #demote(until: EndOfGuest): Promise<void> {
-    const session = await this.#node.begin();
+    const session = await this.#beginDemotion();
     if (!session) {
       // A dead guest counts as demoted. From now on, monitor reports "not running".
-      await this.#node.endGuest();
+      await this.#state.killGuest();
       return;
     }
-    const engine = await this.#node.observe(session).catch((error: unknown) => messageOf(error));
+    const engine = await this.#state.local.observe(session).catch((error: unknown) => messageOf(error));
     if (typeof engine === 'string' || engine.data_thread_idle_ms > limits.data_thread_stuck_ms) {
       const why = typeof engine === 'string' ? engine : "the engine's data thread is stuck";
       const reason = `${why}: killed the engine to allow a failover`;
-      await this.#node.endGuest(new AgentError('engine-failed', reason));
+      await this.#state.killGuest(new AgentError('engine-failed', reason));
       return;
     }
     if (engine.role === 'primary') {
       const better = await this.#giveAwayInTime(session, engine, until);
       if (better !== undefined) {
         const reason = `the guest's disks are unresponsive: killed the guest to fail over to ${better}`;
-        await this.#node.endGuest(new AgentError('engine-failed', reason));
+        await this.#state.killGuest(new AgentError('engine-failed', reason));
         return;
       }
     }
-    await this.#node.end(engine.role);
+    await this.#endDemotion(engine.role);
+  }
+
+  /** @returns the session, or undefined if no engine is running */
+  async #beginDemotion(): Promise<EngineSession | undefined> {
+    forgetDegraded(this.#parts.paths.run_dir);
+    await this.#state.endEarlyResume();
+    return this.#state.phase === 'running' ? this.#state.local.session : undefined;
+  }
+
+  async #endDemotion(had: EngineStatus['role']): Promise<void> {
+    if (had === 'secondary') {
+      if (this.#state.takePromotionFailure()) this.#offerAgain();
+      return;
+    }
+    this.#state.local.notePromoted(false);
+    this.#state.health.forget();
+    await this.#state.publishScore();
+  }
+
+  /** Renews the score after a failed promote. With on-fail=demote, Pacemaker retries only when something changes. */
+  #offerAgain(): void {
+    setTimeout(() => {
+      // Queue behind any promotion, because a running guest must never lose its score.
+      void this.#state.mailbox.run(() => {
+        if (this.#state.isActive && !this.#state.local.wasPromoted) this.#parts.score.renew();
+        return Promise.resolve();
+      });
+    }, limits.promote_again_ms);
   }
 
   /** @returns the node to fail over to, if hung disks block the switchover */
@@ -114,7 +104,7 @@ export class Demoter {
       isOver = true;
     });
     const look = async (): Promise<string | undefined> => {
-      const seen = await this.#node.observe(session);
+      const seen = await this.#state.local.observe(session);
       return await whereDisksAnswer(this.#parts.launch, seen);
     };
     const hangs = async (): Promise<string | undefined> => {
@@ -133,8 +123,8 @@ export class Demoter {
   /** A powered-off or unprotected guest remains the newest copy. Only a switchover makes it outdated. */
   async #giveAway(session: EngineSession, engine: EngineStatus, until: EndOfGuest): Promise<void> {
     const { launch, ledger, score } = this.#parts;
-    await this.#node.follow(session, engine);
-    const ended = await this.#health.endIfSick(session, engine, until);
+    await this.#state.persist(session, engine);
+    const ended = await this.#state.health.endIfSick(session, engine, until);
     if (ended) {
       await ledger.saveAfter(ended);
       return;
@@ -167,8 +157,8 @@ export class Demoter {
     const outcome = await session.demote(Math.max(until.end - monotonic(), 1), swapGeneration);
     log.info({ outcome }, 'demoted');
     // Drain concurrent fencing steps, so that the demote writes state.json last.
-    this.#isUnderWay = false;
-    await this.#beside.run(() => Promise.resolve());
+    this.#state.setDemoting(false);
+    await this.#state.drainDemotionTasks();
     // After a role reversal this engine holds the replica, unless it has died since.
     const replica = outcome === 'swapped' ? await session.status().catch(() => undefined) : undefined;
     if (replica) {

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from 'pino';
 import { monotonic, wallClock } from '../common/clock.js';
-import { messageOf } from '../common/error.js';
+import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { EngineRefusal } from '../engine/client.js';
 import type { EngineStatus } from '../engine/messages.js';
@@ -24,35 +24,15 @@ import type { EngineEvidence, Evidence } from '../fencing/evidence.js';
 import { explainDecision, explainEvidence, explainPromotion } from '../fencing/explain.js';
 import { outcomeOf, prospectOf, type Outcome } from '../fencing/outcome.js';
 import { isLost } from '../fencing/proof.js';
-import { askAttribute, formatWord, outdatedAttribute } from '../fencing/words.js';
+import { formatWord, outdatedAttribute } from '../fencing/words.js';
 import { placeClaim, removeClaim } from '../pacemaker/claims.js';
 import { recallFenced } from '../pacemaker/cluster-view.js';
-import {
-  checkAnswers,
-  clusterView,
-  deleteAttribute,
-  fencingRecords,
-  setPrivateAttribute,
-} from '../pacemaker/tools.js';
-import type { Solo } from './go-on-alone.js';
+import { checkAnswers, clusterView, fencingRecords, setPrivateAttribute } from '../pacemaker/tools.js';
+import { goOnAlone, type Solo } from './go-on-alone.js';
 import type { Launch } from './launch.js';
 import type { Ledger } from './ledger.js';
 import { lookAt, type Look } from './look.js';
-
-/** What the guardian does to engine and disk: the supervisor's part, one thing at a time. */
-export interface Ward {
-  /** undefined: the engine is dead, and nothing of it is left. @throws AgentError when that cannot be known */
-  status(): Promise<EngineStatus | undefined>;
-  /**
-   * Drops the replica, then writes that it is outdated.
-   * @param until by `monotonic`: the replica is not dropped later. @throws AgentError unavailable: it is later
-   */
-  outdate(through: number, until: number): Promise<void>;
-  /** Writes the new generation, then lets the engine go on alone in it. */
-  enterSolo(solo: Solo): Promise<void>;
-  /** Ends the guest here. */
-  giveUp(reason: string): void;
-}
+import type { ResourceState } from './resource-state.js';
 
 interface Explanation {
   readonly seen: readonly string[];
@@ -78,7 +58,7 @@ export class Guardian {
   readonly #launch: Launch;
   readonly #ledger: Ledger;
   readonly #log: Logger;
-  readonly #ward: Ward;
+  readonly #state: ResourceState;
   /** The generation in the secondary's outdate notice. */
   #farewell: number | undefined;
   #linklessSince: number | undefined;
@@ -86,7 +66,6 @@ export class Guardian {
   #untidy = true;
   /** The monotonic time of the last check that found nothing stale. */
   #tidyAt = 0;
-  #hasAsked = true;
   #dc_ms: number = limits.dc_haste_ms;
   #isWatching = false;
   #isPromoting = false;
@@ -96,11 +75,11 @@ export class Guardian {
   /** The generation of the local guest that was killed because a peer took over. */
   #givenUp: number | undefined;
 
-  constructor(launch: Launch, ledger: Ledger, log: Logger, ward: Ward) {
+  constructor(launch: Launch, ledger: Ledger, log: Logger, state: ResourceState) {
     this.#launch = launch;
     this.#ledger = ledger;
     this.#log = log;
-    this.#ward = ward;
+    this.#state = state;
   }
 
   noteFarewell(generation: number): void {
@@ -136,19 +115,10 @@ export class Guardian {
     }
   }
 
-  /** Nobody has to become outdated any more for a guest that ends here. Never throws. */
-  async withdraw(): Promise<void> {
-    if (!this.#hasAsked) return;
-    this.#hasAsked = false;
-    await deleteAttribute(askAttribute(this.#launch.resource), this.#launch.node).catch((error: unknown) => {
-      this.#tell(messageOf(error));
-    });
-  }
-
   /** Reports the evidence, the next step and the outcome for `kemari fence-peer`. Executes no step. */
   async explain(): Promise<Explanation> {
     // The engine may not respond after the guest was killed for a peer's takeover.
-    const status = await this.#ward.status().catch((error: unknown) => {
+    const status = await this.#state.engineStatus().catch((error: unknown) => {
       if (this.#givenUp !== undefined) return undefined;
       throw error;
     });
@@ -263,7 +233,7 @@ export class Guardian {
   }
 
   async #step(): Promise<Pace> {
-    const status = await this.#ward.status();
+    const status = await this.#state.engineStatus();
     const watch = this.#watchOf(status);
     if (watch === 'nothing') return 'rest';
     const look = await lookAt(this.#launch, watch, this.#dc_ms);
@@ -289,7 +259,7 @@ export class Guardian {
   }
 
   async #carryOut(decision: Decision, connections: number | undefined): Promise<void> {
-    const { resource, node } = this.#launch;
+    const { resource } = this.#launch;
     switch (decision.kind) {
       case 'place-claim':
         await placeClaim(resource, decision.target, decision.claim);
@@ -304,11 +274,10 @@ export class Guardian {
         await removeClaim(resource, decision.claim);
         return;
       case 'ask-peer':
-        this.#hasAsked = true;
-        await setPrivateAttribute(askAttribute(resource), node, formatWord(decision.ask));
+        await this.#state.outdateRequest.send(decision.ask);
         return;
       case 'withdraw-ask':
-        await deleteAttribute(askAttribute(resource), node);
+        await this.#state.outdateRequest.remove();
         return;
       case 'say-outdated':
         await this.#sayOutdated(decision);
@@ -317,7 +286,7 @@ export class Guardian {
         await this.#enterSolo(decision.generation, connections, decision.proof);
         return;
       case 'give-up':
-        this.#ward.giveUp(decision.reason);
+        this.#state.abandon(new AgentError('refused', decision.reason));
         return;
       case 'nothing':
       case 'wait':
@@ -330,23 +299,45 @@ export class Guardian {
     // Verify that the requester is alive after reading its request. If it is dead, this replica is needed for the
     // failover.
     if (last_copy) await checkAnswers(asker);
-    await this.#ward.outdate(word.through, last_copy ? monotonic() + limits.answer_holds_ms : Infinity);
+    const until = last_copy ? monotonic() + limits.answer_holds_ms : Infinity;
+    await this.#state.exclusively(() => this.#outdate(word.through, until));
     await setPrivateAttribute(outdatedAttribute(resource), node, formatWord(word));
   }
 
   /** An outdate notice needs no connection count: the engine received it and checks its validity itself. */
   async #enterSolo(generation: number, connections: number | undefined, proof: SoloProof): Promise<void> {
     try {
-      await this.#ward.enterSolo({
-        generation,
-        connections: proof === 'farewell' ? undefined : connections,
-        proof,
-      });
+      const solo = { generation, connections: proof === 'farewell' ? undefined : connections, proof };
+      await this.#state.exclusively(() => this.#runUnprotected(solo));
       this.#solo = { generation, proof };
     } catch (error) {
       if (proof === 'farewell' && error instanceof EngineRefusal) this.#farewell = undefined;
       throw error;
     }
+  }
+
+  /**
+   * Discards the replica, then persists that it is outdated. The reverse order could leave an acknowledged replica
+   * that cannot be promoted.
+   * @param until the monotonic time at which the liveness check of the requester expires
+   * @throws AgentError unavailable: the check has expired
+   */
+  async #outdate(through: number, until: number): Promise<void> {
+    if ((await this.#state.engineStatus()) !== undefined) {
+      if (monotonic() > until)
+        throw new AgentError(
+          'unavailable',
+          'replica not marked outdated: the liveness check of the requesting node has expired',
+        );
+      await this.#state.requireSession().outdate(through);
+    }
+    await this.#ledger.outdate(through);
+  }
+
+  async #runUnprotected(solo: Solo): Promise<void> {
+    if (this.#state.isStopRequested) throw new AgentError('refused', 'the guest is being shut down');
+    await goOnAlone(this.#state.requireSession(), { ledger: this.#ledger, log: this.#log }, solo);
+    if (!this.#state.isDemoting) await this.#state.refresh();
   }
 
   #evidence(status: EngineStatus | undefined, look: Look): Evidence {

@@ -3,28 +3,17 @@ import { monotonic } from '../common/clock.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
+import { forgetDegraded } from '../pacemaker/degraded-monitors.js';
 import { currentNvram } from './decide-nvram.js';
 import { decidePromotion, type Begun, type Promotion } from './decide-promotion.js';
 import type { DurableState } from './durable-state.js';
-import type { EngineSession } from './engine-session.js';
 import { goOnHere } from './go-on-here.js';
 import type { Guardian } from './guardian.js';
 import { lookAt, type Look } from './look.js';
-import type { Publisher, PublisherParts } from './publisher.js';
+import type { ResourceState, SupervisorParts } from './resource-state.js';
 
 /** `already`: the guest runs here. */
 export type Promoted = 'hot' | 'cold' | 'already';
-
-/** The supervisor's part. */
-export interface Promotable {
-  /** @throws AgentError not-running, or why nothing runs */
-  running(): EngineSession;
-  observe(session: EngineSession): Promise<EngineStatus>;
-  /** Pacemaker has come; true: to a guest that was handed over and had gone on before. */
-  endTakeover(): Promise<boolean>;
-  /** Nothing has happened since that makes another try senseless. */
-  mayGoOn(): boolean;
-}
 
 /** The retry delay for each transient error code. */
 const PASSES = new Map<string | undefined, number>([
@@ -34,49 +23,46 @@ const PASSES = new Map<string | undefined, number>([
 
 /** Runs the promote operation, from the cluster query until the guest runs. */
 export class Promoter {
-  readonly #parts: PublisherParts;
-  readonly #publisher: Publisher;
+  readonly #parts: SupervisorParts;
+  readonly #state: ResourceState;
   readonly #guardian: Guardian;
-  readonly #node: Promotable;
   #isUnderWay = false;
-  #hasFailed = false;
 
-  constructor(parts: PublisherParts, publisher: Publisher, guardian: Guardian, node: Promotable) {
+  constructor(parts: SupervisorParts, state: ResourceState, guardian: Guardian) {
     this.#parts = parts;
-    this.#publisher = publisher;
+    this.#state = state;
     this.#guardian = guardian;
-    this.#node = node;
   }
 
   get isUnderWay(): boolean {
     return this.#isUnderWay;
   }
 
-  /** Returns and clears the failure flag of the last promotion. */
-  takeFailure(): boolean {
-    const hasFailed = this.#hasFailed;
-    this.#hasFailed = false;
-    return hasFailed;
-  }
-
-  /** A promote that fails makes Pacemaker stop what may be the last live copy: what passes is given time. */
-  async promote(deadline: number): Promise<Promoted> {
-    this.#isUnderWay = true;
-    this.#hasFailed = true;
-    try {
-      const how = await this.#guardian.during(() => this.#promote(deadline));
-      this.#hasFailed = false;
+  promote(timeoutMs: number): Promise<Promoted> {
+    const deadline = monotonic() + timeoutMs;
+    return this.#state.mailbox.run(async () => {
+      const { ledger, score } = this.#parts;
+      let how;
+      try {
+        how = await this.#track(deadline);
+        if (how !== 'already') this.#state.health.forget();
+        this.#state.local.notePromoted(true);
+        forgetDegraded(this.#parts.paths.run_dir);
+      } finally {
+        // Wait for the score only if a state write failure removed it. A normal failover must not be delayed.
+        if (score.wanted === null || !ledger.writable) await this.#state.publishScore();
+      }
+      // The guest runs and Pacemaker is waiting, so update the score and the record after replying.
+      this.#state.refreshSoon();
       return how;
-    } finally {
-      this.#isUnderWay = false;
-    }
+    });
   }
 
   /** Explains whether this node may cold-start the guest. Returns undefined unless the engine is empty. */
   async explainColdStart(): Promise<string | undefined> {
-    const engine = await this.#node.running().status();
+    const engine = await this.#state.requireSession().status();
     if (engine.state !== 'empty') return undefined;
-    await this.#publisher.askPeerDisks();
+    await this.#state.publisher.askPeerDisks();
     const { launch, ledger } = this.#parts;
     const decision = this.#decide(engine, ledger.known());
     return decision.kind === 'refuse'
@@ -89,10 +75,24 @@ export class Promoter {
     return decidePromotion({
       ...{ resource, me, engine, durable, boot_elsewhere, blank_disks: copies === 'blank' },
       nvram: currentNvram(this.#parts.launch, durable),
-      peer_disks: this.#publisher.peerDisks,
+      peer_disks: this.#state.publisher.peerDisks,
     });
   }
 
+  /** Runs the promotion and records its progress and result. */
+  async #track(deadline: number): Promise<Promoted> {
+    this.#isUnderWay = true;
+    this.#state.setPromotionFailed(true);
+    try {
+      const how = await this.#guardian.during(() => this.#promote(deadline));
+      this.#state.setPromotionFailed(false);
+      return how;
+    } finally {
+      this.#isUnderWay = false;
+    }
+  }
+
+  /** Retries transient errors, because a failed promote makes Pacemaker stop what may be the last live copy. */
   async #promote(deadline: number): Promise<Promoted> {
     this.#parts.log.info('promoting');
     let obstacle: string | undefined;
@@ -109,20 +109,20 @@ export class Promoter {
           this.#parts.log.warn({ obstacle }, 'promotion is blocked; retrying');
         }
         await sleep(pause);
-        if (!this.#node.mayGoOn()) throw error;
+        if (!this.#state.isActive) throw error;
       }
     }
   }
 
   async #promoteOnce(deadline: number): Promise<Promoted> {
-    const session = this.#node.running();
+    const session = this.#state.requireSession();
     const { launch, ledger, log } = this.#parts;
     const look = lookAt(launch, 'others');
-    const wasAhead = await this.#node.endTakeover();
-    const engine = await this.#node.observe(session);
+    const wasAhead = await this.#state.endEarlyResume();
+    const engine = await this.#state.local.observe(session);
     // If the guest already runs, do not wait for a state write.
     const durable = engine.role === 'primary' ? ledger.known() : await ledger.saveAfter(engine);
-    const isAnswered = engine.state !== 'empty' || (await this.#publisher.askPeerDisks());
+    const isAnswered = engine.state !== 'empty' || (await this.#state.publisher.askPeerDisks());
     const decision = this.#decide(engine, durable);
     if (decision.kind === 'already') {
       if (wasAhead) void this.#guardian.succeed(engine, look);
