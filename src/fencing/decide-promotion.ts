@@ -3,7 +3,7 @@ import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { isComplete, isOwn, mayTakeOver, whyNoQuorum, type Decision, type Replacement } from './decide.js';
 import { mayRunOn } from './elsewhere.js';
 import type { Evidence } from './evidence.js';
-import { byHand, whyFencingProvesNothing } from './proof.js';
+import { manualConfirmation, whyFencingIsUnreliable } from './proof.js';
 
 export type Promotion =
   | { readonly kind: 'allow'; readonly generation: number }
@@ -32,7 +32,7 @@ function runningElsewhere(
   cluster: ClusterView,
   resource: string,
 ): Obstacle | undefined {
-  const unfenced = whyFencingProvesNothing(cluster, evidence.allow_unfenced);
+  const unfenced = whyFencingIsUnreliable(cluster, evidence.allow_unfenced);
   const saying = evidence.peers.filter((peer) => evidence.others.get(peer)?.runs);
   const suspects = [...nodes, ...(unfenced === undefined ? saying : evidence.peers)];
   const running = suspects.find((peer) => mayRunOn(peer, evidence, cluster));
@@ -43,7 +43,7 @@ function runningElsewhere(
   }
   return {
     kind: 'retry',
-    reason: `${running} is not fenced or demoted; ${byHand([running])}`,
+    reason: `${running} is not fenced or demoted; ${manualConfirmation([running])}`,
   };
 }
 
@@ -112,7 +112,7 @@ export function decideColdStart(evidence: Evidence, resource: string, generation
     return { kind: 'refuse', reason };
   }
   if (claim && claim.owner !== me) {
-    if (evidence.others.get(claim.owner)?.has_forgotten === true) {
+    if (evidence.others.get(claim.owner)?.state_lost === true) {
       const reason = `${claim.owner} has claimed generation ${claim.generation} of ${resource} but lost its state.json: see docs/troubleshooting.md`;
       return { kind: 'refuse', reason };
     }

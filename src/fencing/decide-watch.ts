@@ -1,36 +1,36 @@
 import type { EngineEvidence } from './evidence.js';
 
 /** The part of the cluster state to poll. Each poll spawns three or four processes, so it is kept minimal. */
-export type Watch = 'nothing' | 'asks' | 'quorum' | 'everything';
+export type Watch = 'nothing' | 'requests' | 'quorum' | 'everything';
 
 export interface WatchEvidence {
   /** Undefined if the engine is dead. */
   readonly engine: Pick<EngineEvidence, 'state' | 'connected' | 'silent'> | undefined;
   /** The secondary sent an outdate notice and disconnected. */
-  readonly has_left: boolean;
+  readonly has_outdate_notice: boolean;
   /** A check for a stale fencing constraint is due. */
-  readonly untidy: boolean;
+  readonly needs_cleanup: boolean;
 }
 
 /**
  * A connected, protected pair polls nothing. A node polls if it may get an outdate request or have to fail over.
  * Pure.
  */
-export function decideWatch({ engine, has_left, untidy }: WatchEvidence): Watch {
+export function decideWatch({ engine, has_outdate_notice, needs_cleanup }: WatchEvidence): Watch {
   switch (engine?.state) {
     // The supervisor of a dead engine must still answer outdate requests.
     case undefined:
     case 'empty':
     case 'receiving':
-      return untidy ? 'everything' : 'asks';
+      return needs_cleanup ? 'everything' : 'requests';
     case 'in-sync':
     case 'handed-over':
       return engine.connected ? 'nothing' : 'everything';
     case 'frozen':
-      if (has_left) return 'quorum';
+      if (has_outdate_notice) return 'quorum';
       return engine.connected && !engine.silent ? 'nothing' : 'everything';
     case 'protected':
-      return untidy || engine.silent ? 'everything' : 'nothing';
+      return needs_cleanup || engine.silent ? 'everything' : 'nothing';
     case 'solo':
     case 'syncing':
     case 'parked':

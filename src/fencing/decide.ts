@@ -3,8 +3,8 @@ import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { limits } from '../common/limits.js';
 import { mayHaveCopy } from './elsewhere.js';
 import type { Evidence, EngineEvidence } from './evidence.js';
-import { byHand, whyFencingProvesNothing, whyGone } from './proof.js';
-import { sameWord, type Word, type Words } from './words.js';
+import { manualConfirmation, whyFencingIsUnreliable, whyGone } from './proof.js';
+import { sameToken, type OutdateToken, type OutdateTokens } from './words.js';
 
 /**
  * The evidence that permits the guest to run unprotected (I2). These values appear in the log: `farewell` is an
@@ -23,13 +23,13 @@ export type Decision =
   | ({ readonly kind: 'replace-claim' | 'take-over-claim' } & Replacement)
   /** `is_used`: the owner may have started that generation. */
   | { readonly kind: 'remove-claim'; readonly claim: Claim; readonly is_used?: true }
-  | { readonly kind: 'ask-peer'; readonly ask: Word }
+  | { readonly kind: 'ask-peer'; readonly request: OutdateToken }
   | { readonly kind: 'withdraw-ask' }
   /**
    * `last_copy`: this replica is the only copy if the requester is dead. A request stays visible briefly after its
    * node dies.
    */
-  | ({ readonly kind: 'say-outdated'; readonly last_copy: boolean } & Ask)
+  | ({ readonly kind: 'say-outdated'; readonly last_copy: boolean } & PeerRequest)
   | { readonly kind: 'enter-solo'; readonly generation: number; readonly proof: SoloProof }
   | { readonly kind: 'give-up'; readonly reason: string };
 
@@ -62,21 +62,21 @@ export function decide(evidence: Evidence): Decision {
     case 'syncing':
       return NOTHING;
     default:
-      return evidence.asks.has(evidence.me) ? { kind: 'withdraw-ask' } : NOTHING;
+      return evidence.requests.has(evidence.me) ? { kind: 'withdraw-ask' } : NOTHING;
   }
 }
 
 function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
   const { me, cluster, disk } = evidence;
   if (engine.connected && !engine.silent) return NOTHING;
-  const hasLeft = evidence.farewell === engine.generation;
-  if (engine.linkless_ms < limits.reconnect_grace_ms && !hasLeft && !isPeerGone(evidence))
+  const hasOutdateNotice = evidence.outdate_notice === engine.generation;
+  if (engine.link_down_ms < limits.reconnect_grace_ms && !hasOutdateNotice && !isPeerGone(evidence))
     return wait('the sync link is within its reconnect grace period');
   const unquorate = whyNoQuorum(evidence);
   if (unquorate !== undefined) return wait(unquorate);
   // Never reuse a generation that a failed attempt has recorded.
   const generation = Math.max(engine.generation, disk.generation) + 1;
-  if (hasLeft && disk.writable) {
+  if (hasOutdateNotice && disk.writable) {
     // The only replica's node persisted "outdated" before it sent the notice. No request or constraint is needed.
     return { kind: 'enter-solo', generation, proof: 'farewell' };
   }
@@ -95,13 +95,15 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
       kind: 'give-up',
       reason: `${successor} runs the guest in a later generation: clean up the resource to resync this node`,
     };
-  const ask: Word = { through: engine.generation, engine_id: engine.engine_id };
-  const proof = proofOf(evidence, cluster, ask);
+  const request: OutdateToken = { through: engine.generation, engine_id: engine.engine_id };
+  const proof = proofOf(evidence, cluster, request);
   // A node that cannot record a new generation must not ban its peer or outdate the other copy.
   if (!disk.writable) return wait('state.json cannot be written');
-  const heir = holders(evidence).find((node) => evidence.others.get(node)?.has_copy === true);
-  if (engine.disks_stand && !proof && heir !== undefined)
-    return wait(`the guest's disks are unresponsive on this node, and the replica on ${heir} may reach them`);
+  const secondary = holders(evidence).find((node) => evidence.others.get(node)?.has_copy === true);
+  if (engine.disks_stalled && !proof && secondary !== undefined)
+    return wait(
+      `the guest's disks are unresponsive on this node, and the replica on ${secondary} may reach them`,
+    );
   const wanted: Claim = { owner: me, generation, engine_id: engine.engine_id };
   const isOurs =
     claim !== undefined && isOwn(claim, evidence, engine) && claim.generation > engine.generation;
@@ -111,10 +113,10 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
       ? { kind: 'replace-claim', stale: claim, claim: wanted, target }
       : { kind: 'place-claim', claim: wanted, target };
   }
-  if (!sameWord(evidence.asks.get(me), ask)) return { kind: 'ask-peer', ask };
+  if (!sameToken(evidence.requests.get(me), request)) return { kind: 'ask-peer', request };
   if (proof) return { kind: 'enter-solo', generation, proof };
-  const unfenced = whyFencingProvesNothing(cluster, evidence.allow_unfenced);
-  const then = unfenced === undefined ? `: ${byHand(holders(evidence))}` : `, and ${unfenced}`;
+  const unfenced = whyFencingIsUnreliable(cluster, evidence.allow_unfenced);
+  const then = unfenced === undefined ? `: ${manualConfirmation(holders(evidence))}` : `, and ${unfenced}`;
   return wait(`${holders(evidence).join(' and ')} is neither outdated nor confirmed down${then}`);
 }
 
@@ -145,19 +147,19 @@ function holders({ holder, peers }: Evidence): readonly string[] {
 }
 
 /** Requires proof for every node that may hold the replica, and returns the weakest one. */
-function proofOf(evidence: Evidence, cluster: ClusterView, ask: Word): SoloProof | undefined {
-  const { words, allow_unfenced } = evidence;
+function proofOf(evidence: Evidence, cluster: ClusterView, request: OutdateToken): SoloProof | undefined {
+  const { acks, allow_unfenced } = evidence;
   const proofs = holders(evidence).map((node): SoloProof | undefined => {
-    return sameWord(words.get(node), ask) ? 'said' : whyGone(cluster, node, allow_unfenced);
+    return sameToken(acks.get(node), request) ? 'said' : whyGone(cluster, node, allow_unfenced);
   });
   const weakest = (['stopped', 'fenced', 'said'] as const).find((one) => proofs.includes(one));
   return proofs.includes(undefined) ? undefined : weakest;
 }
 
 function decideProtected(evidence: Evidence, engine: EngineEvidence): Decision {
-  const { me, cluster, asks, quorate } = evidence;
+  const { me, cluster, requests, quorate } = evidence;
   if (engine.silent) return wait(`${holders(evidence).join(' and ')} is unresponsive but not confirmed down`);
-  if (asks.has(me)) return { kind: 'withdraw-ask' };
+  if (requests.has(me)) return { kind: 'withdraw-ask' };
   const claim = cluster?.claim;
   if (!claim || !quorate) return NOTHING;
   // The replica has the current generation, so no node needs to be banned. A later constraint of this node is either
@@ -167,41 +169,41 @@ function decideProtected(evidence: Evidence, engine: EngineEvidence): Decision {
 }
 
 function decideSecondary(evidence: Evidence, engine: EngineEvidence | undefined): Decision {
-  const { asks, words, me, peers, disk, others, cluster } = evidence;
+  const { requests, acks, me, peers, disk, others, cluster } = evidence;
   // The guest for which this node made the request no longer runs here.
-  if (asks.has(me)) return { kind: 'withdraw-ask' };
-  const ask = lastAsk(peers, asks);
-  if (ask && !isNeeded(engine, ask.word) && !sameWord(words.get(me), ask.word)) {
+  if (requests.has(me)) return { kind: 'withdraw-ask' };
+  const request = latestRequest(peers, requests);
+  if (request && !isNeeded(engine, request.token) && !sameToken(acks.get(me), request.token)) {
     if (!disk.writable)
       return wait('state.json cannot be written, so the outdate request cannot be acknowledged');
-    const { asker, word } = ask;
+    const { requester, token } = request;
     // Once the requester has started a later generation, this replica is never promoted, even if the requester dies.
-    const hasGoneOn = (others.get(asker)?.generation ?? 0) > word.through;
-    const last_copy = engine !== undefined && isComplete(engine) && !hasGoneOn;
-    if (last_copy && cluster?.nodes.get(asker)?.membership === 'unclear')
-      return wait(`${asker} sent an outdate request, but may be about to be fenced`);
-    return { kind: 'say-outdated', last_copy, ...ask };
+    const hasLaterGeneration = (others.get(requester)?.generation ?? 0) > token.through;
+    const last_copy = engine !== undefined && isComplete(engine) && !hasLaterGeneration;
+    if (last_copy && cluster?.nodes.get(requester)?.membership === 'unclear')
+      return wait(`${requester} sent an outdate request, but may be about to be fenced`);
+    return { kind: 'say-outdated', last_copy, ...request };
   }
   return (
     (engine && decideTakeOver(evidence, engine)) ??
-    decideUnbegun(evidence) ??
-    decideForsaken(evidence, engine) ??
+    decideUnusedConstraint(evidence) ??
+    decideOrphanedConstraint(evidence, engine) ??
     NOTHING
   );
 }
 
-interface Ask {
-  readonly asker: string;
-  readonly word: Word;
+interface PeerRequest {
+  readonly requester: string;
+  readonly token: OutdateToken;
 }
 
 /** Returns the request with the highest generation. Stale requests of former primaries may still exist. */
-function lastAsk(peers: readonly string[], asks: Words): Ask | undefined {
-  const all = peers.flatMap((asker): readonly Ask[] => {
-    const word = asks.get(asker);
-    return word ? [{ asker, word }] : [];
+function latestRequest(peers: readonly string[], requests: OutdateTokens): PeerRequest | undefined {
+  const all = peers.flatMap((requester): readonly PeerRequest[] => {
+    const token = requests.get(requester);
+    return token ? [{ requester, token }] : [];
   });
-  return all.sort((one, other) => other.word.through - one.word.through)[0];
+  return all.sort((one, other) => other.token.through - one.token.through)[0];
 }
 
 /** Whether the engine holds a copy from which the guest can resume. */
@@ -210,13 +212,13 @@ export function isComplete({ state }: Pick<EngineEvidence, 'state'>): boolean {
 }
 
 /** Whether to keep the replica: the requester still uses it, has handed the guest over, or has an older generation. */
-function isNeeded(engine: EngineEvidence | undefined, ask: Word): boolean {
+function isNeeded(engine: EngineEvidence | undefined, request: OutdateToken): boolean {
   if (!engine || !isComplete(engine)) return false;
-  return engine.connected || engine.state !== 'in-sync' || engine.generation > ask.through;
+  return engine.connected || engine.state !== 'in-sync' || engine.generation > request.through;
 }
 
 /** Removes a constraint whose guest stopped before that generation started. No output was released under it. */
-function decideUnbegun({
+function decideUnusedConstraint({
   me,
   engine,
   cluster,
@@ -234,16 +236,19 @@ function decideUnbegun({
     view?.membership === 'online' && (view.role === 'stopped' || (view.role === 'unpromoted' && isIdle));
   const owner = claim.owner === me ? { runs: false, ...disk } : others.get(claim.owner);
   // An owner that lost its state may have started the generation. The constraint is then the only record of it.
-  const isKnown = owner !== undefined && owner.has_forgotten !== true;
-  const isUnbegun = isDown && isKnown && !owner.runs && owner.generation < claim.generation;
-  return isUnbegun ? { kind: 'remove-claim', claim } : undefined;
+  const isKnown = owner !== undefined && owner.state_lost !== true;
+  const isUnused = isDown && isKnown && !owner.runs && owner.generation < claim.generation;
+  return isUnused ? { kind: 'remove-claim', claim } : undefined;
 }
 
 /**
  * With boot_elsewhere, removes the constraint of a guest that was lost with its node, so that another node can boot
  * it. The constraint stays while any node may have a copy in memory.
  */
-function decideForsaken(evidence: Evidence, engine: EngineEvidence | undefined): Decision | undefined {
+function decideOrphanedConstraint(
+  evidence: Evidence,
+  engine: EngineEvidence | undefined,
+): Decision | undefined {
   const { me, peers, cluster, quorate, boot_elsewhere, allow_unfenced } = evidence;
   const claim = cluster?.claim;
   if (!boot_elsewhere || !claim || claim.owner === me || !quorate || !cluster.quorate) return undefined;
@@ -297,7 +302,7 @@ export interface Replacement {
  * Replaces the former primary's constraint after a switchover. It would otherwise ban a cold start on this node until
  * a replica exists. Pure.
  */
-export function decideSuccession({ me, engine, cluster }: Evidence): Replacement | undefined {
+export function decideConstraintTransfer({ me, engine, cluster }: Evidence): Replacement | undefined {
   const { claim: stale, target } = cluster ?? {};
   if (!engine || !stale || target === undefined || stale.owner === me) return undefined;
   if (stale.generation > engine.generation) return undefined;

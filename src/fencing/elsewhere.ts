@@ -13,8 +13,8 @@ export function mayRunOn(
 ): boolean {
   const other = others.get(peer);
   // After a role reversal, the switchover target may resume the guest at any moment.
-  const isHeir = engine?.state === 'in-sync' && !engine.kept && other?.has_copy === true;
-  if (other?.runs === true || isHeir) return true;
+  const isSwitchoverTarget = engine?.state === 'in-sync' && !engine.role_reversal && other?.has_copy === true;
+  if (other?.runs === true || isSwitchoverTarget) return true;
   switch (whyNotPromoted(cluster, peer, allow_unfenced)) {
     case undefined:
       return true;

@@ -1,6 +1,6 @@
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import type { EngineRole, EngineState } from '../engine/messages.js';
-import type { Words } from './words.js';
+import type { OutdateTokens } from './words.js';
 
 /** The engine status that fencing decisions use. */
 export interface EngineEvidence {
@@ -13,14 +13,14 @@ export interface EngineEvidence {
   /** The peer has missed its heartbeats. */
   readonly silent: boolean;
   /** How long the peer has been disconnected or unresponsive. */
-  readonly linkless_ms: number;
+  readonly link_down_ms: number;
   /** The guest's disks hang or return I/O errors on this node. Another node may still reach them. */
-  readonly disks_stand: boolean;
+  readonly disks_stalled: boolean;
   /** The former primary has prepared or completed a role reversal. */
-  readonly kept: boolean;
+  readonly role_reversal: boolean;
 }
 
-export interface OtherEvidence {
+export interface PeerEvidence {
   /** The node reports a running guest, regardless of its operation history. */
   readonly runs: boolean;
   /** The node has a complete copy in memory, possibly from a switchover. */
@@ -28,7 +28,7 @@ export interface OtherEvidence {
   /** The generation in the node's state.json. */
   readonly generation: number;
   /** See `Evidence.disk`. */
-  readonly has_forgotten?: boolean;
+  readonly state_lost?: boolean;
 }
 
 /** A snapshot of all inputs to a fencing decision. */
@@ -46,20 +46,20 @@ export interface Evidence {
     readonly outdated_through: number;
     readonly writable: boolean;
     /** The node lost state.json but still has disk data, which may belong to a later generation. */
-    readonly has_forgotten?: boolean;
+    readonly state_lost?: boolean;
   };
   /** Quorum as the local node reports it. */
   readonly quorate: boolean;
   /** Undefined if the cluster did not answer, for example without a DC. */
   readonly cluster: ClusterView | undefined;
   /** Outdate requests, by requesting node. */
-  readonly asks: Words;
+  readonly requests: OutdateTokens;
   /** Outdate acknowledgements, by acknowledging node. */
-  readonly words: Words;
+  readonly acks: OutdateTokens;
   /** The state that each node has published, including this node. */
-  readonly others: ReadonlyMap<string, OtherEvidence>;
+  readonly others: ReadonlyMap<string, PeerEvidence>;
   /** The generation in the outdate notice that the secondary sent over the sync link. */
-  readonly farewell: number | undefined;
+  readonly outdate_notice: number | undefined;
   /** The resource may run in a cluster without fencing. */
   readonly allow_unfenced: boolean;
   /** A promotion is in progress, so this node's constraint is in use. */

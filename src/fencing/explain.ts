@@ -9,10 +9,10 @@ import { whyGone } from './proof.js';
 
 /** Formats the evidence for the operator, one fact per line. Pure. */
 export function explainEvidence(evidence: Evidence, fencings: ReadonlyMap<string, FencingRecord>): string[] {
-  const { me, engine, disk, quorate, cluster, asks, words, peers, holder, farewell } = evidence;
+  const { me, engine, disk, quorate, cluster, requests, acks, peers, holder, outdate_notice } = evidence;
   const lines = [
     engine
-      ? `engine on ${me}: ${engine.role}, ${engine.state}, generation ${engine.generation}, ${engine.connected ? 'connected to the other node' : `without a link for ${Math.round(engine.linkless_ms / 1000)} s`}`
+      ? `engine on ${me}: ${engine.role}, ${engine.state}, generation ${engine.generation}, ${engine.connected ? 'connected to the other node' : `without a link for ${Math.round(engine.link_down_ms / 1000)} s`}`
       : `engine on ${me}: dead`,
     `state.json on ${me}: generation ${disk.generation}, owner ${disk.owner ?? 'none'}${disk.outdated_through > 0 ? `, outdated through generation ${disk.outdated_through}` : ''}${disk.writable ? '' : ', not writable'}`,
     `quorum on ${me}: ${quorate ? 'yes' : 'no'}`,
@@ -29,34 +29,34 @@ export function explainEvidence(evidence: Evidence, fencings: ReadonlyMap<string
   const isCopied = engine?.state === 'protected' || engine?.state === 'frozen';
   for (const peer of peers) {
     const gone = whyGone(cluster, peer, evidence.allow_unfenced);
-    const word = words.get(peer);
-    const said =
-      word &&
-      `marked outdated through generation ${word.through}${word.engine_id === engine?.engine_id ? '' : ', for another engine'}`;
+    const value = acks.get(peer);
+    const acknowledged =
+      value &&
+      `marked outdated through generation ${value.through}${value.engine_id === engine?.engine_id ? '' : ', for another engine'}`;
     lines.push(
-      `${peer}${isCopied && peer === holder ? ' (has the replica)' : ''}: ${nodeWords(peer, cluster.nodes.get(peer))}${gone ? `: confirmed down (${gone})` : ', not confirmed down'}${fencingWords(fencings.get(peer))}${said === undefined ? '' : `; ${said}`}${asks.has(peer) ? '; sent an outdate request' : ''}`,
+      `${peer}${isCopied && peer === holder ? ' (has the replica)' : ''}: ${describeNode(peer, cluster.nodes.get(peer))}${gone ? `: confirmed down (${gone})` : ', not confirmed down'}${describeFencingHistory(fencings.get(peer))}${acknowledged === undefined ? '' : `; ${acknowledged}`}${requests.has(peer) ? '; sent an outdate request' : ''}`,
     );
   }
-  if (asks.has(me)) lines.push(`${me} sent an outdate request to its peers`);
-  if (farewell !== undefined) lines.push(`the peer stopped cleanly in generation ${farewell}`);
+  if (requests.has(me)) lines.push(`${me} sent an outdate request to its peers`);
+  if (outdate_notice !== undefined) lines.push(`the peer stopped cleanly in generation ${outdate_notice}`);
   return lines;
 }
 
-function fencingWords(record: FencingRecord | undefined): string {
+function describeFencingHistory(record: FencingRecord | undefined): string {
   if (!record) return '';
   const { before } = record;
-  const earlier = before?.status === 'failed' ? `; previous attempt, ${fencingWord(before)}` : '';
-  return `; its last fencing, ${fencingWord(record)}${earlier}`;
+  const earlier = before?.status === 'failed' ? `; previous attempt, ${describeFencing(before)}` : '';
+  return `; its last fencing, ${describeFencing(record)}${earlier}`;
 }
 
-function fencingWord({ status, action, completed, reason }: FencingRecord): string {
-  const word = { success: 'succeeded', failed: 'failed', pending: 'is pending' }[status];
+function describeFencing({ status, action, completed, reason }: FencingRecord): string {
+  const value = { success: 'succeeded', failed: 'failed', pending: 'is pending' }[status];
   const at = completed === undefined ? '' : ` at ${printable(completed)}`;
   const why = reason === undefined || reason === '' ? '' : ` (${printable(quote(reason))})`;
-  return `${printable(action)}, ${word}${at}${why}`;
+  return `${printable(action)}, ${value}${at}${why}`;
 }
 
-function nodeWords(name: string, view: NodeView | undefined): string {
+function describeNode(name: string, view: NodeView | undefined): string {
   if (!view) return 'unknown to the cluster';
   const membership = {
     online: 'online',
@@ -98,11 +98,11 @@ export function explainDecision(decision: Decision): string {
     case 'remove-claim':
       return `remove the obsolete fencing constraint of ${decision.claim.owner}`;
     case 'ask-peer':
-      return `ask the peer to mark its replica outdated through generation ${decision.ask.through}`;
+      return `ask the peer to mark its replica outdated through generation ${decision.request.through}`;
     case 'withdraw-ask':
       return 'withdraw the obsolete outdate request';
     case 'say-outdated':
-      return `mark the local replica outdated through generation ${decision.word.through}, then acknowledge the request`;
+      return `mark the local replica outdated through generation ${decision.token.through}, then acknowledge the request`;
     case 'enter-solo':
       return `run unprotected in generation ${decision.generation} (${decision.proof})`;
     case 'give-up':

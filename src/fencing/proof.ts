@@ -20,20 +20,20 @@ export function whyGone(cluster: ClusterView, node: string, allowUnfenced: boole
   const view = nodes.get(node);
   if (!view) return undefined;
   if (view.membership === 'online') return view.role === 'stopped' ? 'stopped' : undefined;
-  if (whyFencingProvesNothing(cluster, allowUnfenced) !== undefined) return undefined;
+  if (whyFencingIsUnreliable(cluster, allowUnfenced) !== undefined) return undefined;
   if (view.membership === 'fenced') return 'fenced';
   if (view.membership === 'left' && view.role === 'stopped') return 'fenced';
   return allowUnfenced && !fencing && managed && !view.maintenance ? 'fenced' : undefined;
 }
 
 /** The operator's remedy when fencing does not complete. */
-export function byHand(nodes: readonly string[]): string {
+export function manualConfirmation(nodes: readonly string[]): string {
   const commands = nodes.map((node) => `stonith_admin --confirm ${node}`);
   return `only if it is powered off, run: ${commands.join(' or ')}`;
 }
 
 /** Returns why fencing is unreliable, unless `allow_unfenced` accepts that. Pure. */
-export function whyFencingProvesNothing(
+export function whyFencingIsUnreliable(
   { fencing, unfit_fencing }: ClusterView,
   allowUnfenced: boolean,
 ): string | undefined {

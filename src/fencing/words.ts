@@ -2,7 +2,7 @@
  * The value of an outdate request or acknowledgement. Supervisors exchange it over the cluster network as a private
  * node attribute. Such attributes are not in the CIB and disappear when their node leaves.
  */
-export interface Word {
+export interface OutdateToken {
   /** The last outdated generation. */
   readonly through: number;
   /** The requesting engine instance. An acknowledgement for an earlier instance does not count. */
@@ -10,7 +10,7 @@ export interface Word {
 }
 
 /** The primary's outdate request. */
-export function askAttribute(resource: string): string {
+export function requestAttribute(resource: string): string {
   return `kemari-ask-${resource}`;
 }
 
@@ -19,20 +19,20 @@ export function outdatedAttribute(resource: string): string {
   return `kemari-outdated-${resource}`;
 }
 
-export function formatWord({ through, engine_id }: Word): string {
+export function formatToken({ through, engine_id }: OutdateToken): string {
   return `${through}:${engine_id}`;
 }
 
 /** @returns undefined if the attribute is missing or malformed */
-export function parseWord(text: string | undefined): Word | undefined {
+export function parseToken(text: string | undefined): OutdateToken | undefined {
   const [, through, engine_id] = /^(\d{1,15}):([0-9a-f-]{36})$/.exec(text ?? '') ?? [];
   return through === undefined || engine_id === undefined
     ? undefined
     : { through: Number(through), engine_id };
 }
 
-export type Words = ReadonlyMap<string, Word>;
+export type OutdateTokens = ReadonlyMap<string, OutdateToken>;
 
-export function sameWord(one: Word | undefined, other: Word | undefined): boolean {
+export function sameToken(one: OutdateToken | undefined, other: OutdateToken | undefined): boolean {
   return one?.through === other?.through && one?.engine_id === other?.engine_id;
 }

@@ -7,12 +7,12 @@ import { diskAttribute, parseDiskWord } from './disk-word.js';
  * @param known the latest generation known to this node
  * @returns undefined if the target does not report a replica
  */
-export async function askHeir(
+export async function chooseSwapGeneration(
   resource: string,
-  heir: string | null,
+  secondary: string | null,
   known: number,
 ): Promise<number | undefined> {
-  const words = await queryAttributes(diskAttribute(resource)).catch(() => new Map<string, string>());
-  const word = parseDiskWord(words.get(heir ?? ''));
-  return word?.role === 'replica' ? Math.max(word.generation, known) + 1 : undefined;
+  const attributes = await queryAttributes(diskAttribute(resource)).catch(() => new Map<string, string>());
+  const published = parseDiskWord(attributes.get(secondary ?? ''));
+  return published?.role === 'replica' ? Math.max(published.generation, known) + 1 : undefined;
 }

@@ -35,14 +35,14 @@ export class AttributeKeeper {
   want(value: string | null): void {
     if (value !== this.#wanted) this.#renewing = false;
     this.#wanted = value;
-    if (this.#written !== value) this.#work ??= this.#bring();
+    if (this.#written !== value) this.#work ??= this.#reconcile();
   }
 
   /** Deletes and restores the value, which makes Pacemaker run its scheduler again. */
   renew(): void {
     if (this.wanted === null) return;
     this.#renewing = true;
-    this.#work ??= this.#bring();
+    this.#work ??= this.#reconcile();
   }
 
   /**
@@ -69,7 +69,7 @@ export class AttributeKeeper {
     timer.abort();
   }
 
-  async #bring(): Promise<void> {
+  async #reconcile(): Promise<void> {
     while (this.#renewing || this.#written !== this.#wanted) {
       const value = this.#renewing ? null : (this.#wanted ?? null);
       try {
@@ -91,7 +91,7 @@ export class AttributeKeeper {
  * Verifies one attribute per call, because each query spawns a process. Every second call checks the promotion score.
  * Attributes disappear together, so one mismatch triggers a check of all.
  */
-export class AttributeRound {
+export class AttributeVerifier {
   readonly #keepers: readonly [score: AttributeKeeper, ...others: AttributeKeeper[]];
   #turn = 0;
 

@@ -3,7 +3,7 @@ import { monotonic } from '../common/clock.js';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineSession } from './engine-session.js';
-import type { Guardian } from './guardian.js';
+import type { FencingCoordinator } from './guardian.js';
 
 /**
  * Waits while the switchover target is about to be fenced, because the guest would die with it. The fencing
@@ -11,11 +11,15 @@ import type { Guardian } from './guardian.js';
  * @param deadline monotonic time
  * @throws AgentError refused: the target is still unfenced at the deadline
  */
-export async function awaitHeir(session: EngineSession, guardian: Guardian, deadline: number): Promise<void> {
+export async function awaitTarget(
+  session: EngineSession,
+  coordinator: FencingCoordinator,
+  deadline: number,
+): Promise<void> {
   for (;;) {
     const { state, peer } = await session.status();
     const isThere = state === 'protected' || state === 'frozen';
-    if (!isThere || peer.node === null || !(await guardian.isHeirLost(peer.node))) return;
+    if (!isThere || peer.node === null || !(await coordinator.isTargetLost(peer.node))) return;
     if (monotonic() >= deadline) {
       throw new AgentError(
         'refused',

@@ -51,14 +51,14 @@ function plain(code: ExitCode, reason?: string): MonitorVerdict {
 
 /** The OCF monitor code. Pure. A frozen primary is healthy: a failed monitor would destroy the only valid guest. */
 export function decideMonitor(evidence: MonitorEvidence): MonitorVerdict {
-  const verdict = judge(evidence);
+  const verdict = baseVerdict(evidence);
   const { unheeded } = evidence;
   if (unheeded === undefined || verdict.reason !== undefined) return verdict;
   const recurring = verdict.code === exitCode.promoted ? exitCode.degraded_promoted : verdict.recurring;
   return { code: verdict.code, recurring, reason: unheeded };
 }
 
-function judge(evidence: MonitorEvidence): MonitorVerdict {
+function baseVerdict(evidence: MonitorEvidence): MonitorVerdict {
   const { phase, engine, was_promoted, sync, report_due = false, failure } = evidence;
   const broken = was_promoted ? exitCode.failed_promoted : exitCode.generic;
   switch (phase) {

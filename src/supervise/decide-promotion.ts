@@ -1,7 +1,7 @@
 import type { EngineStatus } from '../engine/messages.js';
 import { nvramRefusal, type NvramEvidence } from './decide-nvram.js';
 import type { DiskWords } from './disk-word.js';
-import { decideScore, isNewer, mayHaveForgotten, mayLackTheGuest } from './decide-score.js';
+import { decideScore, isNewer, mayHaveLostState, mayLackTheGuest } from './decide-score.js';
 import type { DurableState } from './durable-state.js';
 
 export interface PromotionEvidence extends NvramEvidence {
@@ -16,14 +16,14 @@ export interface PromotionEvidence extends NvramEvidence {
 }
 
 /** A generation to start, and the replication state to persist with it. */
-export interface Begun {
+export interface NewGeneration {
   readonly generation: number;
   readonly sync: 'solo' | 'protected';
 }
 
 export type Promotion =
   | { readonly kind: 'already' }
-  | ({ readonly kind: 'hot' | 'cold' } & Begun)
+  | ({ readonly kind: 'hot' | 'cold' } & NewGeneration)
   | { readonly kind: 'refuse'; readonly reason: string };
 
 /**
@@ -34,7 +34,7 @@ export type Promotion =
 export function nextGeneration(
   { generation, swap_generation }: Pick<EngineStatus, 'generation' | 'swap_generation'>,
   durable: Pick<DurableState, 'generation'>,
-): Begun | undefined {
+): NewGeneration | undefined {
   if (swap_generation === null)
     return { generation: Math.max(durable.generation, generation) + 1, sync: 'solo' };
   // They are equal if an earlier attempt persisted the generation but did not reach the engine.
@@ -112,8 +112,10 @@ function coldRefusal(evidence: PromotionEvidence): string {
   }
   const nvramReason = nvramRefusal(evidence, resource, me);
   if (nvramReason !== undefined) return nvramReason;
-  const stranger = [...peer_disks.keys()].find((peer) => mayHaveForgotten(peer, me, durable, peer_disks));
-  if (stranger !== undefined) return unclear(stranger, me);
+  const statelessPeer = [...peer_disks.keys()].find((peer) =>
+    mayHaveLostState(peer, me, durable, peer_disks),
+  );
+  if (statelessPeer !== undefined) return unclear(statelessPeer, me);
   const [[stopped, disk] = []] = [...peer_disks];
   if (peer_disks.size === 1 && disk && stopped !== undefined)
     return `${resource} is stopped on ${stopped}, which may boot it independently: start ${stopped}`;

@@ -93,7 +93,7 @@ export function mayLackTheGuest({
  */
 function newestDiskScore(me: string, durable: DurableState, peers: DiskWords): Score {
   const iAmOwner = durable.owner === me;
-  const isUnknown = [...peers].some(([peer, one]) => !one || mayHaveForgotten(peer, me, durable, peers));
+  const isUnknown = [...peers].some(([peer, one]) => !one || mayHaveLostState(peer, me, durable, peers));
   const mayBeAlone = peers.size === 1 && iAmOwner && (durable.sync === 'solo' || durable.sync === 'clean');
   if (isUnknown && !mayBeAlone) return null;
   const known = [...peers.values()].filter((one) => one !== undefined);
@@ -113,7 +113,7 @@ function newestDiskScore(me: string, durable: DurableState, peers: DiskWords): S
  * it last, or if another node has the same generation. Those two nodes were then the pair, because a primary that
  * loses its replica starts a new generation.
  */
-export function mayHaveForgotten(peer: string, me: string, durable: DurableState, disks: DiskWords): boolean {
+export function mayHaveLostState(peer: string, me: string, durable: DurableState, disks: DiskWords): boolean {
   if (disks.get(peer)?.sync !== 'unknown' || isNew(durable)) return false;
   if (disks.size === 1 || durable.owner === peer) return true;
   const wasLast = durable.owner === me && (durable.sync === 'solo' || durable.sync === 'clean');

@@ -2,7 +2,7 @@ import { standsFrozen, type EngineState, type EngineStatus } from '../engine/mes
 import type { Phase } from './decide-monitor.js';
 import type { SyncWord } from './durable-state.js';
 
-export interface ShownEvidence {
+export interface StatusEvidence {
   readonly phase: Phase;
   /** Undefined if the engine is absent or unresponsive. */
   readonly engine: Pick<EngineStatus, 'state' | 'sync_progress' | 'guest_lag_ms' | 'paused_for'> | undefined;
@@ -35,7 +35,7 @@ const PERCENT_STEP = 10;
 const LAG_MIN_MS = 1000;
 
 /** Returns the status attribute for `crm_mon -A`, or null to delete it. Pure. */
-export function decideShown(evidence: ShownEvidence): string | null {
+export function statusAttributeValue(evidence: StatusEvidence): string | null {
   const { phase, engine, sync, lacks_disks = false, frozen_since } = evidence;
   if (phase === 'lost' || phase === 'failed') return 'lost';
   if (!engine) return null;

@@ -4,43 +4,43 @@ import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { forgetDegraded } from '../pacemaker/degraded-monitors.js';
-import { askHeir } from './ask-heir.js';
-import { awaitHeir } from './await-heir.js';
-import type { EndOfGuest } from './end-sick-guest.js';
+import { chooseSwapGeneration } from './ask-heir.js';
+import { awaitTarget } from './await-heir.js';
+import type { ShutdownPlan } from './end-sick-guest.js';
 import type { EngineSession } from './engine-session.js';
-import type { Guardian } from './guardian.js';
-import { whereDisksAnswer } from './hanging-disks.js';
+import type { FencingCoordinator } from './guardian.js';
+import { diskFailoverTarget } from './hanging-disks.js';
 import type { ResourceState, SupervisorParts } from './resource-state.js';
 
 /** Runs the demote operation. It occupies the queue and may wait for fencing steps, which run concurrently. */
 export class Demoter {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
-  readonly #guardian: Guardian;
+  readonly #coordinator: FencingCoordinator;
   /** The generation in which the guest powered off. */
   #endedGeneration: number | undefined;
 
-  constructor(parts: SupervisorParts, state: ResourceState, guardian: Guardian) {
+  constructor(parts: SupervisorParts, state: ResourceState, coordinator: FencingCoordinator) {
     this.#parts = parts;
     this.#state = state;
-    this.#guardian = guardian;
+    this.#coordinator = coordinator;
   }
 
   noteEnded(generation: number): void {
     this.#endedGeneration = generation;
   }
 
-  demote(until: EndOfGuest): Promise<void> {
+  demote(until: ShutdownPlan): Promise<void> {
     this.#state.setDemoting(true);
-    void this.#guardian.watch();
-    return this.#state.mailbox
+    void this.#coordinator.watch();
+    return this.#state.queue
       .run(() => this.#demote(until))
       .finally(() => {
         this.#state.setDemoting(false);
       });
   }
 
-  async #demote(until: EndOfGuest): Promise<void> {
+  async #demote(until: ShutdownPlan): Promise<void> {
     const session = await this.#beginDemotion();
     if (!session) {
       // A dead guest counts as demoted. From now on, monitor reports "not running".
@@ -55,9 +55,9 @@ export class Demoter {
       return;
     }
     if (engine.role === 'primary') {
-      const better = await this.#giveAwayInTime(session, engine, until);
-      if (better !== undefined) {
-        const reason = `the guest's disks are unresponsive: killed the guest to fail over to ${better}`;
+      const failoverNode = await this.#demoteUnlessDisksHang(session, engine, until);
+      if (failoverNode !== undefined) {
+        const reason = `the guest's disks are unresponsive: killed the guest to fail over to ${failoverNode}`;
         await this.#state.killGuest(new AgentError('engine-failed', reason));
         return;
       }
@@ -74,7 +74,7 @@ export class Demoter {
 
   async #endDemotion(had: EngineStatus['role']): Promise<void> {
     if (had === 'secondary') {
-      if (this.#state.takePromotionFailure()) this.#offerAgain();
+      if (this.#state.takePromotionFailure()) this.#renewScoreLater();
       return;
     }
     this.#state.local.notePromoted(false);
@@ -83,10 +83,10 @@ export class Demoter {
   }
 
   /** Renews the score after a failed promote. With on-fail=demote, Pacemaker retries only when something changes. */
-  #offerAgain(): void {
+  #renewScoreLater(): void {
     setTimeout(() => {
       // Queue behind any promotion, because a running guest must never lose its score.
-      void this.#state.mailbox.run(() => {
+      void this.#state.queue.run(() => {
         if (this.#state.isActive && !this.#state.local.wasPromoted) this.#parts.score.renew();
         return Promise.resolve();
       });
@@ -94,39 +94,39 @@ export class Demoter {
   }
 
   /** @returns the node to fail over to, if hung disks block the switchover */
-  async #giveAwayInTime(
+  async #demoteUnlessDisksHang(
     session: EngineSession,
     engine: EngineStatus,
-    until: EndOfGuest,
+    until: ShutdownPlan,
   ): Promise<string | undefined> {
     let isOver = false;
-    const given = this.#giveAway(session, engine, until).finally(() => {
+    const demotion = this.#demotePrimary(session, engine, until).finally(() => {
       isOver = true;
     });
-    const look = async (): Promise<string | undefined> => {
+    const check = async (): Promise<string | undefined> => {
       const seen = await this.#state.local.observe(session);
-      return await whereDisksAnswer(this.#parts.launch, seen);
+      return await diskFailoverTarget(this.#parts.launch, seen);
     };
     const hangs = async (): Promise<string | undefined> => {
       for (;;) {
         await sleep(limits.tick_ms);
         if (isOver) return undefined;
-        const better = await look().catch(() => undefined);
-        if (better !== undefined) return better;
+        const failoverNode = await check().catch(() => undefined);
+        if (failoverNode !== undefined) return failoverNode;
       }
     };
     // Ignore a switchover error that arrives after the disk check has won the race.
-    given.catch(() => undefined);
-    return await Promise.race([given.then(() => undefined), hangs()]);
+    demotion.catch(() => undefined);
+    return await Promise.race([demotion.then(() => undefined), hangs()]);
   }
 
   /** A powered-off or unprotected guest remains the newest copy. Only a switchover makes it outdated. */
-  async #giveAway(session: EngineSession, engine: EngineStatus, until: EndOfGuest): Promise<void> {
-    const { launch, ledger, score } = this.#parts;
+  async #demotePrimary(session: EngineSession, engine: EngineStatus, until: ShutdownPlan): Promise<void> {
+    const { launch, stateStore, score } = this.#parts;
     await this.#state.persist(session, engine);
-    const ended = await this.#state.health.endIfSick(session, engine, until);
+    const ended = await this.#state.health.stopIfUnhealthy(session, engine, until);
     if (ended) {
-      await ledger.saveAfter(ended);
+      await stateStore.saveAfter(ended);
       return;
     }
     if (engine.state === 'ended') return;
@@ -136,9 +136,9 @@ export class Demoter {
     if (engine.state === 'protected') {
       score.want(null);
       [swapGeneration] = await Promise.all([
-        askHeir(launch.resource, engine.peer.node, ledger.known().generation),
+        chooseSwapGeneration(launch.resource, engine.peer.node, stateStore.known().generation),
         score.settle(limits.cluster_tool_ms),
-        awaitHeir(session, this.#guardian, monotonic() + (until.end - monotonic()) / 2),
+        awaitTarget(session, this.#coordinator, monotonic() + (until.end - monotonic()) / 2),
       ]);
     }
     await this.#handOver(session, until, swapGeneration);
@@ -150,10 +150,10 @@ export class Demoter {
    */
   async #handOver(
     session: EngineSession,
-    until: EndOfGuest,
+    until: ShutdownPlan,
     swapGeneration: number | undefined,
   ): Promise<void> {
-    const { ledger, log } = this.#parts;
+    const { stateStore, log } = this.#parts;
     const outcome = await session.demote(Math.max(until.end - monotonic(), 1), swapGeneration);
     log.info({ outcome }, 'demoted');
     // Drain concurrent fencing steps, so that the demote writes state.json last.
@@ -162,13 +162,13 @@ export class Demoter {
     // After a role reversal this engine holds the replica, unless it has died since.
     const replica = outcome === 'swapped' ? await session.status().catch(() => undefined) : undefined;
     if (replica) {
-      await ledger.saveAfter(replica);
+      await stateStore.saveAfter(replica);
       return;
     }
     // A guest that powered off meanwhile has ended its generation, so this node may boot it again.
-    const { sync: left, generation } = ledger.known();
+    const { sync: left, generation } = stateStore.known();
     const hasEnded = outcome === 'discarded' && (left === 'clean' || this.#endedGeneration === generation);
     const sync = hasEnded ? 'clean' : 'outdated';
-    await ledger.save({ role: 'secondary', sync: outcome === 'parked' ? 'solo' : sync });
+    await stateStore.save({ role: 'secondary', sync: outcome === 'parked' ? 'solo' : sync });
   }
 }

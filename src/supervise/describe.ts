@@ -13,10 +13,10 @@ export interface Seen {
 
 /** Builds the status reply for `kemari status` and monitor. `read-status.ts` parses it. */
 export function describe(
-  { launch, ledger, score }: PublisherParts,
+  { launch, stateStore, score }: PublisherParts,
   publisher: Publisher,
   health: GuestHealth,
-  { phase, engine, verdict, failure = ledger.failure }: Seen,
+  { phase, engine, verdict, failure = stateStore.failure }: Seen,
 ): Record<string, unknown> {
   return {
     phase,
@@ -32,10 +32,10 @@ export function describe(
     failure: failure ? { code: failure.code, message: failure.message } : null,
     ...health.view(engine),
     promotion_score: score.wanted,
-    host_trouble: publisher.hostTrouble,
+    host_trouble: publisher.hostWarning,
     frozen_since_ms: publisher.frozenSince,
-    durable: ledger.durable ?? null,
-    peer_disks: publisher.peerDisksShown,
+    durable: stateStore.durable ?? null,
+    peer_disks: publisher.peerStatesForStatus,
     engine: engine ?? null,
   };
 }

@@ -8,7 +8,7 @@ import { requestShutdown, type ShutdownMode } from '../engine/power-off.js';
 import type { EngineSession } from './engine-session.js';
 
 /** How to stop an unhealthy guest, and the deadlines. */
-export interface EndOfGuest {
+export interface ShutdownPlan {
   readonly mode: ShutdownMode;
   /** The deadline for a graceful shutdown. */
   readonly shutdown: number;
@@ -21,10 +21,10 @@ export interface EndOfGuest {
  * fault. A graceful shutdown is tried first, so that the guest can save its data.
  * @returns the final engine status, or undefined if the secondary could not be notified
  */
-export async function endSickGuest(
+export async function stopUnhealthyGuest(
   session: EngineSession,
   log: Logger,
-  { mode, shutdown, end }: EndOfGuest,
+  { mode, shutdown, end }: ShutdownPlan,
 ): Promise<EngineStatus | undefined> {
   try {
     if (monotonic() < shutdown) {

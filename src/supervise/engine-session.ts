@@ -114,16 +114,16 @@ export class EngineSession {
   }
 
   /** See {@link EngineClient.takeOverDisks}. */
-  takeOverDisks(...order: Parameters<EngineClient['takeOverDisks']>): Promise<void> {
-    return withPrecedence(this.engine, () => this.#run((engine) => engine.takeOverDisks(...order)));
+  takeOverDisks(...args: Parameters<EngineClient['takeOverDisks']>): Promise<void> {
+    return withPrecedence(this.engine, () => this.#run((engine) => engine.takeOverDisks(...args)));
   }
 
-  promote(...order: Parameters<EngineClient['promote']>): Promise<void> {
-    return withPrecedence(this.engine, () => this.#run((engine) => engine.promote(...order)));
+  promote(...args: Parameters<EngineClient['promote']>): Promise<void> {
+    return withPrecedence(this.engine, () => this.#run((engine) => engine.promote(...args)));
   }
 
-  demote(...order: Parameters<EngineClient['demote']>): Promise<DemoteOutcome> {
-    return this.#run((engine) => engine.demote(...order));
+  demote(...args: Parameters<EngineClient['demote']>): Promise<DemoteOutcome> {
+    return this.#run((engine) => engine.demote(...args));
   }
 
   // The next three commands run concurrently with others, because a demote may be waiting for their effect.

@@ -17,20 +17,20 @@ export interface Solo {
  * again in between.
  * @throws AgentError refused: the proof no longer applies; unavailable: quorum was lost
  */
-export async function goOnAlone(
+export async function runUnprotected(
   session: EngineSession,
-  { ledger, log }: Pick<PublisherParts, 'ledger' | 'log'>,
+  { stateStore, log }: Pick<PublisherParts, 'stateStore' | 'log'>,
   { generation, connections, proof }: Solo,
 ): Promise<void> {
   const { state, peer } = await session.status();
   const isProven = connections === undefined || peer.connections === connections;
   const waits = state === 'frozen' || state === 'protected';
-  const isHeard = peer.connected && !peer.silent;
-  if (!waits || isHeard || !isProven)
+  const isResponsive = peer.connected && !peer.silent;
+  if (!waits || isResponsive || !isProven)
     throw new AgentError('refused', 'the guest is no longer waiting for the peer');
   const obstacle = async () => ((await hasQuorum()) ? undefined : 'quorum was lost while writing state.json');
   const begun = { generation, sync: 'solo' } as const;
-  await ledger.beginGeneration(begun, () => session.enterSolo(generation, connections), obstacle);
+  await stateStore.beginGeneration(begun, () => session.enterSolo(generation, connections), obstacle);
   log.warn(
     { generation, proof },
     `running unprotected, without the replica on ${peer.node ?? 'the other node'}`,

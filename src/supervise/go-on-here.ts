@@ -1,20 +1,20 @@
-import type { Begun } from './decide-promotion.js';
+import type { NewGeneration } from './decide-promotion.js';
 import type { EngineSession } from './engine-session.js';
-import type { Ledger } from './ledger.js';
+import type { StateStore } from './ledger.js';
 
 /**
  * Resumes the guest from the local copy. The last epoch's disk writes must complete before the new generation starts.
  * @param connections the connection count at the time of the decision. The engine refuses if it has changed.
  * @throws AgentError the engine's error, or state-unusable
  */
-export async function goOnHere(
+export async function resumeGuest(
   session: EngineSession,
-  ledger: Ledger,
-  begun: Begun,
+  stateStore: StateStore,
+  begun: NewGeneration,
   timeoutMs: number,
   connections?: number,
 ): Promise<void> {
   const { generation } = begun;
   await session.takeOverDisks(generation, timeoutMs, connections);
-  await ledger.beginGeneration(begun, () => session.promote('hot', generation, timeoutMs, connections));
+  await stateStore.beginGeneration(begun, () => session.promote('hot', generation, timeoutMs, connections));
 }

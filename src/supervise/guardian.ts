@@ -7,7 +7,7 @@ import { EngineRefusal } from '../engine/client.js';
 import type { EngineStatus } from '../engine/messages.js';
 import {
   decide,
-  decideSuccession,
+  decideConstraintTransfer,
   isComplete,
   type Decision,
   type Replacement,
@@ -24,14 +24,14 @@ import type { EngineEvidence, Evidence } from '../fencing/evidence.js';
 import { explainDecision, explainEvidence, explainPromotion } from '../fencing/explain.js';
 import { outcomeOf, prospectOf, type Outcome } from '../fencing/outcome.js';
 import { isLost } from '../fencing/proof.js';
-import { formatWord, outdatedAttribute } from '../fencing/words.js';
+import { formatToken, outdatedAttribute } from '../fencing/words.js';
 import { placeClaim, removeClaim } from '../pacemaker/claims.js';
 import { recallFenced } from '../pacemaker/cluster-view.js';
 import { checkAnswers, clusterView, fencingRecords, setPrivateAttribute } from '../pacemaker/tools.js';
-import { goOnAlone, type Solo } from './go-on-alone.js';
+import { runUnprotected, type Solo } from './go-on-alone.js';
 import type { Launch } from './launch.js';
-import type { Ledger } from './ledger.js';
-import { lookAt, type Look } from './look.js';
+import type { StateStore } from './ledger.js';
+import { queryCluster, type ClusterSnapshot } from './look.js';
 import type { ResourceState } from './resource-state.js';
 
 interface Explanation {
@@ -45,7 +45,7 @@ interface Explanation {
 type SayOutdated = Extract<Decision, { readonly kind: 'say-outdated' }>;
 
 /** A promotion decision that needs no further constraint change. */
-type Judgement = Exclude<Promotion | ColdStart, { readonly kind: 'place-claim' | 'replace-claim' }>;
+type PromotionVerdict = Exclude<Promotion | ColdStart, { readonly kind: 'place-claim' | 'replace-claim' }>;
 
 /** When to run the next step: immediately, after a delay, or at the next `watch` call. */
 type Pace = 'again' | 'later' | 'rest';
@@ -54,41 +54,41 @@ type Pace = 'again' | 'later' | 'rest';
  * Executes the decisions of src/fencing in a loop: query, decide, act. All lasting state is in the CIB, node
  * attributes, state.json and the engine, so a restarted supervisor can continue at any step.
  */
-export class Guardian {
+export class FencingCoordinator {
   readonly #launch: Launch;
-  readonly #ledger: Ledger;
+  readonly #stateStore: StateStore;
   readonly #log: Logger;
   readonly #state: ResourceState;
   /** The generation in the secondary's outdate notice. */
-  #farewell: number | undefined;
-  #linklessSince: number | undefined;
+  #outdateNotice: number | undefined;
+  #linkDownSince: number | undefined;
   /** A stale constraint or outdate request may exist. */
-  #untidy = true;
+  #needsCleanup = true;
   /** The monotonic time of the last check that found nothing stale. */
-  #tidyAt = 0;
+  #cleanedAt = 0;
   #dc_ms: number = limits.dc_haste_ms;
   #isWatching = false;
   #isPromoting = false;
-  #said = '';
+  #lastMessage = '';
   /** The proof on which the guest runs unprotected in this generation. */
   #solo: { readonly generation: number; readonly proof: SoloProof } | undefined;
   /** The generation of the local guest that was killed because a peer took over. */
   #givenUp: number | undefined;
 
-  constructor(launch: Launch, ledger: Ledger, log: Logger, state: ResourceState) {
+  constructor(launch: Launch, stateStore: StateStore, log: Logger, state: ResourceState) {
     this.#launch = launch;
-    this.#ledger = ledger;
+    this.#stateStore = stateStore;
     this.#log = log;
     this.#state = state;
   }
 
-  noteFarewell(generation: number): void {
-    this.#farewell = generation;
+  noteOutdateNotice(generation: number): void {
+    this.#outdateNotice = generation;
   }
 
   /** Whether the secondary sent an outdate notice for this generation. */
-  hasLeft(generation: number): boolean {
-    return this.#farewell === generation;
+  hasOutdateNotice(generation: number): boolean {
+    return this.#outdateNotice === generation;
   }
 
   /** Whether this engine state requires polling the cluster. */
@@ -105,7 +105,7 @@ export class Guardian {
         const pace = await this.#step();
         if (pace === 'rest') return;
         if (pace === 'later' || steps % limits.guard_steps === limits.guard_steps - 1)
-          await sleep(this.#linkless_ms < limits.guard_haste_ms ? limits.guard_poll_ms : limits.tick_ms);
+          await sleep(this.#link_down_ms < limits.guard_haste_ms ? limits.guard_poll_ms : limits.tick_ms);
       }
     } catch (error) {
       // The next tick retries.
@@ -122,8 +122,11 @@ export class Guardian {
       if (this.#givenUp !== undefined) return undefined;
       throw error;
     });
-    const [look, fencings] = await Promise.all([lookAt(this.#launch, 'everything'), fencingRecords()]);
-    const evidence = this.#evidence(status, look);
+    const [snapshot, fencings] = await Promise.all([
+      queryCluster(this.#launch, 'everything'),
+      fencingRecords(),
+    ]);
+    const evidence = this.#evidence(status, snapshot);
     const decision = decide(evidence);
     const { resource, node } = this.#launch;
     const proof = this.#solo?.generation === status?.generation ? this.#solo?.proof : undefined;
@@ -140,7 +143,7 @@ export class Guardian {
   }
 
   /** Runs a promotion and protects its constraint from cleanup meanwhile. */
-  async during<Result>(promotion: () => Promise<Result>): Promise<Result> {
+  async duringPromotion<Result>(promotion: () => Promise<Result>): Promise<Result> {
     this.#isPromoting = true;
     try {
       return await promotion();
@@ -150,23 +153,27 @@ export class Guardian {
   }
 
   /** Decides whether the replica may be promoted. The cluster query must have started after the promote request. */
-  async judgePromotion(status: EngineStatus, look: Promise<Look>): Promise<Judgement> {
+  async checkPromotion(status: EngineStatus, snapshot: Promise<ClusterSnapshot>): Promise<PromotionVerdict> {
     return await this.#claimFor(
-      decideHotPromotion(this.#evidence(status, await look), this.#launch.resource),
+      decideHotPromotion(this.#evidence(status, await snapshot), this.#launch.resource),
     );
   }
 
   /** Decides whether the cluster state permits a cold start in this generation. */
-  async judgeColdStart(status: EngineStatus, generation: number, look: Promise<Look>): Promise<Judgement> {
-    const evidence = this.#evidence(status, await look);
+  async checkColdStart(
+    status: EngineStatus,
+    generation: number,
+    snapshot: Promise<ClusterSnapshot>,
+  ): Promise<PromotionVerdict> {
+    const evidence = this.#evidence(status, await snapshot);
     return await this.#claimFor(decideColdStart(evidence, this.#launch.resource, generation));
   }
 
   /** Creates the constraint if needed. The caller must then retry with new evidence. */
-  async #claimFor(promotion: Promotion | ColdStart): Promise<Judgement> {
+  async #claimFor(promotion: Promotion | ColdStart): Promise<PromotionVerdict> {
     if (promotion.kind !== 'place-claim' && promotion.kind !== 'replace-claim') return promotion;
     try {
-      await this.#carryOut(promotion, undefined);
+      await this.#execute(promotion, undefined);
       return {
         kind: 'retry',
         reason: 'the new fencing constraint is not verified yet: increase the promote timeout',
@@ -178,26 +185,26 @@ export class Guardian {
   }
 
   /** Replaces the former primary's constraint after a switchover. Never throws. */
-  async succeed(status: EngineStatus, look: Promise<Look>): Promise<void> {
-    let seen = await look;
+  async transferConstraint(status: EngineStatus, snapshot: Promise<ClusterSnapshot>): Promise<void> {
+    let seen = await snapshot;
     for (
       let tries = 1;
-      !(await this.#succeeds(status, seen)) && tries < limits.succession_tries;
+      !(await this.#tryTransfer(status, seen)) && tries < limits.succession_tries;
       tries += 1
     ) {
       await sleep(limits.tick_ms);
-      seen = await lookAt(this.#launch, 'others');
+      seen = await queryCluster(this.#launch, 'others');
     }
   }
 
   /** @returns false if the cluster did not respond and the caller should retry */
-  async #succeeds(status: EngineStatus, look: Look): Promise<boolean> {
+  async #tryTransfer(status: EngineStatus, snapshot: ClusterSnapshot): Promise<boolean> {
     try {
-      const replacement = decideSuccession(this.#evidence(status, look));
+      const replacement = decideConstraintTransfer(this.#evidence(status, snapshot));
       if (replacement) await this.#replaceClaim(replacement);
-      return look.cluster !== undefined;
+      return snapshot.cluster !== undefined;
     } catch (error) {
-      this.#tell(messageOf(error));
+      this.#logOnce(messageOf(error));
       return false;
     }
   }
@@ -209,56 +216,56 @@ export class Guardian {
   }
 
   /** Whether the switchover target is fenced or about to be fenced. */
-  async isHeirLost(heir: string): Promise<boolean> {
+  async isTargetLost(secondary: string): Promise<boolean> {
     const { resource, node } = this.#launch;
     const cluster = await clusterView(resource, node, limits.dc_haste_ms).catch(() => undefined);
-    return cluster !== undefined && isLost(cluster, heir);
+    return cluster !== undefined && isLost(cluster, secondary);
   }
 
-  get #linkless_ms(): number {
-    return this.#linklessSince === undefined ? 0 : monotonic() - this.#linklessSince;
+  get #link_down_ms(): number {
+    return this.#linkDownSince === undefined ? 0 : monotonic() - this.#linkDownSince;
   }
 
   #watchOf(status: EngineStatus | undefined): Watch {
-    if (status && (!status.peer.connected || status.peer.silent)) this.#linklessSince ??= monotonic();
-    else this.#linklessSince = undefined;
+    if (status && (!status.peer.connected || status.peer.silent)) this.#linkDownSince ??= monotonic();
+    else this.#linkDownSince = undefined;
     // An earlier outdate notice does not apply to a new replica.
-    if (status?.state === 'protected' && status.peer.connected) this.#farewell = undefined;
+    if (status?.state === 'protected' && status.peer.connected) this.#outdateNotice = undefined;
     // A node without a guest periodically checks for an orphaned constraint that bans it.
-    const isBarred = status?.role !== 'primary' && monotonic() - this.#tidyAt >= limits.tidy_ms;
-    if (isBarred || (status?.role === 'primary' && status.state !== 'protected')) this.#untidy = true;
+    const isBarred = status?.role !== 'primary' && monotonic() - this.#cleanedAt >= limits.tidy_ms;
+    if (isBarred || (status?.role === 'primary' && status.state !== 'protected')) this.#needsCleanup = true;
     const engine = status && { state: status.state, ...status.peer };
-    const has_left = status !== undefined && this.hasLeft(status.generation);
-    return decideWatch({ engine, has_left, untidy: this.#untidy });
+    const has_outdate_notice = status !== undefined && this.hasOutdateNotice(status.generation);
+    return decideWatch({ engine, has_outdate_notice, needs_cleanup: this.#needsCleanup });
   }
 
   async #step(): Promise<Pace> {
     const status = await this.#state.engineStatus();
     const watch = this.#watchOf(status);
     if (watch === 'nothing') return 'rest';
-    const look = await lookAt(this.#launch, watch, this.#dc_ms);
-    this.#dc_ms = look.cluster ? limits.dc_haste_ms : Math.min(2 * this.#dc_ms, limits.cluster_tool_ms);
-    const evidence = this.#evidence(status, look);
+    const snapshot = await queryCluster(this.#launch, watch, this.#dc_ms);
+    this.#dc_ms = snapshot.cluster ? limits.dc_haste_ms : Math.min(2 * this.#dc_ms, limits.cluster_tool_ms);
+    const evidence = this.#evidence(status, snapshot);
     const decision = decide(evidence);
     if (decision.kind === 'nothing') {
       // Cleanup requires quorum, so a check without quorum does not count.
-      if (evidence.cluster && evidence.quorate) [this.#untidy, this.#tidyAt] = [false, monotonic()];
+      if (evidence.cluster && evidence.quorate) [this.#needsCleanup, this.#cleanedAt] = [false, monotonic()];
       return 'rest';
     }
-    this.#tell(explainDecision(decision));
+    this.#logOnce(explainDecision(decision));
     if (decision.kind === 'give-up') this.#givenUp = status?.generation;
     if (decision.kind === 'wait') return status?.role === 'primary' ? 'later' : 'rest';
     try {
-      await this.#carryOut(decision, status?.peer.connections);
+      await this.#execute(decision, status?.peer.connections);
       return 'again';
     } catch (error) {
       // Another node won the race, or the cluster failed. The next query shows which.
-      this.#tell(messageOf(error));
+      this.#logOnce(messageOf(error));
       return 'later';
     }
   }
 
-  async #carryOut(decision: Decision, connections: number | undefined): Promise<void> {
+  async #execute(decision: Decision, connections: number | undefined): Promise<void> {
     const { resource } = this.#launch;
     switch (decision.kind) {
       case 'place-claim':
@@ -270,17 +277,17 @@ export class Guardian {
         return;
       case 'remove-claim':
         // Never reuse a generation, even one that another node started.
-        if (decision.is_used) await this.#ledger.noteUsed(decision.claim.generation);
+        if (decision.is_used) await this.#stateStore.noteUsed(decision.claim.generation);
         await removeClaim(resource, decision.claim);
         return;
       case 'ask-peer':
-        await this.#state.outdateRequest.send(decision.ask);
+        await this.#state.outdateRequest.send(decision.request);
         return;
       case 'withdraw-ask':
         await this.#state.outdateRequest.remove();
         return;
       case 'say-outdated':
-        await this.#sayOutdated(decision);
+        await this.#acknowledgeRequest(decision);
         return;
       case 'enter-solo':
         await this.#enterSolo(decision.generation, connections, decision.proof);
@@ -294,14 +301,14 @@ export class Guardian {
     }
   }
 
-  async #sayOutdated({ asker, word, last_copy }: SayOutdated): Promise<void> {
+  async #acknowledgeRequest({ requester, token, last_copy }: SayOutdated): Promise<void> {
     const { resource, node } = this.#launch;
     // Verify that the requester is alive after reading its request. If it is dead, this replica is needed for the
     // failover.
-    if (last_copy) await checkAnswers(asker);
+    if (last_copy) await checkAnswers(requester);
     const until = last_copy ? monotonic() + limits.answer_holds_ms : Infinity;
-    await this.#state.exclusively(() => this.#outdate(word.through, until));
-    await setPrivateAttribute(outdatedAttribute(resource), node, formatWord(word));
+    await this.#state.exclusively(() => this.#outdate(token.through, until));
+    await setPrivateAttribute(outdatedAttribute(resource), node, formatToken(token));
   }
 
   /** An outdate notice needs no connection count: the engine received it and checks its validity itself. */
@@ -311,7 +318,7 @@ export class Guardian {
       await this.#state.exclusively(() => this.#runUnprotected(solo));
       this.#solo = { generation, proof };
     } catch (error) {
-      if (proof === 'farewell' && error instanceof EngineRefusal) this.#farewell = undefined;
+      if (proof === 'farewell' && error instanceof EngineRefusal) this.#outdateNotice = undefined;
       throw error;
     }
   }
@@ -331,34 +338,38 @@ export class Guardian {
         );
       await this.#state.requireSession().outdate(through);
     }
-    await this.#ledger.outdate(through);
+    await this.#stateStore.outdate(through);
   }
 
   async #runUnprotected(solo: Solo): Promise<void> {
     if (this.#state.isStopRequested) throw new AgentError('refused', 'the guest is being shut down');
-    await goOnAlone(this.#state.requireSession(), { ledger: this.#ledger, log: this.#log }, solo);
+    await runUnprotected(
+      this.#state.requireSession(),
+      { stateStore: this.#stateStore, log: this.#log },
+      solo,
+    );
     if (!this.#state.isDemoting) await this.#state.refresh();
   }
 
-  #evidence(status: EngineStatus | undefined, look: Look): Evidence {
-    const [launch, ledger] = [this.#launch, this.#ledger];
-    const { generation, owner, outdated_through, sync } = ledger.known();
+  #evidence(status: EngineStatus | undefined, snapshot: ClusterSnapshot): Evidence {
+    const [launch, stateStore] = [this.#launch, this.#stateStore];
+    const { generation, owner, outdated_through, sync } = stateStore.known();
     const silence_ms = status?.peer.silence_ms ?? 0;
     return {
-      ...look,
-      cluster: look.cluster && recallFenced(look.cluster, wallClock(), silence_ms, hasGuest(status)),
+      ...snapshot,
+      cluster: snapshot.cluster && recallFenced(snapshot.cluster, wallClock(), silence_ms, hasGuest(status)),
       me: launch.node,
       peers: launch.peers,
       holder: status?.peer.node ?? undefined,
-      engine: status && engineEvidence(status, this.#linkless_ms),
+      engine: status && engineEvidence(status, this.#link_down_ms),
       disk: {
         generation,
         owner,
         outdated_through,
-        writable: ledger.writable,
-        has_forgotten: sync === 'unknown',
+        writable: stateStore.writable,
+        state_lost: sync === 'unknown',
       },
-      farewell: this.#farewell,
+      outdate_notice: this.#outdateNotice,
       allow_unfenced: launch.allow_unfenced,
       promoting: this.#isPromoting,
       boot_elsewhere: launch.boot_elsewhere,
@@ -366,9 +377,9 @@ export class Guardian {
   }
 
   /** Logs a message unless it repeats the previous one. */
-  #tell(message: string): void {
-    if (message === this.#said) return;
-    this.#said = message;
+  #logOnce(message: string): void {
+    if (message === this.#lastMessage) return;
+    this.#lastMessage = message;
     this.#log.info({ guardian: message }, 'fencing step');
   }
 }
@@ -380,10 +391,20 @@ function hasGuest(status: EngineStatus | undefined): boolean {
 
 function engineEvidence(
   { engine_id, role, state, generation, peer, swap_generation, disks_wait_ms, disks_refuse }: EngineStatus,
-  linkless_ms: number,
+  link_down_ms: number,
 ): EngineEvidence {
-  const disks_stand = disks_refuse || disks_wait_ms >= limits.disks_doubt_ms;
+  const disks_stalled = disks_refuse || disks_wait_ms >= limits.disks_doubt_ms;
   const { connected, silent } = peer;
-  const kept = swap_generation !== null;
-  return { engine_id, role, state, generation, connected, silent, linkless_ms, disks_stand, kept };
+  const role_reversal = swap_generation !== null;
+  return {
+    engine_id,
+    role,
+    state,
+    generation,
+    connected,
+    silent,
+    link_down_ms,
+    disks_stalled,
+    role_reversal,
+  };
 }

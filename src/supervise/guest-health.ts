@@ -2,7 +2,7 @@ import type { Logger } from 'pino';
 import { monotonic } from '../common/clock.js';
 import type { EngineEvent, EngineStatus } from '../engine/messages.js';
 import { OutputFlow, type Flow } from './decide-sickness.js';
-import { endSickGuest, type EndOfGuest } from './end-sick-guest.js';
+import { stopUnhealthyGuest, type ShutdownPlan } from './end-sick-guest.js';
 import type { EngineSession } from './engine-session.js';
 
 /**
@@ -12,7 +12,7 @@ import type { EngineSession } from './engine-session.js';
 export class GuestHealth {
   readonly #log: Logger;
   readonly #flow = new OutputFlow();
-  #sick: string | undefined;
+  #failure: string | undefined;
 
   constructor(log: Logger) {
     this.#log = log;
@@ -30,13 +30,13 @@ export class GuestHealth {
       braked: (engine?.sync_progress?.brake_percent ?? 0) > 0,
       generation: engine?.generation ?? 0,
     };
-    return { sick: this.#sick ?? null, flow };
+    return { sick: this.#failure ?? null, flow };
   }
 
   /** Records the result of a health check: the failure reason, or null if it passed. */
   note(sick: string | null): void {
-    if (sick === (this.#sick ?? null)) return;
-    this.#sick = sick ?? undefined;
+    if (sick === (this.#failure ?? null)) return;
+    this.#failure = sick ?? undefined;
     if (sick === null) this.#log.info('the guest is healthy again');
     else
       this.#log.error(
@@ -47,23 +47,23 @@ export class GuestHealth {
 
   /** Clears the result when the guest is replaced or leaves this node. */
   forget(): void {
-    this.#sick = undefined;
+    this.#failure = undefined;
   }
 
   /**
    * Stops the guest if it is unhealthy.
    * @returns the engine status if both copies have ended
    */
-  async endIfSick(
+  async stopIfUnhealthy(
     session: EngineSession,
     engine: EngineStatus,
-    until: EndOfGuest,
+    until: ShutdownPlan,
   ): Promise<EngineStatus | undefined> {
-    if (this.#sick === undefined || engine.state === 'ended') return undefined;
+    if (this.#failure === undefined || engine.state === 'ended') return undefined;
     this.#log.warn(
-      { sick: this.#sick },
+      { sick: this.#failure },
       'stopping the unhealthy guest without a switchover: its replica has the same fault',
     );
-    return await endSickGuest(session, this.#log, until);
+    return await stopUnhealthyGuest(session, this.#log, until);
   }
 }

@@ -19,7 +19,7 @@ export function disksHang({
  * Returns a failover target if the local disks have hung or failed for too long. The target must have a replica and
  * report that it reaches the disks. Without such a node the fault is probably in the storage, and the guest waits.
  */
-export async function whereDisksAnswer(
+export async function diskFailoverTarget(
   { resource, node }: { readonly resource: string; readonly node: string },
   { state, disks_wait_ms, disks_refuse }: Pick<EngineStatus, 'state' | 'disks_wait_ms' | 'disks_refuse'>,
 ): Promise<string | undefined> {

@@ -38,16 +38,18 @@ export type Launch = v.InferOutput<typeof launchRecord>;
  * @throws AgentError state-unusable
  */
 export async function createRunDir(paths: ResourcePaths, launch: Launch, spec: EngineSpec): Promise<void> {
-  const aside = join(dirname(paths.run_dir), `.${launch.resource}.${process.pid}`);
+  const temporary = join(dirname(paths.run_dir), `.${launch.resource}.${process.pid}`);
   try {
-    await mkdir(dirname(aside), { recursive: true, mode: 0o755 });
-    await mkdir(aside, { mode: 0o700 });
-    await writeFile(join(aside, basename(paths.spec)), `${JSON.stringify(spec, null, 2)}\n`, { mode: 0o600 });
-    await writeFile(join(aside, basename(paths.launch)), `${JSON.stringify(launch)}\n`, { mode: 0o600 });
-    await dropOldMarks(paths, spec);
-    await rename(aside, paths.run_dir);
+    await mkdir(dirname(temporary), { recursive: true, mode: 0o755 });
+    await mkdir(temporary, { mode: 0o700 });
+    await writeFile(join(temporary, basename(paths.spec)), `${JSON.stringify(spec, null, 2)}\n`, {
+      mode: 0o600,
+    });
+    await writeFile(join(temporary, basename(paths.launch)), `${JSON.stringify(launch)}\n`, { mode: 0o600 });
+    await removeStaleBitmaps(paths, spec);
+    await rename(temporary, paths.run_dir);
   } catch (error) {
-    await rm(aside, { recursive: true, force: true });
+    await rm(temporary, { recursive: true, force: true });
     const code = systemCodeOf(error);
     if (code === 'ENOTEMPTY' || code === 'EEXIST') return;
     throw new AgentError('state-unusable', `failed to create ${paths.run_dir}: ${messageOf(error)}`, {
@@ -57,7 +59,7 @@ export async function createRunDir(paths: ResourcePaths, launch: Launch, spec: E
 }
 
 /** Deletes the dirty bitmaps of disks that are no longer replicated. Untracked writes would make them invalid. */
-async function dropOldMarks({ state_dir }: ResourcePaths, { machine }: EngineSpec): Promise<void> {
+async function removeStaleBitmaps({ state_dir }: ResourcePaths, { machine }: EngineSpec): Promise<void> {
   const used = new Set(machine.disks.map(({ marks }) => marks));
   const files = await readdir(state_dir).catch(() => []);
   const old = files.filter((name) => name.endsWith('.marks') && !used.has(join(state_dir, name)));

@@ -9,11 +9,11 @@ import { identify, type ProcessIdentity } from '../common/process-identity.js';
 import { initialState, sameState, type DurableState, type DurableStore } from './durable-state.js';
 import { durableAfter } from './durable-transition.js';
 import type { Launch } from './launch.js';
-import { Mailbox } from './mailbox.js';
+import { SerialQueue } from './mailbox.js';
 import { writeProcessRecord } from './process-record.js';
 
 /** Owns state.json, which survives a host crash, and processes.json, which `stop` uses. */
-export class Ledger {
+export class StateStore {
   readonly #paths: ResourcePaths;
   readonly #launch: Launch;
   readonly #store: DurableStore;
@@ -23,7 +23,7 @@ export class Ledger {
   #failure: AgentError | undefined;
   #writingSince: number | undefined;
   #triedAt = 0;
-  readonly #writes = new Mailbox();
+  readonly #writes = new SerialQueue();
 
   constructor(paths: ResourcePaths, launch: Launch, store: DurableStore, log: Logger) {
     this.#paths = paths;
@@ -50,7 +50,7 @@ export class Ledger {
    * Opens the store for a running engine. A damaged state.json is rebuilt from the engine status, and the guest keeps
    * running.
    */
-  async openBeside(): Promise<void> {
+  async openForRunningEngine(): Promise<void> {
     try {
       const found = await this.#store.load();
       if (found?.vm_uuid === this.#launch.vm_uuid) {
@@ -144,17 +144,17 @@ export class Ledger {
   ): Promise<void> {
     const before = this.known();
     // `#write` logs a failed rollback, and the next refresh corrects the file.
-    const takeBack = () => this.save(before).catch(() => undefined);
+    const rollBack = () => this.save(before).catch(() => undefined);
     await this.save({ ...begun, owner: this.#launch.node, role: 'primary' });
     const why = await obstacle();
     if (why !== undefined) {
-      await takeBack();
+      await rollBack();
       throw new AgentError('unavailable', why);
     }
     try {
       await tellEngine();
     } catch (error) {
-      if (error instanceof EngineRefusal && error.nothing_changed) await takeBack();
+      if (error instanceof EngineRefusal && error.nothing_changed) await rollBack();
       throw error;
     }
   }

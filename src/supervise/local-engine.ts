@@ -7,12 +7,12 @@ import { EngineSession, type SessionOwner } from './engine-session.js';
 import type { GuestHealth } from './guest-health.js';
 import { disksHang } from './hanging-disks.js';
 import type { Launch } from './launch.js';
-import type { Ledger } from './ledger.js';
+import type { StateStore } from './ledger.js';
 import { findProcesses, readProcessRecord, type ProcessRecord } from './process-record.js';
-import type { Takeover } from './takeover.js';
+import type { EarlyResume } from './takeover.js';
 
 export interface LocalEngineParts {
-  readonly ledger: Ledger;
+  readonly stateStore: StateStore;
   readonly launch: Launch;
   readonly paths: ResourcePaths;
   readonly engine_executable: string;
@@ -29,7 +29,7 @@ export type EarlierEngine = ProcessRecord & {
 /** Starts or attaches to this node's engine, caches its status and maintains its process record. */
 export class LocalEngine {
   readonly #parts: LocalEngineParts;
-  readonly #takeover: Takeover;
+  readonly #earlyResume: EarlyResume;
   readonly #health: GuestHealth;
   #session: EngineSession | undefined;
   #seen: EngineStatus | undefined;
@@ -39,9 +39,9 @@ export class LocalEngine {
   /** The last write of the record failed. */
   #unrecorded = false;
 
-  constructor(parts: LocalEngineParts, takeover: Takeover, health: GuestHealth) {
+  constructor(parts: LocalEngineParts, earlyResume: EarlyResume, health: GuestHealth) {
     this.#parts = parts;
-    this.#takeover = takeover;
+    this.#earlyResume = earlyResume;
     this.#health = health;
   }
 
@@ -70,7 +70,7 @@ export class LocalEngine {
   }
 
   /** Records that no write is pending: the engine's last write completed or failed. */
-  noteAnswered(): void {
+  noteWritesSettled(): void {
     this.#mayWriteLate = false;
   }
 
@@ -104,11 +104,11 @@ export class LocalEngine {
 
   /** @throws AgentError state-unusable before the engine starts, or the engine's error */
   async start(owner: SessionOwner): Promise<void> {
-    const { paths, ledger, log, engine_executable: executable } = this.#parts;
+    const { paths, stateStore, log, engine_executable: executable } = this.#parts;
     await this.record();
-    await ledger.open();
-    const { outdated_through } = ledger.known();
-    const note = (engine: ProcessIdentity) => ledger.record(engine, undefined, false);
+    await stateStore.open();
+    const { outdated_through } = stateStore.known();
+    const note = (engine: ProcessIdentity) => stateStore.record(engine, undefined, false);
     this.#session = await EngineSession.start(executable, outdated_through, paths, owner, log, note);
   }
 
@@ -117,9 +117,9 @@ export class LocalEngine {
     const engine = await session.status();
     this.#seen = engine;
     this.#health.see(engine);
-    this.#takeover.see(engine);
+    this.#earlyResume.see(engine);
     this.#mayWriteLate = this.#parts.launch.shared_disks.length > 0 && disksHang(engine);
-    this.#wasPromoted = engine.role === 'primary' && engine.state !== 'ended' && !this.#takeover.isAhead;
+    this.#wasPromoted = engine.role === 'primary' && engine.state !== 'ended' && !this.#earlyResume.isPending;
     return engine;
   }
 
@@ -127,11 +127,11 @@ export class LocalEngine {
   async record(): Promise<void> {
     try {
       const { engine, qemu } = this.#session ?? {};
-      await this.#parts.ledger.record(
+      await this.#parts.stateStore.record(
         engine,
         qemu,
         this.#wasPromoted,
-        this.#takeover.since,
+        this.#earlyResume.since,
         this.#mayWriteLate,
       );
       this.#unrecorded = false;

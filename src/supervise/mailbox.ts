@@ -1,5 +1,5 @@
 /** Runs asynchronous tasks one at a time, in submission order. */
-export class Mailbox {
+export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
 

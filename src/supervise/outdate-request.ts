@@ -1,6 +1,6 @@
 import type { Logger } from 'pino';
 import { messageOf } from '../common/error.js';
-import { askAttribute, formatWord, type Word } from '../fencing/words.js';
+import { requestAttribute, formatToken, type OutdateToken } from '../fencing/words.js';
 import { deleteAttribute, setPrivateAttribute } from '../pacemaker/tools.js';
 import type { Launch } from './launch.js';
 
@@ -13,14 +13,14 @@ export class OutdateRequest {
   #mayExist = true;
 
   constructor({ resource, node }: Launch, log: Logger) {
-    this.#attribute = askAttribute(resource);
+    this.#attribute = requestAttribute(resource);
     this.#node = node;
     this.#log = log;
   }
 
-  async send(value: Word): Promise<void> {
+  async send(value: OutdateToken): Promise<void> {
     this.#mayExist = true;
-    await setPrivateAttribute(this.#attribute, this.#node, formatWord(value));
+    await setPrivateAttribute(this.#attribute, this.#node, formatToken(value));
   }
 
   async remove(): Promise<void> {

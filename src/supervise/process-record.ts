@@ -22,9 +22,9 @@ export type ProcessRecord = v.InferOutput<typeof processRecord>;
 
 /** Needs no fsync, because neither the run directory nor the processes survive a reboot. */
 export async function writeProcessRecord(paths: ResourcePaths, record: ProcessRecord): Promise<void> {
-  const aside = `${paths.processes}.new`;
-  await writeFile(aside, JSON.stringify(record), { mode: 0o600 });
-  await rename(aside, paths.processes);
+  const temporary = `${paths.processes}.new`;
+  await writeFile(temporary, JSON.stringify(record), { mode: 0o600 });
+  await rename(temporary, paths.processes);
 }
 
 /** @returns an empty record if the file is missing or invalid, so that `stop` can continue */
@@ -76,10 +76,10 @@ export async function storageDaemons({ run_dir }: ResourcePaths): Promise<readon
       const argv = (await read('cmdline')).split('\0');
       // The pid may have been reused. An exiting daemon with one thread blocked in a write has a name but no command
       // line.
-      const isIt =
+      const isDaemon =
         hasPair(argv, '--pidfile', file) ||
         (argv.length === 1 && (await read('comm')).startsWith('qemu-storage'));
-      return isIt ? identify(pid) : undefined;
+      return isDaemon ? identify(pid) : undefined;
     });
   return (await Promise.all(found)).filter((daemon) => daemon !== undefined);
 }

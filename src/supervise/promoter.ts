@@ -5,18 +5,18 @@ import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { forgetDegraded } from '../pacemaker/degraded-monitors.js';
 import { currentNvram } from './decide-nvram.js';
-import { decidePromotion, type Begun, type Promotion } from './decide-promotion.js';
+import { decidePromotion, type NewGeneration, type Promotion } from './decide-promotion.js';
 import type { DurableState } from './durable-state.js';
-import { goOnHere } from './go-on-here.js';
-import type { Guardian } from './guardian.js';
-import { lookAt, type Look } from './look.js';
+import { resumeGuest } from './go-on-here.js';
+import type { FencingCoordinator } from './guardian.js';
+import { queryCluster, type ClusterSnapshot } from './look.js';
 import type { ResourceState, SupervisorParts } from './resource-state.js';
 
 /** `already`: the guest runs here. */
 export type Promoted = 'hot' | 'cold' | 'already';
 
 /** The retry delay for each transient error code. */
-const PASSES = new Map<string | undefined, number>([
+const RETRY_DELAYS = new Map<string | undefined, number>([
   ['state-unusable', limits.tick_ms],
   ['unavailable', limits.proof_poll_ms],
 ]);
@@ -25,23 +25,23 @@ const PASSES = new Map<string | undefined, number>([
 export class Promoter {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
-  readonly #guardian: Guardian;
-  #isUnderWay = false;
+  readonly #coordinator: FencingCoordinator;
+  #isInProgress = false;
 
-  constructor(parts: SupervisorParts, state: ResourceState, guardian: Guardian) {
+  constructor(parts: SupervisorParts, state: ResourceState, coordinator: FencingCoordinator) {
     this.#parts = parts;
     this.#state = state;
-    this.#guardian = guardian;
+    this.#coordinator = coordinator;
   }
 
-  get isUnderWay(): boolean {
-    return this.#isUnderWay;
+  get isInProgress(): boolean {
+    return this.#isInProgress;
   }
 
   promote(timeoutMs: number): Promise<Promoted> {
     const deadline = monotonic() + timeoutMs;
-    return this.#state.mailbox.run(async () => {
-      const { ledger, score } = this.#parts;
+    return this.#state.queue.run(async () => {
+      const { stateStore, score } = this.#parts;
       let how;
       try {
         how = await this.#track(deadline);
@@ -50,7 +50,7 @@ export class Promoter {
         forgetDegraded(this.#parts.paths.run_dir);
       } finally {
         // Wait for the score only if a state write failure removed it. A normal failover must not be delayed.
-        if (score.wanted === null || !ledger.writable) await this.#state.publishScore();
+        if (score.wanted === null || !stateStore.writable) await this.#state.publishScore();
       }
       // The guest runs and Pacemaker is waiting, so update the score and the record after replying.
       this.#state.refreshSoon();
@@ -62,9 +62,9 @@ export class Promoter {
   async explainColdStart(): Promise<string | undefined> {
     const engine = await this.#state.requireSession().status();
     if (engine.state !== 'empty') return undefined;
-    await this.#state.publisher.askPeerDisks();
-    const { launch, ledger } = this.#parts;
-    const decision = this.#decide(engine, ledger.known());
+    await this.#state.publisher.queryPeerStates();
+    const { launch, stateStore } = this.#parts;
+    const decision = this.#decide(engine, stateStore.known());
     return decision.kind === 'refuse'
       ? `${launch.node} may not boot the guest: ${decision.reason}`
       : `${launch.node} may boot the guest, unless another node holds the fencing constraint`;
@@ -75,20 +75,20 @@ export class Promoter {
     return decidePromotion({
       ...{ resource, me, engine, durable, boot_elsewhere, blank_disks: copies === 'blank' },
       nvram: currentNvram(this.#parts.launch, durable),
-      peer_disks: this.#state.publisher.peerDisks,
+      peer_disks: this.#state.publisher.peerStates,
     });
   }
 
   /** Runs the promotion and records its progress and result. */
   async #track(deadline: number): Promise<Promoted> {
-    this.#isUnderWay = true;
+    this.#isInProgress = true;
     this.#state.setPromotionFailed(true);
     try {
-      const how = await this.#guardian.during(() => this.#promote(deadline));
+      const how = await this.#coordinator.duringPromotion(() => this.#promote(deadline));
       this.#state.setPromotionFailed(false);
       return how;
     } finally {
-      this.#isUnderWay = false;
+      this.#isInProgress = false;
     }
   }
 
@@ -100,9 +100,9 @@ export class Promoter {
       try {
         return await this.#promoteOnce(deadline);
       } catch (error) {
-        const pause = PASSES.get(error instanceof AgentError ? error.code : undefined);
-        const patience = deadline - monotonic() - limits.promote_reserve_ms - limits.tick_ms;
-        if (pause === undefined || patience < 0) throw error;
+        const pause = RETRY_DELAYS.get(error instanceof AgentError ? error.code : undefined);
+        const remainingMs = deadline - monotonic() - limits.promote_reserve_ms - limits.tick_ms;
+        if (pause === undefined || remainingMs < 0) throw error;
         // Retries run several times a second, so log only changes.
         if (messageOf(error) !== obstacle) {
           obstacle = messageOf(error);
@@ -116,26 +116,26 @@ export class Promoter {
 
   async #promoteOnce(deadline: number): Promise<Promoted> {
     const session = this.#state.requireSession();
-    const { launch, ledger, log } = this.#parts;
-    const look = lookAt(launch, 'others');
-    const wasAhead = await this.#state.endEarlyResume();
+    const { launch, stateStore, log } = this.#parts;
+    const snapshot = queryCluster(launch, 'others');
+    const wasPending = await this.#state.endEarlyResume();
     const engine = await this.#state.local.observe(session);
     // If the guest already runs, do not wait for a state write.
-    const durable = engine.role === 'primary' ? ledger.known() : await ledger.saveAfter(engine);
-    const isAnswered = engine.state !== 'empty' || (await this.#state.publisher.askPeerDisks());
+    const durable = engine.role === 'primary' ? stateStore.known() : await stateStore.saveAfter(engine);
+    const isAnswered = engine.state !== 'empty' || (await this.#state.publisher.queryPeerStates());
     const decision = this.#decide(engine, durable);
     if (decision.kind === 'already') {
-      if (wasAhead) void this.#guardian.succeed(engine, look);
+      if (wasPending) void this.#coordinator.transferConstraint(engine, snapshot);
       return 'already';
     }
     if (decision.kind === 'refuse')
       throw new AgentError(isAnswered ? 'refused' : 'unavailable', decision.reason);
     const { kind: mode, generation, sync } = decision;
-    await this.#proveAlone(decision, engine, look);
+    await this.#verifyExclusive(decision, engine, snapshot);
     const timeoutMs = Math.max(deadline - monotonic(), 1);
-    if (mode === 'hot') await goOnHere(session, ledger, { generation, sync }, timeoutMs);
+    if (mode === 'hot') await resumeGuest(session, stateStore, { generation, sync }, timeoutMs);
     else {
-      await ledger.beginGeneration({ generation, sync }, () =>
+      await stateStore.beginGeneration({ generation, sync }, () =>
         session.promote('cold', generation, timeoutMs),
       );
     }
@@ -147,14 +147,14 @@ export class Promoter {
    * Verifies that no other node runs the guest or has a later generation (I3).
    * @throws AgentError unavailable: not proven yet; refused: promotion is forbidden
    */
-  async #proveAlone(
-    { kind, generation }: { readonly kind: 'hot' | 'cold' } & Begun,
+  async #verifyExclusive(
+    { kind, generation }: { readonly kind: 'hot' | 'cold' } & NewGeneration,
     engine: EngineStatus,
-    look: Promise<Look>,
+    snapshot: Promise<ClusterSnapshot>,
   ): Promise<void> {
     const promotion = await (kind === 'cold'
-      ? this.#guardian.judgeColdStart(engine, generation, look)
-      : this.#guardian.judgePromotion(engine, look));
+      ? this.#coordinator.checkColdStart(engine, generation, snapshot)
+      : this.#coordinator.checkPromotion(engine, snapshot));
     if (promotion.kind === 'allow') return;
     throw new AgentError(promotion.kind === 'retry' ? 'unavailable' : 'refused', promotion.reason);
   }

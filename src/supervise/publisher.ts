@@ -8,14 +8,14 @@ import type { AttributeKeeper } from './attribute-keeper.js';
 import type { Phase } from './decide-monitor.js';
 import { currentNvram } from './decide-nvram.js';
 import { decideScore } from './decide-score.js';
-import { decideShown, FrozenSince } from './decide-shown.js';
+import { statusAttributeValue, FrozenSince } from './decide-shown.js';
 import { diskAttribute, formatDiskWord, parseDiskWord, type DiskWord, type DiskWords } from './disk-word.js';
 import type { Launch } from './launch.js';
-import type { Ledger } from './ledger.js';
+import type { StateStore } from './ledger.js';
 
 export interface PublisherParts {
   readonly launch: Launch;
-  readonly ledger: Ledger;
+  readonly stateStore: StateStore;
   readonly score: AttributeKeeper;
   readonly disk: AttributeKeeper;
   /** The attribute that the fencing constraint's rule tests. */
@@ -29,23 +29,23 @@ export interface PublisherParts {
 export class Publisher {
   readonly #parts: PublisherParts;
   readonly #frozen = new FrozenSince();
-  #peerDisks: DiskWords;
-  #trouble: string | null = null;
-  #diskTrouble: string | null = null;
+  #peerStates: DiskWords;
+  #hostWarning: string | null = null;
+  #diskError: string | null = null;
 
   constructor(parts: PublisherParts) {
     this.#parts = parts;
-    this.#peerDisks = new Map(parts.launch.peers.map((node) => [node, undefined]));
+    this.#peerStates = new Map(parts.launch.peers.map((node) => [node, undefined]));
   }
 
   /** The peers' states at the last query. */
-  get peerDisks(): DiskWords {
-    return this.#peerDisks;
+  get peerStates(): DiskWords {
+    return this.#peerStates;
   }
 
   /** The peers' states for the status reply. Null means unknown. */
-  get peerDisksShown(): Readonly<Record<string, DiskWord | null>> {
-    return Object.fromEntries([...this.#peerDisks].map(([node, disk]) => [node, disk ?? null]));
+  get peerStatesForStatus(): Readonly<Record<string, DiskWord | null>> {
+    return Object.fromEntries([...this.#peerStates].map(([node, disk]) => [node, disk ?? null]));
   }
 
   /** When the output was suspended, in Unix milliseconds. Null if it is flowing or the time is unknown. */
@@ -57,14 +57,14 @@ export class Publisher {
    * The host health warning. It persists after a switchover, although the checks stop. Two unhealthy hosts would
    * otherwise pass the guest back and forth.
    */
-  get hostTrouble(): string | null {
-    return this.#trouble ?? this.#diskTrouble;
+  get hostWarning(): string | null {
+    return this.#hostWarning ?? this.#diskError;
   }
 
   /** Records why this secondary cannot reach the guest's disks. Null clears the error. */
   noteDisks(trouble: string | null): void {
-    if (trouble === this.#diskTrouble) return;
-    this.#diskTrouble = trouble;
+    if (trouble === this.#diskError) return;
+    this.#diskError = trouble;
     if (trouble === null) this.#parts.log.info('the disks of the guest can be reached again');
     else
       this.#parts.log.error(
@@ -74,8 +74,8 @@ export class Publisher {
   }
 
   noteHost(trouble: string | null): void {
-    if (trouble === this.#trouble) return;
-    this.#trouble = trouble;
+    if (trouble === this.#hostWarning) return;
+    this.#hostWarning = trouble;
     if (trouble === null) this.#parts.log.info('the host health warning has cleared');
     else
       this.#parts.log.warn(
@@ -85,11 +85,11 @@ export class Publisher {
   }
 
   /** @returns whether the query worked, as shown by the presence of this node's own attribute */
-  async askPeerDisks(): Promise<boolean> {
+  async queryPeerStates(): Promise<boolean> {
     const { resource, node: me, peers } = this.#parts.launch;
-    const words = await queryAttributes(diskAttribute(resource));
-    this.#peerDisks = new Map(peers.map((node) => [node, parseDiskWord(words.get(node))]));
-    return words.has(me);
+    const attributes = await queryAttributes(diskAttribute(resource));
+    this.#peerStates = new Map(peers.map((node) => [node, parseDiskWord(attributes.get(node))]));
+    return attributes.has(me);
   }
 
   /**
@@ -97,8 +97,8 @@ export class Publisher {
    * @param mayRun the engine has failed, but its guest may still be running
    */
   publish(phase: Phase, engine: EngineStatus | undefined, mayRun = false): void {
-    const { launch, ledger, score, disk, generation, shown } = this.#parts;
-    const { durable } = ledger;
+    const { launch, stateStore, score, disk, generation, shown } = this.#parts;
+    const { durable } = stateStore;
     if (!durable) return;
     const alive = phase === 'running' ? engine : undefined;
     if (alive) this.#frozen.see(alive.state, wallClock());
@@ -108,9 +108,9 @@ export class Publisher {
       me: launch.node,
       engine: alive,
       durable,
-      peer_disks: this.#peerDisks,
-      disk_writable: ledger.writable,
-      host_trouble: this.hostTrouble !== null,
+      peer_disks: this.#peerStates,
+      disk_writable: stateStore.writable,
+      host_trouble: this.hostWarning !== null,
       boot_elsewhere: launch.boot_elsewhere,
       blank_disks,
       nvram,
@@ -119,13 +119,13 @@ export class Publisher {
     const role = mayRun ? 'primary' : roleOf(alive);
     disk.want(formatDiskWord(durable, role, blank_disks, nvram));
     generation.want(alive && role !== 'secondary' ? String(alive.generation) : null);
-    const lacks_disks = this.#diskTrouble !== null;
+    const lacks_disks = this.#diskError !== null;
     const { since: frozen_since } = this.#frozen;
-    shown.want(decideShown({ phase, engine: alive, sync: durable.sync, lacks_disks, frozen_since }));
+    shown.want(statusAttributeValue({ phase, engine: alive, sync: durable.sync, lacks_disks, frozen_since }));
   }
 
   /** Restores missing attributes, for example after a Pacemaker restart. Waits at most one tick. */
-  async repeat(): Promise<void> {
+  async republish(): Promise<void> {
     const repeated = this.#keepers.map(async (keeper) => {
       await keeper.verify();
       await keeper.settle(limits.tick_ms);

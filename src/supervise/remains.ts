@@ -5,11 +5,11 @@ import type { ReportEvidence } from './decide-report.js';
 import type { EngineSession } from './engine-session.js';
 import type { Launch } from './launch.js';
 import type { LocalEngine } from './local-engine.js';
-import { reportLoss } from './report-loss.js';
+import { reportEngineFailure } from './report-loss.js';
 import { lateWritesError, survivorError } from './survivor-error.js';
 
 /** Cleans up after an engine failure: kills the remaining processes and reports the failure to Pacemaker. */
-export class Remains {
+export class FailureCleanup {
   readonly #launch: Launch;
   readonly #log: Logger;
   #survivors: readonly ProcessIdentity[] = [];
@@ -71,7 +71,7 @@ export class Remains {
   report(seen: () => Pick<ReportEvidence, 'phase' | 'was_promoted'>): void {
     if (this.#report !== 'none' || seen().was_promoted) return;
     this.#report = 'due';
-    void reportLoss({ launch: this.#launch, log: this.#log, seen }).finally(() => {
+    void reportEngineFailure({ launch: this.#launch, log: this.#log, seen }).finally(() => {
       this.#report = 'over';
     });
   }

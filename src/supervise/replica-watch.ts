@@ -13,39 +13,39 @@ import type { EngineSession } from './engine-session.js';
  */
 export class ReplicaWatch {
   readonly #disks: readonly string[];
-  readonly #tell: (trouble: string | null) => void;
-  #askedAt = monotonic();
-  #isLooking = false;
+  readonly #report: (trouble: string | null) => void;
+  #checkedAt = monotonic();
+  #isChecking = false;
 
-  /** @param tell receives the disk error, or null if there is none */
-  constructor(disks: readonly string[], tell: (trouble: string | null) => void) {
+  /** @param report receives the disk error, or null if there is none */
+  constructor(disks: readonly string[], report: (trouble: string | null) => void) {
     this.#disks = disks;
-    this.#tell = tell;
+    this.#report = report;
   }
 
   /** Called about once a second. */
-  look(session: Pick<EngineSession, 'checkGuest'>, { state }: Pick<EngineStatus, 'state'>): void {
+  check(session: Pick<EngineSession, 'checkGuest'>, { state }: Pick<EngineStatus, 'state'>): void {
     if (state !== 'in-sync') {
-      this.#tell(null);
+      this.#report(null);
       return;
     }
-    if (monotonic() - this.#askedAt < limits.replica_look_ms) return;
-    this.#askedAt = monotonic();
+    if (monotonic() - this.#checkedAt < limits.replica_look_ms) return;
+    this.#checkedAt = monotonic();
     // The engine reports a failed check by exiting.
     void session.checkGuest(limits.engine_command_ms).catch(() => undefined);
     // Do not start another disk check while one is hung.
-    if (this.#isLooking) this.#tell('the disks of the guest do not answer on this host');
-    else void this.#lookAtDisks();
+    if (this.#isChecking) this.#report('the disks of the guest do not answer on this host');
+    else void this.#checkDisks();
   }
 
-  async #lookAtDisks(): Promise<void> {
-    this.#isLooking = true;
+  async #checkDisks(): Promise<void> {
+    this.#isChecking = true;
     try {
       const found = await Promise.all(this.#disks.map(isReachable));
       const lost = this.#disks.find((_, at) => found[at] === false);
-      this.#tell(lost === undefined ? null : `guest disk ${lost} cannot be reached on this host`);
+      this.#report(lost === undefined ? null : `guest disk ${lost} cannot be reached on this host`);
     } finally {
-      this.#isLooking = false;
+      this.#isChecking = false;
     }
   }
 }

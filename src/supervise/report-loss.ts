@@ -7,7 +7,7 @@ import { controllerState, reportFailure } from '../pacemaker/report-failure.js';
 import { decideReport, type ReportEvidence } from './decide-report.js';
 import type { Launch } from './launch.js';
 
-export interface Loss {
+export interface FailureContext {
   readonly launch: Launch;
   readonly log: Logger;
   /** Returns the current resource state. */
@@ -15,7 +15,7 @@ export interface Loss {
 }
 
 /** Reports an engine failure to Pacemaker when `decideReport` permits it. Never throws. */
-export async function reportLoss({ launch, log, seen }: Loss): Promise<void> {
+export async function reportEngineFailure({ launch, log, seen }: FailureContext): Promise<void> {
   const lost_at = monotonic();
   const decide = (controller?: string) =>
     decideReport({ ...seen(), controller, since_loss_ms: monotonic() - lost_at });

@@ -4,14 +4,14 @@ import type { EngineStatus } from '../engine/messages.js';
 import type { Phase } from './decide-monitor.js';
 import type { EngineSession, SessionOwner } from './engine-session.js';
 import { GuestHealth } from './guest-health.js';
-import { whereDisksAnswer } from './hanging-disks.js';
+import { diskFailoverTarget } from './hanging-disks.js';
 import { LocalEngine, type EarlierEngine, type LocalEngineParts } from './local-engine.js';
-import { Mailbox } from './mailbox.js';
+import { SerialQueue } from './mailbox.js';
 import { OutdateRequest } from './outdate-request.js';
 import { Publisher, type PublisherParts } from './publisher.js';
-import { Remains } from './remains.js';
+import { FailureCleanup } from './remains.js';
 import { ReplicaWatch } from './replica-watch.js';
-import { Takeover } from './takeover.js';
+import { EarlyResume } from './takeover.js';
 
 export type SupervisorParts = PublisherParts & LocalEngineParts;
 
@@ -23,21 +23,21 @@ export type SupervisorParts = PublisherParts & LocalEngineParts;
  *      └► failed    └► lost      (both report their reason until `stop`)
  */
 export class ResourceState {
-  readonly mailbox = new Mailbox();
+  readonly queue = new SerialQueue();
   readonly local: LocalEngine;
   readonly health: GuestHealth;
   readonly publisher: Publisher;
-  readonly takeover: Takeover;
+  readonly earlyResume: EarlyResume;
   readonly outdateRequest: OutdateRequest;
   readonly #parts: SupervisorParts;
-  readonly #remains: Remains;
+  readonly #cleanup: FailureCleanup;
   readonly #replica: ReplicaWatch;
   /** Serializes the steps that a demote waits for while it occupies the main queue. */
-  readonly #duringDemotion = new Mailbox();
+  readonly #duringDemotion = new SerialQueue();
   readonly #onRefresh: (engine: EngineStatus) => void;
   #phase: Phase = 'starting';
   #failure: AgentError | undefined;
-  #isIntroduced = false;
+  #hasInitialScore = false;
   #isDemoting = false;
   #isStopRequested = false;
   #hasPromotionFailed = false;
@@ -51,9 +51,9 @@ export class ResourceState {
     this.#replica = new ReplicaWatch(parts.launch.shared_disks, (trouble) => {
       this.publisher.noteDisks(trouble);
     });
-    this.takeover = new Takeover(parts.ledger, parts.log);
-    this.local = new LocalEngine(parts, this.takeover, this.health);
-    this.#remains = new Remains(parts.launch, parts.log);
+    this.earlyResume = new EarlyResume(parts.stateStore, parts.log);
+    this.local = new LocalEngine(parts, this.earlyResume, this.health);
+    this.#cleanup = new FailureCleanup(parts.launch, parts.log);
     this.outdateRequest = new OutdateRequest(parts.launch, parts.log);
   }
 
@@ -63,7 +63,7 @@ export class ResourceState {
 
   /** Stays `starting` until the first score is published, because Pacemaker selects the primary right after the starts. */
   get reportedPhase(): Phase {
-    return this.#phase === 'running' && !this.#isIntroduced ? 'starting' : this.#phase;
+    return this.#phase === 'running' && !this.#hasInitialScore ? 'starting' : this.#phase;
   }
 
   get failure(): AgentError | undefined {
@@ -71,7 +71,7 @@ export class ResourceState {
   }
 
   get isReportDue(): boolean {
-    return this.#remains.isReportDue;
+    return this.#cleanup.isReportDue;
   }
 
   get isDemoting(): boolean {
@@ -111,7 +111,7 @@ export class ResourceState {
 
   /** Queues a task behind the current operation, unless that is a demote, which may be waiting for the task. */
   exclusively<Result>(work: () => Promise<Result>): Promise<Result> {
-    return (this.#isDemoting ? this.#duringDemotion : this.mailbox).run(work);
+    return (this.#isDemoting ? this.#duringDemotion : this.queue).run(work);
   }
 
   /** Waits for the tasks that `exclusively` started during a demote. */
@@ -134,13 +134,13 @@ export class ResourceState {
    * @throws AgentError if the state of the engine is unknown
    */
   async engineStatus(): Promise<EngineStatus | undefined> {
-    if (this.#phase === 'lost' && this.#remains.areGone) return undefined;
+    if (this.#phase === 'lost' && this.#cleanup.areGone) return undefined;
     return await this.requireSession().status();
   }
 
   /** Starts the engine, or attaches to an earlier supervisor's engine. Records any failure for the status reply. */
   async boot(owner: SessionOwner): Promise<void> {
-    await this.mailbox.run(async () => {
+    await this.queue.run(async () => {
       try {
         await this.#boot(owner);
       } catch (error) {
@@ -165,20 +165,20 @@ export class ResourceState {
       await this.refresh();
       await this.#parts.score.settle(limits.cluster_tool_ms);
     }
-    this.#isIntroduced = true;
+    this.#hasInitialScore = true;
   }
 
   /** @throws AgentError engine-failed: the engine is dead or unresponsive, and its processes have been killed */
   async #adopt(earlier: EarlierEngine, owner: SessionOwner): Promise<void> {
-    const { ledger } = this.#parts;
-    this.takeover.resume(earlier.ahead_since);
+    const { stateStore } = this.#parts;
+    this.earlyResume.resume(earlier.ahead_since);
     const lost = await this.local.attach(earlier, owner);
     // Reading state.json may hang. The session is already attached, so monitors still get the engine status.
-    await ledger.openBeside();
-    if (!earlier.is_recorded) this.local.notePromoted(ledger.known().role === 'primary');
+    await stateStore.openForRunningEngine();
+    if (!earlier.is_recorded) this.local.notePromoted(stateStore.known().role === 'primary');
     if (lost) {
       this.#lose(lost);
-      await this.#remains.endProcesses([earlier.engine, ...(earlier.qemu ? [earlier.qemu] : [])]);
+      await this.#cleanup.endProcesses([earlier.engine, ...(earlier.qemu ? [earlier.qemu] : [])]);
     }
     await this.local.record();
     if (lost) throw lost;
@@ -186,9 +186,9 @@ export class ResourceState {
 
   /** Queues a background task and logs its error. */
   enqueue(work: () => Promise<void>): void {
-    void this.mailbox.run(work).catch((error: unknown) => {
+    void this.queue.run(work).catch((error: unknown) => {
       // The state store has already logged its own failure.
-      if (error !== this.#parts.ledger.failure) this.#parts.log.warn(messageOf(error));
+      if (error !== this.#parts.stateStore.failure) this.#parts.log.warn(messageOf(error));
     });
   }
 
@@ -201,27 +201,27 @@ export class ResourceState {
     const { session } = this.local;
     if (this.#phase !== 'running' || !session) return;
     const engine = await this.local.observe(session);
-    this.#replica.look(session, engine);
+    this.#replica.check(session, engine);
     try {
-      const { ledger } = this.#parts;
+      const { stateStore } = this.#parts;
       await this.persist(session, engine);
       // Promotion and running unprotected both start with a state write.
-      const isCountedOn = engine.role === 'secondary' || engine.state === 'frozen';
-      if (isCountedOn || !ledger.writable) await ledger.probe();
+      const mayStartGeneration = engine.role === 'secondary' || engine.state === 'frozen';
+      if (mayStartGeneration || !stateStore.writable) await stateStore.probe();
     } finally {
       // A failed state write must not leave a stale score.
-      if (engine.state === 'empty') await this.publisher.askPeerDisks();
+      if (engine.state === 'empty') await this.publisher.queryPeerStates();
       this.publish();
       // Fencing must also proceed after a failed write.
       this.#onRefresh(engine);
     }
     await this.local.record();
-    const better = await whereDisksAnswer(this.#parts.launch, engine);
-    if (better !== undefined)
+    const failoverNode = await diskFailoverTarget(this.#parts.launch, engine);
+    if (failoverNode !== undefined)
       this.abandon(
         new AgentError(
           'engine-failed',
-          `the guest's disks are unresponsive on this node: failing over to ${better}`,
+          `the guest's disks are unresponsive on this node: failing over to ${failoverNode}`,
         ),
       );
   }
@@ -229,16 +229,17 @@ export class ResourceState {
   /** Persists the engine state. Admits a replica only after state.json forbids a cold start without the peer. */
   async persist(session: EngineSession, engine: EngineStatus): Promise<void> {
     // An unprotected guest gets no replica before its promote, so state.json stays solo.
-    if (this.takeover.isAhead && (engine.state === 'solo' || engine.state === 'syncing')) return;
-    await this.#parts.ledger.saveAfter(engine);
-    const isMade = engine.state === 'syncing' || (engine.state === 'frozen' && engine.peer.connected);
-    if (isMade) await session.admitReplica(engine.generation);
+    if (this.earlyResume.isPending && (engine.state === 'solo' || engine.state === 'syncing')) return;
+    await this.#parts.stateStore.saveAfter(engine);
+    const isBuildingReplica =
+      engine.state === 'syncing' || (engine.state === 'frozen' && engine.peer.connected);
+    if (isBuildingReplica) await session.admitReplica(engine.generation);
   }
 
   publish(): void {
     // An early resume is not in the operation history. Publish the primary role until the guest is confirmed dead,
     // so that its replica is not promoted earlier.
-    const mayRun = this.#phase === 'lost' && this.takeover.isAhead && !this.#remains.areGone;
+    const mayRun = this.#phase === 'lost' && this.earlyResume.isPending && !this.#cleanup.areGone;
     this.publisher.publish(this.#phase, this.local.seen, mayRun);
   }
 
@@ -253,8 +254,8 @@ export class ResourceState {
    * @returns whether a promotion was pending
    */
   async endEarlyResume(): Promise<boolean> {
-    if (!this.takeover.isAhead) return false;
-    this.takeover.end();
+    if (!this.earlyResume.isPending) return false;
+    this.earlyResume.end();
     // Record this before replying. A later supervisor would otherwise still wait for the promote.
     await this.local.record();
     return true;
@@ -271,7 +272,7 @@ export class ResourceState {
   /** Marks the engine as failed and queues the cleanup of its processes. */
   abandon(reason: AgentError): void {
     this.#lose(reason);
-    void this.mailbox.run(() => this.#cleanUpLost());
+    void this.queue.run(() => this.#cleanUpLost());
   }
 
   /** Bypasses the queue. While the score exists, Pacemaker would restart the guest here instead of failing over. */
@@ -284,11 +285,11 @@ export class ResourceState {
     this.#parts.log.error({ code: reason.code }, `the engine is lost: ${reason.message}`);
     // The replica may now be the only copy.
     void this.outdateRequest.withdraw();
-    this.#reportLoss();
+    this.#reportEngineFailure();
   }
 
   async #cleanUpLost(): Promise<void> {
-    await this.#remains.end(this.local.session);
+    await this.#cleanup.end(this.local.session);
     this.publish();
     await this.local.record();
   }
@@ -301,15 +302,15 @@ export class ResourceState {
   async killGuest(reason?: AgentError): Promise<void> {
     if (reason) this.#lose(reason);
     const { session } = this.local;
-    await this.#remains.endForDemote(session, this.local).finally(() => this.local.record());
+    await this.#cleanup.endForDemote(session, this.local).finally(() => this.local.record());
     this.local.notePromoted(false);
     await this.local.record();
     // If the score outlasts the demote, Pacemaker promotes this node again.
     await this.#parts.score.settle(limits.cluster_tool_ms);
-    this.#reportLoss();
+    this.#reportEngineFailure();
   }
 
-  #reportLoss(): void {
-    this.#remains.report(() => ({ phase: this.#phase, was_promoted: this.local.wasPromoted }));
+  #reportEngineFailure(): void {
+    this.#cleanup.report(() => ({ phase: this.#phase, was_promoted: this.local.wasPromoted }));
   }
 }

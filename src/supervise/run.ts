@@ -13,12 +13,12 @@ import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { openLog } from '../common/open-log.js';
 import { libraryDir, pathsOf, type Environment } from '../common/paths.js';
-import { AttributeKeeper, AttributeRound } from './attribute-keeper.js';
+import { AttributeKeeper, AttributeVerifier } from './attribute-keeper.js';
 import { shownAttribute } from '../pacemaker/cluster-status.js';
 import { diskAttribute, scoreAttribute } from './disk-word.js';
 import { DurableStore } from './durable-state.js';
 import { readLaunch } from './launch.js';
-import { Ledger } from './ledger.js';
+import { StateStore } from './ledger.js';
 import { readProcessRecord } from './process-record.js';
 import { serve } from './server.js';
 import { Supervisor } from './supervisor.js';
@@ -57,7 +57,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     launch,
     paths,
     engine_executable: join(libraryDir(env), 'kemari-engine'),
-    ledger: new Ledger(paths, launch, new DurableStore(paths), log),
+    stateStore: new StateStore(paths, launch, new DurableStore(paths), log),
     score,
     disk,
     generation,
@@ -86,7 +86,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   const ticker = setInterval(() => {
     supervisor.tick();
   }, limits.tick_ms);
-  const round = new AttributeRound(score, disk, generation, shown);
+  const round = new AttributeVerifier(score, disk, generation, shown);
   const verifier = setInterval(() => void round.next(), limits.verify_ms);
   await stopped;
   clearInterval(ticker);

@@ -17,7 +17,7 @@ export async function serve(
 ): Promise<Server> {
   await rm(path, { force: true });
   const server = createServer((socket) => {
-    converse(socket, supervisor, log, onStopped);
+    handleConnection(socket, supervisor, log, onStopped);
   });
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
@@ -27,7 +27,7 @@ export async function serve(
   return server;
 }
 
-function converse(socket: Socket, supervisor: Supervisor, log: Logger, onStopped: () => void): void {
+function handleConnection(socket: Socket, supervisor: Supervisor, log: Logger, onStopped: () => void): void {
   // A request completes even if its client disconnects.
   socket.on('error', () => undefined);
   const answer = (body: Record<string, unknown>, after?: () => void) => {
@@ -72,7 +72,7 @@ async function perform(supervisor: Supervisor, request: SupervisorRequest): Prom
     case 'ping':
       return {};
     case 'status':
-      if (request.probe) await supervisor.repeat();
+      if (request.probe) await supervisor.republish();
       return await supervisor.status();
     case 'promote':
       return { promoted: await supervisor.promote(request.timeout_ms) };
@@ -91,7 +91,7 @@ async function perform(supervisor: Supervisor, request: SupervisorRequest): Prom
       supervisor.noteHost(request.trouble);
       return {};
     case 'unheeded':
-      supervisor.noteUnheeded(request.why);
+      supervisor.noteReloadError(request.why);
       return {};
     case 'reload':
       await supervisor.reload(request);

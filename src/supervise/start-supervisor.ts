@@ -21,7 +21,7 @@ export const lockedExitCode = 75;
 const nodeSettings = { NODE_OPTIONS: '--max-semi-space-size=2', NODE_NO_WARNINGS: '1' };
 
 /** Drops per-action variables, and variables that slow down Node or change its behaviour. */
-function lastingEnvironment(env: Environment): Record<string, string> {
+function supervisorEnvironment(env: Environment): Record<string, string> {
   const kept: Record<string, string> = {};
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined || /^(OCF_|PCMK_|HA_|NODE_)/.test(name)) continue;
@@ -53,7 +53,7 @@ export async function startSupervisor(paths: ResourcePaths, env: Environment): P
       reject: false,
       buffer: false,
       extendEnv: false,
-      env: { ...lastingEnvironment(env), ...nodeSettings },
+      env: { ...supervisorEnvironment(env), ...nodeSettings },
       stdin: 'ignore',
       // execa's types list the descriptors 3 to 9; any number is handed to spawn as it is.
       stdout: log as 3,

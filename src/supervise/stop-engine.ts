@@ -5,7 +5,7 @@ import { limits } from '../common/limits.js';
 import { isAlive, type ProcessIdentity } from '../common/process-identity.js';
 import { durableAtStop } from './durable-transition.js';
 import type { EngineSession } from './engine-session.js';
-import type { Ledger } from './ledger.js';
+import type { StateStore } from './ledger.js';
 import type { LocalEngine } from './local-engine.js';
 
 /**
@@ -14,34 +14,34 @@ import type { LocalEngine } from './local-engine.js';
  */
 export async function stopEngine(
   session: EngineSession,
-  parts: { readonly ledger: Ledger; readonly log: Logger },
+  parts: { readonly stateStore: StateStore; readonly log: Logger },
   local: Pick<LocalEngine, 'observe' | 'seen'>,
-): Promise<{ readonly survivors: readonly ProcessIdentity[]; readonly in_order: boolean }> {
-  const { ledger, log } = parts;
-  let farewell = true as boolean;
+): Promise<{ readonly survivors: readonly ProcessIdentity[]; readonly graceful: boolean }> {
+  const { stateStore, log } = parts;
+  let mayStopGracefully = true as boolean;
   const engine = await local.observe(session).catch((error: unknown) => {
     log.warn({ error: messageOf(error) }, 'the engine does not answer; it will be killed');
-    farewell = false;
+    mayStopGracefully = false;
     return local.seen;
   });
-  const { durable } = ledger;
+  const { durable } = stateStore;
   if (durable) {
-    await ledger.save(durableAtStop(durable, engine)).catch((error: unknown) => {
+    await stateStore.save(durableAtStop(durable, engine)).catch((error: unknown) => {
       // A graceful stop sends an outdate notice, which is unsafe unless state.json records it.
       log.error(messageOf(error));
-      farewell = false;
+      mayStopGracefully = false;
     });
   }
-  if (farewell) {
+  if (mayStopGracefully) {
     await session.stop().catch((error: unknown) => {
       log.warn({ error: messageOf(error) }, 'the engine did not stop gracefully; it will be killed');
-      farewell = false;
+      mayStopGracefully = false;
     });
   }
-  const in_order = farewell && (await isGone(session));
+  const graceful = mayStopGracefully && (await isGone(session));
   const survivors = await session.kill();
   if (survivors.length > 0) log.error({ survivors }, 'processes outlived SIGKILL');
-  return { survivors, in_order };
+  return { survivors, graceful };
 }
 
 async function isGone(session: EngineSession): Promise<boolean> {

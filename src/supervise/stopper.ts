@@ -1,22 +1,22 @@
 import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
 import type { ShutdownMode } from '../engine/power-off.js';
-import type { Guardian } from './guardian.js';
+import type { FencingCoordinator } from './guardian.js';
 import type { ResourceState, SupervisorParts } from './resource-state.js';
-import { askEarly, shutDownGuest } from './shut-down-guest.js';
+import { requestEarlyShutdown, shutDownGuest } from './shut-down-guest.js';
 import { stopEngine } from './stop-engine.js';
 
 /** Runs the stop operation, after the operations that are already queued. */
 export class Stopper {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
-  readonly #guardian: Guardian;
+  readonly #coordinator: FencingCoordinator;
   #stopped: Promise<void> | undefined;
 
-  constructor(parts: SupervisorParts, state: ResourceState, guardian: Guardian) {
+  constructor(parts: SupervisorParts, state: ResourceState, coordinator: FencingCoordinator) {
     this.#parts = parts;
     this.#state = state;
-    this.#guardian = guardian;
+    this.#coordinator = coordinator;
   }
 
   /**
@@ -39,20 +39,20 @@ export class Stopper {
     const early = setTimeout(() => {
       const { session } = this.#state.local;
       if (this.#state.phase === 'running' && session && shutdownMs > 0)
-        asked = askEarly(session, this.#parts.log, mode);
+        asked = requestEarlyShutdown(session, this.#parts.log, mode);
     }, limits.patience_ms);
-    return this.#state.mailbox.run(async () => {
+    return this.#state.queue.run(async () => {
       clearTimeout(early);
       const isAsked = await asked;
       const wasLost = this.#state.beginStop();
       const { session } = this.#state.local;
       if (session) {
         if (shutdownMs > 0 && !wasLost) {
-          const hasLeft = (generation: number) => this.#guardian.hasLeft(generation);
-          await shutDownGuest(session, { ...this.#parts, hasLeft }, deadline, isAsked, mode);
+          const hasOutdateNotice = (generation: number) => this.#coordinator.hasOutdateNotice(generation);
+          await shutDownGuest(session, { ...this.#parts, hasOutdateNotice }, deadline, isAsked, mode);
         }
-        const { survivors, in_order } = await stopEngine(session, this.#parts, this.#state.local);
-        if (in_order) this.#state.local.noteAnswered();
+        const { survivors, graceful } = await stopEngine(session, this.#parts, this.#state.local);
+        if (graceful) this.#state.local.noteWritesSettled();
         // Once all processes are dead, clear the flag so that a later monitor does not report a failed primary.
         if (survivors.length === 0) this.#state.local.notePromoted(false);
         await this.#state.local.record();

@@ -6,7 +6,7 @@ import { decideMonitor, type MonitorVerdict } from './decide-monitor.js';
 import { Demoter } from './demoter.js';
 import { describe } from './describe.js';
 import type { SessionOwner } from './engine-session.js';
-import { Guardian } from './guardian.js';
+import { FencingCoordinator } from './guardian.js';
 import { saveReload, type Reloadable } from './launch.js';
 import { Promoter, type Promoted } from './promoter.js';
 import { ResourceState, type SupervisorParts } from './resource-state.js';
@@ -15,17 +15,17 @@ import { Stopper } from './stopper.js';
 /**
  * Dispatches the requests, engine events and timer ticks of one resource on one node. Calls go one way:
  *
- *   Supervisor ──► Promoter, Demoter, Stopper ──► Guardian ──► ResourceState
+ *   Supervisor ──► Promoter, Demoter, Stopper ──► FencingCoordinator ──► ResourceState
  */
 export class Supervisor {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
-  readonly #guardian: Guardian;
+  readonly #coordinator: FencingCoordinator;
   readonly #promoter: Promoter;
   readonly #demoter: Demoter;
   readonly #stopper: Stopper;
   /** Why the last parameter change could not be applied. */
-  #unheeded: string | undefined;
+  #reloadError: string | undefined;
 
   readonly #owner: SessionOwner = {
     onEvent: (event) => {
@@ -39,12 +39,12 @@ export class Supervisor {
   constructor(parts: SupervisorParts) {
     this.#parts = parts;
     this.#state = new ResourceState(parts, (engine) => {
-      if (this.#guardian.isNeeded(engine)) void this.#guardian.watch();
+      if (this.#coordinator.isNeeded(engine)) void this.#coordinator.watch();
     });
-    this.#guardian = new Guardian(parts.launch, parts.ledger, parts.log, this.#state);
-    this.#promoter = new Promoter(parts, this.#state, this.#guardian);
-    this.#demoter = new Demoter(parts, this.#state, this.#guardian);
-    this.#stopper = new Stopper(parts, this.#state, this.#guardian);
+    this.#coordinator = new FencingCoordinator(parts.launch, parts.stateStore, parts.log, this.#state);
+    this.#promoter = new Promoter(parts, this.#state, this.#coordinator);
+    this.#demoter = new Demoter(parts, this.#state, this.#coordinator);
+    this.#stopper = new Stopper(parts, this.#state, this.#coordinator);
   }
 
   /** See {@link ResourceState.boot}. */
@@ -54,44 +54,44 @@ export class Supervisor {
 
   /** Runs about once a second. The refresh is skipped while the queue is busy. */
   tick(): void {
-    if (this.#state.phase === 'lost') void this.#guardian.watch();
+    if (this.#state.phase === 'lost') void this.#coordinator.watch();
     if (this.#state.phase !== 'running') return;
-    if (this.#state.takeover.isForsaken) this.#parkForsaken();
+    if (this.#state.earlyResume.hasTimedOut) this.#parkUnpromoted();
     // A demote occupies the queue and may be waiting for these steps.
     if (this.#state.isDemoting) {
-      this.#followSoon();
-      void this.#guardian.watch();
+      this.#persistSoon();
+      void this.#coordinator.watch();
     }
-    if (this.#state.mailbox.idle) this.#state.refreshSoon();
+    if (this.#state.queue.idle) this.#state.refreshSoon();
     // A hung state write blocks the queue, so remove the score from here. Keep it for a promotion that may still succeed.
-    else if (!this.#parts.ledger.writable && !this.#promoter.isUnderWay) this.#state.publish();
+    else if (!this.#parts.stateStore.writable && !this.#promoter.isInProgress) this.#state.publish();
   }
 
   async status(): Promise<Record<string, unknown>> {
     const { session } = this.#state.local;
     let engine: EngineStatus | undefined;
-    let silence: string | undefined;
+    let statusError: string | undefined;
     if (session && ['starting', 'running', 'stopping'].includes(this.#state.phase)) {
       try {
         engine = await session.status();
       } catch (error) {
-        silence = messageOf(error);
+        statusError = messageOf(error);
       }
     }
     return describe(this.#parts, this.#state.publisher, this.#state.health, {
       phase: this.#state.reportedPhase,
       engine,
-      verdict: this.#verdict(engine, silence),
+      verdict: this.#verdict(engine, statusError),
       failure: this.#state.failure,
     });
   }
 
   /** Reports the fencing evidence and the next step. */
-  async fencing(): ReturnType<Guardian['explain']> {
-    const told = await this.#guardian.explain();
+  async fencing(): ReturnType<FencingCoordinator['explain']> {
+    const explanation = await this.#coordinator.explain();
     // A node without an engine has no cold-start decision to explain.
     const boot = await this.#promoter.explainColdStart().catch(() => undefined);
-    return boot === undefined ? told : { ...told, seen: [...told.seen, boot] };
+    return boot === undefined ? explanation : { ...explanation, seen: [...explanation.seen, boot] };
   }
 
   /**
@@ -103,8 +103,8 @@ export class Supervisor {
   }
 
   /** Restores attributes that a Pacemaker restart may have dropped. */
-  async repeat(): Promise<void> {
-    await this.#state.publisher.repeat();
+  async republish(): Promise<void> {
+    await this.#state.publisher.republish();
   }
 
   /** Records the result of a guest health check: the failure reason, or null if it passed. */
@@ -129,18 +129,18 @@ export class Supervisor {
   }
 
   /** Records why a parameter change could not be applied. */
-  noteUnheeded(why: string): void {
-    this.#unheeded = why;
+  noteReloadError(why: string): void {
+    this.#reloadError = why;
     this.#parts.log.error(why);
   }
 
   /** Applies settings to the running VM and saves them for later supervisors. */
   reload({ tuning, log_level }: Reloadable): Promise<void> {
-    return this.#state.mailbox.run(async () => {
+    return this.#state.queue.run(async () => {
       const { paths, log } = this.#parts;
       await this.#state.requireSession().reload(tuning, log_level);
       await saveReload(paths, { tuning, log_level });
-      this.#unheeded = undefined;
+      this.#reloadError = undefined;
       log.level = log_level;
       log.info({ tuning, log_level }, 'reloaded');
     });
@@ -154,30 +154,30 @@ export class Supervisor {
   #onEvent(event: Parameters<SessionOwner['onEvent']>[0]): void {
     this.#parts.log.info({ event }, 'engine event');
     if (event.event === 'state') this.#state.health.see(event);
-    if (event.event === 'state' && event.state === 'handed-over') this.#takeOver();
-    if (event.event === 'peer-outdated') this.#guardian.noteFarewell(event.generation);
+    if (event.event === 'state' && event.state === 'handed-over') this.#resumeEarly();
+    if (event.event === 'peer-outdated') this.#coordinator.noteOutdateNotice(event.generation);
     if (event.event === 'guest-ended') this.#demoter.noteEnded(event.generation);
     if (event.event === 'fatal') {
-      if (event.disks_refuse) this.#state.local.noteAnswered();
+      if (event.disks_refuse) this.#state.local.noteWritesSettled();
       return;
     }
-    if (this.#state.isDemoting) this.#followSoon();
+    if (this.#state.isDemoting) this.#persistSoon();
     this.#state.refreshSoon();
-    if (event.event !== 'state' || event.state === 'frozen') void this.#guardian.watch();
+    if (event.event !== 'state' || event.state === 'frozen') void this.#coordinator.watch();
   }
 
-  #takeOver(): void {
+  #resumeEarly(): void {
     this.#state.enqueue(async () => {
       const { session } = this.#state.local;
       if (this.#state.isActive && session)
-        await this.#state.takeover.begin(session, () => this.#state.local.record());
+        await this.#state.earlyResume.begin(session, () => this.#state.local.record());
     });
   }
 
   /** Pauses a guest whose promote did not arrive in time. A later promote can still resume it. */
-  #parkForsaken(): void {
+  #parkUnpromoted(): void {
     this.#state.enqueue(async () => {
-      if (this.#state.phase !== 'running' || !this.#state.takeover.isForsaken) return;
+      if (this.#state.phase !== 'running' || !this.#state.earlyResume.hasTimedOut) return;
       const outcome = await this.#state.requireSession().demote(1);
       this.#parts.log.warn({ outcome }, 'no promote followed the switchover; paused the guest');
       await this.#state.refresh();
@@ -185,7 +185,7 @@ export class Supervisor {
   }
 
   /** Persists the engine state during a demote, which may be waiting for a new replica to be admitted. */
-  #followSoon(): void {
+  #persistSoon(): void {
     const { session } = this.#state.local;
     if (!session) return;
     void this.#state
@@ -195,17 +195,17 @@ export class Supervisor {
       });
   }
 
-  #verdict(engine: EngineStatus | undefined, silence: string | undefined): MonitorVerdict {
+  #verdict(engine: EngineStatus | undefined, statusError: string | undefined): MonitorVerdict {
     return decideMonitor({
       phase: this.#state.phase,
       engine,
       was_promoted: this.#state.local.wasPromoted,
-      is_ahead: this.#state.takeover.isAhead,
+      is_ahead: this.#state.earlyResume.isPending,
       is_demoted: this.#state.local.isDemoted,
-      sync: this.#parts.ledger.durable?.sync,
+      sync: this.#parts.stateStore.durable?.sync,
       report_due: this.#state.isReportDue,
-      unheeded: this.#unheeded,
-      failure: this.#state.failure?.message ?? silence,
+      unheeded: this.#reloadError,
+      failure: this.#state.failure?.message ?? statusError,
     });
   }
 }

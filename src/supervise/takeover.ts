@@ -4,8 +4,8 @@ import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { nextGeneration } from './decide-promotion.js';
 import type { EngineSession } from './engine-session.js';
-import { goOnHere } from './go-on-here.js';
-import type { Ledger } from './ledger.js';
+import { resumeGuest } from './go-on-here.js';
+import type { StateStore } from './ledger.js';
 
 /**
  * Resumes the guest on the switchover target before Pacemaker's promote, which may wait for other resources to stop.
@@ -16,13 +16,13 @@ import type { Ledger } from './ledger.js';
  * node's Unpromoted role as proof that no guest runs here. If no promote arrives in time, the supervisor pauses the
  * guest.
  */
-export class Takeover {
-  readonly #ledger: Ledger;
+export class EarlyResume {
+  readonly #stateStore: StateStore;
   readonly #log: Logger;
   #since: number | undefined;
 
-  constructor(ledger: Ledger, log: Logger) {
-    this.#ledger = ledger;
+  constructor(stateStore: StateStore, log: Logger) {
+    this.#stateStore = stateStore;
     this.#log = log;
   }
 
@@ -31,12 +31,12 @@ export class Takeover {
     return this.#since;
   }
 
-  get isAhead(): boolean {
+  get isPending(): boolean {
     return this.#since !== undefined;
   }
 
   /** The promote did not arrive in time. */
-  get isForsaken(): boolean {
+  get hasTimedOut(): boolean {
     return this.#since !== undefined && monotonic() - this.#since >= limits.unpromoted_ms;
   }
 
@@ -52,12 +52,12 @@ export class Takeover {
    */
   async begin(session: EngineSession, record: () => Promise<void>): Promise<void> {
     const engine = await session.status();
-    const durable = this.#ledger.known();
+    const durable = this.#stateStore.known();
     const begun = nextGeneration(engine, durable);
     if (engine.state !== 'handed-over' || engine.generation <= durable.outdated_through || !begun) return;
     this.#since = monotonic();
     await record();
-    await goOnHere(session, this.#ledger, begun, limits.engine_command_ms, engine.peer.connections);
+    await resumeGuest(session, this.#stateStore, begun, limits.engine_command_ms, engine.peer.connections);
     this.#log.info({ mode: 'hot', ...begun }, 'resumed the guest after the switchover');
   }
 

@@ -13,9 +13,9 @@ import {
   frozen,
   GENERATION,
   left,
-  nothingThere,
+  emptyPeer,
   online,
-  OTHER_LIFE,
+  OTHER_ENGINE_ID,
   replica,
   stopped,
   third,
@@ -49,7 +49,7 @@ test.each<[string, Partial<Evidence>, string]>([
     'the former primary reports a replica from a role reversal',
     {
       ...primaryIs({ ...online, role: 'unpromoted' }),
-      engine: engine({ role: 'secondary', state: 'in-sync', kept: true }),
+      engine: engine({ role: 'secondary', state: 'in-sync', role_reversal: true }),
       others: new Map([['n1', { runs: false, has_copy: true, generation: 8 }]]),
     },
     'allow',
@@ -132,12 +132,12 @@ test('a cold start requires a constraint for this node, engine and generation', 
   const [claim, target] = [claimOf('n1', NEXT), 'vm1-clone'];
   expect(bootWith(undefined)).toEqual({ kind: 'place-claim', claim, target });
   expect(bootWith(claim)).toEqual({ kind: 'allow' });
-  for (const stale of [claimOf('n1', GENERATION), claimOf('n1', NEXT, OTHER_LIFE)])
+  for (const stale of [claimOf('n1', GENERATION), claimOf('n1', NEXT, OTHER_ENGINE_ID)])
     expect(bootWith(stale)).toEqual({ kind: 'replace-claim', stale, claim, target });
   const reason = expect.stringContaining('start n2') as string;
   for (const generation of [GENERATION, NEXT])
     expect(bootWith(claimOf('n2', generation))).toEqual({ kind: 'refuse', reason });
-  const others = new Map([['n2', { ...nothingThere, has_forgotten: true }]]);
+  const others = new Map([['n2', { ...emptyPeer, state_lost: true }]]);
   expect(boot({ cluster: cluster({ claim: claimOf('n2', NEXT) }), others })).toMatchObject({
     kind: 'refuse',
     reason: expect.stringContaining('n2 has claimed generation 8 of vm1 but lost its state.json') as string,
@@ -152,11 +152,11 @@ test('a cold start requires a constraint for this node, engine and generation', 
 
 test('a cold start requires quorum and no copy in memory on any peer', () => {
   const claimed = cluster({ claim: claimOf('n1', NEXT) });
-  const others = new Map([['n2', nothingThere]]);
+  const others = new Map([['n2', emptyPeer]]);
   expect(boot({ cluster: claimed, others }).kind).toBe('allow');
   expect(boot({ cluster: claimed, others, quorate: false }).kind).toBe('retry');
   expect(boot({ cluster: { ...claimed, quorate: false }, others }).kind).toBe('retry');
-  const copy = new Map([['n2', { ...nothingThere, has_copy: true }]]);
+  const copy = new Map([['n2', { ...emptyPeer, has_copy: true }]]);
   expect(boot({ cluster: claimed, others: copy })).toMatchObject({
     kind: 'refuse',
     reason: expect.stringContaining('promote n2') as string,
@@ -177,7 +177,7 @@ test.each<[string, NodeView, Partial<Evidence>, string]>([
   ['is recorded as fenced', fenced, {}, 'refuse'],
   ['is lost, and allow_unfenced is set', unclear, { allow_unfenced: true }, 'allow'],
 ])('cold start without fencing when the peer %s', (_, peer, change, kind) => {
-  const others = new Map(['n1', 'n2'].map((node) => [node, nothingThere]));
+  const others = new Map(['n1', 'n2'].map((node) => [node, emptyPeer]));
   const evidence = frozen({
     others,
     cluster: cluster({ fencing: false, claim: claimOf('n1', NEXT) }, peer),

@@ -1,37 +1,37 @@
 import { expect, test } from 'vitest';
 import { decideWatch, type Watch } from '../../src/fencing/decide-watch.js';
 
-const [HEARD, SILENT, GONE] = [
+const [CONNECTED, SILENT, GONE] = [
   { connected: true, silent: false },
   { connected: true, silent: true },
   { connected: false, silent: false },
 ];
 
 test.each<[string, string, Readonly<Record<string, boolean>>, Watch]>([
-  ['a connected pair polls nothing', 'protected', HEARD, 'nothing'],
+  ['a connected pair polls nothing', 'protected', CONNECTED, 'nothing'],
   ['an unresponsive secondary may be fenced', 'protected', SILENT, 'everything'],
-  ['a stale constraint may exist', 'protected', { ...HEARD, untidy: true }, 'everything'],
-  ['output is suspended with the link up', 'frozen', HEARD, 'nothing'],
+  ['a stale constraint may exist', 'protected', { ...CONNECTED, needs_cleanup: true }, 'everything'],
+  ['output is suspended with the link up', 'frozen', CONNECTED, 'nothing'],
   ['output is suspended with an unresponsive secondary', 'frozen', SILENT, 'everything'],
   ['output is suspended with the link down', 'frozen', GONE, 'everything'],
-  ['the secondary sent an outdate notice', 'frozen', { ...GONE, has_left: true }, 'quorum'],
-  ['a connected secondary polls nothing', 'in-sync', HEARD, 'nothing'],
+  ['the secondary sent an outdate notice', 'frozen', { ...GONE, has_outdate_notice: true }, 'quorum'],
+  ['a connected secondary polls nothing', 'in-sync', CONNECTED, 'nothing'],
   ['a disconnected secondary may be outdated or promoted', 'in-sync', GONE, 'everything'],
   ['a guest was handed over', 'handed-over', GONE, 'everything'],
-  ['an empty secondary may get an outdate request', 'empty', GONE, 'asks'],
-  ['a syncing secondary may get an outdate request', 'receiving', HEARD, 'asks'],
-  ['an empty secondary may own a stale constraint', 'empty', { ...GONE, untidy: true }, 'everything'],
+  ['an empty secondary may get an outdate request', 'empty', GONE, 'requests'],
+  ['a syncing secondary may get an outdate request', 'receiving', CONNECTED, 'requests'],
+  ['an empty secondary may own a stale constraint', 'empty', { ...GONE, needs_cleanup: true }, 'everything'],
   ['an unprotected primary polls nothing', 'solo', GONE, 'nothing'],
-  ['the initial sync is running', 'syncing', HEARD, 'nothing'],
+  ['the initial sync is running', 'syncing', CONNECTED, 'nothing'],
   ['the guest is paused here', 'parked', GONE, 'nothing'],
   ['the guest has powered off', 'ended', GONE, 'nothing'],
-])('%s (%s)', (_, state, { has_left = false, untidy = false, ...link }, watch) => {
+])('%s (%s)', (_, state, { has_outdate_notice = false, needs_cleanup = false, ...link }, watch) => {
   const engine = { state, ...link } as unknown as Parameters<typeof decideWatch>[0]['engine'];
-  expect(decideWatch({ engine, has_left, untidy })).toBe(watch);
+  expect(decideWatch({ engine, has_outdate_notice, needs_cleanup })).toBe(watch);
 });
 
 test('the supervisor of a dead engine polls for outdate requests', () => {
-  const dead = { engine: undefined, has_left: false };
-  expect(decideWatch({ ...dead, untidy: false })).toBe('asks');
-  expect(decideWatch({ ...dead, untidy: true })).toBe('everything');
+  const dead = { engine: undefined, has_outdate_notice: false };
+  expect(decideWatch({ ...dead, needs_cleanup: false })).toBe('requests');
+  expect(decideWatch({ ...dead, needs_cleanup: true })).toBe('everything');
 });

@@ -13,10 +13,10 @@ import {
   engine,
   frozen,
   GENERATION,
-  LIFE,
-  nothingThere,
+  ENGINE_ID,
+  emptyPeer,
   online,
-  OTHER_LIFE,
+  OTHER_ENGINE_ID,
   replica,
   stopped,
   third,
@@ -24,9 +24,9 @@ import {
 } from './evidence.js';
 
 const own = claimOf('n1', GENERATION + 1);
-const ask = { through: GENERATION, engine_id: LIFE };
-const asked = { asks: new Map([['n1', ask]]) };
-const said = { words: new Map([['n2', ask]]) };
+const request = { through: GENERATION, engine_id: ENGINE_ID };
+const asked = { requests: new Map([['n1', request]]) };
+const acknowledged = { acks: new Map([['n2', request]]) };
 const lostPrimary = cluster({
   nodes: new Map([
     ['n1', unclear],
@@ -35,24 +35,24 @@ const lostPrimary = cluster({
 });
 const claimed = (peer = online, change = {}) => ({ cluster: cluster({ claim: own, ...change }, peer) });
 
-const diskless = { engine: engine({ disks_stand: true }) };
-const kept = { others: new Map([['n2', { runs: false, has_copy: true, generation: GENERATION }]]) };
+const diskless = { engine: engine({ disks_stalled: true }) };
+const peerHasCopy = { others: new Map([['n2', { runs: false, has_copy: true, generation: GENERATION }]]) };
 
 const kindOf = (evidence: Evidence) => decide(evidence).kind;
 
 test.each<[string, Partial<Evidence>, Decision['kind']]>([
-  ['the link has just been lost', { engine: engine({ linkless_ms: 10 }) }, 'wait'],
+  ['the link has just been lost', { engine: engine({ link_down_ms: 10 }) }, 'wait'],
   ['the link is back', { engine: engine({ connected: true }) }, 'nothing'],
   ['no quorum here', { quorate: false }, 'wait'],
   ['no quorum at the DC', { cluster: cluster({ quorate: false }) }, 'wait'],
   ['the cluster does not respond', { cluster: undefined }, 'wait'],
   ['no DC', { cluster: cluster({ dc: undefined }) }, 'wait'],
   ['no constraint', {}, 'place-claim'],
-  ['the disks are stalled, and the peer has a replica', { ...diskless, ...kept }, 'wait'],
+  ['the disks are stalled, and the peer has a replica', { ...diskless, ...peerHasCopy }, 'wait'],
   ['the disks are stalled, and the peer has no replica', diskless, 'place-claim'],
   [
     'the disks are stalled, and the peer is fenced',
-    { ...diskless, ...kept, cluster: cluster({}, fenced) },
+    { ...diskless, ...peerHasCopy, cluster: cluster({}, fenced) },
     'place-claim',
   ],
   ['a malformed constraint', { cluster: cluster({ claim: null }) }, 'wait'],
@@ -74,28 +74,28 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   ],
   [
     'own constraint from an earlier engine',
-    { cluster: cluster({ claim: claimOf('n1', 8, OTHER_LIFE) }) },
+    { cluster: cluster({ claim: claimOf('n1', 8, OTHER_ENGINE_ID) }) },
     'replace-claim',
   ],
   ['a stale constraint of the peer', { cluster: cluster({ claim: claimOf('n2', 7) }) }, 'replace-claim'],
-  ['the peer has taken over', { cluster: cluster({ claim: claimOf('n2', 8, OTHER_LIFE) }) }, 'give-up'],
+  ['the peer has taken over', { cluster: cluster({ claim: claimOf('n2', 8, OTHER_ENGINE_ID) }) }, 'give-up'],
   ['own constraint exists', claimed(), 'ask-peer'],
   [
     'an outdate request from an earlier generation',
-    { ...claimed(), asks: new Map([['n1', { ...ask, through: 6 }]]) },
+    { ...claimed(), requests: new Map([['n1', { ...request, through: 6 }]]) },
     'ask-peer',
   ],
   ['the outdate request is pending', { ...claimed(), ...asked }, 'wait'],
-  ['the peer acknowledged the request', { ...claimed(), ...asked, ...said }, 'enter-solo'],
-  ['the peer acknowledged, but there is no constraint', { ...asked, ...said }, 'place-claim'],
+  ['the peer acknowledged the request', { ...claimed(), ...asked, ...acknowledged }, 'enter-solo'],
+  ['the peer acknowledged, but there is no constraint', { ...asked, ...acknowledged }, 'place-claim'],
   [
     'the peer acknowledged an earlier generation',
-    { ...claimed(), ...asked, words: new Map([['n2', { ...ask, through: 6 }]]) },
+    { ...claimed(), ...asked, acks: new Map([['n2', { ...request, through: 6 }]]) },
     'wait',
   ],
   [
     'the peer acknowledged the request of an earlier engine',
-    { ...claimed(), ...asked, words: new Map([['n2', { ...ask, engine_id: OTHER_LIFE }]]) },
+    { ...claimed(), ...asked, acks: new Map([['n2', { ...request, engine_id: OTHER_ENGINE_ID }]]) },
     'wait',
   ],
   ['the peer is fenced', { ...claimed(fenced), ...asked }, 'enter-solo'],
@@ -131,15 +131,15 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     { ...claimed({ ...unclear, role: 'stopped' }), ...asked },
     'wait',
   ],
-  ['the peer sent an outdate notice', { farewell: GENERATION, ...claimed() }, 'enter-solo'],
+  ['the peer sent an outdate notice', { outdate_notice: GENERATION, ...claimed() }, 'enter-solo'],
   [
     'the peer sent an outdate notice within the grace period',
-    { farewell: GENERATION, engine: engine({ linkless_ms: 0 }), cluster: undefined },
+    { outdate_notice: GENERATION, engine: engine({ link_down_ms: 0 }), cluster: undefined },
     'enter-solo',
   ],
   [
     'the outdate notice is from an earlier generation',
-    { farewell: GENERATION - 1, ...claimed(), ...asked },
+    { outdate_notice: GENERATION - 1, ...claimed(), ...asked },
     'wait',
   ],
   [
@@ -181,8 +181,11 @@ test.each([
 ])('if fencing %s, only an online peer or an outdate notice permits running unprotected', (_, off) => {
   const next = (peer: NodeView, change: Partial<Evidence> = {}) =>
     decide(frozen({ ...claimed(peer, off), ...asked, ...change }));
-  expect(next(online, said)).toMatchObject({ kind: 'enter-solo', proof: 'said' });
-  expect(next(unclear, { farewell: GENERATION })).toMatchObject({ kind: 'enter-solo', proof: 'farewell' });
+  expect(next(online, acknowledged)).toMatchObject({ kind: 'enter-solo', proof: 'said' });
+  expect(next(unclear, { outdate_notice: GENERATION })).toMatchObject({
+    kind: 'enter-solo',
+    proof: 'farewell',
+  });
   expect(next(stopped)).toMatchObject({ kind: 'enter-solo', proof: 'stopped' });
   for (const peer of [fenced, left, unclear]) {
     const reason = expect.stringMatching(
@@ -224,7 +227,7 @@ test('the constraint and enter-solo use a generation above all used ones', () =>
   });
 });
 
-const protectedEngine = engine({ state: 'protected', connected: true, linkless_ms: 0 });
+const protectedEngine = engine({ state: 'protected', connected: true, link_down_ms: 0 });
 const silent = (peer: NodeView, change = {}) => ({
   engine: { ...protectedEngine, silent: true },
   cluster: cluster(change, peer),
@@ -241,7 +244,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   ['an unused constraint after the link recovered', { cluster: cluster({ claim: own }) }, 'remove-claim'],
   [
     'a later constraint of an earlier local engine whose state is lost',
-    { cluster: cluster({ claim: claimOf('n1', 9, OTHER_LIFE) }) },
+    { cluster: cluster({ claim: claimOf('n1', 9, OTHER_ENGINE_ID) }) },
     'remove-claim',
   ],
   ['a later constraint of the peer', { cluster: cluster({ claim: claimOf('n2', 9) }) }, 'nothing'],
@@ -276,13 +279,13 @@ test('the constraint and the request remain until the first checkpoint of a gene
   }
 });
 
-const endedAfterClaim = (generation: number, runs = false, has_forgotten = false): Partial<Evidence> => ({
+const endedAfterClaim = (generation: number, runs = false, state_lost = false): Partial<Evidence> => ({
   ...claimedByPrimary(8, online),
-  others: new Map([['n1', { runs, has_copy: false, generation, has_forgotten }]]),
+  others: new Map([['n1', { runs, has_copy: false, generation, state_lost }]]),
 });
 
 /** The primary ran unprotected and was then fenced. The local replica is outdated. */
-const forsaken: Partial<Evidence> = {
+const orphaned: Partial<Evidence> = {
   ...claimedByPrimary(9),
   engine: engine({ role: 'secondary', state: 'empty' }),
   others: new Map(),
@@ -306,41 +309,41 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     'a request and a stale request of a third node',
     {
       peers: ['n3', 'n1'],
-      asks: new Map([
-        ['n3', { ...ask, through: GENERATION - 1 }],
-        ['n1', ask],
+      requests: new Map([
+        ['n3', { ...request, through: GENERATION - 1 }],
+        ['n1', request],
       ]),
     },
     'say-outdated',
   ],
   ['a request while the engine is dead', { ...asked, engine: undefined }, 'say-outdated'],
-  ['a request that is already acknowledged', { ...asked, words: new Map([['n2', ask]]) }, 'nothing'],
+  ['a request that is already acknowledged', { ...asked, acks: new Map([['n2', request]]) }, 'nothing'],
   [
     'a request while state.json is not writable',
     { ...asked, disk: { generation: 7, owner: 'n1', outdated_through: 0, writable: false } },
     'wait',
   ],
   ['the primary was fenced after it created its constraint', claimedByPrimary(), 'take-over-claim'],
-  ['an orphaned constraint with boot_elsewhere', forsaken, 'remove-claim'],
-  ['an orphaned constraint without boot_elsewhere', { ...forsaken, boot_elsewhere: false }, 'nothing'],
+  ['an orphaned constraint with boot_elsewhere', orphaned, 'remove-claim'],
+  ['an orphaned constraint without boot_elsewhere', { ...orphaned, boot_elsewhere: false }, 'nothing'],
   [
     'an orphaned constraint whose owner is not fenced',
-    { ...forsaken, ...claimedByPrimary(9, unclear) },
+    { ...orphaned, ...claimedByPrimary(9, unclear) },
     'nothing',
   ],
   [
     'an orphaned constraint, and a third node has a replica',
-    { ...forsaken, ...third({ runs: false, has_copy: true, generation: 9 }) },
+    { ...orphaned, ...third({ runs: false, has_copy: true, generation: 9 }) },
     'nothing',
   ],
   [
     'an orphaned constraint, and a third node reports no replica',
-    { ...forsaken, ...third(nothingThere) },
+    { ...orphaned, ...third(emptyPeer) },
     'remove-claim',
   ],
   [
     'an orphaned constraint, and the state of a third node is unknown',
-    { ...forsaken, ...third(undefined) },
+    { ...orphaned, ...third(undefined) },
     'nothing',
   ],
   ['the constraint owner is online', { ...claimedByPrimary(8, online), others: new Map() }, 'nothing'],
@@ -365,7 +368,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   ['the constraint owner reports a running guest despite its history', endedAfterClaim(7, true), 'nothing'],
   [
     'a request for an earlier generation',
-    { asks: new Map([['n1', { ...ask, through: GENERATION - 1 }]]) },
+    { requests: new Map([['n1', { ...request, through: GENERATION - 1 }]]) },
     'nothing',
   ],
   [
@@ -373,20 +376,20 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     { ...asked, engine: engine({ role: 'secondary', state: 'handed-over' }) },
     'nothing',
   ],
-  ['its own request from when it was primary', { asks: new Map([['n2', ask]]) }, 'withdraw-ask'],
+  ['its own request from when it was primary', { requests: new Map([['n2', request]]) }, 'withdraw-ask'],
 ])('secondary, %s', (_, change, kind) => {
   expect(kindOf(replica(change))).toBe(kind);
 });
 
 test('an unused constraint is removed unless its owner may be about to boot the guest', () => {
   const idle = engine({ role: 'secondary', state: 'empty' });
-  const decideWith = (claim: Claim, role: NodeView['role'], promoting = false, has_forgotten = false) => {
+  const decideWith = (claim: Claim, role: NodeView['role'], promoting = false, state_lost = false) => {
     const nodes = new Map<string, NodeView>([
       ['n1', { ...online, role }],
       ['n2', { ...online, role }],
     ]);
     const others = new Map([['n2', { runs: false, has_copy: false, generation: GENERATION }]]);
-    const disk = { generation: GENERATION, owner: 'n1', outdated_through: 0, writable: true, has_forgotten };
+    const disk = { generation: GENERATION, owner: 'n1', outdated_through: 0, writable: true, state_lost };
     return decide(frozen({ engine: idle, disk, others, promoting, cluster: cluster({ claim, nodes }) })).kind;
   };
   expect(decideWith(claimOf('n1', GENERATION + 1), 'unpromoted')).toBe('remove-claim');

@@ -1,10 +1,10 @@
 // Builders for fencing evidence. The default is a frozen primary n1 with the secondary n2.
 import type { Claim } from '../../src/pacemaker/claim.js';
 import type { ClusterView, NodeView } from '../../src/pacemaker/cluster-view.js';
-import type { EngineEvidence, Evidence, OtherEvidence } from '../../src/fencing/evidence.js';
+import type { EngineEvidence, Evidence, PeerEvidence } from '../../src/fencing/evidence.js';
 
-export const LIFE = '0d6c2a54-88c3-4a5e-9e5a-3d1f0c2b7a11';
-export const OTHER_LIFE = '8b0f2c8e-1111-4222-8333-444455556666';
+export const ENGINE_ID = '0d6c2a54-88c3-4a5e-9e5a-3d1f0c2b7a11';
+export const OTHER_ENGINE_ID = '8b0f2c8e-1111-4222-8333-444455556666';
 export const GENERATION = 7;
 
 export const online: NodeView = { membership: 'online', maintenance: false, role: 'unpromoted' };
@@ -15,9 +15,9 @@ export const forgotten: NodeView = { ...fenced, membership: 'forgotten' };
 export const unclear: NodeView = { membership: 'unclear', maintenance: false, role: 'unclear' };
 
 /** The published state of a node with neither the guest nor a replica. */
-export const nothingThere: OtherEvidence = { runs: false, has_copy: false, generation: GENERATION };
+export const emptyPeer: PeerEvidence = { runs: false, has_copy: false, generation: GENERATION };
 
-export function claimOf(owner: string, generation: number, engine_id = LIFE): Claim {
+export function claimOf(owner: string, generation: number, engine_id = ENGINE_ID): Claim {
   return { owner, generation, engine_id };
 }
 
@@ -40,15 +40,15 @@ export function cluster(change: Partial<ClusterView> = {}, peer: NodeView = onli
 
 export function engine(change: Partial<EngineEvidence> = {}): EngineEvidence {
   return {
-    engine_id: LIFE,
+    engine_id: ENGINE_ID,
     role: 'primary',
     state: 'frozen',
     generation: GENERATION,
     connected: false,
     silent: false,
-    linkless_ms: 10_000,
-    disks_stand: false,
-    kept: false,
+    link_down_ms: 10_000,
+    disks_stalled: false,
+    role_reversal: false,
     ...change,
   };
 }
@@ -63,10 +63,10 @@ export function frozen(change: Partial<Evidence> = {}): Evidence {
     disk: { generation: GENERATION, owner: 'n1', outdated_through: 0, writable: true },
     quorate: true,
     cluster: cluster(),
-    asks: new Map(),
-    words: new Map(),
+    requests: new Map(),
+    acks: new Map(),
     others: new Map(),
-    farewell: undefined,
+    outdate_notice: undefined,
     allow_unfenced: false,
     boot_elsewhere: false,
     promoting: false,
@@ -80,7 +80,7 @@ export function replica(change: Partial<Evidence> = {}): Evidence {
     me: 'n2',
     peers: ['n1'],
     holder: undefined,
-    engine: engine({ engine_id: OTHER_LIFE, role: 'secondary', state: 'in-sync' }),
+    engine: engine({ engine_id: OTHER_ENGINE_ID, role: 'secondary', state: 'in-sync' }),
     disk: { generation: GENERATION, owner: 'n1', outdated_through: 0, writable: true },
     cluster: cluster({
       nodes: new Map([
@@ -88,7 +88,7 @@ export function replica(change: Partial<Evidence> = {}): Evidence {
         ['n2', online],
       ]),
     }),
-    others: new Map(['n1', 'n2'].map((node) => [node, nothingThere])),
+    others: new Map(['n1', 'n2'].map((node) => [node, emptyPeer])),
     ...change,
   });
 }
@@ -108,7 +108,7 @@ export const claimedByPrimary = (generation = GENERATION + 1, peer = fenced, cha
 });
 
 /** Adds an online third node that publishes the given state. */
-export const third = (word: OtherEvidence | undefined): Partial<Evidence> => ({
+export const third = (state: PeerEvidence | undefined): Partial<Evidence> => ({
   peers: ['n1', 'n3'],
   cluster: cluster({
     claim: claimOf('n1', 9),
@@ -118,5 +118,5 @@ export const third = (word: OtherEvidence | undefined): Partial<Evidence> => ({
       ['n3', online],
     ]),
   }),
-  others: new Map(word ? [['n3', word]] : []),
+  others: new Map(state ? [['n3', state]] : []),
 });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Evidence } from '../../src/fencing/evidence.js';
 import { explainEvidence } from '../../src/fencing/explain.js';
 import { outcomeOf } from '../../src/fencing/outcome.js';
-import { engine, frozen, GENERATION, LIFE, OTHER_LIFE, replica } from './evidence.js';
+import { engine, frozen, GENERATION, ENGINE_ID, OTHER_ENGINE_ID, replica } from './evidence.js';
 
 const lineAbout = (node: string, evidence: Evidence) =>
   explainEvidence(evidence, new Map()).find(
@@ -19,12 +19,12 @@ test('a peer is shown with the replica only if it may have one', () => {
 });
 
 test.each([
-  ['this engine, which is now unprotected', LIFE, /marked outdated through generation 7$/],
-  ['another engine', OTHER_LIFE, /marked outdated through generation 7, for another engine$/],
+  ['this engine, which is now unprotected', ENGINE_ID, /marked outdated through generation 7$/],
+  ['another engine', OTHER_ENGINE_ID, /marked outdated through generation 7, for another engine$/],
 ])('shows an outdate acknowledgement for %s', (_, engine_id, sentence) => {
   const solo = engine({ state: 'solo', generation: GENERATION + 1 });
-  const words = new Map([['n2', { through: GENERATION, engine_id }]]);
-  expect(lineAbout('n2', frozen({ engine: solo, words }))).toMatch(sentence);
+  const acks = new Map([['n2', { through: GENERATION, engine_id }]]);
+  expect(lineAbout('n2', frozen({ engine: solo, acks }))).toMatch(sentence);
 });
 
 test.each([

@@ -3,11 +3,11 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Membership, NodeView, RecordedRole } from '../../src/pacemaker/cluster-view.js';
-import { decide, decideSuccession } from '../../src/fencing/decide.js';
+import { decide, decideConstraintTransfer } from '../../src/fencing/decide.js';
 import { decideColdStart, decideHotPromotion } from '../../src/fencing/decide-promotion.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
-import { sameWord } from '../../src/fencing/words.js';
-import { LIFE, OTHER_LIFE } from './evidence.js';
+import { sameToken } from '../../src/fencing/words.js';
+import { ENGINE_ID, OTHER_ENGINE_ID } from './evidence.js';
 
 const RUNS = 20_000;
 /** Each decision must occur more often than this, or its property holds vacuously. */
@@ -16,10 +16,10 @@ const DECIDED_MIN = 5;
 const mostly = (usual: boolean) => fc.integer({ min: 0, max: 9 }).map((dice) => (dice > 0 ? usual : !usual));
 const generation = fc.integer({ min: 1, max: 3 });
 const node = fc.constantFrom('n1', 'n1', 'n2', 'n2', 'n3');
-const life = fc.constantFrom(LIFE, LIFE, LIFE, OTHER_LIFE);
-const claim = fc.record({ owner: node, generation, engine_id: life });
-const words = fc
-  .array(fc.tuple(node, fc.record({ through: generation, engine_id: life })), { maxLength: 3 })
+const engineId = fc.constantFrom(ENGINE_ID, ENGINE_ID, ENGINE_ID, OTHER_ENGINE_ID);
+const claim = fc.record({ owner: node, generation, engine_id: engineId });
+const acks = fc
+  .array(fc.tuple(node, fc.record({ through: generation, engine_id: engineId })), { maxLength: 3 })
   .map((pairs) => new Map(pairs));
 const view: fc.Arbitrary<NodeView> = fc.record({
   membership: fc.constantFrom<Membership>('online', 'fenced', 'fenced', 'left', 'forgotten', 'unclear'),
@@ -34,13 +34,13 @@ const engine = fc.constantFrom('primary' as const, 'secondary' as const).chain((
   fc.record({
     role: fc.constant(role),
     state: fc.constantFrom(...states[role]),
-    engine_id: life,
+    engine_id: engineId,
     generation,
     connected: mostly(false),
     silent: mostly(false),
-    linkless_ms: fc.constantFrom(0, 10_000, 10_000),
-    disks_stand: mostly(false),
-    kept: mostly(false),
+    link_down_ms: fc.constantFrom(0, 10_000, 10_000),
+    disks_stalled: mostly(false),
+    role_reversal: mostly(false),
   }),
 );
 const evidence: fc.Arbitrary<Evidence> = fc.record({
@@ -68,14 +68,14 @@ const evidence: fc.Arbitrary<Evidence> = fc.record({
     }),
     { nil: undefined, freq: 9 },
   ),
-  asks: words,
-  words,
+  requests: acks,
+  acks,
   others: fc
     .array(fc.tuple(node, fc.record({ runs: mostly(false), has_copy: mostly(false), generation })), {
       maxLength: 3,
     })
     .map((pairs) => new Map(pairs)),
-  farewell: fc.option(generation, { nil: undefined }),
+  outdate_notice: fc.option(generation, { nil: undefined }),
   promoting: fc.boolean(),
   allow_unfenced: fc.boolean(),
   boot_elsewhere: fc.boolean(),
@@ -102,11 +102,11 @@ function isGone(all: Evidence, peer: string): boolean {
 /** Requires fencing, or the history of an online node whose attribute does not contradict it. */
 function expectNoGuest(all: Evidence, peer: string): void {
   const seen = all.cluster?.nodes.get(peer);
-  const word = all.others.get(peer);
+  const published = all.others.get(peer);
   const isDemoted = seen?.membership === 'online' && seen.role === 'unpromoted';
-  expect(isDemoted ? word !== undefined : isGone(all, peer)).toBe(true);
-  expect(word?.runs).not.toBe(true);
-  expect(seen?.membership !== 'online' || word !== undefined || all.others.has(all.me)).toBe(true);
+  expect(isDemoted ? published !== undefined : isGone(all, peer)).toBe(true);
+  expect(published?.runs).not.toBe(true);
+  expect(seen?.membership !== 'online' || published !== undefined || all.others.has(all.me)).toBe(true);
 }
 
 test('solo requires quorum, the constraint, writable state, and every replica outdated or down (I2)', () => {
@@ -118,15 +118,15 @@ test('solo requires quorum, the constraint, writable state, and every replica ou
       decided += 1;
       const { engine: primary, cluster, disk, me } = all;
       const isAlone = primary?.state === 'frozen' && (!primary.connected || primary.silent);
-      const isForsaken = primary?.silent === true && mayHaveReplica(all).every((peer) => isGone(all, peer));
-      expect(primary?.role === 'primary' && (isAlone || isForsaken)).toBe(true);
+      const isPeerDown = primary?.silent === true && mayHaveReplica(all).every((peer) => isGone(all, peer));
+      expect(primary?.role === 'primary' && (isAlone || isPeerDown)).toBe(true);
       expect(all.quorate).toBe(true);
       expect(decision.generation).toBeGreaterThan(Math.max(primary?.generation ?? Infinity, disk.generation));
       expect(disk.writable).toBe(true);
-      const word = { through: primary?.generation ?? NaN, engine_id: primary?.engine_id ?? '' };
-      const isSafe = (peer: string) => sameWord(all.words.get(peer), word) || isGone(all, peer);
+      const token = { through: primary?.generation ?? NaN, engine_id: primary?.engine_id ?? '' };
+      const isSafe = (peer: string) => sameToken(all.acks.get(peer), token) || isGone(all, peer);
       // An outdate notice comes from the only replica, so it needs no further proof.
-      expect(decision.proof === 'farewell').toBe(all.farewell === primary?.generation);
+      expect(decision.proof === 'farewell').toBe(all.outdate_notice === primary?.generation);
       if (decision.proof === 'farewell') return;
       expect(cluster?.quorate).toBe(true);
       expect(cluster?.claim).toMatchObject({ owner: me, engine_id: primary?.engine_id });
@@ -200,16 +200,17 @@ test('a switchover target replaces only a foreign constraint that its generation
   let decided = 0;
   fc.assert(
     fc.property(evidence, (all) => {
-      const { engine: heir, cluster, me } = all;
+      const { engine: secondary, cluster, me } = all;
       const current = cluster?.claim;
-      const isOver = current && heir && current.owner !== me && current.generation <= heir.generation;
-      const replacement = decideSuccession(all);
+      const isOver =
+        current && secondary && current.owner !== me && current.generation <= secondary.generation;
+      const replacement = decideConstraintTransfer(all);
       if (!isOver || cluster.target === undefined) {
         expect(replacement).toBeUndefined();
         return;
       }
       decided += 1;
-      const { generation: begun, engine_id } = heir;
+      const { generation: begun, engine_id } = secondary;
       const own = { owner: me, generation: begun, engine_id };
       expect(replacement).toEqual({ stale: current, claim: own, target: cluster.target });
     }),
@@ -227,15 +228,16 @@ test('a node that marks itself outdated has no guest and no connected replica', 
       decided += 1;
       expect(all.engine?.role).not.toBe('primary');
       expect(all.disk.writable).toBe(true);
-      expect(all.peers).toContain(decision.asker);
-      expect(all.asks.get(decision.asker)).toEqual(decision.word);
+      expect(all.peers).toContain(decision.requester);
+      expect(all.requests.get(decision.requester)).toEqual(decision.token);
       for (const one of all.peers)
-        expect(all.asks.get(one)?.through ?? 0).toBeLessThanOrEqual(decision.word.through);
+        expect(all.requests.get(one)?.through ?? 0).toBeLessThanOrEqual(decision.token.through);
       const isInUse = all.engine?.connected === true && all.engine.state === 'in-sync';
       expect(isInUse).toBe(false);
       // A requester that has not started a later generation needs a liveness check.
-      const hasGoneOn = (all.others.get(decision.asker)?.generation ?? 0) > decision.word.through;
-      expect(decision.last_copy).toBe(all.engine?.state === 'in-sync' && !hasGoneOn);
+      const hasLaterGeneration =
+        (all.others.get(decision.requester)?.generation ?? 0) > decision.token.through;
+      expect(decision.last_copy).toBe(all.engine?.state === 'in-sync' && !hasLaterGeneration);
     }),
     { numRuns: RUNS },
   );

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { AttributeKeeper, AttributeRound } from '../../src/supervise/attribute-keeper.js';
+import { AttributeKeeper, AttributeVerifier } from '../../src/supervise/attribute-keeper.js';
 import { eventually } from '../fixtures/eventually.js';
 
 /** An in-memory attrd that fails a configurable number of writes. */
@@ -106,11 +106,11 @@ test('verify rewrites only a missing attribute', async () => {
 });
 
 test('attributes are verified in turn, the score most often, and all after a mismatch', async () => {
-  const looks: string[] = [];
+  const queries: string[] = [];
   const make = async (name: string): Promise<[Attrd, AttributeKeeper]> => {
     const attrd = new Attrd();
     const read = (): Promise<string | undefined> => {
-      looks.push(name);
+      queries.push(name);
       return attrd.read();
     };
     const keeper = new AttributeKeeper(
@@ -122,14 +122,14 @@ test('attributes are verified in turn, the score most often, and all after a mis
     return [attrd, keeper];
   };
   const [score, disk, shown] = [await make('score'), await make('disk'), await make('shown')];
-  const round = new AttributeRound(score[1], disk[1], shown[1]);
+  const round = new AttributeVerifier(score[1], disk[1], shown[1]);
   for (let time = 0; time < 5; time += 1) await round.next();
-  expect(looks).toEqual(['score', 'disk', 'score', 'shown', 'score']);
-  looks.length = 0;
+  expect(queries).toEqual(['score', 'disk', 'score', 'shown', 'score']);
+  queries.length = 0;
   // Simulate attrd dropping the node's attributes.
   for (const [attrd] of [score, disk, shown]) attrd.value = undefined;
   await round.next();
-  expect(looks).toEqual(['disk', 'score', 'shown']);
+  expect(queries).toEqual(['disk', 'score', 'shown']);
   for (const [attrd, keeper] of [score, disk, shown]) {
     await keeper.settle(5_000);
     expect(attrd.value).toBeDefined();

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { decideShown, FrozenSince, type ShownEvidence } from '../../src/supervise/decide-shown.js';
+import { statusAttributeValue, FrozenSince, type StatusEvidence } from '../../src/supervise/decide-shown.js';
 
-type State = NonNullable<ShownEvidence['engine']>['state'];
+type State = NonNullable<StatusEvidence['engine']>['state'];
 
 const progress = {
   percent: 43,
@@ -13,9 +13,13 @@ const progress = {
   brake_percent: 0,
 };
 
-function shown(state: State, more: Partial<ShownEvidence> = {}, lag_ms: number | null = null): string | null {
+function shown(
+  state: State,
+  more: Partial<StatusEvidence> = {},
+  lag_ms: number | null = null,
+): string | null {
   const engine = { state, sync_progress: progress, guest_lag_ms: lag_ms, paused_for: null };
-  return decideShown({ phase: 'running', engine, sync: 'protected', ...more });
+  return statusAttributeValue({ phase: 'running', engine, sync: 'protected', ...more });
 }
 
 test.each([
@@ -43,7 +47,7 @@ test('shows an outdated replica, a failed engine and clock lag', () => {
     expect(shown('frozen', { engine })).toBe('frozen, paused');
   }
   expect(shown('protected', { phase: 'lost' })).toBe('lost');
-  expect(decideShown({ phase: 'starting', engine: undefined, sync: 'none' })).toBeNull();
+  expect(statusAttributeValue({ phase: 'starting', engine: undefined, sync: 'none' })).toBeNull();
 });
 
 test('a frozen guest shows a constant timestamp', () => {

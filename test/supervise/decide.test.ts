@@ -169,11 +169,14 @@ describe('a cold start among three nodes', () => {
   });
 
   test('does not wait for a node that has disk data but never ran the guest', () => {
-    const [stranger, replica] = ['0:-:unknown:stopped', '3:n1:protected:secondary'];
-    expect(score(disk(3, 'n1', 'protected'), replica, stranger)).toBe(10);
-    expect(score(disk(3, 'n1', 'clean'), '2:n1:outdated:secondary', stranger)).toBe(10);
-    expect(score(disk(3, 'n3', 'protected'), replica, stranger), 'it had the guest').toBeNull();
-    expect(score(disk(3, 'n1', 'protected'), '0:-:none:secondary', stranger), 'it had a replica').toBeNull();
+    const [statelessPeer, replica] = ['0:-:unknown:stopped', '3:n1:protected:secondary'];
+    expect(score(disk(3, 'n1', 'protected'), replica, statelessPeer)).toBe(10);
+    expect(score(disk(3, 'n1', 'clean'), '2:n1:outdated:secondary', statelessPeer)).toBe(10);
+    expect(score(disk(3, 'n3', 'protected'), replica, statelessPeer), 'it had the guest').toBeNull();
+    expect(
+      score(disk(3, 'n1', 'protected'), '0:-:none:secondary', statelessPeer),
+      'it had a replica',
+    ).toBeNull();
   });
 
   test('is permitted only on a node with the newest state', () => {
@@ -411,20 +414,17 @@ describe('decideMonitor', () => {
     expect(decideMonitor({ ...verdict, unheeded: 'why' })).toEqual({ code, recurring, reason: 'why' });
   });
 
-  test.each(['a frozen guest that is paused (%s) is degraded, not failed', 'ack'])(
-    'a frozen guest that is paused (%s) is degraded and lives',
-    (paused_for) => {
-      const engine = status({ role: 'primary', state: 'frozen', guest: 'paused', paused_for });
-      const verdict = decideMonitor({ phase: 'running', engine, was_promoted: true, failure: undefined });
-      expect(verdict).toMatchObject({ code: 8, recurring: 191 });
-      expect(verdict.reason).toContain('the guest is paused until the other node is back');
-      expect(Buffer.byteLength(verdict.reason ?? '')).toBeLessThanOrEqual(128);
-      // A pause for a checkpoint in flight is brief.
-      const waits = status({ role: 'primary', state: 'protected', guest: 'paused', paused_for: 'ack' });
-      const well = decideMonitor({ phase: 'running', engine: waits, was_promoted: true, failure: undefined });
-      expect(well).toMatchObject({ code: 8, recurring: 8 });
-    },
-  );
+  test.each(['freeze', 'ack'])('a frozen guest that is paused (%s) is degraded, not failed', (paused_for) => {
+    const engine = status({ role: 'primary', state: 'frozen', guest: 'paused', paused_for });
+    const verdict = decideMonitor({ phase: 'running', engine, was_promoted: true, failure: undefined });
+    expect(verdict).toMatchObject({ code: 8, recurring: 191 });
+    expect(verdict.reason).toContain('the guest is paused until the other node is back');
+    expect(Buffer.byteLength(verdict.reason ?? '')).toBeLessThanOrEqual(128);
+    // A pause for a checkpoint in flight is brief.
+    const waits = status({ role: 'primary', state: 'protected', guest: 'paused', paused_for: 'ack' });
+    const well = decideMonitor({ phase: 'running', engine: waits, was_promoted: true, failure: undefined });
+    expect(well).toMatchObject({ code: 8, recurring: 8 });
+  });
 
   test.each([
     ['primary', 9],

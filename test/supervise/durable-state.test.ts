@@ -27,13 +27,13 @@ test('the state round-trips and leaves no temporary file', async () => {
 
 test('disk data without state stays unknown until the disks are wiped', async () => {
   const store = new DurableStore(await emptyFolder());
-  const said = async (copies: OwnCopies) => (await store.open(uuid, copies)).sync;
-  expect([await said('written'), await said('written'), await said('blank')]).toEqual([
-    'unknown',
-    'unknown',
-    'none',
-  ]);
-  expect(await said('data written after the wipe'), 'its own').toBe('none');
+  const syncAfterOpen = async (copies: OwnCopies) => (await store.open(uuid, copies)).sync;
+  expect([
+    await syncAfterOpen('written'),
+    await syncAfterOpen('written'),
+    await syncAfterOpen('blank'),
+  ]).toEqual(['unknown', 'unknown', 'none']);
+  expect(await syncAfterOpen('written'), 'data written after the wipe').toBe('none');
 });
 
 test('a crash before the rename leaves the old state', async () => {
@@ -121,7 +121,7 @@ testWith('root')('a full state folder refuses the start before any engine', asyn
 });
 
 /** The engine's commands, except the disk takeover that precedes a new generation. */
-const orders = async (host: Host) =>
+const commands = async (host: Host) =>
   (await host.journal()).filter((line) => !line.includes('take-over-disks'));
 
 testWith('root')('a full state directory fails the promotion before the guest resumes', async () => {
@@ -134,12 +134,12 @@ testWith('root')('a full state directory fails the promotion before the guest re
   const promoted = await host.run('promote', { OCF_RESKEY_CRM_meta_timeout: '12000' });
   expect(promoted.code).toBe(1);
   expect(promoted.reason).toContain('ENOSPC');
-  expect(await orders(host)).toEqual(['start']);
+  expect(await commands(host)).toEqual(['start']);
   expect(await host.attribute('master-vm1')).toBeUndefined();
   expect(await host.state()).toMatchObject({ generation: 2, sync: 'protected' });
   // The engine must not send an outdate notice that state.json does not record.
   expect(await host.run('stop')).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['start']);
+  expect(await commands(host)).toEqual(['start']);
 });
 
 testWith('root')('a replica on a full state folder has no score until there is space again', async () => {
@@ -168,7 +168,7 @@ testWith('root')('a promotion waits for free space and publishes its score befor
   await host.direct({});
   const promoting = host.run('promote');
   await sleep(2_000);
-  expect(await orders(host)).toEqual(['start']);
+  expect(await commands(host)).toEqual(['start']);
   await rm(`${folder}/ballast`);
   expect(await promoting).toMatchObject({ code: 0, reason: undefined });
   expect(await host.attribute('master-vm1')).toBe('10000');
@@ -185,7 +185,7 @@ testWith('root')('a stop does not wait for a promotion that waits for space', as
   await sleep(1_000);
   expect(await host.run('stop')).toMatchObject({ code: 0, stderr: '' });
   expect((await promoting).code).toBe(1);
-  expect(await orders(host)).toEqual(['start']);
+  expect(await commands(host)).toEqual(['start']);
 });
 
 testWith('root')('a guest that runs keeps its score on a full disk', async () => {

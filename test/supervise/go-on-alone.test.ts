@@ -2,8 +2,8 @@ import { pino } from 'pino';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { hasQuorum } from '../../src/pacemaker/tools.js';
 import type { EngineSession } from '../../src/supervise/engine-session.js';
-import { goOnAlone } from '../../src/supervise/go-on-alone.js';
-import type { Ledger } from '../../src/supervise/ledger.js';
+import { runUnprotected } from '../../src/supervise/go-on-alone.js';
+import type { StateStore } from '../../src/supervise/ledger.js';
 
 vi.mock('../../src/pacemaker/tools.js', () => ({ hasQuorum: vi.fn() }));
 
@@ -14,7 +14,7 @@ beforeEach(() => {
 });
 
 /** A frozen guest whose replica is proven to be outdated. */
-function goOn(status: object = {}): Promise<void> {
+function attempt(status: object = {}): Promise<void> {
   const peer = { connected: false, node: 'n2', connections: 2 };
   const session = {
     status: () => Promise.resolve({ state: 'frozen', peer, ...status }),
@@ -23,7 +23,7 @@ function goOn(status: object = {}): Promise<void> {
       return Promise.resolve();
     },
   };
-  const ledger = {
+  const stateStore = {
     beginGeneration: async (
       _: unknown,
       tellEngine: () => Promise<void>,
@@ -35,9 +35,9 @@ function goOn(status: object = {}): Promise<void> {
       await tellEngine();
     },
   };
-  return goOnAlone(
+  return runUnprotected(
     session as unknown as EngineSession,
-    { ledger: ledger as unknown as Ledger, log: pino({ level: 'silent' }) },
+    { stateStore: stateStore as unknown as StateStore, log: pino({ level: 'silent' }) },
     { generation: 5, connections: 2, proof: 'fenced' },
   );
 }
@@ -47,9 +47,9 @@ test('quorum is checked after the state write, and the guest stays frozen withou
     steps.push('asked');
     return Promise.resolve(steps.length > 2);
   });
-  await expect(goOn()).rejects.toThrow('quorum was lost while writing state.json');
+  await expect(attempt()).rejects.toThrow('quorum was lost while writing state.json');
   expect(steps).toEqual(['written', 'asked']);
-  await goOn();
+  await attempt();
   expect(steps).toEqual(['written', 'asked', 'written', 'asked', 'told']);
 });
 
@@ -58,6 +58,6 @@ test.each([
   ['has had a new connection since the proof', { peer: { connected: false, node: 'n2', connections: 3 } }],
   ['already runs unprotected', { state: 'solo' }],
 ])('the proof is rejected for a guest that %s', async (_, status) => {
-  await expect(goOn(status)).rejects.toMatchObject({ code: 'refused' });
+  await expect(attempt(status)).rejects.toMatchObject({ code: 'refused' });
   expect(steps).toEqual([]);
 });

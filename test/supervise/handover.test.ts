@@ -88,24 +88,24 @@ describe('a guest that was handed over', () => {
   }
 
   /** Waits until the engine has executed the promote, which would otherwise overwrite the test's next scripted status. */
-  async function goneOn(host: Host): Promise<void> {
+  async function awaitResume(host: Host): Promise<void> {
     await host.awaitState('solo', 3);
     await host.awaitScore('10000');
   }
 
-  const orders = async (host: Host, command: string) =>
+  const commands = async (host: Host, command: string) =>
     (await host.journal()).filter((line) => line.includes(`"command":"${command}"`));
 
   test('resumes before the promote, which finds it running', async () => {
     const host = await handedOver();
-    await goneOn(host);
-    expect(await orders(host, 'promote')).toEqual([
+    await awaitResume(host);
+    expect(await commands(host, 'promote')).toEqual([
       '{"command":"promote","mode":"hot","generation":3,"connections":4}',
     ]);
     expect(await host.run('monitor', unpromoted)).toMatchObject({ code: 0 });
     expect(await host.run('promote')).toMatchObject({ code: 0 });
     expect(await host.run('monitor')).toMatchObject({ code: 8 });
-    expect(await orders(host, 'promote')).toHaveLength(1);
+    expect(await commands(host, 'promote')).toHaveLength(1);
   });
 
   test('is protected immediately after a role reversal', async () => {
@@ -115,7 +115,7 @@ describe('a guest that was handed over', () => {
     await host.direct({ status: { ...replica, state: 'handed-over', swap_generation: 5 } });
     await host.awaitState('protected', 5);
     await host.awaitScore('10000');
-    expect(await orders(host, 'promote')).toEqual([
+    expect(await commands(host, 'promote')).toEqual([
       '{"command":"promote","mode":"hot","generation":5,"connections":4}',
     ]);
     expect(await host.state()).toMatchObject({ owner: 'n1' });
@@ -125,22 +125,22 @@ describe('a guest that was handed over', () => {
 
   test('gets no replica before the promote', async () => {
     const host = await handedOver();
-    await goneOn(host);
+    await awaitResume(host);
     await host.direct({ status: { role: 'primary', state: 'syncing', generation: 3, peer: CONNECTED } });
     await eventually('the new state', async () =>
       ((await host.attribute('kemari-vm1')) ?? '').startsWith('syncing'),
     );
-    expect(await orders(host, 'admit-replica')).toEqual([]);
+    expect(await commands(host, 'admit-replica')).toEqual([]);
     // Without a replica, this node may still cold-start the guest on its own.
     expect(await host.state()).toMatchObject({ sync: 'solo', generation: 3 });
     await host.run('promote');
     await host.awaitState('protected', 3);
-    await eventually('a replica', async () => (await orders(host, 'admit-replica')).length > 0);
+    await eventually('a replica', async () => (await commands(host, 'admit-replica')).length > 0);
   });
 
   test('keeps its pending promotion across a supervisor restart', async () => {
     const host = await handedOver();
-    await goneOn(host);
+    await awaitResume(host);
     const { supervisor } = await host.record();
     if (supervisor) await killAndWait([supervisor]);
     expect(await host.run('monitor', unpromoted)).toMatchObject({ code: 0 });
@@ -153,7 +153,7 @@ describe('a guest that was handed over', () => {
 
   test('that powers itself off before the promote is not running', async () => {
     const host = await handedOver();
-    await goneOn(host);
+    await awaitResume(host);
     await host.direct({ status: { role: 'primary', state: 'ended', generation: 3 } });
     await host.awaitState('clean', 3);
     expect(await host.run('monitor', unpromoted)).toMatchObject({ code: 7 });
@@ -161,7 +161,7 @@ describe('a guest that was handed over', () => {
 
   test('replaces the constraint of the former primary', async () => {
     const host = await handedOver();
-    await goneOn(host);
+    await awaitResume(host);
     const claim = formatClaim('vm1', 'vm1-clone', { owner: 'n2', generation: 2, engine_id: OTHER });
     await host.setCib('protected', (cib) => cib.replace('</constraints>', `${claim}</constraints>`));
     await host.run('promote');
@@ -173,7 +173,7 @@ describe('a guest that was handed over', () => {
   test('waits for the promote if the engine refuses the early resume', async () => {
     const refusal = { code: 'peer-is-primary', message: 'another primary of vm1 has connected meanwhile' };
     const host = await handedOver({ refuse: { promote: refusal } });
-    await eventually('a resume attempt', async () => (await orders(host, 'promote')).length === 1);
+    await eventually('a resume attempt', async () => (await commands(host, 'promote')).length === 1);
     await host.awaitState('protected', 2);
     await host.awaitScore('2000');
     await host.direct({ status: { ...replica, state: 'handed-over' } });

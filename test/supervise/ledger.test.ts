@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { pathsOf } from '../../src/common/paths.js';
 import { DurableStore } from '../../src/supervise/durable-state.js';
 import type { Launch } from '../../src/supervise/launch.js';
-import { Ledger } from '../../src/supervise/ledger.js';
+import { StateStore } from '../../src/supervise/ledger.js';
 
 const uuid = '6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f';
 
@@ -14,12 +14,12 @@ test('a failed final check rolls the generation back without telling the engine'
   const paths = pathsOf('vm1', { KEMARI_STATE_DIR: folder });
   const launch = { node: 'n1', vm_uuid: uuid } as Launch;
   const store = new DurableStore(paths);
-  const ledger = new Ledger(paths, launch, store, pino({ level: 'silent' }));
-  await ledger.open();
-  await ledger.save({ generation: 4, owner: 'n1', role: 'primary', sync: 'protected' });
+  const stateStore = new StateStore(paths, launch, store, pino({ level: 'silent' }));
+  await stateStore.open();
+  await stateStore.save({ generation: 4, owner: 'n1', role: 'primary', sync: 'protected' });
   const tellEngine = vi.fn(() => Promise.resolve());
 
-  const begun = ledger.beginGeneration({ generation: 5, sync: 'solo' }, tellEngine, async () => {
+  const begun = stateStore.beginGeneration({ generation: 5, sync: 'solo' }, tellEngine, async () => {
     // The final check runs after the write.
     expect(await store.load()).toMatchObject({ generation: 5, sync: 'solo' });
     return 'no quorum any more';
@@ -28,7 +28,7 @@ test('a failed final check rolls the generation back without telling the engine'
   expect(tellEngine).not.toHaveBeenCalled();
   expect(await store.load()).toMatchObject({ generation: 4, sync: 'protected' });
 
-  await ledger.beginGeneration({ generation: 5, sync: 'solo' }, tellEngine);
+  await stateStore.beginGeneration({ generation: 5, sync: 'solo' }, tellEngine);
   expect(tellEngine).toHaveBeenCalledOnce();
   expect(await store.load()).toMatchObject({ generation: 5, sync: 'solo' });
 });

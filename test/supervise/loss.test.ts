@@ -154,8 +154,8 @@ test('a failure is not reported during a transition or after a stop', async () =
   await host.awaitScore('1000');
   await host.setCluster('busy');
   send('SIGKILL', (await host.record()).engine);
-  const looks = async () => (await host.clusterCalls()).filter((call) => call.includes('asked n2'));
-  await eventually('the supervisor polls the controller', async () => (await looks()).length > 2);
+  const queries = async () => (await host.clusterCalls()).filter((call) => call.includes('asked n2'));
+  await eventually('the supervisor polls the controller', async () => (await queries()).length > 2);
   expect(await host.run('stop')).toMatchObject({ code: 0 });
   await host.setCluster('busy', false);
   expect(await reports(host)).toEqual([]);

@@ -15,7 +15,7 @@ test('QEMU is checked periodically only while in sync, and a failed check does n
   const watch = new ReplicaWatch([], vi.fn());
   const after = (ms: number, state: 'in-sync' | 'protected' | 'empty') => {
     vi.advanceTimersByTime(ms);
-    watch.look({ checkGuest }, { state });
+    watch.check({ checkGuest }, { state });
     return checkGuest.mock.calls.length;
   };
   expect(after(limits.replica_look_ms - 1, 'in-sync')).toBe(0);
@@ -31,24 +31,24 @@ test('a secondary detects the loss and the recovery of a shared disk', async () 
   const folder = await mkdtemp('/tmp/kemari-watch-');
   onTestFinished(() => rm(folder, { recursive: true }));
   const disk = join(folder, 'vm1.img');
-  const told = vi.fn();
-  const watch = new ReplicaWatch([disk], told);
+  const report = vi.fn();
+  const watch = new ReplicaWatch([disk], report);
   const session = { checkGuest: () => Promise.resolve() };
-  const look = async (state: 'in-sync' | 'solo') => {
-    told.mockClear();
+  const check = async (state: 'in-sync' | 'solo') => {
+    report.mockClear();
     vi.advanceTimersByTime(limits.replica_look_ms);
-    watch.look(session, { state });
+    watch.check(session, { state });
     await vi.waitFor(() => {
-      expect(told).toHaveBeenCalled();
+      expect(report).toHaveBeenCalled();
     });
-    return told.mock.calls[0]?.[0] as string | null;
+    return report.mock.calls[0]?.[0] as string | null;
   };
-  expect(await look('in-sync')).toBe(`guest disk ${disk} cannot be reached on this host`);
+  expect(await check('in-sync')).toBe(`guest disk ${disk} cannot be reached on this host`);
   await writeFile(disk, '');
-  expect(await look('in-sync')).toBeNull();
+  expect(await check('in-sync')).toBeNull();
   await rm(disk);
   // A primary detects disk faults through its own writes.
-  expect(await look('solo')).toBeNull();
+  expect(await check('solo')).toBeNull();
 });
 
 test('an NBD export without a server is unreachable', async () => {

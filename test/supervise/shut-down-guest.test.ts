@@ -4,7 +4,7 @@ import { monotonic } from '../../src/common/clock.js';
 import { EngineRefusal } from '../../src/engine/client.js';
 import type { EngineState } from '../../src/engine/messages.js';
 import type { EngineSession } from '../../src/supervise/engine-session.js';
-import type { Ledger } from '../../src/supervise/ledger.js';
+import type { StateStore } from '../../src/supervise/ledger.js';
 import { shutDownGuest } from '../../src/supervise/shut-down-guest.js';
 
 test('a guest resumed by an abandoned promote is still shut down', async () => {
@@ -16,14 +16,14 @@ test('a guest resumed by an abandoned promote is still shut down', async () => {
     promote: () => Promise.reject(new EngineRefusal('wrong-role', 'this engine holds the guest already')),
     pressPowerButton,
   };
-  const ledger = {
+  const stateStore = {
     known: () => ({ generation: 4 }),
     beginGeneration: (_: unknown, tellEngine: () => Promise<void>) => tellEngine(),
   };
   const parts = {
-    ledger: ledger as unknown as Ledger,
+    stateStore: stateStore as unknown as StateStore,
     log: pino({ level: 'silent' }),
-    hasLeft: () => false,
+    hasOutdateNotice: () => false,
   };
   await shutDownGuest(session as unknown as EngineSession, parts, monotonic() + 30_000, false);
   expect(pressPowerButton).toHaveBeenCalledOnce();
@@ -39,7 +39,7 @@ test('output during shutdown does not wait for a stopped secondary', async () =>
     enterSolo,
   };
   const begun = vi.fn();
-  const ledger = {
+  const stateStore = {
     known: () => ({ generation: 3 }),
     beginGeneration: (next: unknown, tellEngine: () => Promise<void>) => {
       begun(next);
@@ -47,9 +47,9 @@ test('output during shutdown does not wait for a stopped secondary', async () =>
     },
   };
   const parts = {
-    ledger: ledger as unknown as Ledger,
+    stateStore: stateStore as unknown as StateStore,
     log: pino({ level: 'silent' }),
-    hasLeft: (generation: number) => generation === 3,
+    hasOutdateNotice: (generation: number) => generation === 3,
   };
   await shutDownGuest(session as unknown as EngineSession, parts, monotonic() + 30_000, true);
   expect(begun).toHaveBeenCalledExactlyOnceWith({ generation: 4, sync: 'solo' });

@@ -1,8 +1,8 @@
 import { pino } from 'pino';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { EngineSession } from '../../src/supervise/engine-session.js';
-import type { Ledger } from '../../src/supervise/ledger.js';
-import { Takeover } from '../../src/supervise/takeover.js';
+import type { StateStore } from '../../src/supervise/ledger.js';
+import { EarlyResume } from '../../src/supervise/takeover.js';
 
 afterEach(() => {
   vi.useRealTimers();
@@ -20,7 +20,7 @@ function parts(state: string, outdated_through = 0, swap_generation: number | nu
     promote,
   };
   const begun = vi.fn();
-  const ledger = {
+  const stateStore = {
     known: () => ({ generation: 9, outdated_through }),
     beginGeneration: (next: unknown, tellEngine: () => Promise<void>) => {
       begun(next);
@@ -29,7 +29,7 @@ function parts(state: string, outdated_through = 0, swap_generation: number | nu
   };
   return {
     session: session as unknown as EngineSession,
-    ledger: ledger as unknown as Ledger,
+    stateStore: stateStore as unknown as StateStore,
     takeOverDisks,
     promote,
     begun,
@@ -38,18 +38,18 @@ function parts(state: string, outdated_through = 0, swap_generation: number | nu
 
 test('an early resume times out without a promote', async () => {
   vi.useFakeTimers();
-  const { session, ledger, promote } = parts('handed-over');
-  const takeover = new Takeover(ledger, log);
-  expect(takeover.isForsaken).toBe(false);
+  const { session, stateStore, promote } = parts('handed-over');
+  const earlyResume = new EarlyResume(stateStore, log);
+  expect(earlyResume.hasTimedOut).toBe(false);
   const record = vi.fn(() => Promise.resolve());
-  await takeover.begin(session, record);
+  await earlyResume.begin(session, record);
   expect(record).toHaveBeenCalledBefore(promote);
   expect(promote).toHaveBeenCalledExactlyOnceWith('hot', 10, expect.any(Number), 2);
-  expect([takeover.isAhead, takeover.isForsaken]).toEqual([true, false]);
+  expect([earlyResume.isPending, earlyResume.hasTimedOut]).toEqual([true, false]);
   vi.advanceTimersByTime(300_000);
-  expect(takeover.isForsaken).toBe(true);
-  takeover.end();
-  expect([takeover.isAhead, takeover.isForsaken]).toEqual([false, false]);
+  expect(earlyResume.hasTimedOut).toBe(true);
+  earlyResume.end();
+  expect([earlyResume.isPending, earlyResume.hasTimedOut]).toEqual([false, false]);
 });
 
 test.each([
@@ -57,26 +57,26 @@ test.each([
   ['that runs already', 'solo', 0],
   ['that is marked outdated', 'handed-over', 7],
 ])('a guest %s is not resumed', async (_, state, outdated_through) => {
-  const { session, ledger, promote } = parts(state, outdated_through);
-  const takeover = new Takeover(ledger, log);
-  await takeover.begin(session, () => Promise.resolve());
+  const { session, stateStore, promote } = parts(state, outdated_through);
+  const earlyResume = new EarlyResume(stateStore, log);
+  await earlyResume.begin(session, () => Promise.resolve());
   expect(promote).not.toHaveBeenCalled();
-  expect(takeover.isAhead).toBe(false);
+  expect(earlyResume.isPending).toBe(false);
 });
 
 test.each([
   ['has no other copy', null, { generation: 10, sync: 'solo' }],
   ['its former node keeps as a replica', 12, { generation: 12, sync: 'protected' }],
 ])('a guest that %s starts the correct generation', async (_, swap, expected) => {
-  const { session, ledger, takeOverDisks, promote, begun } = parts('handed-over', 0, swap);
-  await new Takeover(ledger, log).begin(session, () => Promise.resolve());
+  const { session, stateStore, takeOverDisks, promote, begun } = parts('handed-over', 0, swap);
+  await new EarlyResume(stateStore, log).begin(session, () => Promise.resolve());
   expect(takeOverDisks).toHaveBeenCalledBefore(begun);
   expect(begun).toHaveBeenCalledExactlyOnceWith(expected);
   expect(promote).toHaveBeenCalledExactlyOnceWith('hot', expected.generation, expect.any(Number), 2);
 });
 
 test('a prepared generation that has been superseded is not started', async () => {
-  const { session, ledger, promote } = parts('handed-over', 0, 8);
-  await new Takeover(ledger, log).begin(session, () => Promise.resolve());
+  const { session, stateStore, promote } = parts('handed-over', 0, 8);
+  await new EarlyResume(stateStore, log).begin(session, () => Promise.resolve());
   expect(promote).not.toHaveBeenCalled();
 });
