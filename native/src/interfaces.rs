@@ -1,9 +1,9 @@
-//! The network interfaces of one guest, as the engine handles their packets: one stream for all of them.
+//! Multiplexes the network interfaces of one guest into a single packet stream.
 //!
-//! A packet begins with the number of its interface, one byte. So whatever holds packets, sends or replays them keeps them in the
-//! order in which they were taken, whichever interface they belong to. What QEMU and the TAP device have of it follows: a
-//! `virtio_net_hdr`, and the Ethernet frame. The header says what is still to be done before the frame is one that a wire could
-//! carry: a checksum, or cutting it into segments. Who sends it to another guest or network of this host need never do that.
+//! A packet consists of a one-byte interface number, a `virtio_net_hdr` and the Ethernet frame. The single stream
+//! preserves order across interfaces during buffering, replication and replay. QEMU and the TAP device see the packet
+//! without the number. The header describes pending checksum and segmentation offloads, which host-local delivery can
+//! skip.
 //!
 //! The output of the guest agent channel is part of the same stream. Its packets are arbitrary pieces of a byte stream.
 
@@ -30,34 +30,34 @@ pub fn frame_of(packet: &[u8]) -> Option<(usize, &[u8])> {
     Some((usize::from(*number), rest.get(HEADER_BYTES..)?))
 }
 
-/// What the engine has of each interface: its end of QEMU's socket, or the TAP device.
+/// One endpoint per interface: either QEMU's sockets or the TAP devices.
 #[derive(Debug)]
 pub struct Interfaces<T> {
     members: Vec<T>,
     /// The guest agent channel, which is only read here.
     agent: Option<T>,
-    /// Becomes readable when one of several does.
+    /// An epoll instance that is readable when any endpoint is.
     gathered: Option<OwnedFd>,
-    /// Where the next look begins: nobody who sends a lot keeps the others from being heard.
+    /// Round-robin position, so that a busy interface cannot starve the others.
     next: Cell<usize>,
 }
 
 impl<T: AsFd> Interfaces<T> {
-    /// Those with the numbers from 0 on.
+    /// Numbers the `members` from 0.
     ///
     /// # Errors
-    /// Whatever `epoll_create(2)` and `epoll_ctl(2)` report.
+    /// If `epoll_create(2)` or `epoll_ctl(2)` fails.
     ///
     /// # Panics
-    /// If there is none.
+    /// If `members` is empty.
     pub fn new(members: Vec<T>) -> io::Result<Self> {
         Self::with_agent(members, None)
     }
 
     /// Like [`Self::new`], and also receives from the guest agent channel.
     pub(crate) fn with_agent(members: Vec<T>, agent: Option<T>) -> io::Result<Self> {
-        assert!(!members.is_empty(), "a specification has an interface");
-        // One alone is waited for itself.
+        assert!(!members.is_empty(), "at least one interface is required");
+        // A single endpoint is polled directly.
         let gathered = (members.len() > 1 || agent.is_some())
             .then(|| {
                 let gathered = epoll::create(epoll::CreateFlags::CLOEXEC)?;
@@ -76,10 +76,10 @@ impl<T: AsFd> Interfaces<T> {
         })
     }
 
-    /// Takes one packet of any of them by `read`, which yields its length or `None` if there is none.
+    /// Receives one packet from any endpoint. `read` returns the length, or `None` if the endpoint has no packet.
     ///
     /// # Errors
-    /// Those of `read`.
+    /// If `read` fails.
     pub fn receive(
         &self,
         into: &mut [u8],
@@ -102,19 +102,19 @@ impl<T: AsFd> Interfaces<T> {
         Ok(None)
     }
 
-    /// The interface that `packet` belongs to, and what that has of it; `None` for one that is not there.
+    /// Splits `packet` into its endpoint and payload. Returns `None` for an unknown interface.
     pub fn address<'p>(&self, packet: &'p [u8]) -> Option<(&T, &'p [u8])> {
         let (number, rest) = packet.split_first()?;
         Some((self.members.get(usize::from(*number))?, rest))
     }
 
-    /// All of them, by their numbers.
+    /// The endpoints in interface order.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.members.iter()
     }
 
-    /// Whether any of them takes more than it has been given: its socket is a quarter full at most. One that nobody brings up fills
-    /// for ever, and the others do not wait for it.
+    /// Whether any socket is writable, that is, at most a quarter full. An interface that the guest never brings up
+    /// stays full and must not block the others.
     pub fn has_room(&self) -> bool {
         self.members.iter().any(|member| {
             let mut polled = [PollFd::new(member, PollFlags::OUT)];
@@ -122,7 +122,7 @@ impl<T: AsFd> Interfaces<T> {
         })
     }
 
-    /// The first of them.
+    /// The endpoint of interface 0.
     pub fn first(&self) -> &T {
         &self.members[0]
     }
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn packets_tell_their_interface_and_each_interface_has_its_turn() {
+    fn packets_are_tagged_and_interfaces_are_read_round_robin() {
         for count in [1, 2, 8] {
             let (interfaces, theirs) = pairs(count);
             assert!(!is_readable(&interfaces) && received(&interfaces).is_none());
@@ -184,7 +184,7 @@ mod tests {
                 assert_eq!(packet.len(), 61);
                 seen.push((packet[1], usize::from(packet[0])));
             }
-            // In the order of each, none before the others.
+            // Each interface keeps its order, and none gets ahead.
             let fair: Vec<_> = (0..3)
                 .flat_map(|round| (0..count).map(move |number| (round, number)))
                 .collect();
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interface_that_nobody_brings_up_does_not_keep_the_others_waiting() {
+    fn a_full_interface_does_not_block_the_others() {
         let (interfaces, theirs) = pairs(2);
         let fill = |number: usize| while interfaces.members[number].send(&[0; 1000]).is_ok() {};
         assert!(interfaces.has_room());
@@ -207,9 +207,9 @@ mod tests {
     }
 
     #[test]
-    fn a_packet_goes_to_the_interface_that_it_names_or_nowhere() {
+    fn packets_are_routed_by_interface_number() {
         let (interfaces, theirs) = pairs(2);
-        let (socket, frame) = interfaces.address(&[1, 7, 8]).expect("there is one");
+        let (socket, frame) = interfaces.address(&[1, 7, 8]).expect("interface 1 exists");
         socket.send(frame).expect("sent");
         let mut got = [0; 9];
         assert_eq!(theirs[1].recv(&mut got).expect("received"), 2);

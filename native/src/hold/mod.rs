@@ -1,9 +1,9 @@
-//! What the guest has sent and the world must not see yet.
+//! The output buffer: holds outgoing packets until their checkpoint is acknowledged.
 //!
 //! ```text
 //!  push ─► open epoch ──seal──► sealed epoch ──Acked──► release/
 //!               ▲                    │
-//!               └──────unseal────────┘   the transaction failed: its outputs wait for the next one
+//!               └──────unseal────────┘   the transaction failed, so its output joins the next epoch
 //! ```
 
 mod packet_log;
@@ -12,7 +12,7 @@ pub use packet_log::PacketLog;
 
 use crate::limits::{HOLD_HIGH_WATER_PERCENT, PACKET_MAX_BYTES};
 
-/// Outputs of the epoch that is running and of the one on its way to the secondary.
+/// Output of the current epoch and of the epoch in flight.
 #[derive(Debug)]
 pub struct Hold {
     open: PacketLog,
@@ -22,8 +22,8 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// An empty hold for at most `bound_bytes` bytes, and what of its last packet is beyond them. It has the memory for that:
-    /// packets are taken while the guest stands still, where nothing is allocated.
+    /// Creates a buffer for `bound_bytes` bytes, which the last packet may exceed. All memory is allocated here,
+    /// because packets are also added during the checkpoint pause.
     pub fn new(bound_bytes: usize) -> Self {
         let most = bound_bytes + PACKET_MAX_BYTES;
         Self {
@@ -34,18 +34,18 @@ impl Hold {
         }
     }
 
-    /// Adds a packet of the running epoch. The caller has asked whether the hold is full.
+    /// Adds a packet to the current epoch. The caller must check [`Self::is_full`] first.
     pub fn push(&mut self, packet: &[u8]) {
-        debug_assert!(!self.is_full(), "nothing is taken that has no room");
+        debug_assert!(!self.is_full(), "the output buffer is full");
         self.open.push(packet);
     }
 
-    /// Whether no more may be taken: what comes stays in QEMU's socket.
+    /// Whether the buffer is full. Further packets must stay in QEMU's socket.
     pub fn is_full(&self) -> bool {
         self.charged() >= self.bound_bytes
     }
 
-    /// Whether the guest must be paused, so that what it has sent already still fits.
+    /// Whether the guest must be paused so that its queued packets still fit.
     pub fn is_above_high_water(&self) -> bool {
         self.charged() >= self.bound_bytes / 100 * HOLD_HIGH_WATER_PERCENT
     }
@@ -64,14 +64,14 @@ impl Hold {
         self.open.bytes() + self.sealed.bytes()
     }
 
-    /// Ends the running epoch: its outputs now belong to `epoch`.
+    /// Ends the current epoch and assigns its output to `epoch`.
     ///
     /// # Panics
     /// If another epoch is sealed already.
     pub fn seal(&mut self, epoch: u64) {
         assert!(
             self.sealed_epoch.is_none(),
-            "one epoch at a time is on its way"
+            "only one epoch may be sealed at a time"
         );
         std::mem::swap(&mut self.open, &mut self.sealed);
         self.sealed_epoch = Some(epoch);
@@ -82,7 +82,7 @@ impl Hold {
         &self.sealed
     }
 
-    /// Takes the sealed epoch back: its transaction failed. Order is kept.
+    /// Merges the sealed epoch back into the current one after a failed transaction. Preserves packet order.
     pub fn unseal(&mut self) {
         if self.sealed_epoch.take().is_some() {
             self.sealed.append(&mut self.open);
@@ -90,7 +90,7 @@ impl Hold {
         }
     }
 
-    /// The outputs that may go, if `epoch` is the one that was sealed. Only `release/` asks, and only with a permit.
+    /// Passes the output of the sealed `epoch` to `release` and clears it. Only `release/` calls this, with a permit.
     pub(crate) fn settle(&mut self, epoch: u64, release: impl FnOnce(&PacketLog)) {
         assert_eq!(
             self.sealed_epoch.take(),
@@ -101,7 +101,7 @@ impl Hold {
         self.sealed.clear();
     }
 
-    /// All outputs, when nothing has to wait any more.
+    /// Passes all buffered output to `release` and clears it.
     pub(crate) fn settle_all(&mut self, release: impl FnOnce(&PacketLog)) {
         self.unseal();
         release(&self.open);
@@ -138,7 +138,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever fails on the way, every packet leaves once, in order, and none before the ack of its epoch.
+        /// Failed transactions must not lose, duplicate, reorder or prematurely release packets.
         #[test]
         fn outputs_leave_once_in_order_and_only_after_their_ack(steps in prop::collection::vec(step(), 0..60)) {
             let mut hold = Hold::new(1 << 20);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_guest_is_paused_before_the_hold_is_full() {
+    fn high_water_mark_is_reached_before_the_buffer_is_full() {
         let mut hold = Hold::new(65_536);
         hold.push(&vec![0; 33_000]);
         assert!(hold.is_above_high_water() && !hold.is_full());
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hold_that_is_full_of_whatever_packets_has_had_the_memory_from_the_beginning() {
+    fn filling_the_buffer_never_reallocates() {
         for length in [0, 1, 14, 63, 64, 65, 1514, PACKET_MAX_BYTES] {
             let mut hold = Hold::new(65_536);
             let memory = |hold: &Hold| [hold.open.memory(), hold.sealed.memory()];

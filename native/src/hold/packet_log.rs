@@ -1,6 +1,7 @@
-//! Packets in the order in which the guest sent them, in one buffer that is used again.
+//! An ordered list of packets in one reusable buffer.
 
-/// What a packet takes at least of a bound: Ethernet has no shorter ones, and then the bound is one on their number, too.
+/// Minimum size accounted per packet, equal to Ethernet's minimum frame. It makes a byte limit also bound the packet
+/// count.
 const PACKET_MIN_BYTES: usize = 64;
 
 /// A list of packets.
@@ -12,7 +13,7 @@ pub struct PacketLog {
 }
 
 impl PacketLog {
-    /// An empty list that has the memory for any packets that are charged with `bytes` bytes.
+    /// Preallocates for any sequence of packets with an accounted size of up to `bytes`.
     pub fn with_capacity(bytes: usize) -> Self {
         Self {
             bytes: Vec::with_capacity(bytes),
@@ -36,34 +37,34 @@ impl PacketLog {
         self.charged += std::mem::take(&mut other.charged);
     }
 
-    /// Empties it and keeps its memory.
+    /// Removes all packets and keeps the allocation.
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.ends.clear();
         self.charged = 0;
     }
 
-    /// Bytes that all packets take of a bound.
+    /// The size accounted against a limit, with short packets rounded up.
     pub fn charged(&self) -> usize {
         self.charged
     }
 
-    /// How many packets.
+    /// Number of packets.
     pub fn len(&self) -> usize {
         self.ends.len()
     }
 
-    /// Whether there is none.
+    /// Whether the list is empty.
     pub fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
 
-    /// Bytes of all packets.
+    /// Total size of the packets.
     pub fn bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Where its memory is and how much it is.
+    /// Addresses and capacities of the allocations.
     #[cfg(test)]
     pub(super) fn memory(&self) -> [usize; 4] {
         let (bytes, ends) = (&self.bytes, &self.ends);

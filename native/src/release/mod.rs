@@ -1,4 +1,4 @@
-//! The only way out: packets reach the world here, and only for one who can show a permit.
+//! The only path from the guest to the network. Every release of output requires a permit.
 
 mod guest_agent;
 mod host_device;

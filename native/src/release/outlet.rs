@@ -1,4 +1,4 @@
-//! The device that leads to the world, and the rule of who may write to it.
+//! Wraps the network device so that sending requires a permit.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -6,33 +6,33 @@ use std::os::fd::{AsFd, BorrowedFd};
 use super::permit::{Acked, Promoted, Solo};
 use crate::hold::{Hold, PacketLog};
 
-/// What carries packets ([`crate::interfaces`]): a TAP device for each interface, or a simulated one. Neither call blocks.
+/// A non-blocking packet device: the TAP devices or a simulation. See [`crate::interfaces`] for the packet format.
 pub trait Device {
-    /// The name of what carries `packet`.
+    /// Name of the device that `packet` is routed to.
     fn name(&self, packet: &[u8]) -> &str;
 
-    /// One packet out.
+    /// Sends one packet.
     ///
     /// # Errors
-    /// Whatever the device reports; the packet is lost then.
+    /// If the device fails. The packet is dropped.
     fn send(&self, packet: &[u8]) -> io::Result<()>;
 
-    /// One packet from the world; `None` if none is waiting.
+    /// Receives one inbound packet, if available.
     ///
     /// # Errors
-    /// Whatever the device reports.
+    /// If the device fails.
     fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>>;
 
-    /// Packets that are received from now on may lack what the guest does without, `offloads` of each of its interfaces.
+    /// Sets the offloads allowed on inbound packets. `offloads` maps an interface number to its flags.
     ///
     /// # Errors
-    /// Whatever the device reports.
+    /// If the device rejects the flags.
     fn set_offloads(&self, _offloads: &dyn Fn(usize) -> u32) -> io::Result<()> {
         Ok(())
     }
 }
 
-/// The guest's way to the world and back.
+/// The guest's connection to the network.
 #[derive(Debug)]
 pub struct Outlet<D> {
     device: D,
@@ -50,30 +50,30 @@ impl<D: Device> Outlet<D> {
         }
     }
 
-    /// Lets the outputs of an acknowledged epoch go, in order.
+    /// Releases the output of an acknowledged epoch, in order.
     pub fn release_epoch(&mut self, permit: &Acked, hold: &mut Hold) {
         hold.settle(permit.epoch(), |log| self.emit_all(log));
     }
 
-    /// Lets everything go that was held: this engine runs the only copy.
+    /// Releases all buffered output on entering solo mode.
     pub fn release_all(&mut self, _permit: &Solo, hold: &mut Hold) {
         hold.settle_all(|log| self.emit_all(log));
     }
 
-    /// Lets one packet go at once.
+    /// Releases one packet without buffering.
     pub fn release_packet(&mut self, _permit: &Solo, packet: &[u8]) {
         self.emit(packet);
     }
 
-    /// Sends again what the former primary may or may not have let go; a network may repeat packets. All of it was acknowledged.
+    /// Resends acknowledged output that the former primary may not have released. Networks permit duplicates.
     pub fn replay(&mut self, _permit: Promoted, log: &PacketLog) {
         self.emit_all(log);
     }
 
-    /// One packet from the world, for a guest that takes `offloads` at each of its interfaces; `None` if none is waiting.
+    /// Receives one inbound packet, if available. `offloads` gives the guest's offload flags for each interface.
     ///
     /// # Errors
-    /// Whatever the device reports.
+    /// If the device fails.
     pub fn receive(
         &self,
         into: &mut [u8],
@@ -83,7 +83,7 @@ impl<D: Device> Outlet<D> {
         self.device.receive(into)
     }
 
-    /// Packets let go since the start.
+    /// Packets released since the engine started.
     pub fn released(&self) -> u64 {
         self.released
     }
@@ -98,10 +98,10 @@ impl<D: Device> Outlet<D> {
         match self.device.send(packet) {
             Ok(()) => self.released += 1,
             Err(error) => {
-                // As on a wire that is cut: the sender's protocol repeats it. Said at 1, 2, 4, 8 … so as not to flood.
+                // Treat this as ordinary packet loss. Log only at powers of two.
                 self.refused += 1;
                 if self.refused.is_power_of_two() {
-                    tracing::warn!(tap = self.device.name(packet), count = self.refused, %error, "the TAP device refused a packet");
+                    tracing::warn!(tap = self.device.name(packet), count = self.refused, %error, "failed to write a packet to the TAP device");
                 }
             }
         }

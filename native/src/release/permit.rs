@@ -1,4 +1,4 @@
-//! The permits that invariants I1 to I3 demand, as values that cannot be had otherwise.
+//! Permit types that enforce invariants I1 to I3. Their fields are private, so only these constructors can create them.
 
 use crate::wire::{FrameKind, Header};
 
@@ -28,45 +28,45 @@ impl Acked {
         })
     }
 
-    /// Which epoch.
+    /// The acknowledged epoch.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 }
 
-/// Nobody will ever resume this generation: by the secondary's own word, or by the supervisor's proof (I2).
+/// No peer will resume this generation, as shown by an outdate notice or the supervisor's confirmation (I2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerOutdated {
     generation: u64,
 }
 
 impl PeerOutdated {
-    /// From a farewell frame for the generation that we are in.
+    /// Accepts an outdate notice for the current `generation`.
     pub fn from_frame(header: &Header, generation: u64) -> Option<Self> {
         (header.kind == FrameKind::Farewell && header.generation == generation)
             .then_some(Self { generation })
     }
 
-    /// From a supervisor that has proof about every replica which was made over the first `proven` connections. Over one more
-    /// there may be another replica.
+    /// Accepts the supervisor's confirmation, which covers the first `proven` connections. A later connection
+    /// invalidates it, because that may have created another replica.
     pub fn from_proof(proven: u64, connections: u64, generation: u64) -> Option<Self> {
         (proven == connections).then_some(Self { generation })
     }
 
-    /// Which generation.
+    /// The outdated generation.
     pub fn generation(&self) -> u64 {
         self.generation
     }
 }
 
-/// The cluster promoted this engine: the former primary is proven gone (I3) and the generation is new.
+/// The cluster promoted this engine in a new generation. The former primary is confirmed stopped (I3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Promoted {
     generation: u64,
 }
 
 impl Promoted {
-    /// By the supervisor's order.
+    /// Creates the permit for a promote command from the supervisor.
     pub fn ordered(generation: u64) -> Self {
         Self { generation }
     }
@@ -84,7 +84,7 @@ impl Solo {
         Self { generation }
     }
 
-    /// It goes on from what is here, of which nobody keeps a replica.
+    /// A promoted guest of which no peer holds a replica.
     pub fn promoted(promotion: Promoted) -> Self {
         Self {
             generation: promotion.generation,
@@ -93,10 +93,10 @@ impl Solo {
 
     /// The secondary is outdated or gone, and the supervisor has durably begun `generation`.
     ///
-    /// Returns the proof back if `generation` does not follow the one it speaks of.
+    /// The new generation must be higher than the outdated one.
     ///
     /// # Errors
-    /// The proof, unused.
+    /// Returns the unused `proof` if it is not.
     pub fn peer_outdated(proof: PeerOutdated, generation: u64) -> Result<Self, PeerOutdated> {
         if generation > proof.generation {
             Ok(Self { generation })
@@ -105,7 +105,7 @@ impl Solo {
         }
     }
 
-    /// Which generation.
+    /// The generation that this permit covers.
     pub fn generation(&self) -> u64 {
         self.generation
     }
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn solo_needs_the_peers_word_for_this_generation_and_a_new_one() {
+    fn solo_requires_a_matching_outdate_notice_and_a_newer_generation() {
         assert_eq!(
             PeerOutdated::from_frame(&header(FrameKind::Farewell, 1, 0), 2),
             None
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_does_not_outlive_a_new_connection() {
+    fn a_new_connection_invalidates_the_confirmation() {
         assert!(PeerOutdated::from_proof(3, 3, 2).is_some());
         assert_eq!(PeerOutdated::from_proof(3, 4, 2), None);
         assert_eq!(PeerOutdated::from_proof(4, 3, 2), None);

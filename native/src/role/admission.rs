@@ -1,11 +1,11 @@
-//! Whether a primary that introduces itself is let in: pure, so that every row can be tested.
+//! Decides whether to accept the handshake of a primary. Performs no I/O.
 
 use uuid::Uuid;
 
 use crate::role::replica::{Replica, ReplicaState};
 use crate::wire::{Fingerprint, Hello, RefuseCode};
 
-/// Who we are, as far as a caller must match it.
+/// The local identity that a connecting primary must match.
 #[derive(Debug)]
 pub struct Ourselves<'a> {
     /// Name of this node.
@@ -14,29 +14,29 @@ pub struct Ourselves<'a> {
     pub resource: &'a str,
     /// UUID of the guest.
     pub vm_uuid: Uuid,
-    /// Our machine.
+    /// Properties of the local machine.
     pub fingerprint: &'a Fingerprint,
 }
 
-/// What to do with a caller that is let in.
+/// What happens to the local replica when a primary is accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Admission {
-    /// Our replica is of the caller's own history: it may go on from it.
+    /// The replica belongs to this primary, and replication can continue from it.
     Continue,
-    /// Our replica is of no use to it and, its history being newer than ours, to nobody else.
+    /// The primary has a newer generation, so the replica is obsolete.
     Discard,
-    /// We have no replica.
+    /// There is no complete replica.
     Fresh,
 }
 
-/// Whether a caller runs the guest that we are here for, on the same machine.
+/// Checks that the peer has the same resource, VM and machine configuration.
 ///
 /// # Errors
-/// Why not, for the program and for a person.
+/// The refusal code and message.
 pub fn identify(us: &Ourselves<'_>, hello: &Hello) -> Result<(), (RefuseCode, String)> {
     if hello.resource != us.resource {
         let message = format!(
-            "this is the engine of {}, not of {}: check the sync ports",
+            "this engine serves {}, not {}: check the sync ports",
             us.resource, hello.resource
         );
         return Err((RefuseCode::Resource, message));
@@ -52,16 +52,16 @@ pub fn identify(us: &Ourselves<'_>, hello: &Hello) -> Result<(), (RefuseCode, St
         .fingerprint
         .difference(us.node, &hello.fingerprint, &hello.node);
     if let Some(difference) = difference {
-        let message = format!("the two hosts would not run the same machine: {difference}");
+        let message = format!("the machine configuration differs between the hosts: {difference}");
         return Err((RefuseCode::Fingerprint, message));
     }
     Ok(())
 }
 
-/// Decides about a caller.
+/// Checks the peer's identity and generation against the local replica.
 ///
 /// # Errors
-/// Why not, for the program and for a person.
+/// The refusal code and message.
 pub fn admit(
     us: &Ourselves<'_>,
     replica: &Replica,
@@ -71,7 +71,7 @@ pub fn admit(
     identify(us, hello)?;
     if hello.generation <= outdated_through {
         let message = format!(
-            "{} was told that generation {outdated_through} is outdated here: it takes a newer one only",
+            "generation {outdated_through} is marked outdated on this node; {} must start a newer generation",
             hello.node
         );
         return Err((RefuseCode::Generation, message));
@@ -81,7 +81,7 @@ pub fn admit(
     }
     if hello.generation < replica.generation {
         let message = format!(
-            "the replica here is of generation {}, newer than yours ({})",
+            "the replica has generation {}, which is newer than the primary's ({})",
             replica.generation, hello.generation
         );
         return Err((RefuseCode::Generation, message));
@@ -98,7 +98,7 @@ pub fn admit(
     }
     if replica.primary_engine_id != hello.engine_id {
         let message = format!(
-            "the replica of generation {} here comes from another life of your engine",
+            "the replica of generation {} was created by a different engine instance",
             replica.generation
         );
         return Err((RefuseCode::Generation, message));
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn every_case_of_replica_and_caller() {
+    fn admission_depends_on_replica_state_generation_and_engine() {
         use ReplicaState::{Empty, HandedOver, InSync, Receiving};
         for (state, ours, engine, expected) in [
             (Empty, 0, 0, Ok(Admission::Fresh)),
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_generation_that_was_called_outdated_is_never_taken_again() {
+    fn outdated_generations_are_refused() {
         for (generation, expected) in [
             (1, Err(RefuseCode::Generation)),
             (2, Err(RefuseCode::Generation)),
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_is_refused_before_its_generation_matters() {
+    fn identity_is_checked_before_the_generation() {
         let ours = replica(ReplicaState::InSync, 1, 7);
         let stranger = |change: fn(&mut Hello)| {
             let mut hello = hello(9, 7);

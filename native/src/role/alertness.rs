@@ -1,21 +1,21 @@
-//! Keeps this host's processors from sleeping while checkpoints follow each other closely.
+//! Keeps the CPUs out of deep idle states while the checkpoint rate is high.
 //!
-//! A checkpoint is a dozen hand-overs between threads, and each of them wakes a processor; from a sleep that takes longer than
-//! what it is woken for. So as long as outputs wait hundreds of times a second the kernel is asked for a short way back,
-//! and no longer: sleep saves power.
+//! A checkpoint needs about a dozen thread wake-ups, and leaving a deep idle state takes longer than the work itself.
+//! The engine therefore requests a low wake-up latency from the kernel. It withdraws the request at low rates to save
+//! power.
 
 use std::time::{Duration, Instant};
 
 use crate::sys::wake_latency::{ANY_US, WakeLatency};
 
-/// Time over which checkpoints are counted.
+/// Length of a sampling interval.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// As many in that time are close enough.
+/// Checkpoints per interval at which the rate counts as high.
 const CLOSE: u64 = 10;
-/// So many times fewer, and the processors may sleep again.
+/// Consecutive low-rate intervals before the request is withdrawn.
 const CALM_LOOKS: u32 = 2;
 
-/// The decision, without the device.
+/// Classifies the checkpoint rate as high or low.
 #[derive(Debug)]
 struct Pace {
     counted: u64,
@@ -27,7 +27,7 @@ struct Pace {
 impl Pace {
     fn new(now: Instant) -> Self {
         Self {
-            // What others have counted before is no burst.
+            // The first sample must not count earlier checkpoints as a burst.
             counted: u64::MAX,
             counted_at: now,
             calm: 0,
@@ -35,12 +35,12 @@ impl Pace {
         }
     }
 
-    /// So many checkpoints have been made by now, in all; what has changed, if anything.
+    /// Samples the total checkpoint count. On a change, returns whether the rate is now high.
     fn look(&mut self, checkpoints: u64, now: Instant) -> Option<bool> {
         if now.saturating_duration_since(self.counted_at) < LOOK_EVERY {
             return None;
         }
-        // A new generation may begin to count anew.
+        // The counter may restart with a new generation.
         let lately = checkpoints.saturating_sub(self.counted);
         (self.counted, self.counted_at) = (checkpoints, now);
         self.calm = if lately < CLOSE { self.calm + 1 } else { 0 };
@@ -49,7 +49,7 @@ impl Pace {
     }
 }
 
-/// What a role does about it.
+/// A CPU latency request that follows the checkpoint rate.
 #[derive(Debug)]
 pub struct Alertness {
     request: Option<WakeLatency>,
@@ -58,14 +58,14 @@ pub struct Alertness {
 }
 
 impl Alertness {
-    /// Asks for `most_us` microseconds at most when that is due; [`ANY_US`] never asks.
+    /// `most_us` is the latency to request, in microseconds. [`ANY_US`] disables the request.
     pub fn new(most_us: i32, now: Instant) -> Self {
         let request = (most_us < ANY_US).then(WakeLatency::open);
         Self {
             request: request.and_then(|opened| {
                 opened
                     .inspect_err(|error| {
-                        tracing::info!(%error, "this host's processors may sleep between checkpoints");
+                        tracing::info!(%error, "failed to open the CPU latency device; CPUs may enter deep idle states between checkpoints");
                     })
                     .ok()
             }),
@@ -74,14 +74,13 @@ impl Alertness {
         }
     }
 
-    /// So many checkpoints have been made or received by now. To be asked in every turn; whether they follow each other closely, if
-    /// that has changed.
+    /// Call this in every iteration with the total checkpoint count. On a change, returns whether the rate is now high.
     pub fn look(&mut self, checkpoints: u64, now: Instant) -> Option<bool> {
         let is_alert = self.pace.look(checkpoints, now)?;
         if let Some(request) = &self.request {
             tracing::debug!(is_alert, "wake-up latency");
             if let Err(error) = request.ask(if is_alert { self.most_us } else { ANY_US }) {
-                tracing::warn!(%error, "the kernel takes no wake-up latency");
+                tracing::warn!(%error, "failed to set the CPU wake-up latency");
                 self.request = None;
             }
         }
@@ -94,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn processors_are_kept_awake_while_checkpoints_are_close_and_for_a_second_more() {
+    fn request_follows_the_checkpoint_rate_with_hysteresis() {
         let begin = Instant::now();
         let mut pace = Pace::new(begin);
         let mut count = 0;
@@ -111,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn neither_an_old_count_nor_one_that_begins_anew_is_a_burst() {
+    fn initial_count_and_counter_reset_are_not_bursts() {
         let begin = Instant::now();
         let mut pace = Pace::new(begin);
         assert_eq!(pace.look(5000, begin + LOOK_EVERY), None);

@@ -1,32 +1,31 @@
-//! When, by this host's clock, a guest on the other host was stopped for a capture.
+//! Converts the primary's capture time to the secondary's monotonic clock.
 //!
 //! ```text
-//!  primary    stopped ──────► (sent, by its clock of the day)
+//!  primary    stopped ──────► (wall-clock timestamp)
 //!                 └──┄┄ transit ┄┄──┐
 //!  secondary                     arrived ────────────────► promoted
 //!                 └─────── the guest's clocks are set forward by this
 //! ```
-//! How long ago a transaction arrived the secondary knows by its own clock. How long it was on its way only the two clocks
-//! of the day tell, if they agree: else that counts as nothing, and the guest's clocks lack a few milliseconds. They are
-//! never set back.
+//! The secondary measures the time since arrival itself. The transit time is known only if both wall clocks agree.
+//! Otherwise it counts as zero, and the guest's clocks lose a few milliseconds. They are never set back.
 
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::limits::{HOST_CLOCKS_AGREE, HOST_CLOCKS_REMEMBERED, TRANSIT_MAX};
 
-/// When a transaction arrived, by both clocks of this host.
+/// The local arrival time of a transaction.
 #[derive(Debug, Clone, Copy)]
 pub struct Arrival {
-    /// By the one that never goes back.
+    /// Monotonic time.
     pub at: Instant,
-    /// By the one that the other host has too.
+    /// Wall-clock time.
     pub wall: SystemTime,
 }
 
-/// By how much a transaction arrived after the primary's clock says that it was made; negative if before.
+/// Local arrival time minus the primary's capture time, in nanoseconds.
 type Difference = i128;
 
-/// What the last transactions tell of the two hosts' clocks of the day.
+/// Wall-clock differences of recent transactions.
 #[derive(Debug, Clone, Default)]
 pub struct HostClocks {
     recent: [Option<Difference>; HOST_CLOCKS_REMEMBERED],
@@ -34,7 +33,7 @@ pub struct HostClocks {
 }
 
 impl HostClocks {
-    /// Notes a transaction; returns when, by this host's clock, its guest was stopped.
+    /// Records a transaction and returns its capture time on the local monotonic clock.
     pub fn note(&mut self, captured_ns: u64, arrival: Arrival) -> Instant {
         let difference = difference(captured_ns, arrival.wall);
         self.recent[self.next] = Some(difference);
@@ -47,8 +46,7 @@ impl HostClocks {
             .unwrap_or(arrival.at)
     }
 
-    /// Whether they agree: of the transactions that came last, the fastest seems to have taken next to no time. A slow one
-    /// may be one that was slow.
+    /// Whether the wall clocks agree. Uses the smallest recent difference, because larger ones may be real delays.
     pub fn agree(&self) -> bool {
         let bound = HOST_CLOCKS_AGREE.as_nanos();
         let fastest = self.recent.iter().flatten().min();
@@ -72,7 +70,7 @@ mod tests {
     const MS: i64 = 1_000_000;
     const ARRIVED_NS: i64 = 1_700_000_000_000_000_000;
 
-    /// For each difference between the clocks in milliseconds: how long before its arrival the capture was, likewise.
+    /// Returns the estimated transit time for each clock difference, both in milliseconds.
     fn before_arrival_ms(differences_ms: &[i64]) -> Vec<u128> {
         let mut clocks = HostClocks::default();
         let at = Instant::now() + Duration::from_secs(100_000);
@@ -88,28 +86,28 @@ mod tests {
     }
 
     #[test]
-    fn the_time_on_the_way_counts_while_the_clocks_agree() {
+    fn transit_time_counts_while_the_clocks_agree() {
         assert_eq!(before_arrival_ms(&[2, 1, 3]), [2, 1, 3]);
-        // One that was really slow, among others.
+        // One delayed transaction among fast ones.
         assert_eq!(before_arrival_ms(&[2, 4000, 1]), [2, 4000, 1]);
-        // Within what clocks that are set by the network differ.
+        // A skew that is normal under NTP.
         assert_eq!(before_arrival_ms(&[-3, -2]), [0, 0]);
     }
 
     #[test]
-    fn clocks_that_do_not_agree_count_for_nothing() {
+    fn transit_time_is_zero_if_the_clocks_disagree() {
         assert_eq!(before_arrival_ms(&[-3_600_000, -3_600_000]), [0, 0]);
         assert_eq!(before_arrival_ms(&[3_600_000, 3_600_000]), [0, 0]);
-        // Set while the replica lives: after as many transactions as are remembered.
+        // A clock step is detected once it fills the sample window.
         let mut set = vec![1; 3];
         set.extend([30_000; HOST_CLOCKS_REMEMBERED]);
         assert_eq!(before_arrival_ms(&set).last(), Some(&0));
     }
 
     proptest! {
-        /// Whatever the other host's clock says: the guest is never set back, nor forward by more than a bound.
+        /// For any peer timestamp, the correction is non-negative and bounded.
         #[test]
-        fn a_capture_is_never_after_its_arrival_nor_long_before(captured: Vec<u64>, arrived: u32) {
+        fn transit_time_is_bounded(captured: Vec<u64>, arrived: u32) {
             let mut clocks = HostClocks::default();
             for captured_ns in captured {
                 let at = Instant::now() + Duration::from_secs(100_000);

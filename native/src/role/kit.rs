@@ -1,5 +1,4 @@
-//! The memory of a secondary: for the transactions that it receives, and for the primary that it may become. To take it costs a tenth
-//! of a second and more where processors are busy, so it is there before anybody waits.
+//! The secondary's preallocated buffers. Allocation takes 100 ms or more on a busy host, so it is done in advance.
 
 use std::io;
 
@@ -7,13 +6,13 @@ use super::{Engine, Ports, Provisions};
 use crate::limits::Sizes;
 use crate::wire::{Assembly, limits};
 
-/// All of it.
+/// Buffers for incoming transactions and for a later promotion.
 pub struct Kit {
     pub(super) assembly: Assembly,
     pub(super) provisions: Provisions,
 }
 
-/// For whom it is.
+/// The parameters that determine the buffer sizes.
 #[derive(Debug, Clone)]
 pub struct Measures {
     sizes: Sizes,
@@ -23,7 +22,7 @@ pub struct Measures {
 }
 
 impl Measures {
-    /// Of a guest with so many pages of RAM, and disks of these sizes.
+    /// For a guest with `pages` pages of RAM and disks of the given sizes.
     pub(super) fn new<P: Ports>(engine: &Engine<P>, pages: usize, disk_bytes: Vec<u64>) -> Self {
         Self {
             sizes: engine.sizes,
@@ -35,10 +34,10 @@ impl Measures {
 }
 
 impl Kit {
-    /// Takes it.
+    /// Allocates the buffers.
     ///
     /// # Errors
-    /// If it is not to be had.
+    /// If allocation fails.
     pub fn new(measures: Measures) -> io::Result<Self> {
         let Measures {
             sizes,
@@ -48,7 +47,7 @@ impl Kit {
         } = measures;
         let limit = limits::default_staging_bytes(pages as u64);
         let mut assembly = Assembly::new(pages as u64, limit).with_disks(disk_bytes);
-        // A replica must not find out at a checkpoint that the host is full.
+        // Detect a memory shortage now instead of during a checkpoint.
         assembly
             .reserve(sizes.assembly_bytes.min(limit))
             .map_err(io::Error::other)?;

@@ -1,9 +1,9 @@
-//! The data thread: one owner of the guest, the hold, the replica and the link, in one of two roles.
+//! The data thread. It owns the guest, the output buffer, the replica and the link, and runs in one of two roles.
 //!
 //! ```text
 //!            promote                       demote (handed over)
 //!  secondary ───────► primary ──┬────────────────────────────────► a new, empty secondary
-//!      ▲                        │ the hosts swap roles
+//!      ▲                        │ role reversal
 //!      └────────────────────────┘
 //! ```
 
@@ -42,16 +42,16 @@ pub use ports::{PeerCaller, PeerLink, Ports, Ready};
 pub use primary::{Beginning, Left, Primary, Provisions};
 pub use secondary::{Secondary, Turn};
 
-/// What ends an engine that was not told to stop. QEMU is dead or has to be: its state is not known any more.
+/// An error that terminates the engine. QEMU has exited, or must be killed because its state is unknown.
 #[derive(Debug, thiserror::Error)]
 pub enum Fatal {
     /// The guest is lost.
     #[error(transparent)]
     Guest(#[from] GuestError),
-    /// The staging area is not to be had.
+    /// Buffer allocation failed.
     #[error("cannot allocate the staging area")]
     Staging(#[source] std::io::Error),
-    /// Waiting failed.
+    /// `poll(2)` failed.
     #[error("poll failed")]
     Poll(#[source] std::io::Error),
     /// A TAP device failed, or was deleted.
@@ -60,69 +60,69 @@ pub enum Fatal {
     /// The guest's network socket failed.
     #[error("the guest's network socket failed")]
     Network(#[source] std::io::Error),
-    /// The guest was told of a write that was not made.
+    /// A write that was completed to the guest could not be stored.
     #[error(transparent)]
     Disk(#[from] LostWrite),
 }
 
 /// What the data thread does next.
 pub enum Next<P: Ports> {
-    /// Begin as a secondary; with a primary that waits at the door, if there is one.
+    /// Start an empty secondary, optionally with a pending connection from a primary.
     Secondary(Option<PeerCaller<P>>),
-    /// Go on as the replica that a guest has left.
+    /// Become an in-sync secondary after a role reversal.
     Replica(Box<Left<P>>),
     /// Run the guest.
     Primary(Box<Primary<P>>),
-    /// End.
+    /// Exit.
     Stopped,
 }
 
-/// What both roles use.
+/// State shared by both roles.
 pub struct Engine<P: Ports> {
-    /// What we were told.
+    /// The engine's configuration.
     pub spec: Spec,
-    /// This life of this engine.
+    /// Unique ID of this engine instance.
     pub id: Uuid,
-    /// The outside.
+    /// Access to the host.
     pub ports: P,
-    /// What time it is.
+    /// The time source.
     pub clock: P::Clock,
     /// Release of this host's kernel.
     pub kernel: String,
-    /// How much memory the data path takes.
+    /// Buffer sizes of the data path.
     pub sizes: Sizes,
-    /// What the control thread says of us.
+    /// The status snapshot that the control thread serves.
     pub board: StatusBoard,
-    /// The way to the subscribers.
+    /// Sends events to subscribers.
     pub events: EventSender,
-    /// What we are asked to do.
+    /// Commands from the supervisor.
     pub orders: Receiver<Order>,
-    /// The way out.
+    /// The guest's connection to the network.
     pub outlet: Outlet<P::Device>,
-    /// The way to the peer.
+    /// Opens connections to peers.
     pub dialer: P::Dialer,
-    /// The peer's way to us.
+    /// Accepts connections from peers.
     pub listener: P::Door,
-    /// How a guest is kept in step here.
+    /// Replication settings that can change at run time.
     pub tuning: Tuning,
-    /// Pauses and sizes.
+    /// Checkpoint statistics.
     pub statistics: Statistics,
-    /// The last promotion.
+    /// Timings of the last promotion.
     pub promotion: Option<PromotionTimes>,
-    /// A guest that was lost: giving back its memory may take seconds, and is done when the loss has been told.
+    /// A failed guest. Freeing its memory can take seconds, so it is dropped after the failure is reported.
     pub remains: Option<Box<dyn Any>>,
-    /// The cluster was told that no replica up to this generation is gone on from here.
+    /// Replicas up to this generation were reported as outdated and must not be promoted.
     pub outdated_through: u64,
 }
 
-/// What is shown of a role, beside what the engine knows.
+/// The role-specific part of the status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Face {
     /// Role as the cluster sees it.
     pub role: Role,
     /// State within the role.
     pub state: State,
-    /// What the guest does.
+    /// Run state of the guest.
     pub guest: GuestState,
     /// Generation of the guest or of the replica.
     pub generation: u64,
@@ -131,12 +131,12 @@ pub struct Face {
 }
 
 impl<P: Ports> Engine<P> {
-    /// What time it is.
+    /// The monotonic time.
     pub fn now(&self) -> Instant {
         self.clock.now()
     }
 
-    /// What time of day it is here.
+    /// The wall-clock time.
     pub fn wall(&self) -> SystemTime {
         self.clock.wall()
     }
@@ -144,20 +144,19 @@ impl<P: Ports> Engine<P> {
     /// Starts a QEMU.
     ///
     /// # Errors
-    /// A [`GuestError`]; nothing of it is left then.
+    /// If QEMU fails to start. Its resources are cleaned up.
     pub fn start_guest(&self, how: Start) -> Result<P::Vm, GuestError> {
         self.handle_memory();
         self.ports.start_guest(&self.spec, how)
     }
 
-    /// The memory of a guest is about to be taken or given back, which nobody can interrupt: a quarter of a second for each GiB was
-    /// measured.
+    /// Extends the liveness deadline before guest RAM is allocated or freed. That blocks for about 250 ms per GiB.
     pub fn handle_memory(&self) {
         let gib = self.spec.machine.ram_bytes() >> 30;
         self.board.beat_ahead(Duration::from_secs(1 + gib as u64));
     }
 
-    /// Publishes `face`; subscribers hear of a change of role, state or generation.
+    /// Publishes `face` and notifies subscribers if the role, state or generation changed.
     pub fn show(&self, face: Face) {
         let mut changed = false;
         self.board.update(|status| {
@@ -186,19 +185,19 @@ impl<P: Ports> Engine<P> {
         }
     }
 
-    /// Synchronizes differently from now on.
+    /// Changes the replication settings.
     ///
     /// # Errors
-    /// If a setting would be out of its bounds; nothing has changed then.
+    /// If a setting is out of range. No setting is changed then.
     pub fn configure(&mut self, change: &TuningChange) -> Result<Tuning, TuningError> {
         let tuning = self.tuning.with(change)?;
-        tracing::info!(?tuning, "synchronization");
+        tracing::info!(?tuning, "replication settings changed");
         self.tuning = tuning;
         self.board.update(|status| status.tuning = tuning);
         Ok(tuning)
     }
 
-    /// Publishes the quantiles; they cost more than the rest.
+    /// Publishes the quantiles, which are more expensive to compute than the rest of the status.
     pub fn show_statistics(&self) {
         let quantiles = |(p50, p99, max)| Quantiles { p50, p99, max };
         let part = |part| self.statistics.part_us(part).map(quantiles);
@@ -214,12 +213,12 @@ impl<P: Ports> Engine<P> {
         });
     }
 
-    /// Notes something that went wrong and is being dealt with.
+    /// Logs a recoverable error and publishes it as `last_error`.
     pub fn complain(&self, message: String) {
         let mut known = false;
         self.board
             .update(|status| known = status.last_error.as_ref() == Some(&message));
-        // A peer that is refused tries again four times a second: said once.
+        // Suppress repeats. A refused peer retries four times a second.
         if !known {
             tracing::warn!("{message}");
             self.board
@@ -227,7 +226,7 @@ impl<P: Ports> Engine<P> {
         }
     }
 
-    /// How many connections there have been.
+    /// Number of peer connections since the engine started.
     pub fn connections(&self) -> u64 {
         let mut connections = 0;
         self.board
@@ -235,7 +234,7 @@ impl<P: Ports> Engine<P> {
         connections
     }
 
-    /// Publishes whom we are connected to.
+    /// Publishes the peer's identity and connection state.
     pub fn show_peer(&self, connected: bool, node: Option<&str>, engine_id: Option<Uuid>) {
         if connected {
             self.board.note_heard(self.now());
@@ -254,7 +253,7 @@ impl<P: Ports> Engine<P> {
     }
 }
 
-/// Answers whether QEMU finds its guest well. That it answers at all says the most.
+/// Replies with QEMU's run state. The query also proves that QEMU is responsive.
 fn check_guest<V: Vm>(guest: &mut V, reply: ReplyHandle) -> Result<(), Fatal> {
     report_run_state(guest.run_state()?, reply);
     Ok(())
@@ -265,7 +264,7 @@ fn report_run_state(state: RunState, reply: ReplyHandle) {
         RunState::Sound => reply.ok(OkBody::Empty),
         RunState::Broken(word) => reply.error(
             ErrorCode::GuestBroken,
-            format!("QEMU has stopped the guest for good ({word}): see its log"),
+            format!("QEMU stopped the guest in state {word}; see the QEMU log"),
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! What the roles need of the outside. `host.rs` is the real one; the simulator is the other.
+//! The interface between the roles and their environment. `host.rs` and the simulator implement it.
 
 use std::io;
 
@@ -10,43 +10,42 @@ use crate::release::Device;
 use crate::spec::Spec;
 use crate::wire::Fingerprint;
 
-/// Everything that a role reaches outside of itself.
+/// All external dependencies of a role.
 pub trait Ports {
     /// Runs guests.
     type Vm: Vm;
-    /// Tells the time.
+    /// The time source.
     type Clock: Clock;
-    /// Leads to the world.
+    /// The guest's network device.
     type Device: Device;
-    /// Carries a link.
+    /// The byte stream under a link.
     type Transport: Transport;
-    /// Reaches the peer.
+    /// Opens connections to peers.
     type Dialer: Dial<Self::Transport>;
-    /// Lets the peer in.
+    /// Accepts connections from peers.
     type Door: Door<Self::Transport>;
-    /// Tries a state.
+    /// A temporary QEMU for a test restore.
     type Trial: Trial;
-    /// Takes the place of a guest on the same RAM.
+    /// A standby QEMU that shares the guest's RAM, for role reversal.
     type Successor: Successor<Self::Vm, Kit>;
 
     /// Starts a guest with its vCPUs stopped.
     ///
     /// # Errors
-    /// A [`GuestError`]; nothing of the guest is left then.
+    /// If the guest fails to start. Its resources are cleaned up.
     fn start_guest(&self, spec: &Spec, how: Start) -> Result<Self::Vm, GuestError>;
 
-    /// Begins to try whether this host could go on with the state of the guest whose replica is in the RAM of `guest`; a turn
-    /// with [`Ready::orders`] follows when that is known.
+    /// Prepares a test restore on the RAM of `guest`. [`Ready::orders`] signals the result.
     ///
     /// # Errors
-    /// A [`GuestError`] if the trial cannot be made.
+    /// If the test restore cannot be started.
     fn begin_trial(&self, spec: &Spec, guest: &Self::Vm) -> Result<Self::Trial, GuestError>;
 
-    /// Begins to start what waits for a state on the RAM of `guest`, which runs on; it must be built like `wanted`. What a secondary
-    /// takes beside it is made ready, too. A turn with [`Ready::orders`] follows when all is there.
+    /// Starts a standby QEMU on the RAM of the running `guest` and allocates the secondary's buffers. Its fingerprint
+    /// must match `wanted`. [`Ready::orders`] signals completion.
     ///
     /// # Errors
-    /// A [`GuestError`] if that cannot even be tried.
+    /// If the preparation cannot be started.
     fn begin_successor(
         &self,
         spec: &Spec,
@@ -58,42 +57,42 @@ pub trait Ports {
     /// Asks the guest agent to power the guest off. Called only if the machine has the channel.
     fn request_agent_shutdown(&self) {}
 
-    /// Makes `bridge` forget behind which of its ports which address is.
+    /// Flushes the learned entries from the forwarding database of `bridge`.
     ///
     /// # Errors
-    /// Whatever the kernel reports.
+    /// If the kernel rejects the request.
     fn forget_addresses(&self, bridge: &str) -> io::Result<()>;
 }
 
-/// A link of these ports.
+/// A link over the transport of `P`.
 pub type PeerLink<P> = Link<<P as Ports>::Transport>;
 
-/// A caller of these ports.
+/// An incoming connection over the transport of `P`.
 pub type PeerCaller<P> = Caller<<P as Ports>::Transport>;
 
-/// What has something to say. A flag too many costs a look, one too few is made good at the next turn.
+/// The event sources that are ready. A spurious flag is harmless, and a missed one is handled in the next iteration.
 #[expect(
     clippy::struct_excessive_bools,
     reason = "a set of six independent flags, as poll(2) returns it"
 )]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Ready {
-    /// The link can be read, or written if something waits.
+    /// The link is readable, or writable with data queued.
     pub link: bool,
-    /// The guest has sent something.
+    /// The guest has output.
     pub guest: bool,
-    /// The world has sent something.
+    /// Inbound packets are queued.
     pub world: bool,
-    /// An order, a caller or the result of dialing is there.
+    /// A command, an incoming connection or a dial result is queued.
     pub orders: bool,
-    /// There is news of the guest.
+    /// QMP events are available.
     pub news: bool,
-    /// Whoever ran the guest is gone.
+    /// QEMU has exited.
     pub death: bool,
 }
 
 impl Ready {
-    /// Whether nothing has.
+    /// Whether no source is ready.
     pub fn is_nothing(self) -> bool {
         self == Self::default()
     }

@@ -1,10 +1,10 @@
-//! Callers that are sent away: told why each time, and said here once.
+//! Refuses peer connections with rate-limited logging. The peer always receives the reason.
 
 use super::{Engine, PeerCaller, Ports};
 use crate::link::complaints::Complaints;
 use crate::wire::{RefuseCode, limits::WORDS_MAX};
 
-/// What was said of whom: two strangers in turns are not news each time.
+/// Logged refusals by code and node, so that alternating peers are also rate-limited.
 #[derive(Debug, Default)]
 pub(super) struct Refusals(Complaints<(RefuseCode, String)>);
 
@@ -18,11 +18,11 @@ impl Refusals {
     ) {
         let now = engine.now();
         for ((code, node), times) in self.0.due(now) {
-            tracing::warn!(?code, node, times, "a caller was refused again");
+            tracing::warn!(?code, node, times, "repeatedly refused a peer connection");
         }
         let node: String = caller.hello.node.chars().take(WORDS_MAX).collect();
         if self.0.note((code, node.clone()), now) {
-            let said = format!("{node} was refused: {message}");
+            let said = format!("refused the connection from {node}: {message}");
             engine.complain(said.chars().take(2 * WORDS_MAX).collect());
         }
         caller.refuse(code, message);

@@ -1,4 +1,4 @@
-//! What a secondary holds beside guest RAM. It is worth something within this life of the engine only.
+//! The replica's state other than guest RAM. It does not survive an engine restart.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,22 +18,22 @@ use crate::wire::{
     device_state_hash, page_hash,
 };
 
-/// How good the replica is.
+/// Completeness of the replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ReplicaState {
-    /// There is none.
+    /// No replica exists.
     #[default]
     Empty,
-    /// A baseline is arriving: RAM is a mixture.
+    /// An initial sync is in progress. RAM is inconsistent.
     Receiving,
     /// Complete up to its epoch.
     InSync,
-    /// The same, and the primary has stopped in its favour.
+    /// Complete, and the primary has stopped for a switchover.
     HandedOver,
 }
 
 impl ReplicaState {
-    /// The word that status uses.
+    /// The state shown in the status.
     pub fn shown(self) -> State {
         match self {
             Self::Empty => State::Empty,
@@ -44,35 +44,35 @@ impl ReplicaState {
     }
 }
 
-/// Everything of the replica but RAM.
+/// The replica's state other than guest RAM.
 #[derive(Debug, Default)]
 pub struct Replica {
-    /// How good it is.
+    /// Completeness of the replica.
     pub state: ReplicaState,
-    /// Generation of the guest that it is a replica of.
+    /// Generation of the replicated guest.
     pub generation: u64,
-    /// Last epoch in it.
+    /// Last applied epoch.
     pub epoch: u64,
-    /// The engine's life that it comes from.
+    /// The engine instance that sent the replica.
     pub primary_engine_id: Uuid,
-    /// When the guest was stopped for it; none before the first.
+    /// Capture time of the last checkpoint, if there is one.
     pub captured: Option<CapturedAt>,
-    /// The guest had come to its end by then: it is not to run on from here.
+    /// The guest had powered off at that checkpoint and must not resume.
     pub ended: bool,
-    /// What is known of the two hosts' clocks.
+    /// Wall-clock differences between the hosts.
     pub clocks: HostClocks,
     /// State of CPUs and devices at the end of that epoch.
     pub device_state: Vec<u8>,
-    /// Its hash, made when it was applied: nobody waits for it then. `None` as long as there is none.
+    /// Hash of `device_state`. It is computed after the ack, off the critical path.
     pub device_state_hash: Option<u64>,
-    /// Outputs of acknowledged epochs that the primary has not yet said it released.
+    /// Acknowledged output whose release the primary has not confirmed.
     pub unreleased: PacketLog,
-    /// What that epoch has written to the guest's disks: their stores may lack it, and nothing that is older.
+    /// Disk writes of the last epoch. Only these may be missing from the storage backends.
     pub writes: Arc<Writes>,
-    /// Packets that the primary's guest was given since the last transaction, and before that one: some of those may
-    /// have waited outside of the guest when it was stopped. Given again, they repeat, as packets may.
+    /// Mirrored inbound packets of the current and the previous epoch. Those of the previous epoch may still have been
+    /// queued at the capture. Replaying them can create duplicates, which networks permit.
     pub inputs: [PacketLog; 2],
-    /// Baseline bytes received.
+    /// Bytes of RAM received in the initial sync.
     pub baseline_bytes: u64,
 }
 
@@ -80,19 +80,19 @@ pub struct Replica {
 static ZEROS: [u8; 64 * PAGE_BYTES] = [0; 64 * PAGE_BYTES];
 
 impl Replica {
-    /// Whether a guest could go on from it.
+    /// Whether the guest can resume from this replica.
     pub fn is_complete(&self) -> bool {
         matches!(self.state, ReplicaState::InSync | ReplicaState::HandedOver)
     }
 
-    /// Whether a primary that offers the guest with this frame offers exactly what is here.
+    /// Whether the switchover offer names exactly this replica's generation and epoch.
     pub fn can_be_handed_over(&self, offer: &Header) -> bool {
         self.state == ReplicaState::InSync
             && offer.generation == self.generation
             && offer.epoch == self.epoch
     }
 
-    /// It is worth nothing from here on.
+    /// Empties the replica but keeps its generation number.
     pub fn discard(&mut self) {
         *self = Self {
             generation: self.generation,
@@ -100,7 +100,7 @@ impl Replica {
         };
     }
 
-    /// A baseline begins.
+    /// Resets the replica for an initial sync.
     pub fn begin(&mut self, generation: u64, primary_engine_id: Uuid) {
         *self = Self {
             state: ReplicaState::Receiving,
@@ -110,7 +110,7 @@ impl Replica {
         };
     }
 
-    /// A guest that was handed over has left all of itself, and nothing that waits.
+    /// Adopts the local guest's final state in a role reversal. No output is pending.
     pub fn keep(&mut self, device_state: Vec<u8>, captured: CapturedAt) {
         self.device_state_hash = Some(device_state_hash(&device_state));
         self.device_state = device_state;
@@ -118,9 +118,9 @@ impl Replica {
         self.state = ReplicaState::InSync;
     }
 
-    /// Notes a packet that the primary's guest was given.
+    /// Records a mirrored inbound packet.
     ///
-    /// After a handover no transaction ends the list: then the newest are kept.
+    /// After a switchover no transaction rotates the logs, so the newest packets replace the oldest.
     pub fn note_input(&mut self, packet: &[u8]) {
         let is_full = self.inputs[0].bytes() + packet.len() > MIRRORED_INPUTS_MAX_BYTES;
         if is_full && self.state == ReplicaState::HandedOver {
@@ -132,10 +132,10 @@ impl Replica {
         self.inputs[0].push(packet);
     }
 
-    /// Applies pages of a baseline.
+    /// Applies pages of an initial sync.
     ///
     /// # Errors
-    /// If they are not pages of this guest; RAM is unchanged then.
+    /// If the payload is invalid for this guest. RAM is unchanged then.
     pub fn apply_baseline(
         &mut self,
         ram: &mut impl Ram,
@@ -159,7 +159,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Whether something is here as the primary believes.
+    /// Whether the replica matches a delta base that the primary used.
     pub fn holds(&self, ram: &impl Ram, committed: Committed) -> bool {
         match committed {
             Committed::Page { page, hash } => {
@@ -171,7 +171,7 @@ impl Replica {
         }
     }
 
-    /// Applies a whole transaction: from here the replica is at its epoch. Calls `meanwhile` again and again.
+    /// Applies a complete transaction and advances to its epoch. Calls `meanwhile` periodically.
     pub fn apply(
         &mut self,
         ram: &mut impl Ram,
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn of_too_many_inputs_an_epoch_keeps_the_first_and_a_handover_the_last() {
+    fn input_overflow_keeps_the_oldest_in_sync_and_the_newest_after_switchover() {
         assert!(noted(ReplicaState::Empty).is_empty());
         assert_eq!(noted(ReplicaState::InSync), (0..64).collect::<Vec<_>>());
         assert_eq!(
@@ -262,7 +262,7 @@ mod tests {
         );
     }
 
-    /// RAM that nobody looks at.
+    /// A stub for tests that do not access RAM.
     struct NoRam;
 
     impl Ram for NoRam {
@@ -278,9 +278,9 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_another_device_state_than_the_one_here_is_refused() {
-        let hash = device_state_hash(b"what is here");
-        let other = device_state_hash(b"what was here");
+    fn device_state_delta_with_a_different_base_is_refused() {
+        let hash = device_state_hash(b"current state");
+        let other = device_state_hash(b"previous state");
         let of = |device_state_hash| Replica {
             device_state_hash,
             ..Replica::default()
@@ -291,7 +291,7 @@ mod tests {
         };
         assert!(holds(&of(Some(hash)), hash));
         assert!(!holds(&of(Some(hash)), other));
-        // A replica that has none has nothing that could be changed.
+        // An empty replica has no delta base.
         assert!(!holds(&of(None), device_state_hash(&[])) && !holds(&of(None), 0));
     }
 }

@@ -1,10 +1,9 @@
-//! Frames for the guest that nobody receives: what the world sends, and sends again, while the primary is dead and its
-//! replica not yet promoted. The sender's time-out doubles with each try; the promoted guest gets what was last sent at
-//! once.
+//! Buffers inbound frames between the primary's failure and the promotion. The promoted guest receives them immediately
+//! instead of waiting for the senders' exponential back-off.
 //!
-//! While the primary lives, the network brings the guest's frames to it and not here. When it has been silent for a
-//! while, the bridge here forgets behind which port the guest was: from then on they come here too. No address is claimed
-//! by that, and a primary that lives after all goes on as before.
+//! Normally the network delivers the guest's frames only to the primary. When the primary is unresponsive, the
+//! secondary flushes its bridge's forwarding database, so the bridge floods them to the local TAP device too. This
+//! claims no address and does not affect a primary that is still alive.
 
 use std::time::{Duration, Instant};
 
@@ -13,26 +12,26 @@ use crate::interfaces::frame_of;
 use crate::limits::{MIRRORED_INPUTS_MAX_BYTES, SILENCES_APART, STRAYS_AGE};
 
 const BROADCAST: [u8; 6] = [0xff; 6];
-/// IPv6's neighbour solicitations go to groups that begin so (RFC 4291, RFC 2464).
+/// MAC prefix of IPv6 solicited-node multicast groups (RFC 4291, RFC 2464).
 const SOLICITED_NODE: [u8; 3] = [0x33, 0x33, 0xff];
 
-/// The last frames for one guest.
+/// Recent inbound frames for one guest.
 #[derive(Debug)]
 pub struct Strays {
-    /// By the numbers of its interfaces.
+    /// The guest's MAC addresses, by interface number.
     addresses: Vec<[u8; 6]>,
     silence: Duration,
     heard_at: Instant,
     listening: bool,
     began_at: Option<Instant>,
-    /// The newest, and those before them.
+    /// The current log and the previous one.
     frames: [PacketLog; 2],
-    /// When the newest began.
+    /// When the logs were last rotated.
     turned_at: Instant,
 }
 
 impl Strays {
-    /// For the guest with these Ethernet `addresses`; a primary that has said nothing for `silence` may be dead.
+    /// Buffers frames for the MAC `addresses` once the primary has been unresponsive for `silence`.
     pub fn new(addresses: Vec<[u8; 6]>, silence: Duration, now: Instant) -> Self {
         Self {
             addresses,
@@ -45,7 +44,7 @@ impl Strays {
         }
     }
 
-    /// The primary lives: what came here was not lost, it will be repeated to it.
+    /// Records traffic from the primary. Drops the buffered frames, because senders can retransmit to the primary.
     pub fn heard(&mut self, now: Instant) {
         self.heard_at = now;
         if self.listening {
@@ -54,7 +53,7 @@ impl Strays {
         }
     }
 
-    /// How long until the primary counts as silent, if it does not yet.
+    /// Time until buffering starts, or `None` if it is active.
     pub fn patience(&self, now: Instant) -> Option<Duration> {
         let left = |span: Duration, since: Instant| {
             span.saturating_sub(now.saturating_duration_since(since))
@@ -65,7 +64,7 @@ impl Strays {
         (!self.listening).then(|| left(self.silence, self.heard_at).max(apart))
     }
 
-    /// Whether the primary has become silent; true once.
+    /// Starts buffering if it is due. Returns true only on that transition.
     pub fn begins(&mut self, now: Instant) -> bool {
         let begins = self.patience(now) == Some(Duration::ZERO);
         if begins {
@@ -75,7 +74,7 @@ impl Strays {
         begins
     }
 
-    /// Notes a packet, if it is for the guest.
+    /// Buffers a packet if buffering is active and the packet is addressed to the guest.
     pub fn take(&mut self, packet: &[u8], now: Instant) {
         if !self.listening || !self.is_for_the_guest(packet) {
             return;
@@ -87,7 +86,7 @@ impl Strays {
         self.frames[0].push(packet);
     }
 
-    /// The last packets, in order.
+    /// The buffered packets, oldest first.
     pub fn recent(&mut self, now: Instant) -> impl Iterator<Item = &[u8]> {
         self.drop_old(now);
         let [newest, earlier] = &self.frames;
@@ -101,14 +100,14 @@ impl Strays {
         let Some(address) = self.addresses.get(number) else {
             return false;
         };
-        // What the guest itself sent to everybody comes back here.
+        // Ignore the guest's own broadcasts.
         frame.get(6..12) != Some(&address[..])
             && (frame.starts_with(address)
                 || frame.starts_with(&BROADCAST)
                 || frame.starts_with(&SOLICITED_NODE))
     }
 
-    /// A network that repeats a packet does not do so for long.
+    /// Expires old frames, because protocols tolerate duplicates only for a limited time.
     fn drop_old(&mut self, now: Instant) {
         let age = now.saturating_duration_since(self.turned_at);
         if age >= 2 * STRAYS_AGE {
@@ -164,11 +163,11 @@ mod tests {
         assert_eq!(kept, [1, 3, 4]);
         strays.heard(now);
         assert_eq!(strays.recent(now).count(), 0);
-        assert!(!strays.begins(now), "it was silent a moment ago");
+        assert!(!strays.begins(now), "buffering restarted too soon");
     }
 
     #[test]
-    fn what_was_sent_long_ago_is_not_delivered() {
+    fn old_frames_expire() {
         let now = Instant::now();
         let mut strays = Strays::new(vec![GUEST; 2], Duration::ZERO, now);
         assert!(strays.begins(now));
@@ -182,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_primary_that_has_just_spoken_is_not_silent() {
+    fn buffering_starts_only_after_the_silence_timeout() {
         let (now, hour) = (Instant::now(), Duration::from_secs(3600));
         let mut strays = Strays::new(vec![GUEST; 2], hour, now);
         strays.heard(now);

@@ -1,4 +1,4 @@
-//! Building a replica while the guest runs: rounds over the pages that the secondary lacks, until few are left.
+//! Pre-copy: sends dirty pages in rounds while the guest runs, until few enough remain for the first checkpoint.
 
 mod copies;
 
@@ -18,44 +18,43 @@ use crate::limits::{PAGE_BYTES, TRIALS_APART};
 use crate::report;
 use crate::wire::CapturedRun;
 
-/// Share of the staging area that may be left for the first checkpoint, which sends it while the guest is paused.
+/// Pre-copy ends when the remaining pages fit in this fraction (1/N) of the staging area.
 const REST_DIVISOR: usize = 4;
-/// Largest share of a round's pages that are expected to have been written again at its end, for an estimate.
+/// Upper limit on the fraction of pages dirtied again per round, used in the time estimate.
 const REWRITTEN_MAX: f64 = 0.9;
 
-/// A baseline on its way.
+/// An initial sync in progress.
 #[derive(Debug)]
 pub(super) struct Baseline {
     round: u32,
-    /// Where the next chunk begins.
+    /// First page of the next chunk.
     cursor: usize,
     sent_pages: u64,
     since: Instant,
     convergence: Convergence,
     brake: Brake,
-    /// How the round began.
+    /// Counters at the start of the current round.
     began: Began,
-    /// Pages that the link carries in a second, once a round is over, and the share of them that is written again meanwhile.
+    /// Throughput in pages per second, and the fraction of pages dirtied again. Known after the first round.
     rate: Option<(f64, f64)>,
-    /// What the guest writes is noted: not before that is a page worth sending.
+    /// Dirty tracking covers all of RAM. No page may be sent before that.
     is_tracked: bool,
-    /// This node's disk does not say any more that the guest may be booted from it alone: the other one may get a replica.
+    /// The supervisor has persisted that the peer may hold a replica, so this node can no longer cold-start on its own.
     is_admitted: bool,
-    /// What the secondary has said of its copies of the guest's disks, until all of it is here.
+    /// Dirty bitmaps of the secondary's disks, collected until there is one for each replicated disk.
     pub(super) marked: Vec<Marked>,
-    /// Bytes that it lacks of them.
+    /// Disk bytes still to send.
     lacking: u64,
-    /// Most that it has lacked.
+    /// Peak number of disk bytes still to send.
     copies_bytes: u64,
-    /// Bytes of them that were sent.
+    /// Disk bytes sent.
     copied: u64,
-    /// When the last round over them began.
+    /// Start of the current disk round.
     copies_since: Instant,
-    /// More of them is sent then at the earliest: the user may want it slower than it could be.
+    /// Earliest time for the next disk batch under the `resync_rate` limit.
     copies_due: Instant,
-    /// Nothing of them was there to be sent; whoever reads them rings.
+    /// No disk batch was ready. The disk reader wakes the event loop when it has one.
     awaits_copies: bool,
-    /// Whether the secondary could go on with the guest.
     pub(super) trial: TrialStage,
     pub(super) chunks: Chunks,
 }
@@ -63,18 +62,17 @@ pub(super) struct Baseline {
 #[derive(Debug, Clone, Copy)]
 struct Began {
     at: Instant,
-    /// Pages that had been sent by then.
     sent_pages: u64,
-    /// Bytes that the link had been given.
+    /// Bytes queued on the link.
     link_bytes: u64,
-    /// Bytes that had been sent of copies of disks.
+    /// Disk bytes sent.
     copied: u64,
-    /// Bytes that were lacking of them: they belong to the round.
+    /// Disk bytes to send in this round.
     lacking: u64,
 }
 
 impl Baseline {
-    /// Begins on a link that has been given `link_bytes`; waits until it is admitted, unless nobody supervises.
+    /// `link_bytes` is the link's current byte count. Nothing is sent until the sync is admitted.
     pub(super) fn new(
         is_admitted: bool,
         staging_pages: usize,
@@ -111,29 +109,29 @@ impl Baseline {
         }
     }
 
-    /// The supervisor has written what the disk has to say.
+    /// Allows sending. The supervisor has updated the persistent state.
     pub(super) fn admit(&mut self) {
         self.is_admitted = true;
     }
 
-    /// Whether pages may be sent: not while the secondary tries the state that belongs to those that it has.
+    /// Whether pages may be sent. The replica's RAM must not change during the test restore.
     pub(super) fn is_sending(&self) -> bool {
         self.is_admitted && !matches!(self.trial, TrialStage::UnderWay { .. })
     }
 
-    /// The secondary could go on with the guest. Rounds go on over what was written meanwhile.
+    /// Resumes pre-copy after a successful test restore.
     pub(super) fn pass_trial(&mut self, link_bytes: u64, now: Instant) {
         self.trial = TrialStage::Passed;
         self.convergence.interrupted();
         self.begin_round(link_bytes, now);
     }
 
-    /// What is to wait was reckoned by other settings.
+    /// Discards the delay that was computed from the previous rate limit.
     pub(super) fn retune(&mut self, now: Instant) {
         self.copies_due = now;
     }
 
-    /// When there may be something to send.
+    /// When to try sending next.
     pub(super) fn next(&self, now: Instant) -> Option<Instant> {
         if !self.is_sending() {
             return None;
@@ -148,8 +146,7 @@ impl Baseline {
         self.sent_pages += runs.iter().map(|run| u64::from(run.pages)).sum::<u64>();
     }
 
-    /// Whether the guest is to stand still at `now`, so that the link keeps up with it. The brake is let go while the secondary
-    /// tries.
+    /// Whether the throttle pauses the guest at `now`. The throttle is off during the test restore.
     pub(super) fn brakes(&mut self, now: Instant) -> bool {
         let percent = self.brake_percent();
         self.brake.stands(percent, now)
@@ -163,12 +160,12 @@ impl Baseline {
         }
     }
 
-    /// When the guest is to be stopped or let go next, if it is braked.
+    /// When the throttle next pauses or resumes the guest, if it is active.
     pub(super) fn brake_due(&self) -> Option<Instant> {
         (self.brake_percent() > 0).then(|| self.brake.due())
     }
 
-    /// `lacking`: bytes that the secondary lacks of its copies of disks.
+    /// `lacking` is the number of disk bytes still to send.
     pub(super) fn progress(&self, owed: &PageSet, lacking: u64, now: Instant) -> SyncProgress {
         let total = owed.capacity() as u64 + self.copies_bytes / PAGE_BYTES as u64;
         let left = owed.count() as u64 + lacking / PAGE_BYTES as u64;
@@ -199,13 +196,13 @@ impl Baseline {
         }
     }
 
-    /// A round is over and `left` pages are left: what follows.
+    /// Ends a round with `left` pages remaining and decides how to continue.
     fn end_round(&mut self, left: usize, hurried: bool, link_bytes: u64, now: Instant) -> Verdict {
         let began = self.began;
         let sent =
             self.sent_pages - began.sent_pages + (self.copied - began.copied) / PAGE_BYTES as u64;
         let seconds = (now.saturating_duration_since(began.at).as_secs_f64()).max(1e-6);
-        // Of the first round most may be zero pages, which cost nothing; later ones are like what is to come.
+        // The first round may consist mostly of zero pages, which use no bandwidth. Later rounds are representative.
         let carried = if began.sent_pages == 0 {
             (link_bytes - began.link_bytes) / PAGE_BYTES as u64
         } else {
@@ -230,7 +227,7 @@ impl Baseline {
                 round = self.round,
                 left,
                 percent,
-                "the guest writes faster than the link carries: it is braked until it has a replica"
+                "the guest dirties memory faster than the link can transfer it; throttling the guest until the initial sync completes"
             );
         }
         self.begin_round(link_bytes, now);
@@ -256,8 +253,7 @@ fn as_f64(pages: u64) -> f64 {
 }
 
 impl<P: Ports> Primary<P> {
-    /// Sends the next chunk if there is room for it; at the end of the last round begins to hold outputs and makes the
-    /// first checkpoint.
+    /// Sends the next chunk if the link is idle. After the last round, takes the first checkpoint.
     pub(super) fn advance_baseline(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         let (Some(baseline), Some(link)) = (&mut self.baseline, &mut self.link) else {
             return Ok(());
@@ -266,15 +262,16 @@ impl<P: Ports> Primary<P> {
             return Ok(());
         }
         if self.storing.is_some() {
-            // What an epoch before has written to disks an earlier replica has, and this one would lack.
+            // The disk writes of an earlier epoch are still being written back. The new replica would miss them.
             return Ok(());
         }
         if self.guest.disks().refuse() {
-            // It would stand still for that, and may be of use, or make room, while it runs.
+            // The first checkpoint would pause the guest until the disk recovers. A running guest can still serve
+            // clients or free space.
             return Ok(());
         }
         if !baseline.is_tracked && !makes(Fault::CaptureUntracked) {
-            // In turns of their own: a large guest has traffic meanwhile.
+            // Enable tracking in steps, so that the event loop keeps handling the traffic of a large guest.
             match self.guest.track_more() {
                 Ok(is_all) => baseline.is_tracked = is_all,
                 Err(error) => self.give_up_tracking(engine, &error),
@@ -295,7 +292,8 @@ impl<P: Ports> Primary<P> {
             engine.sizes.baseline_chunk_pages,
         ) {
             for run in self.staging.runs() {
-                let first = usize::try_from(run.first_page).expect("a page of this guest");
+                let first =
+                    usize::try_from(run.first_page).expect("the page index is within guest RAM");
                 self.owed.remove(first..first + run.pages as usize);
             }
             baseline.note_sent(self.staging.runs());
@@ -309,7 +307,7 @@ impl<P: Ports> Primary<P> {
         }
         match self.look(engine)? {
             Ok(true) => {}
-            // In the next turn the guest is stopped.
+            // The output buffer is nearly full. The next iteration pauses the guest.
             Ok(false) => return Ok(()),
             Err(error) => {
                 self.give_up_tracking(engine, &error);
@@ -332,7 +330,7 @@ impl<P: Ports> Primary<P> {
                     left,
                     sent = baseline.sent_pages,
                     elapsed = ?now.saturating_duration_since(baseline.since),
-                    "the baseline is there"
+                    "initial sync converged"
                 );
                 self.measured.relearn(baseline.chunks.ns_per_byte());
                 self.baseline = None;
@@ -340,8 +338,7 @@ impl<P: Ports> Primary<P> {
             }
             Verdict::Hopeless => {
                 let why = format!(
-                    "the guest writes faster than the link to {} carries, even when it runs for {} % of the time only: no \
-                     replica",
+                    "initial sync to {} does not converge with the guest throttled to {}%; use a faster link",
                     self.peer(engine),
                     100 - BRAKE_MAX_PERCENT
                 );
@@ -351,8 +348,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Stops a guest that writes faster than the link carries, and lets it run again, in turn; lets it run when there is no
-    /// baseline any more.
+    /// Pauses or resumes the guest as the throttle requires. Lifts the throttle when no initial sync is in progress.
     pub(super) fn brake(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         let now = engine.now();
         let brakes = (self.baseline.as_mut()).is_some_and(|baseline| baseline.brakes(now))
@@ -367,21 +363,21 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Written pages cannot be found. While there is no replica the guest may be the only copy: that ends the baseline and not
-    /// the guest, which goes on as before.
+    /// Aborts the initial sync after a dirty-tracking failure. The guest keeps running, because it may be the only
+    /// copy.
     pub(super) fn give_up_tracking(&mut self, engine: &mut Engine<P>, error: &GuestError) {
-        // Nobody knows what the secondary lacks.
+        // The set of pending pages is unknown, so the replica cannot be reused.
         self.replica_holder = None;
         let why = format!(
-            "written pages cannot be tracked, so no replica can be built: {}",
+            "cannot build a replica: dirty-page tracking failed: {}",
             report::chain(error)
         );
         self.give_up_baseline(engine, &why);
     }
 
-    /// No replica can be had from this peer now: it is left in peace for a while, and the guest goes on as before.
+    /// Aborts the initial sync and backs off before reconnecting. The guest keeps running.
     pub(super) fn give_up_baseline(&mut self, engine: &mut Engine<P>, why: &str) {
-        let message = format!("{why} (tried again in {} s)", TRIALS_APART.as_secs());
+        let message = format!("{why} (retrying in {} s)", TRIALS_APART.as_secs());
         self.drop_link(engine);
         engine.complain(message);
         let is_solo = self.may_call_others();

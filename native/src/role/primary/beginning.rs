@@ -1,4 +1,4 @@
-//! With what a primary begins: the only copy, or a replica that is there already.
+//! Constructs a primary, with or without an existing replica.
 
 use uuid::Uuid;
 
@@ -15,30 +15,30 @@ use crate::release::Solo;
 use crate::role::refusals::Refusals;
 use crate::wire::Fingerprint;
 
-/// With what a primary begins.
+/// Resources that a new primary takes over from the secondary role.
 pub struct Beginning {
-    /// What must be equal on the other host.
+    /// Machine properties that must match on the peer.
     pub fingerprint: Fingerprint,
-    /// The memory that it takes.
+    /// Preallocated buffers.
     pub provisions: Provisions,
 }
 
-/// The replica that a guest has left where it comes from: all that it was by then.
+/// The complete replica that the former primary retains after a role reversal.
 pub struct Kept<P: Ports> {
-    /// The generation that begins.
+    /// The new generation.
     pub generation: u64,
-    /// The engine that has it.
+    /// ID of the engine that holds the replica.
     pub holder: Uuid,
-    /// Its place among our peers.
+    /// Index of its node in the peer list.
     pub peer: usize,
-    /// Release of its kernel.
+    /// Kernel release of that node.
     pub kernel: Option<String>,
-    /// The way there, unless it was lost.
+    /// The link to that node, if it is still connected.
     pub link: Option<PeerLink<P>>,
 }
 
 impl<P: Ports> Primary<P> {
-    /// Takes over a guest that runs already, the only copy.
+    /// Takes over a running guest that has no replica.
     pub fn begin(engine: &Engine<P>, guest: P::Vm, permit: Solo, beginning: Beginning) -> Self {
         let generation = permit.generation();
         let primary = Self::new(engine, guest, generation, Mode::Solo(permit), beginning);
@@ -47,7 +47,7 @@ impl<P: Ports> Primary<P> {
         primary
     }
 
-    /// The same of one that has a replica, and has sent nothing that this lacks.
+    /// Takes over a running guest that has a replica and has released no output since the replica's state.
     pub fn begin_protected(
         engine: &mut Engine<P>,
         guest: P::Vm,
@@ -59,7 +59,7 @@ impl<P: Ports> Primary<P> {
         primary.calls = Calls::of(engine.spec.peers.len(), kept.peer);
         (primary.link, primary.peer_kernel) = (kept.link, kept.kernel);
         match &mut primary.link {
-            // That it has all of it, it said when it gave the guest away.
+            // The switchover offer already confirmed that the replica is complete.
             Some(link) => link.confirmed = true,
             None => engine.show_peer(false, None, None),
         }
@@ -67,7 +67,7 @@ impl<P: Ports> Primary<P> {
         primary
     }
 
-    /// Takes over a guest that had come to its end, and whose outputs are out: it will never run in `guest`.
+    /// Takes over a guest that powered off before the failover. Its output has been released, and it never resumes.
     pub fn begin_ended(
         engine: &Engine<P>,
         guest: P::Vm,

@@ -1,24 +1,24 @@
-//! Whom a primary without a link calls, and when: one peer at a time. Pure.
+//! Decides which peer a disconnected primary dials next, and when. Performs no I/O.
 //!
-//! While a peer has, or may have, a replica that could go on as this guest, nobody else is called: another peer's replica
-//! would end the waiting of outputs, and the first one's, promoted, would know nothing of them.
+//! While one peer may hold a promotable replica, the primary dials no other. Acks from a second replica would release
+//! output that the first replica, if promoted, would know nothing about.
 
 use std::time::Instant;
 
-/// Which peer of the specification is called next.
+/// Round-robin selection among the configured peers.
 #[derive(Debug)]
 pub(super) struct Calls {
     peers: usize,
-    /// The one that was met last, or is called next.
+    /// Index of the current peer.
     peer: usize,
-    /// Attempts that have failed since the last that did not.
+    /// Consecutive failed attempts.
     in_vain: usize,
-    /// Nobody is called before.
+    /// End of the back-off period.
     not_before: Option<Instant>,
 }
 
 impl Calls {
-    /// With that one of so many `peers` first.
+    /// Starts at index `peer` in a list of length `peers`.
     pub(super) fn of(peers: usize, peer: usize) -> Self {
         Self {
             peers,
@@ -28,23 +28,23 @@ impl Calls {
         }
     }
 
-    /// Whom to call, or who is being called, or who was met.
+    /// Index of the peer that is connected or is being dialed.
     pub(super) fn peer(&self) -> usize {
         self.peer
     }
 
-    /// Whether peers are to be left in peace still.
+    /// Whether the back-off period is still running.
     pub(super) fn must_wait(&self, now: Instant) -> bool {
         self.not_before.is_some_and(|after| now < after)
     }
 
-    /// Whoever was called has answered, and is wanted.
+    /// Records a successful connection.
     pub(super) fn met(&mut self) {
         self.in_vain = 0;
         self.not_before = None;
     }
 
-    /// An attempt has failed. Another peer is called next if the guest is `solo`: nobody has a replica of it then.
+    /// Records a failed attempt. Moves to the next peer only if the guest is `solo`, that is, has no replica.
     pub(super) fn failed(&mut self, solo: bool) {
         self.in_vain = self.in_vain.saturating_add(1);
         if solo {
@@ -52,15 +52,15 @@ impl Calls {
         }
     }
 
-    /// No replica can be had for now.
+    /// Records a failure and suspends dialing.
     pub(super) fn rest(&mut self, until: Instant, solo: bool) {
         self.failed(solo);
-        // Whoever waits for a replica must know that none is coming.
+        // A pending demotion must not wait for a replica during the back-off.
         self.in_vain = self.peers;
         self.not_before = Some(until);
     }
 
-    /// Whether everybody who may be called was, and nobody came of it.
+    /// Whether every eligible peer has been tried without success.
     pub(super) fn are_in_vain(&self, solo: bool) -> bool {
         self.in_vain >= if solo { self.peers } else { 1 }
     }
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_solo_primary_calls_everybody_in_turn_and_stays_with_whom_it_met() {
+    fn solo_primary_rotates_through_peers_until_one_connects() {
         let mut calls = Calls::of(3, 0);
         let mut called = Vec::new();
         for _ in 0..5 {
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_are_in_vain_when_everybody_was_called_who_may_be() {
+    fn attempts_are_exhausted_after_all_eligible_peers_fail() {
         let mut calls = Calls::of(2, 0);
         calls.failed(true);
         assert!(!calls.are_in_vain(true));
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rest_is_kept_and_counts_as_in_vain() {
+    fn back_off_delays_dialing_and_counts_as_exhausted() {
         let now = Instant::now();
         let later = now + std::time::Duration::from_secs(30);
         let mut calls = Calls::of(2, 0);
@@ -110,9 +110,8 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever happens while one may have the replica, nobody else is called.
         #[test]
-        fn who_may_have_the_replica_stays_the_one(
+        fn only_the_possible_replica_holder_is_dialed(
             peers in 1_usize..6,
             before in 0_usize..20,
             rests in prop::collection::vec(any::<bool>(), 0..20),

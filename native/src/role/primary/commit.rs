@@ -25,34 +25,33 @@ use crate::link::LinkError;
 use crate::release::{Acked, Awaited, Solo};
 use crate::wire::{FrameKind, Header};
 
-/// The one transaction on its way.
+/// The transaction that awaits its ack. There is at most one.
 #[derive(Debug)]
 pub(super) struct InFlight {
     pub(super) awaited: Awaited,
-    /// What the guest has written to its disks.
+    /// The epoch's disk writes.
     pub(super) writes: Arc<Writes>,
-    /// First checkpoint after a baseline: until its commit has left, the secondary has nothing, and a primary that was
-    /// solo still is.
+    /// Set for the first checkpoint of a solo primary. It returns to solo mode if the commit frame is never sent.
     fallback: Option<Solo>,
-    /// The guest does not run on after it.
+    /// This is the final checkpoint of a halted guest.
     last: bool,
-    /// Bytes of the connection before it.
+    /// Offset of the transaction in the link's byte stream.
     begins_at: u64,
-    /// Bytes of the connection up to the end of the commit, once that is encoded.
+    /// Offset of the end of the commit frame, once that is encoded.
     commit_ends_at: Option<u64>,
-    /// When it began to be written, the guest running again; none if it was sent in parts.
+    /// When sending started. `None` if part of the transaction was sent during the pause.
     burst_from: Option<Instant>,
-    /// When all of it had been written: from then on an ack is waited for.
+    /// When sending finished. The ack timeout runs from here.
     written_at: Option<Instant>,
 }
 
 impl InFlight {
-    /// Whether the primary was solo when it was made: until the ack nobody can say that it is protected.
+    /// Whether the primary was solo at the capture. The guest does not count as protected until the ack.
     pub(super) fn may_fall_back(&self) -> bool {
         self.fallback.is_some()
     }
 
-    /// Its bytes and when they began to be written, if that was in one burst.
+    /// Size and send time of the transaction, if it was sent in one burst.
     pub(super) fn whole_burst(&self) -> Option<(u64, Instant)> {
         let bytes = self.commit_ends_at? - self.begins_at;
         self.burst_from.map(|at| (bytes, at))
@@ -65,7 +64,7 @@ impl InFlight {
 }
 
 impl<P: Ports> Primary<P> {
-    /// Whether a checkpoint could be made now.
+    /// Whether a checkpoint can be taken now.
     pub(super) fn is_ready_for_checkpoint(&self) -> bool {
         matches!(self.mode, Mode::Guarded)
             && self.in_flight.is_none()
@@ -78,14 +77,13 @@ impl<P: Ports> Primary<P> {
             && !self.end_told
     }
 
-    /// Whether one is due.
+    /// Whether a checkpoint is due.
     pub(super) fn wants_checkpoint(&self, engine: &Engine<P>) -> bool {
         (self.checkpoint_due()).is_some_and(|due| engine.now() >= due)
     }
 
-    /// When the next one is due, if one can be made: by the policy, or at once where somebody waits for the last one, after which
-    /// none is wanted. A guest that stands still because of what it has sent or written gains nothing by waiting, nor does
-    /// one that must not run without a link.
+    /// When the next checkpoint is due, if one can be taken. It is due immediately if it is the final one, if the guest
+    /// is paused or if the disks request it. Otherwise the policy decides.
     pub(super) fn checkpoint_due(&self) -> Option<Instant> {
         let is_last = self.halt.is_some() || self.is_leaving();
         if !self.is_ready_for_checkpoint() || (is_last && self.last_acked) {
@@ -97,7 +95,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// The first checkpoint after a baseline: from its capture on outputs are held.
+    /// Takes the checkpoint that completes an initial sync. Output is buffered from here on.
     pub(super) fn first_checkpoint(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         let fallback = match std::mem::replace(&mut self.mode, Mode::Guarded) {
             Mode::Solo(permit) => Some(permit),
@@ -107,8 +105,8 @@ impl<P: Ports> Primary<P> {
             }
         };
         match self.capture_and_send(engine, fallback) {
-            // Nothing fails any more once its commit is made: until then nobody can have the whole of it, and this is the only
-            // copy, also of a guest that is frozen.
+            // Guest errors occur only before the commit frame is encoded. No complete replica exists then, even in the
+            // frozen state, so this guest must survive.
             Err(Fatal::Guest(error)) if !makes(Fault::EndTheOnlyCopy) => {
                 self.replica_holder = None;
                 self.fail_save(engine, error)
@@ -117,7 +115,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// A checkpoint of a guest that has a replica.
+    /// Takes a checkpoint of a guest that has a replica.
     pub(super) fn checkpoint(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         self.capture_and_send(engine, None)
     }
@@ -128,13 +126,12 @@ impl<P: Ports> Primary<P> {
         fallback: Option<Solo>,
     ) -> Result<(), Fatal> {
         if self.is_leaving() {
-            // The last checkpoint: the guest does not run on here.
+            // This is the final checkpoint. The guest does not resume on this host.
             self.halt.get_or_insert(Halt::Demoted);
         }
         if self.halt.is_some() {
             self.guest.discard_agent_input();
         }
-        // The guest has run through a baseline before.
         let is_first = fallback.is_some();
         let awaited = Awaited {
             generation: self.generation,
@@ -154,13 +151,14 @@ impl<P: Ports> Primary<P> {
             AfterSave::Stay
         }) {
             if let Some(permit) = fallback {
-                // What it has sent since outputs are held.
+                // Release the output that was buffered for this checkpoint.
                 self.go_solo(engine, permit);
             }
             return Err(error.into());
         }
         let saved_at = engine.now();
-        // Powered off just before it was stopped: then this is its last checkpoint, and QEMU does not let it run on.
+        // The guest may have powered off just before the pause. QEMU then keeps it stopped, and this checkpoint is
+        // final.
         self.take_events(engine);
         self.note_stop(&mut stopwatch, (asked_at, paused_at), saved_at);
         let all_taken = self.drain_outputs(engine)?;
@@ -178,7 +176,7 @@ impl<P: Ports> Primary<P> {
             awaited,
             writes,
             fallback,
-            // What the hold had no room for goes with one more.
+            // Output that did not fit in the buffer needs one more checkpoint.
             last: self.halt.is_some()
                 && !self.agent_may_send_more()
                 && (all_taken || makes(Fault::LastAlthoughOutputsWait)),
@@ -211,7 +209,7 @@ impl<P: Ports> Primary<P> {
             );
         }
         stopwatch.lap(Part::Copy, engine.now());
-        // Nothing more is encoded or sent before the guest runs again.
+        // Resume the guest before encoding and sending the staged pages.
         self.release(engine, runs_on, paused_at, stopwatch)?;
         match excess {
             Ok(rest) => {
@@ -226,7 +224,7 @@ impl<P: Ports> Primary<P> {
                 self.flush_link(engine);
             }
             Err(error) => {
-                // QEMU waits until somebody reads its state, and the guest with it.
+                // QEMU and the guest block until the device state is read.
                 self.staging.read_device_state(&mut self.guest)?;
                 self.guest.confirm_state()?;
                 self.lose_link(engine, &error);
@@ -246,7 +244,7 @@ impl<P: Ports> Primary<P> {
         self.guest.collect_dirty(&mut self.captured, &mut alive)
     }
 
-    /// What was written is not known, so there is nothing to send.
+    /// Abandons a checkpoint whose dirty-page scan failed.
     fn abandon_capture(
         &mut self,
         engine: &mut Engine<P>,
@@ -265,8 +263,8 @@ impl<P: Ports> Primary<P> {
         self.run_on(engine)
     }
 
-    /// Written pages are not known any more. A guest that has a whole replica ends here and goes on there; any other one runs
-    /// on, for it may be the only copy.
+    /// Handles a dirty-tracking failure. With a complete replica it is fatal, which causes a failover. Otherwise the
+    /// guest keeps running, because it may be the only copy.
     pub(super) fn lose_tracking(
         &mut self,
         engine: &mut Engine<P>,
@@ -295,8 +293,7 @@ impl<P: Ports> Primary<P> {
         stopwatch.lap(Part::Save, saved_at);
     }
 
-    /// The guest is about to run again: how long it was paused is known when QEMU says since when. One that is to stand still for
-    /// long has been stopped for something else.
+    /// Arms the pause measurement, which QEMU's resume event completes. Long pauses with other causes are not measured.
     pub(super) fn time_pause(&mut self, paused_at: SystemTime, stopwatch: Stopwatch) {
         if self.halt.is_none()
             && self.crash.is_none()
@@ -307,7 +304,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// The engine is done with guest RAM: a guest that is to run on does.
+    /// Unblocks QEMU after guest RAM has been copied. The guest resumes if `runs_on` is set.
     fn release(
         &mut self,
         engine: &Engine<P>,
@@ -327,7 +324,7 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// An ack has come: the outputs of its epoch may go.
+    /// Validates an ack and starts the release of its epoch.
     pub(super) fn take_ack(
         &mut self,
         engine: &mut Engine<P>,
@@ -335,7 +332,7 @@ impl<P: Ports> Primary<P> {
     ) -> Result<(), LinkError> {
         let out_of_turn = LinkError::Turn {
             found: FrameKind::Ack,
-            state: "no such transaction is on its way",
+            state: "no matching transaction is in flight",
         };
         let Some(in_flight) = &self.in_flight else {
             return Err(out_of_turn);
@@ -343,12 +340,12 @@ impl<P: Ports> Primary<P> {
         let Some(permit) = Acked::from_frame(header, in_flight.awaited) else {
             return Err(out_of_turn);
         };
-        // Of the part that a transport keeps back nobody can say when it left.
+        // Include bytes buffered in the transport, because their send time is unknown.
         let written = (self.link.as_ref()).map_or(0, |link| link.outgoing.bytes_written());
         if !in_flight.may_be_there(written) {
             return Err(LinkError::Turn {
                 found: FrameKind::Ack,
-                state: "the transaction has not left yet",
+                state: "the transaction has not been fully sent",
             });
         }
         let acked_at = engine.now();
@@ -356,7 +353,7 @@ impl<P: Ports> Primary<P> {
         let last = in_flight.last;
         self.store(engine, permit, last);
         if let Some(in_flight) = self.in_flight.take() {
-            // Only now, when the outputs are out: nobody waits for this.
+            // Do this after the release, so that it does not delay the output.
             self.learn(engine, &in_flight, acked_at);
         }
         self.captured.clear();
@@ -369,8 +366,8 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// The transaction on its way has failed: its pages are owed and its outputs wait again. A primary that was solo is
-    /// solo again if the secondary cannot have the whole of it.
+    /// Rolls back the transaction in flight: its pages and output join the next epoch (I5). A primary that was solo
+    /// returns to solo mode if the secondary cannot have received the commit frame.
     pub(super) fn fail_in_flight(&mut self, engine: &mut Engine<P>, sent: u64) {
         let Some(in_flight) = self.in_flight.take() else {
             return;
@@ -390,7 +387,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// A secondary that has not acknowledged for too long is as good as gone.
+    /// Returns the time waited if the ack has timed out.
     pub(super) fn overdue(&mut self, engine: &Engine<P>) -> Option<Duration> {
         let sent = self.link.as_ref()?.sent_at_most();
         let in_flight = self.in_flight.as_mut()?;

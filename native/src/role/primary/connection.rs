@@ -1,4 +1,4 @@
-//! The primary's end of the link: getting it, serving it, losing it.
+//! Establishes the link to the secondary, dispatches its frames and handles disconnection.
 
 use std::mem;
 
@@ -20,7 +20,7 @@ use crate::wire::{
 };
 
 impl<P: Ports> Primary<P> {
-    /// Dials while there is no link, and gives up one that has died in silence.
+    /// Dials if there is no link. Otherwise sends heartbeats and enforces the timeouts.
     pub(super) fn keep_link(&mut self, engine: &mut Engine<P>) {
         if let Some(link) = &mut self.link {
             let now = engine.now();
@@ -63,12 +63,13 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Nobody has, or may have, a replica of this generation that outputs wait for.
+    /// Whether other peers may be dialed. This requires that no replica of this generation can exist.
     pub(super) fn may_call_others(&self) -> bool {
         matches!(self.mode, Mode::Solo(_)) || makes(Fault::CallOthers)
     }
 
-    /// Tells the supervisor of a silent secondary: the cluster may know that its host is gone long before the link is given up.
+    /// Reports an unresponsive secondary to the supervisor. The cluster may confirm the node's failure well before the
+    /// link times out.
     pub(super) fn note_silence(&mut self, engine: &Engine<P>) {
         let silent = self.is_peer_silent();
         let mut was_silent = silent;
@@ -89,7 +90,7 @@ impl<P: Ports> Primary<P> {
             .is_some_and(|link| link.silence() >= PEER_QUIET)
     }
 
-    /// Name of the node that is called, or was met last.
+    /// Name of the peer node that is connected or is being dialed.
     pub(super) fn peer<'a>(&self, engine: &'a Engine<P>) -> &'a str {
         &engine.spec.peers[self.calls.peer()].node
     }
@@ -111,8 +112,12 @@ impl<P: Ports> Primary<P> {
     }
 
     fn note_dial_failure(&mut self, engine: &Engine<P>, error: &DialError) {
-        // The same failure four times a second is said once; so are a few that take turns.
-        let message = format!("no link to {}: {}", self.peer(engine), report::chain(error));
+        // Dialing is retried four times a second. Log each distinct error once, even if several alternate.
+        let message = format!(
+            "failed to connect to {}: {}",
+            self.peer(engine),
+            report::chain(error)
+        );
         let now = engine.now();
         self.dial_complaints.due(now);
         if self.dial_complaints.note(message.clone(), now) {
@@ -122,24 +127,24 @@ impl<P: Ports> Primary<P> {
     }
 
     fn gain_link(&mut self, engine: &mut Engine<P>, link: PeerLink<P>, welcome: &Welcome) {
-        // The greeting was made before this attempt; a generation may have begun since.
+        // The mode may have changed since dialing started.
         if !matches!(self.mode, Mode::Solo(_) | Mode::Guarded) {
             return;
         }
         let expected = self.peer(engine);
         if welcome.node != expected {
             engine.complain(format!(
-                "{expected} is called, and {} answers: check the sync addresses",
+                "dialed {expected} but reached {}; check the sync addresses",
                 welcome.node
             ));
-            // It would answer again at once.
+            // An immediate retry would reach the same node.
             let is_solo = self.may_call_others();
             return self.calls.rest(engine.now() + STRANGER_REST, is_solo);
         }
         self.calls.met();
         self.peer_kernel.clone_from(&welcome.kernel);
         self.dial_complaints = Complaints::default();
-        // What the secondary has of the last connection's transactions is not certain.
+        // It is unknown which transactions of the previous connection the secondary applied.
         if !makes(Fault::StaleBase) {
             self.shadow.forget();
         }
@@ -153,13 +158,14 @@ impl<P: Ports> Primary<P> {
                     node = welcome.node,
                     epoch,
                     owed = self.owed.count(),
-                    "the same replica is back"
+                    "reconnected to the existing replica"
                 );
                 self.epoch = epoch;
-                // Whoever has it is not outdated, whatever was said.
+                // The replica is in use again, so an earlier outdate notice no longer applies.
                 self.peer_outdated = None;
             }
-            // That the secondary knows of the end was not heard, or it has died since: nobody can bring the guest back to life.
+            // The `EndAck` was lost, or the secondary restarted. No replica remains that could resume the powered-off
+            // guest.
             None if self.is_over() && welcome.replica.is_none() && !makes(Fault::CopyTheEnded) => {
                 return self.finish_end(engine);
             }
@@ -168,16 +174,16 @@ impl<P: Ports> Primary<P> {
         self.show(engine);
     }
 
-    /// The secondary's last epoch, if its replica is ours and we know everything that it lacks.
+    /// Returns the secondary's last epoch if replication can continue from it without an initial sync.
     fn epoch_to_continue(&self, engine: &Engine<P>, welcome: &Welcome) -> Option<u64> {
         let replica = welcome.replica.as_ref()?;
         let ours = matches!(self.mode, Mode::Guarded)
             && self.replica_holder == Some(welcome.engine_id)
             && replica.primary_engine_id == engine.id
             && replica.generation == self.generation
-            // Nothing has bounded what it wrote: as one transaction that may be more than the secondary has room for.
+            // The epoch was unbounded during shutdown. It may exceed the secondary's transaction size limit.
             && !(self.standing.leaves && self.policy.is_large());
-        // One more than we know of: its ack was lost. What that epoch held back goes with the next one.
+        // The secondary is one epoch ahead if its ack was lost. That epoch's output is released with the next epoch.
         (ours && (replica.epoch == self.epoch || replica.epoch == self.epoch + 1))
             .then_some(replica.epoch)
     }
@@ -189,7 +195,7 @@ impl<P: Ports> Primary<P> {
         tracing::info!(
             node = welcome.node,
             generation = self.generation,
-            "a baseline begins"
+            "starting initial sync"
         );
         self.owed.fill();
         self.await_no_copies();
@@ -212,29 +218,29 @@ impl<P: Ports> Primary<P> {
         self.flush_link(engine);
     }
 
-    /// Sends what waits.
+    /// Writes queued data without blocking.
     pub(super) fn flush_link(&mut self, engine: &mut Engine<P>) {
         let Some(link) = &mut self.link else { return };
         if let Err(error) = link.flush(self.staging.body()) {
-            // A secondary that has left may have said so before: its farewell decides what may happen without it.
+            // Read before closing. The secondary may have sent an outdate notice, which permits solo mode.
             self.read_link(engine, Err(error));
         }
     }
 
-    /// Reads and writes what is possible.
+    /// Performs non-blocking I/O on the link.
     pub(super) fn serve_link(&mut self, engine: &mut Engine<P>) {
         let Some(link) = &mut self.link else { return };
         let flushed = link.flush(self.staging.body());
         self.read_link(engine, flushed.map(|_| ()));
     }
 
-    /// Reads what is possible, and gives the link up if that fails or `written` has.
+    /// Handles the received frames. Closes the link if reading fails or `written` is an error.
     fn read_link(&mut self, engine: &mut Engine<P>, written: Result<(), LinkError>) {
         let filled = match &mut self.link {
             Some(link) => link.fill(),
             None => return,
         };
-        // Frames that arrived before the end of the connection count.
+        // Frames received before the disconnection are still valid.
         let taken = loop {
             match self.take_frame(engine) {
                 Ok(true) => {}
@@ -275,7 +281,7 @@ impl<P: Ports> Primary<P> {
                     demotion.swap.note_tracked();
                 }
             }
-            // Sent to where the guest comes from, and passed on. A full queue loses it, as any network does.
+            // The former primary forwarded this packet. It is dropped if the guest's queue is full.
             FrameKind::Input => {
                 self.guest.deliver(frame.payload)?;
             }
@@ -294,11 +300,11 @@ impl<P: Ports> Primary<P> {
         Ok(true)
     }
 
-    /// The secondary will never resume this generation.
+    /// Handles an outdate notice: the secondary will never resume this generation.
     fn take_farewell(&mut self, engine: &mut Engine<P>, header: &crate::wire::Header) {
         tracing::info!(
             generation = header.generation,
-            "the secondary leaves and says that it is outdated"
+            "the secondary is stopping and has marked its replica outdated"
         );
         if let (Mode::Guarded, Some(proof)) = (
             &self.mode,
@@ -316,7 +322,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Without a link nothing is acknowledged: outputs wait (frozen), unless there is no replica that they wait for.
+    /// Closes the link and reports the error. If a replica may exist, output stays buffered (the frozen state).
     pub(super) fn lose_link(&mut self, engine: &mut Engine<P>, why: &LinkError) {
         if self.drop_link(engine) {
             self.doubt_stores();
@@ -329,14 +335,14 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Does what follows from the end of the link, if there is one; false if there is none.
+    /// Closes the link and rolls back the operations in progress. Returns false if there was no link.
     pub(super) fn drop_link(&mut self, engine: &mut Engine<P>) -> bool {
         let Some(link) = self.link.take() else {
             return false;
         };
         self.fail_in_flight(engine, link.sent_at_most());
         if self.baseline.is_some() {
-            // Half a baseline is worth nothing.
+            // A partial replica cannot be reused.
             self.replica_holder = None;
         }
         self.hang_up(engine);
@@ -345,7 +351,8 @@ impl<P: Ports> Primary<P> {
         true
     }
 
-    /// Nobody gets anything any more: what was read for a secondary must not get to the next one, which counts what it is sent.
+    /// Closes the link and discards prefetched disk batches. They must not reach the next secondary, which counts the
+    /// batches that it receives.
     pub(super) fn hang_up(&mut self, engine: &Engine<P>) {
         self.link = None;
         self.baseline = None;

@@ -1,59 +1,59 @@
-//! Whether a baseline comes to its end, and what it takes: pure, so that guests of every kind can be tried.
+//! Auto-converge: decides when pre-copy ends and how much to throttle the guest. Performs no I/O.
 //!
-//! A guest that writes faster than the link carries never gets a replica by rounds alone, and sending the rest with the guest
-//! paused could take minutes. So it is braked: paused for a growing share of the time, never for longer than a first checkpoint
-//! may take, until each round leaves at most half of the one before. One that stays ahead even so is paused for the rest if that
-//! takes some seconds only; else it is told, and the guest left alone.
+//! Pre-copy never converges if the guest dirties memory faster than the link transfers it, and stop-and-copy could take
+//! minutes. The throttle therefore pauses the guest for a growing share of the time, until each round halves the
+//! remaining pages. No throttle pause exceeds the limit for the first checkpoint. If the maximum throttle is not
+//! enough, a stop-and-copy of a few seconds is allowed. Beyond that, the initial sync fails and the guest keeps
+//! running.
 
 use std::time::{Duration, Instant};
 
-/// Longest pause that a guest is put through for its first checkpoint, estimated from the rate of the link.
+/// Maximum pause for the first checkpoint, estimated from the link throughput.
 pub(super) const FIRST_PAUSE_MAX: Duration = Duration::from_secs(1);
-/// The same for a guest with the hardest brake: it stands still for nearly all of the time anyway, and one that writes by the
-/// clock makes up in short bursts for what it could not write.
+/// Maximum pause at full throttle. The guest is then paused almost constantly anyway, and a timer-driven workload
+/// catches up in bursts.
 const LAST_PAUSE_MAX: Duration = Duration::from_secs(5);
-/// Rounds in which what is left has not been halved, after which it is sent while the guest is paused, if that is short enough.
+/// Rounds without halving the remaining pages before stop-and-copy, provided that the pause is short enough.
 const FRUITLESS_ROUNDS_MAX: u32 = 3;
-/// Most of a round's pages that may have been written again when it is over.
+/// Target ratio of remaining pages to sent pages per round.
 const SHRINK: f64 = 0.5;
-/// The brake at first, and how much harder it is applied at least (percent of the time).
+/// Minimum throttle increment, in percent of the time.
 const BRAKE_STEP_PERCENT: u8 = 20;
-/// The brake at its hardest.
 pub(super) const BRAKE_MAX_PERCENT: u8 = 99;
-/// Rounds with the hardest brake after which there is no hope.
+/// Rounds at full throttle before the initial sync fails.
 const HARDEST_ROUNDS_MAX: u32 = 4;
-/// Shortest time that a braked guest runs, and shortest that it stands still: what is shorter costs more than it brings.
+/// Minimum length of a running or paused phase. In shorter phases the switching overhead dominates.
 const PHASE_MIN: Duration = Duration::from_millis(10);
 
-/// A round over the pages that the secondary lacked.
+/// Measurements of one pre-copy round.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Round {
     /// Pages sent.
     pub(super) sent: usize,
-    /// Pages that the link carries in a second, by this round.
+    /// Link throughput during the round.
     pub(super) pages_per_second: f64,
-    /// How long it took (seconds).
+    /// Duration of the round.
     pub(super) seconds: f64,
-    /// Pages that the secondary lacks now.
+    /// Pages still to send.
     pub(super) left: usize,
 }
 
-/// What follows from a round.
+/// The decision at the end of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Another one.
+    /// Run another round.
     Another,
-    /// The rest goes with the guest paused.
+    /// Pause the guest and copy the remaining pages.
     Enough,
-    /// The guest cannot have a replica.
+    /// The initial sync cannot converge.
     Hopeless,
 }
 
-/// What the rounds so far have shown.
+/// Convergence state across rounds.
 #[derive(Debug)]
 pub(super) struct Convergence {
     rest_pages: usize,
-    /// Pages left of which half would be progress.
+    /// A round makes progress if at most half this number of pages remains.
     halve_from: f64,
     fruitless_rounds: u32,
     hardest_rounds: u32,
@@ -61,7 +61,7 @@ pub(super) struct Convergence {
 }
 
 impl Convergence {
-    /// For a baseline of which `rest_pages` may be left at the end in any case.
+    /// Pre-copy always ends when at most `rest_pages` remain.
     pub(super) fn new(rest_pages: usize) -> Self {
         Self {
             rest_pages,
@@ -72,21 +72,20 @@ impl Convergence {
         }
     }
 
-    /// Share of the time for which the guest is to stand still, percent.
+    /// Percentage of the time for which the guest is paused.
     pub(super) fn brake_percent(&self) -> u8 {
         self.brake_percent
     }
 
-    /// The rounds were interrupted: what is left says nothing about those before.
+    /// Resets the progress history, because rounds before and after an interruption are not comparable.
     pub(super) fn interrupted(&mut self) {
         (self.halve_from, self.fruitless_rounds) = (f64::INFINITY, 0);
     }
 
-    /// Judges a round that is over. A guest for which somebody who wants it elsewhere is waiting (`hurried`) is paused for as long
-    /// as it takes.
+    /// Evaluates a finished round. With `hurried`, a demotion is waiting and the final pause has no limit.
     pub(super) fn judge(&mut self, round: Round, hurried: bool) -> Verdict {
         if round.sent == 0 && round.left > self.rest_pages {
-            // Nothing was owed: what was written since belongs to the time before.
+            // The round was empty, so it gives no measure of the dirty rate.
             return Verdict::Another;
         }
         let (left, sent) = (as_f64(round.left), as_f64(round.sent));
@@ -103,7 +102,7 @@ impl Convergence {
             return Verdict::Enough;
         }
         if is_short && self.brake_percent > 0 {
-            // A pause that is allowed is less for the guest than to be braked on.
+            // One short pause affects the guest less than further throttling.
             return Verdict::Enough;
         }
         if is_short || left <= sent * SHRINK {
@@ -122,16 +121,16 @@ impl Convergence {
         Verdict::Another
     }
 
-    /// For a round of which nobody would wait for the rest with the guest paused; false: the brake is at its hardest.
+    /// Increases the throttle when stop-and-copy is not an option. Returns false if it was already at the maximum.
     pub(super) fn brake_harder(&mut self, round: Round) -> bool {
         let harder = self.harder(round);
         std::mem::replace(&mut self.brake_percent, harder) < harder
     }
 
-    /// The brake at which, by what was written in this round, the next ones shrink.
+    /// The throttle percentage at which rounds shrink, given the dirty rate of `round`.
     fn harder(&self, round: Round) -> u8 {
         let runs = f64::from(100 - self.brake_percent) / 100.0;
-        // Pages written twice count once, so this is the least that it writes.
+        // This is a lower bound, because a page written twice counts once.
         let written_per_second = as_f64(round.left) / round.seconds.max(1e-3) / runs;
         let may_run = SHRINK * round.pages_per_second / written_per_second.max(1.0);
         let needed = 100.0 - (may_run.clamp(0.0, 1.0) * 100.0).floor();
@@ -147,7 +146,7 @@ impl Convergence {
     }
 }
 
-/// When a braked guest runs and when it stands still.
+/// The duty cycle of a throttled guest.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Brake {
     stands: bool,
@@ -155,7 +154,7 @@ pub(super) struct Brake {
 }
 
 impl Brake {
-    /// Not applied at `now`.
+    /// Starts with the guest running.
     pub(super) fn new(now: Instant) -> Self {
         Self {
             stands: false,
@@ -163,12 +162,12 @@ impl Brake {
         }
     }
 
-    /// When the guest is to be stopped or let go next.
+    /// End of the current phase.
     pub(super) fn due(&self) -> Instant {
         self.until
     }
 
-    /// Whether the guest is to stand still at `now`, with the brake applied for `percent` of the time.
+    /// Advances the cycle. Returns whether the guest must be paused at `now`.
     pub(super) fn stands(&mut self, percent: u8, now: Instant) -> bool {
         if percent == 0 {
             *self = Self::new(now);
@@ -181,7 +180,7 @@ impl Brake {
     }
 }
 
-/// How long the guest stands still and how long it runs in turn.
+/// Returns the lengths of the paused phase and the running phase.
 fn phases(percent: u8) -> (Duration, Duration) {
     let still = u32::from(percent.clamp(1, BRAKE_MAX_PERCENT));
     let run = 100 - still;
@@ -211,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn rounds_go_on_while_they_help_and_end_when_they_do_not() {
+    fn rounds_continue_only_while_they_make_progress() {
         let mut convergence = Convergence::new(REST);
         for (sent, left, verdict) in [
             (260_000, 60_000, Verdict::Another),
@@ -224,7 +223,7 @@ mod tests {
             );
             assert_eq!(convergence.brake_percent(), 0);
         }
-        // Half a second of pause, again and again: no reason to brake, and none to go on.
+        // Each round leaves half a second of data. Neither throttling nor more rounds are justified.
         let mut stuck = Convergence::new(REST);
         let verdicts = [0; 4].map(|_| stuck.judge(round(25_000, 25_000, 50_000.0), false));
         let another = Verdict::Another;
@@ -233,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guest_is_braked_rather_than_paused_for_long_unless_it_has_to_move() {
+    fn throttles_instead_of_a_long_pause_unless_demoting() {
         let mut slow = Convergence::new(REST);
         let mut brakes = Vec::new();
         while slow.judge(round(50_000, 50_000, 1000.0), false) == Verdict::Another {
@@ -251,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_in_which_nothing_was_owed_says_nothing() {
+    fn empty_rounds_are_ignored() {
         let mut convergence = Convergence::new(REST);
         for _ in 0..10 {
             let verdict = convergence.judge(round(0, 50_000, 1e-3), false);
@@ -267,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_braked_guest_stands_for_its_share_and_never_for_long() {
+    fn throttle_meets_its_duty_cycle_with_short_pauses() {
         for percent in 1..=BRAKE_MAX_PERCENT {
             let (still, run) = phases(percent);
             let share = still.as_secs_f64() / (still + run).as_secs_f64();
@@ -290,15 +289,16 @@ mod tests {
         assert!(!brake.stands(0, began + step * 1000));
     }
 
-    /// A guest of `ram` pages that writes `writes` pages a second of a set of `hot`, on a link that carries `carries`; returns
-    /// the verdict, the length of the last pause, the brake then, and how often it was asked.
+    /// Simulates a guest of `ram` pages that dirties `writes` pages per second in a working set of `hot` pages. The
+    /// link transfers `carries` pages per second. Returns the verdict, final pause, final throttle and number of
+    /// rounds.
     fn simulate(ram: usize, hot: usize, writes: f64, carries: f64) -> (Verdict, f64, u8, usize) {
         let mut convergence = Convergence::new(REST);
         let mut sent = ram;
         for rounds in 1..200 {
             let seconds = as_f64(sent) / carries;
             let runs = f64::from(100 - convergence.brake_percent()) / 100.0;
-            // At random places of the set: some are written twice.
+            // Writes are random within the working set, so some pages are hit twice.
             let written = writes * runs * seconds / as_f64(hot);
             #[expect(
                 clippy::cast_possible_truncation,
@@ -308,18 +308,21 @@ mod tests {
             let left = (as_f64(hot) * (1.0 - (-written).exp())) as usize;
             let brake = convergence.brake_percent();
             let verdict = convergence.judge(round(sent, left, carries), false);
-            assert!(convergence.brake_percent() >= brake, "the brake is let go");
+            assert!(
+                convergence.brake_percent() >= brake,
+                "the throttle decreased"
+            );
             if verdict != Verdict::Another {
                 return (verdict, as_f64(left) / carries, brake, rounds);
             }
             sent = left;
         }
-        panic!("it never ends");
+        panic!("pre-copy did not terminate");
     }
 
     proptest! {
         #[test]
-        fn every_baseline_ends_and_no_guest_is_paused_for_long(
+        fn pre_copy_terminates_with_a_bounded_pause(
             ram in 4096usize..4_000_000,
             hot_share in 0.001f64..1.0,
             writes in 0.0f64..3_000_000.0,
@@ -334,7 +337,7 @@ mod tests {
                 let bound = most.as_secs_f64().max(as_f64(REST) / carries);
                 prop_assert!(pause_s <= bound, "a pause of {} s", pause_s);
             }
-            // With the brake at its hardest it writes less than half of what the link carries.
+            // At full throttle the dirty rate is below half the link throughput.
             if writes / 100.0 < 0.45 * carries || as_f64(hot) <= 5.0 * carries {
                 prop_assert_eq!(verdict, Verdict::Enough);
             }

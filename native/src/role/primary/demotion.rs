@@ -1,4 +1,4 @@
-//! The planned switchover: the last checkpoint with the guest stopped, its ack, the release of its outputs, the token.
+//! Demotion: takes the final checkpoint, waits for the release of its output, then offers the guest to the secondary.
 
 use std::time::Instant;
 
@@ -12,20 +12,21 @@ use crate::limits::{FORWARD_TIMEOUT, PACKETS_PER_TURN};
 use crate::link::{Link, LinkError, Transport};
 use crate::wire::{ControlKind, FrameKind, Header};
 
-/// How far it is.
+/// Progress of a demotion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// A replica is being completed.
+    /// Waiting for the replica to reach the final checkpoint.
     Waiting,
-    /// The secondary has everything; it has been offered the guest.
+    /// The replica is up to date, and the `Handover` frame has been queued.
     Offered,
-    /// It has accepted; or it may have, and counts on the replica that stays here in any case.
+    /// The secondary accepted. Also set if the link failed during a role reversal, because the secondary then relies on
+    /// the local replica either way.
     Accepted,
-    /// Whether it has accepted is not known, and no replica can stay here: the link broke.
+    /// The link failed before the reply, and no role reversal was prepared.
     Unknown,
 }
 
-/// An order to demote that is being carried out.
+/// A demote command in progress.
 pub(super) struct Demotion<P: Ports> {
     reply: Option<ReplyHandle>,
     pub(super) deadline: Instant,
@@ -33,7 +34,7 @@ pub(super) struct Demotion<P: Ports> {
     pub(super) swap: Swap<P::Successor>,
 }
 
-/// What is left of a guest that was given away.
+/// Status after a demotion that leaves no replica on this host.
 const NOTHING: Face = Face {
     role: Role::Secondary,
     state: State::Empty,
@@ -43,7 +44,7 @@ const NOTHING: Face = Face {
 };
 
 impl<P: Ports> Demotion<P> {
-    /// Begins; a replica is left here if the other host is to begin `swap_generation` with the guest.
+    /// With `swap_generation`, attempts a role reversal in which the target starts that generation.
     pub(super) fn new(reply: ReplyHandle, deadline: Instant, swap_generation: Option<u64>) -> Self {
         Self {
             reply: Some(reply),
@@ -53,20 +54,17 @@ impl<P: Ports> Demotion<P> {
         }
     }
 
-    /// When something is due even if nothing happens.
+    /// The next deadline.
     pub(super) fn due(&self) -> Instant {
         let until = self.swap.until();
         until.map_or(self.deadline, |until| until.min(self.deadline))
     }
 
-    /// Who asks last gets the answer and says how long it may take.
+    /// Replaces the reply handle and deadline with those of a newer command.
     pub(super) fn ask_again(&mut self, reply: ReplyHandle, deadline: Instant) {
         self.deadline = deadline;
         if let Some(earlier) = self.reply.replace(reply) {
-            earlier.error(
-                ErrorCode::WrongRole,
-                "another order to demote has taken its place",
-            );
+            earlier.error(ErrorCode::WrongRole, "superseded by a newer demote command");
         }
     }
 
@@ -78,7 +76,7 @@ impl<P: Ports> Demotion<P> {
 }
 
 impl<P: Ports> Primary<P> {
-    /// Carries an order to demote on; the next role if it is done and the guest is not here any more.
+    /// Advances the demotion. Returns the next role once the guest has left this host.
     pub(super) fn advance_demotion(
         &mut self,
         engine: &mut Engine<P>,
@@ -97,7 +95,8 @@ impl<P: Ports> Primary<P> {
                 self.forwarding_until = Some(engine.now() + FORWARD_TIMEOUT);
                 Ok(None)
             }
-            // The secondary has every acknowledged epoch and what came later was never seen: it may go on, we may not.
+            // The secondary has every acknowledged epoch, and no later output was released. Only the secondary may
+            // resume.
             (Stage::Unknown, _) | (_, Mode::Ended) => Ok(Some(self.discard(engine))),
             (Stage::Waiting, Mode::Solo(_)) if late || self.is_alone() => {
                 self.park(engine)?;
@@ -118,19 +117,19 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Whether the guest is to be stopped for good as soon as the replica can have all of it.
+    /// Whether the next checkpoint must halt the guest for a demotion.
     pub(super) fn is_leaving(&self) -> bool {
         (self.demotion.as_ref()).is_some_and(|demotion| !demotion.swap.is_pending())
     }
 
-    /// No replica is being built, and none can be: no peer answers.
+    /// Whether no peer is reachable.
     fn is_alone(&self) -> bool {
         self.link.is_none() && self.calls.are_in_vain(self.may_call_others())
     }
 
-    /// The last checkpoint is acknowledged and its outputs are out.
+    /// Offers the guest to the secondary. The final checkpoint is acknowledged and its output released.
     fn offer(&mut self, engine: &mut Engine<P>) {
-        // They have everything, and the other host is about to write to them.
+        // Close the disks before the target writes to them. All writes are durable.
         self.guest.disks().leave();
         if let (Some(demotion), Some(link)) = (&mut self.demotion, &mut self.link) {
             demotion.stage = Stage::Offered;
@@ -162,12 +161,12 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// The secondary may have the guest, or is about to be given it.
+    /// Whether the secondary may have received the offer.
     pub(super) fn is_offered(&self) -> bool {
         (self.demotion.as_ref()).is_some_and(|demotion| demotion.stage != Stage::Waiting)
     }
 
-    /// The link broke while the guest was offered. Who has said farewell instead of an answer has not taken it.
+    /// Updates the demotion after a disconnection. A secondary that sent an outdate notice has not accepted the offer.
     pub(super) fn fail_handover(&mut self) {
         let Some(demotion) = &mut self.demotion else {
             return;
@@ -185,9 +184,9 @@ impl<P: Ports> Primary<P> {
         demotion.swap.begin_anew();
     }
 
-    /// The guest must not run on here; whether it does elsewhere the cluster decides.
+    /// Discards the local guest. The cluster decides whether another node resumes it.
     fn discard(&mut self, engine: &mut Engine<P>) -> Next<P> {
-        // Whoever hears the answer may write to them at once.
+        // Another node may write to the disks as soon as the reply is sent.
         self.guest.disks().leave();
         self.say_demoted(engine, DemoteOutcome::Discarded, NOTHING);
         Next::Secondary(None)
@@ -200,15 +199,15 @@ impl<P: Ports> Primary<P> {
             ?outcome,
             "demoted"
         );
-        // Whoever hears the answer may ask here at once.
+        // Publish first, because the supervisor may query the status immediately after the reply.
         engine.show(face);
         if let Some(mut demotion) = self.demotion.take() {
             demotion.answer(outcome);
         }
     }
 
-    /// Until the guest runs on the other host, the network brings here what is sent to it. The secondary takes copies of
-    /// inputs until it is promoted, which ends the link. Whatever goes wrong here, the next role finds out for itself.
+    /// Forwards inbound packets, which still arrive here until the guest runs on the target. The target closes the link
+    /// when it is promoted. Errors only end the forwarding; the next role detects persistent ones.
     pub(super) fn forward(&mut self, engine: &Engine<P>, ready: Ready) -> Option<Next<P>> {
         let in_time = self
             .forwarding_until
@@ -220,10 +219,10 @@ impl<P: Ports> Primary<P> {
         (!goes_on).then_some(Next::Secondary(None))
     }
 
-    /// Passes on what waits; false if that is not possible any more.
+    /// Forwards the queued packets. Returns false on an error.
     fn forward_waiting(&mut self, engine: &Engine<P>) -> bool {
         for _ in 0..PACKETS_PER_TURN {
-            // Whole frames: longer ones are not copied.
+            // Disable offloads, because oversized frames are not mirrored.
             match engine.outlet.receive(&mut self.packet[..], &|_| 0) {
                 Ok(Some(length)) => self.mirror(length),
                 Ok(None) => break,
@@ -238,7 +237,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Nobody can take the guest: it stays here, stopped, and can be promoted again.
+    /// Pauses the guest when no peer can take it. A later promote resumes it.
     fn park(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         self.guest.pause()?;
         self.take_events(engine);
@@ -258,7 +257,7 @@ impl<P: Ports> Primary<P> {
     }
 }
 
-/// Whether the secondary, which has everything, says nothing any more but that it lives.
+/// Whether the link is still open and the target has sent only heartbeats.
 fn is_still_there<T: Transport>(link: &mut Link<T>) -> bool {
     let filled = link.fill();
     while let Ok(Some(frame)) = link.reader.next() {

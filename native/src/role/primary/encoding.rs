@@ -1,5 +1,5 @@
-//! How epochs are sent, by what that was measured to cost. Two looks at the clock while an epoch is made ready; everything
-//! else is done after its ack, when its outputs are out.
+//! Selects the page encoding from measured costs. Encoding a checkpoint only reads the clock twice. The estimates are
+//! updated after the ack, so that they do not delay output.
 
 use std::time::{Duration, Instant};
 
@@ -10,12 +10,12 @@ use crate::checkpoint::{Chooser, Compression, DrainRate, LinkRate, UNKNOWN_LINK_
 use crate::fault::{Fault, makes};
 use crate::wire::Codec;
 
-/// What is known of the epochs and of the link.
+/// Cost estimates for checkpoint encoding.
 #[derive(Debug)]
 pub(super) struct Measured {
     pub(super) chooser: Chooser,
     link: LinkRate,
-    /// What this host takes to write a byte: copies and encryption, which the other side has to undo.
+    /// Local cost per byte written, for copying and encryption. The peer pays a similar cost.
     writing: DrainRate,
 }
 
@@ -28,31 +28,31 @@ impl Measured {
         }
     }
 
-    /// `bytes` of pages were written in `ns`.
+    /// Records that writing `bytes` of page data took `ns` nanoseconds.
     pub(super) fn written(&mut self, bytes: u64, ns: u64) {
         if bytes > 0 {
             self.writing.drained(bytes, ns);
         }
     }
 
-    /// What a byte more costs. However fast a link is, its bytes are not free.
+    /// Marginal cost of a byte. On a fast link, the local write cost dominates.
     fn ns_per_byte(&self) -> f64 {
         let writing = self.writing.ns_per_byte().unwrap_or(0.0);
         self.link.ns_per_byte().max(writing)
     }
 
-    /// There is a new link, or a baseline has shown what the link is like.
+    /// Restarts the link estimate, after a reconnection or with the rate measured by an initial sync.
     pub(super) fn relearn(&mut self, ns_per_byte: Option<f64>) {
         self.link = LinkRate::believed(ns_per_byte.unwrap_or(self.link.ns_per_byte()));
     }
 }
 
-/// The same for a baseline.
+/// Cost estimates for the chunks of an initial sync.
 #[derive(Debug)]
 pub(super) struct Chunks {
     chooser: Chooser,
     drain: DrainRate,
-    /// The chunk on its way: its bytes, and since when.
+    /// Size and send time of the chunk in flight.
     sent: Option<(u64, Instant)>,
 }
 
@@ -65,7 +65,7 @@ impl Chunks {
         }
     }
 
-    /// The link has taken all that was sent.
+    /// Records that the send queue is empty.
     pub(super) fn drained(&mut self, now: Instant) {
         if let Some((bytes, sent_at)) = self.sent.take() {
             self.drain.drained(bytes, since(sent_at, now));
@@ -76,14 +76,14 @@ impl Chunks {
         }
     }
 
-    /// What the link takes for a byte.
+    /// Measured transfer time per byte.
     pub(super) fn ns_per_byte(&self) -> Option<f64> {
         self.drain.ns_per_byte()
     }
 }
 
 impl<P: Ports> Primary<P> {
-    /// Sends the staged pages as a part of the baseline.
+    /// Sends the staged pages as one chunk of the initial sync.
     pub(super) fn send_chunk(&mut self, engine: &mut Engine<P>) {
         let (Some(Baseline { chunks, .. }), Some(link)) = (&mut self.baseline, &mut self.link)
         else {
@@ -108,7 +108,7 @@ impl<P: Ports> Primary<P> {
         self.try_out(engine, trial);
     }
 
-    /// Tries a codec out while the link is busy.
+    /// Benchmarks a codec while the link is busy.
     fn try_out(&mut self, engine: &Engine<P>, trial: Option<Codec>) {
         if let (Some(codec), Some(baseline), Some(link)) =
             (trial, &mut self.baseline, &mut self.link)
@@ -121,7 +121,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Makes the staged pages ready to be sent.
+    /// Encodes the staged pages for the current transaction.
     pub(super) fn encode_pages(&mut self, engine: &Engine<P>) {
         let Some(link) = &mut self.link else { return };
         let (body, runs, shadow) = (self.staging.body(), self.staging.runs(), &self.shadow);
@@ -135,7 +135,7 @@ impl<P: Ports> Primary<P> {
         chooser.encoded(encoding, pages, plain_bytes, since(began, engine.now()));
     }
 
-    /// A transaction begins: keeps some of it if a codec is to be tried out.
+    /// Samples the next transaction if a codec benchmark is due.
     pub(super) fn take_sample(&mut self) {
         if let Some(link) = &mut self.link
             && self.measured.chooser.trial().is_some()
@@ -144,7 +144,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// An epoch has been acknowledged and its outputs are out: learns from it, and notes what the secondary has now.
+    /// Updates the cost estimates and the delta cache after an ack.
     pub(super) fn learn(&mut self, engine: &Engine<P>, in_flight: &InFlight, acked_at: Instant) {
         self.patience.acked(self.captured.count());
         if let Some((bytes, burst_from)) = in_flight.whole_burst() {
@@ -184,7 +184,7 @@ impl<P: Ports> Primary<P> {
     }
 }
 
-/// Nanoseconds.
+/// Elapsed time in nanoseconds.
 pub(super) fn since(began: Instant, ended: Instant) -> u64 {
     let span: Duration = ended.saturating_duration_since(began);
     u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)

@@ -1,4 +1,4 @@
-//! How a guest that has powered itself off comes to its end: its last outputs leave, and nobody brings it back to life.
+//! Guest power-off: releases the final output and ensures that no replica resumes the guest.
 
 use super::{Engine, Halt, Mode, Ports, Primary};
 use crate::control::Event;
@@ -7,21 +7,21 @@ use crate::report;
 use crate::wire::{ControlKind, FrameKind, Header};
 
 impl<P: Ports> Primary<P> {
-    /// The guest has come to its end, which ends its generation. A replica must not bring it back to life.
+    /// Handles a power-off, which ends the generation.
     pub(super) fn guest_ended(&mut self, engine: &mut Engine<P>) {
         self.halt = Some(Halt::PoweredOff);
         self.last_acked = false;
-        // Guarded: its last outputs still go by a checkpoint, and then the secondary is told.
+        // With a replica, the final output needs one more checkpoint. The secondary is notified after that.
         self.solo_again(engine);
     }
 
-    /// A guest that has powered itself off and has no replica has come to its end.
+    /// Completes the shutdown if the guest has powered off and has no replica.
     pub(super) fn solo_again(&mut self, engine: &mut Engine<P>) {
         if self.halt == Some(Halt::PoweredOff) && matches!(self.mode, Mode::Solo(_)) {
-            // What it sent before it ended is in the socket still, and nothing leaves after its end.
+            // Drain the socket now, because `Mode::Ended` drops all output.
             if let Err(error) = self.drain_outputs(engine) {
                 engine.complain(format!(
-                    "the guest's last packets are lost: {}",
+                    "failed to read the guest's final packets: {}",
                     report::chain(&error)
                 ));
             }
@@ -38,12 +38,12 @@ impl<P: Ports> Primary<P> {
         });
     }
 
-    /// Whether the guest has powered itself off, and all that it had sent is out.
+    /// Whether the guest has powered off and all of its output is released.
     pub(crate) fn is_over(&self) -> bool {
         self.halt == Some(Halt::PoweredOff) && self.last_acked
     }
 
-    /// Tells the secondary that the guest powered itself off, once its last outputs are out.
+    /// Notifies the secondary of the power-off once the final output is released.
     pub(super) fn tell_end(&mut self) {
         if self.is_over()
             && self.is_ready_for_checkpoint()
@@ -63,7 +63,7 @@ impl<P: Ports> Primary<P> {
         if !self.end_told || header.generation != self.generation {
             return Err(LinkError::Turn {
                 found: FrameKind::EndAck,
-                state: "the guest has not ended",
+                state: "no guest power-off was announced",
             });
         }
         self.finish_end(engine);

@@ -1,4 +1,4 @@
-//! What a primary shows of itself.
+//! Publishes the primary's status.
 
 use super::commit::InFlight;
 use super::{Engine, Face, Mode, Ports, Primary};
@@ -8,7 +8,7 @@ use crate::disk::Copies;
 use crate::guest::Vm;
 
 impl<P: Ports> Primary<P> {
-    /// What this is at the moment.
+    /// The current role and state.
     pub(crate) fn state(&self) -> (Role, State) {
         match &self.mode {
             Mode::Solo(_) if self.baseline.is_some() => (Role::Primary, State::Syncing),
@@ -27,7 +27,7 @@ impl<P: Ports> Primary<P> {
 
     pub(super) fn show(&self, engine: &Engine<P>) {
         let (role, state) = self.state();
-        // One that is stopped for good waits for nothing.
+        // A halted guest has no pause reason.
         let paused_for = self.halt.map_or_else(|| self.standing.shown(), |_| None);
         let guest = match &self.mode {
             Mode::Ended => GuestState::Ended,

@@ -6,7 +6,7 @@ use super::{Engine, Fatal, Mode, Primary};
 use crate::host::Host;
 
 impl Primary<Host> {
-    /// The way to the guest agent. A halted guest receives no input, because QEMU would write it to guest RAM.
+    /// The guest agent channel. A halted guest receives no input, because QEMU would write it to guest RAM.
     pub(super) fn agent_port(&self) -> Option<&UnixStream> {
         self.guest.agent_port().filter(|_| self.halt.is_none())
     }

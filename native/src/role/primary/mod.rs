@@ -1,11 +1,11 @@
-//! The primary: runs the guest and, once a replica exists, lets nothing out that the replica does not have.
+//! The primary role: runs the guest and, once a replica exists, buffers its output until the secondary acknowledges it.
 //!
 //! ```text
 //!                     first checkpoint's commit sent            link lost
-//!   Solo ── baseline ─────────────────────────────► Guarded ◄──────────────► Guarded, no link (frozen)
-//!    ▲  ◄─ link lost before that                       │                          │ new baseline, or the
-//!    │                                                 │                          │ same replica again
-//!    └───────────── enter-solo (the peer said that it is outdated) ◄──────────────┘
+//!   Solo ── initial sync ─────────────────────────► Guarded ◄──────────────► Guarded, no link (frozen)
+//!    ▲  ◄─ link lost before that                       │                          │ new initial sync, or the
+//!    │                                                 │                          │ same replica reconnects
+//!    └───────────── enter-solo (the peer is confirmed outdated) ◄─────────────────┘
 //!
 //!   Solo ── demote without a peer ─► Parked ── promote ─► Solo      any ── the guest powers itself off ─► Ended
 //! ```
@@ -61,37 +61,37 @@ use crate::qmp::GuestEvent;
 use crate::release::{PeerOutdated, Solo};
 use crate::wire::Fingerprint;
 
-/// How often what the loop counts is published.
+/// Interval at which the event loop publishes its counters.
 const SHOW_EVERY: Duration = Duration::from_millis(100);
 
-/// How often it is said again that the secondary is outdated, while nothing follows from it.
+/// Interval at which the `PeerOutdated` event is repeated until the supervisor acts on it.
 const REPEAT_OUTDATED_EVERY: Duration = Duration::from_secs(1);
 
-/// What the outputs of the guest wait for.
+/// Determines when guest output may be released.
 #[derive(Debug)]
 enum Mode {
-    /// Nothing.
+    /// No replica exists. Output is released immediately.
     Solo(Solo),
-    /// The stores of the guest's disks, which are to get what waited for acks.
+    /// Changing to `Solo`. Output is buffered until the buffered disk writes are durable.
     Settling(Solo),
-    /// The ack of their epoch.
+    /// Output is buffered until its epoch is acknowledged.
     Guarded,
-    /// There are none: demoted while solo, and the only copy.
+    /// Demoted without a replica. The only copy of the guest is paused.
     Parked,
-    /// There are none any more: the guest powered itself off.
+    /// The guest has powered off.
     Ended,
 }
 
-/// Why a guest does not run on here.
+/// Why the guest will not resume on this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Halt {
-    /// It powered itself off, or was ended as if it had.
+    /// The guest powered off or was forced off.
     PoweredOff,
-    /// It is being demoted.
+    /// The node is being demoted.
     Demoted,
 }
 
-/// A running guest.
+/// The state machine of the node that runs the guest.
 pub struct Primary<P: Ports> {
     guest: P::Vm,
     fingerprint: Fingerprint,
@@ -117,7 +117,7 @@ pub struct Primary<P: Ports> {
     replica_holder: Option<Uuid>,
     peer_outdated: Option<PeerOutdated>,
     baseline: Option<Baseline>,
-    /// Why the secondary could not go on with the guest, until that has been dealt with.
+    /// Why the secondary rejected the initial sync. Cleared when the failure is handled.
     trial_failure: Option<String>,
     /// Whom to call while there is no link.
     calls: Calls,
@@ -125,14 +125,14 @@ pub struct Primary<P: Ports> {
     /// The epoch before it, which waits for the stores of the guest's disks only.
     storing: Option<Storing>,
     theirs: Theirs,
-    /// When the next checkpoint is due.
+    /// Schedules the checkpoints.
     policy: Policy,
     standing: Standing,
-    /// Why the guest is stopped for good, if it is.
+    /// Set once the guest must not resume on this host.
     halt: Option<Halt>,
     /// The watchdog timeout or panic that keeps the guest paused.
     crash: Option<Crash>,
-    /// The secondary has acknowledged the state in which the guest was stopped for good.
+    /// The secondary has acknowledged the final checkpoint of the halted guest.
     last_acked: bool,
     /// When we asked for the stop whose end QEMU has not told yet, by the clock of QEMU's events, and what was done since.
     pause: Option<(SystemTime, Stopwatch)>,
@@ -147,7 +147,7 @@ pub struct Primary<P: Ports> {
     given: usize,
     /// Since when it has none.
     crowded_since: Option<Instant>,
-    /// The guest was handed over; until then what is still sent to it here is passed on.
+    /// After a switchover, inbound packets are forwarded to the target until this time.
     forwarding_until: Option<Instant>,
     packet: Box<[u8]>,
     last_shown: Instant,
@@ -158,7 +158,7 @@ pub struct Primary<P: Ports> {
     refusals: Refusals,
 }
 
-/// What is said again and again during something that takes long: that this engine is alive, to its supervisor and its peer.
+/// Returns a callback that sends heartbeats to the supervisor and the peer during a long operation.
 fn alive<P: Ports>(engine: &Engine<P>, mut link: Option<&mut PeerLink<P>>) -> impl FnMut() {
     move || {
         engine.board.beat();
@@ -169,7 +169,7 @@ fn alive<P: Ports>(engine: &Engine<P>, mut link: Option<&mut PeerLink<P>>) -> im
 }
 
 impl<P: Ports> Primary<P> {
-    /// Looks at what is `ready` and does what is due; the next role if this one is over.
+    /// Runs one iteration of the event loop. Returns the next role if the primary role has ended.
     ///
     /// # Errors
     /// [`Fatal`] if the guest is lost.
@@ -183,7 +183,7 @@ impl<P: Ports> Primary<P> {
         }
         self.look_at_stores(engine)?;
         self.judge_trial(engine);
-        // After what has arrived was read: an ack that is here is not overdue.
+        // Check the timeouts after reading the link, so that a queued ack does not count as overdue.
         self.keep_link(engine);
         if ready.guest {
             self.take_outputs(engine)?;
@@ -211,25 +211,25 @@ impl<P: Ports> Primary<P> {
         self.brake(engine)?;
         self.advance_baseline(engine)?;
         if self.wants_checkpoint(engine) {
-            // What has arrived by now should not wait for its copy until the guest runs again.
+            // Mirror the queued inbound packets now. Otherwise they would wait for the end of the pause.
             self.take_inputs(engine)?;
         }
         if self.wants_checkpoint(engine) {
             self.checkpoint(engine)?;
         }
-        // Whatever ended a baseline has let its brake go.
+        // Lift the throttle if the initial sync ended in this iteration.
         self.brake(engine)?;
         self.tell_end();
         debug_assert!(
             !matches!(self.mode, Mode::Solo(_)) || self.hold.packets() == 0,
-            "nobody would ever let go what the only copy has sent"
+            "the output buffer must be empty in solo mode"
         );
         if let Some(next) = self.advance_demotion(engine)? {
             return Ok(Some(next));
         }
         let now = engine.now();
         let is_due = now.saturating_duration_since(self.last_shown) >= SHOW_EVERY;
-        // One that has handed its guest over has said all that there is to say.
+        // After a switchover, the final status has already been published.
         if is_due && self.forwarding_until.is_none() {
             self.last_shown = now;
             self.show(engine);
@@ -243,8 +243,8 @@ impl<P: Ports> Primary<P> {
         Ok(None)
     }
 
-    /// Acts on the news read so far, also those that came with the answer to a command: a guest that has powered itself
-    /// off must not be told to run on, QEMU refuses that.
+    /// Handles queued QMP events, including those read with a command reply. Call this before resuming the guest: QEMU
+    /// rejects `cont` after a power-off.
     fn take_events(&mut self, engine: &mut Engine<P>) {
         while let Some(event) = self.guest.next_event() {
             match event {
@@ -267,19 +267,19 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// The guest runs again: QEMU says since when, which is before we come to read it.
+    /// Records the pause duration. Uses QEMU's timestamp, because the engine reads the event with a delay.
     fn note_pause(&mut self, engine: &mut Engine<P>, resumed_at: Duration) {
         let Some((paused_at, stopwatch)) = self.pause.take() else {
             return;
         };
-        // A host whose clock is set back just now gives no measure.
+        // Skip the sample if the wall clock stepped back.
         let pause = (SystemTime::UNIX_EPOCH + resumed_at).duration_since(paused_at);
         if let Ok(pause) = pause {
             engine.statistics.record_pause(pause, stopwatch);
         }
     }
 
-    /// The supervisor that should have heard of it may have been started since.
+    /// Repeats the event, because a restarted supervisor may have missed it.
     fn repeat_peer_outdated(&mut self, engine: &Engine<P>) {
         if let (Mode::Guarded, Some(proof)) = (&self.mode, &self.peer_outdated)
             && engine
@@ -294,19 +294,19 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Whether the guest has been handed over, and only what is still sent to it is passed on.
+    /// Whether the switchover is complete and this node only forwards inbound packets.
     #[cfg(test)]
     pub(crate) fn is_forwarding(&self) -> bool {
         self.forwarding_until.is_some()
     }
 
-    /// Whether a replica is being built: then there is none yet.
+    /// Whether an initial sync is in progress.
     #[cfg(test)]
     pub(crate) fn builds_replica(&self) -> bool {
         self.baseline.is_some()
     }
 
-    /// Packets that wait for an ack.
+    /// Number of packets in the output buffer.
     #[cfg(test)]
     pub(crate) fn held_packets(&self) -> usize {
         self.hold.packets()

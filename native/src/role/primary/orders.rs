@@ -1,4 +1,4 @@
-//! What the supervisor orders, and who knocks at the door of an engine that runs a guest.
+//! Handles supervisor commands and incoming peer connections on the primary.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::role::admission::{Ourselves, identify};
 use crate::role::{check_guest, report_run_state};
 use crate::wire::RefuseCode;
 
-const IS_HERE: &str = "this engine holds the guest already";
+const IS_HERE: &str = "this engine already has the guest";
 
 #[derive(Clone, Copy)]
 enum ShutdownMode {
@@ -24,7 +24,7 @@ enum ShutdownMode {
 }
 
 impl<P: Ports> Primary<P> {
-    /// Serves everybody who has rung.
+    /// Handles all queued connections and commands.
     pub(super) fn obey(&mut self, engine: &mut Engine<P>) -> Result<Option<Next<P>>, Fatal> {
         while let Some(caller) = engine.listener.caller() {
             if let Some(next) = self.answer_door(engine, caller) {
@@ -51,9 +51,9 @@ impl<P: Ports> Primary<P> {
                 }
                 OrderCommand::Outdate { .. } => reply.error(
                     ErrorCode::WrongRole,
-                    "this engine has the guest itself, not a replica",
+                    "cannot outdate: this engine has the guest, not a replica",
                 ),
-                // One that is parked owes them nothing. They are opened when it goes on, if it does.
+                // A parked guest has no pending writes. Only check that the disks can be opened; promote reopens them.
                 OrderCommand::TakeOverDisks { .. } if matches!(self.mode, Mode::Parked) => {
                     match self.open_disks() {
                         Ok(()) => {
@@ -70,7 +70,7 @@ impl<P: Ports> Primary<P> {
                     self.unpark(engine, mode, generation, reply)?;
                 }
                 OrderCommand::RestartStatistics => {
-                    // What is counted is brought up to date, too.
+                    // Also refresh the published counters.
                     engine.statistics.restart();
                     engine.show_statistics();
                     self.show(engine);
@@ -108,7 +108,8 @@ impl<P: Ports> Primary<P> {
         Ok(None)
     }
 
-    /// Another primary calls. Only a parked guest gives way, and only to a newer history of the same guest.
+    /// Handles a connection from another primary. Only a parked guest yields, and only to a newer generation of the
+    /// same VM.
     fn answer_door(&mut self, engine: &Engine<P>, caller: PeerCaller<P>) -> Option<Next<P>> {
         let us = Ourselves {
             node: &engine.spec.node,
@@ -124,7 +125,7 @@ impl<P: Ports> Primary<P> {
                 tracing::info!(
                     theirs = caller.hello.generation,
                     ours = self.generation,
-                    "the guest runs on the other host"
+                    "the peer runs a newer generation; discarding the parked guest"
                 );
                 return Some(Next::Secondary(Some(caller)));
             }
@@ -154,7 +155,7 @@ impl<P: Ports> Primary<P> {
         }
         let deadline = engine.now() + Duration::from_millis(timeout_ms);
         match &mut self.demotion {
-            // Whoever asked first may have died since.
+            // The supervisor that sent the first command may have died.
             Some(demotion) => demotion.ask_again(reply, deadline),
             None => self.demotion = Some(Demotion::new(reply, deadline, swap_generation)),
         }
@@ -171,7 +172,10 @@ impl<P: Ports> Primary<P> {
             return self.end_guest(engine, reply);
         }
         if self.halt.is_some() || matches!(self.mode, Mode::Parked | Mode::Ended) {
-            reply.error(ErrorCode::WrongRole, "the guest does not run here any more");
+            reply.error(
+                ErrorCode::WrongRole,
+                "the guest is no longer running on this node",
+            );
             return Ok(());
         }
         self.standing.leaves = true;
@@ -189,17 +193,23 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Ends a guest that must not go on anywhere. Its last outputs go out as those of one that has powered itself off.
+    /// Forces the guest off, so that no node resumes it. Its final output is released as after a normal power-off.
     fn end_guest(&mut self, engine: &mut Engine<P>, reply: ReplyHandle) -> Result<(), Fatal> {
         if self.halt.is_some() || matches!(self.mode, Mode::Parked | Mode::Ended) {
-            reply.error(ErrorCode::WrongRole, "the guest does not run here any more");
+            reply.error(
+                ErrorCode::WrongRole,
+                "the guest is no longer running on this node",
+            );
             return Ok(());
         }
         self.guest.pause()?;
-        // It may have powered itself off just before.
+        // The guest may have just powered off.
         self.take_events(engine);
         if self.halt.is_none() {
-            tracing::info!(generation = self.generation, "the guest is ended by order");
+            tracing::info!(
+                generation = self.generation,
+                "forcing the guest off at the supervisor's request"
+            );
             self.guest_ended(engine);
         }
         reply.ok(OkBody::Empty);
@@ -214,7 +224,7 @@ impl<P: Ports> Primary<P> {
         reply: ReplyHandle,
     ) {
         let proof = match connections {
-            // Whoever was offered the guest may have taken it, and whoever is heard is not gone.
+            // Reject the confirmation if the peer is responsive or may have accepted a switchover.
             Some(proven)
                 if (self.link.is_none() || self.is_peer_silent()) && !self.is_offered() =>
             {
@@ -225,7 +235,7 @@ impl<P: Ports> Primary<P> {
         };
         let (Mode::Guarded, Some(proof)) = (&self.mode, proof) else {
             let message = format!(
-                "it is neither said nor proven that the replica of generation {} on {} is outdated",
+                "cannot run unprotected: the replica of generation {} on {} is not confirmed outdated",
                 self.generation,
                 self.peer(engine)
             );
@@ -252,7 +262,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Those of a guest that nobody else has gone on with.
+    /// Reopens the disks of a parked guest that no other node has resumed.
     fn open_disks(&self) -> Result<(), String> {
         let opened = (self.guest.disks()).take_over(&Writes::default(), Others::Gone);
         opened.map_err(|error| report::chain(&error))

@@ -16,7 +16,7 @@ use crate::limits::{
 use crate::release::{Device, Outlet};
 use crate::wire::ControlKind;
 
-/// A packet that the guest has sent: into the hold, or straight out if this engine runs the only copy.
+/// Buffers an outgoing packet, or releases it immediately in solo mode.
 fn pass_on<D: Device>(mode: &Mode, hold: &mut Hold, outlet: &mut Outlet<D>, packet: &[u8]) {
     match mode {
         Mode::Solo(permit) => outlet.release_packet(permit, packet),
@@ -26,7 +26,7 @@ fn pass_on<D: Device>(mode: &Mode, hold: &mut Hold, outlet: &mut Outlet<D>, pack
 }
 
 impl<P: Ports> Primary<P> {
-    /// Takes what the guest has sent: into the hold, or straight out if this engine runs the only copy.
+    /// Reads a batch of outgoing packets from the guest.
     pub(super) fn take_outputs(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         let before = self.hold.packets();
         for _ in 0..PACKETS_PER_TURN {
@@ -38,11 +38,10 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Takes what the stopped guest had sent before it was stopped: it belongs to the epoch that ends. The socket is bounded,
-    /// so this ends.
+    /// Reads the paused guest's remaining output, which belongs to the ending epoch. The socket's size bounds the loop.
     ///
-    /// False if the hold had no room for all of it: the rest stays in the socket, is taken later, and waits for the ack of a
-    /// later epoch, which contains this one.
+    /// Returns false if the output buffer filled up. The rest stays in the socket and joins a later epoch, which is
+    /// safe because that checkpoint includes this one.
     pub(super) fn drain_outputs(&mut self, engine: &mut Engine<P>) -> Result<bool, Fatal> {
         let before = self.hold.packets();
         let all_taken = loop {
@@ -71,8 +70,8 @@ impl<P: Ports> Primary<P> {
         self.policy.output(joined, engine.now());
     }
 
-    /// Empties the socket of a guest that is about to be stopped, as it was: while an epoch was made ready nobody took anything, and
-    /// what the socket had no room for is in a queue of QEMU's, which loses it at a stop. QEMU sends it as soon as there is room.
+    /// Reads up to one socket buffer of output before a pause. When the socket is full, QEMU queues packets internally
+    /// and drops them if the guest stops. Freeing space lets QEMU flush that queue first.
     pub(super) fn make_room(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         let before = self.hold.packets();
         let mut taken = 0;
@@ -86,7 +85,7 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Takes one packet, if there is one; returns its length.
+    /// Reads one packet, if available, and returns its length.
     fn take_output(&mut self, engine: &mut Engine<P>) -> Result<Option<usize>, Fatal> {
         let length = (self.guest.receive(&mut self.packet[..])).map_err(Fatal::Network)?;
         if let Some(length) = length {
@@ -96,9 +95,9 @@ impl<P: Ports> Primary<P> {
         Ok(length)
     }
 
-    /// Looks which pages the guest, which runs, has written; they are owed. That may take long (`guest/dirty/compare.rs`), and the
-    /// socket takes only so much: what the guest sends meanwhile is taken. False if it has sent as much as may wait: then not all
-    /// has been looked at, and it must be stopped first.
+    /// Adds the running guest's dirty pages to the pending set. A scan can be slow (`guest/dirty/compare.rs`), so this
+    /// keeps reading guest output. Returns false if the output buffer reached its high-water mark. The scan is then
+    /// incomplete, and the guest must be paused first.
     pub(super) fn look(
         &mut self,
         engine: &mut Engine<P>,
@@ -149,11 +148,10 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Gives the guest what the world has sent, and the secondary a copy.
+    /// Delivers inbound packets to the guest and mirrors them to the secondary.
     ///
-    /// An input is part of no epoch, and nothing waits for the copy: what a failover loses the sender repeats. But it
-    /// repeats after a time-out that has doubled with each try while nobody answered; with the copy the promoted guest
-    /// answers at once.
+    /// Mirroring is best effort and outside any epoch, because senders retransmit packets lost in a failover. It lets
+    /// the promoted guest reply without waiting for their exponential back-off.
     pub(super) fn take_inputs(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         for _ in 0..PACKETS_PER_TURN {
             if !self.has_room_for_inputs(engine.now()) {
@@ -169,7 +167,7 @@ impl<P: Ports> Primary<P> {
             };
             if !matches!(self.mode, Mode::Parked | Mode::Ended) {
                 self.given += length;
-                // A full queue loses the packet, as any network does.
+                // The packet is dropped if the guest's queue is full.
                 self.guest
                     .deliver(&self.packet[..length])
                     .map_err(Fatal::Network)?;
@@ -209,8 +207,8 @@ impl<P: Ports> Primary<P> {
             .then(|| now + (waited / 4).clamp(ROOM_LOOK, HEARTBEAT))
     }
 
-    /// Sends the secondary a copy of the packet that was just received; of an epoch's as many as it keeps, so that a flood does
-    /// not take the link from the checkpoints. A guest that has been handed over has none any more.
+    /// Mirrors the packet just received. The per-epoch limit matches what the secondary retains and keeps a flood from
+    /// starving checkpoints. It does not apply after a switchover, when there are no more checkpoints.
     pub(super) fn mirror(&mut self, length: usize) {
         let wanted = matches!(self.mode, Mode::Guarded) && self.baseline.is_none();
         if let Some(link) = &mut self.link

@@ -1,39 +1,39 @@
-//! For how long a secondary may let us wait. It acknowledges a transaction before it applies it, and hears nothing of the next one
-//! until it has: one that is still at it is not gone. Pure: the time comes from outside.
+//! The ack timeout. The secondary acknowledges a transaction before applying it and reads nothing until it has
+//! finished. The timeout is therefore extended while the secondary is applying. The caller supplies the time.
 
 use std::time::{Duration, Instant};
 
 use crate::limits::APPLY_TIMEOUT;
 
-/// A slow secondary's: 256 MiB.
+/// Assumed rate of a slow secondary: 256 MiB/s.
 const APPLIED_PAGES_PER_SECOND: usize = 1 << 16;
 
-/// What a secondary has said of its work.
+/// The progress that the secondary last reported.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Patience {
     at_work: Option<Instant>,
-    /// Pages of the transaction that it has acknowledged last.
+    /// Pages in the last acknowledged transaction.
     pages: usize,
 }
 
 impl Patience {
-    /// It is still applying what it has acknowledged.
+    /// Records that the secondary is still applying a transaction.
     pub(super) fn works(&mut self, now: Instant) {
         self.at_work = Some(now);
     }
 
-    /// It has acknowledged `pages` pages, and begins to apply them.
+    /// Records the ack of a transaction with `pages` pages.
     pub(super) fn acked(&mut self, pages: usize) {
         self.pages = pages;
     }
 
-    /// How long it may take nothing of what is sent to it while nobody listens to it, if an idle one may for `timeout`.
+    /// Timeout for a blocking write, during which heartbeats are not read: `timeout` plus the estimated apply time.
     pub(super) fn unheard(&self, timeout: Duration) -> Duration {
         let applying = Duration::from_secs((self.pages / APPLIED_PAGES_PER_SECOND) as u64);
         timeout + applying.min(APPLY_TIMEOUT)
     }
 
-    /// Whether one that has let us wait for so long is as good as gone, if an idle one is after `timeout`.
+    /// Whether the secondary has timed out after `waited`. `timeout` is the limit for an idle secondary.
     pub(super) fn is_over(&self, waited: Duration, timeout: Duration, now: Instant) -> bool {
         let idle = self
             .at_work
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_much_to_apply_may_take_nothing_for_longer() {
+    fn write_timeout_grows_with_the_transaction_size() {
         let timeout = Duration::from_secs(3);
         let mut patience = Patience::default();
         for (pages, seconds) in [(0, 3), (4096, 3), (1 << 20, 19), (1 << 30, 63)] {
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_at_work_is_waited_for_longer_and_not_for_ever() {
+    fn progress_extends_the_timeout_up_to_a_limit() {
         let (began, timeout) = (Instant::now(), Duration::from_secs(3));
         let mut patience = Patience::default();
         let is_over = |patience: &Patience, seconds| {
@@ -69,7 +69,7 @@ mod tests {
         assert!(!is_over(&patience, 12) && is_over(&patience, 13));
         patience.works(began + APPLY_TIMEOUT);
         assert!(is_over(&patience, APPLY_TIMEOUT.as_secs()));
-        // What was said before the wait began does not make it longer.
+        // Progress reported before the wait does not extend it.
         let now = began + APPLY_TIMEOUT + Duration::from_secs(1);
         assert!(!patience.is_over(Duration::ZERO, timeout, now));
         assert!(patience.is_over(timeout, timeout, now + timeout));

@@ -1,5 +1,5 @@
-//! The memory of a primary's data path. A secondary has it before it is promoted: to take it costs 20 ms, in which nobody would take
-//! what the guest sends.
+//! The primary's preallocated buffers. The secondary allocates them before promotion, because allocation takes 20 ms,
+//! during which guest output would not be read.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use crate::guest::pages::PageSet;
 use crate::hold::Hold;
 use crate::limits::{PACKET_MAX_BYTES, Sizes};
 
-/// All of it.
+/// The buffers of the primary's data path.
 pub struct Provisions {
     pub(super) hold: Hold,
     pub(super) staging: Staging,
@@ -19,10 +19,10 @@ pub struct Provisions {
 }
 
 impl Provisions {
-    /// For a guest with so many pages.
+    /// Allocates the buffers for a guest with `pages` pages of RAM.
     ///
     /// # Errors
-    /// If it is not to be had.
+    /// If allocation fails.
     pub fn new(sizes: Sizes, hold_bytes: usize, pages: usize) -> io::Result<Self> {
         Ok(Self {
             hold: Hold::new(hold_bytes),

@@ -1,4 +1,4 @@
-//! Why a guest that has somewhere to run stands still for a while, and how it goes on.
+//! Flow control: pauses the guest when it reaches a limit and resumes it when the limit clears.
 
 use std::time::Instant;
 
@@ -11,40 +11,36 @@ use crate::fault::{Fault, makes};
 use crate::guest::Vm;
 use crate::limits::FROZEN_EPOCHS;
 
-/// The reasons for which the guest stands still: it runs on when none is left.
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "reasons come and go one by one"
-)]
+/// The reasons for which the guest is paused. It resumes when none is set.
+#[expect(clippy::struct_excessive_bools, reason = "the reasons are independent")]
 #[derive(Debug, Default)]
 pub(super) struct Standing {
-    /// The hold is nearly full.
+    /// The output buffer is nearly full.
     pub(super) for_hold: bool,
-    /// Its last checkpoint is not acknowledged, or none can be made (`commit` is `sync`).
+    /// With `commit=sync`, the last checkpoint is unacknowledged or no checkpoint can be taken.
     pub(super) for_ack: bool,
-    /// That waits for a link.
+    /// The `commit=sync` pause is waiting for a reconnection.
     ack_is_late: bool,
-    /// The running epoch has reached a bound, and the one before is still on its way.
+    /// The current epoch reached its limit before the previous one completed.
     pub(super) for_epoch: bool,
-    /// Its outputs have gone nowhere for too long.
+    /// `freeze_timeout` has expired.
     pub(super) for_freeze: bool,
-    /// It writes faster than the link carries, and a baseline is on its way.
+    /// The initial sync is throttling the guest.
     pub(super) for_baseline: bool,
-    /// It has been asked to power itself off.
+    /// The guest has been asked to shut down.
     pub(super) leaves: bool,
-    /// How often the hold was nearly full, and how often an epoch reached a bound.
+    /// Number of pauses for the output buffer and for the epoch limit.
     times: [u64; 2],
-    /// Since when it is frozen.
     frozen_since: Option<Instant>,
 }
 
 impl Standing {
-    /// Whether there is a reason.
+    /// Whether any reason is set.
     pub(super) fn still(&self) -> bool {
         self.for_hold || self.for_ack || self.for_epoch || self.for_freeze || self.for_baseline
     }
 
-    /// The reason that is shown. As short as those of checkpoints are the stops of a brake.
+    /// The reason shown in the status. Throttle pauses are omitted, because they are as brief as checkpoint pauses.
     pub(super) fn shown(&self) -> Option<PausedFor> {
         [
             (self.for_freeze, PausedFor::Freeze),
@@ -56,31 +52,30 @@ impl Standing {
         .find_map(|(stands, why)| stands.then_some(why))
     }
 
-    /// The guest stops for one of the reasons of which one may come many times a second; how often by now, if that is to be
-    /// said: at 1, 2, 4, 8 …
+    /// Counts a pause. Returns the count at powers of two, to limit the log rate.
     fn counted(&mut self, which: usize) -> Option<u64> {
         self.times[which] += 1;
         Some(self.times[which]).filter(|times| times.is_power_of_two())
     }
 }
 
-/// What ends an epoch.
+/// The limits that apply to the current epoch.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum EpochBound {
-    /// A checkpoint, when it has reached its age or its pages.
+    /// Connected: both age and dirty pages are limited.
     Checkpoint,
-    /// A checkpoint when the link is back, however old it is by then. Of pages it may have more than others.
+    /// Disconnected: there is no age limit, and the page limit is higher.
     Link,
 }
 
 impl<P: Ports> Primary<P> {
-    /// Whether the guest runs on without a link, whatever it has sent or written and however long that takes: it is to power
-    /// itself off, and one that stands still does not hear it.
+    /// Whether the guest is shutting down without a link. No limit pauses it then, because a paused guest cannot shut
+    /// down.
     pub(super) fn leaves_alone(&self) -> bool {
         self.standing.leaves && self.link.is_none()
     }
 
-    /// Stops the guest while its outputs cannot go anywhere, and lets it run again when they can.
+    /// Keeps the guest paused while the output buffer is above its high-water mark.
     pub(super) fn throttle(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         if self.standing.leaves {
             self.guest.disks().set_unbounded(self.leaves_alone());
@@ -91,7 +86,7 @@ impl<P: Ports> Primary<P> {
                 tracing::warn!(
                     bytes = self.hold.bytes(),
                     times,
-                    "the hold is nearly full: the guest is paused until its outputs are acknowledged"
+                    "the output buffer is nearly full; pausing the guest until its output is acknowledged"
                 );
             }
             self.standing.for_hold = true;
@@ -103,8 +98,8 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Keeps the running epoch within its bounds: looks how large it is when that is due, and stops a guest that has reached a
-    /// bound while no checkpoint can be made.
+    /// Measures the current epoch when a scan is due. Pauses the guest if it reaches a limit while no checkpoint can be
+    /// taken.
     pub(super) fn bound_epoch(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         let Some(bound) = self.epoch_bound() else {
             return self.end_epoch_pause(engine);
@@ -117,7 +112,7 @@ impl<P: Ports> Primary<P> {
         if self.policy.look_due().is_some_and(|due| now >= due) {
             match self.look(engine)? {
                 Ok(true) => self.policy.looked(self.owed.count(), now),
-                // It is about to be stopped.
+                // The output buffer limit is about to pause the guest.
                 Ok(false) => {}
                 Err(error) => return self.lose_tracking(engine, error),
             }
@@ -130,26 +125,26 @@ impl<P: Ports> Primary<P> {
             (true, false, _) => {
                 if let Some(times) = self.standing.counted(1) {
                     let until = match bound {
-                        EpochBound::Checkpoint => "the last one is acknowledged",
-                        EpochBound::Link => "the link is back",
+                        EpochBound::Checkpoint => "the previous checkpoint is acknowledged",
+                        EpochBound::Link => "the link is restored",
                     };
                     tracing::warn!(
                         times,
                         pages = self.owed.count(),
-                        "an epoch has reached its bound before {until}: the guest is paused until then"
+                        "epoch limit reached; pausing the guest until {until}"
                     );
                 }
                 self.standing.for_epoch = true;
                 self.stand_still(engine)
             }
-            // What it waited for will not come for now.
+            // The link is down, and the epoch is within the limit for that case.
             (false, true, EpochBound::Link) => self.end_epoch_pause(engine),
             _ => Ok(()),
         }
     }
 
-    /// What ends the running epoch, if it is to become a transaction. Of one that nobody can go on with the next connection
-    /// carries all, by a baseline.
+    /// The limits of the current epoch. There are none without a reusable replica, because the next connection starts
+    /// an initial sync.
     pub(super) fn epoch_bound(&self) -> Option<EpochBound> {
         let is_bounded =
             matches!(self.mode, Mode::Guarded) && self.halt.is_none() && self.baseline.is_none();
@@ -161,8 +156,8 @@ impl<P: Ports> Primary<P> {
         .filter(|_| is_bounded)
     }
 
-    /// Stops a guest that has been frozen for too long: what it does is seen by nobody, its clocks and those of whom it talks to
-    /// run out, and all of it is lost if the other host goes on. It runs on as soon as its outputs may go.
+    /// Pauses a guest that has been frozen for `freeze_timeout`. Its work is invisible to clients, its timers expire,
+    /// and a failover would discard it all. The guest resumes when output can be released.
     pub(super) fn bound_freeze(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         let too_long = if self.is_frozen() {
             let now = engine.now();
@@ -178,14 +173,14 @@ impl<P: Ports> Primary<P> {
             (true, false) => {
                 tracing::warn!(
                     after_ms = engine.tuning.freeze_timeout_ms,
-                    "nothing acknowledges the guest's outputs: it is paused until {} is back or it may go on alone",
+                    "freeze_timeout expired; pausing the guest until {} reconnects or is confirmed outdated",
                     self.peer(engine)
                 );
                 self.standing.for_freeze = true;
                 self.stand_still(engine)
             }
             (false, true) => {
-                tracing::info!("the guest does not wait for the other host any more");
+                tracing::info!("ending the freeze_timeout pause");
                 self.standing.for_freeze = false;
                 self.run_on(engine)
             }
@@ -193,7 +188,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// The epoch at whose bound the guest stands still has been captured, or is no part of a transaction any more.
+    /// Clears the epoch-limit pause, after a capture or when the limit no longer applies.
     pub(super) fn end_epoch_pause(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         if std::mem::take(&mut self.standing.for_epoch) {
             self.run_on(engine)?;
@@ -201,21 +196,20 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Whether the guest is one whose last checkpoint nobody has acknowledged, and whose next one cannot be made.
+    /// Whether the primary is in the frozen state and the guest is not halted.
     pub(super) fn is_frozen(&self) -> bool {
         self.halt.is_none() && self.state().1 == State::Frozen
     }
 
-    /// With `commit` sync the guest stands still until its checkpoint is acknowledged. On a link that is lost it never will
-    /// be: then until one made with the next link is, or until the guest may go on alone.
+    /// With `commit=sync`, keeps the guest paused until its checkpoint is acknowledged. After a disconnection, the
+    /// pause lasts until an ack on a new link or until solo mode.
     pub(super) fn bound_sync(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         let waits =
             engine.tuning.commit == Commit::Sync && self.is_frozen() && !self.leaves_alone();
         let waited = std::mem::replace(&mut self.standing.ack_is_late, waits);
         if waits && !waited {
             tracing::warn!(
-                "nothing acknowledges the guest's checkpoints, and commit is sync: it is paused until {} does again or it may go \
-                 on alone",
+                "commit is sync and the secondary is unavailable; pausing the guest until {} acknowledges a checkpoint or is confirmed outdated",
                 self.peer(engine)
             );
         }
@@ -230,14 +224,14 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Stops the guest, for a reason that has been noted.
+    /// Pauses the guest. The caller has set a pause reason.
     pub(super) fn stand_still(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         self.guest.pause()?;
         self.policy.interrupted(engine.now());
         Ok(())
     }
 
-    /// Lets the guest run, unless there is a reason left for which it stands still.
+    /// Resumes the guest unless it is halted or a pause reason remains.
     pub(super) fn run_on(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         let goes_on = self.halt.is_none() || makes(Fault::RunOnAlthoughHalted);
         if goes_on && !self.standing.still() {

@@ -16,42 +16,41 @@ use crate::guest::Vm;
 use crate::release::{Acked, Solo};
 use crate::report;
 
-/// An acknowledged epoch whose writes the stores do not have yet.
+/// An acknowledged epoch whose disk writes are not yet durable.
 #[derive(Debug)]
 pub(super) struct Storing {
     permit: Acked,
-    /// The guest does not run on after it.
+    /// This is the final checkpoint of a halted guest.
     last: bool,
-    /// Its packets have left.
+    /// The epoch's packets have already been released (`flush=memory`).
     is_released: bool,
 }
 
-/// The copies of disks that the secondary has for itself.
+/// State of the secondary's disk replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Theirs {
-    /// It has yet to say that they have this epoch for good: the last one with anything for them. That of the first is behind all that
-    /// they were sent before, and a link that is lost changes nothing about it.
+    /// Waiting for confirmation that this epoch, the latest with disk data, is durable. For the first epoch, the
+    /// confirmation also covers the resync. This state survives a disconnection.
     Awaited(u64),
-    /// They have all that was acknowledged.
+    /// All acknowledged writes are durable.
     HaveAll,
-    /// Nobody is there who would say what they have: they may differ from the ones here.
+    /// No secondary reports on them. They may differ from the local disks.
     Unknown,
 }
 
-/// What has been seen of what is below the guest's disks.
+/// Observed progress and errors of the storage backends.
 #[derive(Debug)]
 pub(super) struct StoresSeen {
-    /// What the stores had done when they had last done anything, or owed nothing.
+    /// The backends' completion counter when they last made progress or were idle.
     done: u64,
     at: Instant,
-    /// They are being looked at.
+    /// A probe is in progress.
     in_doubt: bool,
-    /// One has refused what it is owed, and has yet to take it.
+    /// A write-back failed and has not succeeded since.
     has_refused: bool,
 }
 
 impl StoresSeen {
-    /// Nothing is wrong with them.
     pub(super) fn new(now: Instant) -> Self {
         Self {
             done: 0,
@@ -63,8 +62,7 @@ impl StoresSeen {
 }
 
 impl<P: Ports> Primary<P> {
-    /// Ends the running epoch of the guest, which is stopped; returns what it has written to its disks. From the `first` one on writes
-    /// wait for acks.
+    /// Ends the paused guest's epoch and returns its disk writes. The `first` checkpoint also enables write buffering.
     pub(super) fn seal(&mut self, epoch: u64, first: bool) -> Arc<Writes> {
         self.hold.seal(epoch);
         let disks = self.guest.disks();
@@ -79,7 +77,7 @@ impl<P: Ports> Primary<P> {
         writes
     }
 
-    /// The secondary has an epoch.
+    /// Starts writing back an acknowledged epoch.
     pub(super) fn store(&mut self, engine: &mut Engine<P>, permit: Acked, last: bool) {
         self.guest.disks().settle(&permit);
         let is_released = engine.tuning.flush == Flush::Memory;
@@ -94,7 +92,7 @@ impl<P: Ports> Primary<P> {
         self.release_stored(engine);
     }
 
-    /// The copies of the secondary have this epoch for good.
+    /// Handles the secondary's confirmation that `epoch` is durable on its disks.
     pub(super) fn take_stored(&mut self, engine: &mut Engine<P>, epoch: u64) {
         if matches!(self.theirs, Theirs::Awaited(awaited) if awaited <= epoch) {
             self.theirs = Theirs::HaveAll;
@@ -112,7 +110,7 @@ impl<P: Ports> Primary<P> {
         self.policy.released();
     }
 
-    /// Nobody else has the guest.
+    /// Changes to solo mode. Buffered packets are released once the buffered disk writes are durable.
     pub(super) fn go_solo(&mut self, engine: &mut Engine<P>, permit: Solo) {
         self.guest.disks().let_through(&permit);
         self.await_no_copies();
@@ -120,11 +118,11 @@ impl<P: Ports> Primary<P> {
         self.release_stored(engine);
     }
 
-    /// Looks whether the stores have got what they were to get.
+    /// Checks the write-back and releases the output that was waiting for it.
     ///
     /// # Errors
-    /// One refuses it, and another host has all that the guest was told: it goes on there. Where nobody has, the guest waits until the
-    /// store takes it.
+    /// If a write-back fails while a promotable replica exists, which causes a failover. Without a replica, the guest
+    /// waits while the write is retried.
     pub(super) fn look_at_stores(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         let is_settling = matches!(self.mode, Mode::Settling(_));
         if self.storing.is_some() || is_settling || self.stores_seen.in_doubt {
@@ -134,7 +132,7 @@ impl<P: Ports> Primary<P> {
                 }
                 if !std::mem::replace(&mut self.stores_seen.has_refused, true) {
                     let why = report::chain(&lost);
-                    engine.complain(format!("{why}. It is tried again until it succeeds"));
+                    engine.complain(format!("{why}; retrying until the write succeeds"));
                 }
             }
             self.release_stored(engine);
@@ -142,8 +140,8 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// The other host has fallen silent. If that is because a network here is down, the disks may be behind it as well: then the guest
-    /// had better go on there.
+    /// Probes the backends when the peer stops responding. A local network failure may also have cut off the storage,
+    /// in which case the guest should fail over.
     pub(super) fn doubt_stores(&mut self) {
         if matches!(self.mode, Mode::Guarded)
             && !std::mem::replace(&mut self.stores_seen.in_doubt, true)
@@ -152,20 +150,20 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Whether another host could go on with the guest at this moment, as far as is known here.
+    /// Whether a responsive secondary could take over now.
     fn has_heir(&self) -> bool {
         let is_there = self.link.is_some() && !self.is_peer_silent();
         matches!(self.mode, Mode::Guarded) && self.baseline.is_none() && is_there
     }
 
-    /// Says for how long a disk has hung. What that leads to is for others to decide: another host may reach it, or none.
+    /// Publishes how long disk I/O has been stalled. The supervisor decides whether a failover would help.
     pub(super) fn show_stores(&mut self, engine: &Engine<P>) {
         let (disks, now) = (self.guest.disks(), engine.now());
         let done = disks.done();
         let is_settled = disks.is_settled();
         self.stores_seen.has_refused &= !is_settled;
         self.stores_seen.in_doubt &= !is_settled;
-        // Another try is no progress.
+        // A retry does not count as progress.
         if (is_settled && !disks.are_at_work())
             || (done != self.stores_seen.done && !self.stores_seen.has_refused)
         {
@@ -178,14 +176,14 @@ impl<P: Ports> Primary<P> {
         });
     }
 
-    /// What the guest makes of a disk that fails is its own matter; whoever looks after the host is to know.
+    /// Reports to the operator an I/O error that was returned to the guest.
     pub(super) fn note_refused(&self, engine: &Engine<P>) {
         if let Some(refused) = self.guest.disks().refused() {
             engine.complain(report::chain(&refused));
         }
     }
 
-    /// Lets go what waits for nothing but the stores.
+    /// Releases the output whose disk writes have become durable.
     fn release_stored(&mut self, engine: &mut Engine<P>) {
         if !self.guest.disks().is_settled() && !makes(Fault::ReleaseBeforeStored) {
             return;
@@ -198,7 +196,7 @@ impl<P: Ports> Primary<P> {
             if !stored.is_released {
                 self.release_acked(engine, &stored.permit);
             }
-            // Whoever gets a new replica lacks it.
+            // A replica that is still being built does not have this checkpoint.
             self.last_acked = stored.last && self.baseline.is_none();
         }
         if let Mode::Settling(permit) = &self.mode {

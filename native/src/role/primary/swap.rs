@@ -1,14 +1,15 @@
-//! A guest that is handed over leaves its replica here: the hosts swap roles, and it is protected from its first step on.
+//! Role reversal: the old primary keeps its RAM as the new replica, so the guest stays protected across a switchover.
 //!
 //! ```text
-//!  here: the guest runs on                                     the other host
-//!    another QEMU starts on the same RAM         Prepare ─►      knows from here on what is written there
+//!  source (the guest is running)                               target
+//!    starts a standby QEMU on the same RAM       Prepare ─►      enables dirty tracking
 //!                                              ◄─ Prepared
-//!    the last checkpoint, its ack, its outputs  Handover ─►      handed over
-//!    [`Left`]: a secondary in sync             ◄─ HandoverAck
-//!                                                                promoted: its first epoch goes to what is left here
+//!    final checkpoint, ack, output release      Handover ─►      enters the handed-over state
+//!    becomes an in-sync secondary              ◄─ HandoverAck
+//!                                                                is promoted and sends epoch 1 to the source
 //! ```
-//! If one of them does not get ready, the guest is handed over all the same, and runs without a replica until a new one is made.
+//! If either side fails to prepare, the switchover still proceeds. The guest is then unprotected until an initial sync
+//! completes.
 
 use std::time::{Duration, Instant};
 
@@ -25,30 +26,30 @@ use crate::limits::SWAP_PREPARATION_MAX;
 use crate::report;
 use crate::wire::{ControlKind, Fingerprint};
 
-/// How far the preparations are.
+/// Progress of the preparation.
 pub(super) enum Swap<S> {
-    /// There is nothing to prepare: it is not wanted, or cannot be.
+    /// Not requested, or not possible.
     Off,
-    /// It is wanted as soon as there is a replica. The other host begins this generation.
+    /// Requested, and waiting for a complete replica. The target will start `generation`.
     Wanted { generation: u64 },
-    /// Both hosts get ready.
+    /// Both hosts are preparing.
     Preparing {
         generation: u64,
         successor: S,
         until: Instant,
         is_tracked: bool,
     },
-    /// Both are.
+    /// Both hosts are ready.
     Ready { generation: u64, successor: S },
 }
 
 impl<S> Swap<S> {
-    /// Whether the guest should run on here for a while.
+    /// Whether the final checkpoint must wait for the preparation.
     pub(super) fn is_pending(&self) -> bool {
         matches!(self, Self::Wanted { .. } | Self::Preparing { .. })
     }
 
-    /// The generation that the other host begins if this one keeps the guest as its replica.
+    /// The generation that the target will start, once both hosts are ready.
     pub(super) fn generation(&self) -> Option<u64> {
         match self {
             Self::Ready { generation, .. } => Some(*generation),
@@ -56,7 +57,7 @@ impl<S> Swap<S> {
         }
     }
 
-    /// When the preparations are given up.
+    /// Deadline of the preparation.
     pub(super) fn until(&self) -> Option<Instant> {
         match self {
             Self::Preparing { until, .. } => Some(*until),
@@ -64,14 +65,14 @@ impl<S> Swap<S> {
         }
     }
 
-    /// The other host knows what is written there.
+    /// Records that the target has enabled dirty tracking.
     pub(super) fn note_tracked(&mut self) {
         if let Self::Preparing { is_tracked, .. } = self {
             *is_tracked = true;
         }
     }
 
-    /// The link was lost, and with it what the other host had prepared.
+    /// Restarts the preparation, because the target discards its part on a disconnection.
     pub(super) fn begin_anew(&mut self) {
         if let Self::Preparing { generation, .. } | Self::Ready { generation, .. } = *self {
             *self = Self::Wanted { generation };
@@ -79,14 +80,14 @@ impl<S> Swap<S> {
     }
 }
 
-/// What is left of a guest that was handed over: all that its new host has of it.
+/// The guest state that the old primary retains as a replica. It is identical to the target's.
 pub struct Left<P: Ports> {
     pub(in super::super) guest: P::Vm,
     pub(in super::super) kit: Kit,
     pub(in super::super) fingerprint: Fingerprint,
     pub(in super::super) device_state: Vec<u8>,
     pub(in super::super) captured: CapturedAt,
-    /// The generation that its new host begins with it.
+    /// The generation that the target starts.
     pub(in super::super) generation: u64,
     pub(in super::super) heir: Uuid,
     pub(in super::super) node: String,
@@ -95,7 +96,7 @@ pub struct Left<P: Ports> {
 }
 
 impl<P: Ports> Primary<P> {
-    /// Gets both sides ready while the guest runs on.
+    /// Advances the preparation while the guest runs.
     pub(super) fn prepare_swap(&mut self, engine: &mut Engine<P>) {
         let Some(demotion) = &mut self.demotion else {
             return;
@@ -104,14 +105,13 @@ impl<P: Ports> Primary<P> {
         let is_protected = matches!(self.mode, Mode::Guarded)
             && self.link.as_ref().is_some_and(|link| link.confirmed);
         let failure = match std::mem::replace(&mut demotion.swap, Swap::Off) {
-            // Where all of RAM is compared there is no memory for another copy.
+            // Tracking by comparison already keeps a copy of RAM, which leaves no memory for another.
             Swap::Wanted { .. } if !self.guest.knows_first_writes() => return,
-            // A state that this host has saved the other one has loaded. Whether that is so the other way round a new replica is tried for.
+            // The test restore covered only one direction. With different kernels, the reverse needs its own.
             Swap::Wanted { .. }
                 if is_protected && self.peer_kernel.as_ref() != Some(&engine.kernel) =>
             {
-                "the hosts have different kernels, and a state must be tried before it counts"
-                    .to_owned()
+                "the hosts run different kernels, so the replica needs a test restore".to_owned()
             }
             Swap::Wanted { generation } if is_protected => {
                 let disk_bytes = self.guest.disks().sizes();
@@ -153,7 +153,7 @@ impl<P: Ports> Primary<P> {
                     return;
                 }
                 Some(Err(why)) => why,
-                _ if now >= until => "the hosts were not ready for it in time".to_owned(),
+                _ if now >= until => "the preparation timed out".to_owned(),
                 _ => {
                     demotion.swap = Swap::Preparing {
                         generation,
@@ -170,11 +170,11 @@ impl<P: Ports> Primary<P> {
             }
         };
         engine.complain(format!(
-            "no replica will be left here when the guest is handed over: {failure}"
+            "role reversal is not possible; the switchover will need a new initial sync: {failure}"
         ));
     }
 
-    /// The other host has taken the guest: what is here is its replica from now on, if it can be.
+    /// Converts the local guest to a replica after the switchover, if the role reversal is ready.
     pub(super) fn leave_replica(&mut self, engine: &Engine<P>) -> Option<Next<P>> {
         let demotion = self.demotion.as_mut()?;
         let Swap::Ready {
@@ -208,7 +208,7 @@ impl<P: Ports> Primary<P> {
         Some(Next::Replica(Box::new(left)))
     }
 
-    /// When the guest, which is stopped for good, was stopped.
+    /// When the halted guest was stopped.
     fn stood_still_since(&self, engine: &Engine<P>) -> CapturedAt {
         let stood = (self.guest.stopped_at())
             .and_then(|at| engine.wall().duration_since(at).ok())

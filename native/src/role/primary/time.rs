@@ -8,14 +8,14 @@ use crate::guest::clock::GuestTime;
 use crate::wire::Opening;
 
 impl<P: Ports> Primary<P> {
-    /// Shows how the guest's clocks are doing.
+    /// Publishes the guest's clock lag and the share of time that it spends paused.
     pub(super) fn show_time(&mut self, engine: &Engine<P>) {
         let time = self.guest.time();
         if let Some(time) = time {
             self.paused_share.note(engine.now(), time.stood);
         } else if self.epoch > 0 {
             engine.complain(
-                "the guest's clocks stand still while it is paused: this QEMU reads the host's in a way that is not known"
+                "guest clocks stop during pauses: this QEMU reads the host clock in an unsupported way"
                     .to_owned(),
             );
         }
@@ -26,13 +26,13 @@ impl<P: Ports> Primary<P> {
         });
     }
 
-    /// What the transaction of the guest begins with, which is stopped and was told so at `told_at`.
+    /// Builds the transaction header for the paused guest. `told_at` is the time of the stop request.
     pub(super) fn opening(&self, told_at: SystemTime) -> Opening {
         let captured_at = self.guest.stopped_at().unwrap_or(told_at);
         let since_1970 = captured_at.duration_since(SystemTime::UNIX_EPOCH);
         let lag = self.guest.time().unwrap_or_default().lag;
         Opening {
-            // Outputs are released the moment their ack is read, so all acked epochs have been let go.
+            // A checkpoint starts only after the previous epoch's output has been released.
             released_epoch: self.epoch,
             captured_ns: nanoseconds(since_1970.unwrap_or_default()),
             lag_ns: nanoseconds(lag),

@@ -1,9 +1,9 @@
-//! The trial of a baseline: is the secondary able to go on with the guest? Asked while outputs are still free, so that nobody
-//! waits for the answer.
+//! Test restore: checks that the secondary can load the guest's state. It runs before output buffering starts, so
+//! clients do not wait for it.
 //!
 //! ```text
 //!  rounds ─ few pages left ─► stop, save, scan, copy, cont ─► SyncPages, TrialState, Trial ─► … ─► passed: more rounds,
-//!                             (outputs go on as before)       nothing else is sent                 first checkpoint
+//!                             (output is unaffected)          nothing else is sent                 first checkpoint
 //! ```
 
 use std::time::{Duration, Instant};
@@ -18,22 +18,19 @@ use crate::link::LinkError;
 use crate::report;
 use crate::wire::{ControlKind, FrameKind, Header, TrialResult, limits::MAX_HELLO};
 
-/// How far the trial of a baseline is.
+/// Progress of the test restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TrialStage {
-    /// It comes when few pages are left.
+    /// Waiting for pre-copy to converge.
     Ahead,
-    /// The secondary is at it.
-    UnderWay {
-        /// Since when.
-        since: Instant,
-    },
-    /// The secondary could go on with the guest.
+    /// The secondary is loading the state.
+    UnderWay { since: Instant },
+    /// The secondary loaded the state.
     Passed,
 }
 
 impl TrialStage {
-    /// How long the secondary has been at it, if that is too long.
+    /// Returns the time waited if the test restore has timed out.
     fn overdue(self, now: Instant) -> Option<Duration> {
         let Self::UnderWay { since } = self else {
             return None;
@@ -44,7 +41,7 @@ impl TrialStage {
 }
 
 impl<P: Ports> Primary<P> {
-    /// Captures the guest and has the secondary try it. The guest runs on, and so do its outputs.
+    /// Captures the guest and asks the secondary for a test restore. The guest does not wait for the result.
     pub(super) fn begin_trial(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         let runs_on = self.halt.is_none() && !self.standing.still();
         self.reserve_parts(engine);
@@ -73,7 +70,7 @@ impl<P: Ports> Primary<P> {
         if let Err(error) = held {
             return self.fail_save(engine, error);
         }
-        // It has to be read, whatever becomes of it: QEMU waits until somebody does.
+        // Read the device state even after an error, because QEMU blocks until it is read.
         let saved = (self.staging.read_device_state(&mut self.guest))
             .and_then(|state| self.guest.confirm_state().map(|()| state));
         let state = match saved {
@@ -90,7 +87,7 @@ impl<P: Ports> Primary<P> {
         }
         let (generation, epoch) = (self.generation, self.epoch + 1);
         self.encode_for_trial();
-        // Both are gone if the guest powered itself off just now and that was its end.
+        // Both are `None` if the guest has just powered off.
         if let (Some(link), Some(baseline)) = (&mut self.link, &mut self.baseline) {
             let mut encoder = link.encoder();
             for piece in self.staging.body()[state].chunks(MAX_HELLO) {
@@ -100,14 +97,14 @@ impl<P: Ports> Primary<P> {
             baseline.trial = TrialStage::UnderWay {
                 since: engine.now(),
             };
-            tracing::info!(generation, "the secondary tries the guest's state");
+            tracing::info!(generation, "requested a test restore on the secondary");
         }
         self.flush_link(engine);
         Ok(())
     }
 
-    /// The state could not be saved, or not so that it can be sent. A guest without a replica may be the only copy: if QEMU is well,
-    /// that ends the baseline and not the guest, which goes on as before.
+    /// Handles a failure to save the device state. If QEMU recovers, only the initial sync is aborted, because the
+    /// guest may be the only copy.
     pub(super) fn fail_save(
         &mut self,
         engine: &mut Engine<P>,
@@ -118,15 +115,14 @@ impl<P: Ports> Primary<P> {
         }
         self.take_events(engine);
         let why = format!(
-            "the guest's state cannot be saved, so no replica can be built: {}",
+            "cannot build a replica: failed to save the guest state: {}",
             report::chain(&error)
         );
         self.give_up_baseline(engine, &why);
         self.run_on(engine)
     }
 
-    /// Copies what the secondary lacks of a guest that stands still. That for which the staging area has no room is sent, in small
-    /// parts.
+    /// Stages the paused guest's pending pages. Pages that do not fit are sent in small chunks first.
     fn capture_for_trial(
         &mut self,
         engine: &Engine<P>,
@@ -167,7 +163,7 @@ impl<P: Ports> Primary<P> {
         Ok(sent)
     }
 
-    /// Makes the staged pages ready to be sent, if there is anybody who gets them.
+    /// Encodes the staged pages if the initial sync is still active.
     fn encode_for_trial(&mut self) {
         if let (Some(link), Some(baseline)) = (&mut self.link, &mut self.baseline) {
             let (body, runs) = (self.staging.body(), self.staging.runs());
@@ -177,7 +173,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// The secondary has tried.
+    /// Handles the result of the test restore.
     pub(super) fn take_trial_result(
         &mut self,
         engine: &Engine<P>,
@@ -185,7 +181,7 @@ impl<P: Ports> Primary<P> {
         result: TrialResult,
     ) -> Result<(), LinkError> {
         match (&mut self.baseline, &self.link) {
-            // It may say at any time that it cannot have one.
+            // The secondary may reject the initial sync at any time.
             (Some(_), _) if result.failure.is_some() => {
                 self.trial_failure = result.failure;
                 Ok(())
@@ -200,27 +196,23 @@ impl<P: Ports> Primary<P> {
             }
             _ => Err(LinkError::Turn {
                 found: FrameKind::TrialResult,
-                state: "nothing is being tried",
+                state: "no test restore is in progress",
             }),
         }
     }
 
-    /// Acts on a trial that has failed, or that takes too long: the guest goes on as before, and the secondary is left in peace
-    /// for a while.
+    /// Aborts the initial sync if the test restore has failed or timed out.
     pub(super) fn judge_trial(&mut self, engine: &mut Engine<P>) {
         let stage = self.baseline.as_ref().map(|baseline| baseline.trial);
         let waited = stage.and_then(|stage| stage.overdue(engine.now()));
         let why = match (self.trial_failure.take(), waited) {
             (Some(words), _) => words,
             (None, Some(waited)) => {
-                format!("it has not said whether it can for {} s", waited.as_secs())
+                format!("the test restore timed out after {} s", waited.as_secs())
             }
             (None, None) => return,
         };
-        let message = format!(
-            "{} could not go on with the guest: {why}",
-            self.peer(engine)
-        );
+        let message = format!("{} cannot host a replica: {why}", self.peer(engine));
         self.give_up_baseline(engine, &message);
     }
 }
@@ -230,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_trial_under_way_can_take_too_long() {
+    fn only_a_running_test_restore_times_out() {
         let began = Instant::now();
         let late = began + TRIAL_TIMEOUT;
         let stage = TrialStage::UnderWay { since: began };

@@ -1,4 +1,4 @@
-//! The loop of a primary on a real host: wait until something is ready or due, take a turn.
+//! The primary's event loop on a real host.
 
 use std::os::fd::AsFd;
 use std::thread;
@@ -29,13 +29,14 @@ impl Primary<Host> {
         engine.handle_memory();
         let fatal = match outcome {
             Ok(next @ Next::Replica(_)) => {
-                // The new host of the guest waits for its replica, and the end of a QEMU takes a tenth of a second.
+                // QEMU takes about 100 ms to exit. Reap it in the background, because the new primary is waiting for
+                // this replica.
                 self.guest.end();
                 thread::spawn(move || drop(self));
                 return Ok(next);
             }
             Ok(next) => return Ok(next),
-            // What its death leads to is often seen before it: how it died says more.
+            // An I/O error is often seen before QEMU's exit. Prefer the exit reason, which is more informative.
             Err(Fatal::Guest(error))
                 if matches!(error, GuestError::Qmp(QmpError::Closed))
                     || self.guest.ends_within(DEATH_SHOWS) =>
@@ -65,18 +66,18 @@ impl Primary<Host> {
         }
     }
 
-    /// While checkpoints follow each other closely QEMU does its part of one while this thread does ours. Where processors are few
-    /// the kernel has whom we wake wait behind us, although another one is idle.
+    /// Keeps QEMU and this thread on separate CPUs, because both work on a checkpoint in parallel. With few CPUs, the
+    /// scheduler queues a woken thread behind its waker even if another CPU is idle.
     fn keep_apart(&self, engine: &Engine<Host>) -> Option<Apart> {
         let apart = Apart::keep(self.guest.pid(), u32::from(engine.spec.machine.vcpus));
-        tracing::debug!(?apart, "processors");
+        tracing::debug!(?apart, "CPU placement");
         apart.unwrap_or_else(|error| {
-            tracing::info!(%error, "QEMU and the engine may get in each other's way");
+            tracing::info!(%error, "failed to place QEMU and the engine on separate CPUs");
             None
         })
     }
 
-    /// Waits for something to do.
+    /// Waits for an event or the next deadline.
     fn wait(&self, engine: &Engine<Host>) -> Result<Ready, Fatal> {
         if let Some(until) = self.forwarding_until {
             return self.wait_forwarding(engine, until);
@@ -90,7 +91,7 @@ impl Primary<Host> {
 
     fn poll(&self, engine: &Engine<Host>, timeout: Duration) -> Result<Ready, Fatal> {
         let anything_waits = (self.link.as_ref()).is_some_and(Link::wants_write);
-        // What does not fit in the hold stays in the guest's socket.
+        // While the output buffer is full, packets stay in the guest's socket.
         let net = (!self.hold.is_full()).then(|| self.guest.net());
         let world = (!self.inputs_wait()).then(|| engine.outlet.as_fd());
         let wake = &engine.ports.wake;
@@ -131,7 +132,7 @@ impl Primary<Host> {
 
     fn wait_forwarding(&self, engine: &Engine<Host>, until: Instant) -> Result<Ready, Fatal> {
         let anything_waits = (self.link.as_ref()).is_some_and(Link::wants_write);
-        // The wake goes on ringing: what it was rung for is for the next role.
+        // Leave the wake-up pending for the next role.
         let wake = &engine.ports.wake;
         let [link, world, orders] = host::wait(
             wake,
@@ -158,7 +159,7 @@ impl Primary<Host> {
 }
 
 impl<P: Ports> Primary<P> {
-    /// When something is due even if nothing happens.
+    /// The earliest time at which the event loop has work without an event.
     pub(crate) fn next_deadline(&self, now: Instant) -> Instant {
         let mut deadline = now + HEARTBEAT;
         if let Some(look) = self.room_look(now) {
@@ -186,7 +187,7 @@ impl<P: Ports> Primary<P> {
             let bounds = [self.policy.look_due(), age];
             deadline = bounds.into_iter().flatten().fold(deadline, Instant::min);
         }
-        // A demotion of one that waits for its disks waits with it.
+        // A demotion cannot advance until the disk write-back completes.
         if let Some(demotion) = &self.demotion
             && !matches!(self.mode, Mode::Settling(_))
         {

@@ -1,4 +1,4 @@
-//! The secondary's end of the link: letting a primary in, reading what it sends, losing it.
+//! Accepts a primary's connection, reads from it and handles disconnection.
 
 use super::super::admission::{Admission, Ourselves, admit};
 use super::super::{Engine, PeerCaller, PeerLink, Ports};
@@ -7,16 +7,16 @@ use crate::link::LinkError;
 use crate::report;
 use crate::wire::{ReplicaHeld, Welcome};
 
-/// A primary that was let in.
+/// An accepted connection from a primary.
 pub(super) struct Connection<P: Ports> {
     pub(super) link: PeerLink<P>,
-    /// The primary's generation when it introduced itself.
+    /// The primary's generation.
     pub(super) generation: u64,
     pub(super) engine_id: uuid::Uuid,
     pub(super) node: String,
-    /// Release of its kernel.
+    /// The primary's kernel release.
     pub(super) kernel: Option<String>,
-    /// The primary was told why it cannot stay.
+    /// The initial sync was rejected, so a disconnection is expected.
     pub(super) told: bool,
 }
 
@@ -65,7 +65,7 @@ impl<P: Ports> Secondary<P> {
         };
         match caller.welcome(&welcome, engine.now()) {
             Ok(link) => {
-                // It runs the guest still.
+                // The peer still runs the guest, so it holds no replica.
                 self.keeper = None;
                 self.leave_disks();
                 if admission == Admission::Continue {
@@ -94,7 +94,7 @@ impl<P: Ports> Secondary<P> {
             Err(error) => tracing::warn!(
                 node = hello.node,
                 error = report::chain(&error),
-                "the primary hung up"
+                "failed to complete the handshake with the primary"
             ),
         }
     }
@@ -106,7 +106,7 @@ impl<P: Ports> Secondary<P> {
         }
     }
 
-    /// Says that we live, and gives up a primary that says nothing.
+    /// Sends heartbeats and closes the link if the primary times out.
     pub(super) fn keep_link(&mut self, engine: &Engine<P>) {
         let Some(Connection { link, .. }) = &mut self.link else {
             return;
@@ -123,7 +123,7 @@ impl<P: Ports> Secondary<P> {
             return Ok(());
         };
         connection.link.flush(&[])?;
-        // Frames that arrived before the end count: an ack may have been the last thing that the primary needed.
+        // Frames received before a disconnection are still valid, so handle them before reporting the error.
         let filled = connection.link.fill();
         if matches!(filled, Ok(true)) {
             self.strays.heard(engine.now());
@@ -136,7 +136,7 @@ impl<P: Ports> Secondary<P> {
         let Some(connection) = self.link.take() else {
             return;
         };
-        // A partial transaction never was; a partial baseline is worth nothing. A complete replica stays what it is.
+        // Discard a partial transaction or initial sync. A complete replica remains valid.
         self.assembly.abandon();
         if !self.replica.is_complete() {
             self.discard_replica();

@@ -1,4 +1,4 @@
-//! Disks of which this host has a copy of its own: they are brought up to date with the replica, and it is told when they have what.
+//! Updates the local disk replicas and tells the primary which writes are durable.
 
 use super::super::{Engine, Fatal, Ports};
 use super::Secondary;
@@ -10,7 +10,7 @@ use crate::report;
 use crate::wire::{ControlKind, FrameKind};
 
 impl<P: Ports> Secondary<P> {
-    /// A baseline begins: says where the copies here may differ.
+    /// Sends the local dirty bitmaps at the start of an initial sync.
     pub(super) fn tell_marks(&mut self) -> Result<(), LinkError> {
         self.copied = Writes::new(self.guest.disks().sizes().len());
         self.stored_epoch = None;
@@ -24,7 +24,7 @@ impl<P: Ports> Secondary<P> {
         Ok(())
     }
 
-    /// Contents of the copies have come. A flush ends a batch.
+    /// Handles received resync data. A flush ends a batch.
     pub(super) fn take_disk_copy(&mut self) -> Result<(), LinkError> {
         let disks = self.guest.disks();
         let sizes = disks.sizes();
@@ -36,13 +36,13 @@ impl<P: Ports> Secondary<P> {
         } else if self.copied.charged() as u64 > batch_charge_max(&sizes) {
             return Err(LinkError::Turn {
                 found: FrameKind::DiskCopy,
-                state: "a batch of copies does not end",
+                state: "the disk resync batch exceeds its size limit",
             });
         }
         Ok(())
     }
 
-    /// An epoch is acknowledged; the `first` is behind all that the copies were sent.
+    /// Queues the disk writes of an acknowledged epoch. The `first` epoch also completes the resync.
     pub(super) fn store_epoch(&mut self, epoch: u64, first: bool) {
         let disks = self.guest.disks();
         if disks.copies() > 0 && (first || !self.replica.writes.is_empty()) {
@@ -50,15 +50,15 @@ impl<P: Ports> Secondary<P> {
         }
     }
 
-    /// Tells the primary what the copies have for good. One that cannot be written ends the replica, and never the guest.
+    /// Reports durable writes to the primary. A write error invalidates the replica but never stops the guest.
     pub(super) fn tell_stored(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         if self.replica.is_complete() && self.link.is_none() {
-            // Of the guest there may be no other copy: whoever promotes it finds out whether its disks can be mended.
+            // This may be the only copy of the guest. Keep it; a promotion checks whether the disks can be recovered.
             return Ok(());
         }
         let Stored { batches, epoch } = match self.guest.disks().stored() {
             Ok(stored) => stored,
-            // The guest goes on without this replica at once.
+            // The outdate notice lets the primary continue unprotected without delay.
             Err(lost) if self.replica.is_complete() => {
                 self.say_farewell(engine);
                 return Err(lost.into());
@@ -72,7 +72,7 @@ impl<P: Ports> Secondary<P> {
             return Ok(());
         }
         self.stored_epoch = epoch.or(self.stored_epoch);
-        // With the first epoch they are whole.
+        // The disk replicas become consistent with the first epoch.
         let half_copies = !self.guest.disks().are_whole();
         engine
             .board
@@ -95,7 +95,7 @@ impl<P: Ports> Secondary<P> {
         Ok(())
     }
 
-    /// A primary that goes on with the replica which is here may not have heard it.
+    /// Repeats the last `DiskStored` after a reconnection, in case it was lost.
     pub(super) fn tell_stored_again(&mut self) {
         if let (Some(epoch), Some(Connection { link, .. })) = (self.stored_epoch, &mut self.link) {
             link.encoder()

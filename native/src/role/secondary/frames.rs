@@ -1,4 +1,4 @@
-//! What the primary says, frame by frame.
+//! Dispatches the frames received from the primary.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use crate::link::LinkError;
 use crate::wire::disk_copies::decode_copies;
 use crate::wire::{ControlKind, FrameKind, Header, Step, disk_writes};
 
-/// Refuses what may not follow: a primary that has handed its guest over has none any more, and can only pass on what is still
-/// sent to it; and none goes back to an earlier generation than its own.
+/// Rejects frames that are invalid in this state. After a switchover, the old primary cannot send guest state. An
+/// initial sync cannot use an older generation than the connection's.
 fn check_place(state: ReplicaState, generation: u64, found: &Header) -> Result<(), LinkError> {
     let passes_on = matches!(
         found.kind,
@@ -24,7 +24,7 @@ fn check_place(state: ReplicaState, generation: u64, found: &Header) -> Result<(
     let state = if state == ReplicaState::HandedOver && !passes_on {
         "the guest has been handed over to this side"
     } else if found.kind == FrameKind::SyncBegin && found.generation < generation {
-        "it is in a later generation"
+        "the connection has a newer generation"
     } else {
         return Ok(());
     };
@@ -34,17 +34,17 @@ fn check_place(state: ReplicaState, generation: u64, found: &Header) -> Result<(
     })
 }
 
-/// What the primary says that it keeps a replica for; nobody may guess what it means.
+/// Parses the generation of a role reversal. Any other payload is a protocol error.
 fn read_generation(found: FrameKind, payload: &[u8]) -> Result<u64, LinkError> {
     let bytes = <[u8; 8]>::try_from(payload).map_err(|_| LinkError::Turn {
         found,
-        state: "its payload is no generation",
+        state: "its payload is not an 8-byte generation",
     })?;
     Ok(u64::from_le_bytes(bytes))
 }
 
 impl<P: Ports> Secondary<P> {
-    /// Takes one frame; false if there is none.
+    /// Handles one frame. Returns false if none is available.
     pub(super) fn take_frame(&mut self, engine: &Engine<P>) -> Result<bool, LinkError> {
         let Some(Connection {
             link,
@@ -86,7 +86,7 @@ impl<P: Ports> Secondary<P> {
             FrameKind::Input => self.replica.note_input(frame.payload),
             FrameKind::Heartbeat => {}
             FrameKind::SyncBegin => {
-                // A primary may have gone solo, in a new generation, since it introduced itself.
+                // The primary may have entered solo mode with a new generation since the handshake.
                 *generation = header.generation;
                 self.assembly.expect(header.generation, header.epoch);
                 self.replica.begin(header.generation, *engine_id);
@@ -98,7 +98,7 @@ impl<P: Ports> Secondary<P> {
             FrameKind::DiskBegin if self.replica.state == ReplicaState::Receiving => {
                 let copies = decode_copies(frame.payload).ok_or(LinkError::Turn {
                     found: FrameKind::DiskBegin,
-                    state: "its payload ends within a copy",
+                    state: "its list of disks is truncated",
                 })?;
                 self.guest.disks().receive(copies);
             }
@@ -124,13 +124,13 @@ impl<P: Ports> Secondary<P> {
                 let generation = read_generation(header.kind, frame.payload)?;
                 self.prepare_swap(engine, generation);
             }
-            // Whoever kept a replica of the guest that we were given keeps it no longer.
+            // The former primary has discarded the replica that it retained.
             FrameKind::Farewell if self.keeper.take().is_some() => {
                 self.show(engine);
                 return Err(LinkError::Closed);
             }
             FrameKind::End if header.generation == self.replica.generation => {
-                // The guest powered itself off. It must not come back to life from here.
+                // The guest powered off, so this replica must never resume.
                 self.discard_replica();
                 self.confirm(engine, ControlKind::EndAck, &header)?;
             }
@@ -144,7 +144,7 @@ impl<P: Ports> Secondary<P> {
         Ok(true)
     }
 
-    /// The whole of one is here: it is acknowledged, and applied.
+    /// Verifies, acknowledges and applies a complete transaction.
     fn take_transaction(&mut self, engine: &Engine<P>, header: &Header) -> Result<(), LinkError> {
         let Some(Connection { link, .. }) = self.link.as_mut() else {
             return Ok(());
@@ -164,11 +164,11 @@ impl<P: Ports> Secondary<P> {
                 return Err(LinkError::ForeignBase { base });
             }
         };
-        // Staged and checked: it is ours whatever happens now, so the primary need not wait for the copy.
+        // A staged and verified transaction cannot fail to apply, so acknowledge it first.
         link.encoder().ack(acknowledgement);
         let sent = link.flush(&[]);
         let first = !self.replica.is_complete();
-        // A large one takes its time: nobody should think that we are dead.
+        // Keep sending heartbeats while applying a large transaction.
         let meanwhile = || {
             engine.board.beat();
             link.say_at_work(engine.now(), header.generation, header.epoch);
@@ -183,12 +183,13 @@ impl<P: Ports> Secondary<P> {
             let epoch = self.replica.epoch;
             engine.board.update(|status| status.epoch = epoch);
         }
-        // Only now: that the primary cannot hear the ack makes the transaction no less ours.
+        // Report a send error last. The transaction must be applied even if the ack was lost.
         sent?;
         Ok(())
     }
 
-    /// Shows the new state first: whoever hears of the confirmation from the primary may ask here at once.
+    /// Sends a confirmation. Publishes the status first, because the confirmation may trigger an immediate status
+    /// query.
     pub(super) fn confirm(
         &mut self,
         engine: &Engine<P>,

@@ -1,4 +1,4 @@
-//! The secondary: takes whole transactions, acknowledges them, applies them, and waits to be promoted.
+//! The secondary role: receives, acknowledges and applies transactions until it is promoted.
 
 mod connection;
 mod copies;
@@ -27,7 +27,7 @@ use crate::guest::{Ram, Start, Vm};
 use crate::link::Door;
 use crate::wire::{Assembly, Fingerprint};
 
-/// A secondary with its waiting QEMU.
+/// The state machine of the node that holds the replica.
 pub struct Secondary<P: Ports> {
     guest: P::Vm,
     fingerprint: Fingerprint,
@@ -38,33 +38,33 @@ pub struct Secondary<P: Ports> {
     receiving_since: Instant,
     strays: Strays,
     refusals: Refusals,
-    /// Who wants to know whether QEMU lives.
+    /// Health checks that await QEMU's reply.
     askers: Vec<ReplyHandle>,
-    /// The last epoch that the copies of the guest's disks have here, for good.
+    /// The last epoch that is durable on the local disk replicas.
     stored_epoch: Option<u64>,
-    /// What the primary has sent of them since it said last that a batch is complete.
+    /// The disk resync batch being received.
     copied: Writes,
     tracking: Tracking,
-    /// Who keeps a replica of the guest, once it was handed over.
+    /// The former primary, if it may hold a replica after a role reversal.
     keeper: Option<Keeper>,
-    /// The guest was here; until then what is still sent to it here is passed on.
+    /// After a role reversal, inbound packets are forwarded to the new primary until this time.
     passes_on_until: Option<Instant>,
-    /// For the primary that this may become.
+    /// Buffers for a later promotion.
     provisions: Provisions,
-    /// The guest's disks are open for a promotion, which comes before then or not at all.
+    /// The disks are open for a promotion. They are closed if it has not happened by this time.
     disks_until: Option<Instant>,
 }
 
-/// What a secondary is after a turn.
+/// The result of one event loop iteration.
 pub enum Turn<P: Ports> {
-    /// The same.
+    /// The engine remains a secondary.
     Stay(Box<Secondary<P>>),
-    /// Not any more.
+    /// The secondary role has ended.
     Leave(Next<P>),
 }
 
 impl<P: Ports> Secondary<P> {
-    /// Takes over a QEMU that waits for a state.
+    /// Takes over a QEMU that is waiting for an incoming migration.
     ///
     /// # Errors
     /// If the files that the guest boots from cannot be read.
@@ -116,10 +116,10 @@ impl<P: Ports> Secondary<P> {
         secondary
     }
 
-    /// Starts a QEMU that waits for a state; answers the primary that waits at the door, if one does.
+    /// Starts QEMU in incoming mode and handles the pending connection, if there is one.
     ///
     /// # Errors
-    /// If it does not start.
+    /// If QEMU fails to start.
     pub fn start(engine: &Engine<P>, caller: Option<PeerCaller<P>>) -> Result<Self, Fatal> {
         let guest = engine.start_guest(Start::Incoming)?;
         let mut secondary = Self::new(engine, guest)?;
@@ -129,7 +129,7 @@ impl<P: Ports> Secondary<P> {
         Ok(secondary)
     }
 
-    /// What a promotion would go on from.
+    /// The replica that a promotion would resume.
     pub fn replica(&self) -> &Replica {
         &self.replica
     }
@@ -139,7 +139,7 @@ impl<P: Ports> Secondary<P> {
         self.link.is_some()
     }
 
-    /// Looks at what is `ready` and does what is due.
+    /// Runs one iteration of the event loop.
     ///
     /// # Errors
     /// [`Fatal`] if QEMU is lost.
@@ -189,7 +189,7 @@ impl<P: Ports> Secondary<P> {
             generation: self.replica.generation,
             epoch: self.replica.epoch,
         });
-        // Of copies of disks, which come first, the primary alone knows how much is lacking.
+        // Disks are synchronized first, and only the primary knows their progress.
         let is_receiving =
             self.replica.state == ReplicaState::Receiving && self.replica.baseline_bytes > 0;
         let progress = is_receiving.then(|| self.progress(engine.now()));
@@ -217,7 +217,7 @@ impl<P: Ports> Secondary<P> {
                 .saturating_add(1),
             bytes,
             bytes_per_second,
-            // How much is written again only the primary knows.
+            // This excludes pages that were dirtied again, which only the primary knows.
             remaining_bytes,
             remaining_seconds: (bytes_per_second > 0 && remaining_bytes > 0)
                 .then(|| remaining_bytes.div_ceil(bytes_per_second)),

@@ -1,4 +1,4 @@
-//! What the supervisor orders.
+//! Handles supervisor commands on the secondary.
 
 use super::super::replica::ReplicaState;
 use super::super::{Engine, Fatal, Next, Ports};
@@ -62,7 +62,7 @@ impl<P: Ports> Secondary<P> {
             | OrderCommand::RestartStatistics => order.reply.error(
                 ErrorCode::WrongRole,
                 format!(
-                    "this needs a primary; this engine is secondary ({:?})",
+                    "this command needs a primary; this engine is secondary ({:?})",
                     self.replica.state
                 ),
             ),
@@ -87,7 +87,7 @@ impl<P: Ports> Secondary<P> {
         Ok(Turn::Stay(self))
     }
 
-    /// Somebody asks whether QEMU lives. What the primary sends does not wait for the answer.
+    /// Pings QEMU asynchronously, so that a health check does not delay replication.
     fn knock(&mut self, reply: ReplyHandle) -> Result<(), Fatal> {
         if self.askers.is_empty() {
             self.guest.knock()?;
@@ -105,7 +105,7 @@ impl<P: Ports> Secondary<P> {
         Ok(())
     }
 
-    /// A primary that is connected counts on its replica, and one that has handed the guest over has none of its own.
+    /// Refuses to outdate a replica that a connected primary relies on, or that received a switchover.
     fn refuse_outdate(&self, through: u64) -> Option<(ErrorCode, String)> {
         let is_concerned = self.replica.is_complete() && self.replica.generation <= through;
         let is_needed = self.link.is_some() || self.replica.state == ReplicaState::HandedOver;
@@ -118,7 +118,7 @@ impl<P: Ports> Secondary<P> {
         })
     }
 
-    /// From here on nothing up to this generation is promoted or acknowledged here.
+    /// Bars all generations up to `through` from promotion and replication on this node.
     fn outdate(&mut self, engine: &mut Engine<P>, through: u64) {
         engine.outdated_through = engine.outdated_through.max(through);
         let connected = (self.link.as_ref()).map(|connection| connection.generation);
@@ -129,14 +129,14 @@ impl<P: Ports> Secondary<P> {
             tracing::info!(
                 generation = self.replica.generation,
                 epoch = self.replica.epoch,
-                "the replica is outdated: its primary goes on without it"
+                "the replica is outdated: the primary continues without it"
             );
             self.discard_replica();
         }
         self.show(engine);
     }
 
-    /// Tells the primary that this replica will never be resumed, so that it need not wait for us.
+    /// Sends the outdate notice: this replica will never resume, so the primary need not wait for it.
     pub(super) fn say_farewell(&mut self, engine: &Engine<P>) {
         if self.replica.state == ReplicaState::HandedOver {
             return;
@@ -150,7 +150,7 @@ impl<P: Ports> Secondary<P> {
             if let Err(error) = link.flush_all(&[], FAREWELL_TIMEOUT, &engine.clock, || {}) {
                 tracing::warn!(
                     error = report::chain(&error),
-                    "the farewell did not reach the primary"
+                    "failed to send the outdate notice to the primary"
                 );
             }
         }

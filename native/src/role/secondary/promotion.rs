@@ -1,4 +1,4 @@
-//! From a secondary to a primary: hot, from a complete replica, or cold, where there is nothing to go on from.
+//! Promotion. A hot promotion resumes a complete replica, and a cold promotion boots the guest from its disks.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ impl<P: Ports> Secondary<P> {
         let is_known = known_connections.is_none_or(|known| known == engine.connections());
         if !is_known && !makes(Fault::OldTakeover) {
             let message = format!(
-                "another primary of {} has connected meanwhile",
+                "promotion cancelled: a primary of {} has connected since the request",
                 engine.spec.resource
             );
             return Some((ErrorCode::PeerIsPrimary, message));
@@ -39,7 +39,7 @@ impl<P: Ports> Secondary<P> {
                 _ => "empty".to_owned(),
             };
             let message = format!(
-                "the replica of {} on {} is not complete ({how_far}): promoting it would start a broken guest",
+                "the replica of {} on {} is not complete ({how_far}); wait for the initial sync",
                 engine.spec.resource, engine.spec.node
             );
             return Some((ErrorCode::ReplicaIncomplete, message));
@@ -50,7 +50,7 @@ impl<P: Ports> Secondary<P> {
             && generation != due
         {
             let message = format!(
-                "the guest was handed over for generation {due}, not {generation}: its former host keeps a replica for that"
+                "the switchover requires generation {due}, not {generation}: the former primary holds a replica for it"
             );
             return Some((ErrorCode::StaleGeneration, message));
         }
@@ -63,8 +63,8 @@ impl<P: Ports> Secondary<P> {
         })
     }
 
-    /// The stores get what the guest wrote last, before anything else follows from the promotion. If they cannot, the replica is as
-    /// good as before: says why. They stay open for a while: the promotion is next.
+    /// Opens the disks and replays the last epoch's writes, as the first step of a promotion. The disks stay open for a
+    /// limited time. On failure, returns the reason and leaves the replica intact.
     pub(super) fn take_over_disks(&mut self, engine: &Engine<P>) -> Option<(ErrorCode, String)> {
         if self.disks_until.is_some() {
             return None;
@@ -84,7 +84,7 @@ impl<P: Ports> Secondary<P> {
         refusal
     }
 
-    /// Nothing more comes of the old guest. Who has handed it over passes on what is still sent to it, until it runs here.
+    /// Disconnects the old primary. After a switchover the link stays open to carry forwarded packets.
     fn cut_link(&mut self, engine: &Engine<P>) {
         if self.replica.state != ReplicaState::HandedOver && self.link.take().is_some() {
             self.assembly.abandon();
@@ -93,14 +93,14 @@ impl<P: Ports> Secondary<P> {
         }
     }
 
-    /// Nobody goes on with the guest here after all: another host may.
+    /// Closes the disks after an abandoned promotion, so that another host can open them.
     pub(super) fn leave_disks(&mut self) {
         if self.disks_until.take().is_some() {
             self.guest.disks().leave();
         }
     }
 
-    /// Whether another guest could be booted from the disks, before anything is given up for it.
+    /// Checks that the disks can be opened before a cold start changes anything.
     pub(super) fn refuse_disks(&self, engine: &Engine<P>) -> Option<(ErrorCode, String)> {
         let refusal = self.open_disks(engine, &Writes::default(), Others::Live);
         if refusal.is_none() {
@@ -120,12 +120,12 @@ impl<P: Ports> Secondary<P> {
         engine.board.beat();
         let error = taken_over.err()?;
         let message = format!(
-            "{} cannot go on with the disks of {}: {}",
+            "{} cannot open the disks of {}: {}",
             engine.spec.node,
             engine.spec.resource,
             report::chain(&error)
         );
-        // A promotion that fails would take the last copy of a guest with it.
+        // Prefer a retryable error, because a failed promotion would destroy the last copy of the guest.
         let code = if others == Others::Gone || error.may_pass() {
             ErrorCode::DiskUnavailable
         } else {
@@ -137,14 +137,15 @@ impl<P: Ports> Secondary<P> {
     pub(super) fn refuse_cold(&self, engine: &Engine<P>) -> Option<(ErrorCode, String)> {
         if let Some(connection) = &self.link {
             let message = format!(
-                "{} runs the guest of {}: a cold start here would make a second one",
+                "cannot cold-start: {} is already running {}",
                 connection.node, engine.spec.resource
             );
             return Some((ErrorCode::PeerIsPrimary, message));
         }
         self.replica.is_complete().then(|| {
             let message =
-                "a complete replica is here: promote it hot instead of throwing it away".to_owned();
+                "cannot cold-start: this node has a complete replica; use a hot promotion"
+                    .to_owned();
             (ErrorCode::WrongRole, message)
         })
     }
@@ -159,18 +160,21 @@ impl<P: Ports> Secondary<P> {
             return Ok(self.take_over_end(engine, generation, reply));
         }
         let started = engine.now();
-        let captured = self.replica.captured.expect("a complete replica has one");
+        let captured = self
+            .replica
+            .captured
+            .expect("a complete replica has a capture time");
         let gap = started.saturating_duration_since(captured.at);
         if let Err(error) = self.guest.load(&self.replica.device_state, captured) {
             reply.error(ErrorCode::EngineFailed, report::chain(&error));
             return Err(error.into());
         }
         let load = engine.now().saturating_duration_since(started);
-        // What it sends now waits for who keeps its replica.
+        // If the former primary holds a replica, new output must wait for its acks.
         let promotion = Promoted::ordered(generation);
         let is_kept = self.keeper.is_some() && !makes(Fault::ForgetKeeper);
         let permit = (!is_kept).then(|| Solo::promoted(promotion));
-        // What it had sent has left before it was handed over.
+        // In a completed role reversal, the former primary has already released all output.
         if !is_kept || self.replica.state != ReplicaState::HandedOver {
             self.send_unreleased(engine, promotion);
         }
@@ -229,7 +233,7 @@ impl<P: Ports> Secondary<P> {
                 };
                 Primary::begin_protected(engine, self.guest, kept, beginning)
             }
-            // It has left just now, and nobody has heard of this guest yet.
+            // The former primary has just sent an outdate notice. The resumed guest has released no output yet.
             (None, None) => {
                 let permit = Solo::promoted(promotion);
                 self.guest.disks().let_through(&permit);
@@ -240,14 +244,15 @@ impl<P: Ports> Secondary<P> {
         Ok(Next::Primary(Box::new(primary)))
     }
 
-    /// Sends what the primary may not have sent any more.
+    /// Replays acknowledged output that the primary may not have released.
     fn send_unreleased(&self, engine: &mut Engine<P>, permit: Promoted) {
         if !makes(Fault::NoReplay) {
             engine.outlet.replay(permit, &self.replica.unreleased);
         }
     }
 
-    /// The guest had come to its end before the primary was lost: its last outputs go out, and it ends here as it would have there.
+    /// Promotes the replica of a guest that had already powered off. Replays its final output and completes the
+    /// shutdown.
     fn take_over_end(
         mut self,
         engine: &mut Engine<P>,
@@ -261,7 +266,7 @@ impl<P: Ports> Secondary<P> {
             generation,
             from_epoch = self.replica.epoch,
             replayed = self.replica.unreleased.len(),
-            "promoted, and the guest had ended"
+            "promoted, but the guest had already powered off"
         );
         let beginning = Beginning {
             fingerprint: self.fingerprint,
@@ -288,7 +293,7 @@ impl<P: Ports> Secondary<P> {
                 return Err(error.into());
             }
         };
-        // QEMU may have been replaced by another since the waiting one was started.
+        // The QEMU binary may have been upgraded since the secondary started.
         let fingerprint = guest.fingerprint(&engine.spec)?;
         guest.resume()?;
         guest.show_display();

@@ -1,4 +1,4 @@
-//! While the primary is silent: what the world sends to the guest is kept for it.
+//! Buffers or forwards the inbound packets that reach the secondary.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use super::Secondary;
 use crate::limits::{MIRRORED_PACKET_MAX_BYTES, PACKETS_PER_TURN};
 
 impl<P: Ports> Secondary<P> {
-    /// A primary that says nothing may be dead: what the world sends to the guest should come here.
+    /// When the primary becomes unresponsive, makes the bridges flood the guest's frames to this host.
     pub(super) fn notice_silence(&mut self, engine: &Engine<P>) {
         if !self.replica.is_complete() || !self.strays.begins(engine.now()) {
             return;
@@ -18,25 +18,25 @@ impl<P: Ports> Secondary<P> {
             match engine.ports.forget_addresses(bridge) {
                 Ok(()) => tracing::info!(
                     bridge,
-                    "the primary is silent: frames for the guest are kept"
+                    "the primary is unresponsive; buffering inbound frames for the guest"
                 ),
                 Err(error) => tracing::warn!(
                     bridge,
                     %error,
-                    "the primary is silent, but the bridge does not forget where the guest was: what is sent to it is lost until it is repeated"
+                    "the primary is unresponsive, but flushing the bridge's forwarding database failed; inbound frames are not buffered"
                 ),
             }
         }
     }
 
-    /// Frames that a bridge sends to this side too. Nobody here wants them, unless nobody gets them elsewhere.
-    /// A TAP device that was deleted would be heard of again and again, and a promoted guest have no network.
+    /// Reads inbound frames and forwards, buffers or drops them. A TAP error is fatal: a deleted device would make the
+    /// event loop spin and leave a promoted guest without a network.
     pub(super) fn take_strays(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         let passes_on = self.passes_on(engine.now());
-        // What is cut off is not wanted.
+        // Truncated frames are dropped.
         let mut frame = [0; MIRRORED_PACKET_MAX_BYTES];
         for _ in 0..PACKETS_PER_TURN {
-            // What the guest will take nobody knows yet: whole frames any guest does.
+            // Disable offloads, because the guest's capabilities are not known yet.
             match engine.outlet.receive(&mut frame, &|_| 0) {
                 Ok(Some(length)) if length < frame.len() && passes_on => {
                     self.pass_on(&frame[..length]);

@@ -1,4 +1,4 @@
-//! A guest that is handed over may leave its replica behind (`role/primary/swap.rs`): what either side does as a secondary.
+//! The secondary's part in a role reversal, on both hosts. See `role/primary/switchover/role_reversal.rs`.
 
 use std::time::Instant;
 
@@ -13,24 +13,24 @@ use crate::link::LinkError;
 use crate::report;
 use crate::wire::{ControlKind, FrameKind, Header};
 
-/// Whether it is known what a guest that goes on here writes, from its first step on.
+/// State of dirty tracking on the target. It must be active before the guest resumes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum Tracking {
-    /// It is not.
+    /// Tracking is disabled.
     #[default]
     Off,
-    /// All of RAM is being protected, some of it in each turn.
+    /// RAM is being write-protected, one part per iteration.
     Beginning { generation: u64 },
-    /// It is, for the guest that would begin this generation here, and leave a replica where it comes from.
+    /// Tracking is active for a role reversal that starts `generation`.
     On { generation: u64 },
 }
 
-/// Who keeps a replica of a guest that was handed over to us; or may, because the link broke when everything was ready for that.
+/// The former primary that holds a replica. Also set if the link failed after the preparation, when it may hold one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Keeper {
-    /// The generation that begins here.
+    /// The generation that this node must start.
     pub(super) generation: u64,
-    /// Its place among our peers.
+    /// Index in the peer list.
     pub(super) peer: usize,
 }
 
@@ -42,7 +42,7 @@ impl Keeper {
 }
 
 impl<P: Ports> Secondary<P> {
-    /// Goes on with what a guest has left here.
+    /// Creates an in-sync secondary from the state retained in a role reversal.
     pub fn keep(engine: &Engine<P>, left: Left<P>) -> Self {
         let mut secondary = Self::around(engine, left.guest, left.fingerprint, left.kit);
         let Left {
@@ -64,10 +64,10 @@ impl<P: Ports> Secondary<P> {
         secondary
     }
 
-    /// The primary would keep the guest as our replica.
+    /// Handles the primary's request to prepare a role reversal.
     pub(super) fn prepare_swap(&mut self, engine: &Engine<P>, generation: u64) {
         if !self.guest.knows_first_writes() {
-            // It does not wait for us for long.
+            // No reply is needed. The primary's preparation times out shortly.
             return;
         }
         match self.guest.track() {
@@ -76,7 +76,7 @@ impl<P: Ports> Secondary<P> {
         }
     }
 
-    /// Protects some more of RAM, if that has begun.
+    /// Write-protects the next part of RAM. Sends `Prepared` after the last part.
     pub(super) fn track_on(&mut self, engine: &Engine<P>) {
         let Tracking::Beginning { generation } = self.tracking else {
             return;
@@ -104,11 +104,11 @@ impl<P: Ports> Secondary<P> {
     fn give_up_swap(&mut self, engine: &Engine<P>, why: &str) {
         self.tracking = Tracking::Off;
         engine.complain(format!(
-            "no replica can be left on the other host when the guest comes here: {why}"
+            "failed to prepare the role reversal on the switchover target: {why}"
         ));
     }
 
-    /// The guest is ours; the payload of the offer says whether its old host keeps a replica.
+    /// Accepts the switchover. `keeps` is the new generation if the former primary retains a replica.
     pub(super) fn take_handover(
         &mut self,
         engine: &Engine<P>,
@@ -125,7 +125,7 @@ impl<P: Ports> Secondary<P> {
             _ => {
                 return Err(LinkError::Turn {
                     found: FrameKind::Handover,
-                    state: "this side is not ready for the other one to keep a replica",
+                    state: "this side has not prepared a role reversal",
                 });
             }
         };
@@ -133,8 +133,8 @@ impl<P: Ports> Secondary<P> {
         self.confirm(engine, ControlKind::HandoverAck, header)
     }
 
-    /// The link from `node` is lost. Its primary may have offered the guest by then, and keep it as our replica: whoever goes on here
-    /// waits for that one, or for proof that there is none.
+    /// Handles a disconnection from `node` after a role reversal was prepared. That node may already have become a
+    /// replica. After a promotion, output must therefore wait for its acks or for confirmation that it is outdated.
     pub(super) fn lose_offer(&mut self, engine: &Engine<P>, node: &str) {
         let tracking = std::mem::take(&mut self.tracking);
         if let (Tracking::On { generation }, ReplicaState::InSync) = (tracking, self.replica.state)
@@ -144,15 +144,15 @@ impl<P: Ports> Secondary<P> {
         }
     }
 
-    /// Whether the network may bring here still what is sent to the guest, which runs elsewhere.
+    /// Whether inbound packets still need forwarding to the new primary.
     pub(super) fn passes_on(&mut self, now: Instant) -> bool {
-        // Its new host has been heard since: so the network knows where it is.
+        // The new primary has released its first epoch, so the switches have learned the guest's location.
         let is_known = self.replica.epoch > 1;
         self.passes_on_until = (self.passes_on_until).filter(|&until| !is_known && now < until);
         self.passes_on_until.is_some() && self.link.is_some()
     }
 
-    /// Sends a packet after the guest, and keeps a copy as of any that it is given.
+    /// Forwards a packet to the new primary and records it as a mirrored input.
     pub(super) fn pass_on(&mut self, packet: &[u8]) {
         self.replica.note_input(packet);
         if let Some(Connection {

@@ -1,9 +1,9 @@
-//! Before a replica counts, its device state is tried: could QEMU here go on with it?
+//! Test restore: a replica is accepted only after a temporary QEMU on this host has loaded its device state.
 //!
 //! ```text
 //!  SyncBegin        TrialState*, Trial           TrialResult: passed       first transaction
 //!  Preparing ─────► (the same) ────► Loading ──────────────────► Passed ──► accepted
-//!                                      └─ failed: the baseline is worth nothing, and the primary goes
+//!                                      └─ failed: the replica is discarded, and the primary disconnects
 //! ```
 
 use super::super::{Engine, Ports};
@@ -14,36 +14,35 @@ use crate::link::LinkError;
 use crate::report;
 use crate::wire::{ControlKind, FrameKind, TrialResult};
 
-/// How far the trial of the baseline that is arriving is.
+/// Progress of the test restore.
 #[derive(Debug)]
 pub(super) enum TrialStage<T> {
-    /// No baseline is arriving.
+    /// No initial sync is in progress.
     Absent,
-    /// The machine that it will be tried on is being started, if that is possible; the state is arriving.
+    /// The temporary QEMU is starting, or failed to start. The device state is being received.
     Preparing {
         scratch: Result<T, String>,
         device_state: Vec<u8>,
     },
-    /// It is being tried. RAM must not change.
+    /// QEMU is loading the state. RAM must not change.
     Loading { scratch: T, epoch: u64 },
-    /// This host can go on with the guest.
+    /// This host can resume the guest.
     Passed,
 }
 
 impl<T> TrialStage<T> {
-    /// Refuses what may not come now: pages while a state is tried, and a transaction before one has been, unless the replica
-    /// is complete.
+    /// Rejects pages during the test restore. Rejects transactions until it has passed, unless the replica is complete.
     pub(super) fn check_turn(&self, found: FrameKind, is_complete: bool) -> Result<(), LinkError> {
         let state = match (self, found) {
-            (Self::Loading { .. }, _) => "the guest's state is being tried here",
+            (Self::Loading { .. }, _) => "a test restore is in progress",
             (Self::Passed, _) | (_, FrameKind::SyncPages) => return Ok(()),
             _ if is_complete => return Ok(()),
-            _ => "the guest's state has not been tried here",
+            _ => "the test restore has not passed",
         };
         Err(LinkError::Turn { found, state })
     }
 
-    /// Takes a piece of the state, of `most` bytes in all.
+    /// Appends a piece of the device state, which is limited to `most` bytes in total.
     pub(super) fn take_state(&mut self, piece: &[u8], most: usize) -> Result<(), LinkError> {
         match self {
             Self::Preparing { device_state, .. } if device_state.len() + piece.len() <= most => {
@@ -52,7 +51,7 @@ impl<T> TrialStage<T> {
             }
             _ => Err(LinkError::Turn {
                 found: FrameKind::TrialState,
-                state: "none, or no more, of it can be taken",
+                state: "the test restore state is unexpected or too large",
             }),
         }
     }
@@ -63,7 +62,7 @@ fn of_qemu(why: &str) -> String {
 }
 
 impl<P: Ports> Secondary<P> {
-    /// A baseline begins: the scratch machine starts while it arrives.
+    /// Starts the temporary QEMU in parallel with the initial sync.
     pub(super) fn prepare_trial(&mut self, engine: &Engine<P>) {
         let scratch = engine
             .ports
@@ -75,7 +74,7 @@ impl<P: Ports> Secondary<P> {
         };
     }
 
-    /// The state is here, and RAM is as it was when it was saved.
+    /// Starts loading. The device state is complete and consistent with RAM.
     pub(super) fn begin_trial(&mut self, engine: &Engine<P>, epoch: u64) -> Result<(), LinkError> {
         match std::mem::replace(&mut self.trial, TrialStage::Absent) {
             TrialStage::Preparing {
@@ -93,13 +92,13 @@ impl<P: Ports> Secondary<P> {
                 self.trial = other;
                 Err(LinkError::Turn {
                     found: FrameKind::Trial,
-                    state: "there is no state to try",
+                    state: "no test restore has been prepared",
                 })
             }
         }
     }
 
-    /// Tells the verdict once there is one.
+    /// Sends the result once it is available.
     pub(super) fn advance_trial(&mut self, engine: &Engine<P>) {
         let TrialStage::Loading { scratch, epoch } = &mut self.trial else {
             return;
@@ -112,7 +111,7 @@ impl<P: Ports> Secondary<P> {
         }
     }
 
-    /// This host cannot have a replica, whatever its QEMU says.
+    /// Rejects the initial sync for a reason unrelated to the test restore.
     pub(super) fn refuse_baseline(&mut self, engine: &Engine<P>, why: String) {
         let epoch = self.replica.epoch + 1;
         if let Err(error) = self.end_trial(engine, epoch, Some(why)) {
@@ -130,21 +129,19 @@ impl<P: Ports> Secondary<P> {
         let generation = self.replica.generation;
         match &failure {
             None => {
-                tracing::info!(generation, epoch, "the guest's state can be loaded here");
+                tracing::info!(generation, epoch, "test restore passed");
                 self.trial = TrialStage::Passed;
             }
             Some(why) => {
                 self.discard_replica();
-                engine.complain(format!(
-                    "{} could not go on with the guest: {why}",
-                    engine.spec.node
-                ));
+                engine.complain(format!("{} cannot host a replica: {why}", engine.spec.node));
             }
         }
         let refused = failure.is_some();
         if let Some(Connection { link, told, .. }) = &mut self.link {
-            let payload = (TrialResult { failure }.to_payload()).expect("it is shortened to fit");
-            // The primary goes now, and what it says last must not hide why.
+            let payload =
+                (TrialResult { failure }.to_payload()).expect("the message is truncated to fit");
+            // The primary will disconnect. That error must not replace this one in the status.
             *told = refused;
             link.encoder()
                 .control(ControlKind::TrialResult, generation, epoch, &payload);
@@ -154,7 +151,7 @@ impl<P: Ports> Secondary<P> {
         Ok(())
     }
 
-    /// The replica is worth nothing, and what was tried of it neither.
+    /// Discards the replica and the result of its test restore.
     pub(super) fn discard_replica(&mut self) {
         self.replica.discard();
         self.keeper = None;
@@ -176,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn no_page_comes_during_a_trial_and_no_transaction_before_it() {
+    fn rejects_pages_during_the_test_restore_and_transactions_before_it() {
         let loading = Stage::Loading {
             scratch: (),
             epoch: 1,
@@ -200,10 +197,10 @@ mod tests {
     }
 
     #[test]
-    fn a_state_to_try_is_bounded_and_comes_only_with_a_baseline() {
+    fn device_state_is_bounded_and_requires_an_initial_sync() {
         let mut stage = preparing();
         for piece in [&[1; 60][..], &[2; 40]] {
-            stage.take_state(piece, 100).expect("it fits");
+            stage.take_state(piece, 100).expect("within the limit");
         }
         assert!(stage.take_state(&[3], 100).is_err());
         assert!(

@@ -1,4 +1,4 @@
-//! The loop of a secondary on a real host: wait until something is ready or due, take a turn.
+//! The secondary's event loop on a real host.
 
 use std::os::fd::AsFd;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The copies of disks that the secondary has for itself: a baseline brings them up to date before it sends RAM.
+//! Resynchronizes the secondary's disk replicas. The initial sync sends most disk data before it sends RAM.
 
 use std::time::{Duration, Instant};
 
@@ -13,17 +13,16 @@ use crate::role::primary::{Engine, Ports, Primary};
 use crate::wire::disk_copies::encode_copies;
 use crate::wire::{ControlKind, FrameKind};
 
-/// While a disk does not answer.
+/// Interval between progress reports while a disk read is blocked.
 const REST_TOLD_EVERY: Duration = Duration::from_secs(1);
 
 impl Baseline {
-    /// Whether the secondary has what it lacked of its copies of disks when the round began.
+    /// Whether the amount of disk data that was pending at the start of the round has been sent.
     pub(super) fn has_copied(&self) -> bool {
         self.lacking == 0 || self.copied - self.began.copied >= self.began.lacking
     }
 
-    /// While much is lacking, a round ends when all has been sent that was when it began. Returns one at whose end hardly less is
-    /// lacking.
+    /// Ends the disk round if it is complete. Returns the round if it reduced the pending data by less than 10%.
     fn round_in_vain(&mut self, now: Instant) -> Option<Round> {
         let is_first = self.began.lacking == 0;
         if !is_first && !self.has_copied() {
@@ -47,13 +46,12 @@ impl Baseline {
 }
 
 impl<P: Ports> Primary<P> {
-    /// Sends something that the secondary lacks of its copies of disks, if there is any. Whether it lacks so little that RAM may be sent
-    /// beside it.
+    /// Sends the next disk batch, if one is ready. Returns whether the caller may send RAM in this iteration.
     pub(super) fn send_copies(&mut self, engine: &mut Engine<P>) -> bool {
         let disks = self.guest.disks();
         if let Some(error) = disks.unreadable() {
             let why = format!(
-                "a disk of the guest cannot be read, so no replica can be built: {}",
+                "cannot build a replica: failed to read a guest disk: {}",
                 report::chain(&error)
             );
             self.give_up_baseline(engine, &why);
@@ -81,7 +79,7 @@ impl<P: Ports> Primary<P> {
         {
             baseline.awaits_copies = false;
             baseline.copied += contents.bytes();
-            // The last of it goes as fast as it can: the guest writes meanwhile.
+            // The rate limit does not apply to the tail, which must catch up with the guest's writes.
             if is_much {
                 baseline.copies_due = now + engine.tuning.resync_time(contents.charged() as u64);
             }
@@ -91,28 +89,28 @@ impl<P: Ports> Primary<P> {
         }
         baseline.awaits_copies = is_much;
         if let Some(round) = in_vain {
-            // Who wants it slow does not want the guest to wait for it.
+            // A user who limits the resync rate gives the guest priority, so do not throttle it.
             let is_slowed = engine.tuning.resync_mib_per_s > 0;
             let is_braked = !is_slowed && baseline.convergence.brake_harder(round);
             let speed = if is_slowed {
-                "resync_rate lets them be copied"
+                "the resync_rate limit"
             } else {
-                "they can be copied"
+                "the resync throughput"
             };
             let then = if is_braked {
-                "it is braked until it has a replica"
+                "throttling the guest until the initial sync completes"
             } else {
-                "it has no replica before it writes less"
+                "the guest is unprotected until it writes less"
             };
             engine.complain(format!(
-                "the guest writes to its disks faster than {speed} to {}: {then}",
+                "guest disk writes exceed {speed} to {}; {then}",
                 self.peer(engine)
             ));
         }
         !is_much
     }
 
-    /// The guest is stopped: what its disks have the secondary gets now, and the rest of the first epoch after it.
+    /// Sends the remaining disk data while the guest is paused, ahead of the first checkpoint.
     pub(in crate::role::primary) fn send_rest_of_copies(
         &mut self,
         engine: &Engine<P>,
@@ -128,7 +126,7 @@ impl<P: Ports> Primary<P> {
                     self.flush_link_now(engine)?;
                     began = Instant::now();
                 }
-                // Of the guest there is no other copy: it stands still as long as its disk does.
+                // There is no replica to fail over to, so keep the guest paused until the disk responds.
                 Rest::Awaited => engine.board.beat_at_disks(began.elapsed()),
                 Rest::Nothing => break,
             }
@@ -138,7 +136,7 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// A copy of the secondary's, and where it may differ.
+    /// Handles the dirty bitmap of one of the secondary's disk replicas.
     pub(in crate::role::primary) fn take_marks(
         &mut self,
         marked: Option<Marked>,
@@ -149,7 +147,7 @@ impl<P: Ports> Primary<P> {
         let (Some(baseline), Some(marked)) = (wanted, marked) else {
             return Err(LinkError::Turn {
                 found: FrameKind::DiskMarks,
-                state: "no copy of a disk is made",
+                state: "no disk resync is waiting for a bitmap",
             });
         };
         baseline.marked.push(marked);
@@ -167,8 +165,8 @@ mod tests {
     use crate::checkpoint::Compression;
 
     #[test]
-    fn a_guest_that_writes_faster_than_its_disk_is_copied_is_braked_until_little_is_lacking() {
-        // Bytes in a second, and those to which it writes, at random.
+    fn throttling_makes_the_disk_resync_converge() {
+        // Copy rate and write rate in bytes per second, and the size of the randomly written region.
         let (carries, writes, hot) = (500e6, 800e6, 10e9);
         let mut now = Instant::now();
         let mut baseline = Baseline::new(true, 1000, Compression::Off, 0, now);
@@ -177,7 +175,7 @@ mod tests {
             #[expect(
                 clippy::cast_possible_truncation,
                 clippy::cast_sign_loss,
-                reason = "some GB"
+                reason = "at most 10 GB"
             )]
             let bytes = lacking as u64;
             baseline.lacking = bytes;
@@ -193,6 +191,6 @@ mod tests {
             lacking = hot * (1.0 - (-writes * runs * seconds / hot).exp());
             now += Duration::from_secs_f64(seconds);
         }
-        panic!("it never has a replica: {lacking} bytes are lacking");
+        panic!("the resync did not converge: {lacking} bytes remain");
     }
 }

@@ -1,4 +1,4 @@
-//! What was captured becomes the frames of one transaction, and they leave.
+//! Encodes a captured checkpoint as the frames of one transaction and sends them.
 
 use crate::fault::{Fault, makes};
 use crate::guest::Vm;
@@ -8,13 +8,13 @@ use crate::role::primary::encoding::since;
 use crate::role::primary::{Engine, Fatal, PeerLink, Ports, Primary, ack_timeout};
 use crate::wire::{CapturedRun, Opening};
 
-/// Pages of `runs`.
+/// Total number of pages in `runs`.
 pub(in super::super) fn pages_in(runs: &[CapturedRun]) -> usize {
     runs.iter().map(|run| run.pages as usize).sum()
 }
 
 impl<P: Ports> Primary<P> {
-    /// Whatever sending the epoch may need is there before the guest is stopped.
+    /// Selects the codec and allocates the encoder's buffers before the guest is paused.
     pub(super) fn prepare_sending(&mut self, engine: &Engine<P>) {
         self.take_sample();
         let codec = self.measured.chooser.next().codec;
@@ -24,7 +24,7 @@ impl<P: Ports> Primary<P> {
         self.reserve_parts(engine);
     }
 
-    /// Takes all the memory that encoding pages in parts may need, as they are packed now.
+    /// Reserves the memory needed to encode one chunk of pages with the current codec.
     pub(in super::super) fn reserve_parts(&mut self, engine: &Engine<P>) {
         if let Some(link) = &mut self.link {
             let pages = engine.sizes.baseline_chunk_pages;
@@ -32,9 +32,8 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Sends those of the captured pages for which the staging area has no room, while the guest waits, which also slows its
-    /// writing down; returns where the others begin, `None` if there is room for all. The parts are small, because the memory to
-    /// encode them has been taken before.
+    /// Sends the pages that do not fit in the staging area while the guest is paused, which also limits its dirty rate.
+    /// Sends small chunks that fit in the reserved buffers. Returns the first unsent page, or `None` if all pages fit.
     pub(super) fn send_excess(
         &mut self,
         engine: &Engine<P>,
@@ -45,7 +44,7 @@ impl<P: Ports> Primary<P> {
         if excess == 0 {
             return Ok(None);
         }
-        // They are not in the staging area any more when all of it has been sent.
+        // These pages are no longer staged when the ack arrives, so their delta bases cannot be updated.
         if !makes(Fault::KeepBasesOfParts) {
             self.shadow.forget();
         }
@@ -67,7 +66,7 @@ impl<P: Ports> Primary<P> {
         Ok(Some(from))
     }
 
-    /// Writes everything, and waits for it.
+    /// Blocks until all queued data is written.
     pub(in super::super) fn flush_link_now(&mut self, engine: &Engine<P>) -> Result<(), LinkError> {
         let link = self.link.as_mut().ok_or(LinkError::Closed)?;
         let patience = self.patience.unheard(ack_timeout(engine));
@@ -83,7 +82,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// The pages leave while QEMU is still letting the guest run; `all` of the transaction's.
+    /// Sends the pages while QEMU is resuming the guest. `all` means that none were sent during the pause.
     pub(super) fn send_pages(&mut self, engine: &mut Engine<P>, all: bool) {
         let began = engine.now();
         let written = |link: &Option<PeerLink<P>>| {
@@ -112,9 +111,9 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Nothing that was sent counts before this.
+    /// Encodes the commit frame. The secondary ignores a transaction without it.
     pub(super) fn encode_commit(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
-        // A QEMU that died in the middle of the state would have ended it, too.
+        // End of file does not prove that the device state is complete: QEMU may have died while writing it.
         if !makes(Fault::CommitUnconfirmed) {
             self.guest.confirm_state()?;
         }
