@@ -8,9 +8,9 @@
 //! ```
 
 mod admission;
-mod alertness;
+mod buffers;
+mod cpu_latency;
 pub mod host_clocks;
-mod kit;
 mod ports;
 mod primary;
 mod refusals;
@@ -37,7 +37,7 @@ use crate::limits::Sizes;
 use crate::release::Outlet;
 use crate::spec::Spec;
 
-pub use kit::{Kit, Measures};
+pub use buffers::{Kit, Measures};
 pub use ports::{PeerCaller, PeerLink, Ports, Ready};
 pub use primary::{Beginning, Left, Primary, Provisions};
 pub use secondary::{Secondary, Turn};

@@ -10,45 +10,37 @@
 //!   Solo ── demote without a peer ─► Parked ── promote ─► Solo      any ── the guest powers itself off ─► Ended
 //! ```
 
-mod baseline;
-mod beginning;
-mod calls;
-mod commit;
-mod connection;
-mod convergence;
+mod commands;
 mod crash;
-mod demotion;
-mod encoding;
-mod ending;
-mod face;
+mod epoch;
+mod event_loop;
 mod guest_agent;
-mod orders;
+mod initial_sync;
 mod packets;
-mod patience;
-mod provisions;
-mod standing;
-mod storing;
-mod swap;
+mod pause;
+mod peer;
+mod shutdown;
+mod startup;
+mod status;
+mod switchover;
 mod time;
-mod trial;
-mod waiting;
 
 use std::time::{Duration, Instant, SystemTime};
 
 use uuid::Uuid;
 
-use self::baseline::Baseline;
-pub use self::beginning::{Beginning, Kept};
-use self::calls::Calls;
-use self::commit::InFlight;
 use self::crash::Crash;
-use self::demotion::Demotion;
-use self::encoding::Measured;
-use self::patience::Patience;
-pub use self::provisions::Provisions;
-use self::standing::Standing;
-use self::storing::{StoresSeen, Storing, Theirs};
-pub use self::swap::Left;
+pub use self::epoch::buffers::Provisions;
+use self::epoch::capture::InFlight;
+use self::epoch::encoding::Measured;
+use self::epoch::output_commit::{StoresSeen, Storing, Theirs};
+use self::initial_sync::Baseline;
+use self::pause::Standing;
+use self::peer::ack_timeout::Patience;
+use self::peer::reconnect::Calls;
+pub use self::startup::{Beginning, Kept};
+use self::switchover::demotion::Demotion;
+pub use self::switchover::role_reversal::Left;
 use super::refusals::Refusals;
 use super::{Engine, Face, Fatal, Next, PeerCaller, PeerLink, Ports, Ready};
 use crate::checkpoint::{PausedShare, Policy, Shadow, Staging, Stopwatch};

@@ -1,20 +1,20 @@
 //! The secondary role: receives, acknowledges and applies transactions until it is promoted.
 
+mod commands;
 mod connection;
-mod copies;
+mod disks;
+mod event_loop;
 mod frames;
-mod orders;
+mod ingress;
 mod promotion;
-mod silence;
-mod swap;
-mod trial;
-mod waiting;
+mod role_reversal;
+mod test_restore;
 
 use std::time::Instant;
 
 use self::connection::Connection;
-use self::swap::{Keeper, Tracking};
-use self::trial::TrialStage;
+use self::role_reversal::{Keeper, Tracking};
+use self::test_restore::TrialStage;
 use super::primary::Provisions;
 use super::refusals::Refusals;
 use super::replica::{Replica, ReplicaState};

@@ -6,7 +6,7 @@ use super::super::primary::{Beginning, Kept};
 use super::super::replica::ReplicaState;
 use super::super::{Engine, Fatal, Next, Ports, Primary};
 use super::Secondary;
-use super::swap::{Keeper, Tracking};
+use super::role_reversal::{Keeper, Tracking};
 use crate::control::messages::PromotionTimes;
 use crate::control::{ErrorCode, PromoteMode, ReplyHandle};
 use crate::disk::{Copies, Others, Storage, Writes};

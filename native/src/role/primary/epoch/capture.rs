@@ -8,14 +8,9 @@
 //! has been taken before the stop; TLS takes some more for each record, and gives it back when the kernel has that. Otherwise nothing
 //! is allocated in a pause.
 
-mod sending;
-
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-pub(super) use self::sending::pages_in;
-
-use super::{Engine, Fatal, Halt, Mode, Ports, Primary, ack_timeout, alive};
 use crate::checkpoint::{Commit, Part, Stopwatch};
 use crate::clock::Clock;
 use crate::disk::{Storage, Writes};
@@ -23,36 +18,37 @@ use crate::fault::{Fault, makes};
 use crate::guest::{AfterSave, GuestError, Vm};
 use crate::link::LinkError;
 use crate::release::{Acked, Awaited, Solo};
+use crate::role::primary::{Engine, Fatal, Halt, Mode, Ports, Primary, ack_timeout, alive};
 use crate::wire::{FrameKind, Header};
 
 /// The transaction that awaits its ack. There is at most one.
 #[derive(Debug)]
-pub(super) struct InFlight {
-    pub(super) awaited: Awaited,
+pub struct InFlight {
+    pub awaited: Awaited,
     /// The epoch's disk writes.
-    pub(super) writes: Arc<Writes>,
+    pub writes: Arc<Writes>,
     /// Set for the first checkpoint of a solo primary. It returns to solo mode if the commit frame is never sent.
     fallback: Option<Solo>,
     /// This is the final checkpoint of a halted guest.
     last: bool,
     /// Offset of the transaction in the link's byte stream.
-    begins_at: u64,
+    pub(super) begins_at: u64,
     /// Offset of the end of the commit frame, once that is encoded.
-    commit_ends_at: Option<u64>,
+    pub(super) commit_ends_at: Option<u64>,
     /// When sending started. `None` if part of the transaction was sent during the pause.
-    burst_from: Option<Instant>,
+    pub(super) burst_from: Option<Instant>,
     /// When sending finished. The ack timeout runs from here.
     written_at: Option<Instant>,
 }
 
 impl InFlight {
     /// Whether the primary was solo at the capture. The guest does not count as protected until the ack.
-    pub(super) fn may_fall_back(&self) -> bool {
+    pub fn may_fall_back(&self) -> bool {
         self.fallback.is_some()
     }
 
     /// Size and send time of the transaction, if it was sent in one burst.
-    pub(super) fn whole_burst(&self) -> Option<(u64, Instant)> {
+    pub fn whole_burst(&self) -> Option<(u64, Instant)> {
         let bytes = self.commit_ends_at? - self.begins_at;
         self.burst_from.map(|at| (bytes, at))
     }
@@ -65,7 +61,7 @@ impl InFlight {
 
 impl<P: Ports> Primary<P> {
     /// Whether a checkpoint can be taken now.
-    pub(super) fn is_ready_for_checkpoint(&self) -> bool {
+    pub(in crate::role::primary) fn is_ready_for_checkpoint(&self) -> bool {
         matches!(self.mode, Mode::Guarded)
             && self.in_flight.is_none()
             && self.storing.is_none()
@@ -78,13 +74,13 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Whether a checkpoint is due.
-    pub(super) fn wants_checkpoint(&self, engine: &Engine<P>) -> bool {
+    pub(in crate::role::primary) fn wants_checkpoint(&self, engine: &Engine<P>) -> bool {
         (self.checkpoint_due()).is_some_and(|due| engine.now() >= due)
     }
 
     /// When the next checkpoint is due, if one can be taken. It is due immediately if it is the final one, if the guest
     /// is paused or if the disks request it. Otherwise the policy decides.
-    pub(super) fn checkpoint_due(&self) -> Option<Instant> {
+    pub(in crate::role::primary) fn checkpoint_due(&self) -> Option<Instant> {
         let is_last = self.halt.is_some() || self.is_leaving();
         if !self.is_ready_for_checkpoint() || (is_last && self.last_acked) {
             None
@@ -96,7 +92,10 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Takes the checkpoint that completes an initial sync. Output is buffered from here on.
-    pub(super) fn first_checkpoint(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    pub(in crate::role::primary) fn first_checkpoint(
+        &mut self,
+        engine: &mut Engine<P>,
+    ) -> Result<(), Fatal> {
         let fallback = match std::mem::replace(&mut self.mode, Mode::Guarded) {
             Mode::Solo(permit) => Some(permit),
             other => {
@@ -116,7 +115,10 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Takes a checkpoint of a guest that has a replica.
-    pub(super) fn checkpoint(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    pub(in crate::role::primary) fn checkpoint(
+        &mut self,
+        engine: &mut Engine<P>,
+    ) -> Result<(), Fatal> {
         self.capture_and_send(engine, None)
     }
 
@@ -265,7 +267,7 @@ impl<P: Ports> Primary<P> {
 
     /// Handles a dirty-tracking failure. With a complete replica it is fatal, which causes a failover. Otherwise the
     /// guest keeps running, because it may be the only copy.
-    pub(super) fn lose_tracking(
+    pub(in crate::role::primary) fn lose_tracking(
         &mut self,
         engine: &mut Engine<P>,
         error: GuestError,
@@ -279,7 +281,7 @@ impl<P: Ports> Primary<P> {
 
     /// The guest has been asked to stop then, by the engine's clock and by that of QEMU's events, and its state is saved: QEMU has
     /// said when it stood still.
-    pub(super) fn note_stop(
+    pub(in crate::role::primary) fn note_stop(
         &mut self,
         stopwatch: &mut Stopwatch,
         (asked_at, paused_at): (Instant, SystemTime),
@@ -294,7 +296,11 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Arms the pause measurement, which QEMU's resume event completes. Long pauses with other causes are not measured.
-    pub(super) fn time_pause(&mut self, paused_at: SystemTime, stopwatch: Stopwatch) {
+    pub(in crate::role::primary) fn time_pause(
+        &mut self,
+        paused_at: SystemTime,
+        stopwatch: Stopwatch,
+    ) {
         if self.halt.is_none()
             && self.crash.is_none()
             && !self.standing.for_hold
@@ -325,7 +331,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Validates an ack and starts the release of its epoch.
-    pub(super) fn take_ack(
+    pub(in crate::role::primary) fn take_ack(
         &mut self,
         engine: &mut Engine<P>,
         header: &Header,
@@ -368,7 +374,7 @@ impl<P: Ports> Primary<P> {
 
     /// Rolls back the transaction in flight: its pages and output join the next epoch (I5). A primary that was solo
     /// returns to solo mode if the secondary cannot have received the commit frame.
-    pub(super) fn fail_in_flight(&mut self, engine: &mut Engine<P>, sent: u64) {
+    pub(in crate::role::primary) fn fail_in_flight(&mut self, engine: &mut Engine<P>, sent: u64) {
         let Some(in_flight) = self.in_flight.take() else {
             return;
         };
@@ -388,7 +394,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Returns the time waited if the ack has timed out.
-    pub(super) fn overdue(&mut self, engine: &Engine<P>) -> Option<Duration> {
+    pub(in crate::role::primary) fn overdue(&mut self, engine: &Engine<P>) -> Option<Duration> {
         let sent = self.link.as_ref()?.sent_at_most();
         let in_flight = self.in_flight.as_mut()?;
         if !in_flight.may_be_there(sent) {

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use rustix::event::PollFlags;
 
-use super::super::alertness::Alertness;
-use super::baseline::Baseline;
-use super::standing::EpochBound;
+use super::super::cpu_latency::Alertness;
+use super::initial_sync::Baseline;
+use super::pause::EpochBound;
 use super::{Engine, Fatal, Mode, Next, Ports, Primary, Ready};
 use crate::disk::Storage;
 use crate::guest::{GuestError, Vm};

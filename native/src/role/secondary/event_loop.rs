@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use rustix::event::PollFlags;
 
-use super::super::alertness::Alertness;
+use super::super::cpu_latency::Alertness;
 use super::super::{Engine, Fatal, Next, Ready};
-use super::swap::Tracking;
+use super::role_reversal::Tracking;
 use super::{Secondary, Turn};
 use crate::host::{self, Host, link_flags};
 use crate::limits::HEARTBEAT;

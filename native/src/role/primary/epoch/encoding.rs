@@ -3,24 +3,24 @@
 
 use std::time::{Duration, Instant};
 
-use super::baseline::Baseline;
-use super::commit::InFlight;
-use super::{Engine, Ports, Primary};
+use super::capture::InFlight;
 use crate::checkpoint::{Chooser, Compression, DrainRate, LinkRate, UNKNOWN_LINK_NS_PER_BYTE};
 use crate::fault::{Fault, makes};
+use crate::role::primary::initial_sync::Baseline;
+use crate::role::primary::{Engine, Ports, Primary};
 use crate::wire::Codec;
 
 /// Cost estimates for checkpoint encoding.
 #[derive(Debug)]
-pub(super) struct Measured {
-    pub(super) chooser: Chooser,
+pub struct Measured {
+    pub chooser: Chooser,
     link: LinkRate,
     /// Local cost per byte written, for copying and encryption. The peer pays a similar cost.
     writing: DrainRate,
 }
 
 impl Measured {
-    pub(super) fn new(compression: Compression) -> Self {
+    pub fn new(compression: Compression) -> Self {
         Self {
             chooser: Chooser::for_epochs(compression),
             link: LinkRate::believed(UNKNOWN_LINK_NS_PER_BYTE),
@@ -29,7 +29,7 @@ impl Measured {
     }
 
     /// Records that writing `bytes` of page data took `ns` nanoseconds.
-    pub(super) fn written(&mut self, bytes: u64, ns: u64) {
+    pub fn written(&mut self, bytes: u64, ns: u64) {
         if bytes > 0 {
             self.writing.drained(bytes, ns);
         }
@@ -42,14 +42,14 @@ impl Measured {
     }
 
     /// Restarts the link estimate, after a reconnection or with the rate measured by an initial sync.
-    pub(super) fn relearn(&mut self, ns_per_byte: Option<f64>) {
+    pub fn relearn(&mut self, ns_per_byte: Option<f64>) {
         self.link = LinkRate::believed(ns_per_byte.unwrap_or(self.link.ns_per_byte()));
     }
 }
 
 /// Cost estimates for the chunks of an initial sync.
 #[derive(Debug)]
-pub(super) struct Chunks {
+pub struct Chunks {
     chooser: Chooser,
     drain: DrainRate,
     /// Size and send time of the chunk in flight.
@@ -57,7 +57,7 @@ pub(super) struct Chunks {
 }
 
 impl Chunks {
-    pub(super) fn new(compression: Compression) -> Self {
+    pub fn new(compression: Compression) -> Self {
         Self {
             chooser: Chooser::for_baseline(compression),
             drain: DrainRate::default(),
@@ -66,7 +66,7 @@ impl Chunks {
     }
 
     /// Records that the send queue is empty.
-    pub(super) fn drained(&mut self, now: Instant) {
+    pub fn drained(&mut self, now: Instant) {
         if let Some((bytes, sent_at)) = self.sent.take() {
             self.drain.drained(bytes, since(sent_at, now));
             if let Some(ns_per_byte) = self.drain.ns_per_byte() {
@@ -77,14 +77,14 @@ impl Chunks {
     }
 
     /// Measured transfer time per byte.
-    pub(super) fn ns_per_byte(&self) -> Option<f64> {
+    pub fn ns_per_byte(&self) -> Option<f64> {
         self.drain.ns_per_byte()
     }
 }
 
 impl<P: Ports> Primary<P> {
     /// Sends the staged pages as one chunk of the initial sync.
-    pub(super) fn send_chunk(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn send_chunk(&mut self, engine: &mut Engine<P>) {
         let (Some(Baseline { chunks, .. }), Some(link)) = (&mut self.baseline, &mut self.link)
         else {
             return;
@@ -185,7 +185,7 @@ impl<P: Ports> Primary<P> {
 }
 
 /// Elapsed time in nanoseconds.
-pub(super) fn since(began: Instant, ended: Instant) -> u64 {
+pub fn since(began: Instant, ended: Instant) -> u64 {
     let span: Duration = ended.saturating_duration_since(began);
     u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -15,8 +15,6 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
-use super::super::{Kit, Measures};
-use super::{Engine, Face, Mode, Next, PeerLink, Ports, Primary};
 use crate::control::messages::GuestState;
 use crate::control::{DemoteOutcome, Role, State};
 use crate::disk::Storage;
@@ -24,10 +22,12 @@ use crate::guest::clock::CapturedAt;
 use crate::guest::{Successor, Vm};
 use crate::limits::SWAP_PREPARATION_MAX;
 use crate::report;
+use crate::role::primary::{Engine, Face, Mode, Next, PeerLink, Ports, Primary};
+use crate::role::{Kit, Measures};
 use crate::wire::{ControlKind, Fingerprint};
 
 /// Progress of the preparation.
-pub(super) enum Swap<S> {
+pub enum Swap<S> {
     /// Not requested, or not possible.
     Off,
     /// Requested, and waiting for a complete replica. The target will start `generation`.
@@ -45,12 +45,12 @@ pub(super) enum Swap<S> {
 
 impl<S> Swap<S> {
     /// Whether the final checkpoint must wait for the preparation.
-    pub(super) fn is_pending(&self) -> bool {
+    pub fn is_pending(&self) -> bool {
         matches!(self, Self::Wanted { .. } | Self::Preparing { .. })
     }
 
     /// The generation that the target will start, once both hosts are ready.
-    pub(super) fn generation(&self) -> Option<u64> {
+    pub fn generation(&self) -> Option<u64> {
         match self {
             Self::Ready { generation, .. } => Some(*generation),
             _ => None,
@@ -58,7 +58,7 @@ impl<S> Swap<S> {
     }
 
     /// Deadline of the preparation.
-    pub(super) fn until(&self) -> Option<Instant> {
+    pub fn until(&self) -> Option<Instant> {
         match self {
             Self::Preparing { until, .. } => Some(*until),
             _ => None,
@@ -66,14 +66,14 @@ impl<S> Swap<S> {
     }
 
     /// Records that the target has enabled dirty tracking.
-    pub(super) fn note_tracked(&mut self) {
+    pub fn note_tracked(&mut self) {
         if let Self::Preparing { is_tracked, .. } = self {
             *is_tracked = true;
         }
     }
 
     /// Restarts the preparation, because the target discards its part on a disconnection.
-    pub(super) fn begin_anew(&mut self) {
+    pub fn begin_anew(&mut self) {
         if let Self::Preparing { generation, .. } | Self::Ready { generation, .. } = *self {
             *self = Self::Wanted { generation };
         }
@@ -82,17 +82,17 @@ impl<S> Swap<S> {
 
 /// The guest state that the old primary retains as a replica. It is identical to the target's.
 pub struct Left<P: Ports> {
-    pub(in super::super) guest: P::Vm,
-    pub(in super::super) kit: Kit,
-    pub(in super::super) fingerprint: Fingerprint,
-    pub(in super::super) device_state: Vec<u8>,
-    pub(in super::super) captured: CapturedAt,
+    pub(in crate::role) guest: P::Vm,
+    pub(in crate::role) kit: Kit,
+    pub(in crate::role) fingerprint: Fingerprint,
+    pub(in crate::role) device_state: Vec<u8>,
+    pub(in crate::role) captured: CapturedAt,
     /// The generation that the target starts.
-    pub(in super::super) generation: u64,
-    pub(in super::super) heir: Uuid,
-    pub(in super::super) node: String,
-    pub(in super::super) kernel: Option<String>,
-    pub(in super::super) link: Option<PeerLink<P>>,
+    pub(in crate::role) generation: u64,
+    pub(in crate::role) heir: Uuid,
+    pub(in crate::role) node: String,
+    pub(in crate::role) kernel: Option<String>,
+    pub(in crate::role) link: Option<PeerLink<P>>,
 }
 
 impl<P: Ports> Primary<P> {

@@ -1,15 +1,15 @@
 //! Encodes a captured checkpoint as the frames of one transaction and sends them.
 
+use super::encoding::since;
 use crate::fault::{Fault, makes};
 use crate::guest::Vm;
 use crate::link::LinkError;
 use crate::release::Awaited;
-use crate::role::primary::encoding::since;
 use crate::role::primary::{Engine, Fatal, PeerLink, Ports, Primary, ack_timeout};
 use crate::wire::{CapturedRun, Opening};
 
 /// Total number of pages in `runs`.
-pub(in super::super) fn pages_in(runs: &[CapturedRun]) -> usize {
+pub fn pages_in(runs: &[CapturedRun]) -> usize {
     runs.iter().map(|run| run.pages as usize).sum()
 }
 
@@ -25,7 +25,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Reserves the memory needed to encode one chunk of pages with the current codec.
-    pub(in super::super) fn reserve_parts(&mut self, engine: &Engine<P>) {
+    pub(in crate::role::primary) fn reserve_parts(&mut self, engine: &Engine<P>) {
         if let Some(link) = &mut self.link {
             let pages = engine.sizes.baseline_chunk_pages;
             link.encoder().reserve_pages(pages);
@@ -67,7 +67,10 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Blocks until all queued data is written.
-    pub(in super::super) fn flush_link_now(&mut self, engine: &Engine<P>) -> Result<(), LinkError> {
+    pub(in crate::role::primary) fn flush_link_now(
+        &mut self,
+        engine: &Engine<P>,
+    ) -> Result<(), LinkError> {
         let link = self.link.as_mut().ok_or(LinkError::Closed)?;
         let patience = self.patience.unheard(ack_timeout(engine));
         link.flush_all(self.staging.body(), patience, &engine.clock, || {

@@ -8,14 +8,14 @@
 
 use std::time::{Duration, Instant};
 
-use super::commit::pages_in;
-use super::{Engine, Fatal, Ports, Primary, alive};
 use crate::checkpoint::{Part, Stopwatch};
 use crate::clock::Clock;
 use crate::guest::{AfterSave, GuestError, Vm};
 use crate::limits::TRIAL_TIMEOUT;
 use crate::link::LinkError;
 use crate::report;
+use crate::role::primary::epoch::send::pages_in;
+use crate::role::primary::{Engine, Fatal, Ports, Primary, alive};
 use crate::wire::{ControlKind, FrameKind, Header, TrialResult, limits::MAX_HELLO};
 
 /// Progress of the test restore.
@@ -105,7 +105,7 @@ impl<P: Ports> Primary<P> {
 
     /// Handles a failure to save the device state. If QEMU recovers, only the initial sync is aborted, because the
     /// guest may be the only copy.
-    pub(super) fn fail_save(
+    pub(in crate::role::primary) fn fail_save(
         &mut self,
         engine: &mut Engine<P>,
         error: GuestError,
@@ -174,7 +174,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Handles the result of the test restore.
-    pub(super) fn take_trial_result(
+    pub(in crate::role::primary) fn take_trial_result(
         &mut self,
         engine: &Engine<P>,
         header: &Header,
@@ -202,7 +202,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Aborts the initial sync if the test restore has failed or timed out.
-    pub(super) fn judge_trial(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn judge_trial(&mut self, engine: &mut Engine<P>) {
         let stage = self.baseline.as_ref().map(|baseline| baseline.trial);
         let waited = stage.and_then(|stage| stage.overdue(engine.now()));
         let why = match (self.trial_failure.take(), waited) {

@@ -2,14 +2,14 @@
 
 use std::time::Instant;
 
-use super::swap::Swap;
-use super::{Engine, Face, Fatal, Halt, Mode, Next, Ports, Primary, Ready};
+use super::role_reversal::Swap;
 use crate::control::messages::GuestState;
 use crate::control::{DemoteOutcome, ErrorCode, ReplyHandle, Role, State};
 use crate::disk::Storage;
 use crate::guest::Vm;
 use crate::limits::{FORWARD_TIMEOUT, PACKETS_PER_TURN};
 use crate::link::{Link, LinkError, Transport};
+use crate::role::primary::{Engine, Face, Fatal, Halt, Mode, Next, Ports, Primary, Ready};
 use crate::wire::{ControlKind, FrameKind, Header};
 
 /// Progress of a demotion.
@@ -27,11 +27,11 @@ enum Stage {
 }
 
 /// A demote command in progress.
-pub(super) struct Demotion<P: Ports> {
+pub struct Demotion<P: Ports> {
     reply: Option<ReplyHandle>,
-    pub(super) deadline: Instant,
+    pub deadline: Instant,
     stage: Stage,
-    pub(super) swap: Swap<P::Successor>,
+    pub swap: Swap<P::Successor>,
 }
 
 /// Status after a demotion that leaves no replica on this host.
@@ -45,7 +45,7 @@ const NOTHING: Face = Face {
 
 impl<P: Ports> Demotion<P> {
     /// With `swap_generation`, attempts a role reversal in which the target starts that generation.
-    pub(super) fn new(reply: ReplyHandle, deadline: Instant, swap_generation: Option<u64>) -> Self {
+    pub fn new(reply: ReplyHandle, deadline: Instant, swap_generation: Option<u64>) -> Self {
         Self {
             reply: Some(reply),
             deadline,
@@ -55,13 +55,13 @@ impl<P: Ports> Demotion<P> {
     }
 
     /// The next deadline.
-    pub(super) fn due(&self) -> Instant {
+    pub fn due(&self) -> Instant {
         let until = self.swap.until();
         until.map_or(self.deadline, |until| until.min(self.deadline))
     }
 
     /// Replaces the reply handle and deadline with those of a newer command.
-    pub(super) fn ask_again(&mut self, reply: ReplyHandle, deadline: Instant) {
+    pub fn ask_again(&mut self, reply: ReplyHandle, deadline: Instant) {
         self.deadline = deadline;
         if let Some(earlier) = self.reply.replace(reply) {
             earlier.error(ErrorCode::WrongRole, "superseded by a newer demote command");
@@ -77,7 +77,7 @@ impl<P: Ports> Demotion<P> {
 
 impl<P: Ports> Primary<P> {
     /// Advances the demotion. Returns the next role once the guest has left this host.
-    pub(super) fn advance_demotion(
+    pub(in crate::role::primary) fn advance_demotion(
         &mut self,
         engine: &mut Engine<P>,
     ) -> Result<Option<Next<P>>, Fatal> {
@@ -118,7 +118,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Whether the next checkpoint must halt the guest for a demotion.
-    pub(super) fn is_leaving(&self) -> bool {
+    pub(in crate::role::primary) fn is_leaving(&self) -> bool {
         (self.demotion.as_ref()).is_some_and(|demotion| !demotion.swap.is_pending())
     }
 
@@ -144,7 +144,10 @@ impl<P: Ports> Primary<P> {
         self.flush_link(engine);
     }
 
-    pub(super) fn take_handover_ack(&mut self, header: &Header) -> Result<(), LinkError> {
+    pub(in crate::role::primary) fn take_handover_ack(
+        &mut self,
+        header: &Header,
+    ) -> Result<(), LinkError> {
         match &mut self.demotion {
             Some(demotion)
                 if demotion.stage == Stage::Offered
@@ -162,12 +165,12 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Whether the secondary may have received the offer.
-    pub(super) fn is_offered(&self) -> bool {
+    pub(in crate::role::primary) fn is_offered(&self) -> bool {
         (self.demotion.as_ref()).is_some_and(|demotion| demotion.stage != Stage::Waiting)
     }
 
     /// Updates the demotion after a disconnection. A secondary that sent an outdate notice has not accepted the offer.
-    pub(super) fn fail_handover(&mut self) {
+    pub(in crate::role::primary) fn fail_handover(&mut self) {
         let Some(demotion) = &mut self.demotion else {
             return;
         };
@@ -208,7 +211,11 @@ impl<P: Ports> Primary<P> {
 
     /// Forwards inbound packets, which still arrive here until the guest runs on the target. The target closes the link
     /// when it is promoted. Errors only end the forwarding; the next role detects persistent ones.
-    pub(super) fn forward(&mut self, engine: &Engine<P>, ready: Ready) -> Option<Next<P>> {
+    pub(in crate::role::primary) fn forward(
+        &mut self,
+        engine: &Engine<P>,
+        ready: Ready,
+    ) -> Option<Next<P>> {
         let in_time = self
             .forwarding_until
             .is_some_and(|until| engine.now() < until);

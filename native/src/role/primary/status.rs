@@ -1,6 +1,6 @@
 //! Publishes the primary's status.
 
-use super::commit::InFlight;
+use super::epoch::capture::InFlight;
 use super::{Engine, Face, Mode, Ports, Primary};
 use crate::control::messages::GuestState;
 use crate::control::{Role, State};

@@ -2,11 +2,11 @@
 
 use uuid::Uuid;
 
-use super::calls::Calls;
-use super::encoding::Measured;
-use super::patience::Patience;
-use super::standing::Standing;
-use super::storing::{StoresSeen, Theirs};
+use super::epoch::encoding::Measured;
+use super::epoch::output_commit::{StoresSeen, Theirs};
+use super::pause::Standing;
+use super::peer::ack_timeout::Patience;
+use super::peer::reconnect::Calls;
 use super::{Engine, Halt, Mode, PeerLink, Ports, Primary, Provisions};
 use crate::checkpoint::{PausedShare, Policy};
 use crate::guest::Vm;

@@ -10,12 +10,12 @@ use crate::limits::{PACKET_MAX_BYTES, Sizes};
 
 /// The buffers of the primary's data path.
 pub struct Provisions {
-    pub(super) hold: Hold,
-    pub(super) staging: Staging,
-    pub(super) shadow: Shadow,
-    pub(super) owed: PageSet,
-    pub(super) captured: PageSet,
-    pub(super) packet: Box<[u8]>,
+    pub(in crate::role::primary) hold: Hold,
+    pub(in crate::role::primary) staging: Staging,
+    pub(in crate::role::primary) shadow: Shadow,
+    pub(in crate::role::primary) owed: PageSet,
+    pub(in crate::role::primary) captured: PageSet,
+    pub(in crate::role::primary) packet: Box<[u8]>,
 }
 
 impl Provisions {

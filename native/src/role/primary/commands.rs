@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::demotion::Demotion;
+use super::switchover::demotion::Demotion;
 use super::{Engine, Fatal, Mode, Next, PeerCaller, Ports, Primary};
 use crate::control::{ErrorCode, OkBody, Order, OrderCommand, PromoteMode, ReplyHandle};
 use crate::disk::{Others, Storage, Writes};

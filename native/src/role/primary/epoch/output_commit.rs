@@ -8,17 +8,17 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::{Engine, Fatal, Mode, Ports, Primary};
 use crate::checkpoint::Flush;
 use crate::disk::{Copies, Storage, Writes};
 use crate::fault::{Fault, makes};
 use crate::guest::Vm;
 use crate::release::{Acked, Solo};
 use crate::report;
+use crate::role::primary::{Engine, Fatal, Mode, Ports, Primary};
 
 /// An acknowledged epoch whose disk writes are not yet durable.
 #[derive(Debug)]
-pub(super) struct Storing {
+pub struct Storing {
     permit: Acked,
     /// This is the final checkpoint of a halted guest.
     last: bool,
@@ -28,7 +28,7 @@ pub(super) struct Storing {
 
 /// State of the secondary's disk replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Theirs {
+pub enum Theirs {
     /// Waiting for confirmation that this epoch, the latest with disk data, is durable. For the first epoch, the
     /// confirmation also covers the resync. This state survives a disconnection.
     Awaited(u64),
@@ -40,7 +40,7 @@ pub(super) enum Theirs {
 
 /// Observed progress and errors of the storage backends.
 #[derive(Debug)]
-pub(super) struct StoresSeen {
+pub struct StoresSeen {
     /// The backends' completion counter when they last made progress or were idle.
     done: u64,
     at: Instant,
@@ -51,7 +51,7 @@ pub(super) struct StoresSeen {
 }
 
 impl StoresSeen {
-    pub(super) fn new(now: Instant) -> Self {
+    pub fn new(now: Instant) -> Self {
         Self {
             done: 0,
             at: now,
@@ -93,7 +93,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Handles the secondary's confirmation that `epoch` is durable on its disks.
-    pub(super) fn take_stored(&mut self, engine: &mut Engine<P>, epoch: u64) {
+    pub(in crate::role::primary) fn take_stored(&mut self, engine: &mut Engine<P>, epoch: u64) {
         if matches!(self.theirs, Theirs::Awaited(awaited) if awaited <= epoch) {
             self.theirs = Theirs::HaveAll;
         }
@@ -101,7 +101,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Nobody is there any more who would say that the copies have it, and more than that may be written from here on.
-    pub(super) fn await_no_copies(&mut self) {
+    pub(in crate::role::primary) fn await_no_copies(&mut self) {
         self.theirs = Theirs::Unknown;
     }
 
@@ -111,7 +111,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Changes to solo mode. Buffered packets are released once the buffered disk writes are durable.
-    pub(super) fn go_solo(&mut self, engine: &mut Engine<P>, permit: Solo) {
+    pub(in crate::role::primary) fn go_solo(&mut self, engine: &mut Engine<P>, permit: Solo) {
         self.guest.disks().let_through(&permit);
         self.await_no_copies();
         self.mode = Mode::Settling(permit);
@@ -123,7 +123,10 @@ impl<P: Ports> Primary<P> {
     /// # Errors
     /// If a write-back fails while a promotable replica exists, which causes a failover. Without a replica, the guest
     /// waits while the write is retried.
-    pub(super) fn look_at_stores(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    pub(in crate::role::primary) fn look_at_stores(
+        &mut self,
+        engine: &mut Engine<P>,
+    ) -> Result<(), Fatal> {
         let is_settling = matches!(self.mode, Mode::Settling(_));
         if self.storing.is_some() || is_settling || self.stores_seen.in_doubt {
             if let Some(lost) = self.guest.disks().lost() {
@@ -142,7 +145,7 @@ impl<P: Ports> Primary<P> {
 
     /// Probes the backends when the peer stops responding. A local network failure may also have cut off the storage,
     /// in which case the guest should fail over.
-    pub(super) fn doubt_stores(&mut self) {
+    pub(in crate::role::primary) fn doubt_stores(&mut self) {
         if matches!(self.mode, Mode::Guarded)
             && !std::mem::replace(&mut self.stores_seen.in_doubt, true)
         {
@@ -157,7 +160,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Publishes how long disk I/O has been stalled. The supervisor decides whether a failover would help.
-    pub(super) fn show_stores(&mut self, engine: &Engine<P>) {
+    pub(in crate::role::primary) fn show_stores(&mut self, engine: &Engine<P>) {
         let (disks, now) = (self.guest.disks(), engine.now());
         let done = disks.done();
         let is_settled = disks.is_settled();
@@ -177,7 +180,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Reports to the operator an I/O error that was returned to the guest.
-    pub(super) fn note_refused(&self, engine: &Engine<P>) {
+    pub(in crate::role::primary) fn note_refused(&self, engine: &Engine<P>) {
         if let Some(refused) = self.guest.disks().refused() {
             engine.complain(report::chain(&refused));
         }

@@ -2,9 +2,7 @@
 
 use std::mem;
 
-use super::baseline::Baseline;
-use super::patience::Patience;
-use super::{Engine, Mode, PeerLink, Ports, Primary, ack_timeout};
+use super::ack_timeout::Patience;
 use crate::control::Event;
 use crate::disk::Copies;
 use crate::fault::{Fault, makes};
@@ -14,6 +12,8 @@ use crate::link::complaints::Complaints;
 use crate::link::{Dial, DialError, LinkError};
 use crate::release::PeerOutdated;
 use crate::report;
+use crate::role::primary::initial_sync::Baseline;
+use crate::role::primary::{Engine, Mode, PeerLink, Ports, Primary, ack_timeout};
 use crate::wire::disk_copies::decode_marks;
 use crate::wire::{
     ControlKind, FrameKind, Hello, HelloRole, TrialResult, Welcome, limits::PROTOCOL_VERSION,
@@ -21,7 +21,7 @@ use crate::wire::{
 
 impl<P: Ports> Primary<P> {
     /// Dials if there is no link. Otherwise sends heartbeats and enforces the timeouts.
-    pub(super) fn keep_link(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn keep_link(&mut self, engine: &mut Engine<P>) {
         if let Some(link) = &mut self.link {
             let now = engine.now();
             let stalled = link.stalled(now);
@@ -64,13 +64,13 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Whether other peers may be dialed. This requires that no replica of this generation can exist.
-    pub(super) fn may_call_others(&self) -> bool {
+    pub(in crate::role::primary) fn may_call_others(&self) -> bool {
         matches!(self.mode, Mode::Solo(_)) || makes(Fault::CallOthers)
     }
 
     /// Reports an unresponsive secondary to the supervisor. The cluster may confirm the node's failure well before the
     /// link times out.
-    pub(super) fn note_silence(&mut self, engine: &Engine<P>) {
+    pub(in crate::role::primary) fn note_silence(&mut self, engine: &Engine<P>) {
         let silent = self.is_peer_silent();
         let mut was_silent = silent;
         engine
@@ -84,14 +84,14 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    pub(super) fn is_peer_silent(&self) -> bool {
+    pub(in crate::role::primary) fn is_peer_silent(&self) -> bool {
         self.link
             .as_ref()
             .is_some_and(|link| link.silence() >= PEER_QUIET)
     }
 
     /// Name of the peer node that is connected or is being dialed.
-    pub(super) fn peer<'a>(&self, engine: &'a Engine<P>) -> &'a str {
+    pub(in crate::role::primary) fn peer<'a>(&self, engine: &'a Engine<P>) -> &'a str {
         &engine.spec.peers[self.calls.peer()].node
     }
 
@@ -219,7 +219,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Writes queued data without blocking.
-    pub(super) fn flush_link(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn flush_link(&mut self, engine: &mut Engine<P>) {
         let Some(link) = &mut self.link else { return };
         if let Err(error) = link.flush(self.staging.body()) {
             // Read before closing. The secondary may have sent an outdate notice, which permits solo mode.
@@ -228,7 +228,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Performs non-blocking I/O on the link.
-    pub(super) fn serve_link(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn serve_link(&mut self, engine: &mut Engine<P>) {
         let Some(link) = &mut self.link else { return };
         let flushed = link.flush(self.staging.body());
         self.read_link(engine, flushed.map(|_| ()));
@@ -323,7 +323,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Closes the link and reports the error. If a replica may exist, output stays buffered (the frozen state).
-    pub(super) fn lose_link(&mut self, engine: &mut Engine<P>, why: &LinkError) {
+    pub(in crate::role::primary) fn lose_link(&mut self, engine: &mut Engine<P>, why: &LinkError) {
         if self.drop_link(engine) {
             self.doubt_stores();
             engine.complain(format!(
@@ -336,7 +336,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Closes the link and rolls back the operations in progress. Returns false if there was no link.
-    pub(super) fn drop_link(&mut self, engine: &mut Engine<P>) -> bool {
+    pub(in crate::role::primary) fn drop_link(&mut self, engine: &mut Engine<P>) -> bool {
         let Some(link) = self.link.take() else {
             return false;
         };
@@ -353,7 +353,7 @@ impl<P: Ports> Primary<P> {
 
     /// Closes the link and discards prefetched disk batches. They must not reach the next secondary, which counts the
     /// batches that it receives.
-    pub(super) fn hang_up(&mut self, engine: &Engine<P>) {
+    pub(in crate::role::primary) fn hang_up(&mut self, engine: &Engine<P>) {
         self.link = None;
         self.baseline = None;
         self.guest.disks().end_sending();

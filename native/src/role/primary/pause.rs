@@ -197,7 +197,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Whether the primary is in the frozen state and the guest is not halted.
-    pub(super) fn is_frozen(&self) -> bool {
+    fn is_frozen(&self) -> bool {
         self.halt.is_none() && self.state().1 == State::Frozen
     }
 

@@ -1,12 +1,14 @@
 //! Pre-copy: sends dirty pages in rounds while the guest runs, until few enough remain for the first checkpoint.
 
-mod copies;
+mod disks;
+mod test_restore;
+mod throttle;
 
 use std::time::{Duration, Instant};
 
-use super::convergence::{BRAKE_MAX_PERCENT, Brake, Convergence, Round, Verdict};
-use super::encoding::Chunks;
-use super::trial::TrialStage;
+use self::test_restore::TrialStage;
+use self::throttle::{BRAKE_MAX_PERCENT, Brake, Convergence, Round, Verdict};
+use super::epoch::encoding::Chunks;
 use super::{Engine, Fatal, Ports, Primary};
 use crate::checkpoint::Compression;
 use crate::control::messages::SyncProgress;
@@ -42,7 +44,7 @@ pub(super) struct Baseline {
     /// The supervisor has persisted that the peer may hold a replica, so this node can no longer cold-start on its own.
     is_admitted: bool,
     /// Dirty bitmaps of the secondary's disks, collected until there is one for each replicated disk.
-    pub(super) marked: Vec<Marked>,
+    marked: Vec<Marked>,
     /// Disk bytes still to send.
     lacking: u64,
     /// Peak number of disk bytes still to send.
@@ -55,7 +57,7 @@ pub(super) struct Baseline {
     copies_due: Instant,
     /// No disk batch was ready. The disk reader wakes the event loop when it has one.
     awaits_copies: bool,
-    pub(super) trial: TrialStage,
+    trial: TrialStage,
     pub(super) chunks: Chunks,
 }
 
@@ -376,7 +378,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Aborts the initial sync and backs off before reconnecting. The guest keeps running.
-    pub(super) fn give_up_baseline(&mut self, engine: &mut Engine<P>, why: &str) {
+    fn give_up_baseline(&mut self, engine: &mut Engine<P>, why: &str) {
         let message = format!("{why} (retrying in {} s)", TRIALS_APART.as_secs());
         self.drop_link(engine);
         engine.complain(message);

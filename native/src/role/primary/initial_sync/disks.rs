@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use super::throttle::Round;
 use super::{Baseline, as_f64};
 use crate::disk::{Copies, Marked, Rest};
 use crate::guest::Vm;
 use crate::limits::{COPY_REST_BYTES, PAGE_BYTES};
 use crate::link::LinkError;
 use crate::report;
-use crate::role::primary::convergence::Round;
 use crate::role::primary::{Engine, Ports, Primary};
 use crate::wire::disk_copies::encode_copies;
 use crate::wire::{ControlKind, FrameKind};

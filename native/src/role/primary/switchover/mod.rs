@@ -1,0 +1,4 @@
+//! Planned transfer of the running guest to the secondary.
+
+pub(super) mod demotion;
+pub(super) mod role_reversal;
