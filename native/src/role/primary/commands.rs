@@ -54,7 +54,9 @@ impl<P: Ports> Primary<P> {
                     "cannot outdate: this engine has the guest, not a replica",
                 ),
                 // A parked guest has no pending writes. Only check that the disks can be opened; promote reopens them.
-                OrderCommand::TakeOverDisks { .. } if matches!(self.mode, Mode::Parked) => {
+                OrderCommand::TakeOverDisks { .. }
+                    if matches!(self.output.mode(), Mode::Parked) =>
+                {
                     match self.open_disks() {
                         Ok(()) => {
                             self.guest.disks().leave();
@@ -79,7 +81,7 @@ impl<P: Ports> Primary<P> {
                 OrderCommand::Configure { tuning } => {
                     let configured = engine.configure(&tuning);
                     self.policy.retune(engine.tuning);
-                    self.measured.chooser.wish(engine.tuning.compression);
+                    self.capture.set_compression(engine.tuning.compression);
                     if let Some(baseline) = &mut self.baseline {
                         baseline.retune(engine.now());
                     }
@@ -119,7 +121,7 @@ impl<P: Ports> Primary<P> {
         };
         let (code, message) = match identify(&us, &caller.hello) {
             Ok(())
-                if matches!(self.mode, Mode::Parked)
+                if matches!(self.output.mode(), Mode::Parked)
                     && caller.hello.generation > self.generation =>
             {
                 tracing::info!(
@@ -149,7 +151,7 @@ impl<P: Ports> Primary<P> {
         swap_generation: Option<u64>,
         reply: ReplyHandle,
     ) {
-        if matches!(self.mode, Mode::Parked) {
+        if matches!(self.output.mode(), Mode::Parked) {
             reply.demoted(crate::control::DemoteOutcome::Parked);
             return;
         }
@@ -171,14 +173,14 @@ impl<P: Ports> Primary<P> {
             // The paused guest cannot react to a request.
             return self.end_guest(engine, reply);
         }
-        if self.halt.is_some() || matches!(self.mode, Mode::Parked | Mode::Ended) {
+        if self.halt.is_some() || matches!(self.output.mode(), Mode::Parked | Mode::Ended) {
             reply.error(
                 ErrorCode::WrongRole,
                 "the guest is no longer running on this node",
             );
             return Ok(());
         }
-        self.standing.leaves = true;
+        self.standing.set_shutting_down(true);
         match (mode, &engine.spec.machine.guest_agent) {
             (ShutdownMode::Agent, Some(_)) => engine.ports.request_agent_shutdown(),
             (ShutdownMode::Agent, None) => {
@@ -195,7 +197,7 @@ impl<P: Ports> Primary<P> {
 
     /// Forces the guest off, so that no node resumes it. Its final output is released as after a normal power-off.
     fn end_guest(&mut self, engine: &mut Engine<P>, reply: ReplyHandle) -> Result<(), Fatal> {
-        if self.halt.is_some() || matches!(self.mode, Mode::Parked | Mode::Ended) {
+        if self.halt.is_some() || matches!(self.output.mode(), Mode::Parked | Mode::Ended) {
             reply.error(
                 ErrorCode::WrongRole,
                 "the guest is no longer running on this node",
@@ -226,26 +228,26 @@ impl<P: Ports> Primary<P> {
         let proof = match connections {
             // Reject the confirmation if the peer is responsive or may have accepted a switchover.
             Some(proven)
-                if (self.link.is_none() || self.is_peer_silent()) && !self.is_offered() =>
+                if (self.peer.link().is_none() || self.is_peer_silent()) && !self.is_offered() =>
             {
                 PeerOutdated::from_proof(proven, engine.connections(), self.generation)
             }
             Some(_) => None,
-            None => self.peer_outdated,
+            None => self.peer.outdated(),
         };
-        let (Mode::Guarded, Some(proof)) = (&self.mode, proof) else {
+        let (Mode::Guarded, Some(proof)) = (self.output.mode(), proof) else {
             let message = format!(
                 "cannot run unprotected: the replica of generation {} on {} is not confirmed outdated",
                 self.generation,
-                self.peer(engine)
+                self.peer_name(engine)
             );
             return reply.error(ErrorCode::PeerNotOutdated, message);
         };
         match Solo::peer_outdated(proof, generation) {
             Ok(permit) => {
                 self.lose_link(engine, &LinkError::Gone);
-                self.peer_outdated = None;
-                self.replica_holder = None;
+                self.peer.clear_outdated();
+                self.peer.forget_replica();
                 self.generation = generation;
                 self.epoch = 0;
                 self.go_solo(engine, permit);
@@ -275,7 +277,7 @@ impl<P: Ports> Primary<P> {
         generation: u64,
         reply: ReplyHandle,
     ) -> Result<(), Fatal> {
-        if !matches!(self.mode, Mode::Parked) || mode != PromoteMode::Hot {
+        if !matches!(self.output.mode(), Mode::Parked) || mode != PromoteMode::Hot {
             reply.error(ErrorCode::WrongRole, IS_HERE);
         } else if generation <= self.generation {
             let message = format!(
@@ -291,8 +293,9 @@ impl<P: Ports> Primary<P> {
             self.generation = generation;
             self.epoch = 0;
             self.halt = None;
-            self.standing.leaves = false;
-            self.mode = Mode::Solo(Solo::promoted(Promoted::ordered(generation)));
+            self.standing.set_shutting_down(false);
+            self.output
+                .unpark(Solo::promoted(Promoted::ordered(generation)));
             if self.crash.is_none() {
                 self.guest.resume()?;
             }

@@ -90,10 +90,10 @@ impl Primary<Host> {
     }
 
     fn poll(&self, engine: &Engine<Host>, timeout: Duration) -> Result<Ready, Fatal> {
-        let anything_waits = (self.link.as_ref()).is_some_and(Link::wants_write);
+        let anything_waits = self.peer.link().is_some_and(Link::wants_write);
         // While the output buffer is full, packets stay in the guest's socket.
-        let net = (!self.hold.is_full()).then(|| self.guest.net());
-        let world = (!self.inputs_wait()).then(|| engine.outlet.as_fd());
+        let net = (!self.output.buffer().is_full()).then(|| self.guest.net());
+        let world = (!self.ingress.inputs_wait()).then(|| engine.outlet.as_fd());
         let wake = &engine.ports.wake;
         let mut agent = engine.ports.agent.borrow_mut();
         let [client, port] = agent.interests(self.agent_port());
@@ -101,7 +101,7 @@ impl Primary<Host> {
             wake,
             [
                 (
-                    self.link.as_ref().map(AsFd::as_fd),
+                    self.peer.link().map(AsFd::as_fd),
                     link_flags(anything_waits),
                 ),
                 (net, PollFlags::IN),
@@ -131,21 +131,21 @@ impl Primary<Host> {
     }
 
     fn wait_forwarding(&self, engine: &Engine<Host>, until: Instant) -> Result<Ready, Fatal> {
-        let anything_waits = (self.link.as_ref()).is_some_and(Link::wants_write);
+        let anything_waits = self.peer.link().is_some_and(Link::wants_write);
         // Leave the wake-up pending for the next role.
         let wake = &engine.ports.wake;
         let [link, world, orders] = host::wait(
             wake,
             [
                 (
-                    self.link.as_ref().map(AsFd::as_fd),
+                    self.peer.link().map(AsFd::as_fd),
                     link_flags(anything_waits),
                 ),
                 (Some(engine.outlet.as_fd()), PollFlags::IN),
                 (Some(wake.as_fd()), PollFlags::IN),
             ],
-            self.link
-                .as_ref()
+            self.peer
+                .link()
                 .map_or(until, |link| until.min(link.next_look()))
                 .saturating_duration_since(Instant::now()),
         )?;
@@ -162,11 +162,14 @@ impl<P: Ports> Primary<P> {
     /// The earliest time at which the event loop has work without an event.
     pub(crate) fn next_deadline(&self, now: Instant) -> Instant {
         let mut deadline = now + HEARTBEAT;
-        if let Some(look) = self.room_look(now) {
+        if let Some(look) = self.ingress.room_look(now) {
             deadline = deadline.min(look);
         }
-        let is_link_free = (self.link.as_ref()).is_some_and(|link| link.outgoing.is_empty());
-        if self.storing.is_none()
+        let is_link_free = self
+            .peer
+            .link()
+            .is_some_and(|link| link.outgoing.is_empty());
+        if !self.output.is_writing_back()
             && !self.guest.disks().refuse()
             && is_link_free
             && let Some(next) = (self.baseline.as_ref()).and_then(|baseline| baseline.next(now))
@@ -189,11 +192,11 @@ impl<P: Ports> Primary<P> {
         }
         // A demotion cannot advance until the disk write-back completes.
         if let Some(demotion) = &self.demotion
-            && !matches!(self.mode, Mode::Settling(_))
+            && !matches!(self.output.mode(), Mode::Settling(_))
         {
             deadline = deadline.min(demotion.due());
         }
-        if let Some(link) = &self.link {
+        if let Some(link) = self.peer.link() {
             deadline = deadline.min(link.next_look());
         }
         deadline

@@ -14,7 +14,9 @@ impl Primary<Host> {
     /// Keeps the socket open while the guest runs here, and falls back to ACPI if a shutdown through the agent fails.
     pub(super) fn update_agent(&mut self, engine: &Engine<Host>) -> Result<(), Fatal> {
         let mut agent = engine.ports.agent.borrow_mut();
-        if matches!(self.mode, Mode::Parked | Mode::Ended) || self.forwarding_until.is_some() {
+        if matches!(self.output.mode(), Mode::Parked | Mode::Ended)
+            || self.forwarding_until.is_some()
+        {
             agent.close();
         } else if self.halt.is_none() {
             agent.open();

@@ -12,9 +12,11 @@
 
 mod commands;
 mod crash;
+mod disk_health;
 mod epoch;
 mod event_loop;
 mod guest_agent;
+mod ingress;
 mod initial_sync;
 mod packets;
 mod pause;
@@ -23,34 +25,26 @@ mod shutdown;
 mod startup;
 mod status;
 mod switchover;
-mod time;
 
 use std::time::{Duration, Instant, SystemTime};
 
-use uuid::Uuid;
-
 use self::crash::Crash;
-pub use self::epoch::buffers::Provisions;
-use self::epoch::capture::InFlight;
-use self::epoch::encoding::Measured;
-use self::epoch::output_commit::{StoresSeen, Storing, Theirs};
+use self::disk_health::StoresSeen;
+pub use self::epoch::Provisions;
+use self::epoch::{Capture, Mode, OutputCommit};
+use self::ingress::Ingress;
 use self::initial_sync::Baseline;
 use self::pause::Standing;
-use self::peer::ack_timeout::Patience;
-use self::peer::reconnect::Calls;
+use self::peer::Peer;
 pub use self::startup::{Beginning, Kept};
 use self::switchover::demotion::Demotion;
 pub use self::switchover::role_reversal::Left;
 use super::refusals::Refusals;
 use super::{Engine, Face, Fatal, Next, PeerCaller, PeerLink, Ports, Ready};
-use crate::checkpoint::{PausedShare, Policy, Shadow, Staging, Stopwatch};
+use crate::checkpoint::{PausedShare, Policy, Stopwatch};
 use crate::control::Event;
 use crate::guest::Vm;
-use crate::guest::pages::PageSet;
-use crate::hold::Hold;
-use crate::link::complaints::Complaints;
 use crate::qmp::GuestEvent;
-use crate::release::{PeerOutdated, Solo};
 use crate::wire::Fingerprint;
 
 /// Interval at which the event loop publishes its counters.
@@ -58,21 +52,6 @@ const SHOW_EVERY: Duration = Duration::from_millis(100);
 
 /// Interval at which the `PeerOutdated` event is repeated until the supervisor acts on it.
 const REPEAT_OUTDATED_EVERY: Duration = Duration::from_secs(1);
-
-/// Determines when guest output may be released.
-#[derive(Debug)]
-enum Mode {
-    /// No replica exists. Output is released immediately.
-    Solo(Solo),
-    /// Changing to `Solo`. Output is buffered until the buffered disk writes are durable.
-    Settling(Solo),
-    /// Output is buffered until its epoch is acknowledged.
-    Guarded,
-    /// Demoted without a replica. The only copy of the guest is paused.
-    Parked,
-    /// The guest has powered off.
-    Ended,
-}
 
 /// Why the guest will not resume on this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,33 +69,13 @@ pub struct Primary<P: Ports> {
     generation: u64,
     /// Last acknowledged epoch of this generation.
     epoch: u64,
-    mode: Mode,
-    hold: Hold,
-    staging: Staging,
-    /// What the secondary has committed, of the pages that are written most.
-    shadow: Shadow,
-    measured: Measured,
-    /// Pages that the secondary lacks, beside those written since the last scan (I5).
-    owed: PageSet,
-    /// Pages of the checkpoint on its way; owed again if it fails.
-    captured: PageSet,
-    link: Option<PeerLink<P>>,
-    /// With the secondary on that link.
-    patience: Patience,
-    /// Release of its host's kernel.
-    peer_kernel: Option<String>,
-    /// The engine that holds, or is about to hold, our replica.
-    replica_holder: Option<Uuid>,
-    peer_outdated: Option<PeerOutdated>,
+    output: OutputCommit,
+    capture: Capture,
+    peer: Peer<P>,
+    ingress: Ingress,
     baseline: Option<Baseline>,
     /// Why the secondary rejected the initial sync. Cleared when the failure is handled.
     trial_failure: Option<String>,
-    /// Whom to call while there is no link.
-    calls: Calls,
-    in_flight: Option<InFlight>,
-    /// The epoch before it, which waits for the stores of the guest's disks only.
-    storing: Option<Storing>,
-    theirs: Theirs,
     /// Schedules the checkpoints.
     policy: Policy,
     standing: Standing,
@@ -126,27 +85,21 @@ pub struct Primary<P: Ports> {
     crash: Option<Crash>,
     /// The secondary has acknowledged the final checkpoint of the halted guest.
     last_acked: bool,
-    /// When we asked for the stop whose end QEMU has not told yet, by the clock of QEMU's events, and what was done since.
+    /// Start time and phases of the checkpoint pause, until QEMU reports the resume.
     pause: Option<(SystemTime, Stopwatch)>,
-    /// Since when the vCPUs stand still, as QEMU said last.
+    /// Timestamp of QEMU's last stop event.
     stood_still_at: Option<SystemTime>,
-    /// The guest's end has been told to the secondary.
+    /// The secondary has been notified of the power-off.
     end_told: bool,
     demotion: Option<Demotion<P>>,
-    /// Bytes of packets into the guest that the secondary has been sent in this epoch.
-    mirrored: usize,
-    /// Bytes that the guest was given since it was last seen to have room for more.
-    given: usize,
-    /// Since when it has none.
-    crowded_since: Option<Instant>,
     /// After a switchover, inbound packets are forwarded to the target until this time.
     forwarding_until: Option<Instant>,
+    /// Scratch buffer for one packet.
     packet: Box<[u8]>,
     last_shown: Instant,
     stores_seen: StoresSeen,
     paused_share: PausedShare,
     last_outdated_event: Instant,
-    dial_complaints: Complaints<String>,
     refusals: Refusals,
 }
 
@@ -180,7 +133,7 @@ impl<P: Ports> Primary<P> {
         if ready.guest {
             self.take_outputs(engine)?;
         }
-        if ready.world || self.inputs_wait() {
+        if ready.world || self.ingress.inputs_wait() {
             self.take_inputs(engine)?;
         }
         if ready.death {
@@ -213,7 +166,7 @@ impl<P: Ports> Primary<P> {
         self.brake(engine)?;
         self.tell_end();
         debug_assert!(
-            !matches!(self.mode, Mode::Solo(_)) || self.hold.packets() == 0,
+            !matches!(self.output.mode(), Mode::Solo(_)) || self.output.buffer().packets() == 0,
             "the output buffer must be empty in solo mode"
         );
         if let Some(next) = self.advance_demotion(engine)? {
@@ -273,7 +226,7 @@ impl<P: Ports> Primary<P> {
 
     /// Repeats the event, because a restarted supervisor may have missed it.
     fn repeat_peer_outdated(&mut self, engine: &Engine<P>) {
-        if let (Mode::Guarded, Some(proof)) = (&self.mode, &self.peer_outdated)
+        if let (Mode::Guarded, Some(proof)) = (self.output.mode(), self.peer.outdated())
             && engine
                 .now()
                 .saturating_duration_since(self.last_outdated_event)
@@ -301,10 +254,6 @@ impl<P: Ports> Primary<P> {
     /// Number of packets in the output buffer.
     #[cfg(test)]
     pub(crate) fn held_packets(&self) -> usize {
-        self.hold.packets()
+        self.output.buffer().packets()
     }
-}
-
-fn ack_timeout<P: Ports>(engine: &Engine<P>) -> Duration {
-    Duration::from_millis(u64::from(engine.spec.limits.ack_timeout_ms))
 }

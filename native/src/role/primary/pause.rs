@@ -16,19 +16,19 @@ use crate::limits::FROZEN_EPOCHS;
 #[derive(Debug, Default)]
 pub(super) struct Standing {
     /// The output buffer is nearly full.
-    pub(super) for_hold: bool,
+    for_hold: bool,
     /// With `commit=sync`, the last checkpoint is unacknowledged or no checkpoint can be taken.
-    pub(super) for_ack: bool,
+    for_ack: bool,
     /// The `commit=sync` pause is waiting for a reconnection.
     ack_is_late: bool,
     /// The current epoch reached its limit before the previous one completed.
-    pub(super) for_epoch: bool,
+    for_epoch: bool,
     /// `freeze_timeout` has expired.
-    pub(super) for_freeze: bool,
+    for_freeze: bool,
     /// The initial sync is throttling the guest.
-    pub(super) for_baseline: bool,
+    for_baseline: bool,
     /// The guest has been asked to shut down.
-    pub(super) leaves: bool,
+    leaves: bool,
     /// Number of pauses for the output buffer and for the epoch limit.
     times: [u64; 2],
     frozen_since: Option<Instant>,
@@ -38,6 +38,29 @@ impl Standing {
     /// Whether any reason is set.
     pub(super) fn still(&self) -> bool {
         self.for_hold || self.for_ack || self.for_epoch || self.for_freeze || self.for_baseline
+    }
+
+    /// Whether the guest is paused for a reason that outlasts a checkpoint.
+    pub(super) fn is_long_pause(&self) -> bool {
+        self.for_hold || self.for_freeze
+    }
+
+    pub(super) fn is_shutting_down(&self) -> bool {
+        self.leaves
+    }
+
+    pub(super) fn set_shutting_down(&mut self, value: bool) {
+        self.leaves = value;
+    }
+
+    /// Sets whether the guest stays paused until the checkpoint just captured is acknowledged.
+    pub(super) fn set_awaiting_ack(&mut self, value: bool) {
+        self.for_ack = value;
+    }
+
+    /// Clears the epoch-limit reason without resuming the guest.
+    pub(super) fn clear_epoch_limit(&mut self) {
+        self.for_epoch = false;
     }
 
     /// The reason shown in the status. Throttle pauses are omitted, because they are as brief as checkpoint pauses.
@@ -72,7 +95,7 @@ impl<P: Ports> Primary<P> {
     /// Whether the guest is shutting down without a link. No limit pauses it then, because a paused guest cannot shut
     /// down.
     pub(super) fn leaves_alone(&self) -> bool {
-        self.standing.leaves && self.link.is_none()
+        self.standing.leaves && self.peer.link().is_none()
     }
 
     /// Keeps the guest paused while the output buffer is above its high-water mark.
@@ -80,11 +103,11 @@ impl<P: Ports> Primary<P> {
         if self.standing.leaves {
             self.guest.disks().set_unbounded(self.leaves_alone());
         }
-        let full = self.hold.is_above_high_water() && !self.leaves_alone();
+        let full = self.output.buffer().is_above_high_water() && !self.leaves_alone();
         if full && !self.standing.for_hold {
             if let Some(times) = self.standing.counted(0) {
                 tracing::warn!(
-                    bytes = self.hold.bytes(),
+                    bytes = self.output.buffer().bytes(),
                     times,
                     "the output buffer is nearly full; pausing the guest until its output is acknowledged"
                 );
@@ -111,7 +134,7 @@ impl<P: Ports> Primary<P> {
         let now = engine.now();
         if self.policy.look_due().is_some_and(|due| now >= due) {
             match self.look(engine)? {
-                Ok(true) => self.policy.looked(self.owed.count(), now),
+                Ok(true) => self.policy.looked(self.capture.owed().count(), now),
                 // The output buffer limit is about to pause the guest.
                 Ok(false) => {}
                 Err(error) => return self.lose_tracking(engine, error),
@@ -130,7 +153,7 @@ impl<P: Ports> Primary<P> {
                     };
                     tracing::warn!(
                         times,
-                        pages = self.owed.count(),
+                        pages = self.capture.owed().count(),
                         "epoch limit reached; pausing the guest until {until}"
                     );
                 }
@@ -146,9 +169,10 @@ impl<P: Ports> Primary<P> {
     /// The limits of the current epoch. There are none without a reusable replica, because the next connection starts
     /// an initial sync.
     pub(super) fn epoch_bound(&self) -> Option<EpochBound> {
-        let is_bounded =
-            matches!(self.mode, Mode::Guarded) && self.halt.is_none() && self.baseline.is_none();
-        match (&self.link, self.replica_holder) {
+        let is_bounded = matches!(self.output.mode(), Mode::Guarded)
+            && self.halt.is_none()
+            && self.baseline.is_none();
+        match (self.peer.link(), self.peer.replica_holder()) {
             (Some(_), _) => Some(EpochBound::Checkpoint),
             (None, Some(_)) => Some(EpochBound::Link),
             (None, None) => None,
@@ -174,7 +198,7 @@ impl<P: Ports> Primary<P> {
                 tracing::warn!(
                     after_ms = engine.tuning.freeze_timeout_ms,
                     "freeze_timeout expired; pausing the guest until {} reconnects or is confirmed outdated",
-                    self.peer(engine)
+                    self.peer_name(engine)
                 );
                 self.standing.for_freeze = true;
                 self.stand_still(engine)
@@ -210,10 +234,10 @@ impl<P: Ports> Primary<P> {
         if waits && !waited {
             tracing::warn!(
                 "commit is sync and the secondary is unavailable; pausing the guest until {} acknowledges a checkpoint or is confirmed outdated",
-                self.peer(engine)
+                self.peer_name(engine)
             );
         }
-        let stands = waits || (self.standing.for_ack && self.in_flight.is_some());
+        let stands = waits || (self.standing.for_ack && self.output.in_flight().is_some());
         if std::mem::replace(&mut self.standing.for_ack, stands) == stands {
             return Ok(());
         }
@@ -225,7 +249,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Pauses the guest. The caller has set a pause reason.
-    pub(super) fn stand_still(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+    fn stand_still(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         self.guest.pause()?;
         self.policy.interrupted(engine.now());
         Ok(())
@@ -240,6 +264,21 @@ impl<P: Ports> Primary<P> {
                 self.guest.resume()?;
             }
             self.policy.resumed(engine.now());
+        }
+        Ok(())
+    }
+
+    /// Pauses or resumes the guest as the throttle requires. Lifts the throttle when no initial sync is in progress.
+    pub(super) fn brake(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+        let now = engine.now();
+        let brakes = (self.baseline.as_mut()).is_some_and(|baseline| baseline.brakes(now))
+            && !self.guest.disks().refuse();
+        if brakes && !self.standing.for_baseline {
+            self.standing.for_baseline = true;
+            self.stand_still(engine)?;
+        } else if !brakes && self.standing.for_baseline {
+            self.standing.for_baseline = false;
+            self.run_on(engine)?;
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ impl<P: Ports> Primary<P> {
 
     /// Completes the shutdown if the guest has powered off and has no replica.
     pub(super) fn solo_again(&mut self, engine: &mut Engine<P>) {
-        if self.halt == Some(Halt::PoweredOff) && matches!(self.mode, Mode::Solo(_)) {
+        if self.halt == Some(Halt::PoweredOff) && matches!(self.output.mode(), Mode::Solo(_)) {
             // Drain the socket now, because `Mode::Ended` drops all output.
             if let Err(error) = self.drain_outputs(engine) {
                 engine.complain(format!(
@@ -30,7 +30,7 @@ impl<P: Ports> Primary<P> {
     }
 
     pub(super) fn finish_end(&mut self, engine: &Engine<P>) {
-        self.mode = Mode::Ended;
+        self.output.end();
         self.hang_up(engine);
         self.show(engine);
         engine.events.send(Event::GuestEnded {
@@ -47,7 +47,7 @@ impl<P: Ports> Primary<P> {
     pub(super) fn tell_end(&mut self) {
         if self.is_over()
             && self.is_ready_for_checkpoint()
-            && let Some(link) = &mut self.link
+            && let Some(link) = self.peer.link_mut()
         {
             link.encoder()
                 .control(ControlKind::End, self.generation, self.epoch, &[]);

@@ -2,15 +2,10 @@
 
 use uuid::Uuid;
 
-use super::epoch::encoding::Measured;
-use super::epoch::output_commit::{StoresSeen, Theirs};
 use super::pause::Standing;
-use super::peer::ack_timeout::Patience;
-use super::peer::reconnect::Calls;
-use super::{Engine, Halt, Mode, PeerLink, Ports, Primary, Provisions};
+use super::{Engine, Halt, Ingress, Mode, Peer, PeerLink, Ports, Primary, Provisions, StoresSeen};
 use crate::checkpoint::{PausedShare, Policy};
 use crate::guest::Vm;
-use crate::link::complaints::Complaints;
 use crate::release::Solo;
 use crate::role::refusals::Refusals;
 use crate::wire::Fingerprint;
@@ -55,10 +50,8 @@ impl<P: Ports> Primary<P> {
         beginning: Beginning,
     ) -> Self {
         let mut primary = Self::new(engine, guest, kept.generation, Mode::Guarded, beginning);
-        primary.replica_holder = Some(kept.holder);
-        primary.calls = Calls::of(engine.spec.peers.len(), kept.peer);
-        (primary.link, primary.peer_kernel) = (kept.link, kept.kernel);
-        match &mut primary.link {
+        primary.peer.adopt(engine.spec.peers.len(), kept);
+        match primary.peer.link_mut() {
             // The switchover offer already confirmed that the replica is complete.
             Some(link) => link.confirmed = true,
             None => engine.show_peer(false, None, None),
@@ -89,36 +82,19 @@ impl<P: Ports> Primary<P> {
         beginning: Beginning,
     ) -> Self {
         let now = engine.now();
-        let Provisions {
-            hold,
-            staging,
-            shadow,
-            owed,
-            captured,
-            packet,
-        } = beginning.provisions;
+        let (output, capture, packet) = beginning
+            .provisions
+            .into_parts(mode, engine.tuning.compression);
         let primary = Self {
             fingerprint: beginning.fingerprint,
             generation,
             epoch: 0,
-            mode,
-            hold,
-            staging,
-            shadow,
-            measured: Measured::new(engine.tuning.compression),
-            owed,
-            captured,
-            link: None,
-            patience: Patience::default(),
-            peer_kernel: None,
-            replica_holder: None,
-            peer_outdated: None,
+            output,
+            capture,
+            peer: Peer::new(engine.spec.peers.len()),
+            ingress: Ingress::default(),
             baseline: None,
             trial_failure: None,
-            calls: Calls::of(engine.spec.peers.len(), 0),
-            in_flight: None,
-            storing: None,
-            theirs: Theirs::Unknown,
             policy: Policy::new(engine.tuning, engine.spec.epoch_bounds(), now),
             standing: Standing::default(),
             halt: None,
@@ -128,16 +104,12 @@ impl<P: Ports> Primary<P> {
             stood_still_at: None,
             end_told: false,
             demotion: None,
-            mirrored: 0,
-            given: 0,
-            crowded_since: None,
             forwarding_until: None,
             packet,
             last_shown: now,
             stores_seen: StoresSeen::new(now),
             paused_share: PausedShare::default(),
             last_outdated_event: now,
-            dial_complaints: Complaints::default(),
             refusals: Refusals::default(),
             guest,
         };

@@ -1,24 +1,23 @@
 //! Publishes the primary's status.
 
-use super::epoch::capture::InFlight;
+use super::epoch::InFlight;
 use super::{Engine, Face, Mode, Ports, Primary};
 use crate::control::messages::GuestState;
 use crate::control::{Role, State};
 use crate::disk::Copies;
 use crate::guest::Vm;
+use crate::guest::clock::GuestTime;
 
 impl<P: Ports> Primary<P> {
     /// The current role and state.
     pub(crate) fn state(&self) -> (Role, State) {
-        match &self.mode {
+        match self.output.mode() {
             Mode::Solo(_) if self.baseline.is_some() => (Role::Primary, State::Syncing),
             Mode::Solo(_) | Mode::Settling(_) => (Role::Primary, State::Solo),
-            Mode::Guarded if self.in_flight.as_ref().is_some_and(InFlight::may_fall_back) => {
+            Mode::Guarded if self.output.in_flight().is_some_and(InFlight::may_fall_back) => {
                 (Role::Primary, State::Syncing)
             }
-            Mode::Guarded if self.link.as_ref().is_some_and(|link| link.confirmed) => {
-                (Role::Primary, State::Protected)
-            }
+            Mode::Guarded if self.peer.is_confirmed() => (Role::Primary, State::Protected),
             Mode::Guarded => (Role::Primary, State::Frozen),
             Mode::Parked => (Role::Secondary, State::Parked),
             Mode::Ended => (Role::Primary, State::Ended),
@@ -29,7 +28,7 @@ impl<P: Ports> Primary<P> {
         let (role, state) = self.state();
         // A halted guest has no pause reason.
         let paused_for = self.halt.map_or_else(|| self.standing.shown(), |_| None);
-        let guest = match &self.mode {
+        let guest = match self.output.mode() {
             Mode::Ended => GuestState::Ended,
             _ if self.halt.is_some() || self.crash.is_some() || paused_for.is_some() => {
                 GuestState::Paused
@@ -47,17 +46,34 @@ impl<P: Ports> Primary<P> {
         let progress = self
             .baseline
             .as_ref()
-            .map(|baseline| baseline.progress(&self.owed, lacking, engine.now()));
-        let encoding = match &self.mode {
-            Mode::Guarded => Some(self.measured.chooser.settled().shown()),
+            .map(|baseline| baseline.progress(self.capture.owed(), lacking, engine.now()));
+        let encoding = match self.output.mode() {
+            Mode::Guarded => Some(self.capture.chooser().settled().shown()),
             Mode::Solo(_) | Mode::Settling(_) | Mode::Parked | Mode::Ended => None,
         };
         engine.board.update(|status| {
             status.encoding = encoding;
             status.sync_progress = progress;
             status.paused_for = paused_for;
-            status.held_packets = self.hold.packets() as u64;
-            status.held_bytes = self.hold.bytes() as u64;
+            status.held_packets = self.output.buffer().packets() as u64;
+            status.held_bytes = self.output.buffer().bytes() as u64;
+        });
+    }
+
+    /// Publishes the guest's clock lag and the share of time that it spends paused.
+    pub(super) fn show_time(&mut self, engine: &Engine<P>) {
+        let time = self.guest.time();
+        if let Some(time) = time {
+            self.paused_share.note(engine.now(), time.stood);
+        } else if self.epoch > 0 {
+            engine.complain(
+                "guest clocks stop during pauses: this QEMU reads the host clock in an unsupported way".to_owned(),
+            );
+        }
+        let percent = self.paused_share.percent();
+        let lag_ms = |time: GuestTime| u64::try_from(time.lag.as_millis()).unwrap_or(u64::MAX);
+        engine.board.update(|status| {
+            (status.paused_percent, status.guest_lag_ms) = (percent, time.map(lag_ms));
         });
     }
 }

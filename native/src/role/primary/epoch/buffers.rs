@@ -3,19 +3,20 @@
 
 use std::io;
 
-use crate::checkpoint::{Shadow, Staging};
+use super::{Capture, Measured, Mode, OutputCommit};
+use crate::checkpoint::{Compression, Shadow, Staging};
 use crate::guest::pages::PageSet;
 use crate::hold::Hold;
 use crate::limits::{PACKET_MAX_BYTES, Sizes};
 
 /// The buffers of the primary's data path.
 pub struct Provisions {
-    pub(in crate::role::primary) hold: Hold,
-    pub(in crate::role::primary) staging: Staging,
-    pub(in crate::role::primary) shadow: Shadow,
-    pub(in crate::role::primary) owed: PageSet,
-    pub(in crate::role::primary) captured: PageSet,
-    pub(in crate::role::primary) packet: Box<[u8]>,
+    hold: Hold,
+    staging: Staging,
+    shadow: Shadow,
+    owed: PageSet,
+    captured: PageSet,
+    packet: Box<[u8]>,
 }
 
 impl Provisions {
@@ -32,5 +33,21 @@ impl Provisions {
             captured: PageSet::new(pages),
             packet: vec![0; PACKET_MAX_BYTES].into_boxed_slice(),
         })
+    }
+
+    /// Distributes the buffers to their owners. The last element is the scratch buffer for one packet.
+    pub(in crate::role::primary) fn into_parts(
+        self,
+        mode: Mode,
+        compression: Compression,
+    ) -> (OutputCommit, Capture, Box<[u8]>) {
+        let capture = Capture {
+            staging: self.staging,
+            shadow: self.shadow,
+            measured: Measured::new(compression),
+            owed: self.owed,
+            captured: self.captured,
+        };
+        (OutputCommit::new(mode, self.hold), capture, self.packet)
     }
 }

@@ -1,74 +1,35 @@
-//! One checkpoint from the stop of the vCPUs to the release of its outputs.
+//! Takes one checkpoint.
 //!
 //! ```text
-//!  stop, save, drain, scan, copy ── cont ──► frames ──► commit sent ──► ack ──► release
-//!  └────────── the guest is paused ───────┘     │ link lost: pages are owed again, outputs wait for the next one (I5)
+//!  stop, save, drain, seal, scan, copy ── cont ──► encode and send ──► commit frame
+//!  └──────── the guest is paused ─────────┘
 //! ```
-//! Of more pages than the staging area holds, what is too much is sent before `cont`, in small parts. The memory to encode a part
-//! has been taken before the stop; TLS takes some more for each record, and gives it back when the kernel has that. Otherwise nothing
-//! is allocated in a pause.
+//! Pages that do not fit in the staging area are sent in small chunks before `cont`. Their encoding buffers are reserved
+//! before the stop. TLS allocates a temporary buffer for each record. Nothing else allocates during the pause.
 
-use std::sync::Arc;
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::checkpoint::{Commit, Part, Stopwatch};
 use crate::clock::Clock;
-use crate::disk::{Storage, Writes};
+use crate::disk::Storage;
 use crate::fault::{Fault, makes};
 use crate::guest::{AfterSave, GuestError, Vm};
-use crate::link::LinkError;
-use crate::release::{Acked, Awaited, Solo};
-use crate::role::primary::{Engine, Fatal, Halt, Mode, Ports, Primary, ack_timeout, alive};
-use crate::wire::{FrameKind, Header};
-
-/// The transaction that awaits its ack. There is at most one.
-#[derive(Debug)]
-pub struct InFlight {
-    pub awaited: Awaited,
-    /// The epoch's disk writes.
-    pub writes: Arc<Writes>,
-    /// Set for the first checkpoint of a solo primary. It returns to solo mode if the commit frame is never sent.
-    fallback: Option<Solo>,
-    /// This is the final checkpoint of a halted guest.
-    last: bool,
-    /// Offset of the transaction in the link's byte stream.
-    pub(super) begins_at: u64,
-    /// Offset of the end of the commit frame, once that is encoded.
-    pub(super) commit_ends_at: Option<u64>,
-    /// When sending started. `None` if part of the transaction was sent during the pause.
-    pub(super) burst_from: Option<Instant>,
-    /// When sending finished. The ack timeout runs from here.
-    written_at: Option<Instant>,
-}
-
-impl InFlight {
-    /// Whether the primary was solo at the capture. The guest does not count as protected until the ack.
-    pub fn may_fall_back(&self) -> bool {
-        self.fallback.is_some()
-    }
-
-    /// Size and send time of the transaction, if it was sent in one burst.
-    pub fn whole_burst(&self) -> Option<(u64, Instant)> {
-        let bytes = self.commit_ends_at? - self.begins_at;
-        self.burst_from.map(|at| (bytes, at))
-    }
-
-    /// Whether the secondary may have the whole transaction.
-    fn may_be_there(&self, sent: u64) -> bool {
-        self.commit_ends_at.is_some_and(|end| sent >= end)
-    }
-}
+use crate::limits::NET_SOCKET_BYTES;
+use crate::release::{Awaited, Solo};
+use crate::role::primary::{Engine, Fatal, Halt, Mode, Ports, Primary, alive};
+use crate::wire::Opening;
 
 impl<P: Ports> Primary<P> {
     /// Whether a checkpoint can be taken now.
     pub(in crate::role::primary) fn is_ready_for_checkpoint(&self) -> bool {
-        matches!(self.mode, Mode::Guarded)
-            && self.in_flight.is_none()
-            && self.storing.is_none()
+        matches!(self.output.mode(), Mode::Guarded)
+            && self.output.in_flight().is_none()
+            && !self.output.is_writing_back()
             && self.baseline.is_none()
             && self
-                .link
-                .as_ref()
+                .peer
+                .link()
                 .is_some_and(|link| link.outgoing.is_empty())
             && !self.end_told
     }
@@ -96,18 +57,12 @@ impl<P: Ports> Primary<P> {
         &mut self,
         engine: &mut Engine<P>,
     ) -> Result<(), Fatal> {
-        let fallback = match std::mem::replace(&mut self.mode, Mode::Guarded) {
-            Mode::Solo(permit) => Some(permit),
-            other => {
-                self.mode = other;
-                None
-            }
-        };
+        let fallback = self.output.start_buffering();
         match self.capture_and_send(engine, fallback) {
             // Guest errors occur only before the commit frame is encoded. No complete replica exists then, even in the
             // frozen state, so this guest must survive.
             Err(Fatal::Guest(error)) if !makes(Fault::EndTheOnlyCopy) => {
-                self.replica_holder = None;
+                self.peer.forget_replica();
                 self.fail_save(engine, error)
             }
             sent => sent,
@@ -164,51 +119,41 @@ impl<P: Ports> Primary<P> {
         self.take_events(engine);
         self.note_stop(&mut stopwatch, (asked_at, paused_at), saved_at);
         let all_taken = self.drain_outputs(engine)?;
-        let writes = self.seal(awaited.epoch, is_first);
+        let writes = self.output.seal(&self.guest, awaited.epoch, is_first);
         let copied = self.send_rest_of_copies(engine);
-        self.mirrored = 0;
+        self.ingress.start_epoch();
         let opening = self.opening(paused_at);
         stopwatch.lap(Part::Drain, engine.now());
-        std::mem::swap(&mut self.captured, &mut self.owed);
-        self.owed.clear();
+        std::mem::swap(&mut self.capture.captured, &mut self.capture.owed);
+        self.capture.owed.clear();
         let collected = self.collect_captured(engine);
-        let pages = self.captured.count();
+        let pages = self.capture.captured.count();
         stopwatch.lap(Part::Scan, engine.now());
-        self.in_flight = Some(InFlight {
-            awaited,
-            writes,
-            fallback,
-            // Output that did not fit in the buffer needs one more checkpoint.
-            last: self.halt.is_some()
-                && !self.agent_may_send_more()
-                && (all_taken || makes(Fault::LastAlthoughOutputsWait)),
-            begins_at: self
-                .link
-                .as_ref()
-                .map_or(0, |link| link.outgoing.bytes_encoded()),
-            commit_ends_at: None,
-            burst_from: None,
-            written_at: None,
-        });
+        // Output that did not fit in the buffer needs one more checkpoint.
+        let last = self.halt.is_some()
+            && !self.output.agent_may_send_more()
+            && (all_taken || makes(Fault::LastAlthoughOutputsWait));
+        let begins_at = self
+            .peer
+            .link()
+            .map_or(0, |link| link.outgoing.bytes_encoded());
+        self.output
+            .begin_transaction(awaited, writes, fallback, last, begins_at);
         if let Err(error) = collected {
             return self.abandon_capture(engine, runs_on, error);
         }
         let scan = stopwatch.part(Part::Scan);
         let ran = self.policy.captured(pages, scan, asked_at);
-        self.standing.for_ack = commit == Commit::Sync;
+        self.standing.set_awaiting_ack(commit == Commit::Sync);
         engine.statistics.record_checkpoint(pages);
         if !is_first {
             engine.statistics.record_epoch(ran);
         }
         let excess = copied.and_then(|()| self.send_excess(engine, awaited, &opening));
         if let Ok(rest) = &excess {
-            let most = self.staging.pages();
-            self.staging.copy(
-                |offset, into| self.guest.capture(offset, into),
-                &self.captured,
-                rest.unwrap_or(0),
-                most,
-            );
+            let most = self.capture.staging.pages();
+            self.capture
+                .stage_captured(&mut self.guest, rest.unwrap_or(0), most);
         }
         stopwatch.lap(Part::Copy, engine.now());
         // Resume the guest before encoding and sending the staged pages.
@@ -227,23 +172,24 @@ impl<P: Ports> Primary<P> {
             }
             Err(error) => {
                 // QEMU and the guest block until the device state is read.
-                self.staging.read_device_state(&mut self.guest)?;
+                self.capture.read_device_state(&mut self.guest)?;
                 self.guest.confirm_state()?;
                 self.lose_link(engine, &error);
             }
         }
         #[cfg(test)]
         if makes(Fault::ReleaseWhenSent) {
-            let ack = Header::forged_ack(awaited.generation, awaited.epoch);
+            let ack = crate::wire::Header::forged_ack(awaited.generation, awaited.epoch);
             let _ = self.take_ack(engine, &ack);
         }
         Ok(())
     }
 
-    /// The pages that the guest has written since they were last asked for.
+    /// Adds the pages dirtied since the last scan to the checkpoint.
     fn collect_captured(&mut self, engine: &Engine<P>) -> Result<(), GuestError> {
-        let mut alive = alive(engine, self.link.as_mut());
-        self.guest.collect_dirty(&mut self.captured, &mut alive)
+        let mut alive = alive(engine, self.peer.link_mut());
+        self.guest
+            .collect_dirty(&mut self.capture.captured, &mut alive)
     }
 
     /// Abandons a checkpoint whose dirty-page scan failed.
@@ -254,10 +200,10 @@ impl<P: Ports> Primary<P> {
         error: GuestError,
     ) -> Result<(), Fatal> {
         self.guest.release()?;
-        self.staging.read_device_state(&mut self.guest)?;
+        self.capture.read_device_state(&mut self.guest)?;
         self.guest.confirm_state()?;
         self.lose_tracking(engine, error)?;
-        self.standing.for_epoch = false;
+        self.standing.clear_epoch_limit();
         if runs_on {
             self.policy.resumed(engine.now());
             return Ok(());
@@ -272,15 +218,14 @@ impl<P: Ports> Primary<P> {
         engine: &mut Engine<P>,
         error: GuestError,
     ) -> Result<(), Fatal> {
-        if self.link.as_ref().is_some_and(|link| link.confirmed) {
+        if self.peer.is_confirmed() {
             return Err(error.into());
         }
         self.give_up_tracking(engine, &error);
         Ok(())
     }
 
-    /// The guest has been asked to stop then, by the engine's clock and by that of QEMU's events, and its state is saved: QEMU has
-    /// said when it stood still.
+    /// Records the stop and save phases. The stop was requested at `asked_at` (monotonic) and `paused_at` (wall clock).
     pub(in crate::role::primary) fn note_stop(
         &mut self,
         stopwatch: &mut Stopwatch,
@@ -301,11 +246,7 @@ impl<P: Ports> Primary<P> {
         paused_at: SystemTime,
         stopwatch: Stopwatch,
     ) {
-        if self.halt.is_none()
-            && self.crash.is_none()
-            && !self.standing.for_hold
-            && !self.standing.for_freeze
-        {
+        if self.halt.is_none() && self.crash.is_none() && !self.standing.is_long_pause() {
             self.pause = Some((paused_at, stopwatch));
         }
     }
@@ -330,80 +271,73 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Validates an ack and starts the release of its epoch.
-    pub(in crate::role::primary) fn take_ack(
+    /// Builds the transaction header for the paused guest. `told_at` is the time of the stop request.
+    fn opening(&self, told_at: SystemTime) -> Opening {
+        let captured_at = self.guest.stopped_at().unwrap_or(told_at);
+        let since_1970 = captured_at.duration_since(SystemTime::UNIX_EPOCH);
+        let lag = self.guest.time().unwrap_or_default().lag;
+        Opening {
+            // A checkpoint starts only after the previous epoch's output has been released.
+            released_epoch: self.epoch,
+            captured_ns: nanoseconds(since_1970.unwrap_or_default()),
+            lag_ns: nanoseconds(lag),
+            ended: self.halt == Some(Halt::PoweredOff),
+        }
+    }
+
+    /// Adds the running guest's dirty pages to the pending set. A scan can be slow (`guest/dirty/compare.rs`), so this
+    /// keeps reading guest output. Returns false if the output buffer reached its high-water mark. The scan is then
+    /// incomplete, and the guest must be paused first.
+    pub(in crate::role::primary) fn look(
         &mut self,
         engine: &mut Engine<P>,
-        header: &Header,
-    ) -> Result<(), LinkError> {
-        let out_of_turn = LinkError::Turn {
-            found: FrameKind::Ack,
-            state: "no matching transaction is in flight",
-        };
-        let Some(in_flight) = &self.in_flight else {
-            return Err(out_of_turn);
-        };
-        let Some(permit) = Acked::from_frame(header, in_flight.awaited) else {
-            return Err(out_of_turn);
-        };
-        // Include bytes buffered in the transport, because their send time is unknown.
-        let written = (self.link.as_ref()).map_or(0, |link| link.outgoing.bytes_written());
-        if !in_flight.may_be_there(written) {
-            return Err(LinkError::Turn {
-                found: FrameKind::Ack,
-                state: "the transaction has not been fully sent",
-            });
+    ) -> Result<Result<bool, GuestError>, Fatal> {
+        let before = self.output.buffer().packets();
+        let drains = !makes(Fault::NoDrainWhileLooking);
+        let runs = drains && self.halt.is_none() && !self.standing.still();
+        let is_stopped_when_full = runs && !self.leaves_alone();
+        let Self {
+            guest,
+            capture,
+            peer,
+            output,
+            packet,
+            ..
+        } = self;
+        let mut failed = None;
+        let found = guest.look_for_dirty(&mut capture.owed, &mut |receive| {
+            engine.board.beat();
+            if let Some(link) = peer.link_mut() {
+                link.say_alive(engine.clock.now());
+            }
+            let mut taken = 0;
+            while runs && taken < NET_SOCKET_BYTES && !output.buffer().is_above_high_water() {
+                match receive(&mut packet[..]) {
+                    Ok(Some(length)) => {
+                        output.push(&mut engine.outlet, &packet[..length]);
+                        taken += length;
+                    }
+                    Ok(None) => break,
+                    Err(error) => {
+                        failed = Some(error);
+                        return ControlFlow::Break(());
+                    }
+                }
+            }
+            if is_stopped_when_full && output.buffer().is_above_high_water() {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        });
+        self.count_outputs(engine, before);
+        match failed {
+            Some(error) => Err(Fatal::Network(error)),
+            None => Ok(found.map(|found| found.is_continue())),
         }
-        let acked_at = engine.now();
-        self.epoch = permit.epoch();
-        let last = in_flight.last;
-        self.store(engine, permit, last);
-        if let Some(in_flight) = self.in_flight.take() {
-            // Do this after the release, so that it does not delay the output.
-            self.learn(engine, &in_flight, acked_at);
-        }
-        self.captured.clear();
-        if let Some(link) = &mut self.link
-            && !link.confirmed
-        {
-            link.confirmed = true;
-            self.show(engine);
-        }
-        Ok(())
     }
+}
 
-    /// Rolls back the transaction in flight: its pages and output join the next epoch (I5). A primary that was solo
-    /// returns to solo mode if the secondary cannot have received the commit frame.
-    pub(in crate::role::primary) fn fail_in_flight(&mut self, engine: &mut Engine<P>, sent: u64) {
-        let Some(in_flight) = self.in_flight.take() else {
-            return;
-        };
-        if !makes(Fault::ForgetOwedPages) {
-            self.owed.union_with(&self.captured);
-        }
-        self.captured.clear();
-        self.hold.unseal();
-        self.guest.disks().unseal();
-        self.policy.unsealed(engine.now());
-        let may_be_there = in_flight.may_be_there(sent) && !makes(Fault::SoloAlthoughSent);
-        if let Some(permit) = in_flight.fallback
-            && !may_be_there
-        {
-            self.go_solo(engine, permit);
-        }
-    }
-
-    /// Returns the time waited if the ack has timed out.
-    pub(in crate::role::primary) fn overdue(&mut self, engine: &Engine<P>) -> Option<Duration> {
-        let sent = self.link.as_ref()?.sent_at_most();
-        let in_flight = self.in_flight.as_mut()?;
-        if !in_flight.may_be_there(sent) {
-            return None;
-        }
-        let now = engine.now();
-        let written_at = *in_flight.written_at.get_or_insert(now);
-        let waited = now.saturating_duration_since(written_at);
-        let is_over = self.patience.is_over(waited, ack_timeout(engine), now);
-        is_over.then_some(waited)
-    }
+fn nanoseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::capture::InFlight;
+use super::InFlight;
 use crate::checkpoint::{Chooser, Compression, DrainRate, LinkRate, UNKNOWN_LINK_NS_PER_BYTE};
 use crate::fault::{Fault, makes};
 use crate::role::primary::initial_sync::Baseline;
@@ -85,12 +85,13 @@ impl Chunks {
 impl<P: Ports> Primary<P> {
     /// Sends the staged pages as one chunk of the initial sync.
     pub(in crate::role::primary) fn send_chunk(&mut self, engine: &mut Engine<P>) {
-        let (Some(Baseline { chunks, .. }), Some(link)) = (&mut self.baseline, &mut self.link)
+        let (Some(Baseline { chunks, .. }), Some(link)) =
+            (&mut self.baseline, self.peer.link_mut())
         else {
             return;
         };
         let (encoding, trial) = (chunks.chooser.next(), chunks.chooser.trial());
-        let (body, runs) = (self.staging.body(), self.staging.runs());
+        let (body, runs) = (self.capture.staging.body(), self.capture.staging.runs());
         let (before, began) = (link.outgoing.bytes_encoded(), engine.now());
         let mut encoder = link.encoder();
         encoder.pack_by(encoding.codec);
@@ -111,7 +112,7 @@ impl<P: Ports> Primary<P> {
     /// Benchmarks a codec while the link is busy.
     fn try_out(&mut self, engine: &Engine<P>, trial: Option<Codec>) {
         if let (Some(codec), Some(baseline), Some(link)) =
-            (trial, &mut self.baseline, &mut self.link)
+            (trial, &mut self.baseline, self.peer.link_mut())
         {
             let began = engine.now();
             if let Some((plain, packed)) = link.encoder().try_out(codec) {
@@ -123,9 +124,15 @@ impl<P: Ports> Primary<P> {
 
     /// Encodes the staged pages for the current transaction.
     pub(super) fn encode_pages(&mut self, engine: &Engine<P>) {
-        let Some(link) = &mut self.link else { return };
-        let (body, runs, shadow) = (self.staging.body(), self.staging.runs(), &self.shadow);
-        let chooser = &mut self.measured.chooser;
+        let Some(link) = self.peer.link_mut() else {
+            return;
+        };
+        let (body, runs, shadow) = (
+            self.capture.staging.body(),
+            self.capture.staging.runs(),
+            &self.capture.shadow,
+        );
+        let chooser = &mut self.capture.measured.chooser;
         let (encoding, began) = (chooser.next(), engine.now());
         let mut encoder = link.encoder();
         encoder.pack_by(encoding.codec);
@@ -137,8 +144,8 @@ impl<P: Ports> Primary<P> {
 
     /// Samples the next transaction if a codec benchmark is due.
     pub(super) fn take_sample(&mut self) {
-        if let Some(link) = &mut self.link
-            && self.measured.chooser.trial().is_some()
+        if let Some(link) = self.peer.link_mut()
+            && self.capture.measured.chooser.trial().is_some()
         {
             link.encoder().take_sample();
         }
@@ -146,14 +153,17 @@ impl<P: Ports> Primary<P> {
 
     /// Updates the cost estimates and the delta cache after an ack.
     pub(super) fn learn(&mut self, engine: &Engine<P>, in_flight: &InFlight, acked_at: Instant) {
-        self.patience.acked(self.captured.count());
+        self.peer.record_ack(self.capture.captured.count());
         if let Some((bytes, burst_from)) = in_flight.whole_burst() {
-            self.measured.link.acked(bytes, since(burst_from, acked_at));
+            self.capture
+                .measured
+                .link
+                .acked(bytes, since(burst_from, acked_at));
         }
-        let ns_per_byte = self.measured.ns_per_byte();
-        let chooser = &mut self.measured.chooser;
+        let ns_per_byte = self.capture.measured.ns_per_byte();
+        let chooser = &mut self.capture.measured.chooser;
         chooser.link(ns_per_byte);
-        if let (Some(codec), Some(link)) = (chooser.trial(), &mut self.link) {
+        if let (Some(codec), Some(link)) = (chooser.trial(), self.peer.link_mut()) {
             let began = engine.now();
             if let Some((plain, packed)) = link.encoder().try_out(codec) {
                 chooser.tried(codec, plain, packed, since(began, engine.now()));
@@ -173,14 +183,16 @@ impl<P: Ports> Primary<P> {
         }
         if chooser.next().changes {
             let began = engine.now();
-            let runs = self.staging.runs();
-            self.shadow.note(self.staging.body(), runs);
+            let runs = self.capture.staging.runs();
+            self.capture.shadow.note(self.capture.staging.body(), runs);
             let pages = runs.iter().map(|run| u64::from(run.pages)).sum();
             chooser.noted(pages, since(began, engine.now()));
         } else {
-            self.shadow.forget_pages();
+            self.capture.shadow.forget_pages();
         }
-        self.shadow.note_device_state(self.staging.device_state());
+        self.capture
+            .shadow
+            .note_device_state(self.capture.staging.device_state());
     }
 }
 

@@ -1,7 +1,131 @@
-//! The checkpoint cycle.
+//! The checkpoint cycle. `capture` pauses the guest and copies its state. `send` and `encoding` transmit the copy.
+//! `output_commit` buffers the guest's output, handles the ack and releases the output.
 
-pub(super) mod buffers;
-pub(super) mod capture;
-pub(super) mod encoding;
-pub(super) mod output_commit;
-pub(super) mod send;
+mod buffers;
+mod capture;
+mod encoding;
+mod output_commit;
+mod send;
+
+use std::ops::Range;
+
+pub use self::buffers::Provisions;
+pub(super) use self::encoding::Chunks;
+use self::encoding::Measured;
+pub(super) use self::output_commit::{InFlight, Mode, OutputCommit};
+pub(super) use self::send::pages_in;
+use crate::checkpoint::{Chooser, Compression, Shadow, Staging};
+use crate::fault::{Fault, makes};
+use crate::guest::pages::PageSet;
+use crate::guest::{GuestError, Vm};
+
+/// Tracks which pages the secondary needs, and holds the copy that is being sent.
+pub(super) struct Capture {
+    staging: Staging,
+    /// The secondary's committed contents of frequently written pages.
+    shadow: Shadow,
+    measured: Measured,
+    /// Pages still to send, in addition to those dirtied since the last scan (I5).
+    owed: PageSet,
+    /// Pages of the transaction in flight.
+    captured: PageSet,
+}
+
+impl Capture {
+    pub(super) fn staging(&self) -> &Staging {
+        &self.staging
+    }
+
+    pub(super) fn owed(&self) -> &PageSet {
+        &self.owed
+    }
+
+    pub(super) fn chooser(&self) -> &Chooser {
+        &self.measured.chooser
+    }
+
+    pub(super) fn set_compression(&mut self, compression: Compression) {
+        self.measured.chooser.wish(compression);
+    }
+
+    /// Restarts the link estimate from the rate that an initial sync measured.
+    pub(super) fn set_link_rate(&mut self, ns_per_byte: Option<f64>) {
+        self.measured.relearn(ns_per_byte);
+    }
+
+    pub(super) fn reset_for_new_link(&mut self) {
+        // It is unknown which transactions of the previous connection the secondary applied.
+        if !makes(Fault::StaleBase) {
+            self.shadow.forget();
+        }
+        self.measured.relearn(None);
+    }
+
+    pub(super) fn mark_all_pending(&mut self) {
+        self.owed.fill();
+    }
+
+    /// Adds the paused guest's dirty pages to the pending set.
+    pub(super) fn collect_pending(
+        &mut self,
+        guest: &mut impl Vm,
+        alive: &mut impl FnMut(),
+    ) -> Result<(), GuestError> {
+        guest.collect_dirty(&mut self.owed, alive)
+    }
+
+    /// Stages up to `most` pending pages, starting at page `from`. Returns where to continue, or `None` if there were none.
+    pub(super) fn stage_pending(
+        &mut self,
+        guest: &mut impl Vm,
+        from: usize,
+        most: usize,
+    ) -> Option<usize> {
+        self.staging.copy(
+            |offset, into| guest.capture(offset, into),
+            &self.owed,
+            from,
+            most,
+        )
+    }
+
+    /// Like [`Self::stage_pending`], for the pages of the transaction in flight.
+    fn stage_captured(&mut self, guest: &mut impl Vm, from: usize, most: usize) -> Option<usize> {
+        self.staging.copy(
+            |offset, into| guest.capture(offset, into),
+            &self.captured,
+            from,
+            most,
+        )
+    }
+
+    /// Removes the staged pages from the pending set during an initial sync.
+    pub(super) fn mark_staged_sent(&mut self) {
+        for run in self.staging.runs() {
+            let first =
+                usize::try_from(run.first_page).expect("the page index is within guest RAM");
+            self.owed.remove(first..first + run.pages as usize);
+        }
+    }
+
+    /// Empties the pending set during an initial sync. If the sync fails, the next one sends all pages again.
+    pub(super) fn mark_all_sent(&mut self) {
+        self.owed.clear();
+    }
+
+    /// Reads the saved device state and returns its location in the staging area.
+    pub(super) fn read_device_state(
+        &mut self,
+        guest: &mut impl Vm,
+    ) -> Result<Range<usize>, GuestError> {
+        self.staging.read_device_state(guest)
+    }
+
+    /// Makes the pages of a failed transaction pending again (I5).
+    fn roll_back(&mut self) {
+        if !makes(Fault::ForgetOwedPages) {
+            self.owed.union_with(&self.captured);
+        }
+        self.captured.clear();
+    }
+}

@@ -1,24 +1,98 @@
-//! What may go goes in its order: first to the guest's disks, and when their stores have it for good, to the network.
+//! Output commit: decides when the guest's packets may leave the host. The primary releases output only here.
 //!
 //! ```text
-//!  Ack ───────► storing ──┐ the stores have it ─► packets leave (`flush` = memory: at the ack), and the next checkpoint may be made
-//!  enter-solo ► Settling ─┘                       …, and the primary is solo
+//!  buffer ─► seal ─► send ─► ack ─► write back the disks ─► release the packets
+//!    ▲                │
+//!    └── roll back ◄──┘ link lost (I5)
 //! ```
+//! Packets follow the durable disk writes of their epoch. With `flush=memory` they are released at the ack instead.
+//! The next checkpoint always waits for the write-back. Entering solo mode also writes back before it releases.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::checkpoint::Flush;
+use crate::clock::Clock;
 use crate::disk::{Copies, Storage, Writes};
 use crate::fault::{Fault, makes};
 use crate::guest::Vm;
-use crate::release::{Acked, Solo};
-use crate::report;
-use crate::role::primary::{Engine, Fatal, Mode, Ports, Primary};
+use crate::hold::Hold;
+use crate::interfaces::agent_bytes;
+use crate::link::LinkError;
+use crate::release::{Acked, Awaited, Device, Outlet, Solo};
+use crate::role::primary::{Engine, Ports, Primary};
+use crate::wire::{FrameKind, Header};
+
+/// Owns the buffered output and the permits to release it.
+#[derive(Debug)]
+pub struct OutputCommit {
+    mode: Mode,
+    hold: Hold,
+    in_flight: Option<InFlight>,
+    storing: Option<Storing>,
+    theirs: Theirs,
+}
+
+/// Determines when guest output may be released.
+#[derive(Debug)]
+pub enum Mode {
+    /// No replica exists. Output is released immediately.
+    Solo(Solo),
+    /// Changing to `Solo`. Output is buffered until the buffered disk writes are durable.
+    Settling(Solo),
+    /// Output is buffered until its epoch is acknowledged.
+    Guarded,
+    /// Demoted without a replica. The only copy of the guest is paused.
+    Parked,
+    /// The guest has powered off.
+    Ended,
+}
+
+/// The transaction that awaits its ack. There is at most one.
+#[derive(Debug)]
+pub struct InFlight {
+    awaited: Awaited,
+    /// The epoch's disk writes.
+    writes: Arc<Writes>,
+    /// Set for the first checkpoint of a solo primary. It returns to solo mode if the commit frame is never sent.
+    fallback: Option<Solo>,
+    /// This is the final checkpoint of a halted guest.
+    last: bool,
+    /// Offset of the transaction in the link's byte stream.
+    begins_at: u64,
+    /// Offset of the end of the commit frame, once that is encoded.
+    commit_ends_at: Option<u64>,
+    /// When sending started. `None` if part of the transaction was sent during the pause.
+    burst_from: Option<Instant>,
+    /// When sending finished. The ack timeout runs from here.
+    written_at: Option<Instant>,
+}
+
+impl InFlight {
+    pub(super) fn writes(&self) -> &Arc<Writes> {
+        &self.writes
+    }
+
+    /// Whether the primary was solo at the capture. The guest does not count as protected until the ack.
+    pub fn may_fall_back(&self) -> bool {
+        self.fallback.is_some()
+    }
+
+    /// Size and send time of the transaction, if it was sent in one burst.
+    pub fn whole_burst(&self) -> Option<(u64, Instant)> {
+        let bytes = self.commit_ends_at? - self.begins_at;
+        self.burst_from.map(|at| (bytes, at))
+    }
+
+    /// Whether the secondary may have the whole transaction.
+    fn may_be_there(&self, sent: u64) -> bool {
+        self.commit_ends_at.is_some_and(|end| sent >= end)
+    }
+}
 
 /// An acknowledged epoch whose disk writes are not yet durable.
 #[derive(Debug)]
-pub struct Storing {
+struct Storing {
     permit: Acked,
     /// This is the final checkpoint of a halted guest.
     last: bool,
@@ -28,7 +102,7 @@ pub struct Storing {
 
 /// State of the secondary's disk replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Theirs {
+enum Theirs {
     /// Waiting for confirmation that this epoch, the latest with disk data, is durable. For the first epoch, the
     /// confirmation also covers the resync. This state survives a disconnection.
     Awaited(u64),
@@ -38,34 +112,78 @@ pub enum Theirs {
     Unknown,
 }
 
-/// Observed progress and errors of the storage backends.
-#[derive(Debug)]
-pub struct StoresSeen {
-    /// The backends' completion counter when they last made progress or were idle.
-    done: u64,
-    at: Instant,
-    /// A probe is in progress.
-    in_doubt: bool,
-    /// A write-back failed and has not succeeded since.
-    has_refused: bool,
-}
-
-impl StoresSeen {
-    pub fn new(now: Instant) -> Self {
+impl OutputCommit {
+    pub fn new(mode: Mode, hold: Hold) -> Self {
         Self {
-            done: 0,
-            at: now,
-            in_doubt: false,
-            has_refused: false,
+            mode,
+            hold,
+            in_flight: None,
+            storing: None,
+            theirs: Theirs::Unknown,
         }
     }
-}
 
-impl<P: Ports> Primary<P> {
+    pub fn mode(&self) -> &Mode {
+        &self.mode
+    }
+
+    pub fn buffer(&self) -> &Hold {
+        &self.hold
+    }
+
+    pub fn in_flight(&self) -> Option<&InFlight> {
+        self.in_flight.as_ref()
+    }
+
+    /// Whether an acknowledged epoch is waiting for its disk writes to become durable.
+    pub fn is_writing_back(&self) -> bool {
+        self.storing.is_some()
+    }
+
+    /// Drops all further output, because the guest has powered off.
+    pub fn end(&mut self) {
+        self.mode = Mode::Ended;
+    }
+
+    /// Drops all further output until [`Self::unpark`].
+    pub fn park(&mut self) {
+        self.mode = Mode::Parked;
+    }
+
+    /// Returns a parked guest to solo mode.
+    pub fn unpark(&mut self, permit: Solo) {
+        self.mode = Mode::Solo(permit);
+    }
+
+    /// Stops waiting for the secondary's disks. They may diverge from the local disks from now on.
+    pub fn await_no_copies(&mut self) {
+        self.theirs = Theirs::Unknown;
+    }
+
+    /// Leaves solo mode for the first checkpoint. Returns the permit, which is needed if that checkpoint fails.
+    pub(super) fn start_buffering(&mut self) -> Option<Solo> {
+        match std::mem::replace(&mut self.mode, Mode::Guarded) {
+            Mode::Solo(permit) => Some(permit),
+            other => {
+                self.mode = other;
+                None
+            }
+        }
+    }
+
+    /// Buffers an outgoing packet, or releases it immediately in solo mode.
+    pub fn push<D: Device>(&mut self, outlet: &mut Outlet<D>, packet: &[u8]) {
+        match &self.mode {
+            Mode::Solo(permit) => outlet.release_packet(permit, packet),
+            Mode::Guarded | Mode::Settling(_) => self.hold.push(packet),
+            Mode::Parked | Mode::Ended => {}
+        }
+    }
+
     /// Ends the paused guest's epoch and returns its disk writes. The `first` checkpoint also enables write buffering.
-    pub(super) fn seal(&mut self, epoch: u64, first: bool) -> Arc<Writes> {
+    pub(super) fn seal(&mut self, guest: &impl Vm, epoch: u64, first: bool) -> Arc<Writes> {
         self.hold.seal(epoch);
-        let disks = self.guest.disks();
+        let disks = guest.disks();
         if first {
             disks.hold();
         }
@@ -77,14 +195,117 @@ impl<P: Ports> Primary<P> {
         writes
     }
 
+    /// Whether the sealed epoch contains guest agent output. QEMU continues a blocked write to the channel even while
+    /// the guest is stopped, and that modifies guest RAM. Such an epoch therefore cannot be the final one.
+    pub(super) fn agent_may_send_more(&self) -> bool {
+        self.hold
+            .sealed()
+            .iter()
+            .any(|packet| agent_bytes(packet).is_some())
+    }
+
+    /// Starts the transaction of the sealed epoch. See [`InFlight`] for the parameters.
+    pub(super) fn begin_transaction(
+        &mut self,
+        awaited: Awaited,
+        writes: Arc<Writes>,
+        fallback: Option<Solo>,
+        last: bool,
+        begins_at: u64,
+    ) {
+        self.in_flight = Some(InFlight {
+            awaited,
+            writes,
+            fallback,
+            last,
+            begins_at,
+            commit_ends_at: None,
+            burst_from: None,
+            written_at: None,
+        });
+    }
+
+    /// Records the start time of a transaction that is sent in one burst.
+    pub(super) fn record_burst(&mut self, began: Instant) {
+        if let Some(in_flight) = &mut self.in_flight {
+            in_flight.burst_from = Some(began);
+        }
+    }
+
+    /// Records the stream offset at which the commit frame ends. Returns the size of the transaction.
+    pub(super) fn record_commit(&mut self, end: u64) -> Option<u64> {
+        let in_flight = self.in_flight.as_mut()?;
+        in_flight.commit_ends_at = Some(end);
+        Some(end - in_flight.begins_at)
+    }
+
+    /// How long the ack has been outstanding, and the current time. The timer starts once the `sent` bytes
+    /// include the commit frame.
+    pub fn ack_wait(&mut self, sent: u64, clock: &impl Clock) -> Option<(Duration, Instant)> {
+        let in_flight = self.in_flight.as_mut()?;
+        if !in_flight.may_be_there(sent) {
+            return None;
+        }
+        let now = clock.now();
+        let written_at = *in_flight.written_at.get_or_insert(now);
+        Some((now.saturating_duration_since(written_at), now))
+    }
+}
+
+impl<P: Ports> Primary<P> {
+    /// Validates an ack and starts the release of its epoch.
+    pub(in crate::role::primary) fn take_ack(
+        &mut self,
+        engine: &mut Engine<P>,
+        header: &Header,
+    ) -> Result<(), LinkError> {
+        let out_of_turn = LinkError::Turn {
+            found: FrameKind::Ack,
+            state: "no matching transaction is in flight",
+        };
+        let Some(in_flight) = &self.output.in_flight else {
+            return Err(out_of_turn);
+        };
+        let Some(permit) = Acked::from_frame(header, in_flight.awaited) else {
+            return Err(out_of_turn);
+        };
+        // Include bytes buffered in the transport, because their send time is unknown.
+        let written = self
+            .peer
+            .link()
+            .map_or(0, |link| link.outgoing.bytes_written());
+        if !in_flight.may_be_there(written) {
+            return Err(LinkError::Turn {
+                found: FrameKind::Ack,
+                state: "the transaction has not been fully sent",
+            });
+        }
+        let acked_at = engine.now();
+        self.epoch = permit.epoch();
+        let last = in_flight.last;
+        self.store(engine, permit, last);
+        if let Some(in_flight) = self.output.in_flight.take() {
+            // Do this after the release, so that it does not delay the output.
+            self.learn(engine, &in_flight, acked_at);
+        }
+        self.capture.captured.clear();
+        if let Some(link) = self.peer.link_mut()
+            && !link.confirmed
+        {
+            link.confirmed = true;
+            self.show(engine);
+        }
+        Ok(())
+    }
+
     /// Starts writing back an acknowledged epoch.
-    pub(super) fn store(&mut self, engine: &mut Engine<P>, permit: Acked, last: bool) {
+    fn store(&mut self, engine: &mut Engine<P>, permit: Acked, last: bool) {
         self.guest.disks().settle(&permit);
         let is_released = engine.tuning.flush == Flush::Memory;
         if is_released {
             self.release_acked(engine, &permit);
         }
-        self.storing = Some(Storing {
+        self.output.storing = Some(Storing {
             permit,
             last,
             is_released,
@@ -94,106 +315,20 @@ impl<P: Ports> Primary<P> {
 
     /// Handles the secondary's confirmation that `epoch` is durable on its disks.
     pub(in crate::role::primary) fn take_stored(&mut self, engine: &mut Engine<P>, epoch: u64) {
-        if matches!(self.theirs, Theirs::Awaited(awaited) if awaited <= epoch) {
-            self.theirs = Theirs::HaveAll;
+        if matches!(self.output.theirs, Theirs::Awaited(awaited) if awaited <= epoch) {
+            self.output.theirs = Theirs::HaveAll;
         }
         self.release_stored(engine);
-    }
-
-    /// Nobody is there any more who would say that the copies have it, and more than that may be written from here on.
-    pub(in crate::role::primary) fn await_no_copies(&mut self) {
-        self.theirs = Theirs::Unknown;
-    }
-
-    fn release_acked(&mut self, engine: &mut Engine<P>, permit: &Acked) {
-        engine.outlet.release_epoch(permit, &mut self.hold);
-        self.policy.released();
-    }
-
-    /// Changes to solo mode. Buffered packets are released once the buffered disk writes are durable.
-    pub(in crate::role::primary) fn go_solo(&mut self, engine: &mut Engine<P>, permit: Solo) {
-        self.guest.disks().let_through(&permit);
-        self.await_no_copies();
-        self.mode = Mode::Settling(permit);
-        self.release_stored(engine);
-    }
-
-    /// Checks the write-back and releases the output that was waiting for it.
-    ///
-    /// # Errors
-    /// If a write-back fails while a promotable replica exists, which causes a failover. Without a replica, the guest
-    /// waits while the write is retried.
-    pub(in crate::role::primary) fn look_at_stores(
-        &mut self,
-        engine: &mut Engine<P>,
-    ) -> Result<(), Fatal> {
-        let is_settling = matches!(self.mode, Mode::Settling(_));
-        if self.storing.is_some() || is_settling || self.stores_seen.in_doubt {
-            if let Some(lost) = self.guest.disks().lost() {
-                if self.has_heir() || makes(Fault::EndWithTheStore) {
-                    return Err(lost.into());
-                }
-                if !std::mem::replace(&mut self.stores_seen.has_refused, true) {
-                    let why = report::chain(&lost);
-                    engine.complain(format!("{why}; retrying until the write succeeds"));
-                }
-            }
-            self.release_stored(engine);
-        }
-        Ok(())
-    }
-
-    /// Probes the backends when the peer stops responding. A local network failure may also have cut off the storage,
-    /// in which case the guest should fail over.
-    pub(in crate::role::primary) fn doubt_stores(&mut self) {
-        if matches!(self.mode, Mode::Guarded)
-            && !std::mem::replace(&mut self.stores_seen.in_doubt, true)
-        {
-            self.guest.disks().probe();
-        }
-    }
-
-    /// Whether a responsive secondary could take over now.
-    fn has_heir(&self) -> bool {
-        let is_there = self.link.is_some() && !self.is_peer_silent();
-        matches!(self.mode, Mode::Guarded) && self.baseline.is_none() && is_there
-    }
-
-    /// Publishes how long disk I/O has been stalled. The supervisor decides whether a failover would help.
-    pub(in crate::role::primary) fn show_stores(&mut self, engine: &Engine<P>) {
-        let (disks, now) = (self.guest.disks(), engine.now());
-        let done = disks.done();
-        let is_settled = disks.is_settled();
-        self.stores_seen.has_refused &= !is_settled;
-        self.stores_seen.in_doubt &= !is_settled;
-        // A retry does not count as progress.
-        if (is_settled && !disks.are_at_work())
-            || (done != self.stores_seen.done && !self.stores_seen.has_refused)
-        {
-            (self.stores_seen.done, self.stores_seen.at) = (done, now);
-        }
-        let waited = now.saturating_duration_since(self.stores_seen.at);
-        engine.board.update(|status| {
-            status.disks_refuse = disks.refuse();
-            status.disks_wait_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
-        });
-    }
-
-    /// Reports to the operator an I/O error that was returned to the guest.
-    pub(in crate::role::primary) fn note_refused(&self, engine: &Engine<P>) {
-        if let Some(refused) = self.guest.disks().refused() {
-            engine.complain(report::chain(&refused));
-        }
     }
 
     /// Releases the output whose disk writes have become durable.
-    fn release_stored(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn release_stored(&mut self, engine: &mut Engine<P>) {
         if !self.guest.disks().is_settled() && !makes(Fault::ReleaseBeforeStored) {
             return;
         }
-        let is_stored = !matches!(self.theirs, Theirs::Awaited(_));
-        if let Some(stored) = self.storing.take_if(|_| is_stored) {
-            if self.theirs == Theirs::HaveAll || makes(Fault::AgreeWithNobody) {
+        let is_stored = !matches!(self.output.theirs, Theirs::Awaited(_));
+        if let Some(stored) = self.output.storing.take_if(|_| is_stored) {
+            if self.output.theirs == Theirs::HaveAll || makes(Fault::AgreeWithNobody) {
                 self.guest.disks().agree();
             }
             if !stored.is_released {
@@ -202,13 +337,44 @@ impl<P: Ports> Primary<P> {
             // A replica that is still being built does not have this checkpoint.
             self.last_acked = stored.last && self.baseline.is_none();
         }
-        if let Mode::Settling(permit) = &self.mode {
-            engine.outlet.release_all(permit, &mut self.hold);
-            let settled = std::mem::replace(&mut self.mode, Mode::Guarded);
+        if let Mode::Settling(permit) = &self.output.mode {
+            engine.outlet.release_all(permit, &mut self.output.hold);
+            let settled = std::mem::replace(&mut self.output.mode, Mode::Guarded);
             if let Mode::Settling(permit) = settled {
-                self.mode = Mode::Solo(permit);
+                self.output.mode = Mode::Solo(permit);
             }
             self.solo_again(engine);
         }
+    }
+
+    fn release_acked(&mut self, engine: &mut Engine<P>, permit: &Acked) {
+        engine.outlet.release_epoch(permit, &mut self.output.hold);
+        self.policy.released();
+    }
+
+    /// Rolls back the transaction in flight: its pages and output join the next epoch (I5). A primary that was solo
+    /// returns to solo mode if the secondary cannot have received the commit frame.
+    pub(in crate::role::primary) fn fail_in_flight(&mut self, engine: &mut Engine<P>, sent: u64) {
+        let Some(in_flight) = self.output.in_flight.take() else {
+            return;
+        };
+        self.capture.roll_back();
+        self.output.hold.unseal();
+        self.guest.disks().unseal();
+        self.policy.unsealed(engine.now());
+        let may_be_there = in_flight.may_be_there(sent) && !makes(Fault::SoloAlthoughSent);
+        if let Some(permit) = in_flight.fallback
+            && !may_be_there
+        {
+            self.go_solo(engine, permit);
+        }
+    }
+
+    /// Changes to solo mode. Buffered packets are released once the buffered disk writes are durable.
+    pub(in crate::role::primary) fn go_solo(&mut self, engine: &mut Engine<P>, permit: Solo) {
+        self.guest.disks().let_through(&permit);
+        self.output.await_no_copies();
+        self.output.mode = Mode::Settling(permit);
+        self.release_stored(engine);
     }
 }

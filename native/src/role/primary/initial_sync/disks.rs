@@ -57,7 +57,7 @@ impl<P: Ports> Primary<P> {
             self.give_up_baseline(engine, &why);
             return false;
         }
-        let (Some(baseline), Some(link)) = (&mut self.baseline, &mut self.link) else {
+        let (Some(baseline), Some(link)) = (&mut self.baseline, self.peer.link_mut()) else {
             return false;
         };
         let Some(lacking) = disks.lacking() else {
@@ -104,7 +104,7 @@ impl<P: Ports> Primary<P> {
             };
             engine.complain(format!(
                 "guest disk writes exceed {speed} to {}; {then}",
-                self.peer(engine)
+                self.peer_name(engine)
             ));
         }
         !is_much
@@ -120,7 +120,7 @@ impl<P: Ports> Primary<P> {
             let rest = self.guest.disks().rest(REST_TOLD_EVERY);
             match rest.map_err(LinkError::Copy)? {
                 Rest::Batch(contents) => {
-                    if let Some(link) = &mut self.link {
+                    if let Some(link) = self.peer.link_mut() {
                         link.encoder().disk_copy(self.generation, &contents);
                     }
                     self.flush_link_now(engine)?;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use self::test_restore::TrialStage;
 use self::throttle::{BRAKE_MAX_PERCENT, Brake, Convergence, Round, Verdict};
-use super::epoch::encoding::Chunks;
+use super::epoch::Chunks;
 use super::{Engine, Fatal, Ports, Primary};
 use crate::checkpoint::Compression;
 use crate::control::messages::SyncProgress;
@@ -257,13 +257,13 @@ fn as_f64(pages: u64) -> f64 {
 impl<P: Ports> Primary<P> {
     /// Sends the next chunk if the link is idle. After the last round, takes the first checkpoint.
     pub(super) fn advance_baseline(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
-        let (Some(baseline), Some(link)) = (&mut self.baseline, &mut self.link) else {
+        let (Some(baseline), Some(link)) = (&mut self.baseline, self.peer.link_mut()) else {
             return Ok(());
         };
         if !link.outgoing.is_empty() || !baseline.is_sending() {
             return Ok(());
         }
-        if self.storing.is_some() {
+        if self.output.is_writing_back() {
             // The disk writes of an earlier epoch are still being written back. The new replica would miss them.
             return Ok(());
         }
@@ -287,18 +287,13 @@ impl<P: Ports> Primary<P> {
         let Some(baseline) = &mut self.baseline else {
             return Ok(());
         };
-        if let Some(next) = self.staging.copy(
-            |offset, into| self.guest.capture(offset, into),
-            &self.owed,
+        if let Some(next) = self.capture.stage_pending(
+            &mut self.guest,
             baseline.cursor,
             engine.sizes.baseline_chunk_pages,
         ) {
-            for run in self.staging.runs() {
-                let first =
-                    usize::try_from(run.first_page).expect("the page index is within guest RAM");
-                self.owed.remove(first..first + run.pages as usize);
-            }
-            baseline.note_sent(self.staging.runs());
+            self.capture.mark_staged_sent();
+            baseline.note_sent(self.capture.staging().runs());
             baseline.cursor = next;
             self.send_chunk(engine);
             return Ok(());
@@ -316,11 +311,11 @@ impl<P: Ports> Primary<P> {
                 return Ok(());
             }
         }
-        let (Some(baseline), Some(link)) = (&mut self.baseline, &mut self.link) else {
+        let (Some(baseline), Some(link)) = (&mut self.baseline, self.peer.link_mut()) else {
             return Ok(());
         };
         let lacking = usize::try_from(baseline.lacking).unwrap_or(usize::MAX);
-        let left = self.owed.count() + lacking / PAGE_BYTES;
+        let left = self.capture.owed().count() + lacking / PAGE_BYTES;
         let hurried = self.demotion.is_some();
         let now = engine.now();
         match baseline.end_round(left, hurried, link.outgoing.bytes_encoded(), now) {
@@ -334,14 +329,14 @@ impl<P: Ports> Primary<P> {
                     elapsed = ?now.saturating_duration_since(baseline.since),
                     "initial sync converged"
                 );
-                self.measured.relearn(baseline.chunks.ns_per_byte());
+                self.capture.set_link_rate(baseline.chunks.ns_per_byte());
                 self.baseline = None;
                 self.first_checkpoint(engine)
             }
             Verdict::Hopeless => {
                 let why = format!(
                     "initial sync to {} does not converge with the guest throttled to {}%; use a faster link",
-                    self.peer(engine),
+                    self.peer_name(engine),
                     100 - BRAKE_MAX_PERCENT
                 );
                 self.give_up_baseline(engine, &why);
@@ -350,26 +345,11 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Pauses or resumes the guest as the throttle requires. Lifts the throttle when no initial sync is in progress.
-    pub(super) fn brake(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        let now = engine.now();
-        let brakes = (self.baseline.as_mut()).is_some_and(|baseline| baseline.brakes(now))
-            && !self.guest.disks().refuse();
-        if brakes && !self.standing.for_baseline {
-            self.standing.for_baseline = true;
-            self.stand_still(engine)?;
-        } else if !brakes && self.standing.for_baseline {
-            self.standing.for_baseline = false;
-            self.run_on(engine)?;
-        }
-        Ok(())
-    }
-
     /// Aborts the initial sync after a dirty-tracking failure. The guest keeps running, because it may be the only
     /// copy.
     pub(super) fn give_up_tracking(&mut self, engine: &mut Engine<P>, error: &GuestError) {
         // The set of pending pages is unknown, so the replica cannot be reused.
-        self.replica_holder = None;
+        self.peer.forget_replica();
         let why = format!(
             "cannot build a replica: dirty-page tracking failed: {}",
             report::chain(error)
@@ -383,7 +363,7 @@ impl<P: Ports> Primary<P> {
         self.drop_link(engine);
         engine.complain(message);
         let is_solo = self.may_call_others();
-        self.calls.rest(engine.now() + TRIALS_APART, is_solo);
+        self.peer.back_off(engine.now() + TRIALS_APART, is_solo);
         self.show(engine);
     }
 }

@@ -14,7 +14,7 @@ use crate::guest::{AfterSave, GuestError, Vm};
 use crate::limits::TRIAL_TIMEOUT;
 use crate::link::LinkError;
 use crate::report;
-use crate::role::primary::epoch::send::pages_in;
+use crate::role::primary::epoch::pages_in;
 use crate::role::primary::{Engine, Fatal, Ports, Primary, alive};
 use crate::wire::{ControlKind, FrameKind, Header, TrialResult, limits::MAX_HELLO};
 
@@ -71,7 +71,7 @@ impl<P: Ports> Primary<P> {
             return self.fail_save(engine, error);
         }
         // Read the device state even after an error, because QEMU blocks until it is read.
-        let saved = (self.staging.read_device_state(&mut self.guest))
+        let saved = (self.capture.read_device_state(&mut self.guest))
             .and_then(|state| self.guest.confirm_state().map(|()| state));
         let state = match saved {
             Ok(state) => state,
@@ -88,9 +88,9 @@ impl<P: Ports> Primary<P> {
         let (generation, epoch) = (self.generation, self.epoch + 1);
         self.encode_for_trial();
         // Both are `None` if the guest has just powered off.
-        if let (Some(link), Some(baseline)) = (&mut self.link, &mut self.baseline) {
+        if let (Some(link), Some(baseline)) = (self.peer.link_mut(), &mut self.baseline) {
             let mut encoder = link.encoder();
-            for piece in self.staging.body()[state].chunks(MAX_HELLO) {
+            for piece in self.capture.staging().body()[state].chunks(MAX_HELLO) {
                 encoder.control(ControlKind::TrialState, generation, epoch, piece);
             }
             encoder.control(ControlKind::Trial, generation, epoch, &[]);
@@ -129,44 +129,39 @@ impl<P: Ports> Primary<P> {
         stopwatch: &mut Stopwatch,
     ) -> Result<Result<(), LinkError>, GuestError> {
         let found = self
-            .guest
-            .collect_dirty(&mut self.owed, &mut alive(engine, self.link.as_mut()));
+            .capture
+            .collect_pending(&mut self.guest, &mut alive(engine, self.peer.link_mut()));
         stopwatch.lap(Part::Scan, engine.now());
         found?;
-        let (most, chunk) = (self.staging.pages(), engine.sizes.baseline_chunk_pages);
-        let mut excess = self.owed.count().saturating_sub(most);
+        let (most, chunk) = (
+            self.capture.staging().pages(),
+            engine.sizes.baseline_chunk_pages,
+        );
+        let mut excess = self.capture.owed().count().saturating_sub(most);
         let mut from = 0;
         let mut sent = Ok(());
         while sent.is_ok()
             && excess > 0
-            && let Some(next) = self.staging.copy(
-                |offset, into| self.guest.capture(offset, into),
-                &self.owed,
-                from,
-                excess.min(chunk),
-            )
+            && let Some(next) = self
+                .capture
+                .stage_pending(&mut self.guest, from, excess.min(chunk))
         {
-            excess -= pages_in(self.staging.runs());
+            excess -= pages_in(self.capture.staging().runs());
             from = next;
             self.encode_for_trial();
             sent = self.flush_link_now(engine);
         }
         if sent.is_ok() {
-            self.staging.copy(
-                |offset, into| self.guest.capture(offset, into),
-                &self.owed,
-                from,
-                most,
-            );
+            self.capture.stage_pending(&mut self.guest, from, most);
         }
-        self.owed.clear();
+        self.capture.mark_all_sent();
         Ok(sent)
     }
 
     /// Encodes the staged pages if the initial sync is still active.
     fn encode_for_trial(&mut self) {
-        if let (Some(link), Some(baseline)) = (&mut self.link, &mut self.baseline) {
-            let (body, runs) = (self.staging.body(), self.staging.runs());
+        if let (Some(link), Some(baseline)) = (self.peer.link_mut(), &mut self.baseline) {
+            let (body, runs) = (self.capture.staging().body(), self.capture.staging().runs());
             baseline.note_sent(runs);
             link.encoder()
                 .sync_pages(self.generation, self.epoch + 1, body, runs);
@@ -180,7 +175,7 @@ impl<P: Ports> Primary<P> {
         header: &Header,
         result: TrialResult,
     ) -> Result<(), LinkError> {
-        match (&mut self.baseline, &self.link) {
+        match (&mut self.baseline, self.peer.link()) {
             // The secondary may reject the initial sync at any time.
             (Some(_), _) if result.failure.is_some() => {
                 self.trial_failure = result.failure;
@@ -212,7 +207,7 @@ impl<P: Ports> Primary<P> {
             }
             (None, None) => return,
         };
-        let message = format!("{} cannot host a replica: {why}", self.peer(engine));
+        let message = format!("{} cannot host a replica: {why}", self.peer_name(engine));
         self.give_up_baseline(engine, &message);
     }
 }

@@ -10,7 +10,7 @@ const APPLIED_PAGES_PER_SECOND: usize = 1 << 16;
 
 /// The progress that the secondary last reported.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Patience {
+pub(super) struct Patience {
     at_work: Option<Instant>,
     /// Pages in the last acknowledged transaction.
     pages: usize,
@@ -18,23 +18,23 @@ pub struct Patience {
 
 impl Patience {
     /// Records that the secondary is still applying a transaction.
-    pub fn works(&mut self, now: Instant) {
+    pub(super) fn works(&mut self, now: Instant) {
         self.at_work = Some(now);
     }
 
     /// Records the ack of a transaction with `pages` pages.
-    pub fn acked(&mut self, pages: usize) {
+    pub(super) fn acked(&mut self, pages: usize) {
         self.pages = pages;
     }
 
     /// Timeout for a blocking write, during which heartbeats are not read: `timeout` plus the estimated apply time.
-    pub fn unheard(&self, timeout: Duration) -> Duration {
+    pub(super) fn unheard(&self, timeout: Duration) -> Duration {
         let applying = Duration::from_secs((self.pages / APPLIED_PAGES_PER_SECOND) as u64);
         timeout + applying.min(APPLY_TIMEOUT)
     }
 
     /// Whether the secondary has timed out after `waited`. `timeout` is the limit for an idle secondary.
-    pub fn is_over(&self, waited: Duration, timeout: Duration, now: Instant) -> bool {
+    pub(super) fn is_over(&self, waited: Duration, timeout: Duration, now: Instant) -> bool {
         let idle = self
             .at_work
             .map_or(waited, |at| now.saturating_duration_since(at).min(waited));

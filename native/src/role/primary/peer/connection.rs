@@ -1,6 +1,7 @@
 //! Establishes the link to the secondary, dispatches its frames and handles disconnection.
 
 use std::mem;
+use std::time::Duration;
 
 use super::ack_timeout::Patience;
 use crate::control::Event;
@@ -13,7 +14,7 @@ use crate::link::{Dial, DialError, LinkError};
 use crate::release::PeerOutdated;
 use crate::report;
 use crate::role::primary::initial_sync::Baseline;
-use crate::role::primary::{Engine, Mode, PeerLink, Ports, Primary, ack_timeout};
+use crate::role::primary::{Engine, Mode, PeerLink, Ports, Primary};
 use crate::wire::disk_copies::decode_marks;
 use crate::wire::{
     ControlKind, FrameKind, Hello, HelloRole, TrialResult, Welcome, limits::PROTOCOL_VERSION,
@@ -22,7 +23,7 @@ use crate::wire::{
 impl<P: Ports> Primary<P> {
     /// Dials if there is no link. Otherwise sends heartbeats and enforces the timeouts.
     pub(in crate::role::primary) fn keep_link(&mut self, engine: &mut Engine<P>) {
-        if let Some(link) = &mut self.link {
+        if let Some(link) = &mut self.peer.link {
             let now = engine.now();
             let stalled = link.stalled(now);
             let silent = if let Some(waited) = self.overdue(engine) {
@@ -31,13 +32,16 @@ impl<P: Ports> Primary<P> {
                     waited,
                 })
             } else {
-                let is_over = self.patience.is_over(stalled, ack_timeout(engine), now);
+                let is_over = self
+                    .peer
+                    .patience
+                    .is_over(stalled, ack_timeout(engine), now);
                 is_over.then_some(LinkError::Silent {
                     what: "taken our data",
                     waited: stalled,
                 })
             };
-            let kept = match (silent, &mut self.link) {
+            let kept = match (silent, &mut self.peer.link) {
                 (Some(error), _) => Err(error),
                 (None, Some(link)) => {
                     let kept = link.keep_alive(engine.now());
@@ -56,16 +60,26 @@ impl<P: Ports> Primary<P> {
             Some(Err(error)) => self.note_dial_failure(engine, &error),
             None => {}
         }
-        let wanted = matches!(self.mode, Mode::Solo(_) | Mode::Guarded);
-        let calls = wanted && !self.calls.must_wait(engine.now());
-        if self.link.is_none() && calls && !engine.dialer.is_busy() {
-            engine.dialer.dial(self.calls.peer(), self.hello(engine));
+        let wanted = matches!(self.output.mode(), Mode::Solo(_) | Mode::Guarded);
+        let calls = wanted && !self.peer.calls.must_wait(engine.now());
+        if self.peer.link.is_none() && calls && !engine.dialer.is_busy() {
+            engine
+                .dialer
+                .dial(self.peer.calls.peer(), self.hello(engine));
         }
+    }
+
+    /// Returns the time waited if the ack has timed out.
+    fn overdue(&mut self, engine: &Engine<P>) -> Option<Duration> {
+        let sent = self.peer.link.as_ref()?.sent_at_most();
+        let (waited, now) = self.output.ack_wait(sent, &engine.clock)?;
+        let is_over = self.peer.patience.is_over(waited, ack_timeout(engine), now);
+        is_over.then_some(waited)
     }
 
     /// Whether other peers may be dialed. This requires that no replica of this generation can exist.
     pub(in crate::role::primary) fn may_call_others(&self) -> bool {
-        matches!(self.mode, Mode::Solo(_)) || makes(Fault::CallOthers)
+        matches!(self.output.mode(), Mode::Solo(_)) || makes(Fault::CallOthers)
     }
 
     /// Reports an unresponsive secondary to the supervisor. The cluster may confirm the node's failure well before the
@@ -76,7 +90,7 @@ impl<P: Ports> Primary<P> {
         engine
             .board
             .update(|status| was_silent = mem::replace(&mut status.peer.silent, silent));
-        if silent && !was_silent && matches!(self.mode, Mode::Guarded) {
+        if silent && !was_silent && matches!(self.output.mode(), Mode::Guarded) {
             self.doubt_stores();
             engine.events.send(Event::PeerSilent {
                 generation: self.generation,
@@ -85,14 +99,15 @@ impl<P: Ports> Primary<P> {
     }
 
     pub(in crate::role::primary) fn is_peer_silent(&self) -> bool {
-        self.link
+        self.peer
+            .link
             .as_ref()
             .is_some_and(|link| link.silence() >= PEER_QUIET)
     }
 
     /// Name of the peer node that is connected or is being dialed.
-    pub(in crate::role::primary) fn peer<'a>(&self, engine: &'a Engine<P>) -> &'a str {
-        &engine.spec.peers[self.calls.peer()].node
+    pub(in crate::role::primary) fn peer_name<'a>(&self, engine: &'a Engine<P>) -> &'a str {
+        &engine.spec.peers[self.peer.calls.peer()].node
     }
 
     fn hello(&self, engine: &Engine<P>) -> Hello {
@@ -115,23 +130,23 @@ impl<P: Ports> Primary<P> {
         // Dialing is retried four times a second. Log each distinct error once, even if several alternate.
         let message = format!(
             "failed to connect to {}: {}",
-            self.peer(engine),
+            self.peer_name(engine),
             report::chain(error)
         );
         let now = engine.now();
-        self.dial_complaints.due(now);
-        if self.dial_complaints.note(message.clone(), now) {
+        self.peer.dial_complaints.due(now);
+        if self.peer.dial_complaints.note(message.clone(), now) {
             engine.complain(message);
         }
-        self.calls.failed(self.may_call_others());
+        self.peer.calls.failed(self.may_call_others());
     }
 
     fn gain_link(&mut self, engine: &mut Engine<P>, link: PeerLink<P>, welcome: &Welcome) {
         // The mode may have changed since dialing started.
-        if !matches!(self.mode, Mode::Solo(_) | Mode::Guarded) {
+        if !matches!(self.output.mode(), Mode::Solo(_) | Mode::Guarded) {
             return;
         }
-        let expected = self.peer(engine);
+        let expected = self.peer_name(engine);
         if welcome.node != expected {
             engine.complain(format!(
                 "dialed {expected} but reached {}; check the sync addresses",
@@ -139,30 +154,26 @@ impl<P: Ports> Primary<P> {
             ));
             // An immediate retry would reach the same node.
             let is_solo = self.may_call_others();
-            return self.calls.rest(engine.now() + STRANGER_REST, is_solo);
+            return self.peer.calls.rest(engine.now() + STRANGER_REST, is_solo);
         }
-        self.calls.met();
-        self.peer_kernel.clone_from(&welcome.kernel);
-        self.dial_complaints = Complaints::default();
-        // It is unknown which transactions of the previous connection the secondary applied.
-        if !makes(Fault::StaleBase) {
-            self.shadow.forget();
-        }
-        self.measured.relearn(None);
-        self.link = Some(link);
-        self.patience = Patience::default();
+        self.peer.calls.met();
+        self.peer.kernel.clone_from(&welcome.kernel);
+        self.peer.dial_complaints = Complaints::default();
+        self.capture.reset_for_new_link();
+        self.peer.link = Some(link);
+        self.peer.patience = Patience::default();
         engine.show_peer(true, Some(&welcome.node), Some(welcome.engine_id));
         match self.epoch_to_continue(engine, welcome) {
             Some(epoch) => {
                 tracing::info!(
                     node = welcome.node,
                     epoch,
-                    owed = self.owed.count(),
+                    owed = self.capture.owed().count(),
                     "reconnected to the existing replica"
                 );
                 self.epoch = epoch;
                 // The replica is in use again, so an earlier outdate notice no longer applies.
-                self.peer_outdated = None;
+                self.peer.outdated = None;
             }
             // The `EndAck` was lost, or the secondary restarted. No replica remains that could resume the powered-off
             // guest.
@@ -177,12 +188,12 @@ impl<P: Ports> Primary<P> {
     /// Returns the secondary's last epoch if replication can continue from it without an initial sync.
     fn epoch_to_continue(&self, engine: &Engine<P>, welcome: &Welcome) -> Option<u64> {
         let replica = welcome.replica.as_ref()?;
-        let ours = matches!(self.mode, Mode::Guarded)
-            && self.replica_holder == Some(welcome.engine_id)
+        let ours = matches!(self.output.mode(), Mode::Guarded)
+            && self.peer.replica_holder == Some(welcome.engine_id)
             && replica.primary_engine_id == engine.id
             && replica.generation == self.generation
             // The epoch was unbounded during shutdown. It may exceed the secondary's transaction size limit.
-            && !(self.standing.leaves && self.policy.is_large());
+            && !(self.standing.is_shutting_down() && self.policy.is_large());
         // The secondary is one epoch ahead if its ack was lost. That epoch's output is released with the next epoch.
         (ours && (replica.epoch == self.epoch || replica.epoch == self.epoch + 1))
             .then_some(replica.epoch)
@@ -197,17 +208,17 @@ impl<P: Ports> Primary<P> {
             generation = self.generation,
             "starting initial sync"
         );
-        self.owed.fill();
-        self.await_no_copies();
-        self.replica_holder = Some(welcome.engine_id);
+        self.capture.mark_all_pending();
+        self.output.await_no_copies();
+        self.peer.replica_holder = Some(welcome.engine_id);
         if !makes(Fault::OldFarewell) {
-            self.peer_outdated = None;
+            self.peer.outdated = None;
         }
         self.last_acked = false;
         self.trial_failure = None;
-        if let Some(link) = &mut self.link {
+        if let Some(link) = &mut self.peer.link {
             let link_bytes = link.outgoing.bytes_encoded();
-            let pages = self.staging.pages();
+            let pages = self.capture.staging().pages();
             let (compression, now) = (engine.tuning.compression, engine.now());
             let is_alone = engine.spec.supervisor.is_none();
             let baseline = Baseline::new(is_alone, pages, compression, link_bytes, now);
@@ -220,23 +231,44 @@ impl<P: Ports> Primary<P> {
 
     /// Writes queued data without blocking.
     pub(in crate::role::primary) fn flush_link(&mut self, engine: &mut Engine<P>) {
-        let Some(link) = &mut self.link else { return };
-        if let Err(error) = link.flush(self.staging.body()) {
+        let Some(link) = &mut self.peer.link else {
+            return;
+        };
+        if let Err(error) = link.flush(self.capture.staging().body()) {
             // Read before closing. The secondary may have sent an outdate notice, which permits solo mode.
             self.read_link(engine, Err(error));
         }
     }
 
+    /// Blocks until all queued data is written.
+    pub(in crate::role::primary) fn flush_link_now(
+        &mut self,
+        engine: &Engine<P>,
+    ) -> Result<(), LinkError> {
+        let link = self.peer.link.as_mut().ok_or(LinkError::Closed)?;
+        let patience = self.peer.patience.unheard(ack_timeout(engine));
+        link.flush_all(
+            self.capture.staging().body(),
+            patience,
+            &engine.clock,
+            || {
+                engine.board.beat();
+            },
+        )
+    }
+
     /// Performs non-blocking I/O on the link.
     pub(in crate::role::primary) fn serve_link(&mut self, engine: &mut Engine<P>) {
-        let Some(link) = &mut self.link else { return };
-        let flushed = link.flush(self.staging.body());
+        let Some(link) = &mut self.peer.link else {
+            return;
+        };
+        let flushed = link.flush(self.capture.staging().body());
         self.read_link(engine, flushed.map(|_| ()));
     }
 
     /// Handles the received frames. Closes the link if reading fails or `written` is an error.
     fn read_link(&mut self, engine: &mut Engine<P>, written: Result<(), LinkError>) {
-        let filled = match &mut self.link {
+        let filled = match &mut self.peer.link {
             Some(link) => link.fill(),
             None => return,
         };
@@ -254,7 +286,7 @@ impl<P: Ports> Primary<P> {
     }
 
     fn take_frame(&mut self, engine: &mut Engine<P>) -> Result<bool, LinkError> {
-        let Some(link) = &mut self.link else {
+        let Some(link) = &mut self.peer.link else {
             return Ok(false);
         };
         let Some(frame) = link.reader.next()? else {
@@ -287,7 +319,7 @@ impl<P: Ports> Primary<P> {
             }
             FrameKind::Heartbeat => {
                 if (header.generation, header.epoch) == (self.generation, self.epoch) {
-                    self.patience.works(engine.now());
+                    self.peer.patience.works(engine.now());
                 }
             }
             found => {
@@ -307,14 +339,14 @@ impl<P: Ports> Primary<P> {
             "the secondary is stopping and has marked its replica outdated"
         );
         if let (Mode::Guarded, Some(proof)) = (
-            &self.mode,
+            self.output.mode(),
             PeerOutdated::from_frame(header, self.generation),
         ) {
-            self.peer_outdated = Some(proof);
+            self.peer.outdated = Some(proof);
         }
         self.lose_link(engine, &LinkError::Closed);
-        if matches!(self.mode, Mode::Guarded)
-            && let Some(proof) = &self.peer_outdated
+        if matches!(self.output.mode(), Mode::Guarded)
+            && let Some(proof) = &self.peer.outdated
         {
             engine.events.send(Event::PeerOutdated {
                 generation: proof.generation(),
@@ -328,7 +360,7 @@ impl<P: Ports> Primary<P> {
             self.doubt_stores();
             engine.complain(format!(
                 "the link to {} was lost: {}",
-                self.peer(engine),
+                self.peer_name(engine),
                 report::chain(why)
             ));
             self.show(engine);
@@ -337,13 +369,13 @@ impl<P: Ports> Primary<P> {
 
     /// Closes the link and rolls back the operations in progress. Returns false if there was no link.
     pub(in crate::role::primary) fn drop_link(&mut self, engine: &mut Engine<P>) -> bool {
-        let Some(link) = self.link.take() else {
+        let Some(link) = self.peer.link.take() else {
             return false;
         };
         self.fail_in_flight(engine, link.sent_at_most());
         if self.baseline.is_some() {
             // A partial replica cannot be reused.
-            self.replica_holder = None;
+            self.peer.replica_holder = None;
         }
         self.hang_up(engine);
         self.fail_handover();
@@ -354,9 +386,13 @@ impl<P: Ports> Primary<P> {
     /// Closes the link and discards prefetched disk batches. They must not reach the next secondary, which counts the
     /// batches that it receives.
     pub(in crate::role::primary) fn hang_up(&mut self, engine: &Engine<P>) {
-        self.link = None;
+        self.peer.link = None;
         self.baseline = None;
         self.guest.disks().end_sending();
         engine.show_peer(false, None, None);
     }
+}
+
+fn ack_timeout<P: Ports>(engine: &Engine<P>) -> Duration {
+    Duration::from_millis(u64::from(engine.spec.limits.ack_timeout_ms))
 }

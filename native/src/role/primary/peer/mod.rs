@@ -1,5 +1,105 @@
-//! The connection to the secondary.
+//! The connection to the secondary, and what is known about its replica.
 
-pub(super) mod ack_timeout;
-pub(super) mod connection;
-pub(super) mod reconnect;
+mod ack_timeout;
+mod connection;
+mod reconnect;
+
+use std::time::Instant;
+
+use uuid::Uuid;
+
+use self::ack_timeout::Patience;
+use self::reconnect::Calls;
+use super::{Kept, PeerLink, Ports};
+use crate::link::complaints::Complaints;
+use crate::release::PeerOutdated;
+
+/// The primary's view of its secondary.
+pub(super) struct Peer<P: Ports> {
+    link: Option<PeerLink<P>>,
+    patience: Patience,
+    calls: Calls,
+    /// The peer's kernel release.
+    kernel: Option<String>,
+    /// The engine that holds the replica or is receiving it.
+    replica_holder: Option<Uuid>,
+    /// The secondary's outdate notice, until it is used or invalidated.
+    outdated: Option<PeerOutdated>,
+    dial_complaints: Complaints<String>,
+}
+
+impl<P: Ports> Peer<P> {
+    /// Starts disconnected. `peers` is the number of configured peers.
+    pub(super) fn new(peers: usize) -> Self {
+        Self {
+            link: None,
+            patience: Patience::default(),
+            calls: Calls::of(peers, 0),
+            kernel: None,
+            replica_holder: None,
+            outdated: None,
+            dial_complaints: Complaints::default(),
+        }
+    }
+
+    /// Adopts the former primary as the secondary after a role reversal.
+    pub(super) fn adopt(&mut self, peers: usize, kept: Kept<P>) {
+        self.replica_holder = Some(kept.holder);
+        self.calls = Calls::of(peers, kept.peer);
+        (self.link, self.kernel) = (kept.link, kept.kernel);
+    }
+
+    pub(super) fn link(&self) -> Option<&PeerLink<P>> {
+        self.link.as_ref()
+    }
+
+    pub(super) fn link_mut(&mut self) -> Option<&mut PeerLink<P>> {
+        self.link.as_mut()
+    }
+
+    /// Removes the open link, so that the secondary role can use it after a role reversal.
+    pub(super) fn take_link(&mut self) -> Option<PeerLink<P>> {
+        self.link.take()
+    }
+
+    /// Whether the secondary has confirmed a complete replica on the current link.
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.link().is_some_and(|link| link.confirmed)
+    }
+
+    pub(super) fn kernel(&self) -> Option<&str> {
+        self.kernel.as_deref()
+    }
+
+    pub(super) fn replica_holder(&self) -> Option<Uuid> {
+        self.replica_holder
+    }
+
+    /// Forces an initial sync on the next connection.
+    pub(super) fn forget_replica(&mut self) {
+        self.replica_holder = None;
+    }
+
+    pub(super) fn outdated(&self) -> Option<PeerOutdated> {
+        self.outdated
+    }
+
+    pub(super) fn clear_outdated(&mut self) {
+        self.outdated = None;
+    }
+
+    /// Records that the secondary has started to apply `pages` pages.
+    pub(super) fn record_ack(&mut self, pages: usize) {
+        self.patience.acked(pages);
+    }
+
+    /// Suspends dialing. Only a `solo` primary moves on to another peer.
+    pub(super) fn back_off(&mut self, until: Instant, solo: bool) {
+        self.calls.rest(until, solo);
+    }
+
+    /// Whether every eligible peer has been dialed without success.
+    pub(super) fn attempts_exhausted(&self, solo: bool) -> bool {
+        self.calls.are_in_vain(solo)
+    }
+}

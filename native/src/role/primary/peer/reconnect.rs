@@ -7,7 +7,7 @@ use std::time::Instant;
 
 /// Round-robin selection among the configured peers.
 #[derive(Debug)]
-pub struct Calls {
+pub(super) struct Calls {
     peers: usize,
     /// Index of the current peer.
     peer: usize,
@@ -19,7 +19,7 @@ pub struct Calls {
 
 impl Calls {
     /// Starts at index `peer` in a list of length `peers`.
-    pub fn of(peers: usize, peer: usize) -> Self {
+    pub(super) fn of(peers: usize, peer: usize) -> Self {
         Self {
             peers,
             peer,
@@ -29,23 +29,23 @@ impl Calls {
     }
 
     /// Index of the peer that is connected or is being dialed.
-    pub fn peer(&self) -> usize {
+    pub(super) fn peer(&self) -> usize {
         self.peer
     }
 
     /// Whether the back-off period is still running.
-    pub fn must_wait(&self, now: Instant) -> bool {
+    pub(super) fn must_wait(&self, now: Instant) -> bool {
         self.not_before.is_some_and(|after| now < after)
     }
 
     /// Records a successful connection.
-    pub fn met(&mut self) {
+    pub(super) fn met(&mut self) {
         self.in_vain = 0;
         self.not_before = None;
     }
 
     /// Records a failed attempt. Moves to the next peer only if the guest is `solo`, that is, has no replica.
-    pub fn failed(&mut self, solo: bool) {
+    pub(super) fn failed(&mut self, solo: bool) {
         self.in_vain = self.in_vain.saturating_add(1);
         if solo {
             self.peer = (self.peer + 1) % self.peers;
@@ -53,7 +53,7 @@ impl Calls {
     }
 
     /// Records a failure and suspends dialing.
-    pub fn rest(&mut self, until: Instant, solo: bool) {
+    pub(super) fn rest(&mut self, until: Instant, solo: bool) {
         self.failed(solo);
         // A pending demotion must not wait for a replica during the back-off.
         self.in_vain = self.peers;
@@ -61,7 +61,7 @@ impl Calls {
     }
 
     /// Whether every eligible peer has been tried without success.
-    pub fn are_in_vain(&self, solo: bool) -> bool {
+    pub(super) fn are_in_vain(&self, solo: bool) -> bool {
         self.in_vain >= if solo { self.peers } else { 1 }
     }
 }

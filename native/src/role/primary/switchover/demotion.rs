@@ -86,7 +86,7 @@ impl<P: Ports> Primary<P> {
             return Ok(None);
         };
         let late = engine.now() >= demotion.deadline;
-        match (demotion.stage, &self.mode) {
+        match (demotion.stage, self.output.mode()) {
             (Stage::Accepted, _) => {
                 if let Some(next) = self.leave_replica(engine) {
                     return Ok(Some(next));
@@ -124,14 +124,14 @@ impl<P: Ports> Primary<P> {
 
     /// Whether no peer is reachable.
     fn is_alone(&self) -> bool {
-        self.link.is_none() && self.calls.are_in_vain(self.may_call_others())
+        self.peer.link().is_none() && self.peer.attempts_exhausted(self.may_call_others())
     }
 
     /// Offers the guest to the secondary. The final checkpoint is acknowledged and its output released.
     fn offer(&mut self, engine: &mut Engine<P>) {
         // Close the disks before the target writes to them. All writes are durable.
         self.guest.disks().leave();
-        if let (Some(demotion), Some(link)) = (&mut self.demotion, &mut self.link) {
+        if let (Some(demotion), Some(link)) = (&mut self.demotion, self.peer.link_mut()) {
             demotion.stage = Stage::Offered;
             let keeps = demotion.swap.generation().map(u64::to_le_bytes);
             link.encoder().control(
@@ -175,7 +175,7 @@ impl<P: Ports> Primary<P> {
             return;
         };
         if demotion.stage == Stage::Offered {
-            demotion.stage = match (&self.peer_outdated, demotion.swap.generation()) {
+            demotion.stage = match (self.peer.outdated(), demotion.swap.generation()) {
                 (Some(_), _) => Stage::Waiting,
                 (None, Some(_)) => {
                     demotion.stage = Stage::Accepted;
@@ -221,7 +221,7 @@ impl<P: Ports> Primary<P> {
             .is_some_and(|until| engine.now() < until);
         let goes_on = in_time
             && !ready.orders
-            && self.link.as_mut().is_some_and(is_still_there)
+            && self.peer.link_mut().is_some_and(is_still_there)
             && self.forward_waiting(engine);
         (!goes_on).then_some(Next::Secondary(None))
     }
@@ -236,9 +236,10 @@ impl<P: Ports> Primary<P> {
                 Err(_) => return false,
             }
         }
-        match &mut self.link {
+        match self.peer.link_mut() {
             Some(link) => {
-                link.flush(self.staging.body()).is_ok() && link.keep_alive(engine.now()).is_ok()
+                link.flush(self.capture.staging().body()).is_ok()
+                    && link.keep_alive(engine.now()).is_ok()
             }
             None => false,
         }
@@ -248,14 +249,14 @@ impl<P: Ports> Primary<P> {
     fn park(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         self.guest.pause()?;
         self.take_events(engine);
-        if matches!(self.mode, Mode::Ended) {
+        if matches!(self.output.mode(), Mode::Ended) {
             return Ok(());
         }
         self.drain_outputs(engine)?;
         self.hang_up(engine);
         self.guest.disks().leave();
         self.halt = Some(Halt::Demoted);
-        self.mode = Mode::Parked;
+        self.output.park();
         self.show(engine);
         if let Some(mut demotion) = self.demotion.take() {
             demotion.answer(DemoteOutcome::Parked);

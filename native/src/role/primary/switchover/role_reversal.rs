@@ -102,14 +102,13 @@ impl<P: Ports> Primary<P> {
             return;
         };
         let now = engine.now();
-        let is_protected = matches!(self.mode, Mode::Guarded)
-            && self.link.as_ref().is_some_and(|link| link.confirmed);
+        let is_protected = matches!(self.output.mode(), Mode::Guarded) && self.peer.is_confirmed();
         let failure = match std::mem::replace(&mut demotion.swap, Swap::Off) {
             // Tracking by comparison already keeps a copy of RAM, which leaves no memory for another.
             Swap::Wanted { .. } if !self.guest.knows_first_writes() => return,
             // The test restore covered only one direction. With different kernels, the reverse needs its own.
             Swap::Wanted { .. }
-                if is_protected && self.peer_kernel.as_ref() != Some(&engine.kernel) =>
+                if is_protected && self.peer.kernel() != Some(engine.kernel.as_str()) =>
             {
                 "the hosts run different kernels, so the replica needs a test restore".to_owned()
             }
@@ -126,7 +125,7 @@ impl<P: Ports> Primary<P> {
                             until: now + patience.min(SWAP_PREPARATION_MAX),
                             is_tracked: false,
                         };
-                        if let Some(link) = &mut self.link {
+                        if let Some(link) = self.peer.link_mut() {
                             link.encoder().control(
                                 ControlKind::Prepare,
                                 self.generation,
@@ -189,13 +188,13 @@ impl<P: Ports> Primary<P> {
             guest,
             kit,
             fingerprint: self.fingerprint.clone(),
-            device_state: self.staging.device_state().to_vec(),
+            device_state: self.capture.staging().device_state().to_vec(),
             captured: self.stood_still_since(engine),
             generation,
-            heir: self.replica_holder?,
-            node: self.peer(engine).to_owned(),
-            kernel: self.peer_kernel.take(),
-            link: self.link.take(),
+            heir: self.peer.replica_holder()?,
+            node: self.peer_name(engine).to_owned(),
+            kernel: self.peer.kernel().map(str::to_owned),
+            link: self.peer.take_link(),
         };
         let face = Face {
             role: Role::Secondary,
