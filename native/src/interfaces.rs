@@ -37,7 +37,7 @@ pub struct Interfaces<T> {
     /// The guest agent channel, which is only read here.
     agent: Option<T>,
     /// An epoll instance that is readable when any endpoint is.
-    gathered: Option<OwnedFd>,
+    epoll_fd: Option<OwnedFd>,
     /// Round-robin position, so that a busy interface cannot starve the others.
     next: Cell<usize>,
 }
@@ -58,20 +58,20 @@ impl<T: AsFd> Interfaces<T> {
     pub(crate) fn with_agent(members: Vec<T>, agent: Option<T>) -> io::Result<Self> {
         assert!(!members.is_empty(), "at least one interface is required");
         // A single endpoint is polled directly.
-        let gathered = (members.len() > 1 || agent.is_some())
+        let epoll_fd = (members.len() > 1 || agent.is_some())
             .then(|| {
-                let gathered = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+                let epoll_fd = epoll::create(epoll::CreateFlags::CLOEXEC)?;
                 for member in members.iter().chain(&agent) {
                     let data = epoll::EventData::new_u64(0);
-                    epoll::add(&gathered, member, data, epoll::EventFlags::IN)?;
+                    epoll::add(&epoll_fd, member, data, epoll::EventFlags::IN)?;
                 }
-                Ok::<_, io::Error>(gathered)
+                Ok::<_, io::Error>(epoll_fd)
             })
             .transpose()?;
         Ok(Self {
             members,
             agent,
-            gathered,
+            epoll_fd,
             next: Cell::new(0),
         })
     }
@@ -130,8 +130,8 @@ impl<T: AsFd> Interfaces<T> {
 
 impl<T: AsFd> AsFd for Interfaces<T> {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        match &self.gathered {
-            Some(gathered) => gathered.as_fd(),
+        match &self.epoll_fd {
+            Some(epoll_fd) => epoll_fd.as_fd(),
             None => self.members[0].as_fd(),
         }
     }

@@ -7,7 +7,7 @@ use crate::wire::{Fingerprint, Hello, RefuseCode};
 
 /// The local identity that a connecting primary must match.
 #[derive(Debug)]
-pub struct Ourselves<'a> {
+pub struct LocalIdentity<'a> {
     /// Name of this node.
     pub node: &'a str,
     /// Name of the resource.
@@ -33,24 +33,24 @@ pub enum Admission {
 ///
 /// # Errors
 /// The refusal code and message.
-pub fn identify(us: &Ourselves<'_>, hello: &Hello) -> Result<(), (RefuseCode, String)> {
-    if hello.resource != us.resource {
+pub fn identify(local: &LocalIdentity<'_>, hello: &Hello) -> Result<(), (RefuseCode, String)> {
+    if hello.resource != local.resource {
         let message = format!(
             "this engine serves {}, not {}: check the sync ports",
-            us.resource, hello.resource
+            local.resource, hello.resource
         );
         return Err((RefuseCode::Resource, message));
     }
-    if hello.vm_uuid != us.vm_uuid {
+    if hello.vm_uuid != local.vm_uuid {
         let message = format!(
             "the VM's uuid is {} here and {} on {}",
-            us.vm_uuid, hello.vm_uuid, hello.node
+            local.vm_uuid, hello.vm_uuid, hello.node
         );
         return Err((RefuseCode::Guest, message));
     }
-    let difference = us
+    let difference = local
         .fingerprint
-        .difference(us.node, &hello.fingerprint, &hello.node);
+        .difference(local.node, &hello.fingerprint, &hello.node);
     if let Some(difference) = difference {
         let message = format!("the machine configuration differs between the hosts: {difference}");
         return Err((RefuseCode::Fingerprint, message));
@@ -63,12 +63,12 @@ pub fn identify(us: &Ourselves<'_>, hello: &Hello) -> Result<(), (RefuseCode, St
 /// # Errors
 /// The refusal code and message.
 pub fn admit(
-    us: &Ourselves<'_>,
+    local: &LocalIdentity<'_>,
     replica: &Replica,
     outdated_through: u64,
     hello: &Hello,
 ) -> Result<Admission, (RefuseCode, String)> {
-    identify(us, hello)?;
+    identify(local, hello)?;
     if hello.generation <= outdated_through {
         let message = format!(
             "generation {outdated_through} is marked outdated on this node; {} must start a newer generation",
@@ -138,13 +138,13 @@ mod tests {
 
     fn decide(replica: &Replica, hello: &Hello) -> Result<Admission, RefuseCode> {
         let none = Fingerprint::default();
-        let us = Ourselves {
+        let local = LocalIdentity {
             node: "n2",
             resource: "vm1",
             vm_uuid: Uuid::from_u128(1),
             fingerprint: &none,
         };
-        admit(&us, replica, 2, hello).map_err(|(code, _)| code)
+        admit(&local, replica, 2, hello).map_err(|(code, _)| code)
     }
 
     #[test]

@@ -9,58 +9,63 @@ use std::time::{Duration, Instant};
 use crate::sys::wake_latency::{ANY_US, WakeLatency};
 
 /// Length of a sampling interval.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// Checkpoints per interval at which the rate counts as high.
-const CLOSE: u64 = 10;
+const HIGH_RATE: u64 = 10;
 /// Consecutive low-rate intervals before the request is withdrawn.
-const CALM_LOOKS: u32 = 2;
+const LOW_RATE_SAMPLES: u32 = 2;
 
 /// Classifies the checkpoint rate as high or low.
 #[derive(Debug)]
-struct Pace {
+struct RateDetector {
     counted: u64,
     counted_at: Instant,
-    calm: u32,
+    low_samples: u32,
     is_alert: bool,
 }
 
-impl Pace {
+impl RateDetector {
     fn new(now: Instant) -> Self {
         Self {
             // The first sample must not count earlier checkpoints as a burst.
             counted: u64::MAX,
             counted_at: now,
-            calm: 0,
+            low_samples: 0,
             is_alert: false,
         }
     }
 
     /// Samples the total checkpoint count. On a change, returns whether the rate is now high.
-    fn look(&mut self, checkpoints: u64, now: Instant) -> Option<bool> {
-        if now.saturating_duration_since(self.counted_at) < LOOK_EVERY {
+    fn sample(&mut self, checkpoints: u64, now: Instant) -> Option<bool> {
+        if now.saturating_duration_since(self.counted_at) < SAMPLE_INTERVAL {
             return None;
         }
         // The counter may restart with a new generation.
         let lately = checkpoints.saturating_sub(self.counted);
         (self.counted, self.counted_at) = (checkpoints, now);
-        self.calm = if lately < CLOSE { self.calm + 1 } else { 0 };
-        let is_alert = self.calm == 0 || self.is_alert && self.calm < CALM_LOOKS;
+        self.low_samples = if lately < HIGH_RATE {
+            self.low_samples + 1
+        } else {
+            0
+        };
+        let is_alert =
+            self.low_samples == 0 || self.is_alert && self.low_samples < LOW_RATE_SAMPLES;
         (std::mem::replace(&mut self.is_alert, is_alert) != is_alert).then_some(is_alert)
     }
 }
 
 /// A CPU latency request that follows the checkpoint rate.
 #[derive(Debug)]
-pub struct Alertness {
+pub struct CpuLatency {
     request: Option<WakeLatency>,
-    most_us: i32,
-    pace: Pace,
+    max_us: i32,
+    rate: RateDetector,
 }
 
-impl Alertness {
-    /// `most_us` is the latency to request, in microseconds. [`ANY_US`] disables the request.
-    pub fn new(most_us: i32, now: Instant) -> Self {
-        let request = (most_us < ANY_US).then(WakeLatency::open);
+impl CpuLatency {
+    /// `max_us` is the latency to request, in microseconds. [`ANY_US`] disables the request.
+    pub fn new(max_us: i32, now: Instant) -> Self {
+        let request = (max_us < ANY_US).then(WakeLatency::open);
         Self {
             request: request.and_then(|opened| {
                 opened
@@ -69,17 +74,17 @@ impl Alertness {
                     })
                     .ok()
             }),
-            most_us,
-            pace: Pace::new(now),
+            max_us,
+            rate: RateDetector::new(now),
         }
     }
 
     /// Call this in every iteration with the total checkpoint count. On a change, returns whether the rate is now high.
-    pub fn look(&mut self, checkpoints: u64, now: Instant) -> Option<bool> {
-        let is_alert = self.pace.look(checkpoints, now)?;
+    pub fn sample(&mut self, checkpoints: u64, now: Instant) -> Option<bool> {
+        let is_alert = self.rate.sample(checkpoints, now)?;
         if let Some(request) = &self.request {
             tracing::debug!(is_alert, "wake-up latency");
-            if let Err(error) = request.ask(if is_alert { self.most_us } else { ANY_US }) {
+            if let Err(error) = request.ask(if is_alert { self.max_us } else { ANY_US }) {
                 tracing::warn!(%error, "failed to set the CPU wake-up latency");
                 self.request = None;
             }
@@ -95,25 +100,25 @@ mod tests {
     #[test]
     fn request_follows_the_checkpoint_rate_with_hysteresis() {
         let begin = Instant::now();
-        let mut pace = Pace::new(begin);
+        let mut rate = RateDetector::new(begin);
         let mut count = 0;
         let mut changes = Vec::new();
-        for look in 1..=60u32 {
-            count += if (11..=20).contains(&look) { 30 } else { 1 };
-            let early = begin + LOOK_EVERY * (look - 1) + LOOK_EVERY / 2;
-            assert_eq!(pace.look(count, early), None, "too early");
-            if let Some(is_alert) = pace.look(count, begin + LOOK_EVERY * look) {
-                changes.push((look, is_alert));
+        for sample in 1..=60u32 {
+            count += if (11..=20).contains(&sample) { 30 } else { 1 };
+            let early = begin + SAMPLE_INTERVAL * (sample - 1) + SAMPLE_INTERVAL / 2;
+            assert_eq!(rate.sample(count, early), None, "too early");
+            if let Some(is_alert) = rate.sample(count, begin + SAMPLE_INTERVAL * sample) {
+                changes.push((sample, is_alert));
             }
         }
-        assert_eq!(changes, [(11, true), (20 + CALM_LOOKS, false)]);
+        assert_eq!(changes, [(11, true), (20 + LOW_RATE_SAMPLES, false)]);
     }
 
     #[test]
     fn initial_count_and_counter_reset_are_not_bursts() {
         let begin = Instant::now();
-        let mut pace = Pace::new(begin);
-        assert_eq!(pace.look(5000, begin + LOOK_EVERY), None);
-        assert_eq!(pace.look(3, begin + 2 * LOOK_EVERY), None);
+        let mut rate = RateDetector::new(begin);
+        assert_eq!(rate.sample(5000, begin + SAMPLE_INTERVAL), None);
+        assert_eq!(rate.sample(3, begin + 2 * SAMPLE_INTERVAL), None);
     }
 }

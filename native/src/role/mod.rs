@@ -39,7 +39,7 @@ use crate::spec::Spec;
 
 pub use buffers::{Kit, Measures};
 pub use ports::{PeerCaller, PeerLink, Ports, Ready};
-pub use primary::{Beginning, Left, Primary, Provisions};
+pub use primary::{Beginning, Primary, Provisions, RetainedReplica};
 pub use secondary::{Secondary, Turn};
 
 /// An error that terminates the engine. QEMU has exited, or must be killed because its state is unknown.
@@ -70,7 +70,7 @@ pub enum Next<P: Ports> {
     /// Start an empty secondary, optionally with a pending connection from a primary.
     Secondary(Option<PeerCaller<P>>),
     /// Become an in-sync secondary after a role reversal.
-    Replica(Box<Left<P>>),
+    Replica(Box<RetainedReplica<P>>),
     /// Run the guest.
     Primary(Box<Primary<P>>),
     /// Exit.
@@ -117,7 +117,7 @@ pub struct Engine<P: Ports> {
 
 /// The role-specific part of the status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Face {
+pub struct RoleStatus {
     /// Role as the cluster sees it.
     pub role: Role,
     /// State within the role.
@@ -156,15 +156,16 @@ impl<P: Ports> Engine<P> {
         self.board.beat_ahead(Duration::from_secs(1 + gib as u64));
     }
 
-    /// Publishes `face` and notifies subscribers if the role, state or generation changed.
-    pub fn show(&self, face: Face) {
+    /// Publishes `role_status` and notifies subscribers if the role, state or generation changed.
+    pub fn show(&self, role_status: RoleStatus) {
         let mut changed = false;
         self.board.update(|status| {
             changed = (status.role, status.state, status.generation)
-                != (face.role, face.state, face.generation);
-            (status.role, status.state, status.guest) = (face.role, face.state, face.guest);
-            (status.generation, status.epoch) = (face.generation, face.epoch);
-            match face.role {
+                != (role_status.role, role_status.state, role_status.generation);
+            (status.role, status.state, status.guest) =
+                (role_status.role, role_status.state, role_status.guest);
+            (status.generation, status.epoch) = (role_status.generation, role_status.epoch);
+            match role_status.role {
                 Role::Secondary => (status.encoding, status.paused_for) = (None, None),
                 Role::Primary => status.swap_generation = None,
             }
@@ -175,12 +176,12 @@ impl<P: Ports> Engine<P> {
             status.promotion_us = self.promotion;
         });
         if changed {
-            tracing::info!(role = ?face.role, state = ?face.state, generation = face.generation, epoch = face.epoch, "state");
+            tracing::info!(role = ?role_status.role, state = ?role_status.state, generation = role_status.generation, epoch = role_status.epoch, "state");
             self.events.send(Event::State {
-                role: face.role,
-                state: face.state,
-                generation: face.generation,
-                epoch: face.epoch,
+                role: role_status.role,
+                state: role_status.state,
+                generation: role_status.generation,
+                epoch: role_status.epoch,
             });
         }
     }
@@ -198,7 +199,7 @@ impl<P: Ports> Engine<P> {
     }
 
     /// Publishes the quantiles, which are more expensive to compute than the rest of the status.
-    pub fn show_statistics(&self) {
+    pub fn publish_statistics(&self) {
         let quantiles = |(p50, p99, max)| Quantiles { p50, p99, max };
         let part = |part| self.statistics.part_us(part).map(quantiles);
         let pause = self.statistics.pause_us().map(quantiles);
@@ -235,7 +236,7 @@ impl<P: Ports> Engine<P> {
     }
 
     /// Publishes the peer's identity and connection state.
-    pub fn show_peer(&self, connected: bool, node: Option<&str>, engine_id: Option<Uuid>) {
+    pub fn publish_peer(&self, connected: bool, node: Option<&str>, engine_id: Option<Uuid>) {
         if connected {
             self.board.note_heard(self.now());
         }

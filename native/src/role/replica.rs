@@ -73,7 +73,7 @@ pub struct Replica {
     /// queued at the capture. Replaying them can create duplicates, which networks permit.
     pub inputs: [PacketLog; 2],
     /// Bytes of RAM received in the initial sync.
-    pub baseline_bytes: u64,
+    pub sync_bytes: u64,
 }
 
 /// Written in place of pages that are zero.
@@ -136,14 +136,14 @@ impl Replica {
     ///
     /// # Errors
     /// If the payload is invalid for this guest. RAM is unchanged then.
-    pub fn apply_baseline(
+    pub fn apply_sync_pages(
         &mut self,
         ram: &mut impl Ram,
         payload: &[u8],
         guest_pages: u64,
     ) -> Result<(), PagesError> {
         let runs = PageRuns::decode(payload, guest_pages)?;
-        self.baseline_bytes += runs.pages() * PAGE_BYTES as u64;
+        self.sync_bytes += runs.pages() * PAGE_BYTES as u64;
         for run in runs {
             let offset = offset_of(run.first_page);
             match run.content {

@@ -27,7 +27,7 @@ pub struct Strays {
     /// The current log and the previous one.
     frames: [PacketLog; 2],
     /// When the logs were last rotated.
-    turned_at: Instant,
+    rotated_at: Instant,
 }
 
 impl Strays {
@@ -40,7 +40,7 @@ impl Strays {
             listening: false,
             began_at: None,
             frames: Default::default(),
-            turned_at: now,
+            rotated_at: now,
         }
     }
 
@@ -69,7 +69,7 @@ impl Strays {
         let begins = self.patience(now) == Some(Duration::ZERO);
         if begins {
             self.listening = true;
-            (self.began_at, self.turned_at) = (Some(now), now);
+            (self.began_at, self.rotated_at) = (Some(now), now);
         }
         begins
     }
@@ -81,7 +81,7 @@ impl Strays {
         }
         self.drop_old(now);
         if self.frames[0].bytes() + packet.len() > MIRRORED_INPUTS_MAX_BYTES / 2 {
-            self.turn(now);
+            self.rotate(now);
         }
         self.frames[0].push(packet);
     }
@@ -109,20 +109,20 @@ impl Strays {
 
     /// Expires old frames, because protocols tolerate duplicates only for a limited time.
     fn drop_old(&mut self, now: Instant) {
-        let age = now.saturating_duration_since(self.turned_at);
+        let age = now.saturating_duration_since(self.rotated_at);
         if age >= 2 * STRAYS_AGE {
-            self.turn(now);
+            self.rotate(now);
         }
         if age >= STRAYS_AGE {
-            self.turn(now);
+            self.rotate(now);
         }
     }
 
-    fn turn(&mut self, now: Instant) {
+    fn rotate(&mut self, now: Instant) {
         let [newest, earlier] = &mut self.frames;
         std::mem::swap(newest, earlier);
         newest.clear();
-        self.turned_at = now;
+        self.rotated_at = now;
     }
 }
 

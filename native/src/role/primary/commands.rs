@@ -11,11 +11,11 @@ use crate::link::Door;
 use crate::link::LinkError;
 use crate::release::{PeerOutdated, Promoted, Solo};
 use crate::report;
-use crate::role::admission::{Ourselves, identify};
+use crate::role::admission::{LocalIdentity, identify};
 use crate::role::{check_guest, report_run_state};
 use crate::wire::RefuseCode;
 
-const IS_HERE: &str = "this engine already has the guest";
+const ALREADY_HAS_GUEST: &str = "this engine already has the guest";
 
 #[derive(Clone, Copy)]
 enum ShutdownMode {
@@ -25,9 +25,9 @@ enum ShutdownMode {
 
 impl<P: Ports> Primary<P> {
     /// Handles all queued connections and commands.
-    pub(super) fn obey(&mut self, engine: &mut Engine<P>) -> Result<Option<Next<P>>, Fatal> {
+    pub(super) fn dispatch(&mut self, engine: &mut Engine<P>) -> Result<Option<Next<P>>, Fatal> {
         while let Some(caller) = engine.listener.caller() {
-            if let Some(next) = self.answer_door(engine, caller) {
+            if let Some(next) = self.handle_connection(engine, caller) {
                 return Ok(Some(next));
             }
         }
@@ -43,9 +43,9 @@ impl<P: Ports> Primary<P> {
                 } => self.enter_solo(engine, generation, connections, reply),
                 OrderCommand::AdmitReplica { generation } => {
                     if generation == self.generation
-                        && let Some(baseline) = &mut self.baseline
+                        && let Some(initial_sync) = &mut self.initial_sync
                     {
-                        baseline.admit();
+                        initial_sync.admit();
                     }
                     reply.ok(OkBody::Empty);
                 }
@@ -65,7 +65,9 @@ impl<P: Ports> Primary<P> {
                         Err(why) => reply.error(ErrorCode::DiskUnavailable, why),
                     }
                 }
-                OrderCommand::TakeOverDisks { .. } => reply.error(ErrorCode::WrongRole, IS_HERE),
+                OrderCommand::TakeOverDisks { .. } => {
+                    reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST);
+                }
                 OrderCommand::Promote {
                     mode, generation, ..
                 } => {
@@ -74,7 +76,7 @@ impl<P: Ports> Primary<P> {
                 OrderCommand::RestartStatistics => {
                     // Also refresh the published counters.
                     engine.statistics.restart();
-                    engine.show_statistics();
+                    engine.publish_statistics();
                     self.show(engine);
                     reply.ok(OkBody::Empty);
                 }
@@ -82,22 +84,22 @@ impl<P: Ports> Primary<P> {
                     let configured = engine.configure(&tuning);
                     self.policy.retune(engine.tuning);
                     self.capture.set_compression(engine.tuning.compression);
-                    if let Some(baseline) = &mut self.baseline {
-                        baseline.retune(engine.now());
+                    if let Some(initial_sync) = &mut self.initial_sync {
+                        initial_sync.retune(engine.now());
                     }
                     self.show(engine);
                     reply.configured(configured);
                 }
                 OrderCommand::PressPowerButton => {
-                    self.shut_down(engine, ShutdownMode::Acpi, reply)?
+                    self.shut_down(engine, ShutdownMode::Acpi, reply)?;
                 }
                 OrderCommand::AgentShutdown => {
-                    self.shut_down(engine, ShutdownMode::Agent, reply)?
+                    self.shut_down(engine, ShutdownMode::Agent, reply)?;
                 }
                 OrderCommand::EndGuest => self.end_guest(engine, reply)?,
                 OrderCommand::CheckGuest => match self.crash {
                     Some(crash) => {
-                        report_run_state(RunState::Broken(crash.run_state.to_owned()), reply)
+                        report_run_state(RunState::Broken(crash.run_state.to_owned()), reply);
                     }
                     None => check_guest(&mut self.guest, reply)?,
                 },
@@ -112,14 +114,14 @@ impl<P: Ports> Primary<P> {
 
     /// Handles a connection from another primary. Only a parked guest yields, and only to a newer generation of the
     /// same VM.
-    fn answer_door(&mut self, engine: &Engine<P>, caller: PeerCaller<P>) -> Option<Next<P>> {
-        let us = Ourselves {
+    fn handle_connection(&mut self, engine: &Engine<P>, caller: PeerCaller<P>) -> Option<Next<P>> {
+        let local = LocalIdentity {
             node: &engine.spec.node,
             resource: &engine.spec.resource,
             vm_uuid: engine.spec.machine.uuid,
             fingerprint: &self.fingerprint,
         };
-        let (code, message) = match identify(&us, &caller.hello) {
+        let (code, message) = match identify(&local, &caller.hello) {
             Ok(())
                 if matches!(self.output.mode(), Mode::Parked)
                     && caller.hello.generation > self.generation =>
@@ -158,7 +160,7 @@ impl<P: Ports> Primary<P> {
         let deadline = engine.now() + Duration::from_millis(timeout_ms);
         match &mut self.demotion {
             // The supervisor that sent the first command may have died.
-            Some(demotion) => demotion.ask_again(reply, deadline),
+            Some(demotion) => demotion.supersede(reply, deadline),
             None => self.demotion = Some(Demotion::new(reply, deadline, swap_generation)),
         }
     }
@@ -180,7 +182,7 @@ impl<P: Ports> Primary<P> {
             );
             return Ok(());
         }
-        self.standing.set_shutting_down(true);
+        self.pause_reasons.set_shutting_down(true);
         match (mode, &engine.spec.machine.guest_agent) {
             (ShutdownMode::Agent, Some(_)) => engine.ports.request_agent_shutdown(),
             (ShutdownMode::Agent, None) => {
@@ -206,7 +208,7 @@ impl<P: Ports> Primary<P> {
         }
         self.guest.pause()?;
         // The guest may have just powered off.
-        self.take_events(engine);
+        self.handle_events(engine);
         if self.halt.is_none() {
             tracing::info!(
                 generation = self.generation,
@@ -235,7 +237,7 @@ impl<P: Ports> Primary<P> {
             Some(_) => None,
             None => self.peer.outdated(),
         };
-        let (Mode::Guarded, Some(proof)) = (self.output.mode(), proof) else {
+        let (Mode::Replicated, Some(proof)) = (self.output.mode(), proof) else {
             let message = format!(
                 "cannot run unprotected: the replica of generation {} on {} is not confirmed outdated",
                 self.generation,
@@ -250,7 +252,7 @@ impl<P: Ports> Primary<P> {
                 self.peer.forget_replica();
                 self.generation = generation;
                 self.epoch = 0;
-                self.go_solo(engine, permit);
+                self.switch_to_solo(engine, permit);
                 self.show(engine);
                 reply.ok(OkBody::Empty);
             }
@@ -278,7 +280,7 @@ impl<P: Ports> Primary<P> {
         reply: ReplyHandle,
     ) -> Result<(), Fatal> {
         if !matches!(self.output.mode(), Mode::Parked) || mode != PromoteMode::Hot {
-            reply.error(ErrorCode::WrongRole, IS_HERE);
+            reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST);
         } else if generation <= self.generation {
             let message = format!(
                 "generation {generation} is not above the parked guest's generation {}",
@@ -293,7 +295,7 @@ impl<P: Ports> Primary<P> {
             self.generation = generation;
             self.epoch = 0;
             self.halt = None;
-            self.standing.set_shutting_down(false);
+            self.pause_reasons.set_shutting_down(false);
             self.output
                 .unpark(Solo::promoted(Promoted::ordered(generation)));
             if self.crash.is_none() {

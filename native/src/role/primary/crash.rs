@@ -58,7 +58,7 @@ impl<P: Ports> Primary<P> {
             CrashAction::Restart => {
                 self.crash = None;
                 self.guest.reset()?;
-                self.run_on(engine)?;
+                self.resume_guest(engine)?;
             }
             CrashAction::Preserve => {
                 engine.complain("the guest is paused after a panic or watchdog timeout; restart the resource to boot it again".to_owned());

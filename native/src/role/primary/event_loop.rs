@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use rustix::event::PollFlags;
 
-use super::super::cpu_latency::Alertness;
-use super::initial_sync::Baseline;
+use super::super::cpu_latency::CpuLatency;
+use super::initial_sync::InitialSync;
 use super::pause::EpochBound;
 use super::{Engine, Fatal, Mode, Next, Ports, Primary, Ready};
 use crate::disk::Storage;
@@ -24,7 +24,7 @@ impl Primary<Host> {
     /// # Errors
     /// [`Fatal`] if the guest is lost.
     pub fn run(mut self, engine: &mut Engine<Host>) -> Result<Next<Host>, Fatal> {
-        let outcome = self.live(engine);
+        let outcome = self.event_loop(engine);
         engine.ports.agent.borrow_mut().close();
         engine.handle_memory();
         let fatal = match outcome {
@@ -49,8 +49,8 @@ impl Primary<Host> {
         Err(fatal)
     }
 
-    fn live(&mut self, engine: &mut Engine<Host>) -> Result<Next<Host>, Fatal> {
-        let mut alertness = Alertness::new(engine.spec.limits.wake_latency_us, Instant::now());
+    fn event_loop(&mut self, engine: &mut Engine<Host>) -> Result<Next<Host>, Fatal> {
+        let mut cpu_latency = CpuLatency::new(engine.spec.limits.wake_latency_us, Instant::now());
         let mut apart = None;
         loop {
             self.update_agent(engine)?;
@@ -58,8 +58,8 @@ impl Primary<Host> {
             if let Some(next) = self.turn(engine, ready)? {
                 return Ok(next);
             }
-            match alertness.look(engine.statistics.checkpoints(), Instant::now()) {
-                Some(true) => apart = self.keep_apart(engine),
+            match cpu_latency.sample(engine.statistics.checkpoints(), Instant::now()) {
+                Some(true) => apart = self.separate_cpus(engine),
                 Some(false) => drop(apart.take()),
                 None => {}
             }
@@ -68,7 +68,7 @@ impl Primary<Host> {
 
     /// Keeps QEMU and this thread on separate CPUs, because both work on a checkpoint in parallel. With few CPUs, the
     /// scheduler queues a woken thread behind its waker even if another CPU is idle.
-    fn keep_apart(&self, engine: &Engine<Host>) -> Option<Apart> {
+    fn separate_cpus(&self, engine: &Engine<Host>) -> Option<Apart> {
         let apart = Apart::keep(self.guest.pid(), u32::from(engine.spec.machine.vcpus));
         tracing::debug!(?apart, "CPU placement");
         apart.unwrap_or_else(|error| {
@@ -90,20 +90,17 @@ impl Primary<Host> {
     }
 
     fn poll(&self, engine: &Engine<Host>, timeout: Duration) -> Result<Ready, Fatal> {
-        let anything_waits = self.peer.link().is_some_and(Link::wants_write);
+        let wants_write = self.peer.link().is_some_and(Link::wants_write);
         // While the output buffer is full, packets stay in the guest's socket.
         let net = (!self.output.buffer().is_full()).then(|| self.guest.net());
-        let world = (!self.ingress.inputs_wait()).then(|| engine.outlet.as_fd());
+        let world = (!self.ingress.is_blocked()).then(|| engine.outlet.as_fd());
         let wake = &engine.ports.wake;
         let mut agent = engine.ports.agent.borrow_mut();
         let [client, port] = agent.interests(self.agent_port());
         let [link, guest, world, orders, news, death, client, port] = host::wait(
             wake,
             [
-                (
-                    self.peer.link().map(AsFd::as_fd),
-                    link_flags(anything_waits),
-                ),
+                (self.peer.link().map(AsFd::as_fd), link_flags(wants_write)),
                 (net, PollFlags::IN),
                 (world, PollFlags::IN),
                 (Some(wake.as_fd()), PollFlags::IN),
@@ -131,16 +128,13 @@ impl Primary<Host> {
     }
 
     fn wait_forwarding(&self, engine: &Engine<Host>, until: Instant) -> Result<Ready, Fatal> {
-        let anything_waits = self.peer.link().is_some_and(Link::wants_write);
+        let wants_write = self.peer.link().is_some_and(Link::wants_write);
         // Leave the wake-up pending for the next role.
         let wake = &engine.ports.wake;
         let [link, world, orders] = host::wait(
             wake,
             [
-                (
-                    self.peer.link().map(AsFd::as_fd),
-                    link_flags(anything_waits),
-                ),
+                (self.peer.link().map(AsFd::as_fd), link_flags(wants_write)),
                 (Some(engine.outlet.as_fd()), PollFlags::IN),
                 (Some(wake.as_fd()), PollFlags::IN),
             ],
@@ -162,8 +156,8 @@ impl<P: Ports> Primary<P> {
     /// The earliest time at which the event loop has work without an event.
     pub(crate) fn next_deadline(&self, now: Instant) -> Instant {
         let mut deadline = now + HEARTBEAT;
-        if let Some(look) = self.ingress.room_look(now) {
-            deadline = deadline.min(look);
+        if let Some(due) = self.ingress.next_poll(now) {
+            deadline = deadline.min(due);
         }
         let is_link_free = self
             .peer
@@ -172,11 +166,16 @@ impl<P: Ports> Primary<P> {
         if !self.output.is_writing_back()
             && !self.guest.disks().refuse()
             && is_link_free
-            && let Some(next) = (self.baseline.as_ref()).and_then(|baseline| baseline.next(now))
+            && let Some(next) =
+                (self.initial_sync.as_ref()).and_then(|initial_sync| initial_sync.next(now))
         {
             deadline = deadline.min(next);
         }
-        if let Some(due) = self.baseline.as_ref().and_then(Baseline::brake_due) {
+        if let Some(due) = self
+            .initial_sync
+            .as_ref()
+            .and_then(InitialSync::throttle_due)
+        {
             deadline = deadline.min(due);
         }
         if let Some(due) = self.checkpoint_due() {
@@ -192,7 +191,7 @@ impl<P: Ports> Primary<P> {
         }
         // A demotion cannot advance until the disk write-back completes.
         if let Some(demotion) = &self.demotion
-            && !matches!(self.output.mode(), Mode::Settling(_))
+            && !matches!(self.output.mode(), Mode::EnteringSolo(_))
         {
             deadline = deadline.min(demotion.due());
         }

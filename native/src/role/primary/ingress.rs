@@ -16,9 +16,9 @@ pub(super) struct Ingress {
     /// Bytes mirrored to the secondary in the current epoch.
     mirrored: usize,
     /// Bytes delivered since the guest's socket was last seen to have space.
-    given: usize,
+    delivered: usize,
     /// When the guest's socket was first seen to be full.
-    crowded_since: Option<Instant>,
+    full_since: Option<Instant>,
 }
 
 impl Ingress {
@@ -30,27 +30,27 @@ impl Ingress {
     /// Whether the guest can accept more packets. If not, they stay in the TAP device, which applies back-pressure.
     fn has_room_for_inputs(&mut self, guest: &impl Vm, now: Instant) -> bool {
         // Poll the socket once per batch instead of once per packet.
-        if self.inputs_wait() {
+        if self.is_blocked() {
             if guest.has_room() {
-                (self.given, self.crowded_since) = (0, None);
+                (self.delivered, self.full_since) = (0, None);
             } else {
-                self.crowded_since.get_or_insert(now);
+                self.full_since.get_or_insert(now);
             }
         }
-        !self.inputs_wait()
+        !self.is_blocked()
     }
 
     /// Whether delivery is suspended until the guest's socket has space.
-    pub(super) fn inputs_wait(&self) -> bool {
-        self.given >= GIVEN_AT_ONCE_BYTES
+    pub(super) fn is_blocked(&self) -> bool {
+        self.delivered >= GIVEN_AT_ONCE_BYTES
     }
 
     /// When to poll a full socket again. The interval grows, because a guest without a NIC driver never reads it.
-    pub(super) fn room_look(&self, now: Instant) -> Option<Instant> {
+    pub(super) fn next_poll(&self, now: Instant) -> Option<Instant> {
         let waited = self
-            .crowded_since
+            .full_since
             .map_or(Duration::ZERO, |since| now.saturating_duration_since(since));
-        self.inputs_wait()
+        self.is_blocked()
             .then(|| now + (waited / 4).clamp(ROOM_LOOK, HEARTBEAT))
     }
 }
@@ -60,7 +60,7 @@ impl<P: Ports> Primary<P> {
     ///
     /// Mirroring is best effort and outside any epoch, because senders retransmit packets lost in a failover. It lets
     /// the promoted guest reply without waiting for their exponential back-off.
-    pub(super) fn take_inputs(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    pub(super) fn deliver_inputs(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         for _ in 0..PACKETS_PER_TURN {
             if !self.ingress.has_room_for_inputs(&self.guest, engine.now()) {
                 break;
@@ -74,7 +74,7 @@ impl<P: Ports> Primary<P> {
                 break;
             };
             if !matches!(self.output.mode(), Mode::Parked | Mode::Ended) {
-                self.ingress.given += length;
+                self.ingress.delivered += length;
                 // The packet is dropped if the guest's queue is full.
                 self.guest
                     .deliver(&self.packet[..length])
@@ -89,7 +89,7 @@ impl<P: Ports> Primary<P> {
     /// Mirrors the packet just received. The per-epoch limit matches what the secondary retains and keeps a flood from
     /// starving checkpoints. It does not apply after a switchover, when there are no more checkpoints.
     pub(super) fn mirror(&mut self, length: usize) {
-        let wanted = matches!(self.output.mode(), Mode::Guarded) && self.baseline.is_none();
+        let wanted = matches!(self.output.mode(), Mode::Replicated) && self.initial_sync.is_none();
         if let Some(link) = self.peer.link_mut()
             && wanted
             && length <= MIRRORED_PACKET_MAX_BYTES

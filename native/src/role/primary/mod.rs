@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!                     first checkpoint's commit sent            link lost
-//!   Solo ── initial sync ─────────────────────────► Guarded ◄──────────────► Guarded, no link (frozen)
+//!   Solo ── initial sync ────────────────────────► Replicated ◄────────────► Replicated, no link (frozen)
 //!    ▲  ◄─ link lost before that                       │                          │ new initial sync, or the
 //!    │                                                 │                          │ same replica reconnects
 //!    └───────────── enter-solo (the peer is confirmed outdated) ◄─────────────────┘
@@ -29,18 +29,18 @@ mod switchover;
 use std::time::{Duration, Instant, SystemTime};
 
 use self::crash::Crash;
-use self::disk_health::StoresSeen;
+use self::disk_health::DiskHealth;
 pub use self::epoch::Provisions;
 use self::epoch::{Capture, Mode, OutputCommit};
 use self::ingress::Ingress;
-use self::initial_sync::Baseline;
-use self::pause::Standing;
+use self::initial_sync::InitialSync;
+use self::pause::PauseReasons;
 use self::peer::Peer;
-pub use self::startup::{Beginning, Kept};
+pub use self::startup::{Beginning, PeerReplica};
 use self::switchover::demotion::Demotion;
-pub use self::switchover::role_reversal::Left;
+pub use self::switchover::role_reversal::RetainedReplica;
 use super::refusals::Refusals;
-use super::{Engine, Face, Fatal, Next, PeerCaller, PeerLink, Ports, Ready};
+use super::{Engine, Fatal, Next, PeerCaller, PeerLink, Ports, Ready, RoleStatus};
 use crate::checkpoint::{PausedShare, Policy, Stopwatch};
 use crate::control::Event;
 use crate::guest::Vm;
@@ -48,7 +48,7 @@ use crate::qmp::GuestEvent;
 use crate::wire::Fingerprint;
 
 /// Interval at which the event loop publishes its counters.
-const SHOW_EVERY: Duration = Duration::from_millis(100);
+const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Interval at which the `PeerOutdated` event is repeated until the supervisor acts on it.
 const REPEAT_OUTDATED_EVERY: Duration = Duration::from_secs(1);
@@ -73,12 +73,12 @@ pub struct Primary<P: Ports> {
     capture: Capture,
     peer: Peer<P>,
     ingress: Ingress,
-    baseline: Option<Baseline>,
+    initial_sync: Option<InitialSync>,
     /// Why the secondary rejected the initial sync. Cleared when the failure is handled.
-    trial_failure: Option<String>,
+    sync_rejection: Option<String>,
     /// Schedules the checkpoints.
     policy: Policy,
-    standing: Standing,
+    pause_reasons: PauseReasons,
     /// Set once the guest must not resume on this host.
     halt: Option<Halt>,
     /// The watchdog timeout or panic that keeps the guest paused.
@@ -88,16 +88,16 @@ pub struct Primary<P: Ports> {
     /// Start time and phases of the checkpoint pause, until QEMU reports the resume.
     pause: Option<(SystemTime, Stopwatch)>,
     /// Timestamp of QEMU's last stop event.
-    stood_still_at: Option<SystemTime>,
+    stopped_at: Option<SystemTime>,
     /// The secondary has been notified of the power-off.
-    end_told: bool,
+    power_off_announced: bool,
     demotion: Option<Demotion<P>>,
     /// After a switchover, inbound packets are forwarded to the target until this time.
     forwarding_until: Option<Instant>,
     /// Scratch buffer for one packet.
     packet: Box<[u8]>,
-    last_shown: Instant,
-    stores_seen: StoresSeen,
+    last_published: Instant,
+    disk_health: DiskHealth,
     paused_share: PausedShare,
     last_outdated_event: Instant,
     refusals: Refusals,
@@ -126,15 +126,15 @@ impl<P: Ports> Primary<P> {
         if ready.link {
             self.serve_link(engine);
         }
-        self.look_at_stores(engine)?;
-        self.judge_trial(engine);
+        self.poll_write_back(engine)?;
+        self.check_test_restore(engine);
         // Check the timeouts after reading the link, so that a queued ack does not count as overdue.
-        self.keep_link(engine);
+        self.maintain_link(engine);
         if ready.guest {
-            self.take_outputs(engine)?;
+            self.read_outputs(engine)?;
         }
-        if ready.world || self.ingress.inputs_wait() {
-            self.take_inputs(engine)?;
+        if ready.world || self.ingress.is_blocked() {
+            self.deliver_inputs(engine)?;
         }
         if ready.death {
             return Err(self.guest.obituary().into());
@@ -142,29 +142,29 @@ impl<P: Ports> Primary<P> {
         if ready.news {
             self.guest.pump_events()?;
         }
-        self.take_events(engine);
+        self.handle_events(engine);
         self.handle_crash(engine)?;
         if ready.orders
-            && let Some(next) = self.obey(engine)?
+            && let Some(next) = self.dispatch(engine)?
         {
             return Ok(Some(next));
         }
-        self.bound_sync(engine)?;
-        self.bound_epoch(engine)?;
-        self.throttle(engine)?;
-        self.bound_freeze(engine)?;
-        self.brake(engine)?;
-        self.advance_baseline(engine)?;
+        self.enforce_sync_commit(engine)?;
+        self.enforce_epoch_limit(engine)?;
+        self.enforce_buffer_limit(engine)?;
+        self.enforce_freeze_timeout(engine)?;
+        self.apply_throttle(engine)?;
+        self.advance_initial_sync(engine)?;
         if self.wants_checkpoint(engine) {
             // Mirror the queued inbound packets now. Otherwise they would wait for the end of the pause.
-            self.take_inputs(engine)?;
+            self.deliver_inputs(engine)?;
         }
         if self.wants_checkpoint(engine) {
             self.checkpoint(engine)?;
         }
         // Lift the throttle if the initial sync ended in this iteration.
-        self.brake(engine)?;
-        self.tell_end();
+        self.apply_throttle(engine)?;
+        self.announce_power_off();
         debug_assert!(
             !matches!(self.output.mode(), Mode::Solo(_)) || self.output.buffer().packets() == 0,
             "the output buffer must be empty in solo mode"
@@ -173,24 +173,24 @@ impl<P: Ports> Primary<P> {
             return Ok(Some(next));
         }
         let now = engine.now();
-        let is_due = now.saturating_duration_since(self.last_shown) >= SHOW_EVERY;
+        let is_due = now.saturating_duration_since(self.last_published) >= PUBLISH_INTERVAL;
         // After a switchover, the final status has already been published.
         if is_due && self.forwarding_until.is_none() {
-            self.last_shown = now;
+            self.last_published = now;
             self.show(engine);
-            self.show_time(engine);
-            engine.show_statistics();
+            self.publish_guest_time(engine);
+            engine.publish_statistics();
             self.repeat_peer_outdated(engine);
             self.note_silence(engine);
-            self.note_refused(engine);
-            self.show_stores(engine);
+            self.report_disk_error(engine);
+            self.publish_disk_health(engine);
         }
         Ok(None)
     }
 
     /// Handles queued QMP events, including those read with a command reply. Call this before resuming the guest: QEMU
     /// rejects `cont` after a power-off.
-    fn take_events(&mut self, engine: &mut Engine<P>) {
+    fn handle_events(&mut self, engine: &mut Engine<P>) {
         while let Some(event) = self.guest.next_event() {
             match event {
                 GuestEvent::PoweredOff => {
@@ -198,14 +198,14 @@ impl<P: Ports> Primary<P> {
                     self.guest_ended(engine);
                 }
                 GuestEvent::Stopped(at) => {
-                    self.stood_still_at = Some(SystemTime::UNIX_EPOCH + at);
+                    self.stopped_at = Some(SystemTime::UNIX_EPOCH + at);
                 }
                 GuestEvent::Resumed(at) => self.note_pause(engine, at),
                 GuestEvent::Reset => tracing::info!("the guest was reset"),
                 GuestEvent::Watchdog => self.note_watchdog(engine),
                 GuestEvent::Panicked => self.note_panic(engine),
                 GuestEvent::CrashLoaded => {
-                    tracing::warn!("the guest panicked and is starting its crash kernel")
+                    tracing::warn!("the guest panicked and is starting its crash kernel");
                 }
                 GuestEvent::Loaded | GuestEvent::LoadFailed => {}
             }
@@ -226,7 +226,7 @@ impl<P: Ports> Primary<P> {
 
     /// Repeats the event, because a restarted supervisor may have missed it.
     fn repeat_peer_outdated(&mut self, engine: &Engine<P>) {
-        if let (Mode::Guarded, Some(proof)) = (self.output.mode(), self.peer.outdated())
+        if let (Mode::Replicated, Some(proof)) = (self.output.mode(), self.peer.outdated())
             && engine
                 .now()
                 .saturating_duration_since(self.last_outdated_event)
@@ -248,7 +248,7 @@ impl<P: Ports> Primary<P> {
     /// Whether an initial sync is in progress.
     #[cfg(test)]
     pub(crate) fn builds_replica(&self) -> bool {
-        self.baseline.is_some()
+        self.initial_sync.is_some()
     }
 
     /// Number of packets in the output buffer.

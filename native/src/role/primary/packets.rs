@@ -6,10 +6,10 @@ use crate::limits::{NET_SOCKET_BYTES, PACKETS_PER_TURN};
 
 impl<P: Ports> Primary<P> {
     /// Reads a batch of outgoing packets from the guest.
-    pub(super) fn take_outputs(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    pub(super) fn read_outputs(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         let before = self.output.buffer().packets();
         for _ in 0..PACKETS_PER_TURN {
-            if self.output.buffer().is_full() || self.take_output(engine)?.is_none() {
+            if self.output.buffer().is_full() || self.read_output(engine)?.is_none() {
                 break;
             }
         }
@@ -27,7 +27,7 @@ impl<P: Ports> Primary<P> {
             if self.output.buffer().is_full() {
                 break false;
             }
-            if self.take_output(engine)?.is_none() {
+            if self.read_output(engine)?.is_none() {
                 break true;
             }
         };
@@ -42,12 +42,12 @@ impl<P: Ports> Primary<P> {
 
     /// Reads up to one socket buffer of output before a pause. When the socket is full, QEMU queues packets internally
     /// and drops them if the guest stops. Freeing space lets QEMU flush that queue first.
-    pub(super) fn make_room(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    pub(super) fn drain_before_pause(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         let before = self.output.buffer().packets();
         let mut taken = 0;
         while taken < NET_SOCKET_BYTES
             && !self.output.buffer().is_full()
-            && let Some(length) = self.take_output(engine)?
+            && let Some(length) = self.read_output(engine)?
         {
             taken += length;
         }
@@ -56,7 +56,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Reads one packet, if available, and returns its length.
-    fn take_output(&mut self, engine: &mut Engine<P>) -> Result<Option<usize>, Fatal> {
+    fn read_output(&mut self, engine: &mut Engine<P>) -> Result<Option<usize>, Fatal> {
         let length = (self.guest.receive(&mut self.packet[..])).map_err(Fatal::Network)?;
         if let Some(length) = length {
             let packet = &self.packet[..length];

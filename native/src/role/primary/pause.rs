@@ -14,9 +14,9 @@ use crate::limits::FROZEN_EPOCHS;
 /// The reasons for which the guest is paused. It resumes when none is set.
 #[expect(clippy::struct_excessive_bools, reason = "the reasons are independent")]
 #[derive(Debug, Default)]
-pub(super) struct Standing {
+pub(super) struct PauseReasons {
     /// The output buffer is nearly full.
-    for_hold: bool,
+    for_output_buffer: bool,
     /// With `commit=sync`, the last checkpoint is unacknowledged or no checkpoint can be taken.
     for_ack: bool,
     /// The `commit=sync` pause is waiting for a reconnection.
@@ -26,31 +26,35 @@ pub(super) struct Standing {
     /// `freeze_timeout` has expired.
     for_freeze: bool,
     /// The initial sync is throttling the guest.
-    for_baseline: bool,
+    for_throttle: bool,
     /// The guest has been asked to shut down.
-    leaves: bool,
+    shutting_down: bool,
     /// Number of pauses for the output buffer and for the epoch limit.
     times: [u64; 2],
     frozen_since: Option<Instant>,
 }
 
-impl Standing {
+impl PauseReasons {
     /// Whether any reason is set.
-    pub(super) fn still(&self) -> bool {
-        self.for_hold || self.for_ack || self.for_epoch || self.for_freeze || self.for_baseline
+    pub(super) fn any(&self) -> bool {
+        self.for_output_buffer
+            || self.for_ack
+            || self.for_epoch
+            || self.for_freeze
+            || self.for_throttle
     }
 
     /// Whether the guest is paused for a reason that outlasts a checkpoint.
     pub(super) fn is_long_pause(&self) -> bool {
-        self.for_hold || self.for_freeze
+        self.for_output_buffer || self.for_freeze
     }
 
     pub(super) fn is_shutting_down(&self) -> bool {
-        self.leaves
+        self.shutting_down
     }
 
     pub(super) fn set_shutting_down(&mut self, value: bool) {
-        self.leaves = value;
+        self.shutting_down = value;
     }
 
     /// Sets whether the guest stays paused until the checkpoint just captured is acknowledged.
@@ -67,12 +71,12 @@ impl Standing {
     pub(super) fn shown(&self) -> Option<PausedFor> {
         [
             (self.for_freeze, PausedFor::Freeze),
-            (self.for_hold, PausedFor::Hold),
+            (self.for_output_buffer, PausedFor::Hold),
             (self.for_ack, PausedFor::Ack),
             (self.for_epoch, PausedFor::Epoch),
         ]
         .into_iter()
-        .find_map(|(stands, why)| stands.then_some(why))
+        .find_map(|(is_paused, why)| is_paused.then_some(why))
     }
 
     /// Counts a pause. Returns the count at powers of two, to limit the log rate.
@@ -94,36 +98,39 @@ pub(super) enum EpochBound {
 impl<P: Ports> Primary<P> {
     /// Whether the guest is shutting down without a link. No limit pauses it then, because a paused guest cannot shut
     /// down.
-    pub(super) fn leaves_alone(&self) -> bool {
-        self.standing.leaves && self.peer.link().is_none()
+    pub(super) fn is_shutting_down_disconnected(&self) -> bool {
+        self.pause_reasons.shutting_down && self.peer.link().is_none()
     }
 
     /// Keeps the guest paused while the output buffer is above its high-water mark.
-    pub(super) fn throttle(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        if self.standing.leaves {
-            self.guest.disks().set_unbounded(self.leaves_alone());
+    pub(super) fn enforce_buffer_limit(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+        if self.pause_reasons.shutting_down {
+            self.guest
+                .disks()
+                .set_unbounded(self.is_shutting_down_disconnected());
         }
-        let full = self.output.buffer().is_above_high_water() && !self.leaves_alone();
-        if full && !self.standing.for_hold {
-            if let Some(times) = self.standing.counted(0) {
+        let full =
+            self.output.buffer().is_above_high_water() && !self.is_shutting_down_disconnected();
+        if full && !self.pause_reasons.for_output_buffer {
+            if let Some(times) = self.pause_reasons.counted(0) {
                 tracing::warn!(
                     bytes = self.output.buffer().bytes(),
                     times,
                     "the output buffer is nearly full; pausing the guest until its output is acknowledged"
                 );
             }
-            self.standing.for_hold = true;
-            self.stand_still(engine)?;
-        } else if !full && self.standing.for_hold {
-            self.standing.for_hold = false;
-            self.run_on(engine)?;
+            self.pause_reasons.for_output_buffer = true;
+            self.pause_guest(engine)?;
+        } else if !full && self.pause_reasons.for_output_buffer {
+            self.pause_reasons.for_output_buffer = false;
+            self.resume_guest(engine)?;
         }
         Ok(())
     }
 
     /// Measures the current epoch when a scan is due. Pauses the guest if it reaches a limit while no checkpoint can be
     /// taken.
-    pub(super) fn bound_epoch(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+    pub(super) fn enforce_epoch_limit(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         let Some(bound) = self.epoch_bound() else {
             return self.end_epoch_pause(engine);
         };
@@ -133,32 +140,32 @@ impl<P: Ports> Primary<P> {
         });
         let now = engine.now();
         if self.policy.look_due().is_some_and(|due| now >= due) {
-            match self.look(engine)? {
-                Ok(true) => self.policy.looked(self.capture.owed().count(), now),
+            match self.scan_dirty_pages(engine)? {
+                Ok(true) => self.policy.looked(self.capture.pending().count(), now),
                 // The output buffer limit is about to pause the guest.
                 Ok(false) => {}
-                Err(error) => return self.lose_tracking(engine, error),
+                Err(error) => return self.handle_tracking_error(engine, error),
             }
         }
         let must_wait = match bound {
             EpochBound::Checkpoint => !self.is_ready_for_checkpoint() && self.policy.is_full(now),
-            EpochBound::Link => self.policy.is_large() && !self.leaves_alone(),
+            EpochBound::Link => self.policy.is_large() && !self.is_shutting_down_disconnected(),
         };
-        match (must_wait, self.standing.for_epoch, bound) {
+        match (must_wait, self.pause_reasons.for_epoch, bound) {
             (true, false, _) => {
-                if let Some(times) = self.standing.counted(1) {
+                if let Some(times) = self.pause_reasons.counted(1) {
                     let until = match bound {
                         EpochBound::Checkpoint => "the previous checkpoint is acknowledged",
                         EpochBound::Link => "the link is restored",
                     };
                     tracing::warn!(
                         times,
-                        pages = self.capture.owed().count(),
+                        pages = self.capture.pending().count(),
                         "epoch limit reached; pausing the guest until {until}"
                     );
                 }
-                self.standing.for_epoch = true;
-                self.stand_still(engine)
+                self.pause_reasons.for_epoch = true;
+                self.pause_guest(engine)
             }
             // The link is down, and the epoch is within the limit for that case.
             (false, true, EpochBound::Link) => self.end_epoch_pause(engine),
@@ -169,9 +176,9 @@ impl<P: Ports> Primary<P> {
     /// The limits of the current epoch. There are none without a reusable replica, because the next connection starts
     /// an initial sync.
     pub(super) fn epoch_bound(&self) -> Option<EpochBound> {
-        let is_bounded = matches!(self.output.mode(), Mode::Guarded)
+        let is_bounded = matches!(self.output.mode(), Mode::Replicated)
             && self.halt.is_none()
-            && self.baseline.is_none();
+            && self.initial_sync.is_none();
         match (self.peer.link(), self.peer.replica_holder()) {
             (Some(_), _) => Some(EpochBound::Checkpoint),
             (None, Some(_)) => Some(EpochBound::Link),
@@ -182,31 +189,31 @@ impl<P: Ports> Primary<P> {
 
     /// Pauses a guest that has been frozen for `freeze_timeout`. Its work is invisible to clients, its timers expire,
     /// and a failover would discard it all. The guest resumes when output can be released.
-    pub(super) fn bound_freeze(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+    pub(super) fn enforce_freeze_timeout(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         let too_long = if self.is_frozen() {
             let now = engine.now();
-            let since = *self.standing.frozen_since.get_or_insert(now);
+            let since = *self.pause_reasons.frozen_since.get_or_insert(now);
             let timeout = engine.tuning.freeze_timeout();
             let is_over = |timeout| now.saturating_duration_since(since) >= timeout;
-            timeout.is_some_and(is_over) && !self.leaves_alone()
+            timeout.is_some_and(is_over) && !self.is_shutting_down_disconnected()
         } else {
-            self.standing.frozen_since = None;
+            self.pause_reasons.frozen_since = None;
             false
         };
-        match (too_long, self.standing.for_freeze) {
+        match (too_long, self.pause_reasons.for_freeze) {
             (true, false) => {
                 tracing::warn!(
                     after_ms = engine.tuning.freeze_timeout_ms,
                     "freeze_timeout expired; pausing the guest until {} reconnects or is confirmed outdated",
                     self.peer_name(engine)
                 );
-                self.standing.for_freeze = true;
-                self.stand_still(engine)
+                self.pause_reasons.for_freeze = true;
+                self.pause_guest(engine)
             }
             (false, true) => {
                 tracing::info!("ending the freeze_timeout pause");
-                self.standing.for_freeze = false;
-                self.run_on(engine)
+                self.pause_reasons.for_freeze = false;
+                self.resume_guest(engine)
             }
             _ => Ok(()),
         }
@@ -214,8 +221,8 @@ impl<P: Ports> Primary<P> {
 
     /// Clears the epoch-limit pause, after a capture or when the limit no longer applies.
     pub(super) fn end_epoch_pause(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        if std::mem::take(&mut self.standing.for_epoch) {
-            self.run_on(engine)?;
+        if std::mem::take(&mut self.pause_reasons.for_epoch) {
+            self.resume_guest(engine)?;
         }
         Ok(())
     }
@@ -227,38 +234,39 @@ impl<P: Ports> Primary<P> {
 
     /// With `commit=sync`, keeps the guest paused until its checkpoint is acknowledged. After a disconnection, the
     /// pause lasts until an ack on a new link or until solo mode.
-    pub(super) fn bound_sync(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        let waits =
-            engine.tuning.commit == Commit::Sync && self.is_frozen() && !self.leaves_alone();
-        let waited = std::mem::replace(&mut self.standing.ack_is_late, waits);
+    pub(super) fn enforce_sync_commit(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+        let waits = engine.tuning.commit == Commit::Sync
+            && self.is_frozen()
+            && !self.is_shutting_down_disconnected();
+        let waited = std::mem::replace(&mut self.pause_reasons.ack_is_late, waits);
         if waits && !waited {
             tracing::warn!(
                 "commit is sync and the secondary is unavailable; pausing the guest until {} acknowledges a checkpoint or is confirmed outdated",
                 self.peer_name(engine)
             );
         }
-        let stands = waits || (self.standing.for_ack && self.output.in_flight().is_some());
-        if std::mem::replace(&mut self.standing.for_ack, stands) == stands {
+        let is_paused = waits || (self.pause_reasons.for_ack && self.output.in_flight().is_some());
+        if std::mem::replace(&mut self.pause_reasons.for_ack, is_paused) == is_paused {
             return Ok(());
         }
-        if stands {
-            self.stand_still(engine)
+        if is_paused {
+            self.pause_guest(engine)
         } else {
-            self.run_on(engine)
+            self.resume_guest(engine)
         }
     }
 
     /// Pauses the guest. The caller has set a pause reason.
-    fn stand_still(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+    fn pause_guest(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         self.guest.pause()?;
         self.policy.interrupted(engine.now());
         Ok(())
     }
 
     /// Resumes the guest unless it is halted or a pause reason remains.
-    pub(super) fn run_on(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        let goes_on = self.halt.is_none() || makes(Fault::RunOnAlthoughHalted);
-        if goes_on && !self.standing.still() {
+    pub(super) fn resume_guest(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+        let continues = self.halt.is_none() || makes(Fault::RunOnAlthoughHalted);
+        if continues && !self.pause_reasons.any() {
             // Checkpoints of a crashed guest continue at the normal rate.
             if self.crash.is_none() {
                 self.guest.resume()?;
@@ -269,16 +277,17 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Pauses or resumes the guest as the throttle requires. Lifts the throttle when no initial sync is in progress.
-    pub(super) fn brake(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+    pub(super) fn apply_throttle(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         let now = engine.now();
-        let brakes = (self.baseline.as_mut()).is_some_and(|baseline| baseline.brakes(now))
+        let throttles = (self.initial_sync.as_mut())
+            .is_some_and(|initial_sync| initial_sync.throttles(now))
             && !self.guest.disks().refuse();
-        if brakes && !self.standing.for_baseline {
-            self.standing.for_baseline = true;
-            self.stand_still(engine)?;
-        } else if !brakes && self.standing.for_baseline {
-            self.standing.for_baseline = false;
-            self.run_on(engine)?;
+        if throttles && !self.pause_reasons.for_throttle {
+            self.pause_reasons.for_throttle = true;
+            self.pause_guest(engine)?;
+        } else if !throttles && self.pause_reasons.for_throttle {
+            self.pause_reasons.for_throttle = false;
+            self.resume_guest(engine)?;
         }
         Ok(())
     }

@@ -12,11 +12,11 @@ impl<P: Ports> Primary<P> {
         self.halt = Some(Halt::PoweredOff);
         self.last_acked = false;
         // With a replica, the final output needs one more checkpoint. The secondary is notified after that.
-        self.solo_again(engine);
+        self.finish_shutdown_if_solo(engine);
     }
 
     /// Completes the shutdown if the guest has powered off and has no replica.
-    pub(super) fn solo_again(&mut self, engine: &mut Engine<P>) {
+    pub(super) fn finish_shutdown_if_solo(&mut self, engine: &mut Engine<P>) {
         if self.halt == Some(Halt::PoweredOff) && matches!(self.output.mode(), Mode::Solo(_)) {
             // Drain the socket now, because `Mode::Ended` drops all output.
             if let Err(error) = self.drain_outputs(engine) {
@@ -25,13 +25,13 @@ impl<P: Ports> Primary<P> {
                     report::chain(&error)
                 ));
             }
-            self.finish_end(engine);
+            self.finish_shutdown(engine);
         }
     }
 
-    pub(super) fn finish_end(&mut self, engine: &Engine<P>) {
+    pub(super) fn finish_shutdown(&mut self, engine: &Engine<P>) {
         self.output.end();
-        self.hang_up(engine);
+        self.close_link(engine);
         self.show(engine);
         engine.events.send(Event::GuestEnded {
             generation: self.generation,
@@ -44,29 +44,29 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Notifies the secondary of the power-off once the final output is released.
-    pub(super) fn tell_end(&mut self) {
+    pub(super) fn announce_power_off(&mut self) {
         if self.is_over()
             && self.is_ready_for_checkpoint()
             && let Some(link) = self.peer.link_mut()
         {
             link.encoder()
                 .control(ControlKind::End, self.generation, self.epoch, &[]);
-            self.end_told = true;
+            self.power_off_announced = true;
         }
     }
 
-    pub(super) fn take_end_ack(
+    pub(super) fn handle_end_ack(
         &mut self,
         engine: &Engine<P>,
         header: &Header,
     ) -> Result<(), LinkError> {
-        if !self.end_told || header.generation != self.generation {
+        if !self.power_off_announced || header.generation != self.generation {
             return Err(LinkError::Turn {
                 found: FrameKind::EndAck,
                 state: "no guest power-off was announced",
             });
         }
-        self.finish_end(engine);
+        self.finish_shutdown(engine);
         Ok(())
     }
 }

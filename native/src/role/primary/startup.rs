@@ -2,8 +2,8 @@
 
 use uuid::Uuid;
 
-use super::pause::Standing;
-use super::{Engine, Halt, Ingress, Mode, Peer, PeerLink, Ports, Primary, Provisions, StoresSeen};
+use super::pause::PauseReasons;
+use super::{DiskHealth, Engine, Halt, Ingress, Mode, Peer, PeerLink, Ports, Primary, Provisions};
 use crate::checkpoint::{PausedShare, Policy};
 use crate::guest::Vm;
 use crate::release::Solo;
@@ -19,7 +19,7 @@ pub struct Beginning {
 }
 
 /// The complete replica that the former primary retains after a role reversal.
-pub struct Kept<P: Ports> {
+pub struct PeerReplica<P: Ports> {
     /// The new generation.
     pub generation: u64,
     /// ID of the engine that holds the replica.
@@ -37,7 +37,7 @@ impl<P: Ports> Primary<P> {
     pub fn begin(engine: &Engine<P>, guest: P::Vm, permit: Solo, beginning: Beginning) -> Self {
         let generation = permit.generation();
         let primary = Self::new(engine, guest, generation, Mode::Solo(permit), beginning);
-        engine.show_peer(false, None, None);
+        engine.publish_peer(false, None, None);
         primary.show(engine);
         primary
     }
@@ -46,15 +46,15 @@ impl<P: Ports> Primary<P> {
     pub fn begin_protected(
         engine: &mut Engine<P>,
         guest: P::Vm,
-        kept: Kept<P>,
+        kept: PeerReplica<P>,
         beginning: Beginning,
     ) -> Self {
-        let mut primary = Self::new(engine, guest, kept.generation, Mode::Guarded, beginning);
+        let mut primary = Self::new(engine, guest, kept.generation, Mode::Replicated, beginning);
         primary.peer.adopt(engine.spec.peers.len(), kept);
         match primary.peer.link_mut() {
             // The switchover offer already confirmed that the replica is complete.
             Some(link) => link.confirmed = true,
-            None => engine.show_peer(false, None, None),
+            None => engine.publish_peer(false, None, None),
         }
         primary.show(engine);
         primary
@@ -70,7 +70,7 @@ impl<P: Ports> Primary<P> {
         let generation = permit.generation();
         let mut primary = Self::new(engine, guest, generation, Mode::Solo(permit), beginning);
         primary.halt = Some(Halt::PoweredOff);
-        primary.finish_end(engine);
+        primary.finish_shutdown(engine);
         primary
     }
 
@@ -93,21 +93,21 @@ impl<P: Ports> Primary<P> {
             capture,
             peer: Peer::new(engine.spec.peers.len()),
             ingress: Ingress::default(),
-            baseline: None,
-            trial_failure: None,
+            initial_sync: None,
+            sync_rejection: None,
             policy: Policy::new(engine.tuning, engine.spec.epoch_bounds(), now),
-            standing: Standing::default(),
+            pause_reasons: PauseReasons::default(),
             halt: None,
             crash: None,
             last_acked: false,
             pause: None,
-            stood_still_at: None,
-            end_told: false,
+            stopped_at: None,
+            power_off_announced: false,
             demotion: None,
             forwarding_until: None,
             packet,
-            last_shown: now,
-            stores_seen: StoresSeen::new(now),
+            last_published: now,
+            disk_health: DiskHealth::new(now),
             paused_share: PausedShare::default(),
             last_outdated_event: now,
             refusals: Refusals::default(),

@@ -1,7 +1,7 @@
 //! Publishes the primary's status.
 
 use super::epoch::InFlight;
-use super::{Engine, Face, Mode, Ports, Primary};
+use super::{Engine, Mode, Ports, Primary, RoleStatus};
 use crate::control::messages::GuestState;
 use crate::control::{Role, State};
 use crate::disk::Copies;
@@ -12,13 +12,13 @@ impl<P: Ports> Primary<P> {
     /// The current role and state.
     pub(crate) fn state(&self) -> (Role, State) {
         match self.output.mode() {
-            Mode::Solo(_) if self.baseline.is_some() => (Role::Primary, State::Syncing),
-            Mode::Solo(_) | Mode::Settling(_) => (Role::Primary, State::Solo),
-            Mode::Guarded if self.output.in_flight().is_some_and(InFlight::may_fall_back) => {
+            Mode::Solo(_) if self.initial_sync.is_some() => (Role::Primary, State::Syncing),
+            Mode::Solo(_) | Mode::EnteringSolo(_) => (Role::Primary, State::Solo),
+            Mode::Replicated if self.output.in_flight().is_some_and(InFlight::may_fall_back) => {
                 (Role::Primary, State::Syncing)
             }
-            Mode::Guarded if self.peer.is_confirmed() => (Role::Primary, State::Protected),
-            Mode::Guarded => (Role::Primary, State::Frozen),
+            Mode::Replicated if self.peer.is_confirmed() => (Role::Primary, State::Protected),
+            Mode::Replicated => (Role::Primary, State::Frozen),
             Mode::Parked => (Role::Secondary, State::Parked),
             Mode::Ended => (Role::Primary, State::Ended),
         }
@@ -27,7 +27,9 @@ impl<P: Ports> Primary<P> {
     pub(super) fn show(&self, engine: &Engine<P>) {
         let (role, state) = self.state();
         // A halted guest has no pause reason.
-        let paused_for = self.halt.map_or_else(|| self.standing.shown(), |_| None);
+        let paused_for = self
+            .halt
+            .map_or_else(|| self.pause_reasons.shown(), |_| None);
         let guest = match self.output.mode() {
             Mode::Ended => GuestState::Ended,
             _ if self.halt.is_some() || self.crash.is_some() || paused_for.is_some() => {
@@ -35,21 +37,20 @@ impl<P: Ports> Primary<P> {
             }
             _ => GuestState::Running,
         };
-        engine.show(Face {
+        engine.show(RoleStatus {
             role,
             state,
             guest,
             generation: self.generation,
             epoch: self.epoch,
         });
-        let lacking = self.guest.disks().lacking().unwrap_or(0);
-        let progress = self
-            .baseline
-            .as_ref()
-            .map(|baseline| baseline.progress(self.capture.owed(), lacking, engine.now()));
+        let disk_pending = self.guest.disks().lacking().unwrap_or(0);
+        let progress = self.initial_sync.as_ref().map(|initial_sync| {
+            initial_sync.progress(self.capture.pending(), disk_pending, engine.now())
+        });
         let encoding = match self.output.mode() {
-            Mode::Guarded => Some(self.capture.chooser().settled().shown()),
-            Mode::Solo(_) | Mode::Settling(_) | Mode::Parked | Mode::Ended => None,
+            Mode::Replicated => Some(self.capture.chooser().settled().shown()),
+            Mode::Solo(_) | Mode::EnteringSolo(_) | Mode::Parked | Mode::Ended => None,
         };
         engine.board.update(|status| {
             status.encoding = encoding;
@@ -61,7 +62,7 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Publishes the guest's clock lag and the share of time that it spends paused.
-    pub(super) fn show_time(&mut self, engine: &Engine<P>) {
+    pub(super) fn publish_guest_time(&mut self, engine: &Engine<P>) {
         let time = self.guest.time();
         if let Some(time) = time {
             self.paused_share.note(engine.now(), time.stood);

@@ -12,7 +12,7 @@ use crate::report;
 use crate::wire::ControlKind;
 
 impl<P: Ports> Secondary<P> {
-    pub(super) fn obey(
+    pub(super) fn dispatch(
         mut self: Box<Self>,
         engine: &mut Engine<P>,
         order: Order,
@@ -74,12 +74,12 @@ impl<P: Ports> Secondary<P> {
                     order.reply.ok(OkBody::Empty);
                 }
             }
-            OrderCommand::CheckGuest => self.knock(order.reply)?,
+            OrderCommand::CheckGuest => self.ping_qemu(order.reply)?,
             OrderCommand::Configure { tuning } => {
                 order.reply.configured(engine.configure(&tuning));
             }
             OrderCommand::Stop => {
-                self.say_farewell(engine);
+                self.send_outdate_notice(engine);
                 order.reply.ok(OkBody::Empty);
                 return Ok(Turn::Leave(Next::Stopped));
             }
@@ -88,18 +88,18 @@ impl<P: Ports> Secondary<P> {
     }
 
     /// Pings QEMU asynchronously, so that a health check does not delay replication.
-    fn knock(&mut self, reply: ReplyHandle) -> Result<(), Fatal> {
-        if self.askers.is_empty() {
+    fn ping_qemu(&mut self, reply: ReplyHandle) -> Result<(), Fatal> {
+        if self.health_checks.is_empty() {
             self.guest.knock()?;
         }
-        self.askers.push(reply);
+        self.health_checks.push(reply);
         Ok(())
     }
 
-    pub(super) fn answer_askers(&mut self) -> Result<(), Fatal> {
-        if !self.askers.is_empty() && self.guest.answers()? {
-            for asker in self.askers.drain(..) {
-                asker.ok(OkBody::Empty);
+    pub(super) fn answer_health_checks(&mut self) -> Result<(), Fatal> {
+        if !self.health_checks.is_empty() && self.guest.answers()? {
+            for reply in self.health_checks.drain(..) {
+                reply.ok(OkBody::Empty);
             }
         }
         Ok(())
@@ -137,7 +137,7 @@ impl<P: Ports> Secondary<P> {
     }
 
     /// Sends the outdate notice: this replica will never resume, so the primary need not wait for it.
-    pub(super) fn say_farewell(&mut self, engine: &Engine<P>) {
+    pub(super) fn send_outdate_notice(&mut self, engine: &Engine<P>) {
         if self.replica.state == ReplicaState::HandedOver {
             return;
         }

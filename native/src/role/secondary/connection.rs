@@ -1,6 +1,6 @@
 //! Accepts a primary's connection, reads from it and handles disconnection.
 
-use super::super::admission::{Admission, Ourselves, admit};
+use super::super::admission::{Admission, LocalIdentity, admit};
 use super::super::{Engine, PeerCaller, PeerLink, Ports};
 use super::Secondary;
 use crate::link::LinkError;
@@ -17,18 +17,23 @@ pub(super) struct Connection<P: Ports> {
     /// The primary's kernel release.
     pub(super) kernel: Option<String>,
     /// The initial sync was rejected, so a disconnection is expected.
-    pub(super) told: bool,
+    pub(super) sync_rejected: bool,
 }
 
 impl<P: Ports> Secondary<P> {
-    pub(super) fn receive_caller(&mut self, engine: &Engine<P>, caller: PeerCaller<P>) {
-        let us = Ourselves {
+    pub(super) fn handle_connection(&mut self, engine: &Engine<P>, caller: PeerCaller<P>) {
+        let local = LocalIdentity {
             node: &engine.spec.node,
             resource: &engine.spec.resource,
             vm_uuid: engine.spec.machine.uuid,
             fingerprint: &self.fingerprint,
         };
-        match admit(&us, &self.replica, engine.outdated_through, &caller.hello) {
+        match admit(
+            &local,
+            &self.replica,
+            engine.outdated_through,
+            &caller.hello,
+        ) {
             Err((code, message)) => {
                 self.refusals.refuse(engine, caller, code, message);
             }
@@ -66,13 +71,13 @@ impl<P: Ports> Secondary<P> {
         match caller.welcome(&welcome, engine.now()) {
             Ok(link) => {
                 // The peer still runs the guest, so it holds no replica.
-                self.keeper = None;
-                self.leave_disks();
+                self.replica_holder = None;
+                self.close_disks();
                 if admission == Admission::Continue {
                     self.assembly
                         .expect(self.replica.generation, self.replica.epoch + 1);
                 }
-                engine.show_peer(true, Some(&hello.node), Some(hello.engine_id));
+                engine.publish_peer(true, Some(&hello.node), Some(hello.engine_id));
                 tracing::info!(
                     node = hello.node,
                     generation = hello.generation,
@@ -85,10 +90,10 @@ impl<P: Ports> Secondary<P> {
                     engine_id: hello.engine_id,
                     node: hello.node,
                     kernel: hello.kernel,
-                    told: false,
+                    sync_rejected: false,
                 });
                 if admission == Admission::Continue {
-                    self.tell_stored_again();
+                    self.resend_durable();
                 }
             }
             Err(error) => tracing::warn!(
@@ -100,14 +105,14 @@ impl<P: Ports> Secondary<P> {
     }
 
     pub(super) fn serve_link(&mut self, engine: &Engine<P>) {
-        let result = self.take_frames(engine);
+        let result = self.handle_frames(engine);
         if let Err(error) = result {
             self.lose_link(engine, &error);
         }
     }
 
     /// Sends heartbeats and closes the link if the primary times out.
-    pub(super) fn keep_link(&mut self, engine: &Engine<P>) {
+    pub(super) fn maintain_link(&mut self, engine: &Engine<P>) {
         let Some(Connection { link, .. }) = &mut self.link else {
             return;
         };
@@ -118,7 +123,7 @@ impl<P: Ports> Secondary<P> {
         }
     }
 
-    fn take_frames(&mut self, engine: &Engine<P>) -> Result<(), LinkError> {
+    fn handle_frames(&mut self, engine: &Engine<P>) -> Result<(), LinkError> {
         let Some(connection) = self.link.as_mut() else {
             return Ok(());
         };
@@ -128,7 +133,7 @@ impl<P: Ports> Secondary<P> {
         if matches!(filled, Ok(true)) {
             self.strays.heard(engine.now());
         }
-        while self.take_frame(engine)? {}
+        while self.handle_frame(engine)? {}
         filled.map(|_| ())
     }
 
@@ -141,9 +146,9 @@ impl<P: Ports> Secondary<P> {
         if !self.replica.is_complete() {
             self.discard_replica();
         }
-        self.lose_offer(engine, &connection.node);
-        engine.show_peer(false, None, None);
-        if !connection.told {
+        self.interrupt_role_reversal(engine, &connection.node);
+        engine.publish_peer(false, None, None);
+        if !connection.sync_rejected {
             engine.complain(format!(
                 "the link from {} was lost: {}",
                 connection.node,

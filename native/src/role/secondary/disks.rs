@@ -11,7 +11,7 @@ use crate::wire::{ControlKind, FrameKind};
 
 impl<P: Ports> Secondary<P> {
     /// Sends the local dirty bitmaps at the start of an initial sync.
-    pub(super) fn tell_marks(&mut self) -> Result<(), LinkError> {
+    pub(super) fn send_dirty_bitmaps(&mut self) -> Result<(), LinkError> {
         self.copied = Writes::new(self.guest.disks().sizes().len());
         self.stored_epoch = None;
         let marks = self.guest.disks().marks();
@@ -25,7 +25,7 @@ impl<P: Ports> Secondary<P> {
     }
 
     /// Handles received resync data. A flush ends a batch.
-    pub(super) fn take_disk_copy(&mut self) -> Result<(), LinkError> {
+    pub(super) fn handle_disk_copy(&mut self) -> Result<(), LinkError> {
         let disks = self.guest.disks();
         let sizes = disks.sizes();
         if self.copied.is_flushed() {
@@ -51,7 +51,7 @@ impl<P: Ports> Secondary<P> {
     }
 
     /// Reports durable writes to the primary. A write error invalidates the replica but never stops the guest.
-    pub(super) fn tell_stored(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+    pub(super) fn report_durable(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         if self.replica.is_complete() && self.link.is_none() {
             // This may be the only copy of the guest. Keep it; a promotion checks whether the disks can be recovered.
             return Ok(());
@@ -60,11 +60,11 @@ impl<P: Ports> Secondary<P> {
             Ok(stored) => stored,
             // The outdate notice lets the primary continue unprotected without delay.
             Err(lost) if self.replica.is_complete() => {
-                self.say_farewell(engine);
+                self.send_outdate_notice(engine);
                 return Err(lost.into());
             }
             Err(lost) => {
-                self.refuse_baseline(engine, report::chain(&lost));
+                self.reject_initial_sync(engine, report::chain(&lost));
                 return Ok(());
             }
         };
@@ -96,7 +96,7 @@ impl<P: Ports> Secondary<P> {
     }
 
     /// Repeats the last `DiskStored` after a reconnection, in case it was lost.
-    pub(super) fn tell_stored_again(&mut self) {
+    pub(super) fn resend_durable(&mut self) {
         if let (Some(epoch), Some(Connection { link, .. })) = (self.stored_epoch, &mut self.link) {
             link.encoder()
                 .control(ControlKind::DiskStored, self.replica.generation, epoch, &[]);

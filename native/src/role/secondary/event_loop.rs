@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rustix::event::PollFlags;
 
-use super::super::cpu_latency::Alertness;
+use super::super::cpu_latency::CpuLatency;
 use super::super::{Engine, Fatal, Next, Ready};
 use super::role_reversal::Tracking;
 use super::{Secondary, Turn};
@@ -20,30 +20,30 @@ impl Secondary<Host> {
     /// [`Fatal`] if QEMU is lost.
     pub fn run(self, engine: &mut Engine<Host>) -> Result<Next<Host>, Fatal> {
         let mut secondary = Box::new(self);
-        let mut alertness = Alertness::new(engine.spec.limits.wake_latency_us, engine.now());
+        let mut cpu_latency = CpuLatency::new(engine.spec.limits.wake_latency_us, engine.now());
         loop {
             let ready = secondary.wait(engine)?;
             match secondary.turn(engine, ready)? {
                 Turn::Stay(same) => secondary = same,
                 Turn::Leave(next) => return Ok(next),
             }
-            alertness.look(secondary.replica.epoch, engine.now());
+            cpu_latency.sample(secondary.replica.epoch, engine.now());
         }
     }
 
     fn wait(&self, engine: &Engine<Host>) -> Result<Ready, Fatal> {
         let link = self.link.as_ref().map(|connection| &connection.link);
-        let anything_waits = link.is_some_and(Link::wants_write);
+        let wants_write = link.is_some_and(Link::wants_write);
         let wake = &engine.ports.wake;
         let [link, orders, world, death] = host::wait(
             wake,
             [
-                (link.map(AsFd::as_fd), link_flags(anything_waits)),
+                (link.map(AsFd::as_fd), link_flags(wants_write)),
                 (Some(wake.as_fd()), PollFlags::IN),
                 (Some(engine.outlet.as_fd()), PollFlags::IN),
                 (Some(self.guest.pidfd()), PollFlags::IN),
             ],
-            self.patience(engine),
+            self.poll_timeout(engine),
         )?;
         if orders {
             wake.hush();
@@ -57,7 +57,7 @@ impl Secondary<Host> {
         })
     }
 
-    fn patience(&self, engine: &Engine<Host>) -> Duration {
+    fn poll_timeout(&self, engine: &Engine<Host>) -> Duration {
         if matches!(self.tracking, Tracking::Beginning { .. }) {
             return Duration::ZERO;
         }

@@ -16,12 +16,16 @@ use crate::wire::{ControlKind, FrameKind, Header, Step, disk_writes};
 
 /// Rejects frames that are invalid in this state. After a switchover, the old primary cannot send guest state. An
 /// initial sync cannot use an older generation than the connection's.
-fn check_place(state: ReplicaState, generation: u64, found: &Header) -> Result<(), LinkError> {
-    let passes_on = matches!(
+fn check_frame_allowed(
+    state: ReplicaState,
+    generation: u64,
+    found: &Header,
+) -> Result<(), LinkError> {
+    let allowed_after_switchover = matches!(
         found.kind,
         FrameKind::Input | FrameKind::Heartbeat | FrameKind::Farewell
     );
-    let state = if state == ReplicaState::HandedOver && !passes_on {
+    let state = if state == ReplicaState::HandedOver && !allowed_after_switchover {
         "the guest has been handed over to this side"
     } else if found.kind == FrameKind::SyncBegin && found.generation < generation {
         "the connection has a newer generation"
@@ -45,7 +49,7 @@ fn read_generation(found: FrameKind, payload: &[u8]) -> Result<u64, LinkError> {
 
 impl<P: Ports> Secondary<P> {
     /// Handles one frame. Returns false if none is available.
-    pub(super) fn take_frame(&mut self, engine: &Engine<P>) -> Result<bool, LinkError> {
+    pub(super) fn handle_frame(&mut self, engine: &Engine<P>) -> Result<bool, LinkError> {
         let Some(Connection {
             link,
             engine_id,
@@ -59,27 +63,27 @@ impl<P: Ports> Secondary<P> {
             return Ok(false);
         };
         let header = frame.header;
-        check_place(self.replica.state, *generation, &header)?;
+        check_frame_allowed(self.replica.state, *generation, &header)?;
         if header.kind.is_transaction() || header.kind == FrameKind::SyncPages {
-            (self.trial).check_turn(header.kind, self.replica.is_complete())?;
+            (self.test_restore).check_frame(header.kind, self.replica.is_complete())?;
         }
         match header.kind {
             kind if kind.is_transaction() => {
                 if makes(Fault::ApplyBeforeCommit) && header.kind == FrameKind::Pages {
                     let pages = self.guest.pages() as u64;
                     self.replica
-                        .apply_baseline(self.guest.ram_mut(), frame.payload, pages)?;
+                        .apply_sync_pages(self.guest.ram_mut(), frame.payload, pages)?;
                 }
                 if self.assembly.feed(&header, frame.payload)? == Step::Complete {
-                    self.take_transaction(engine, &header)?;
+                    self.handle_transaction(engine, &header)?;
                 }
             }
             FrameKind::SyncPages if self.replica.state == ReplicaState::Receiving => {
                 let pages = self.guest.pages() as u64;
-                let before = self.replica.baseline_bytes >> 24;
+                let before = self.replica.sync_bytes >> 24;
                 self.replica
-                    .apply_baseline(self.guest.ram_mut(), frame.payload, pages)?;
-                if self.replica.baseline_bytes >> 24 != before {
+                    .apply_sync_pages(self.guest.ram_mut(), frame.payload, pages)?;
+                if self.replica.sync_bytes >> 24 != before {
                     self.show(engine);
                 }
             }
@@ -91,8 +95,8 @@ impl<P: Ports> Secondary<P> {
                 self.assembly.expect(header.generation, header.epoch);
                 self.replica.begin(header.generation, *engine_id);
                 self.receiving_since = engine.now();
-                self.prepare_trial(engine);
-                self.tell_marks()?;
+                self.prepare_test_restore(engine);
+                self.send_dirty_bitmaps()?;
                 self.show(engine);
             }
             FrameKind::DiskBegin if self.replica.state == ReplicaState::Receiving => {
@@ -106,26 +110,26 @@ impl<P: Ports> Secondary<P> {
                 let sizes = self.guest.disks().sizes();
                 disk_writes::decode(frame.payload, &sizes, &mut self.copied)
                     .map_err(|error| LinkError::Violation(error.into()))?;
-                self.take_disk_copy()?;
+                self.handle_disk_copy()?;
             }
             FrameKind::TrialState => {
-                let most = engine.sizes.device_state_bytes;
-                self.trial.take_state(frame.payload, most)?;
+                let limit = engine.sizes.device_state_bytes;
+                self.test_restore.append_state(frame.payload, limit)?;
             }
-            FrameKind::Trial => self.begin_trial(engine, header.epoch)?,
+            FrameKind::Trial => self.begin_test_restore(engine, header.epoch)?,
             FrameKind::Handover if self.replica.can_be_handed_over(&header) => {
                 let keeps = match frame.payload {
                     [] => None,
                     payload => Some(read_generation(header.kind, payload)?),
                 };
-                self.take_handover(engine, &header, keeps)?;
+                self.handle_handover(engine, &header, keeps)?;
             }
             FrameKind::Prepare if self.replica.state == ReplicaState::InSync => {
                 let generation = read_generation(header.kind, frame.payload)?;
-                self.prepare_swap(engine, generation);
+                self.prepare_role_reversal(engine, generation);
             }
             // The former primary has discarded the replica that it retained.
-            FrameKind::Farewell if self.keeper.take().is_some() => {
+            FrameKind::Farewell if self.replica_holder.take().is_some() => {
                 self.show(engine);
                 return Err(LinkError::Closed);
             }
@@ -145,7 +149,7 @@ impl<P: Ports> Secondary<P> {
     }
 
     /// Verifies, acknowledges and applies a complete transaction.
-    fn take_transaction(&mut self, engine: &Engine<P>, header: &Header) -> Result<(), LinkError> {
+    fn handle_transaction(&mut self, engine: &Engine<P>, header: &Header) -> Result<(), LinkError> {
         let Some(Connection { link, .. }) = self.link.as_mut() else {
             return Ok(());
         };

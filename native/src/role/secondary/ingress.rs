@@ -31,15 +31,15 @@ impl<P: Ports> Secondary<P> {
 
     /// Reads inbound frames and forwards, buffers or drops them. A TAP error is fatal: a deleted device would make the
     /// event loop spin and leave a promoted guest without a network.
-    pub(super) fn take_strays(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        let passes_on = self.passes_on(engine.now());
+    pub(super) fn read_inbound(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+        let is_forwarding = self.is_forwarding(engine.now());
         // Truncated frames are dropped.
         let mut frame = [0; MIRRORED_PACKET_MAX_BYTES];
         for _ in 0..PACKETS_PER_TURN {
             // Disable offloads, because the guest's capabilities are not known yet.
             match engine.outlet.receive(&mut frame, &|_| 0) {
-                Ok(Some(length)) if length < frame.len() && passes_on => {
-                    self.pass_on(&frame[..length]);
+                Ok(Some(length)) if length < frame.len() && is_forwarding => {
+                    self.forward(&frame[..length]);
                 }
                 Ok(Some(length)) if length < frame.len() => {
                     self.strays.take(&frame[..length], engine.now());
@@ -49,7 +49,7 @@ impl<P: Ports> Secondary<P> {
                 Err(error) => return Err(Fatal::Tap(error)),
             }
         }
-        if passes_on {
+        if is_forwarding {
             self.serve_link(engine);
         }
         Ok(())

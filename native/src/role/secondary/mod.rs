@@ -13,13 +13,13 @@ mod test_restore;
 use std::time::Instant;
 
 use self::connection::Connection;
-use self::role_reversal::{Keeper, Tracking};
-use self::test_restore::TrialStage;
+use self::role_reversal::{ReplicaHolder, Tracking};
+use self::test_restore::TestRestoreStage;
 use super::primary::Provisions;
 use super::refusals::Refusals;
 use super::replica::{Replica, ReplicaState};
 use super::strays::Strays;
-use super::{Engine, Face, Fatal, Kit, Measures, Next, PeerCaller, Ports, Ready};
+use super::{Engine, Fatal, Kit, Measures, Next, PeerCaller, Ports, Ready, RoleStatus};
 use crate::control::messages::{GuestState, SyncProgress};
 use crate::control::{ReplyHandle, Role};
 use crate::disk::{Storage, Writes};
@@ -34,21 +34,21 @@ pub struct Secondary<P: Ports> {
     assembly: Assembly,
     replica: Replica,
     link: Option<Connection<P>>,
-    trial: TrialStage<P::Trial>,
+    test_restore: TestRestoreStage<P::Trial>,
     receiving_since: Instant,
     strays: Strays,
     refusals: Refusals,
     /// Health checks that await QEMU's reply.
-    askers: Vec<ReplyHandle>,
+    health_checks: Vec<ReplyHandle>,
     /// The last epoch that is durable on the local disk replicas.
     stored_epoch: Option<u64>,
     /// The disk resync batch being received.
     copied: Writes,
     tracking: Tracking,
     /// The former primary, if it may hold a replica after a role reversal.
-    keeper: Option<Keeper>,
+    replica_holder: Option<ReplicaHolder>,
     /// After a role reversal, inbound packets are forwarded to the new primary until this time.
-    passes_on_until: Option<Instant>,
+    forwarding_until: Option<Instant>,
     /// Buffers for a later promotion.
     provisions: Provisions,
     /// The disks are open for a promotion. They are closed if it has not happened by this time.
@@ -72,13 +72,13 @@ impl<P: Ports> Secondary<P> {
         let fingerprint = guest.fingerprint(&engine.spec)?;
         let measures = Measures::new(engine, guest.pages(), guest.disks().sizes());
         let kit = Kit::new(measures).map_err(Fatal::Staging)?;
-        let secondary = Self::around(engine, guest, fingerprint, kit);
-        engine.show_peer(false, None, None);
+        let secondary = Self::from_parts(engine, guest, fingerprint, kit);
+        engine.publish_peer(false, None, None);
         secondary.show(engine);
         Ok(secondary)
     }
 
-    fn around(
+    fn from_parts(
         engine: &Engine<P>,
         guest: P::Vm,
         fingerprint: Fingerprint,
@@ -95,16 +95,16 @@ impl<P: Ports> Secondary<P> {
             fingerprint,
             replica: Replica::default(),
             link: None,
-            trial: TrialStage::Absent,
+            test_restore: TestRestoreStage::Absent,
             receiving_since: now,
             strays: Strays::new(engine.spec.guest_addresses(), engine.spec.silence(), now),
             refusals: Refusals::default(),
-            askers: Vec::new(),
+            health_checks: Vec::new(),
             stored_epoch: None,
             copied: Writes::default(),
             tracking: Tracking::default(),
-            keeper: None,
-            passes_on_until: None,
+            replica_holder: None,
+            forwarding_until: None,
             disks_until: None,
         };
         engine.board.update(|status| {
@@ -124,7 +124,7 @@ impl<P: Ports> Secondary<P> {
         let guest = engine.start_guest(Start::Incoming)?;
         let mut secondary = Self::new(engine, guest)?;
         if let Some(caller) = caller {
-            secondary.receive_caller(engine, caller);
+            secondary.handle_connection(engine, caller);
         }
         Ok(secondary)
     }
@@ -152,27 +152,27 @@ impl<P: Ports> Secondary<P> {
         if ready.link {
             self.serve_link(engine);
         }
-        self.answer_askers()?;
-        self.tell_stored(engine)?;
-        self.track_on(engine);
-        self.keep_link(engine);
+        self.answer_health_checks()?;
+        self.report_durable(engine)?;
+        self.advance_tracking(engine);
+        self.maintain_link(engine);
         if ready.world {
-            self.take_strays(engine)?;
+            self.read_inbound(engine)?;
         }
         self.notice_silence(engine);
         if self.disks_until.is_some_and(|until| engine.now() >= until) {
-            self.leave_disks();
+            self.close_disks();
         }
         if ready.death {
             return Err(self.guest.obituary().into());
         }
         if ready.orders {
             while let Some(caller) = engine.listener.caller() {
-                self.receive_caller(engine, caller);
+                self.handle_connection(engine, caller);
             }
-            self.advance_trial(engine);
+            self.advance_test_restore(engine);
             while let Ok(order) = engine.orders.try_recv() {
-                match self.obey(engine, order)? {
+                match self.dispatch(engine, order)? {
                     Turn::Stay(secondary) => self = secondary,
                     leave @ Turn::Leave(_) => return Ok(leave),
                 }
@@ -182,7 +182,7 @@ impl<P: Ports> Secondary<P> {
     }
 
     fn show(&self, engine: &Engine<P>) {
-        engine.show(Face {
+        engine.show(RoleStatus {
             role: Role::Secondary,
             state: self.replica.state.shown(),
             guest: GuestState::Incoming,
@@ -191,9 +191,11 @@ impl<P: Ports> Secondary<P> {
         });
         // Disks are synchronized first, and only the primary knows their progress.
         let is_receiving =
-            self.replica.state == ReplicaState::Receiving && self.replica.baseline_bytes > 0;
+            self.replica.state == ReplicaState::Receiving && self.replica.sync_bytes > 0;
         let progress = is_receiving.then(|| self.progress(engine.now()));
-        let swap_generation = self.keeper.map(|keeper| keeper.generation);
+        let swap_generation = self
+            .replica_holder
+            .map(|replica_holder| replica_holder.generation);
         let half_copies = !self.guest.disks().are_whole();
         engine.board.update(|status| {
             status.half_copies = half_copies;
@@ -202,7 +204,7 @@ impl<P: Ports> Secondary<P> {
     }
 
     fn progress(&self, now: Instant) -> SyncProgress {
-        let bytes = self.replica.baseline_bytes;
+        let bytes = self.replica.sync_bytes;
         let total = self.guest.ram().bytes() as u64;
         let elapsed = now.saturating_duration_since(self.receiving_since);
         let elapsed_us = u64::try_from(elapsed.as_micros())

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::super::primary::{Beginning, Kept};
+use super::super::primary::{Beginning, PeerReplica};
 use super::super::replica::ReplicaState;
 use super::super::{Engine, Fatal, Next, Ports, Primary};
 use super::Secondary;
-use super::role_reversal::{Keeper, Tracking};
+use super::role_reversal::{ReplicaHolder, Tracking};
 use crate::control::messages::PromotionTimes;
 use crate::control::{ErrorCode, PromoteMode, ReplyHandle};
 use crate::disk::{Copies, Others, Storage, Writes};
@@ -44,9 +44,9 @@ impl<P: Ports> Secondary<P> {
             );
             return Some((ErrorCode::ReplicaIncomplete, message));
         }
-        if let Some(Keeper {
+        if let Some(ReplicaHolder {
             generation: due, ..
-        }) = self.keeper
+        }) = self.replica_holder
             && generation != due
         {
             let message = format!(
@@ -89,12 +89,12 @@ impl<P: Ports> Secondary<P> {
         if self.replica.state != ReplicaState::HandedOver && self.link.take().is_some() {
             self.assembly.abandon();
             self.tracking = Tracking::Off;
-            engine.show_peer(false, None, None);
+            engine.publish_peer(false, None, None);
         }
     }
 
     /// Closes the disks after an abandoned promotion, so that another host can open them.
-    pub(super) fn leave_disks(&mut self) {
+    pub(super) fn close_disks(&mut self) {
         if self.disks_until.take().is_some() {
             self.guest.disks().leave();
         }
@@ -157,7 +157,7 @@ impl<P: Ports> Secondary<P> {
         reply: ReplyHandle,
     ) -> Result<Next<P>, Fatal> {
         if self.replica.ended {
-            return Ok(self.take_over_end(engine, generation, reply));
+            return Ok(self.promote_powered_off(engine, generation, reply));
         }
         let started = engine.now();
         let captured = self
@@ -172,7 +172,7 @@ impl<P: Ports> Secondary<P> {
         let load = engine.now().saturating_duration_since(started);
         // If the former primary holds a replica, new output must wait for its acks.
         let promotion = Promoted::ordered(generation);
-        let is_kept = self.keeper.is_some() && !makes(Fault::ForgetKeeper);
+        let is_kept = self.replica_holder.is_some() && !makes(Fault::ForgetKeeper);
         let permit = (!is_kept).then(|| Solo::promoted(promotion));
         // In a completed role reversal, the former primary has already released all output.
         if !is_kept || self.replica.state != ReplicaState::HandedOver {
@@ -217,14 +217,14 @@ impl<P: Ports> Secondary<P> {
             fingerprint: self.fingerprint,
             provisions: self.provisions,
         };
-        let primary = match (permit, self.keeper) {
+        let primary = match (permit, self.replica_holder) {
             (Some(permit), _) => Primary::begin(engine, self.guest, permit, beginning),
-            (None, Some(Keeper { generation, peer })) => {
+            (None, Some(ReplicaHolder { generation, peer })) => {
                 let (link, kernel) = match self.link.take() {
                     Some(connection) => (Some(connection.link), connection.kernel),
                     None => (None, None),
                 };
-                let kept = Kept {
+                let kept = PeerReplica {
                     generation,
                     holder: self.replica.primary_engine_id,
                     peer,
@@ -253,7 +253,7 @@ impl<P: Ports> Secondary<P> {
 
     /// Promotes the replica of a guest that had already powered off. Replays its final output and completes the
     /// shutdown.
-    fn take_over_end(
+    fn promote_powered_off(
         mut self,
         engine: &mut Engine<P>,
         generation: u64,

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::super::primary::Left;
+use super::super::primary::RetainedReplica;
 use super::super::replica::{Replica, ReplicaState};
 use super::super::{Engine, Ports};
 use super::Secondary;
@@ -27,14 +27,14 @@ pub(super) enum Tracking {
 
 /// The former primary that holds a replica. Also set if the link failed after the preparation, when it may hold one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Keeper {
+pub(super) struct ReplicaHolder {
     /// The generation that this node must start.
     pub(super) generation: u64,
     /// Index in the peer list.
     pub(super) peer: usize,
 }
 
-impl Keeper {
+impl ReplicaHolder {
     fn on<P: Ports>(engine: &Engine<P>, node: &str, generation: u64) -> Option<Self> {
         let peer = (engine.spec.peers.iter()).position(|peer| peer.node == node)?;
         Some(Self { generation, peer })
@@ -43,41 +43,46 @@ impl Keeper {
 
 impl<P: Ports> Secondary<P> {
     /// Creates an in-sync secondary from the state retained in a role reversal.
-    pub fn keep(engine: &Engine<P>, left: Left<P>) -> Self {
-        let mut secondary = Self::around(engine, left.guest, left.fingerprint, left.kit);
-        let Left {
-            generation, heir, ..
-        } = left;
+    pub fn keep(engine: &Engine<P>, retained: RetainedReplica<P>) -> Self {
+        let mut secondary =
+            Self::from_parts(engine, retained.guest, retained.fingerprint, retained.kit);
+        let RetainedReplica {
+            generation,
+            new_primary,
+            ..
+        } = retained;
         secondary.assembly.expect(generation, 1);
-        secondary.replica.begin(generation, heir);
-        secondary.replica.keep(left.device_state, left.captured);
-        secondary.passes_on_until = Some(engine.now() + FORWARD_TIMEOUT);
-        secondary.link = left.link.map(|link| Connection {
+        secondary.replica.begin(generation, new_primary);
+        secondary
+            .replica
+            .keep(retained.device_state, retained.captured);
+        secondary.forwarding_until = Some(engine.now() + FORWARD_TIMEOUT);
+        secondary.link = retained.link.map(|link| Connection {
             link,
             generation,
-            engine_id: heir,
-            node: left.node,
-            kernel: left.kernel,
-            told: false,
+            engine_id: new_primary,
+            node: retained.node,
+            kernel: retained.kernel,
+            sync_rejected: false,
         });
         secondary.show(engine);
         secondary
     }
 
     /// Handles the primary's request to prepare a role reversal.
-    pub(super) fn prepare_swap(&mut self, engine: &Engine<P>, generation: u64) {
+    pub(super) fn prepare_role_reversal(&mut self, engine: &Engine<P>, generation: u64) {
         if !self.guest.knows_first_writes() {
             // No reply is needed. The primary's preparation times out shortly.
             return;
         }
         match self.guest.track() {
             Ok(()) => self.tracking = Tracking::Beginning { generation },
-            Err(error) => self.give_up_swap(engine, &report::chain(&error)),
+            Err(error) => self.abort_role_reversal(engine, &report::chain(&error)),
         }
     }
 
     /// Write-protects the next part of RAM. Sends `Prepared` after the last part.
-    pub(super) fn track_on(&mut self, engine: &Engine<P>) {
+    pub(super) fn advance_tracking(&mut self, engine: &Engine<P>) {
         let Tracking::Beginning { generation } = self.tracking else {
             return;
         };
@@ -97,11 +102,11 @@ impl<P: Ports> Secondary<P> {
                     self.lose_link(engine, &error);
                 }
             }
-            Err(error) => self.give_up_swap(engine, &report::chain(&error)),
+            Err(error) => self.abort_role_reversal(engine, &report::chain(&error)),
         }
     }
 
-    fn give_up_swap(&mut self, engine: &Engine<P>, why: &str) {
+    fn abort_role_reversal(&mut self, engine: &Engine<P>, why: &str) {
         self.tracking = Tracking::Off;
         engine.complain(format!(
             "failed to prepare the role reversal on the switchover target: {why}"
@@ -109,18 +114,18 @@ impl<P: Ports> Secondary<P> {
     }
 
     /// Accepts the switchover. `keeps` is the new generation if the former primary retains a replica.
-    pub(super) fn take_handover(
+    pub(super) fn handle_handover(
         &mut self,
         engine: &Engine<P>,
         header: &Header,
         keeps: Option<u64>,
     ) -> Result<(), LinkError> {
-        self.keeper = match (keeps, self.tracking, &self.link) {
+        self.replica_holder = match (keeps, self.tracking, &self.link) {
             (None, ..) => None,
             (Some(generation), Tracking::On { generation: due }, Some(connection))
                 if generation == due && generation > self.replica.generation =>
             {
-                Keeper::on(engine, &connection.node, generation)
+                ReplicaHolder::on(engine, &connection.node, generation)
             }
             _ => {
                 return Err(LinkError::Turn {
@@ -135,25 +140,25 @@ impl<P: Ports> Secondary<P> {
 
     /// Handles a disconnection from `node` after a role reversal was prepared. That node may already have become a
     /// replica. After a promotion, output must therefore wait for its acks or for confirmation that it is outdated.
-    pub(super) fn lose_offer(&mut self, engine: &Engine<P>, node: &str) {
+    pub(super) fn interrupt_role_reversal(&mut self, engine: &Engine<P>, node: &str) {
         let tracking = std::mem::take(&mut self.tracking);
         if let (Tracking::On { generation }, ReplicaState::InSync) = (tracking, self.replica.state)
             && generation > self.replica.generation
         {
-            self.keeper = Keeper::on(engine, node, generation);
+            self.replica_holder = ReplicaHolder::on(engine, node, generation);
         }
     }
 
     /// Whether inbound packets still need forwarding to the new primary.
-    pub(super) fn passes_on(&mut self, now: Instant) -> bool {
+    pub(super) fn is_forwarding(&mut self, now: Instant) -> bool {
         // The new primary has released its first epoch, so the switches have learned the guest's location.
         let is_known = self.replica.epoch > 1;
-        self.passes_on_until = (self.passes_on_until).filter(|&until| !is_known && now < until);
-        self.passes_on_until.is_some() && self.link.is_some()
+        self.forwarding_until = (self.forwarding_until).filter(|&until| !is_known && now < until);
+        self.forwarding_until.is_some() && self.link.is_some()
     }
 
     /// Forwards a packet to the new primary and records it as a mirrored input.
-    pub(super) fn pass_on(&mut self, packet: &[u8]) {
+    pub(super) fn forward(&mut self, packet: &[u8]) {
         self.replica.note_input(packet);
         if let Some(Connection {
             link, generation, ..

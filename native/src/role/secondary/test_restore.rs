@@ -16,23 +16,23 @@ use crate::wire::{ControlKind, FrameKind, TrialResult};
 
 /// Progress of the test restore.
 #[derive(Debug)]
-pub(super) enum TrialStage<T> {
+pub(super) enum TestRestoreStage<T> {
     /// No initial sync is in progress.
     Absent,
     /// The temporary QEMU is starting, or failed to start. The device state is being received.
     Preparing {
-        scratch: Result<T, String>,
+        test_vm: Result<T, String>,
         device_state: Vec<u8>,
     },
     /// QEMU is loading the state. RAM must not change.
-    Loading { scratch: T, epoch: u64 },
+    Loading { test_vm: T, epoch: u64 },
     /// This host can resume the guest.
     Passed,
 }
 
-impl<T> TrialStage<T> {
+impl<T> TestRestoreStage<T> {
     /// Rejects pages during the test restore. Rejects transactions until it has passed, unless the replica is complete.
-    pub(super) fn check_turn(&self, found: FrameKind, is_complete: bool) -> Result<(), LinkError> {
+    pub(super) fn check_frame(&self, found: FrameKind, is_complete: bool) -> Result<(), LinkError> {
         let state = match (self, found) {
             (Self::Loading { .. }, _) => "a test restore is in progress",
             (Self::Passed, _) | (_, FrameKind::SyncPages) => return Ok(()),
@@ -42,10 +42,10 @@ impl<T> TrialStage<T> {
         Err(LinkError::Turn { found, state })
     }
 
-    /// Appends a piece of the device state, which is limited to `most` bytes in total.
-    pub(super) fn take_state(&mut self, piece: &[u8], most: usize) -> Result<(), LinkError> {
+    /// Appends a piece of the device state, which is limited to `limit` bytes in total.
+    pub(super) fn append_state(&mut self, piece: &[u8], limit: usize) -> Result<(), LinkError> {
         match self {
-            Self::Preparing { device_state, .. } if device_state.len() + piece.len() <= most => {
+            Self::Preparing { device_state, .. } if device_state.len() + piece.len() <= limit => {
                 device_state.extend_from_slice(piece);
                 Ok(())
             }
@@ -57,39 +57,43 @@ impl<T> TrialStage<T> {
     }
 }
 
-fn of_qemu(why: &str) -> String {
+fn load_error(why: &str) -> String {
     format!("its QEMU cannot load the state: {why}")
 }
 
 impl<P: Ports> Secondary<P> {
     /// Starts the temporary QEMU in parallel with the initial sync.
-    pub(super) fn prepare_trial(&mut self, engine: &Engine<P>) {
-        let scratch = engine
+    pub(super) fn prepare_test_restore(&mut self, engine: &Engine<P>) {
+        let test_vm = engine
             .ports
             .begin_trial(&engine.spec, &self.guest)
             .map_err(|error| report::chain(&error));
-        self.trial = TrialStage::Preparing {
-            scratch,
+        self.test_restore = TestRestoreStage::Preparing {
+            test_vm,
             device_state: Vec::new(),
         };
     }
 
     /// Starts loading. The device state is complete and consistent with RAM.
-    pub(super) fn begin_trial(&mut self, engine: &Engine<P>, epoch: u64) -> Result<(), LinkError> {
-        match std::mem::replace(&mut self.trial, TrialStage::Absent) {
-            TrialStage::Preparing {
-                scratch: Ok(mut scratch),
+    pub(super) fn begin_test_restore(
+        &mut self,
+        engine: &Engine<P>,
+        epoch: u64,
+    ) -> Result<(), LinkError> {
+        match std::mem::replace(&mut self.test_restore, TestRestoreStage::Absent) {
+            TestRestoreStage::Preparing {
+                test_vm: Ok(mut test_vm),
                 device_state,
             } => {
-                scratch.load(device_state);
-                self.trial = TrialStage::Loading { scratch, epoch };
+                test_vm.load(device_state);
+                self.test_restore = TestRestoreStage::Loading { test_vm, epoch };
                 Ok(())
             }
-            TrialStage::Preparing {
-                scratch: Err(why), ..
-            } => self.end_trial(engine, epoch, Some(of_qemu(&why))),
+            TestRestoreStage::Preparing {
+                test_vm: Err(why), ..
+            } => self.finish_test_restore(engine, epoch, Some(load_error(&why))),
             other => {
-                self.trial = other;
+                self.test_restore = other;
                 Err(LinkError::Turn {
                     found: FrameKind::Trial,
                     state: "no test restore has been prepared",
@@ -99,38 +103,39 @@ impl<P: Ports> Secondary<P> {
     }
 
     /// Sends the result once it is available.
-    pub(super) fn advance_trial(&mut self, engine: &Engine<P>) {
-        let TrialStage::Loading { scratch, epoch } = &mut self.trial else {
+    pub(super) fn advance_test_restore(&mut self, engine: &Engine<P>) {
+        let TestRestoreStage::Loading { test_vm, epoch } = &mut self.test_restore else {
             return;
         };
         let epoch = *epoch;
-        if let Some(verdict) = scratch.verdict()
-            && let Err(error) = self.end_trial(engine, epoch, verdict.err().as_deref().map(of_qemu))
+        if let Some(verdict) = test_vm.verdict()
+            && let Err(error) =
+                self.finish_test_restore(engine, epoch, verdict.err().as_deref().map(load_error))
         {
             self.lose_link(engine, &error);
         }
     }
 
     /// Rejects the initial sync for a reason unrelated to the test restore.
-    pub(super) fn refuse_baseline(&mut self, engine: &Engine<P>, why: String) {
+    pub(super) fn reject_initial_sync(&mut self, engine: &Engine<P>, why: String) {
         let epoch = self.replica.epoch + 1;
-        if let Err(error) = self.end_trial(engine, epoch, Some(why)) {
+        if let Err(error) = self.finish_test_restore(engine, epoch, Some(why)) {
             self.lose_link(engine, &error);
         }
     }
 
-    fn end_trial(
+    fn finish_test_restore(
         &mut self,
         engine: &Engine<P>,
         epoch: u64,
         failure: Option<String>,
     ) -> Result<(), LinkError> {
-        self.trial = TrialStage::Absent;
+        self.test_restore = TestRestoreStage::Absent;
         let generation = self.replica.generation;
         match &failure {
             None => {
                 tracing::info!(generation, epoch, "test restore passed");
-                self.trial = TrialStage::Passed;
+                self.test_restore = TestRestoreStage::Passed;
             }
             Some(why) => {
                 self.discard_replica();
@@ -138,11 +143,16 @@ impl<P: Ports> Secondary<P> {
             }
         }
         let refused = failure.is_some();
-        if let Some(Connection { link, told, .. }) = &mut self.link {
+        if let Some(Connection {
+            link,
+            sync_rejected,
+            ..
+        }) = &mut self.link
+        {
             let payload =
                 (TrialResult { failure }.to_payload()).expect("the message is truncated to fit");
             // The primary will disconnect. That error must not replace this one in the status.
-            *told = refused;
+            *sync_rejected = refused;
             link.encoder()
                 .control(ControlKind::TrialResult, generation, epoch, &payload);
             link.flush(&[])?;
@@ -154,8 +164,8 @@ impl<P: Ports> Secondary<P> {
     /// Discards the replica and the result of its test restore.
     pub(super) fn discard_replica(&mut self) {
         self.replica.discard();
-        self.keeper = None;
-        self.trial = TrialStage::Absent;
+        self.replica_holder = None;
+        self.test_restore = TestRestoreStage::Absent;
     }
 }
 
@@ -163,11 +173,11 @@ impl<P: Ports> Secondary<P> {
 mod tests {
     use super::*;
 
-    type Stage = TrialStage<()>;
+    type Stage = TestRestoreStage<()>;
 
     fn preparing() -> Stage {
         Stage::Preparing {
-            scratch: Ok(()),
+            test_vm: Ok(()),
             device_state: Vec::new(),
         }
     }
@@ -175,7 +185,7 @@ mod tests {
     #[test]
     fn rejects_pages_during_the_test_restore_and_transactions_before_it() {
         let loading = Stage::Loading {
-            scratch: (),
+            test_vm: (),
             epoch: 1,
         };
         for (stage, is_complete, pages, transactions) in [
@@ -190,7 +200,7 @@ mod tests {
                 (FrameKind::SyncPages, pages),
                 (FrameKind::Begin, transactions),
             ] {
-                let verdict = stage.check_turn(kind, is_complete);
+                let verdict = stage.check_frame(kind, is_complete);
                 assert_eq!(verdict.is_ok(), may, "{kind:?} in {stage:?}");
             }
         }
@@ -200,14 +210,14 @@ mod tests {
     fn device_state_is_bounded_and_requires_an_initial_sync() {
         let mut stage = preparing();
         for piece in [&[1; 60][..], &[2; 40]] {
-            stage.take_state(piece, 100).expect("within the limit");
+            stage.append_state(piece, 100).expect("within the limit");
         }
-        assert!(stage.take_state(&[3], 100).is_err());
+        assert!(stage.append_state(&[3], 100).is_err());
         assert!(
             matches!(&stage, Stage::Preparing { device_state, .. } if device_state.len() == 100)
         );
         for mut stage in [Stage::Absent, Stage::Passed] {
-            assert!(stage.take_state(&[1], 100).is_err());
+            assert!(stage.append_state(&[1], 100).is_err());
         }
     }
 }

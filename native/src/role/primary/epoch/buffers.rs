@@ -3,7 +3,7 @@
 
 use std::io;
 
-use super::{Capture, Measured, Mode, OutputCommit};
+use super::{Capture, EncodingCosts, Mode, OutputCommit};
 use crate::checkpoint::{Compression, Shadow, Staging};
 use crate::guest::pages::PageSet;
 use crate::hold::Hold;
@@ -13,8 +13,8 @@ use crate::limits::{PACKET_MAX_BYTES, Sizes};
 pub struct Provisions {
     hold: Hold,
     staging: Staging,
-    shadow: Shadow,
-    owed: PageSet,
+    delta_cache: Shadow,
+    pending: PageSet,
     captured: PageSet,
     packet: Box<[u8]>,
 }
@@ -28,8 +28,8 @@ impl Provisions {
         Ok(Self {
             hold: Hold::new(hold_bytes),
             staging: Staging::new(sizes)?,
-            shadow: Shadow::new(sizes)?,
-            owed: PageSet::new(pages),
+            delta_cache: Shadow::new(sizes)?,
+            pending: PageSet::new(pages),
             captured: PageSet::new(pages),
             packet: vec![0; PACKET_MAX_BYTES].into_boxed_slice(),
         })
@@ -43,9 +43,9 @@ impl Provisions {
     ) -> (OutputCommit, Capture, Box<[u8]>) {
         let capture = Capture {
             staging: self.staging,
-            shadow: self.shadow,
-            measured: Measured::new(compression),
-            owed: self.owed,
+            delta_cache: self.delta_cache,
+            costs: EncodingCosts::new(compression),
+            pending: self.pending,
             captured: self.captured,
         };
         (OutputCommit::new(mode, self.hold), capture, self.packet)

@@ -23,15 +23,15 @@ use crate::wire::Opening;
 impl<P: Ports> Primary<P> {
     /// Whether a checkpoint can be taken now.
     pub(in crate::role::primary) fn is_ready_for_checkpoint(&self) -> bool {
-        matches!(self.output.mode(), Mode::Guarded)
+        matches!(self.output.mode(), Mode::Replicated)
             && self.output.in_flight().is_none()
             && !self.output.is_writing_back()
-            && self.baseline.is_none()
+            && self.initial_sync.is_none()
             && self
                 .peer
                 .link()
                 .is_some_and(|link| link.outgoing.is_empty())
-            && !self.end_told
+            && !self.power_off_announced
     }
 
     /// Whether a checkpoint is due.
@@ -45,7 +45,7 @@ impl<P: Ports> Primary<P> {
         let is_last = self.halt.is_some() || self.is_leaving();
         if !self.is_ready_for_checkpoint() || (is_last && self.last_acked) {
             None
-        } else if is_last || self.standing.still() || self.guest.disks().wants_checkpoint() {
+        } else if is_last || self.pause_reasons.any() || self.guest.disks().wants_checkpoint() {
             Some(self.policy.last_capture())
         } else {
             Some(self.policy.due())
@@ -95,37 +95,37 @@ impl<P: Ports> Primary<P> {
             epoch: self.epoch + 1,
         };
         self.prepare_sending(engine);
-        self.make_room(engine)?;
+        self.drain_before_pause(engine)?;
         let asked_at = engine.now();
         let paused_at = engine.clock.wall();
         let mut stopwatch = Stopwatch::start(asked_at);
         let commit = engine.tuning.commit;
-        let goes_on = self.halt.is_none() || makes(Fault::RunOnAlthoughHalted);
-        let runs_on = goes_on && !self.standing.still() && commit == Commit::Pipelined;
-        if let Err(error) = self.guest.stop_and_save(if runs_on {
+        let continues = self.halt.is_none() || makes(Fault::RunOnAlthoughHalted);
+        let resumes = continues && !self.pause_reasons.any() && commit == Commit::Pipelined;
+        if let Err(error) = self.guest.stop_and_save(if resumes {
             AfterSave::RunOn
         } else {
             AfterSave::Stay
         }) {
             if let Some(permit) = fallback {
                 // Release the output that was buffered for this checkpoint.
-                self.go_solo(engine, permit);
+                self.switch_to_solo(engine, permit);
             }
             return Err(error.into());
         }
         let saved_at = engine.now();
         // The guest may have powered off just before the pause. QEMU then keeps it stopped, and this checkpoint is
         // final.
-        self.take_events(engine);
+        self.handle_events(engine);
         self.note_stop(&mut stopwatch, (asked_at, paused_at), saved_at);
         let all_taken = self.drain_outputs(engine)?;
         let writes = self.output.seal(&self.guest, awaited.epoch, is_first);
-        let copied = self.send_rest_of_copies(engine);
+        let copied = self.send_remaining_disk_data(engine);
         self.ingress.start_epoch();
-        let opening = self.opening(paused_at);
+        let opening = self.transaction_header(paused_at);
         stopwatch.lap(Part::Drain, engine.now());
-        std::mem::swap(&mut self.capture.captured, &mut self.capture.owed);
-        self.capture.owed.clear();
+        std::mem::swap(&mut self.capture.captured, &mut self.capture.pending);
+        self.capture.pending.clear();
         let collected = self.collect_captured(engine);
         let pages = self.capture.captured.count();
         stopwatch.lap(Part::Scan, engine.now());
@@ -140,24 +140,24 @@ impl<P: Ports> Primary<P> {
         self.output
             .begin_transaction(awaited, writes, fallback, last, begins_at);
         if let Err(error) = collected {
-            return self.abandon_capture(engine, runs_on, error);
+            return self.abandon_capture(engine, resumes, error);
         }
         let scan = stopwatch.part(Part::Scan);
         let ran = self.policy.captured(pages, scan, asked_at);
-        self.standing.set_awaiting_ack(commit == Commit::Sync);
+        self.pause_reasons.set_awaiting_ack(commit == Commit::Sync);
         engine.statistics.record_checkpoint(pages);
         if !is_first {
             engine.statistics.record_epoch(ran);
         }
         let excess = copied.and_then(|()| self.send_excess(engine, awaited, &opening));
         if let Ok(rest) = &excess {
-            let most = self.capture.staging.pages();
+            let limit = self.capture.staging.pages();
             self.capture
-                .stage_captured(&mut self.guest, rest.unwrap_or(0), most);
+                .stage_captured(&mut self.guest, rest.unwrap_or(0), limit);
         }
         stopwatch.lap(Part::Copy, engine.now());
         // Resume the guest before encoding and sending the staged pages.
-        self.release(engine, runs_on, paused_at, stopwatch)?;
+        self.unblock_qemu(engine, resumes, paused_at, stopwatch)?;
         match excess {
             Ok(rest) => {
                 if rest.is_none() {
@@ -180,7 +180,7 @@ impl<P: Ports> Primary<P> {
         #[cfg(test)]
         if makes(Fault::ReleaseWhenSent) {
             let ack = crate::wire::Header::forged_ack(awaited.generation, awaited.epoch);
-            let _ = self.take_ack(engine, &ack);
+            let _ = self.handle_ack(engine, &ack);
         }
         Ok(())
     }
@@ -196,24 +196,24 @@ impl<P: Ports> Primary<P> {
     fn abandon_capture(
         &mut self,
         engine: &mut Engine<P>,
-        runs_on: bool,
+        resumes: bool,
         error: GuestError,
     ) -> Result<(), Fatal> {
         self.guest.release()?;
         self.capture.read_device_state(&mut self.guest)?;
         self.guest.confirm_state()?;
-        self.lose_tracking(engine, error)?;
-        self.standing.clear_epoch_limit();
-        if runs_on {
+        self.handle_tracking_error(engine, error)?;
+        self.pause_reasons.clear_epoch_limit();
+        if resumes {
             self.policy.resumed(engine.now());
             return Ok(());
         }
-        self.run_on(engine)
+        self.resume_guest(engine)
     }
 
     /// Handles a dirty-tracking failure. With a complete replica it is fatal, which causes a failover. Otherwise the
     /// guest keeps running, because it may be the only copy.
-    pub(in crate::role::primary) fn lose_tracking(
+    pub(in crate::role::primary) fn handle_tracking_error(
         &mut self,
         engine: &mut Engine<P>,
         error: GuestError,
@@ -221,7 +221,7 @@ impl<P: Ports> Primary<P> {
         if self.peer.is_confirmed() {
             return Err(error.into());
         }
-        self.give_up_tracking(engine, &error);
+        self.abort_on_tracking_error(engine, &error);
         Ok(())
     }
 
@@ -232,11 +232,11 @@ impl<P: Ports> Primary<P> {
         (asked_at, paused_at): (Instant, SystemTime),
         saved_at: Instant,
     ) {
-        let stood_still = self
-            .stood_still_at
+        let stop_latency = self
+            .stopped_at
             .take()
             .and_then(|at| at.duration_since(paused_at).ok());
-        stopwatch.lap(Part::Stop, asked_at + stood_still.unwrap_or_default());
+        stopwatch.lap(Part::Stop, asked_at + stop_latency.unwrap_or_default());
         stopwatch.lap(Part::Save, saved_at);
     }
 
@@ -246,16 +246,16 @@ impl<P: Ports> Primary<P> {
         paused_at: SystemTime,
         stopwatch: Stopwatch,
     ) {
-        if self.halt.is_none() && self.crash.is_none() && !self.standing.is_long_pause() {
+        if self.halt.is_none() && self.crash.is_none() && !self.pause_reasons.is_long_pause() {
             self.pause = Some((paused_at, stopwatch));
         }
     }
 
-    /// Unblocks QEMU after guest RAM has been copied. The guest resumes if `runs_on` is set.
-    fn release(
+    /// Unblocks QEMU after guest RAM has been copied. The guest resumes if `resumes` is set.
+    fn unblock_qemu(
         &mut self,
         engine: &Engine<P>,
-        runs_on: bool,
+        resumes: bool,
         paused_at: SystemTime,
         stopwatch: Stopwatch,
     ) -> Result<(), Fatal> {
@@ -263,7 +263,7 @@ impl<P: Ports> Primary<P> {
         if !makes(Fault::SendAlthoughItRanOn) {
             held?;
         }
-        if runs_on {
+        if resumes {
             self.policy.resumed(engine.now());
         }
         self.end_epoch_pause(engine)?;
@@ -271,9 +271,9 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Builds the transaction header for the paused guest. `told_at` is the time of the stop request.
-    fn opening(&self, told_at: SystemTime) -> Opening {
-        let captured_at = self.guest.stopped_at().unwrap_or(told_at);
+    /// Builds the transaction header for the paused guest. `requested_at` is the time of the stop request.
+    fn transaction_header(&self, requested_at: SystemTime) -> Opening {
+        let captured_at = self.guest.stopped_at().unwrap_or(requested_at);
         let since_1970 = captured_at.duration_since(SystemTime::UNIX_EPOCH);
         let lag = self.guest.time().unwrap_or_default().lag;
         Opening {
@@ -288,14 +288,14 @@ impl<P: Ports> Primary<P> {
     /// Adds the running guest's dirty pages to the pending set. A scan can be slow (`guest/dirty/compare.rs`), so this
     /// keeps reading guest output. Returns false if the output buffer reached its high-water mark. The scan is then
     /// incomplete, and the guest must be paused first.
-    pub(in crate::role::primary) fn look(
+    pub(in crate::role::primary) fn scan_dirty_pages(
         &mut self,
         engine: &mut Engine<P>,
     ) -> Result<Result<bool, GuestError>, Fatal> {
         let before = self.output.buffer().packets();
         let drains = !makes(Fault::NoDrainWhileLooking);
-        let runs = drains && self.halt.is_none() && !self.standing.still();
-        let is_stopped_when_full = runs && !self.leaves_alone();
+        let runs = drains && self.halt.is_none() && !self.pause_reasons.any();
+        let is_stopped_when_full = runs && !self.is_shutting_down_disconnected();
         let Self {
             guest,
             capture,
@@ -305,7 +305,7 @@ impl<P: Ports> Primary<P> {
             ..
         } = self;
         let mut failed = None;
-        let found = guest.look_for_dirty(&mut capture.owed, &mut |receive| {
+        let found = guest.look_for_dirty(&mut capture.pending, &mut |receive| {
             engine.board.beat();
             if let Some(link) = peer.link_mut() {
                 link.say_alive(engine.clock.now());

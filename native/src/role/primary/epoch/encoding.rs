@@ -6,20 +6,20 @@ use std::time::{Duration, Instant};
 use super::InFlight;
 use crate::checkpoint::{Chooser, Compression, DrainRate, LinkRate, UNKNOWN_LINK_NS_PER_BYTE};
 use crate::fault::{Fault, makes};
-use crate::role::primary::initial_sync::Baseline;
+use crate::role::primary::initial_sync::InitialSync;
 use crate::role::primary::{Engine, Ports, Primary};
 use crate::wire::Codec;
 
 /// Cost estimates for checkpoint encoding.
 #[derive(Debug)]
-pub struct Measured {
+pub struct EncodingCosts {
     pub chooser: Chooser,
     link: LinkRate,
     /// Local cost per byte written, for copying and encryption. The peer pays a similar cost.
     writing: DrainRate,
 }
 
-impl Measured {
+impl EncodingCosts {
     pub fn new(compression: Compression) -> Self {
         Self {
             chooser: Chooser::for_epochs(compression),
@@ -42,21 +42,21 @@ impl Measured {
     }
 
     /// Restarts the link estimate, after a reconnection or with the rate measured by an initial sync.
-    pub fn relearn(&mut self, ns_per_byte: Option<f64>) {
+    pub fn reset_link_rate(&mut self, ns_per_byte: Option<f64>) {
         self.link = LinkRate::believed(ns_per_byte.unwrap_or(self.link.ns_per_byte()));
     }
 }
 
 /// Cost estimates for the chunks of an initial sync.
 #[derive(Debug)]
-pub struct Chunks {
+pub struct ChunkCosts {
     chooser: Chooser,
     drain: DrainRate,
     /// Size and send time of the chunk in flight.
     sent: Option<(u64, Instant)>,
 }
 
-impl Chunks {
+impl ChunkCosts {
     pub fn new(compression: Compression) -> Self {
         Self {
             chooser: Chooser::for_baseline(compression),
@@ -85,8 +85,8 @@ impl Chunks {
 impl<P: Ports> Primary<P> {
     /// Sends the staged pages as one chunk of the initial sync.
     pub(in crate::role::primary) fn send_chunk(&mut self, engine: &mut Engine<P>) {
-        let (Some(Baseline { chunks, .. }), Some(link)) =
-            (&mut self.baseline, self.peer.link_mut())
+        let (Some(InitialSync { chunks, .. }), Some(link)) =
+            (&mut self.initial_sync, self.peer.link_mut())
         else {
             return;
         };
@@ -106,17 +106,17 @@ impl<P: Ports> Primary<P> {
             .encoded(encoding, pages, plain_bytes, since(began, encoded_at));
         chunks.sent = Some((link.outgoing.bytes_encoded() - before, encoded_at));
         self.flush_link(engine);
-        self.try_out(engine, trial);
+        self.benchmark_codec(engine, trial);
     }
 
     /// Benchmarks a codec while the link is busy.
-    fn try_out(&mut self, engine: &Engine<P>, trial: Option<Codec>) {
-        if let (Some(codec), Some(baseline), Some(link)) =
-            (trial, &mut self.baseline, self.peer.link_mut())
+    fn benchmark_codec(&mut self, engine: &Engine<P>, trial: Option<Codec>) {
+        if let (Some(codec), Some(initial_sync), Some(link)) =
+            (trial, &mut self.initial_sync, self.peer.link_mut())
         {
             let began = engine.now();
             if let Some((plain, packed)) = link.encoder().try_out(codec) {
-                let chooser = &mut baseline.chunks.chooser;
+                let chooser = &mut initial_sync.chunks.chooser;
                 chooser.tried(codec, plain, packed, since(began, engine.now()));
             }
         }
@@ -127,16 +127,16 @@ impl<P: Ports> Primary<P> {
         let Some(link) = self.peer.link_mut() else {
             return;
         };
-        let (body, runs, shadow) = (
+        let (body, runs, delta_cache) = (
             self.capture.staging.body(),
             self.capture.staging.runs(),
-            &self.capture.shadow,
+            &self.capture.delta_cache,
         );
-        let chooser = &mut self.capture.measured.chooser;
+        let chooser = &mut self.capture.costs.chooser;
         let (encoding, began) = (chooser.next(), engine.now());
         let mut encoder = link.encoder();
         encoder.pack_by(encoding.codec);
-        let base = |page| shadow.base(page).filter(|_| encoding.changes);
+        let base = |page| delta_cache.base(page).filter(|_| encoding.changes);
         let plain_bytes = encoder.pages(body, runs, base);
         let pages = runs.iter().map(|run| u64::from(run.pages)).sum();
         chooser.encoded(encoding, pages, plain_bytes, since(began, engine.now()));
@@ -145,23 +145,28 @@ impl<P: Ports> Primary<P> {
     /// Samples the next transaction if a codec benchmark is due.
     pub(super) fn take_sample(&mut self) {
         if let Some(link) = self.peer.link_mut()
-            && self.capture.measured.chooser.trial().is_some()
+            && self.capture.costs.chooser.trial().is_some()
         {
             link.encoder().take_sample();
         }
     }
 
     /// Updates the cost estimates and the delta cache after an ack.
-    pub(super) fn learn(&mut self, engine: &Engine<P>, in_flight: &InFlight, acked_at: Instant) {
+    pub(super) fn update_estimates(
+        &mut self,
+        engine: &Engine<P>,
+        in_flight: &InFlight,
+        acked_at: Instant,
+    ) {
         self.peer.record_ack(self.capture.captured.count());
         if let Some((bytes, burst_from)) = in_flight.whole_burst() {
             self.capture
-                .measured
+                .costs
                 .link
                 .acked(bytes, since(burst_from, acked_at));
         }
-        let ns_per_byte = self.capture.measured.ns_per_byte();
-        let chooser = &mut self.capture.measured.chooser;
+        let ns_per_byte = self.capture.costs.ns_per_byte();
+        let chooser = &mut self.capture.costs.chooser;
         chooser.link(ns_per_byte);
         if let (Some(codec), Some(link)) = (chooser.trial(), self.peer.link_mut()) {
             let began = engine.now();
@@ -184,14 +189,16 @@ impl<P: Ports> Primary<P> {
         if chooser.next().changes {
             let began = engine.now();
             let runs = self.capture.staging.runs();
-            self.capture.shadow.note(self.capture.staging.body(), runs);
+            self.capture
+                .delta_cache
+                .note(self.capture.staging.body(), runs);
             let pages = runs.iter().map(|run| u64::from(run.pages)).sum();
             chooser.noted(pages, since(began, engine.now()));
         } else {
-            self.capture.shadow.forget_pages();
+            self.capture.delta_cache.forget_pages();
         }
         self.capture
-            .shadow
+            .delta_cache
             .note_device_state(self.capture.staging.device_state());
     }
 }

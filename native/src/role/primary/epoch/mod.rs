@@ -10,8 +10,8 @@ mod send;
 use std::ops::Range;
 
 pub use self::buffers::Provisions;
-pub(super) use self::encoding::Chunks;
-use self::encoding::Measured;
+pub(super) use self::encoding::ChunkCosts;
+use self::encoding::EncodingCosts;
 pub(super) use self::output_commit::{InFlight, Mode, OutputCommit};
 pub(super) use self::send::pages_in;
 use crate::checkpoint::{Chooser, Compression, Shadow, Staging};
@@ -23,10 +23,10 @@ use crate::guest::{GuestError, Vm};
 pub(super) struct Capture {
     staging: Staging,
     /// The secondary's committed contents of frequently written pages.
-    shadow: Shadow,
-    measured: Measured,
+    delta_cache: Shadow,
+    costs: EncodingCosts,
     /// Pages still to send, in addition to those dirtied since the last scan (I5).
-    owed: PageSet,
+    pending: PageSet,
     /// Pages of the transaction in flight.
     captured: PageSet,
 }
@@ -36,33 +36,33 @@ impl Capture {
         &self.staging
     }
 
-    pub(super) fn owed(&self) -> &PageSet {
-        &self.owed
+    pub(super) fn pending(&self) -> &PageSet {
+        &self.pending
     }
 
     pub(super) fn chooser(&self) -> &Chooser {
-        &self.measured.chooser
+        &self.costs.chooser
     }
 
     pub(super) fn set_compression(&mut self, compression: Compression) {
-        self.measured.chooser.wish(compression);
+        self.costs.chooser.wish(compression);
     }
 
     /// Restarts the link estimate from the rate that an initial sync measured.
     pub(super) fn set_link_rate(&mut self, ns_per_byte: Option<f64>) {
-        self.measured.relearn(ns_per_byte);
+        self.costs.reset_link_rate(ns_per_byte);
     }
 
     pub(super) fn reset_for_new_link(&mut self) {
         // It is unknown which transactions of the previous connection the secondary applied.
         if !makes(Fault::StaleBase) {
-            self.shadow.forget();
+            self.delta_cache.forget();
         }
-        self.measured.relearn(None);
+        self.costs.reset_link_rate(None);
     }
 
     pub(super) fn mark_all_pending(&mut self) {
-        self.owed.fill();
+        self.pending.fill();
     }
 
     /// Adds the paused guest's dirty pages to the pending set.
@@ -71,31 +71,31 @@ impl Capture {
         guest: &mut impl Vm,
         alive: &mut impl FnMut(),
     ) -> Result<(), GuestError> {
-        guest.collect_dirty(&mut self.owed, alive)
+        guest.collect_dirty(&mut self.pending, alive)
     }
 
-    /// Stages up to `most` pending pages, starting at page `from`. Returns where to continue, or `None` if there were none.
+    /// Stages up to `limit` pending pages, starting at page `from`. Returns where to continue, or `None` if there were none.
     pub(super) fn stage_pending(
         &mut self,
         guest: &mut impl Vm,
         from: usize,
-        most: usize,
+        limit: usize,
     ) -> Option<usize> {
         self.staging.copy(
             |offset, into| guest.capture(offset, into),
-            &self.owed,
+            &self.pending,
             from,
-            most,
+            limit,
         )
     }
 
     /// Like [`Self::stage_pending`], for the pages of the transaction in flight.
-    fn stage_captured(&mut self, guest: &mut impl Vm, from: usize, most: usize) -> Option<usize> {
+    fn stage_captured(&mut self, guest: &mut impl Vm, from: usize, limit: usize) -> Option<usize> {
         self.staging.copy(
             |offset, into| guest.capture(offset, into),
             &self.captured,
             from,
-            most,
+            limit,
         )
     }
 
@@ -104,13 +104,13 @@ impl Capture {
         for run in self.staging.runs() {
             let first =
                 usize::try_from(run.first_page).expect("the page index is within guest RAM");
-            self.owed.remove(first..first + run.pages as usize);
+            self.pending.remove(first..first + run.pages as usize);
         }
     }
 
     /// Empties the pending set during an initial sync. If the sync fails, the next one sends all pages again.
     pub(super) fn mark_all_sent(&mut self) {
-        self.owed.clear();
+        self.pending.clear();
     }
 
     /// Reads the saved device state and returns its location in the staging area.
@@ -124,7 +124,7 @@ impl Capture {
     /// Makes the pages of a failed transaction pending again (I5).
     fn roll_back(&mut self) {
         if !makes(Fault::ForgetOwedPages) {
-            self.owed.union_with(&self.captured);
+            self.pending.union_with(&self.captured);
         }
         self.captured.clear();
     }

@@ -29,8 +29,8 @@ pub struct OutputCommit {
     mode: Mode,
     hold: Hold,
     in_flight: Option<InFlight>,
-    storing: Option<Storing>,
-    theirs: Theirs,
+    write_back: Option<WriteBack>,
+    peer_disks: PeerDisks,
 }
 
 /// Determines when guest output may be released.
@@ -39,9 +39,9 @@ pub enum Mode {
     /// No replica exists. Output is released immediately.
     Solo(Solo),
     /// Changing to `Solo`. Output is buffered until the buffered disk writes are durable.
-    Settling(Solo),
+    EnteringSolo(Solo),
     /// Output is buffered until its epoch is acknowledged.
-    Guarded,
+    Replicated,
     /// Demoted without a replica. The only copy of the guest is paused.
     Parked,
     /// The guest has powered off.
@@ -85,14 +85,14 @@ impl InFlight {
     }
 
     /// Whether the secondary may have the whole transaction.
-    fn may_be_there(&self, sent: u64) -> bool {
+    fn may_be_delivered(&self, sent: u64) -> bool {
         self.commit_ends_at.is_some_and(|end| sent >= end)
     }
 }
 
 /// An acknowledged epoch whose disk writes are not yet durable.
 #[derive(Debug)]
-struct Storing {
+struct WriteBack {
     permit: Acked,
     /// This is the final checkpoint of a halted guest.
     last: bool,
@@ -102,12 +102,12 @@ struct Storing {
 
 /// State of the secondary's disk replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Theirs {
+enum PeerDisks {
     /// Waiting for confirmation that this epoch, the latest with disk data, is durable. For the first epoch, the
     /// confirmation also covers the resync. This state survives a disconnection.
     Awaited(u64),
     /// All acknowledged writes are durable.
-    HaveAll,
+    UpToDate,
     /// No secondary reports on them. They may differ from the local disks.
     Unknown,
 }
@@ -118,8 +118,8 @@ impl OutputCommit {
             mode,
             hold,
             in_flight: None,
-            storing: None,
-            theirs: Theirs::Unknown,
+            write_back: None,
+            peer_disks: PeerDisks::Unknown,
         }
     }
 
@@ -137,7 +137,7 @@ impl OutputCommit {
 
     /// Whether an acknowledged epoch is waiting for its disk writes to become durable.
     pub fn is_writing_back(&self) -> bool {
-        self.storing.is_some()
+        self.write_back.is_some()
     }
 
     /// Drops all further output, because the guest has powered off.
@@ -156,13 +156,13 @@ impl OutputCommit {
     }
 
     /// Stops waiting for the secondary's disks. They may diverge from the local disks from now on.
-    pub fn await_no_copies(&mut self) {
-        self.theirs = Theirs::Unknown;
+    pub fn forget_peer_disks(&mut self) {
+        self.peer_disks = PeerDisks::Unknown;
     }
 
     /// Leaves solo mode for the first checkpoint. Returns the permit, which is needed if that checkpoint fails.
     pub(super) fn start_buffering(&mut self) -> Option<Solo> {
-        match std::mem::replace(&mut self.mode, Mode::Guarded) {
+        match std::mem::replace(&mut self.mode, Mode::Replicated) {
             Mode::Solo(permit) => Some(permit),
             other => {
                 self.mode = other;
@@ -175,7 +175,7 @@ impl OutputCommit {
     pub fn push<D: Device>(&mut self, outlet: &mut Outlet<D>, packet: &[u8]) {
         match &self.mode {
             Mode::Solo(permit) => outlet.release_packet(permit, packet),
-            Mode::Guarded | Mode::Settling(_) => self.hold.push(packet),
+            Mode::Replicated | Mode::EnteringSolo(_) => self.hold.push(packet),
             Mode::Parked | Mode::Ended => {}
         }
     }
@@ -188,9 +188,9 @@ impl OutputCommit {
             disks.hold();
         }
         let writes = disks.seal(epoch);
-        let has_news = disks.lacking().is_some() || !writes.is_empty();
-        if disks.copies() > 0 && has_news {
-            self.theirs = Theirs::Awaited(epoch);
+        let has_disk_data = disks.lacking().is_some() || !writes.is_empty();
+        if disks.copies() > 0 && has_disk_data {
+            self.peer_disks = PeerDisks::Awaited(epoch);
         }
         writes
     }
@@ -243,7 +243,7 @@ impl OutputCommit {
     /// include the commit frame.
     pub fn ack_wait(&mut self, sent: u64, clock: &impl Clock) -> Option<(Duration, Instant)> {
         let in_flight = self.in_flight.as_mut()?;
-        if !in_flight.may_be_there(sent) {
+        if !in_flight.may_be_delivered(sent) {
             return None;
         }
         let now = clock.now();
@@ -254,7 +254,7 @@ impl OutputCommit {
 
 impl<P: Ports> Primary<P> {
     /// Validates an ack and starts the release of its epoch.
-    pub(in crate::role::primary) fn take_ack(
+    pub(in crate::role::primary) fn handle_ack(
         &mut self,
         engine: &mut Engine<P>,
         header: &Header,
@@ -274,7 +274,7 @@ impl<P: Ports> Primary<P> {
             .peer
             .link()
             .map_or(0, |link| link.outgoing.bytes_written());
-        if !in_flight.may_be_there(written) {
+        if !in_flight.may_be_delivered(written) {
             return Err(LinkError::Turn {
                 found: FrameKind::Ack,
                 state: "the transaction has not been fully sent",
@@ -283,10 +283,10 @@ impl<P: Ports> Primary<P> {
         let acked_at = engine.now();
         self.epoch = permit.epoch();
         let last = in_flight.last;
-        self.store(engine, permit, last);
+        self.start_write_back(engine, permit, last);
         if let Some(in_flight) = self.output.in_flight.take() {
             // Do this after the release, so that it does not delay the output.
-            self.learn(engine, &in_flight, acked_at);
+            self.update_estimates(engine, &in_flight, acked_at);
         }
         self.capture.captured.clear();
         if let Some(link) = self.peer.link_mut()
@@ -299,51 +299,55 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Starts writing back an acknowledged epoch.
-    fn store(&mut self, engine: &mut Engine<P>, permit: Acked, last: bool) {
+    fn start_write_back(&mut self, engine: &mut Engine<P>, permit: Acked, last: bool) {
         self.guest.disks().settle(&permit);
         let is_released = engine.tuning.flush == Flush::Memory;
         if is_released {
             self.release_acked(engine, &permit);
         }
-        self.output.storing = Some(Storing {
+        self.output.write_back = Some(WriteBack {
             permit,
             last,
             is_released,
         });
-        self.release_stored(engine);
+        self.release_if_durable(engine);
     }
 
     /// Handles the secondary's confirmation that `epoch` is durable on its disks.
-    pub(in crate::role::primary) fn take_stored(&mut self, engine: &mut Engine<P>, epoch: u64) {
-        if matches!(self.output.theirs, Theirs::Awaited(awaited) if awaited <= epoch) {
-            self.output.theirs = Theirs::HaveAll;
+    pub(in crate::role::primary) fn handle_disk_stored(
+        &mut self,
+        engine: &mut Engine<P>,
+        epoch: u64,
+    ) {
+        if matches!(self.output.peer_disks, PeerDisks::Awaited(awaited) if awaited <= epoch) {
+            self.output.peer_disks = PeerDisks::UpToDate;
         }
-        self.release_stored(engine);
+        self.release_if_durable(engine);
     }
 
     /// Releases the output whose disk writes have become durable.
-    pub(in crate::role::primary) fn release_stored(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn release_if_durable(&mut self, engine: &mut Engine<P>) {
         if !self.guest.disks().is_settled() && !makes(Fault::ReleaseBeforeStored) {
             return;
         }
-        let is_stored = !matches!(self.output.theirs, Theirs::Awaited(_));
-        if let Some(stored) = self.output.storing.take_if(|_| is_stored) {
-            if self.output.theirs == Theirs::HaveAll || makes(Fault::AgreeWithNobody) {
+        let is_stored = !matches!(self.output.peer_disks, PeerDisks::Awaited(_));
+        if let Some(stored) = self.output.write_back.take_if(|_| is_stored) {
+            if self.output.peer_disks == PeerDisks::UpToDate || makes(Fault::AgreeWithNobody) {
                 self.guest.disks().agree();
             }
             if !stored.is_released {
                 self.release_acked(engine, &stored.permit);
             }
             // A replica that is still being built does not have this checkpoint.
-            self.last_acked = stored.last && self.baseline.is_none();
+            self.last_acked = stored.last && self.initial_sync.is_none();
         }
-        if let Mode::Settling(permit) = &self.output.mode {
+        if let Mode::EnteringSolo(permit) = &self.output.mode {
             engine.outlet.release_all(permit, &mut self.output.hold);
-            let settled = std::mem::replace(&mut self.output.mode, Mode::Guarded);
-            if let Mode::Settling(permit) = settled {
+            let settled = std::mem::replace(&mut self.output.mode, Mode::Replicated);
+            if let Mode::EnteringSolo(permit) = settled {
                 self.output.mode = Mode::Solo(permit);
             }
-            self.solo_again(engine);
+            self.finish_shutdown_if_solo(engine);
         }
     }
 
@@ -362,19 +366,23 @@ impl<P: Ports> Primary<P> {
         self.output.hold.unseal();
         self.guest.disks().unseal();
         self.policy.unsealed(engine.now());
-        let may_be_there = in_flight.may_be_there(sent) && !makes(Fault::SoloAlthoughSent);
+        let may_be_delivered = in_flight.may_be_delivered(sent) && !makes(Fault::SoloAlthoughSent);
         if let Some(permit) = in_flight.fallback
-            && !may_be_there
+            && !may_be_delivered
         {
-            self.go_solo(engine, permit);
+            self.switch_to_solo(engine, permit);
         }
     }
 
     /// Changes to solo mode. Buffered packets are released once the buffered disk writes are durable.
-    pub(in crate::role::primary) fn go_solo(&mut self, engine: &mut Engine<P>, permit: Solo) {
+    pub(in crate::role::primary) fn switch_to_solo(
+        &mut self,
+        engine: &mut Engine<P>,
+        permit: Solo,
+    ) {
         self.guest.disks().let_through(&permit);
-        self.output.await_no_copies();
-        self.output.mode = Mode::Settling(permit);
-        self.release_stored(engine);
+        self.output.forget_peer_disks();
+        self.output.mode = Mode::EnteringSolo(permit);
+        self.release_if_durable(engine);
     }
 }

@@ -17,7 +17,7 @@ impl<P: Ports> Primary<P> {
     /// Selects the codec and allocates the encoder's buffers before the guest is paused.
     pub(super) fn prepare_sending(&mut self, engine: &Engine<P>) {
         self.take_sample();
-        let codec = self.capture.measured.chooser.next().codec;
+        let codec = self.capture.costs.chooser.next().codec;
         if let Some(link) = self.peer.link_mut() {
             link.encoder().pack_by(codec);
         }
@@ -47,7 +47,7 @@ impl<P: Ports> Primary<P> {
         }
         // These pages are no longer staged when the ack arrives, so their delta bases cannot be updated.
         if !makes(Fault::KeepBasesOfParts) {
-            self.capture.shadow.forget();
+            self.capture.delta_cache.forget();
         }
         self.encode_begin(awaited, opening);
         let mut from = 0;
@@ -82,7 +82,7 @@ impl<P: Ports> Primary<P> {
         self.flush_link(engine);
         let bytes = written(self.peer.link()).saturating_sub(before);
         self.capture
-            .measured
+            .costs
             .written(bytes, since(began, engine.now()));
         if all {
             self.output.record_burst(began);
@@ -96,7 +96,7 @@ impl<P: Ports> Primary<P> {
             encoder.device_state(
                 self.capture.staging.body(),
                 state,
-                self.capture.shadow.device_state(),
+                self.capture.delta_cache.device_state(),
             );
             if let Some(in_flight) = self.output.in_flight() {
                 encoder.disk_writes(in_flight.writes());

@@ -6,9 +6,9 @@ mod throttle;
 
 use std::time::{Duration, Instant};
 
-use self::test_restore::TrialStage;
-use self::throttle::{BRAKE_MAX_PERCENT, Brake, Convergence, Round, Verdict};
-use super::epoch::Chunks;
+use self::test_restore::TestRestoreStage;
+use self::throttle::{Convergence, Round, THROTTLE_MAX_PERCENT, Throttle, Verdict};
+use super::epoch::ChunkCosts;
 use super::{Engine, Fatal, Ports, Primary};
 use crate::checkpoint::Compression;
 use crate::control::messages::SyncProgress;
@@ -27,16 +27,16 @@ const REWRITTEN_MAX: f64 = 0.9;
 
 /// An initial sync in progress.
 #[derive(Debug)]
-pub(super) struct Baseline {
+pub(super) struct InitialSync {
     round: u32,
     /// First page of the next chunk.
     cursor: usize,
     sent_pages: u64,
     since: Instant,
     convergence: Convergence,
-    brake: Brake,
+    throttle: Throttle,
     /// Counters at the start of the current round.
-    began: Began,
+    began: RoundStart,
     /// Throughput in pages per second, and the fraction of pages dirtied again. Known after the first round.
     rate: Option<(f64, f64)>,
     /// Dirty tracking covers all of RAM. No page may be sent before that.
@@ -46,23 +46,23 @@ pub(super) struct Baseline {
     /// Dirty bitmaps of the secondary's disks, collected until there is one for each replicated disk.
     marked: Vec<Marked>,
     /// Disk bytes still to send.
-    lacking: u64,
+    disk_pending: u64,
     /// Peak number of disk bytes still to send.
-    copies_bytes: u64,
+    disk_total_bytes: u64,
     /// Disk bytes sent.
     copied: u64,
     /// Start of the current disk round.
-    copies_since: Instant,
+    disk_round_start: Instant,
     /// Earliest time for the next disk batch under the `resync_rate` limit.
-    copies_due: Instant,
+    disk_batch_due: Instant,
     /// No disk batch was ready. The disk reader wakes the event loop when it has one.
-    awaits_copies: bool,
-    trial: TrialStage,
-    pub(super) chunks: Chunks,
+    awaits_disk_batch: bool,
+    test_restore: TestRestoreStage,
+    pub(super) chunks: ChunkCosts,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Began {
+struct RoundStart {
     at: Instant,
     sent_pages: u64,
     /// Bytes queued on the link.
@@ -70,10 +70,10 @@ struct Began {
     /// Disk bytes sent.
     copied: u64,
     /// Disk bytes to send in this round.
-    lacking: u64,
+    disk_pending: u64,
 }
 
-impl Baseline {
+impl InitialSync {
     /// `link_bytes` is the link's current byte count. Nothing is sent until the sync is admitted.
     pub(super) fn new(
         is_admitted: bool,
@@ -88,26 +88,26 @@ impl Baseline {
             sent_pages: 0,
             since: now,
             convergence: Convergence::new(staging_pages / REST_DIVISOR),
-            brake: Brake::new(now),
-            began: Began {
+            throttle: Throttle::new(now),
+            began: RoundStart {
                 at: now,
                 sent_pages: 0,
                 link_bytes,
                 copied: 0,
-                lacking: 0,
+                disk_pending: 0,
             },
             rate: None,
             is_tracked: false,
             is_admitted,
             marked: Vec::new(),
-            lacking: 0,
-            copies_bytes: 0,
+            disk_pending: 0,
+            disk_total_bytes: 0,
             copied: 0,
-            copies_since: now,
-            copies_due: now,
-            awaits_copies: false,
-            trial: TrialStage::Ahead,
-            chunks: Chunks::new(compression),
+            disk_round_start: now,
+            disk_batch_due: now,
+            awaits_disk_batch: false,
+            test_restore: TestRestoreStage::NotStarted,
+            chunks: ChunkCosts::new(compression),
         }
     }
 
@@ -118,19 +118,19 @@ impl Baseline {
 
     /// Whether pages may be sent. The replica's RAM must not change during the test restore.
     pub(super) fn is_sending(&self) -> bool {
-        self.is_admitted && !matches!(self.trial, TrialStage::UnderWay { .. })
+        self.is_admitted && !matches!(self.test_restore, TestRestoreStage::Running { .. })
     }
 
     /// Resumes pre-copy after a successful test restore.
-    pub(super) fn pass_trial(&mut self, link_bytes: u64, now: Instant) {
-        self.trial = TrialStage::Passed;
+    pub(super) fn pass_test_restore(&mut self, link_bytes: u64, now: Instant) {
+        self.test_restore = TestRestoreStage::Passed;
         self.convergence.interrupted();
         self.begin_round(link_bytes, now);
     }
 
     /// Discards the delay that was computed from the previous rate limit.
     pub(super) fn retune(&mut self, now: Instant) {
-        self.copies_due = now;
+        self.disk_batch_due = now;
     }
 
     /// When to try sending next.
@@ -138,8 +138,8 @@ impl Baseline {
         if !self.is_sending() {
             return None;
         }
-        if self.awaits_copies {
-            return (self.copies_due > now).then_some(self.copies_due);
+        if self.awaits_disk_batch {
+            return (self.disk_batch_due > now).then_some(self.disk_batch_due);
         }
         Some(now)
     }
@@ -149,29 +149,34 @@ impl Baseline {
     }
 
     /// Whether the throttle pauses the guest at `now`. The throttle is off during the test restore.
-    pub(super) fn brakes(&mut self, now: Instant) -> bool {
-        let percent = self.brake_percent();
-        self.brake.stands(percent, now)
+    pub(super) fn throttles(&mut self, now: Instant) -> bool {
+        let percent = self.throttle_percent();
+        self.throttle.is_paused(percent, now)
     }
 
-    fn brake_percent(&self) -> u8 {
+    fn throttle_percent(&self) -> u8 {
         if self.is_sending() {
-            self.convergence.brake_percent()
+            self.convergence.throttle_percent()
         } else {
             0
         }
     }
 
     /// When the throttle next pauses or resumes the guest, if it is active.
-    pub(super) fn brake_due(&self) -> Option<Instant> {
-        (self.brake_percent() > 0).then(|| self.brake.due())
+    pub(super) fn throttle_due(&self) -> Option<Instant> {
+        (self.throttle_percent() > 0).then(|| self.throttle.due())
     }
 
-    /// `lacking` is the number of disk bytes still to send.
-    pub(super) fn progress(&self, owed: &PageSet, lacking: u64, now: Instant) -> SyncProgress {
-        let total = owed.capacity() as u64 + self.copies_bytes / PAGE_BYTES as u64;
-        let left = owed.count() as u64 + lacking / PAGE_BYTES as u64;
-        let copied = self.copies_bytes.saturating_sub(lacking);
+    /// `disk_pending` is the number of disk bytes still to send.
+    pub(super) fn progress(
+        &self,
+        pending: &PageSet,
+        disk_pending: u64,
+        now: Instant,
+    ) -> SyncProgress {
+        let total = pending.capacity() as u64 + self.disk_total_bytes / PAGE_BYTES as u64;
+        let left = pending.count() as u64 + disk_pending / PAGE_BYTES as u64;
+        let copied = self.disk_total_bytes.saturating_sub(disk_pending);
         let bytes = self.sent_pages * PAGE_BYTES as u64 + copied;
         let elapsed = now.saturating_duration_since(self.since);
         let elapsed_us = u64::try_from(elapsed.as_micros())
@@ -194,12 +199,18 @@ impl Baseline {
             bytes_per_second: bytes.saturating_mul(1_000_000) / elapsed_us,
             remaining_bytes: left * PAGE_BYTES as u64,
             remaining_seconds,
-            brake_percent: self.brake_percent(),
+            brake_percent: self.throttle_percent(),
         }
     }
 
     /// Ends a round with `left` pages remaining and decides how to continue.
-    fn end_round(&mut self, left: usize, hurried: bool, link_bytes: u64, now: Instant) -> Verdict {
+    fn end_round(
+        &mut self,
+        left: usize,
+        is_demoting: bool,
+        link_bytes: u64,
+        now: Instant,
+    ) -> Verdict {
         let began = self.began;
         let sent =
             self.sent_pages - began.sent_pages + (self.copied - began.copied) / PAGE_BYTES as u64;
@@ -215,15 +226,15 @@ impl Baseline {
             let rewritten = as_f64(left as u64) / as_f64(sent);
             self.rate = Some((pages_per_second, rewritten));
         }
-        let before = self.convergence.brake_percent();
+        let before = self.convergence.throttle_percent();
         let round = Round {
             sent: usize::try_from(sent).unwrap_or(usize::MAX),
             pages_per_second,
             seconds,
             left,
         };
-        let verdict = self.convergence.judge(round, hurried);
-        let percent = self.convergence.brake_percent();
+        let verdict = self.convergence.evaluate(round, is_demoting);
+        let percent = self.convergence.throttle_percent();
         if percent != before {
             tracing::warn!(
                 round = self.round,
@@ -239,12 +250,12 @@ impl Baseline {
     fn begin_round(&mut self, link_bytes: u64, now: Instant) {
         self.round += 1;
         self.cursor = 0;
-        self.began = Began {
+        self.began = RoundStart {
             at: now,
             sent_pages: self.sent_pages,
             link_bytes,
             copied: self.copied,
-            lacking: self.lacking,
+            disk_pending: self.disk_pending,
         };
     }
 }
@@ -256,11 +267,12 @@ fn as_f64(pages: u64) -> f64 {
 
 impl<P: Ports> Primary<P> {
     /// Sends the next chunk if the link is idle. After the last round, takes the first checkpoint.
-    pub(super) fn advance_baseline(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
-        let (Some(baseline), Some(link)) = (&mut self.baseline, self.peer.link_mut()) else {
+    pub(super) fn advance_initial_sync(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+        let (Some(initial_sync), Some(link)) = (&mut self.initial_sync, self.peer.link_mut())
+        else {
             return Ok(());
         };
-        if !link.outgoing.is_empty() || !baseline.is_sending() {
+        if !link.outgoing.is_empty() || !initial_sync.is_sending() {
             return Ok(());
         }
         if self.output.is_writing_back() {
@@ -272,74 +284,78 @@ impl<P: Ports> Primary<P> {
             // clients or free space.
             return Ok(());
         }
-        if !baseline.is_tracked && !makes(Fault::CaptureUntracked) {
+        if !initial_sync.is_tracked && !makes(Fault::CaptureUntracked) {
             // Enable tracking in steps, so that the event loop keeps handling the traffic of a large guest.
             match self.guest.track_more() {
-                Ok(is_all) => baseline.is_tracked = is_all,
-                Err(error) => self.give_up_tracking(engine, &error),
+                Ok(is_all) => initial_sync.is_tracked = is_all,
+                Err(error) => self.abort_on_tracking_error(engine, &error),
             }
             return Ok(());
         }
-        baseline.chunks.drained(engine.now());
-        if !self.send_copies(engine) {
+        initial_sync.chunks.drained(engine.now());
+        if !self.send_disk_batch(engine) {
             return Ok(());
         }
-        let Some(baseline) = &mut self.baseline else {
+        let Some(initial_sync) = &mut self.initial_sync else {
             return Ok(());
         };
         if let Some(next) = self.capture.stage_pending(
             &mut self.guest,
-            baseline.cursor,
+            initial_sync.cursor,
             engine.sizes.baseline_chunk_pages,
         ) {
             self.capture.mark_staged_sent();
-            baseline.note_sent(self.capture.staging().runs());
-            baseline.cursor = next;
+            initial_sync.note_sent(self.capture.staging().runs());
+            initial_sync.cursor = next;
             self.send_chunk(engine);
             return Ok(());
         }
-        if !baseline.has_copied() {
-            baseline.awaits_copies = true;
+        if !initial_sync.has_copied() {
+            initial_sync.awaits_disk_batch = true;
             return Ok(());
         }
-        match self.look(engine)? {
+        match self.scan_dirty_pages(engine)? {
             Ok(true) => {}
             // The output buffer is nearly full. The next iteration pauses the guest.
             Ok(false) => return Ok(()),
             Err(error) => {
-                self.give_up_tracking(engine, &error);
+                self.abort_on_tracking_error(engine, &error);
                 return Ok(());
             }
         }
-        let (Some(baseline), Some(link)) = (&mut self.baseline, self.peer.link_mut()) else {
+        let (Some(initial_sync), Some(link)) = (&mut self.initial_sync, self.peer.link_mut())
+        else {
             return Ok(());
         };
-        let lacking = usize::try_from(baseline.lacking).unwrap_or(usize::MAX);
-        let left = self.capture.owed().count() + lacking / PAGE_BYTES;
-        let hurried = self.demotion.is_some();
+        let disk_pending = usize::try_from(initial_sync.disk_pending).unwrap_or(usize::MAX);
+        let left = self.capture.pending().count() + disk_pending / PAGE_BYTES;
+        let is_demoting = self.demotion.is_some();
         let now = engine.now();
-        match baseline.end_round(left, hurried, link.outgoing.bytes_encoded(), now) {
-            Verdict::Another => Ok(()),
-            Verdict::Enough if baseline.trial == TrialStage::Ahead => self.begin_trial(engine),
-            Verdict::Enough => {
+        match initial_sync.end_round(left, is_demoting, link.outgoing.bytes_encoded(), now) {
+            Verdict::Continue => Ok(()),
+            Verdict::StopAndCopy if initial_sync.test_restore == TestRestoreStage::NotStarted => {
+                self.begin_test_restore(engine)
+            }
+            Verdict::StopAndCopy => {
                 tracing::info!(
-                    rounds = baseline.round,
+                    rounds = initial_sync.round,
                     left,
-                    sent = baseline.sent_pages,
-                    elapsed = ?now.saturating_duration_since(baseline.since),
+                    sent = initial_sync.sent_pages,
+                    elapsed = ?now.saturating_duration_since(initial_sync.since),
                     "initial sync converged"
                 );
-                self.capture.set_link_rate(baseline.chunks.ns_per_byte());
-                self.baseline = None;
+                self.capture
+                    .set_link_rate(initial_sync.chunks.ns_per_byte());
+                self.initial_sync = None;
                 self.first_checkpoint(engine)
             }
-            Verdict::Hopeless => {
+            Verdict::Abort => {
                 let why = format!(
                     "initial sync to {} does not converge with the guest throttled to {}%; use a faster link",
                     self.peer_name(engine),
-                    100 - BRAKE_MAX_PERCENT
+                    100 - THROTTLE_MAX_PERCENT
                 );
-                self.give_up_baseline(engine, &why);
+                self.abort_initial_sync(engine, &why);
                 Ok(())
             }
         }
@@ -347,22 +363,22 @@ impl<P: Ports> Primary<P> {
 
     /// Aborts the initial sync after a dirty-tracking failure. The guest keeps running, because it may be the only
     /// copy.
-    pub(super) fn give_up_tracking(&mut self, engine: &mut Engine<P>, error: &GuestError) {
+    pub(super) fn abort_on_tracking_error(&mut self, engine: &mut Engine<P>, error: &GuestError) {
         // The set of pending pages is unknown, so the replica cannot be reused.
         self.peer.forget_replica();
         let why = format!(
             "cannot build a replica: dirty-page tracking failed: {}",
             report::chain(error)
         );
-        self.give_up_baseline(engine, &why);
+        self.abort_initial_sync(engine, &why);
     }
 
     /// Aborts the initial sync and backs off before reconnecting. The guest keeps running.
-    fn give_up_baseline(&mut self, engine: &mut Engine<P>, why: &str) {
+    fn abort_initial_sync(&mut self, engine: &mut Engine<P>, why: &str) {
         let message = format!("{why} (retrying in {} s)", TRIALS_APART.as_secs());
         self.drop_link(engine);
         engine.complain(message);
-        let is_solo = self.may_call_others();
+        let is_solo = self.may_dial_others();
         self.peer.back_off(engine.now() + TRIALS_APART, is_solo);
         self.show(engine);
     }

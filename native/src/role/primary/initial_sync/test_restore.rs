@@ -20,19 +20,19 @@ use crate::wire::{ControlKind, FrameKind, Header, TrialResult, limits::MAX_HELLO
 
 /// Progress of the test restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum TrialStage {
+pub(super) enum TestRestoreStage {
     /// Waiting for pre-copy to converge.
-    Ahead,
+    NotStarted,
     /// The secondary is loading the state.
-    UnderWay { since: Instant },
+    Running { since: Instant },
     /// The secondary loaded the state.
     Passed,
 }
 
-impl TrialStage {
+impl TestRestoreStage {
     /// Returns the time waited if the test restore has timed out.
     fn overdue(self, now: Instant) -> Option<Duration> {
-        let Self::UnderWay { since } = self else {
+        let Self::Running { since } = self else {
             return None;
         };
         let waited = now.saturating_duration_since(since);
@@ -42,12 +42,12 @@ impl TrialStage {
 
 impl<P: Ports> Primary<P> {
     /// Captures the guest and asks the secondary for a test restore. The guest does not wait for the result.
-    pub(super) fn begin_trial(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
-        let runs_on = self.halt.is_none() && !self.standing.still();
+    pub(super) fn begin_test_restore(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+        let resumes = self.halt.is_none() && !self.pause_reasons.any();
         self.reserve_parts(engine);
         let (asked_at, paused_at) = (engine.now(), engine.clock.wall());
         let mut stopwatch = Stopwatch::start(asked_at);
-        if let Err(error) = self.guest.stop_and_save(if runs_on {
+        if let Err(error) = self.guest.stop_and_save(if resumes {
             AfterSave::RunOn
         } else {
             AfterSave::Stay
@@ -56,14 +56,14 @@ impl<P: Ports> Primary<P> {
         }
         let saved_at = engine.now();
         self.policy.interrupted(saved_at);
-        self.take_events(engine);
+        self.handle_events(engine);
         self.note_stop(&mut stopwatch, (asked_at, paused_at), saved_at);
         self.drain_outputs(engine)?;
         stopwatch.lap(Part::Drain, engine.now());
-        let sent = self.capture_for_trial(engine, &mut stopwatch);
+        let sent = self.capture_for_test_restore(engine, &mut stopwatch);
         stopwatch.lap(Part::Copy, engine.now());
         let held = self.guest.release();
-        if runs_on {
+        if resumes {
             self.policy.resumed(engine.now());
         }
         self.time_pause(paused_at, stopwatch);
@@ -81,20 +81,20 @@ impl<P: Ports> Primary<P> {
             Ok(Ok(())) => {}
             Ok(Err(error)) => self.lose_link(engine, &error),
             Err(error) => {
-                self.give_up_tracking(engine, &error);
+                self.abort_on_tracking_error(engine, &error);
                 return Ok(());
             }
         }
         let (generation, epoch) = (self.generation, self.epoch + 1);
-        self.encode_for_trial();
+        self.encode_for_test_restore();
         // Both are `None` if the guest has just powered off.
-        if let (Some(link), Some(baseline)) = (self.peer.link_mut(), &mut self.baseline) {
+        if let (Some(link), Some(initial_sync)) = (self.peer.link_mut(), &mut self.initial_sync) {
             let mut encoder = link.encoder();
             for piece in self.capture.staging().body()[state].chunks(MAX_HELLO) {
                 encoder.control(ControlKind::TrialState, generation, epoch, piece);
             }
             encoder.control(ControlKind::Trial, generation, epoch, &[]);
-            baseline.trial = TrialStage::UnderWay {
+            initial_sync.test_restore = TestRestoreStage::Running {
                 since: engine.now(),
             };
             tracing::info!(generation, "requested a test restore on the secondary");
@@ -113,17 +113,17 @@ impl<P: Ports> Primary<P> {
         if self.guest.give_up_save().is_err() {
             return Err(error.into());
         }
-        self.take_events(engine);
+        self.handle_events(engine);
         let why = format!(
             "cannot build a replica: failed to save the guest state: {}",
             report::chain(&error)
         );
-        self.give_up_baseline(engine, &why);
-        self.run_on(engine)
+        self.abort_initial_sync(engine, &why);
+        self.resume_guest(engine)
     }
 
     /// Stages the paused guest's pending pages. Pages that do not fit are sent in small chunks first.
-    fn capture_for_trial(
+    fn capture_for_test_restore(
         &mut self,
         engine: &Engine<P>,
         stopwatch: &mut Stopwatch,
@@ -133,11 +133,11 @@ impl<P: Ports> Primary<P> {
             .collect_pending(&mut self.guest, &mut alive(engine, self.peer.link_mut()));
         stopwatch.lap(Part::Scan, engine.now());
         found?;
-        let (most, chunk) = (
+        let (limit, chunk) = (
             self.capture.staging().pages(),
             engine.sizes.baseline_chunk_pages,
         );
-        let mut excess = self.capture.owed().count().saturating_sub(most);
+        let mut excess = self.capture.pending().count().saturating_sub(limit);
         let mut from = 0;
         let mut sent = Ok(());
         while sent.is_ok()
@@ -148,45 +148,45 @@ impl<P: Ports> Primary<P> {
         {
             excess -= pages_in(self.capture.staging().runs());
             from = next;
-            self.encode_for_trial();
+            self.encode_for_test_restore();
             sent = self.flush_link_now(engine);
         }
         if sent.is_ok() {
-            self.capture.stage_pending(&mut self.guest, from, most);
+            self.capture.stage_pending(&mut self.guest, from, limit);
         }
         self.capture.mark_all_sent();
         Ok(sent)
     }
 
     /// Encodes the staged pages if the initial sync is still active.
-    fn encode_for_trial(&mut self) {
-        if let (Some(link), Some(baseline)) = (self.peer.link_mut(), &mut self.baseline) {
+    fn encode_for_test_restore(&mut self) {
+        if let (Some(link), Some(initial_sync)) = (self.peer.link_mut(), &mut self.initial_sync) {
             let (body, runs) = (self.capture.staging().body(), self.capture.staging().runs());
-            baseline.note_sent(runs);
+            initial_sync.note_sent(runs);
             link.encoder()
                 .sync_pages(self.generation, self.epoch + 1, body, runs);
         }
     }
 
     /// Handles the result of the test restore.
-    pub(in crate::role::primary) fn take_trial_result(
+    pub(in crate::role::primary) fn handle_test_restore_result(
         &mut self,
         engine: &Engine<P>,
         header: &Header,
         result: TrialResult,
     ) -> Result<(), LinkError> {
-        match (&mut self.baseline, self.peer.link()) {
+        match (&mut self.initial_sync, self.peer.link()) {
             // The secondary may reject the initial sync at any time.
             (Some(_), _) if result.failure.is_some() => {
-                self.trial_failure = result.failure;
+                self.sync_rejection = result.failure;
                 Ok(())
             }
-            (Some(baseline), Some(link))
-                if matches!(baseline.trial, TrialStage::UnderWay { .. })
+            (Some(initial_sync), Some(link))
+                if matches!(initial_sync.test_restore, TestRestoreStage::Running { .. })
                     && header.generation == self.generation
                     && header.epoch == self.epoch + 1 =>
             {
-                baseline.pass_trial(link.outgoing.bytes_encoded(), engine.now());
+                initial_sync.pass_test_restore(link.outgoing.bytes_encoded(), engine.now());
                 Ok(())
             }
             _ => Err(LinkError::Turn {
@@ -197,18 +197,21 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Aborts the initial sync if the test restore has failed or timed out.
-    pub(in crate::role::primary) fn judge_trial(&mut self, engine: &mut Engine<P>) {
-        let stage = self.baseline.as_ref().map(|baseline| baseline.trial);
+    pub(in crate::role::primary) fn check_test_restore(&mut self, engine: &mut Engine<P>) {
+        let stage = self
+            .initial_sync
+            .as_ref()
+            .map(|initial_sync| initial_sync.test_restore);
         let waited = stage.and_then(|stage| stage.overdue(engine.now()));
-        let why = match (self.trial_failure.take(), waited) {
-            (Some(words), _) => words,
+        let why = match (self.sync_rejection.take(), waited) {
+            (Some(reason), _) => reason,
             (None, Some(waited)) => {
                 format!("the test restore timed out after {} s", waited.as_secs())
             }
             (None, None) => return,
         };
         let message = format!("{} cannot host a replica: {why}", self.peer_name(engine));
-        self.give_up_baseline(engine, &message);
+        self.abort_initial_sync(engine, &message);
     }
 }
 
@@ -220,10 +223,10 @@ mod tests {
     fn only_a_running_test_restore_times_out() {
         let began = Instant::now();
         let late = began + TRIAL_TIMEOUT;
-        let stage = TrialStage::UnderWay { since: began };
+        let stage = TestRestoreStage::Running { since: began };
         assert_eq!(stage.overdue(late), Some(TRIAL_TIMEOUT));
         assert_eq!(stage.overdue(began + TRIAL_TIMEOUT / 2), None);
-        assert_eq!(TrialStage::Ahead.overdue(late), None);
-        assert_eq!(TrialStage::Passed.overdue(late), None);
+        assert_eq!(TestRestoreStage::NotStarted.overdue(late), None);
+        assert_eq!(TestRestoreStage::Passed.overdue(late), None);
     }
 }

@@ -10,16 +10,16 @@ const APPLIED_PAGES_PER_SECOND: usize = 1 << 16;
 
 /// The progress that the secondary last reported.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Patience {
-    at_work: Option<Instant>,
+pub(super) struct AckTimeout {
+    last_progress: Option<Instant>,
     /// Pages in the last acknowledged transaction.
     pages: usize,
 }
 
-impl Patience {
+impl AckTimeout {
     /// Records that the secondary is still applying a transaction.
-    pub(super) fn works(&mut self, now: Instant) {
-        self.at_work = Some(now);
+    pub(super) fn record_progress(&mut self, now: Instant) {
+        self.last_progress = Some(now);
     }
 
     /// Records the ack of a transaction with `pages` pages.
@@ -28,7 +28,7 @@ impl Patience {
     }
 
     /// Timeout for a blocking write, during which heartbeats are not read: `timeout` plus the estimated apply time.
-    pub(super) fn unheard(&self, timeout: Duration) -> Duration {
+    pub(super) fn write_timeout(&self, timeout: Duration) -> Duration {
         let applying = Duration::from_secs((self.pages / APPLIED_PAGES_PER_SECOND) as u64);
         timeout + applying.min(APPLY_TIMEOUT)
     }
@@ -36,7 +36,7 @@ impl Patience {
     /// Whether the secondary has timed out after `waited`. `timeout` is the limit for an idle secondary.
     pub(super) fn is_over(&self, waited: Duration, timeout: Duration, now: Instant) -> bool {
         let idle = self
-            .at_work
+            .last_progress
             .map_or(waited, |at| now.saturating_duration_since(at).min(waited));
         idle >= timeout || waited >= timeout.max(APPLY_TIMEOUT)
     }
@@ -49,29 +49,33 @@ mod tests {
     #[test]
     fn write_timeout_grows_with_the_transaction_size() {
         let timeout = Duration::from_secs(3);
-        let mut patience = Patience::default();
+        let mut ack_timeout = AckTimeout::default();
         for (pages, seconds) in [(0, 3), (4096, 3), (1 << 20, 19), (1 << 30, 63)] {
-            patience.acked(pages);
-            assert_eq!(patience.unheard(timeout).as_secs(), seconds, "{pages}");
+            ack_timeout.acked(pages);
+            assert_eq!(
+                ack_timeout.write_timeout(timeout).as_secs(),
+                seconds,
+                "{pages}"
+            );
         }
     }
 
     #[test]
     fn progress_extends_the_timeout_up_to_a_limit() {
         let (began, timeout) = (Instant::now(), Duration::from_secs(3));
-        let mut patience = Patience::default();
-        let is_over = |patience: &Patience, seconds| {
+        let mut ack_timeout = AckTimeout::default();
+        let is_over = |ack_timeout: &AckTimeout, seconds| {
             let waited = Duration::from_secs(seconds);
-            patience.is_over(waited, timeout, began + waited)
+            ack_timeout.is_over(waited, timeout, began + waited)
         };
-        assert!(!is_over(&patience, 2) && is_over(&patience, 3));
-        patience.works(began + Duration::from_secs(10));
-        assert!(!is_over(&patience, 12) && is_over(&patience, 13));
-        patience.works(began + APPLY_TIMEOUT);
-        assert!(is_over(&patience, APPLY_TIMEOUT.as_secs()));
+        assert!(!is_over(&ack_timeout, 2) && is_over(&ack_timeout, 3));
+        ack_timeout.record_progress(began + Duration::from_secs(10));
+        assert!(!is_over(&ack_timeout, 12) && is_over(&ack_timeout, 13));
+        ack_timeout.record_progress(began + APPLY_TIMEOUT);
+        assert!(is_over(&ack_timeout, APPLY_TIMEOUT.as_secs()));
         // Progress reported before the wait does not extend it.
         let now = began + APPLY_TIMEOUT + Duration::from_secs(1);
-        assert!(!patience.is_over(Duration::ZERO, timeout, now));
-        assert!(patience.is_over(timeout, timeout, now + timeout));
+        assert!(!ack_timeout.is_over(Duration::ZERO, timeout, now));
+        assert!(ack_timeout.is_over(timeout, timeout, now + timeout));
     }
 }

@@ -3,7 +3,7 @@
 use std::mem;
 use std::time::Duration;
 
-use super::ack_timeout::Patience;
+use super::ack_timeout::AckTimeout;
 use crate::control::Event;
 use crate::disk::Copies;
 use crate::fault::{Fault, makes};
@@ -13,7 +13,7 @@ use crate::link::complaints::Complaints;
 use crate::link::{Dial, DialError, LinkError};
 use crate::release::PeerOutdated;
 use crate::report;
-use crate::role::primary::initial_sync::Baseline;
+use crate::role::primary::initial_sync::InitialSync;
 use crate::role::primary::{Engine, Mode, PeerLink, Ports, Primary};
 use crate::wire::disk_copies::decode_marks;
 use crate::wire::{
@@ -22,7 +22,7 @@ use crate::wire::{
 
 impl<P: Ports> Primary<P> {
     /// Dials if there is no link. Otherwise sends heartbeats and enforces the timeouts.
-    pub(in crate::role::primary) fn keep_link(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn maintain_link(&mut self, engine: &mut Engine<P>) {
         if let Some(link) = &mut self.peer.link {
             let now = engine.now();
             let stalled = link.stalled(now);
@@ -34,7 +34,7 @@ impl<P: Ports> Primary<P> {
             } else {
                 let is_over = self
                     .peer
-                    .patience
+                    .ack_timeout
                     .is_over(stalled, ack_timeout(engine), now);
                 is_over.then_some(LinkError::Silent {
                     what: "taken our data",
@@ -56,16 +56,16 @@ impl<P: Ports> Primary<P> {
             return;
         }
         match engine.dialer.result() {
-            Some(Ok((link, welcome))) => self.gain_link(engine, link, &welcome),
+            Some(Ok((link, welcome))) => self.on_connected(engine, link, &welcome),
             Some(Err(error)) => self.note_dial_failure(engine, &error),
             None => {}
         }
-        let wanted = matches!(self.output.mode(), Mode::Solo(_) | Mode::Guarded);
-        let calls = wanted && !self.peer.calls.must_wait(engine.now());
-        if self.peer.link.is_none() && calls && !engine.dialer.is_busy() {
+        let wanted = matches!(self.output.mode(), Mode::Solo(_) | Mode::Replicated);
+        let should_dial = wanted && !self.peer.reconnect.must_wait(engine.now());
+        if self.peer.link.is_none() && should_dial && !engine.dialer.is_busy() {
             engine
                 .dialer
-                .dial(self.peer.calls.peer(), self.hello(engine));
+                .dial(self.peer.reconnect.peer(), self.hello(engine));
         }
     }
 
@@ -73,12 +73,15 @@ impl<P: Ports> Primary<P> {
     fn overdue(&mut self, engine: &Engine<P>) -> Option<Duration> {
         let sent = self.peer.link.as_ref()?.sent_at_most();
         let (waited, now) = self.output.ack_wait(sent, &engine.clock)?;
-        let is_over = self.peer.patience.is_over(waited, ack_timeout(engine), now);
+        let is_over = self
+            .peer
+            .ack_timeout
+            .is_over(waited, ack_timeout(engine), now);
         is_over.then_some(waited)
     }
 
     /// Whether other peers may be dialed. This requires that no replica of this generation can exist.
-    pub(in crate::role::primary) fn may_call_others(&self) -> bool {
+    pub(in crate::role::primary) fn may_dial_others(&self) -> bool {
         matches!(self.output.mode(), Mode::Solo(_)) || makes(Fault::CallOthers)
     }
 
@@ -90,8 +93,8 @@ impl<P: Ports> Primary<P> {
         engine
             .board
             .update(|status| was_silent = mem::replace(&mut status.peer.silent, silent));
-        if silent && !was_silent && matches!(self.output.mode(), Mode::Guarded) {
-            self.doubt_stores();
+        if silent && !was_silent && matches!(self.output.mode(), Mode::Replicated) {
+            self.probe_disks();
             engine.events.send(Event::PeerSilent {
                 generation: self.generation,
             });
@@ -107,7 +110,7 @@ impl<P: Ports> Primary<P> {
 
     /// Name of the peer node that is connected or is being dialed.
     pub(in crate::role::primary) fn peer_name<'a>(&self, engine: &'a Engine<P>) -> &'a str {
-        &engine.spec.peers[self.peer.calls.peer()].node
+        &engine.spec.peers[self.peer.reconnect.peer()].node
     }
 
     fn hello(&self, engine: &Engine<P>) -> Hello {
@@ -134,16 +137,16 @@ impl<P: Ports> Primary<P> {
             report::chain(error)
         );
         let now = engine.now();
-        self.peer.dial_complaints.due(now);
-        if self.peer.dial_complaints.note(message.clone(), now) {
+        self.peer.dial_errors.due(now);
+        if self.peer.dial_errors.note(message.clone(), now) {
             engine.complain(message);
         }
-        self.peer.calls.failed(self.may_call_others());
+        self.peer.reconnect.failed(self.may_dial_others());
     }
 
-    fn gain_link(&mut self, engine: &mut Engine<P>, link: PeerLink<P>, welcome: &Welcome) {
+    fn on_connected(&mut self, engine: &mut Engine<P>, link: PeerLink<P>, welcome: &Welcome) {
         // The mode may have changed since dialing started.
-        if !matches!(self.output.mode(), Mode::Solo(_) | Mode::Guarded) {
+        if !matches!(self.output.mode(), Mode::Solo(_) | Mode::Replicated) {
             return;
         }
         let expected = self.peer_name(engine);
@@ -153,22 +156,25 @@ impl<P: Ports> Primary<P> {
                 welcome.node
             ));
             // An immediate retry would reach the same node.
-            let is_solo = self.may_call_others();
-            return self.peer.calls.rest(engine.now() + STRANGER_REST, is_solo);
+            let is_solo = self.may_dial_others();
+            return self
+                .peer
+                .reconnect
+                .back_off(engine.now() + STRANGER_REST, is_solo);
         }
-        self.peer.calls.met();
+        self.peer.reconnect.connected();
         self.peer.kernel.clone_from(&welcome.kernel);
-        self.peer.dial_complaints = Complaints::default();
+        self.peer.dial_errors = Complaints::default();
         self.capture.reset_for_new_link();
         self.peer.link = Some(link);
-        self.peer.patience = Patience::default();
-        engine.show_peer(true, Some(&welcome.node), Some(welcome.engine_id));
+        self.peer.ack_timeout = AckTimeout::default();
+        engine.publish_peer(true, Some(&welcome.node), Some(welcome.engine_id));
         match self.epoch_to_continue(engine, welcome) {
             Some(epoch) => {
                 tracing::info!(
                     node = welcome.node,
                     epoch,
-                    owed = self.capture.owed().count(),
+                    owed = self.capture.pending().count(),
                     "reconnected to the existing replica"
                 );
                 self.epoch = epoch;
@@ -178,9 +184,9 @@ impl<P: Ports> Primary<P> {
             // The `EndAck` was lost, or the secondary restarted. No replica remains that could resume the powered-off
             // guest.
             None if self.is_over() && welcome.replica.is_none() && !makes(Fault::CopyTheEnded) => {
-                return self.finish_end(engine);
+                return self.finish_shutdown(engine);
             }
-            None => self.begin_baseline(engine, welcome),
+            None => self.begin_initial_sync(engine, welcome),
         }
         self.show(engine);
     }
@@ -188,20 +194,20 @@ impl<P: Ports> Primary<P> {
     /// Returns the secondary's last epoch if replication can continue from it without an initial sync.
     fn epoch_to_continue(&self, engine: &Engine<P>, welcome: &Welcome) -> Option<u64> {
         let replica = welcome.replica.as_ref()?;
-        let ours = matches!(self.output.mode(), Mode::Guarded)
+        let ours = matches!(self.output.mode(), Mode::Replicated)
             && self.peer.replica_holder == Some(welcome.engine_id)
             && replica.primary_engine_id == engine.id
             && replica.generation == self.generation
             // The epoch was unbounded during shutdown. It may exceed the secondary's transaction size limit.
-            && !(self.standing.is_shutting_down() && self.policy.is_large());
+            && !(self.pause_reasons.is_shutting_down() && self.policy.is_large());
         // The secondary is one epoch ahead if its ack was lost. That epoch's output is released with the next epoch.
         (ours && (replica.epoch == self.epoch || replica.epoch == self.epoch + 1))
             .then_some(replica.epoch)
     }
 
-    fn begin_baseline(&mut self, engine: &mut Engine<P>, welcome: &Welcome) {
+    fn begin_initial_sync(&mut self, engine: &mut Engine<P>, welcome: &Welcome) {
         if let Err(error) = self.guest.track() {
-            return self.give_up_tracking(engine, &error);
+            return self.abort_on_tracking_error(engine, &error);
         }
         tracing::info!(
             node = welcome.node,
@@ -209,20 +215,20 @@ impl<P: Ports> Primary<P> {
             "starting initial sync"
         );
         self.capture.mark_all_pending();
-        self.output.await_no_copies();
+        self.output.forget_peer_disks();
         self.peer.replica_holder = Some(welcome.engine_id);
         if !makes(Fault::OldFarewell) {
             self.peer.outdated = None;
         }
         self.last_acked = false;
-        self.trial_failure = None;
+        self.sync_rejection = None;
         if let Some(link) = &mut self.peer.link {
             let link_bytes = link.outgoing.bytes_encoded();
             let pages = self.capture.staging().pages();
             let (compression, now) = (engine.tuning.compression, engine.now());
             let is_alone = engine.spec.supervisor.is_none();
-            let baseline = Baseline::new(is_alone, pages, compression, link_bytes, now);
-            self.baseline = Some(baseline);
+            let initial_sync = InitialSync::new(is_alone, pages, compression, link_bytes, now);
+            self.initial_sync = Some(initial_sync);
             link.encoder()
                 .control(ControlKind::SyncBegin, self.generation, self.epoch + 1, &[]);
         }
@@ -246,10 +252,10 @@ impl<P: Ports> Primary<P> {
         engine: &Engine<P>,
     ) -> Result<(), LinkError> {
         let link = self.peer.link.as_mut().ok_or(LinkError::Closed)?;
-        let patience = self.peer.patience.unheard(ack_timeout(engine));
+        let timeout = self.peer.ack_timeout.write_timeout(ack_timeout(engine));
         link.flush_all(
             self.capture.staging().body(),
-            patience,
+            timeout,
             &engine.clock,
             || {
                 engine.board.beat();
@@ -274,7 +280,7 @@ impl<P: Ports> Primary<P> {
         };
         // Frames received before the disconnection are still valid.
         let taken = loop {
-            match self.take_frame(engine) {
+            match self.handle_frame(engine) {
                 Ok(true) => {}
                 Ok(false) => break Ok(()),
                 Err(error) => break Err(error),
@@ -285,7 +291,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    fn take_frame(&mut self, engine: &mut Engine<P>) -> Result<bool, LinkError> {
+    fn handle_frame(&mut self, engine: &mut Engine<P>) -> Result<bool, LinkError> {
         let Some(link) = &mut self.peer.link else {
             return Ok(false);
         };
@@ -294,23 +300,23 @@ impl<P: Ports> Primary<P> {
         };
         let header = frame.header;
         match header.kind {
-            FrameKind::Ack => self.take_ack(engine, &header)?,
+            FrameKind::Ack => self.handle_ack(engine, &header)?,
             FrameKind::TrialResult => {
                 let result = TrialResult::from_payload(frame.payload)?;
-                self.take_trial_result(engine, &header, result)?;
+                self.handle_test_restore_result(engine, &header, result)?;
             }
-            FrameKind::HandoverAck => self.take_handover_ack(&header)?,
-            FrameKind::EndAck => self.take_end_ack(engine, &header)?,
-            FrameKind::Farewell => self.take_farewell(engine, &header),
+            FrameKind::HandoverAck => self.handle_handover_ack(&header)?,
+            FrameKind::EndAck => self.handle_end_ack(engine, &header)?,
+            FrameKind::Farewell => self.handle_outdate_notice(engine, &header),
             FrameKind::DiskMarks => {
                 let marked = decode_marks(frame.payload);
-                self.take_marks(marked)?;
+                self.handle_dirty_bitmap(marked)?;
             }
             FrameKind::DiskCopied => self.guest.disks().confirm(),
-            FrameKind::DiskStored => self.take_stored(engine, header.epoch),
+            FrameKind::DiskStored => self.handle_disk_stored(engine, header.epoch),
             FrameKind::Prepared => {
                 if let Some(demotion) = &mut self.demotion {
-                    demotion.swap.note_tracked();
+                    demotion.role_reversal.note_tracked();
                 }
             }
             // The former primary forwarded this packet. It is dropped if the guest's queue is full.
@@ -319,7 +325,7 @@ impl<P: Ports> Primary<P> {
             }
             FrameKind::Heartbeat => {
                 if (header.generation, header.epoch) == (self.generation, self.epoch) {
-                    self.peer.patience.works(engine.now());
+                    self.peer.ack_timeout.record_progress(engine.now());
                 }
             }
             found => {
@@ -333,19 +339,19 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Handles an outdate notice: the secondary will never resume this generation.
-    fn take_farewell(&mut self, engine: &mut Engine<P>, header: &crate::wire::Header) {
+    fn handle_outdate_notice(&mut self, engine: &mut Engine<P>, header: &crate::wire::Header) {
         tracing::info!(
             generation = header.generation,
             "the secondary is stopping and has marked its replica outdated"
         );
-        if let (Mode::Guarded, Some(proof)) = (
+        if let (Mode::Replicated, Some(proof)) = (
             self.output.mode(),
             PeerOutdated::from_frame(header, self.generation),
         ) {
             self.peer.outdated = Some(proof);
         }
         self.lose_link(engine, &LinkError::Closed);
-        if matches!(self.output.mode(), Mode::Guarded)
+        if matches!(self.output.mode(), Mode::Replicated)
             && let Some(proof) = &self.peer.outdated
         {
             engine.events.send(Event::PeerOutdated {
@@ -357,7 +363,7 @@ impl<P: Ports> Primary<P> {
     /// Closes the link and reports the error. If a replica may exist, output stays buffered (the frozen state).
     pub(in crate::role::primary) fn lose_link(&mut self, engine: &mut Engine<P>, why: &LinkError) {
         if self.drop_link(engine) {
-            self.doubt_stores();
+            self.probe_disks();
             engine.complain(format!(
                 "the link to {} was lost: {}",
                 self.peer_name(engine),
@@ -373,23 +379,23 @@ impl<P: Ports> Primary<P> {
             return false;
         };
         self.fail_in_flight(engine, link.sent_at_most());
-        if self.baseline.is_some() {
+        if self.initial_sync.is_some() {
             // A partial replica cannot be reused.
             self.peer.replica_holder = None;
         }
-        self.hang_up(engine);
+        self.close_link(engine);
         self.fail_handover();
-        self.end_told = false;
+        self.power_off_announced = false;
         true
     }
 
     /// Closes the link and discards prefetched disk batches. They must not reach the next secondary, which counts the
     /// batches that it receives.
-    pub(in crate::role::primary) fn hang_up(&mut self, engine: &Engine<P>) {
+    pub(in crate::role::primary) fn close_link(&mut self, engine: &Engine<P>) {
         self.peer.link = None;
-        self.baseline = None;
+        self.initial_sync = None;
         self.guest.disks().end_sending();
-        engine.show_peer(false, None, None);
+        engine.publish_peer(false, None, None);
     }
 }
 

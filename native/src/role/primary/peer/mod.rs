@@ -8,24 +8,24 @@ use std::time::Instant;
 
 use uuid::Uuid;
 
-use self::ack_timeout::Patience;
-use self::reconnect::Calls;
-use super::{Kept, PeerLink, Ports};
+use self::ack_timeout::AckTimeout;
+use self::reconnect::Reconnect;
+use super::{PeerLink, PeerReplica, Ports};
 use crate::link::complaints::Complaints;
 use crate::release::PeerOutdated;
 
 /// The primary's view of its secondary.
 pub(super) struct Peer<P: Ports> {
     link: Option<PeerLink<P>>,
-    patience: Patience,
-    calls: Calls,
+    ack_timeout: AckTimeout,
+    reconnect: Reconnect,
     /// The peer's kernel release.
     kernel: Option<String>,
     /// The engine that holds the replica or is receiving it.
     replica_holder: Option<Uuid>,
     /// The secondary's outdate notice, until it is used or invalidated.
     outdated: Option<PeerOutdated>,
-    dial_complaints: Complaints<String>,
+    dial_errors: Complaints<String>,
 }
 
 impl<P: Ports> Peer<P> {
@@ -33,19 +33,19 @@ impl<P: Ports> Peer<P> {
     pub(super) fn new(peers: usize) -> Self {
         Self {
             link: None,
-            patience: Patience::default(),
-            calls: Calls::of(peers, 0),
+            ack_timeout: AckTimeout::default(),
+            reconnect: Reconnect::new(peers, 0),
             kernel: None,
             replica_holder: None,
             outdated: None,
-            dial_complaints: Complaints::default(),
+            dial_errors: Complaints::default(),
         }
     }
 
     /// Adopts the former primary as the secondary after a role reversal.
-    pub(super) fn adopt(&mut self, peers: usize, kept: Kept<P>) {
+    pub(super) fn adopt(&mut self, peers: usize, kept: PeerReplica<P>) {
         self.replica_holder = Some(kept.holder);
-        self.calls = Calls::of(peers, kept.peer);
+        self.reconnect = Reconnect::new(peers, kept.peer);
         (self.link, self.kernel) = (kept.link, kept.kernel);
     }
 
@@ -90,16 +90,16 @@ impl<P: Ports> Peer<P> {
 
     /// Records that the secondary has started to apply `pages` pages.
     pub(super) fn record_ack(&mut self, pages: usize) {
-        self.patience.acked(pages);
+        self.ack_timeout.acked(pages);
     }
 
     /// Suspends dialing. Only a `solo` primary moves on to another peer.
     pub(super) fn back_off(&mut self, until: Instant, solo: bool) {
-        self.calls.rest(until, solo);
+        self.reconnect.back_off(until, solo);
     }
 
     /// Whether every eligible peer has been dialed without success.
     pub(super) fn attempts_exhausted(&self, solo: bool) -> bool {
-        self.calls.are_in_vain(solo)
+        self.reconnect.attempts_exhausted(solo)
     }
 }

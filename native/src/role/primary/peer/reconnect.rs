@@ -7,23 +7,23 @@ use std::time::Instant;
 
 /// Round-robin selection among the configured peers.
 #[derive(Debug)]
-pub(super) struct Calls {
+pub(super) struct Reconnect {
     peers: usize,
     /// Index of the current peer.
     peer: usize,
     /// Consecutive failed attempts.
-    in_vain: usize,
+    failures: usize,
     /// End of the back-off period.
     not_before: Option<Instant>,
 }
 
-impl Calls {
+impl Reconnect {
     /// Starts at index `peer` in a list of length `peers`.
-    pub(super) fn of(peers: usize, peer: usize) -> Self {
+    pub(super) fn new(peers: usize, peer: usize) -> Self {
         Self {
             peers,
             peer,
-            in_vain: 0,
+            failures: 0,
             not_before: None,
         }
     }
@@ -39,30 +39,30 @@ impl Calls {
     }
 
     /// Records a successful connection.
-    pub(super) fn met(&mut self) {
-        self.in_vain = 0;
+    pub(super) fn connected(&mut self) {
+        self.failures = 0;
         self.not_before = None;
     }
 
     /// Records a failed attempt. Moves to the next peer only if the guest is `solo`, that is, has no replica.
     pub(super) fn failed(&mut self, solo: bool) {
-        self.in_vain = self.in_vain.saturating_add(1);
+        self.failures = self.failures.saturating_add(1);
         if solo {
             self.peer = (self.peer + 1) % self.peers;
         }
     }
 
     /// Records a failure and suspends dialing.
-    pub(super) fn rest(&mut self, until: Instant, solo: bool) {
+    pub(super) fn back_off(&mut self, until: Instant, solo: bool) {
         self.failed(solo);
         // A pending demotion must not wait for a replica during the back-off.
-        self.in_vain = self.peers;
+        self.failures = self.peers;
         self.not_before = Some(until);
     }
 
     /// Whether every eligible peer has been tried without success.
-    pub(super) fn are_in_vain(&self, solo: bool) -> bool {
-        self.in_vain >= if solo { self.peers } else { 1 }
+    pub(super) fn attempts_exhausted(&self, solo: bool) -> bool {
+        self.failures >= if solo { self.peers } else { 1 }
     }
 }
 
@@ -74,39 +74,39 @@ mod tests {
 
     #[test]
     fn solo_primary_rotates_through_peers_until_one_connects() {
-        let mut calls = Calls::of(3, 0);
-        let mut called = Vec::new();
+        let mut reconnect = Reconnect::new(3, 0);
+        let mut dialed = Vec::new();
         for _ in 0..5 {
-            called.push(calls.peer());
-            calls.failed(true);
+            dialed.push(reconnect.peer());
+            reconnect.failed(true);
         }
-        assert_eq!(called, [0, 1, 2, 0, 1]);
-        calls.met();
-        assert_eq!(calls.peer(), 2);
-        assert!(!calls.are_in_vain(true));
+        assert_eq!(dialed, [0, 1, 2, 0, 1]);
+        reconnect.connected();
+        assert_eq!(reconnect.peer(), 2);
+        assert!(!reconnect.attempts_exhausted(true));
     }
 
     #[test]
     fn attempts_are_exhausted_after_all_eligible_peers_fail() {
-        let mut calls = Calls::of(2, 0);
-        calls.failed(true);
-        assert!(!calls.are_in_vain(true));
-        calls.failed(true);
-        assert!(calls.are_in_vain(true));
-        calls.met();
-        calls.failed(false);
-        assert!(calls.are_in_vain(false));
+        let mut reconnect = Reconnect::new(2, 0);
+        reconnect.failed(true);
+        assert!(!reconnect.attempts_exhausted(true));
+        reconnect.failed(true);
+        assert!(reconnect.attempts_exhausted(true));
+        reconnect.connected();
+        reconnect.failed(false);
+        assert!(reconnect.attempts_exhausted(false));
     }
 
     #[test]
     fn back_off_delays_dialing_and_counts_as_exhausted() {
         let now = Instant::now();
         let later = now + std::time::Duration::from_secs(30);
-        let mut calls = Calls::of(2, 0);
-        calls.rest(later, true);
-        assert!(calls.must_wait(now) && calls.are_in_vain(true));
-        assert_eq!(calls.peer(), 1);
-        assert!(!calls.must_wait(later));
+        let mut reconnect = Reconnect::new(2, 0);
+        reconnect.back_off(later, true);
+        assert!(reconnect.must_wait(now) && reconnect.attempts_exhausted(true));
+        assert_eq!(reconnect.peer(), 1);
+        assert!(!reconnect.must_wait(later));
     }
 
     proptest! {
@@ -114,19 +114,19 @@ mod tests {
         fn only_the_possible_replica_holder_is_dialed(
             peers in 1_usize..6,
             before in 0_usize..20,
-            rests in prop::collection::vec(any::<bool>(), 0..20),
+            back_offs in prop::collection::vec(any::<bool>(), 0..20),
         ) {
-            let mut calls = Calls::of(peers, 0);
-            (0..before).for_each(|_| calls.failed(true));
-            calls.met();
-            let holder = calls.peer();
-            for rest in rests {
-                if rest {
-                    calls.rest(Instant::now(), false);
+            let mut reconnect = Reconnect::new(peers, 0);
+            (0..before).for_each(|_| reconnect.failed(true));
+            reconnect.connected();
+            let holder = reconnect.peer();
+            for back_off in back_offs {
+                if back_off {
+                    reconnect.back_off(Instant::now(), false);
                 } else {
-                    calls.failed(false);
+                    reconnect.failed(false);
                 }
-                prop_assert_eq!(calls.peer(), holder);
+                prop_assert_eq!(reconnect.peer(), holder);
             }
         }
     }

@@ -2,14 +2,14 @@
 
 use std::time::Instant;
 
-use super::role_reversal::Swap;
+use super::role_reversal::RoleReversal;
 use crate::control::messages::GuestState;
 use crate::control::{DemoteOutcome, ErrorCode, ReplyHandle, Role, State};
 use crate::disk::Storage;
 use crate::guest::Vm;
 use crate::limits::{FORWARD_TIMEOUT, PACKETS_PER_TURN};
 use crate::link::{Link, LinkError, Transport};
-use crate::role::primary::{Engine, Face, Fatal, Halt, Mode, Next, Ports, Primary, Ready};
+use crate::role::primary::{Engine, Fatal, Halt, Mode, Next, Ports, Primary, Ready, RoleStatus};
 use crate::wire::{ControlKind, FrameKind, Header};
 
 /// Progress of a demotion.
@@ -31,11 +31,11 @@ pub struct Demotion<P: Ports> {
     reply: Option<ReplyHandle>,
     pub deadline: Instant,
     stage: Stage,
-    pub swap: Swap<P::Successor>,
+    pub role_reversal: RoleReversal<P::Successor>,
 }
 
 /// Status after a demotion that leaves no replica on this host.
-const NOTHING: Face = Face {
+const EMPTY_SECONDARY: RoleStatus = RoleStatus {
     role: Role::Secondary,
     state: State::Empty,
     guest: GuestState::Paused,
@@ -50,18 +50,20 @@ impl<P: Ports> Demotion<P> {
             reply: Some(reply),
             deadline,
             stage: Stage::Waiting,
-            swap: swap_generation.map_or(Swap::Off, |generation| Swap::Wanted { generation }),
+            role_reversal: swap_generation.map_or(RoleReversal::Off, |generation| {
+                RoleReversal::Wanted { generation }
+            }),
         }
     }
 
     /// The next deadline.
     pub fn due(&self) -> Instant {
-        let until = self.swap.until();
+        let until = self.role_reversal.until();
         until.map_or(self.deadline, |until| until.min(self.deadline))
     }
 
     /// Replaces the reply handle and deadline with those of a newer command.
-    pub fn ask_again(&mut self, reply: ReplyHandle, deadline: Instant) {
+    pub fn supersede(&mut self, reply: ReplyHandle, deadline: Instant) {
         self.deadline = deadline;
         if let Some(earlier) = self.reply.replace(reply) {
             earlier.error(ErrorCode::WrongRole, "superseded by a newer demote command");
@@ -81,17 +83,17 @@ impl<P: Ports> Primary<P> {
         &mut self,
         engine: &mut Engine<P>,
     ) -> Result<Option<Next<P>>, Fatal> {
-        self.prepare_swap(engine);
+        self.prepare_role_reversal(engine);
         let Some(demotion) = &self.demotion else {
             return Ok(None);
         };
         let late = engine.now() >= demotion.deadline;
         match (demotion.stage, self.output.mode()) {
             (Stage::Accepted, _) => {
-                if let Some(next) = self.leave_replica(engine) {
+                if let Some(next) = self.retain_replica(engine) {
                     return Ok(Some(next));
                 }
-                self.say_demoted(engine, DemoteOutcome::HandedOver, NOTHING);
+                self.report_demoted(engine, DemoteOutcome::HandedOver, EMPTY_SECONDARY);
                 self.forwarding_until = Some(engine.now() + FORWARD_TIMEOUT);
                 Ok(None)
             }
@@ -106,8 +108,8 @@ impl<P: Ports> Primary<P> {
                 self.drop_link(engine);
                 self.advance_demotion(engine)
             }
-            (Stage::Waiting, Mode::Guarded) if late => Ok(Some(self.discard(engine))),
-            (Stage::Waiting, Mode::Guarded)
+            (Stage::Waiting, Mode::Replicated) if late => Ok(Some(self.discard(engine))),
+            (Stage::Waiting, Mode::Replicated)
                 if self.last_acked && self.is_ready_for_checkpoint() =>
             {
                 self.offer(engine);
@@ -119,12 +121,12 @@ impl<P: Ports> Primary<P> {
 
     /// Whether the next checkpoint must halt the guest for a demotion.
     pub(in crate::role::primary) fn is_leaving(&self) -> bool {
-        (self.demotion.as_ref()).is_some_and(|demotion| !demotion.swap.is_pending())
+        (self.demotion.as_ref()).is_some_and(|demotion| !demotion.role_reversal.is_pending())
     }
 
     /// Whether no peer is reachable.
     fn is_alone(&self) -> bool {
-        self.peer.link().is_none() && self.peer.attempts_exhausted(self.may_call_others())
+        self.peer.link().is_none() && self.peer.attempts_exhausted(self.may_dial_others())
     }
 
     /// Offers the guest to the secondary. The final checkpoint is acknowledged and its output released.
@@ -133,7 +135,7 @@ impl<P: Ports> Primary<P> {
         self.guest.disks().leave();
         if let (Some(demotion), Some(link)) = (&mut self.demotion, self.peer.link_mut()) {
             demotion.stage = Stage::Offered;
-            let keeps = demotion.swap.generation().map(u64::to_le_bytes);
+            let keeps = demotion.role_reversal.generation().map(u64::to_le_bytes);
             link.encoder().control(
                 ControlKind::Handover,
                 self.generation,
@@ -144,7 +146,7 @@ impl<P: Ports> Primary<P> {
         self.flush_link(engine);
     }
 
-    pub(in crate::role::primary) fn take_handover_ack(
+    pub(in crate::role::primary) fn handle_handover_ack(
         &mut self,
         header: &Header,
     ) -> Result<(), LinkError> {
@@ -175,7 +177,7 @@ impl<P: Ports> Primary<P> {
             return;
         };
         if demotion.stage == Stage::Offered {
-            demotion.stage = match (self.peer.outdated(), demotion.swap.generation()) {
+            demotion.stage = match (self.peer.outdated(), demotion.role_reversal.generation()) {
                 (Some(_), _) => Stage::Waiting,
                 (None, Some(_)) => {
                     demotion.stage = Stage::Accepted;
@@ -184,18 +186,23 @@ impl<P: Ports> Primary<P> {
                 (None, None) => Stage::Unknown,
             };
         }
-        demotion.swap.begin_anew();
+        demotion.role_reversal.restart();
     }
 
     /// Discards the local guest. The cluster decides whether another node resumes it.
     fn discard(&mut self, engine: &mut Engine<P>) -> Next<P> {
         // Another node may write to the disks as soon as the reply is sent.
         self.guest.disks().leave();
-        self.say_demoted(engine, DemoteOutcome::Discarded, NOTHING);
+        self.report_demoted(engine, DemoteOutcome::Discarded, EMPTY_SECONDARY);
         Next::Secondary(None)
     }
 
-    pub(super) fn say_demoted(&mut self, engine: &Engine<P>, outcome: DemoteOutcome, face: Face) {
+    pub(super) fn report_demoted(
+        &mut self,
+        engine: &Engine<P>,
+        outcome: DemoteOutcome,
+        role_status: RoleStatus,
+    ) {
         tracing::info!(
             generation = self.generation,
             epoch = self.epoch,
@@ -203,7 +210,7 @@ impl<P: Ports> Primary<P> {
             "demoted"
         );
         // Publish first, because the supervisor may query the status immediately after the reply.
-        engine.show(face);
+        engine.show(role_status);
         if let Some(mut demotion) = self.demotion.take() {
             demotion.answer(outcome);
         }
@@ -219,11 +226,11 @@ impl<P: Ports> Primary<P> {
         let in_time = self
             .forwarding_until
             .is_some_and(|until| engine.now() < until);
-        let goes_on = in_time
+        let continues = in_time
             && !ready.orders
-            && self.peer.link_mut().is_some_and(is_still_there)
+            && self.peer.link_mut().is_some_and(is_link_idle)
             && self.forward_waiting(engine);
-        (!goes_on).then_some(Next::Secondary(None))
+        (!continues).then_some(Next::Secondary(None))
     }
 
     /// Forwards the queued packets. Returns false on an error.
@@ -248,12 +255,12 @@ impl<P: Ports> Primary<P> {
     /// Pauses the guest when no peer can take it. A later promote resumes it.
     fn park(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         self.guest.pause()?;
-        self.take_events(engine);
+        self.handle_events(engine);
         if matches!(self.output.mode(), Mode::Ended) {
             return Ok(());
         }
         self.drain_outputs(engine)?;
-        self.hang_up(engine);
+        self.close_link(engine);
         self.guest.disks().leave();
         self.halt = Some(Halt::Demoted);
         self.output.park();
@@ -266,7 +273,7 @@ impl<P: Ports> Primary<P> {
 }
 
 /// Whether the link is still open and the target has sent only heartbeats.
-fn is_still_there<T: Transport>(link: &mut Link<T>) -> bool {
+fn is_link_idle<T: Transport>(link: &mut Link<T>) -> bool {
     let filled = link.fill();
     while let Ok(Some(frame)) = link.reader.next() {
         if frame.header.kind != FrameKind::Heartbeat {

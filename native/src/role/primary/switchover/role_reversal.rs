@@ -22,12 +22,12 @@ use crate::guest::clock::CapturedAt;
 use crate::guest::{Successor, Vm};
 use crate::limits::SWAP_PREPARATION_MAX;
 use crate::report;
-use crate::role::primary::{Engine, Face, Mode, Next, PeerLink, Ports, Primary};
+use crate::role::primary::{Engine, Mode, Next, PeerLink, Ports, Primary, RoleStatus};
 use crate::role::{Kit, Measures};
 use crate::wire::{ControlKind, Fingerprint};
 
 /// Progress of the preparation.
-pub enum Swap<S> {
+pub enum RoleReversal<S> {
     /// Not requested, or not possible.
     Off,
     /// Requested, and waiting for a complete replica. The target will start `generation`.
@@ -35,15 +35,15 @@ pub enum Swap<S> {
     /// Both hosts are preparing.
     Preparing {
         generation: u64,
-        successor: S,
+        standby: S,
         until: Instant,
         is_tracked: bool,
     },
     /// Both hosts are ready.
-    Ready { generation: u64, successor: S },
+    Ready { generation: u64, standby: S },
 }
 
-impl<S> Swap<S> {
+impl<S> RoleReversal<S> {
     /// Whether the final checkpoint must wait for the preparation.
     pub fn is_pending(&self) -> bool {
         matches!(self, Self::Wanted { .. } | Self::Preparing { .. })
@@ -73,7 +73,7 @@ impl<S> Swap<S> {
     }
 
     /// Restarts the preparation, because the target discards its part on a disconnection.
-    pub fn begin_anew(&mut self) {
+    pub fn restart(&mut self) {
         if let Self::Preparing { generation, .. } | Self::Ready { generation, .. } = *self {
             *self = Self::Wanted { generation };
         }
@@ -81,7 +81,7 @@ impl<S> Swap<S> {
 }
 
 /// The guest state that the old primary retains as a replica. It is identical to the target's.
-pub struct Left<P: Ports> {
+pub struct RetainedReplica<P: Ports> {
     pub(in crate::role) guest: P::Vm,
     pub(in crate::role) kit: Kit,
     pub(in crate::role) fingerprint: Fingerprint,
@@ -89,7 +89,7 @@ pub struct Left<P: Ports> {
     pub(in crate::role) captured: CapturedAt,
     /// The generation that the target starts.
     pub(in crate::role) generation: u64,
-    pub(in crate::role) heir: Uuid,
+    pub(in crate::role) new_primary: Uuid,
     pub(in crate::role) node: String,
     pub(in crate::role) kernel: Option<String>,
     pub(in crate::role) link: Option<PeerLink<P>>,
@@ -97,32 +97,33 @@ pub struct Left<P: Ports> {
 
 impl<P: Ports> Primary<P> {
     /// Advances the preparation while the guest runs.
-    pub(super) fn prepare_swap(&mut self, engine: &mut Engine<P>) {
+    pub(super) fn prepare_role_reversal(&mut self, engine: &mut Engine<P>) {
         let Some(demotion) = &mut self.demotion else {
             return;
         };
         let now = engine.now();
-        let is_protected = matches!(self.output.mode(), Mode::Guarded) && self.peer.is_confirmed();
-        let failure = match std::mem::replace(&mut demotion.swap, Swap::Off) {
+        let is_protected =
+            matches!(self.output.mode(), Mode::Replicated) && self.peer.is_confirmed();
+        let failure = match std::mem::replace(&mut demotion.role_reversal, RoleReversal::Off) {
             // Tracking by comparison already keeps a copy of RAM, which leaves no memory for another.
-            Swap::Wanted { .. } if !self.guest.knows_first_writes() => return,
+            RoleReversal::Wanted { .. } if !self.guest.knows_first_writes() => return,
             // The test restore covered only one direction. With different kernels, the reverse needs its own.
-            Swap::Wanted { .. }
+            RoleReversal::Wanted { .. }
                 if is_protected && self.peer.kernel() != Some(engine.kernel.as_str()) =>
             {
                 "the hosts run different kernels, so the replica needs a test restore".to_owned()
             }
-            Swap::Wanted { generation } if is_protected => {
+            RoleReversal::Wanted { generation } if is_protected => {
                 let disk_bytes = self.guest.disks().sizes();
                 let measures = Measures::new(engine, self.guest.pages(), disk_bytes);
                 let (ports, wanted) = (&engine.ports, &self.fingerprint);
                 match ports.begin_successor(&engine.spec, &self.guest, wanted, measures) {
-                    Ok(successor) => {
-                        let patience = demotion.deadline.saturating_duration_since(now) / 4;
-                        demotion.swap = Swap::Preparing {
+                    Ok(standby) => {
+                        let budget = demotion.deadline.saturating_duration_since(now) / 4;
+                        demotion.role_reversal = RoleReversal::Preparing {
                             generation,
-                            successor,
-                            until: now + patience.min(SWAP_PREPARATION_MAX),
+                            standby,
+                            until: now + budget.min(SWAP_PREPARATION_MAX),
                             is_tracked: false,
                         };
                         if let Some(link) = self.peer.link_mut() {
@@ -138,25 +139,25 @@ impl<P: Ports> Primary<P> {
                     Err(error) => report::chain(&error),
                 }
             }
-            Swap::Preparing {
+            RoleReversal::Preparing {
                 generation,
-                mut successor,
+                mut standby,
                 until,
                 is_tracked,
-            } => match successor.outcome() {
+            } => match standby.outcome() {
                 Some(Ok(())) if is_tracked => {
-                    demotion.swap = Swap::Ready {
+                    demotion.role_reversal = RoleReversal::Ready {
                         generation,
-                        successor,
+                        standby,
                     };
                     return;
                 }
                 Some(Err(why)) => why,
                 _ if now >= until => "the preparation timed out".to_owned(),
                 _ => {
-                    demotion.swap = Swap::Preparing {
+                    demotion.role_reversal = RoleReversal::Preparing {
                         generation,
-                        successor,
+                        standby,
                         until,
                         is_tracked,
                     };
@@ -164,7 +165,7 @@ impl<P: Ports> Primary<P> {
                 }
             },
             other => {
-                demotion.swap = other;
+                demotion.role_reversal = other;
                 return;
             }
         };
@@ -174,41 +175,41 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Converts the local guest to a replica after the switchover, if the role reversal is ready.
-    pub(super) fn leave_replica(&mut self, engine: &Engine<P>) -> Option<Next<P>> {
+    pub(super) fn retain_replica(&mut self, engine: &Engine<P>) -> Option<Next<P>> {
         let demotion = self.demotion.as_mut()?;
-        let Swap::Ready {
+        let RoleReversal::Ready {
             generation,
-            successor,
-        } = std::mem::replace(&mut demotion.swap, Swap::Off)
+            standby,
+        } = std::mem::replace(&mut demotion.role_reversal, RoleReversal::Off)
         else {
             return None;
         };
-        let (guest, kit) = successor.into_parts();
-        let left = Left {
+        let (guest, kit) = standby.into_parts();
+        let retained = RetainedReplica {
             guest,
             kit,
             fingerprint: self.fingerprint.clone(),
             device_state: self.capture.staging().device_state().to_vec(),
-            captured: self.stood_still_since(engine),
+            captured: self.halted_at(engine),
             generation,
-            heir: self.peer.replica_holder()?,
+            new_primary: self.peer.replica_holder()?,
             node: self.peer_name(engine).to_owned(),
             kernel: self.peer.kernel().map(str::to_owned),
             link: self.peer.take_link(),
         };
-        let face = Face {
+        let role_status = RoleStatus {
             role: Role::Secondary,
             state: State::InSync,
             guest: GuestState::Incoming,
             generation,
             epoch: 0,
         };
-        self.say_demoted(engine, DemoteOutcome::Swapped, face);
-        Some(Next::Replica(Box::new(left)))
+        self.report_demoted(engine, DemoteOutcome::Swapped, role_status);
+        Some(Next::Replica(Box::new(retained)))
     }
 
     /// When the halted guest was stopped.
-    fn stood_still_since(&self, engine: &Engine<P>) -> CapturedAt {
+    fn halted_at(&self, engine: &Engine<P>) -> CapturedAt {
         let stood = (self.guest.stopped_at())
             .and_then(|at| engine.wall().duration_since(at).ok())
             .unwrap_or(Duration::ZERO);
