@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what `npm run build` left in dist/, or takes it away again. Safe to run twice.
+# Installs or uninstalls the files that `npm run build` writes to dist/. Idempotent.
 #   packaging/install.sh [--destdir D] [--uninstall]
 set -euo pipefail
 
@@ -10,7 +10,7 @@ uninstall=no
 while (($#)); do
   case $1 in
     --destdir)
-      destdir=${2:?--destdir needs a folder}
+      destdir=${2:?--destdir needs a directory}
       shift 2
       ;;
     --uninstall)

@@ -6,14 +6,14 @@ import type { Program } from './program.js';
 
 const FILE = 'kemari-program.cjs';
 
-/** The other file of this program: a part of the executable, or, where plain node runs it, the one beside this one. */
+/** Loads the full program from the executable's assets, or from the adjacent file under plain node. */
 export function loadProgram(): Program {
   if (isSea()) return fromExecutable();
   const main = process.argv[1] ?? '';
   return (createRequire(main)(join(dirname(main), FILE)) as { program: Program }).program;
 }
 
-/** As `require` would, but compiled ahead: the build has put the compiler's work beside the source. */
+/** Evaluates the CommonJS bundle with the code cache from the build. */
 function fromExecutable(): Program {
   const script = new Script(asset('program').toString('latin1'), {
     filename: FILE,
@@ -31,7 +31,7 @@ function fromExecutable(): Program {
   return module.exports.program;
 }
 
-/** Without a copy. */
+/** Returns an asset without copying it. */
 function asset(name: string): Buffer {
   return Buffer.from(getRawAsset(name) as ArrayBuffer);
 }

@@ -2,8 +2,8 @@ import { answer } from './cli/answer.js';
 import type { Program } from './program.js';
 
 /**
- * What Pacemaker asks most is here, and what starts at once: the bundler makes this file one of its own, with the little
- * that it needs. All else is another file of the executable, which only who needs it loads.
+ * The entry bundle contains only monitor and meta-data, so that they start quickly. Other commands load the full
+ * program.
  */
 async function program(): Promise<Program> {
   return (await import('./load-program.js')).loadProgram();

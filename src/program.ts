@@ -5,15 +5,15 @@ import { AgentError } from './common/error.js';
 import type { Environment } from './common/paths.js';
 
 /**
- * The file of everything: what main.ts asks of it. Both have classes of their own, by the same names: only plain data and
- * exit codes pass between them.
+ * The interface of the full program. Each bundle has its own copy of every class, so only plain data may pass between
+ * them.
  */
 export interface Program extends MonitorElsewhere {
-  /** Any command of the table. @returns its exit code; what went wrong has been written */
+  /** Runs a command, reports any error, and returns the exit code. */
   run(argv: readonly string[], env: Environment): Promise<number>;
 }
 
-/** What Pacemaker calls goes straight to its code; only what a person types pays for a parser of arguments. */
+/** Only operator commands and help load the argument parser. */
 async function run(argv: readonly string[], env: Environment): Promise<number> {
   const [name, ...rest] = argv;
   const command = commands.find((one) => one.name === name);

@@ -3,7 +3,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 
-/** What each folder of src may import from, beside itself: one way, as docs/architecture.md draws it. */
+/** The other directories that each directory of src may import. See docs/architecture.md. */
 const allowed: Readonly<Record<string, readonly string[]>> = {
   common: [],
   pacemaker: ['common'],
@@ -58,7 +58,7 @@ test('imports go one way', async () => {
   }
 });
 
-/** What is imported by these files, and by what they import, from outside src; not what they load when they need it. */
+/** The external modules that these files import transitively, excluding dynamic imports. */
 async function outsideModules(...entries: readonly string[]): Promise<string[]> {
   const seen = new Set<string>();
   const modules = new Set<string>();
@@ -75,12 +75,12 @@ async function outsideModules(...entries: readonly string[]): Promise<string[]> 
   return [...modules].sort();
 }
 
-test('monitor and meta-data load nothing from node_modules, and of node only fs and path', async () => {
+test('monitor and meta-data import only a few built-in modules', async () => {
   expect(await outsideModules('main.ts', 'actions/monitor.ts')).toEqual(['node:fs', 'node:path']);
   expect(await outsideModules('main.ts', 'actions/meta-data.ts')).toEqual(['node:fs']);
 });
 
-test('only one place starts programs, per kind of program', async () => {
+test('only the listed modules spawn processes', async () => {
   const starters: string[] = [];
   for (const file of await files()) {
     const targets = (await importsOf(file)).map(({ target }) => target);

@@ -1,4 +1,4 @@
-<!-- A VM for Kemari: libvirt's domain XML, as virsh dumpxml writes it, without what lives on one host only. -->
+<!-- A diskless VM in libvirt's domain XML format, without host-specific devices. -->
 <domain type='kvm'>
   <name>vm1</name>
   <uuid>6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f</uuid>

@@ -1,4 +1,4 @@
-<!-- A VM that boots from a disk. Both nodes open the same stores, under the same paths: a raw image on a shared mount, and a LUN. -->
+<!-- A VM that boots from a disk. Both nodes access the same storage at the same paths: a raw image on a shared mount, and a LUN. -->
 <domain type='kvm'>
   <name>vm2</name>
   <uuid>0a4d9c3e-5b1f-4e7a-9c62-3d8e7f10b2a4</uuid>

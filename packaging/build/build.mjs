@@ -1,4 +1,4 @@
-// Builds dist/kemari: the bundle, compiled ahead (code cache), inside a stripped copy of the running node.
+// Builds dist/kemari: a stripped copy of the running Node.js with the bundle and its V8 code cache.
 import { execFile } from 'node:child_process';
 import { chmod, copyFile, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -24,14 +24,15 @@ if (libraries.includes('libnode.so')) {
 
 await mkdir('dist/build', { recursive: true });
 await bundle('dist/build/kemari.cjs');
-// Compiled ahead, as the executable's own main file is by `useCodeCache`. Latin-1 is what V8 keeps in one byte a character.
+// Precompile the program, as `useCodeCache` does for the main file. The loader decodes it as Latin-1, so it must be
+// ASCII.
 const source = await readFile('dist/build/kemari-program.cjs', 'utf8');
 if (!/^[\0-\x7f]*$/.test(source)) throw new Error('kemari-program.cjs has a character that is not ASCII');
 const program = `(function (exports, require, module, __filename, __dirname) {${source}\n})`;
 const filename = 'kemari-program.cjs';
 const cachedData = new Script(program, { filename }).createCachedData();
 if (new Script(program, { filename, cachedData }).cachedDataRejected !== false) {
-  throw new Error(`V8 does not take its own code of ${filename} back`);
+  throw new Error(`V8 rejected the code cache of ${filename}`);
 }
 await writeFile('dist/build/program.js', program);
 await writeFile('dist/build/program.code', cachedData);
@@ -40,7 +41,7 @@ const unfinished = 'dist/build/kemari';
 await rm(unfinished, { force: true });
 await copyFile(process.execPath, unfinished);
 await chmod(unfinished, 0o755);
-// Before injecting: stripped afterwards, the executable does not start.
+// Strip first: an executable that is stripped after the injection does not start.
 await run('strip', [unfinished]);
 // The ELF parser inside postject warns about section names that strip has dropped; they are not needed.
 const { log, error } = console;

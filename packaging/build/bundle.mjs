@@ -1,12 +1,12 @@
-// kemari as two CommonJS files: what the single executable carries, and what the tests run with plain node. kemari.cjs is
-// what starts, and has monitor and meta-data in it; kemari-program.cjs, beside it, is everything.
+// Bundles the agent into two CommonJS files for the executable and the tests. The entry point, kemari.cjs, contains
+// only monitor and meta-data. It loads kemari-program.cjs for all other commands.
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 
 /**
- * @param {string} outfile of kemari.cjs
- * @returns {Promise<{main: string[], program: string[]}>} the sources of each
+ * @param {string} outfile the path of kemari.cjs
+ * @returns {Promise<{main: string[], program: string[]}>} the source files of each bundle
  */
 export async function bundle(outfile) {
   const { version } = JSON.parse(await readFile(new URL('../../package.json', import.meta.url), 'utf8'));
@@ -22,7 +22,7 @@ export async function bundle(outfile) {
       // A module inside a single executable has no file of its own; dependencies that ask for one get the executable's.
       banner: { js: "const __kemariFileUrl = 'file://' + process.execPath;" },
       minifySyntax: true,
-      // Whole names, so that the stack of a bug can be read; lines, so that its numbers say where.
+      // Keep identifiers and line breaks, so that stack traces stay readable.
       minifyWhitespace: true,
       lineLimit: 160,
       metafile: true,

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the fuzz targets: the engine with libFuzzer's instrumentation, overflow checks and the address sanitizer. The pinned
-# compiler has all of that; only the switch that opens it is not for stable builds.
+# Builds the fuzz targets with libFuzzer instrumentation, overflow checks and AddressSanitizer. RUSTC_BOOTSTRAP enables
+# the unstable sanitizer flag on the pinned stable compiler.
 set -euo pipefail
 cd "$(dirname "$0")/../../native/fuzz"
 
@@ -14,5 +14,5 @@ flags=(
   "-Zsanitizer=address"
   "-Ccodegen-units=1"
 )
-# A target by name: build scripts and macros are then built without these flags.
+# With an explicit --target, Cargo does not apply these flags to build scripts and macros.
 RUSTC_BOOTSTRAP=1 RUSTFLAGS="${flags[*]}" cargo build --release --locked --features fuzzer --bins --target "$(uname -m)-unknown-linux-gnu"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Every static check of both languages and of the shell scripts. Runs all of them, then says which failed.
+# Runs all static checks for TypeScript, Rust and shell, then lists those that failed.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
 
@@ -34,7 +34,7 @@ check tsc npx --no-install tsc --noEmit
 check rustfmt in_native cargo fmt --all --check
 check rustfmt-fuzz in_fuzz cargo fmt --check
 check clippy in_native cargo clippy --locked --workspace --all-targets -- -D warnings
-# With the engine's dependencies, which are built already; the programs of libFuzzer are not linked.
+# Reuse the engine's compiled dependencies. The libFuzzer binaries are not linked.
 check clippy-fuzz in_fuzz cargo clippy --locked --all-targets --target-dir ../target -- -D warnings
 check shellcheck shell_check
 

@@ -4,24 +4,24 @@ import { isAlive, type ProcessIdentity } from '../common/process-identity.js';
 import { findProcesses, type ProcessRecord } from '../supervise/process-record.js';
 import { wasStarted } from './context.js';
 
-/** Processes of a resource that has no run folder: somebody has taken it away under them. */
+/** Finds the processes of a resource whose run directory was deleted. */
 export async function straysOf(paths: ResourcePaths): Promise<readonly ProcessIdentity[]> {
   const found = await findProcesses(paths);
-  // A start may have made the folder meanwhile: its processes are where they belong.
+  // A concurrent start may have created the directory during the search.
   return wasStarted(paths) ? [] : found;
 }
 
 export function strayReason(paths: ResourcePaths, strays: readonly ProcessIdentity[]): string {
   const pids = strays.map(({ pid }) => pid).join(', ');
-  return `${paths.resource} runs here (process ${pids}), but its folder ${paths.run_dir} has vanished: only a stop can end it`;
+  return `${paths.resource} is running, but its run directory is missing: stop the resource (${paths.run_dir}, PID ${pids})`;
 }
 
-/** Whether there is an engine: a record that does not name it, or cannot be read, says nothing of that. */
+/** Searches /proc if the process record does not list an engine, because the record may be damaged. */
 export async function engineLives(paths: ResourcePaths, { engine }: ProcessRecord): Promise<boolean> {
   return engine ? isAlive(engine) : (await findProcesses(paths, 'engine')).length > 0;
 }
 
-/** What an action that needs the run folder says without one: nothing runs, or what runs cannot be spoken to. */
+/** The error for an action that finds no run directory. */
 export async function absenceError(paths: ResourcePaths, toDo = ''): Promise<AgentError> {
   const strays = await straysOf(paths);
   return strays.length > 0

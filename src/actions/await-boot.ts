@@ -10,10 +10,9 @@ import { scriptsOf } from './monitor-deeper.js';
 import { runMonitorScripts } from './monitor-scripts.js';
 
 /**
- * Waits until a guest that boots satisfies its monitor scripts, as a start of ocf:heartbeat:VirtualDomain does: what depends on
- * the VM starts when its services are there, and no monitor finds a guest sick that is booting.
- *
- * @throws AgentError timeout: it does not come up; engine-failed: it has ended
+ * Waits until a booting guest passes its monitor scripts, as ocf:heartbeat:VirtualDomain does. This delays dependent
+ * resources and recurring monitors until the guest's services are up.
+ * @throws AgentError timeout; engine-failed: the guest stopped
  */
 export async function awaitBoot(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
   const scripts = scriptsOf(env);
@@ -31,7 +30,7 @@ export async function awaitBoot(paths: ResourcePaths, env: Environment, deadline
       );
       await askSupervisor(paths.supervisor_socket, { command: 'health', sick }, limits.status_ms).catch(
         (error: unknown) => {
-          writeAll(2, `the supervisor was not told of it: ${messageOf(error)}\n`);
+          writeAll(2, `failed to report the boot timeout to the supervisor: ${messageOf(error)}\n`);
         },
       );
       throw new AgentError('timeout', sick);
@@ -41,11 +40,11 @@ export async function awaitBoot(paths: ResourcePaths, env: Environment, deadline
   }
 }
 
-/** Another node may be waiting to go on with a guest that has died meanwhile. @throws AgentError not-running */
+/** Fails early if the guest died, because a failover may be waiting. @throws AgentError engine-failed */
 async function requireGuest(paths: ResourcePaths): Promise<void> {
-  // Who does not answer may do so the next time.
+  // If the supervisor does not answer, the next iteration tries again.
   const status = await supervisorStatus(paths.supervisor_socket, limits.status_ms).catch(() => undefined);
   if (status === undefined || status.monitor.code === exitCode.promoted) return;
-  const why = status.monitor.reason ?? status.failure?.message ?? 'nobody knows why';
-  throw new AgentError('engine-failed', `the guest has ended while it booted: ${why}`);
+  const why = status.monitor.reason ?? status.failure?.message ?? 'unknown reason';
+  throw new AgentError('engine-failed', `the guest stopped during boot: ${why}`);
 }

@@ -9,7 +9,7 @@ import { readProcessRecord } from '../supervise/process-record.js';
 import type { SupervisorStatus } from '../supervise/read-status.js';
 import { lockedExitCode, startSupervisor, type SupervisorChild } from '../supervise/start-supervisor.js';
 
-/** Waits until the supervisor has started its engine, or says why it could not. @throws AgentError timeout */
+/** Waits until the supervisor has started its engine or reported a failure. @throws AgentError timeout */
 export async function awaitSupervisor(
   paths: ResourcePaths,
   child: SupervisorChild,
@@ -26,11 +26,11 @@ export async function awaitSupervisor(
       if (status.phase !== 'starting') return status;
     } catch {
       const code = child.exitCode();
-      // Another supervisor has the lock: it is that one that will answer.
+      // If another supervisor holds the lock, wait for that one.
       if (code !== undefined && code !== lockedExitCode) {
         throw new AgentError(
           'engine-failed',
-          `the supervisor ended at once (exit code ${code}): see ${paths.log}`,
+          `the supervisor exited during start-up (exit code ${code}): see ${paths.log}`,
         );
       }
     }
@@ -39,8 +39,8 @@ export async function awaitSupervisor(
 }
 
 /**
- * A supervisor that took a connection and did not answer hangs, and holds the lock; it owns nothing that is not on disk
- * or in the engine. One that does not listen is not touched: it may just have been born.
+ * Kills the supervisor after a request timed out, to release its lock. This is safe because all its state is on disk or
+ * in the engine. A supervisor that is not listening may still be starting, so it is not killed.
  */
 export async function endHungSupervisor(
   paths: ResourcePaths,
@@ -52,7 +52,7 @@ export async function endHungSupervisor(
   if (supervisor) await killAndWait([supervisor], Math.min(limits.kill_ms, boundMs));
 }
 
-/** A supervisor that answers: the one that runs, or a new one after a crash while its engine lives or lived. */
+/** Returns the supervisor's status. Restarts a crashed or hung supervisor first. */
 export async function reviveSupervisor(
   paths: ResourcePaths,
   env: Environment,

@@ -13,7 +13,7 @@ import { contextOf, wasStarted } from './context.js';
 import { isForced } from './force-stop.js';
 import { withShutdownMode } from './shutdown-mode.js';
 
-/** A guest that is dead is demoted: saying so is what lets Pacemaker promote the other node at once. */
+/** Also succeeds if the guest is dead, so that Pacemaker can promote the peer immediately. */
 export async function demote(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   if (!wasStarted(paths)) throw await absenceError(paths);
@@ -28,14 +28,14 @@ export async function demote(env: Environment): Promise<number> {
     await order(env, paths, deadline);
   } catch (error) {
     if (toAgentError(error, 'protocol').code !== 'not-running' || !(await isOrphaned(paths))) throw error;
-    // Its engine goes on with the demote, and the next one hears how it ends.
+    // The engine continues the demotion, and a new supervisor collects the result.
     await reviveSupervisor(paths, env, deadline - monotonic());
     await order(env, paths, deadline);
   }
   return exitCode.ok;
 }
 
-/** Whether the supervisor has died, and not its engine. One that stops the resource ends after it. */
+/** Whether the supervisor exited while the engine still runs. In a normal stop, the engine exits first. */
 async function isOrphaned(paths: ResourcePaths): Promise<boolean> {
   const record = await readProcessRecord(paths);
   const left = record.supervisor ? await awaitEnd([record.supervisor], limits.patience_ms) : [];

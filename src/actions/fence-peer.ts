@@ -10,15 +10,14 @@ import { resourceOfArgument, wasStarted } from './context.js';
 
 export interface FencePeerOptions {
   readonly resource: string;
-  /** Says what is seen, and what would be done next. */
+  /** Print the current state and the next step without waiting. */
   readonly dry_run: boolean;
 }
 
 /**
- * `kemari fence-peer`: waits until the guest here may go on without the other node, or may not. The supervisor takes the steps by
- * itself; who calls this learns how they end.
- * @returns what DRBD's fence-peer handlers return
- * @throws AgentError when nobody can say anything
+ * `kemari fence-peer`: waits for the supervisor to decide whether the guest may run without its peer.
+ * @returns an exit code of DRBD's fence-peer handlers
+ * @throws AgentError if the supervisor does not answer
  */
 export async function fencePeer({ resource, dry_run }: FencePeerOptions, env: Environment): Promise<number> {
   const paths = pathsOf(resourceOfArgument(resource, env), env);
@@ -42,7 +41,7 @@ function readOutcome(word: unknown): Outcome | undefined {
   return Object.keys(outcomeCode).find((one): one is Outcome => one === word);
 }
 
-/** Says what is seen, what is next, and how it has ended or would end. */
+/** Prints the current state, the next step, and the actual or expected outcome. */
 function explain(
   { seen, next, prospect }: { readonly seen?: unknown; readonly next?: unknown; readonly prospect?: unknown },
   outcome: Outcome | undefined,
@@ -51,7 +50,7 @@ function explain(
   const lines = Array.isArray(seen) ? seen.map(String) : [];
   const last =
     end === undefined
-      ? 'How it ends is not known yet: outputs wait.'
+      ? 'The outcome is not known yet. Guest output remains suspended.'
       : `${outcome ? '' : 'Then: '}${outcomeMeanings[end]}`;
   writeAll(1, `${[...lines, `next: ${String(next)}`, last].join('\n')}\n`);
   return outcomeCode[end ?? 'unreachable'];

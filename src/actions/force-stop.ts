@@ -1,7 +1,7 @@
 import type { Environment } from '../common/paths.js';
 import { parameters } from '../pacemaker/parameters.js';
 
-/** Whether a guest that is to end is asked first. What is wrong with a parameter must not keep anything from being stopped. */
+/** Whether to skip the graceful shutdown. An invalid value counts as false, because it must not fail a stop. */
 export function isForced(env: Environment): boolean {
   const parsed = parameters.force_stop.kind.parse(env['OCF_RESKEY_force_stop'] ?? '');
   return 'value' in parsed && parsed.value;

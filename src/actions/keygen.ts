@@ -9,7 +9,7 @@ export interface KeygenOptions {
   readonly json: boolean;
 }
 
-/** `kemari keygen`: makes the key that both hosts share, and says how to copy it. Never prints the key. */
+/** `kemari keygen`: generates the shared key and explains how to copy it. Never prints the key. */
 export async function keygen({ file, force, json }: KeygenOptions): Promise<number> {
   const path = resolve(file ?? syncKeyPath);
   const fingerprint = await makeSyncKey(path, force);
@@ -20,14 +20,14 @@ export async function keygen({ file, force, json }: KeygenOptions): Promise<numb
   writeAll(
     1,
     [
-      `made ${path}`,
+      `created ${path}`,
       `  ${fingerprint}`,
       '',
-      'Copy it to the other node as it is; sha256sum must say the same of it there:',
+      'Copy the key to the other nodes, and verify the copies with sha256sum:',
       `  scp -p ${path} root@OTHER-NODE:${path}`,
       '',
-      'Whoever has this file can be the other host: read the guests, and change them. Each new connection between',
-      'the hosts uses the file as it is then; a replaced key needs no restart.',
+      'Keep the key secret: anyone who has it can impersonate a node, and read or modify the guests.',
+      'Each new connection reads the file again, so replacing the key needs no restart.',
       '',
     ].join('\n'),
   );

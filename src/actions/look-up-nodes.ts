@@ -71,7 +71,7 @@ export async function resolveHosts(
     ]);
     if (answer === undefined) throw failure(`was not resolved within ${timeout_ms} ms`, 'unavailable');
     if (isLocalOnly(answer.address))
-      throw failure(`resolves to ${answer.address}, which other nodes cannot reach`, 'bad-config');
+      throw failure(`resolves to the local address ${answer.address}`, 'bad-config');
     return [node, { address: answer.address, port }];
   });
   // Wait for all lookups, so that the reported error does not depend on timing.

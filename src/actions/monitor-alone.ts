@@ -16,14 +16,14 @@ import { exitCode } from '../pacemaker/exit-codes.js';
 import { tellFinding, type NoAnswer } from './monitor.js';
 import { startSupervisor } from '../supervise/start-supervisor.js';
 
-/** Monitor without an answer from the supervisor: the engine is asked, and a new supervisor started. */
+/** The fallback for an unresponsive supervisor: queries the engine directly and starts a new supervisor. */
 export async function monitorAlone(env: Environment, why: NoAnswer): Promise<number> {
   return tellFinding(await verdictAlone(contextOf(env).paths, env, why), env);
 }
 
 /**
- * Without a run folder: as on every node before anything is started. A probe has it told what the disk says. But who has only lost its
- * folder still runs.
+ * Monitors a resource that has no run directory. It is stopped unless orphaned processes exist. A probe also publishes
+ * the node's persistent state.
  */
 export async function monitorUnstarted(env: Environment): Promise<number> {
   const paths = pathsIfStartable(env);
@@ -35,7 +35,7 @@ export async function monitorUnstarted(env: Environment): Promise<number> {
     return tellFinding({ code, recurring: code, reason: strayReason(paths, strays) }, env);
   }
   const code = exitCode.not_running;
-  const reason = `nothing of ${resourceName(env)} runs on this node`;
+  const reason = `${resourceName(env)} is not running on this node`;
   if (paths && !isRecurring(env)) await leaveTeller(paths, env);
   return tellFinding({ code, recurring: code, reason }, env);
 }
@@ -53,14 +53,14 @@ export async function verdictAlone(
       return {
         code,
         recurring: code,
-        reason: `QEMU (process ${qemu.pid}) has outlived engine and supervisor`,
+        reason: `QEMU (process ${qemu.pid}) has outlived the engine and the supervisor: stop the resource`,
       };
     }
     return decideMonitor({
       phase: 'lost',
       engine: undefined,
       was_promoted: record.promoted,
-      failure: `engine and supervisor have ended (${why.message})`,
+      failure: `the engine and the supervisor have exited: see ${paths.log} (${why.message})`,
     });
   }
   const status = await withEngine(paths.engine_socket, (engine) => engine.status()).catch(() => undefined);
@@ -71,6 +71,6 @@ export async function verdictAlone(
     engine: status,
     was_promoted: record.promoted,
     is_ahead: record.ahead_since !== undefined,
-    failure: `neither the supervisor nor the engine answers within ${limits.status_ms} ms`,
+    failure: `neither the supervisor nor the engine answered within ${limits.status_ms} ms: see ${paths.log}`,
   });
 }

@@ -17,14 +17,14 @@ interface Look {
   readonly env: Environment;
   readonly paths: ResourcePaths;
   readonly level: number;
-  /** How long the whole action may take, ms, and until when. */
+  /** The time available for the whole action. */
   readonly budget_ms: number;
   readonly deadline: number;
 }
 
 /**
- * What a monitor finds that looks deeper than at the engine; nothing if that did not become clear. What is not found well here is a failure that Pacemaker mends by a
- * restart. A guest that is sick is noted, so that this restart is a boot: its copy on the other node is as sick.
+ * Runs the health checks of levels 10 and 20. Pacemaker recovers from a failure with a restart. The supervisor records
+ * an unhealthy guest so that this restart reboots it, because the replica has the same fault.
  */
 export async function lookDeeper(look: Look, before: SupervisorStatus): Promise<MonitorVerdict | undefined> {
   const promoted = before.monitor.code === exitCode.promoted;
@@ -48,31 +48,32 @@ export async function lookDeeper(look: Look, before: SupervisorStatus): Promise<
     const isFair = look.deadline - began >= look.budget_ms / 2;
     const findings = await runMonitorScripts(scripts, look.env, look.deadline);
     if (findings.found === 'nothing') return unanswered(sound, findings.sentence);
-    // The host was slow before any script began: that the guest is, too, nobody knows.
+    // A timeout is inconclusive if a slow host left the scripts too little time.
     if (findings.found === 'late' && !isFair)
       return unanswered(
         sound,
-        `${findings.sentence}; this host had used up more than half of the monitor's time`,
+        `${findings.sentence}; inconclusive, because host delays used over half of the monitor timeout`,
       );
     if (findings.found !== 'well') {
       const after = await supervisorStatus(look.paths.supervisor_socket, limits.status_ms);
       if (!isGuestsFault(before.flow, after.flow, monotonic() - began)) {
-        writeAll(2, `${findings.sentence}; its outputs had to wait meanwhile: no fault of the guest\n`);
+        writeAll(2, `${findings.sentence}; ignored, because guest output was delayed during the check\n`);
         return sound;
       }
       await note(look, findings.sentence);
       return failed(findings.sentence);
     }
   } else if (scripts.length > 0) return sound;
-  // Of a guest that scripts have found sick only scripts can say that it is well.
+  // If scripts are configured, only a monitor that ran them may clear the failure.
   const asked = look.level >= GUEST_LEVEL || scriptsOf(look.env).length === 0;
   if (promoted && asked && before.sick !== null) await note(look, null);
   return sound;
 }
 
 /**
- * Why QEMU has stopped the guest for good, if it has. An engine that does not say is busy, or ends: one whose QEMU does not answer
- * ends within ten seconds, by itself, and the replica goes on. The time of a monitor is for its scripts: a quarter is for this.
+ * Returns the reason if QEMU has stopped the guest permanently. Uses at most a quarter of the monitor's time, leaving
+ * the rest for scripts. A timeout is not a failure: if QEMU hangs, the engine exits within ten seconds and the guest
+ * fails over.
  */
 async function askQemu({ paths, budget_ms, deadline }: Look): Promise<string | undefined> {
   const share = Math.max(Math.min(budget_ms / 4, deadline - monotonic()), 1);
@@ -82,30 +83,30 @@ async function askQemu({ paths, budget_ms, deadline }: Look): Promise<string | u
     await askSupervisor(paths.supervisor_socket, order, share);
   } catch (error) {
     if (error instanceof AgentError && error.code === 'refused') return error.message;
-    writeAll(2, `QEMU was not asked how the guest is: ${messageOf(error)}\n`);
+    writeAll(2, `failed to query the guest's run state: ${messageOf(error)}\n`);
   }
   return undefined;
 }
 
-/** A host that cannot ask is no sick guest: shown, and nothing follows. */
+/** Reports an inconclusive check as degraded, which triggers no recovery. */
 function unanswered(sound: MonitorVerdict, reason: string): MonitorVerdict {
   writeAll(2, `${reason}\n`);
   return { ...sound, recurring: exitCode.degraded_promoted, reason };
 }
 
-/** Pacemaker's word for what a failure of this monitor leads to, if it is not a restart. */
+/** The on-fail values that disable recovery. */
 const NO_RESTART: readonly (string | undefined)[] = ['ignore', 'block'];
 
-/** Tells the supervisor, unless somebody only looks, or wants nothing to follow. */
+/** Reports the result to the supervisor, unless this monitor is not recurring or has recovery disabled. */
 async function note({ env, paths }: Look, sick: string | null): Promise<void> {
   if (!isRecurring(env) || NO_RESTART.includes(env['OCF_RESKEY_CRM_meta_on_fail'])) return;
   const order = { command: 'health', sick: sick?.slice(0, limits.sickness_characters) ?? null } as const;
   await askSupervisor(paths.supervisor_socket, order, limits.status_ms).catch((error: unknown) => {
-    writeAll(2, `the supervisor was not told of the guest's health: ${messageOf(error)}\n`);
+    writeAll(2, `failed to report the guest's health to the supervisor: ${messageOf(error)}\n`);
   });
 }
 
-/** A value that `start` would have refused must not keep a guest from being looked at. */
+/** Ignores an invalid value, which must not fail the monitor. */
 export function scriptsOf(env: Environment): readonly string[] {
   const parsed = parameters.monitor_scripts.kind.parse(env['OCF_RESKEY_monitor_scripts'] ?? '');
   return 'value' in parsed ? parsed.value : [];

@@ -12,14 +12,14 @@ import { verdictAlone } from './monitor-alone.js';
 import { lookDeeper } from './monitor-deeper.js';
 import { GUEST_LEVEL, tellFinding, type Finding } from './monitor.js';
 
-/** Who answered, if it was the supervisor; only then more can be asked. */
+/** `status` is set if the supervisor answered. The health checks require it. */
 interface Look extends Finding {
   readonly status?: SupervisorStatus;
 }
 
 const SOUND: readonly number[] = [exitCode.ok, exitCode.promoted];
 
-/** Monitor at a level that looks deeper than at the engine. */
+/** The monitor action for OCF_CHECK_LEVEL 10 and above. */
 export async function monitorDeeply(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   const budget_ms = actionBudget(env);
@@ -30,9 +30,9 @@ export async function monitorDeeply(env: Environment): Promise<number> {
   const found = await lookDeeper({ env, paths, level, budget_ms, deadline }, seen.status).catch(
     () => undefined,
   );
-  // A failure of what has been demoted or stopped meanwhile is none.
+  // A failure is rechecked below, because a concurrent demote or stop may have caused it.
   if (found && SOUND.includes(found.code)) {
-    // Of who only looks nothing follows.
+    // Probes and manual calls must not trigger a switchover.
     if (level >= GUEST_LEVEL && isRecurring(env)) await lookAtHost(paths, env, deadline);
     return tellFinding(found, env);
   }

@@ -5,19 +5,16 @@ import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment } from '../common/paths.js';
 
-/**
- * What the scripts found: the guest is well, or sick, or too slow for the time that was left (late), or nothing, because a script
- * cannot be run. The sentence is for people, and has what the script said in it, as far as that is kept.
- */
+/** The result of the scripts. `error` means that a script could not run. The message includes the truncated output. */
 export type Findings =
   { readonly found: 'well' } | { readonly found: 'sick' | 'late' | 'nothing'; readonly sentence: string };
 
-/** Of timeout(1) and of every shell: there is no such program, or it cannot be run. */
+/** Exit codes of timeout(1) and the shell for a program that is missing or cannot be executed. */
 const NOT_RUN: readonly (number | undefined)[] = [125, 126, 127];
 
 /**
- * Runs the scripts one after the other, as ocf:heartbeat:VirtualDomain does: each with the environment of the action, and the
- * first that fails is the last. No shell is between. What is not done by the deadline is ended, with all that it has started.
+ * Runs the scripts in sequence until one fails, as ocf:heartbeat:VirtualDomain does. Each runs without a shell and with
+ * the action's environment. At the deadline, its process group is killed.
  */
 export async function runMonitorScripts(
   scripts: readonly string[],
@@ -34,7 +31,7 @@ export async function runMonitorScripts(
 async function run(script: string, env: Environment, boundMs: number): Promise<Findings> {
   const seconds = boundMs / 1000;
   const began = monotonic();
-  // timeout(1) makes a process group of its own, and ends all of it.
+  // timeout(1) creates a process group and kills all its members.
   const child = execa('timeout', ['--signal=KILL', String(seconds), script], {
     env,
     extendEnv: false,
@@ -48,7 +45,7 @@ async function run(script: string, env: Environment, boundMs: number): Promise<F
     if (output.length < limits.script_output_bytes)
       output += chunk.slice(0, limits.script_output_bytes - output.length);
   });
-  // What has left the group, and keeps the pipe open, is not waited for.
+  // Do not wait for a process that left the group and keeps the pipe open.
   const result = await Promise.race([
     child,
     sleep(boundMs + limits.script_end_ms, undefined, { ref: false }),
@@ -56,13 +53,13 @@ async function run(script: string, env: Environment, boundMs: number): Promise<F
   if (result?.exitCode === 0) return { found: 'well' };
   const said = output.replaceAll(/\s+/g, ' ').trim();
   const words = said === '' ? '' : `: ${said}`;
-  // timeout(1) dies of the same signal as the script: of one that came early nobody can say what the script would have found.
+  // timeout(1) dies from the same signal as the script. A signal before the deadline is not a timeout.
   if (result?.signal !== undefined && monotonic() - began < boundMs - limits.script_end_ms)
-    return { found: 'nothing', sentence: `monitor script ${script} was ended by ${result.signal}${words}` };
+    return { found: 'nothing', sentence: `monitor script ${script} was killed by ${result.signal}${words}` };
   if (result === undefined || result.signal !== undefined)
     return {
       found: 'late',
-      sentence: `monitor script ${script} did not end within ${Math.round(seconds)} s${words}`,
+      sentence: `monitor script ${script} timed out after ${Math.round(seconds)} s${words}`,
     };
   if (result.exitCode === undefined)
     return { found: 'nothing', sentence: `timeout(1) cannot be run: ${messageOf(result.cause)}` };

@@ -10,37 +10,36 @@ import { askQuickly } from '../common/quick-question.js';
 import { readAnswer, readStatus } from '../supervise/read-status.js';
 import { pathsIfStartable, wasStarted } from './context.js';
 
-/** Why the supervisor did not answer: plain data, because it goes to another file of the executable. */
+/** Why the supervisor did not answer. Plain data, because it is passed between the two bundles. */
 export type NoAnswer = Pick<AgentError, 'code' | 'message'>;
 
-/** What monitor leaves to the whole program, because it is rare: each gives the exit code. */
+/** The less common cases, which load the full program. Each returns the exit code. */
 export interface MonitorElsewhere {
-  /** Without an answer from the supervisor. */
+  /** The supervisor did not answer. */
   monitorAlone(env: Environment, why: NoAnswer): Promise<number>;
-  /** Of what was not started here, as far as the run folder says. */
+  /** The run directory does not exist. */
   monitorUnstarted(env: Environment): Promise<number>;
-  /** A level of OCF_CHECK_LEVEL that looks deeper than at the engine. */
+  /** OCF_CHECK_LEVEL is 10 or higher. */
   monitorDeeply(env: Environment): Promise<number>;
 }
 
-/** What a monitor has found. */
+/** The exit codes for a probe (`code`) and for a recurring monitor. */
 export interface Finding {
   readonly code: number;
   readonly recurring: number;
-  /** Of a recurring one that has just begun; left out: the same as `code`. */
+  /** The exit code for the first run of a recurring monitor. Defaults to `code`. */
   readonly first?: number | undefined;
   readonly reason?: string | null | undefined;
 }
 
-/** Levels of OCF_CHECK_LEVEL: QEMU itself answers; whoever talks to the guest is content. */
+/** OCF_CHECK_LEVEL 10 queries QEMU. Level 20 also runs the scripts. */
 export const QEMU_LEVEL = 10;
 export const GUEST_LEVEL = 20;
 
 const STATUS = '{"v":1,"id":1,"command":"status"}';
-/** Of a Pacemaker that looks for the first time. */
 const PROBE = '{"v":1,"id":1,"command":"status","probe":true}';
 
-/** Runs every few seconds for years: it loads nothing that it does not need, and asks one question of one socket. */
+/** Runs every few seconds, so it imports few modules and sends a single request. */
 export async function monitor(env: Environment, elsewhere: MonitorElsewhere): Promise<number> {
   const paths = pathsIfStartable(env);
   if (!paths || !wasStarted(paths)) return await elsewhere.monitorUnstarted(env);
@@ -59,9 +58,8 @@ export async function monitor(env: Environment, elsewhere: MonitorElsewhere): Pr
 }
 
 /**
- * That nothing runs is what a probe may hope for. A recurring monitor is asked of what should run.
- *
- * @returns the exit code of this monitor, recurring or not; the reason of what is not well is written.
+ * Returns the exit code and writes the exit reason of a failure. "Not running" is a failure only for a recurring
+ * monitor.
  */
 export function tellFinding(found: Finding, env: Environment): number {
   const recurring = isRecurring(env);
@@ -74,7 +72,7 @@ export function tellFinding(found: Finding, env: Environment): number {
   return code;
 }
 
-/** What is not well is told from the second call on if the first may say otherwise; why is said in `degraded-monitors.ts`. */
+/** Defers a degraded result until the second run. See degraded-monitors.ts. */
 function recurringCode({ code, recurring, first = code }: Finding, env: Environment): number {
   const isSound = first === exitCode.ok || first === exitCode.promoted;
   const paths = isSound && recurring !== first ? pathsIfStartable(env) : undefined;

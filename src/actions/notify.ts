@@ -2,18 +2,18 @@ import { exitCode } from '../pacemaker/exit-codes.js';
 import type { Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 
-/** What Pacemaker tells every instance before and after each operation on one, if the clone has notify=true. */
+/** With notify=true, Pacemaker notifies all clone instances before and after each operation. */
 export interface Notification {
   /** Such as `pre-promote`. */
   readonly moment: string;
   /** Nodes on which this operation runs. */
   readonly subjects: readonly string[];
-  /** Where the resource was promoted and unpromoted when this began. */
+  /** The nodes in each role when the transition started. */
   readonly promoted: readonly string[];
   readonly unpromoted: readonly string[];
 }
 
-/** Pure. Pacemaker before 2.1 has the old names of the roles only. @returns undefined when it is no notification */
+/** Also accepts the role names of Pacemaker before 2.1. @returns undefined if there is no notification */
 export function readNotification(env: Environment): Notification | undefined {
   const one = (name: string): string | undefined => env[`OCF_RESKEY_CRM_meta_notify_${name}`];
   const nodes = (...names: readonly string[]): readonly string[] =>
@@ -30,10 +30,7 @@ export function readNotification(env: Environment): Notification | undefined {
   };
 }
 
-/**
- * Nothing here needs notifications, and with them a failover waits for five: who switches them on gets a line in Pacemaker's
- * log for each, and no error.
- */
+/** Only logs the notification. Kemari does not need notifications, and a failover would wait for five of them. */
 export function notify(env: Environment): Promise<number> {
   const told = readNotification(env);
   const list = (nodes: readonly string[]): string => (nodes.length === 0 ? 'nowhere' : nodes.join(' and '));

@@ -5,14 +5,13 @@ import { limits } from '../common/limits.js';
 import { isNotFound } from './look-up-nodes.js';
 
 /**
- * Asks the cluster and the name server again as long as they do not say: a start that fails is not tried again on this node
- * before a person has cleaned up.
- *
- * @throws AgentError what was said last, early enough to be told: definite answers at once
+ * Retries while the cluster or the resolver is unavailable. After a failed start, Pacemaker does not retry on this node
+ * until an administrator cleans up.
+ * @throws AgentError a permanent error immediately, or the last temporary error before the deadline
  */
 export async function patiently<Result>(ask: () => Promise<Result>, deadline: number): Promise<Result> {
   const began = monotonic();
-  // One more try takes no longer than that.
+  // Reserve time for the last attempt.
   const last = deadline - limits.cluster_tool_ms - limits.look_up_ms - limits.tick_ms;
   for (;;) {
     try {

@@ -1,23 +1,20 @@
 import { limits } from '../common/limits.js';
 
-/** How the time of a stop is shared out, milliseconds. */
+/** The time budget of a stop. Deadlines are relative to the start of the action. */
 export interface StopPlan {
-  /** For a supervisor that is dead, until a new one listens. */
+  /** Time for restarting a dead supervisor. */
   readonly revive_ms: number;
-  /** For a supervisor's work beside the guest. */
+  /** Time for the supervisor's own work, excluding the guest shutdown. */
   readonly supervisor_ms: number;
-  /** From the beginning: until when a supervisor may have ended everything. */
+  /** Deadline for the graceful stop. */
   readonly orderly_until_ms: number;
-  /** From the beginning: when whoever is left gets a SIGKILL, whatever is not done yet. */
+  /** When all remaining processes receive SIGKILL. */
   readonly kill_at_ms: number;
-  /** From the beginning: until when whoever got one has to be gone. */
+  /** Deadline for the killed processes to exit. */
   readonly sweep_until_ms: number;
 }
 
-/**
- * Pure. A stop that is late is a stop that failed, and its node is fenced: the time for SIGKILL, and for what follows it, is
- * set aside before anything that may hang.
- */
+/** Reserves time for SIGKILL and cleanup first, because Pacemaker fences the node if a stop times out. Pure. */
 export function planStop(budgetMs: number): StopPlan {
   const wanted_ms = limits.kill_ms + 2 * limits.cluster_tool_ms;
   const rest_ms = Math.min(wanted_ms, budgetMs / 3);
@@ -32,7 +29,7 @@ export function planStop(budgetMs: number): StopPlan {
   };
 }
 
-/** Pure. How long the guest may take to power itself off, of what is left for an orderly end: not at all if that is no time. */
+/** The time available for the guest shutdown, or 0 if it is too short to try. Pure. */
 export function shutdownTime(plan: StopPlan, leftMs: number): number {
   const time = Math.floor(leftMs - plan.supervisor_ms);
   return time < limits.shutdown_least_ms ? 0 : time;

@@ -8,7 +8,7 @@ import { askSupervisor, supervisorStatus } from '../supervise/client.js';
 import { contextOf, wasStarted } from './context.js';
 import { watchSupervisor } from './watch-supervisor.js';
 
-/** On the path between a host's death and the guest's next packet: the supervisor is asked first, all else after. */
+/** This action adds to the failover time, so it sends the request before doing any other work. */
 export async function promote(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   if (!wasStarted(paths)) {
@@ -26,7 +26,7 @@ export async function promote(env: Environment): Promise<number> {
   let answer;
   let wasBooted = false;
   const asked = ask();
-  // Behind that question, so that it is not held up: should its answer never come, this says what it was about.
+  // If the reply is lost, this shows whether the promotion was a boot. It runs second to avoid delaying the request.
   const before = scripts === '' ? undefined : isEmpty(paths);
   try {
     answer = await asked;
@@ -36,7 +36,7 @@ export async function promote(env: Environment): Promise<number> {
     const { reviveSupervisor } = await import('./await-supervisor.js');
     await reviveSupervisor(paths, env, deadline - monotonic());
     answer = await ask();
-    // The supervisor that died had it booted.
+    // The previous supervisor may have booted the guest before it died.
     wasBooted = answer['promoted'] === 'already' && (await before) === true;
   }
   await watch.end();
@@ -47,7 +47,7 @@ export async function promote(env: Environment): Promise<number> {
   return exitCode.ok;
 }
 
-/** Whether there is neither guest nor replica here, so that a promotion is a boot. */
+/** Whether the engine has neither a guest nor a replica, so that a promotion boots the guest. */
 async function isEmpty(paths: ResourcePaths): Promise<boolean> {
   try {
     const { details } = await supervisorStatus(paths.supervisor_socket, limits.status_ms);

@@ -19,8 +19,8 @@ import { contextOf, wasStarted } from './context.js';
 import { tellUtilization } from './utilization.js';
 
 /**
- * Other values of reloadable parameters: the guest runs on, and takes them as they are. Whatever is wrong with them, it runs on as it
- * was, and the monitors say why: a reload that fails makes Pacemaker stop the guest, on every node for a wrong parameter.
+ * Applies the reloadable parameters to the running VM. If a value is rejected, the action still succeeds, the old
+ * values stay in effect, and the monitors report the error. A failed reload would make Pacemaker stop the guest.
  */
 export async function reloadAgent(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
@@ -35,22 +35,22 @@ export async function reloadAgent(env: Environment): Promise<number> {
     await ask({ command: 'reload', tuning: tuningOf(values), log_level });
     await tellOfRunning(paths, values, Math.max(deadline - monotonic(), 1));
   } catch (error) {
-    const why = `${messageOf(error)}: the VM runs on with the values that it had`;
+    const why = `${messageOf(error)}: the previous values remain in effect`;
     writeExitReason(why);
     await ask({ command: 'unheeded', why: why.slice(0, limits.sickness_characters) });
   }
-  // With other values Pacemaker begins its monitors anew, and what they find first is all that says then which role this node has.
+  // Pacemaker restarts the monitors after a reload. Their first result is then the only record of this node's role.
   forgetDegraded(paths.run_dir);
   return exitCode.ok;
 }
 
-/** What the VM takes of a host, as it runs: its description may be another one by now. The cluster is waited for no longer than that. */
+/** Takes the utilization from engine.json, because the domain XML may have changed since the start. */
 async function tellOfRunning(paths: ResourcePaths, values: ParameterValues, boundMs: number): Promise<void> {
   const tell = async (): Promise<void> => {
     const { machine } = v.parse(engineSpec, JSON.parse(await readFile(paths.spec, 'utf8')));
     await tellUtilization(paths.resource, machine, values);
   };
-  await bounded('telling the cluster of the utilization', tell(), boundMs).catch((error: unknown) => {
+  await bounded('setting the utilization attributes', tell(), boundMs).catch((error: unknown) => {
     writeAll(2, `${messageOf(error)}\n`);
   });
 }

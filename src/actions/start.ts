@@ -94,7 +94,7 @@ export async function start(env: Environment): Promise<number> {
     if (status.phase === 'running') {
       // A failure to set the utilization must not fail the start.
       const left = Math.max(deadline - monotonic(), 1);
-      await bounded('the utilization of the node', tellUtilization(resource, vm, values), left).catch(
+      await bounded('setting the utilization attributes', tellUtilization(resource, vm, values), left).catch(
         (error: unknown) => {
           writeAll(2, `${messageOf(error)}\n`);
         },
@@ -123,7 +123,7 @@ async function runsAlready(paths: ResourcePaths, env: Environment, deadline: num
     if (await engineLives(paths, await readProcessRecord(paths)))
       throw new AgentError(
         'engine-failed',
-        `${paths.resource} runs, but nobody supervises it, and no supervisor can be started: ${messageOf(error)}`,
+        `${paths.resource} is running, but its supervisor failed to restart: see ${paths.log} (${messageOf(error)})`,
         { cause: error },
       );
   }

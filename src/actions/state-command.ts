@@ -16,7 +16,7 @@ export async function readStateCommand(resource: string, env: Environment): Prom
   return exitCode.ok;
 }
 
-/** `kemari settle-state RESOURCE`: writes what the disk must say after the stop of the engine that stdin describes. */
+/** `kemari settle-state RESOURCE`: updates state.json for a stop. Reads the engine's last status from stdin. */
 export async function settleStateCommand(resource: string, env: Environment): Promise<number> {
   const engine = v.parse(engineView, JSON.parse(await text(process.stdin)));
   const store = new DurableStore(pathsOf(resource, env));

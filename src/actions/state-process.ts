@@ -8,12 +8,12 @@ import { durableState, type DurableState } from '../supervise/durable-state.js';
 import type { EngineView } from '../supervise/durable-transition.js';
 
 /**
- * state.json for those who must end, by way of another process: on a disk that hangs a system call never returns, and a process
- * with a thread in one cannot even exit. The other one is left to itself then.
+ * Accesses state.json in a child process. A process that is blocked on a hung disk cannot exit, but the action can
+ * abandon a blocked child.
  */
 function run(command: string, resource: string, env: Environment) {
   const [program, ...self] = selfCommand();
-  // No end of a pipe of Pacemaker's: it may outlive this action.
+  // The child may outlive the action, so it must not inherit Pacemaker's pipes.
   return execa(program, [...self, command, resource], {
     env,
     extendEnv: false,
@@ -36,13 +36,13 @@ export async function readState(
   return v.parse(v.nullable(durableState), JSON.parse(stdout)) ?? undefined;
 }
 
-/** A process that waits for what the disk must say after a stop. */
+/** A child process that writes state.json for a stop. */
 export interface StateSettler {
-  /** `engine`: as it was seen last. @throws AgentError state-unusable, timeout */
+  /** @param engine the last known status @throws AgentError state-unusable, timeout */
   settle(engine: EngineView | undefined, timeoutMs: number): Promise<void>;
 }
 
-/** Starts at once, because the program takes a moment, and waits. */
+/** Spawns the child in advance to hide its start-up time. */
 export function startSettler(resource: string, env: Environment): StateSettler {
   const child = run('settle-state', resource, env);
   return {

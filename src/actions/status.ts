@@ -14,7 +14,7 @@ export interface StatusOptions {
   readonly json: boolean;
 }
 
-/** `kemari status`: what the supervisors of this node say. @returns 7 when nothing runs */
+/** `kemari status`: prints the status of the resources on this node. @returns 7 if none is running */
 export async function status({ resource, json }: StatusOptions, env: Environment): Promise<number> {
   const resources =
     resource === undefined
@@ -50,7 +50,7 @@ function show(value: unknown): string {
   return typeof value === 'string' ? value : JSON.stringify(value ?? null);
 }
 
-/** How far a baseline is, at which rate, for how long still, and what the guest has to bear for it. */
+/** Formats the progress of the initial sync. */
 function describeProgress(progress: Fields): string {
   const mebibytes = (bytes: unknown): string => `${Math.round(Number(bytes) / 1_048_576)} MiB`;
   const seconds = progress['remaining_seconds'];
@@ -65,16 +65,13 @@ function describeProgress(progress: Fields): string {
   ].join(', ');
 }
 
-/** For what a guest that stands still waits; an engine of another version may have other reasons. */
+/** Explanations of `paused_for`. Other engine versions may report other reasons. */
 const pausedFor = new Map([
-  [
-    'freeze',
-    'the other host has been away for freeze_timeout; it runs on when that is back, or known to be outdated',
-  ],
-  ['hold', 'the outputs that wait for the other host come near hold_mib'],
+  ['freeze', 'freeze_timeout expired; the guest resumes when the peer reconnects or is confirmed outdated'],
+  ['hold', 'buffered output is approaching hold_mib'],
   [
     'ack',
-    'commit is sync, and the other host has not acknowledged the last checkpoint; frozen, it runs on when that host does again, or is known to be outdated',
+    'commit is sync; the guest resumes when the peer acknowledges the checkpoint or is confirmed outdated',
   ],
   [
     'epoch',
@@ -82,7 +79,7 @@ const pausedFor = new Map([
   ],
 ]);
 
-/** The lines about one resource. */
+/** Formats the status of one resource. */
 export function describe(one: Fields): string {
   const rows: [string, string][] = [];
   const engine = fieldsOf(one['engine']);
@@ -108,7 +105,7 @@ export function describe(one: Fields): string {
     rows.push(['checkpoints', show(engine['checkpoints'])]);
     if (pause) rows.push(['pause', `p50 ${show(pause['p50'])} us, p99 ${show(pause['p99'])} us`]);
     const waits = pausedFor.get(show(engine['paused_for']));
-    if (waits !== undefined) rows.push(['guest', `stands still: ${waits}`]);
+    if (waits !== undefined) rows.push(['guest', `paused: ${waits}`]);
     if (typeof engine['paused_percent'] === 'number')
       rows.push(['paused', `${engine['paused_percent']}% of the last seconds`]);
     if (typeof engine['guest_lag_ms'] === 'number')
@@ -138,8 +135,8 @@ export function describe(one: Fields): string {
       `generation ${show(durable['generation'])}, owner ${show(durable['owner'] ?? '-')}, ${show(durable['sync'])}`,
     ]);
   if ('promotion_score' in one) rows.push(['score', show(one['promotion_score'] ?? 'none')]);
-  if (typeof one['host_trouble'] === 'string') rows.push(['host', `IN TROUBLE: ${one['host_trouble']}`]);
-  if (typeof one['sick'] === 'string') rows.push(['guest', `SICK: ${one['sick']}`]);
+  if (typeof one['host_trouble'] === 'string') rows.push(['host', `WARNING: ${one['host_trouble']}`]);
+  if (typeof one['sick'] === 'string') rows.push(['guest', `UNHEALTHY: ${one['sick']}`]);
   if (typeof monitor?.['reason'] === 'string') rows.push(['note', monitor['reason']]);
   if (failure) rows.push(['failure', show(failure['message'])]);
   const heading = [one['resource'], one['node']].filter(Boolean).map(show).join(' on ');

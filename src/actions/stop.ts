@@ -22,13 +22,13 @@ import { startSettler } from './state-process.js';
 import { tellDisk } from './tell-disk.js';
 
 /**
- * Ends the resource here, whatever is broken: a stop that fails gets the node fenced. Each step is bounded, and none
- * is needed by the next: supervisor in order, engine in order, SIGKILL. Success means that no process is left.
+ * Stops the resource in any state, because Pacemaker fences the node after a failed stop. Tries the supervisor, then
+ * the engine, then SIGKILL. The steps are independent and each has a timeout. Success means that no process remains.
  */
 export async function stop(env: Environment): Promise<number> {
   const paths = pathsIfStartable(env);
   if (!paths) {
-    writeAll(2, `${resourceName(env)} is no name that a start takes: nothing of it can run here\n`);
+    writeAll(2, `${resourceName(env)} is not a valid resource name: nothing to stop\n`);
     return exitCode.ok;
   }
   const budget = actionBudget(env);
@@ -40,7 +40,7 @@ export async function stop(env: Environment): Promise<number> {
   } catch {
     if (!isForced(env)) await powerOffAlone(paths, env, began + plan.orderly_until_ms).catch(() => undefined);
     await stopAlone(paths, env, began + plan.kill_at_ms).catch((error: unknown) => {
-      writeAll(2, `stop goes on without an orderly end of the engine: ${messageOf(error)}\n`);
+      writeAll(2, `failed to stop the engine gracefully; killing it: ${messageOf(error)}\n`);
     });
   }
   await sweep(paths, await node, began + plan.sweep_until_ms);
@@ -48,7 +48,7 @@ export async function stop(env: Environment): Promise<number> {
   return exitCode.ok;
 }
 
-/** @throws AgentError when no supervisor has ended everything in time. */
+/** @throws AgentError if the supervisor does not complete the stop in time */
 async function stopInOrder(
   paths: ResourcePaths,
   env: Environment,
@@ -66,10 +66,7 @@ async function stopInOrder(
     await awaitEnd([supervisor], Math.min(limits.status_ms, began + plan.kill_at_ms - monotonic()));
 }
 
-/**
- * Only a supervisor can let the guest end in order: one that is dead is started again, and one that hangs for longer than a busy
- * host explains makes room for another.
- */
+/** Restarts a dead or hung supervisor for the graceful stop. Tolerates the delays of a busy host. */
 async function awake(paths: ResourcePaths, env: Environment, budgetMs: number): Promise<void> {
   const deadline = monotonic() + budgetMs;
   try {
@@ -81,17 +78,17 @@ async function awake(paths: ResourcePaths, env: Environment, budgetMs: number): 
   }
 }
 
-/** Without a supervisor: a guest whose engine answers still ends in order, if there is time. */
+/** Shuts the guest down directly through the engine, if enough time remains. */
 async function powerOffAlone(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
   const left = deadline - monotonic();
   if (left < limits.shutdown_least_ms) return;
   const asked = withEngine(paths.engine_socket, async (engine) => {
     if (await askToPowerOff(engine, shutdownMode(env))) await hasPoweredOff(engine, deadline);
   });
-  await bounded('the end of the guest', asked, left);
+  await bounded('the guest shutdown', asked, left);
 }
 
-/** Without a supervisor: this action is the one owner of state.json once the old one is surely gone. */
+/** Stops the engine directly. Kills any supervisor first, so that state.json has a single writer. */
 async function stopAlone(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
   const left = (share = 1) => Math.max((deadline - monotonic()) * share, 1);
   const settler = startSettler(paths.resource, env);
@@ -103,11 +100,11 @@ async function stopAlone(paths: ResourcePaths, env: Environment, deadline: numbe
     bounded(what, withEngine(paths.engine_socket, use), left(1 / 3));
   const engineLives = record.engine !== undefined && isAlive(record.engine);
   const status = engineLives
-    ? await ask('a status of the engine', (engine) => engine.status()).catch(() => undefined)
+    ? await ask('querying the engine status', (engine) => engine.status()).catch(() => undefined)
     : undefined;
-  // Disk before farewell: the engine's tells the primary that this replica is outdated.
+  // Write state.json before the stopping engine tells the primary that this replica is outdated.
   await settler.settle(status, left(3 / 4));
   if (!status || !record.engine) return;
-  await ask('the farewell of the engine', (engine) => engine.stop());
+  await ask('stopping the engine', (engine) => engine.stop());
   await awaitEnd([record.engine], Math.min(limits.engine_stop_ms, left()));
 }

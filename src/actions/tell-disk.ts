@@ -25,12 +25,12 @@ import { nodeOf } from './node.js';
 import { readState } from './state-process.js';
 import { nodesOf } from './sync-addresses.js';
 
-/** A score of a node where nothing runs: more than what keeps an instance where it is, less than any replica's. */
+/** The promotion score of a stopped node: higher than the stickiness, but lower than a replica's score. */
 const DRAW = 900;
 
 /**
- * Says what is on the disk of a node where nothing of the resource runs, which nobody does later: whoever would start the
- * guest from cold elsewhere must know of a newer one here. A cluster that does not take it fails no probe and no stop.
+ * Publishes the persistent state of a stopped resource, so that other nodes do not boot an older generation. Never
+ * throws, because it must not fail a probe or a stop.
  */
 export async function tellDisk(
   paths: ResourcePaths,
@@ -40,9 +40,9 @@ export async function tellDisk(
 ): Promise<void> {
   const left = Math.max(deadline - monotonic(), 1);
   try {
-    await bounded('the word on the disk', tell(paths, env, when, left), left);
+    await bounded('publishing the node state', tell(paths, env, when, left), left);
   } catch {
-    // Without a word a cold start elsewhere waits for this node: the safe side.
+    // This is safe: without the attribute, other nodes wait for this node before a cold start.
   }
 }
 
@@ -57,12 +57,12 @@ async function tell(
   const durable = await readState(paths.resource, env, diskMs).catch(() => null);
   const isStopped = async () => !wasStarted(paths) && (await straysOf(paths)).length === 0;
   if (!(await isStopped())) return;
-  // What cannot be read is not guessed: nothing is known of this disk then.
+  // Withdraw the attribute if state.json is unreadable.
   if (durable === null) {
     await deleteAttribute(diskAttribute(paths.resource), node);
     return;
   }
-  // A host that is not whole yet may have copies still.
+  // If the configuration or the disks are unavailable, assume that disk replicas hold data.
   const known = durable ?? initialState('', await copiesHere(env).catch(() => 'written' as const));
   // After a guest has run, a stop must not touch its storage, which may hang.
   const nvram = when === 'probe' || isNew(known) ? await nvramHere(env).catch(() => undefined) : undefined;
@@ -75,7 +75,7 @@ async function tell(
   const parameters = readParameters(env);
   const peers = (await nodesOf(parameters)).filter((name) => name !== node);
   if (peers.length < 2) return;
-  // A stop in a failover must neither wait nor disturb it; after the guest's own end there is time.
+  // Do not delay or disturb a possible failover. After a clean shutdown, none is in progress.
   if (when === 'stop' && known.sync !== 'clean') return;
   const draws = await isWantedHere(paths, node, known, peers, parameters.boot_elsewhere);
   if (!(await isStopped())) return;
@@ -83,7 +83,7 @@ async function tell(
   await (draws ? setAttribute(score, node, String(DRAW)) : deleteAttribute(score, node));
 }
 
-/** @throws AgentError there is no description of the VM, or not all that it names */
+/** @throws AgentError if the domain XML or a file that it names is missing */
 async function copiesHere(env: Environment): Promise<OwnCopies> {
   const values = readParameters(env);
   const modes = typeof values.disk_mode === 'string' ? [values.disk_mode] : [...values.disk_mode.values()];
@@ -100,9 +100,9 @@ async function nvramHere(env: Environment): Promise<NvramSummary | undefined> {
 }
 
 /**
- * With more nodes than instances Pacemaker may start them elsewhere, where nobody may boot the guest, or build the replica
- * that its outputs wait for: a promotion score brings an instance to a node that is needed. All nodes are probed, or
- * stopped, at about the same time: what they have not said yet is waited for.
+ * Whether an instance must run on this node, to boot the guest or to restore the replica that the primary waits for.
+ * With more nodes than instances, a promotion score makes Pacemaker choose this node. Waits briefly for the peers'
+ * attributes, because all nodes are probed or stopped at about the same time.
  */
 async function isWantedHere(
   paths: ResourcePaths,
@@ -125,7 +125,7 @@ async function isWantedHere(
   }
 }
 
-/** The guest that runs there had its replica here, and calls nobody else before that is sorted out. */
+/** Whether the primary had its replica on this node. It contacts no other node until that replica is resolved. */
 function isAwaited(me: string, durable: DurableState, [node, disk]: [string, DiskWord | undefined]): boolean {
   return (
     durable.sync === 'protected' &&

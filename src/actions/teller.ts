@@ -13,20 +13,17 @@ import { tellDisk } from './tell-disk.js';
 
 const identity = v.object({ pid: v.number(), start_time: v.number() });
 
-/** Who tells, or has told. No resource can be called so, and where nothing runs there is no run folder. */
+/** The publisher's PID file. A stopped resource has no run directory, and no resource name starts with a dot. */
 function recordOf({ resource }: ResourcePaths, env: Environment): string {
   return `${runRoot(env)}/.${resource}.telling`;
 }
 
-/**
- * Leaves a process behind that tells the cluster what is on the disk of this node, where nothing of the resource runs: a probe does not
- * wait for the cluster. If that fails nothing is told, and a cold start elsewhere waits for this node: the safe side.
- */
+/** Publishes the persistent state from a detached process, so that a probe does not wait for the cluster. */
 export async function leaveTeller(paths: ResourcePaths, env: Environment): Promise<void> {
   try {
     await mkdir(runRoot(env), { recursive: true, mode: 0o700 });
     const [program, ...self] = selfCommand();
-    // A session of its own, and no end of a pipe of Pacemaker's, which would wait for both.
+    // Use a new session and no inherited pipes. Otherwise Pacemaker would wait for the child.
     const child = execa(program, [...self, 'tell-disk'], {
       env,
       extendEnv: false,
@@ -38,11 +35,11 @@ export async function leaveTeller(paths: ResourcePaths, env: Environment): Promi
     child.unref();
     await writeFile(recordOf(paths, env), JSON.stringify(identify(child.pid ?? 0)), { mode: 0o600 });
   } catch {
-    // As above.
+    // This is safe: without the attribute, other nodes wait for this node before a cold start.
   }
 }
 
-/** What the process of {@link leaveTeller} does. */
+/** `kemari tell-disk`: the entry point of the background publisher. */
 export async function tellDiskCommand(env: Environment): Promise<number> {
   await Promise.all([
     tellDisk(contextOf(env).paths, env, 'probe', monotonic() + actionBudget(env)),
@@ -51,7 +48,7 @@ export async function tellDiskCommand(env: Environment): Promise<number> {
   return 0;
 }
 
-/** A start says something else of this node: what a probe has left to be told is told before. */
+/** Waits for the publisher of a preceding probe, which could overwrite the attributes that `start` sets. */
 export async function awaitTeller(paths: ResourcePaths, env: Environment): Promise<void> {
   const text = await readFile(recordOf(paths, env), 'utf8').catch(() => '');
   const teller = v.safeParse(v.pipe(v.string(), v.parseJson(), identity), text);

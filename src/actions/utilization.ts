@@ -4,7 +4,7 @@ import type { Vm } from '../domain/vm.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { setUtilization } from '../pacemaker/tools.js';
 
-/** Tells the cluster what the VM takes of a host. A cluster that does not take it keeps no VM from running. */
+/** Sets the utilization attributes of the resource. Failures are only logged. */
 export async function tellUtilization(
   resource: string,
   vm: Pick<Vm, 'vcpus' | 'memory_mib'>,
@@ -16,7 +16,7 @@ export async function tellUtilization(
   ];
   for (const [name, value] of wanted) {
     await setUtilization(resource, name, String(value)).catch((error: unknown) => {
-      writeAll(2, `the utilization ${name} of ${resource} was not set: ${messageOf(error)}\n`);
+      writeAll(2, `failed to set the utilization attribute ${name} of ${resource}: ${messageOf(error)}\n`);
     });
   }
 }

@@ -4,13 +4,13 @@ import type { ResourcePaths } from '../common/paths.js';
 import { askSupervisor } from '../supervise/client.js';
 
 export interface Watch {
-  /** Ends it. @returns when nobody is being killed any more */
+  /** Stops the watch and waits for a pending kill. */
   end(): Promise<void>;
 }
 
 /**
- * Beside a question that may take long: a supervisor that does not even answer a ping hangs, and is ended, so that the question
- * fails at once and can be put to a new one. Nothing is done while the answer is not late.
+ * Pings the supervisor during a slow request and kills it if it hangs. The request then fails immediately, and the
+ * caller can retry with a new supervisor.
  */
 export function watchSupervisor(paths: ResourcePaths): Watch {
   let over = false as boolean;

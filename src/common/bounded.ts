@@ -1,6 +1,6 @@
 import { AgentError } from './error.js';
 
-/** Waits no longer than that. The work goes on all the same, and nobody hears of it any more. @throws AgentError timeout */
+/** Waits for `work` with a timeout. The work is not cancelled. @throws AgentError timeout */
 export async function bounded<Result>(
   what: string,
   work: Promise<Result>,

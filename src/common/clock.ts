@@ -1,14 +1,14 @@
-// Two clocks, and nothing in src asks Date for either: eslint sees to that.
+// The only time sources in src. ESLint enforces this.
 
 /**
- * Milliseconds of a clock that nobody sets, since the host's boot, and the same in all its processes: for time-outs and for how long ago
- * something was. The other one jumps when a host that has just booted hears from its time server; a promotion must not fail for that.
+ * Milliseconds since boot, comparable across processes. Use it for timeouts and durations, because NTP may step the
+ * wall clock.
  */
 export function monotonic(): number {
   return Math.floor(Number(process.hrtime.bigint()) / 1e6);
 }
 
-/** Milliseconds since 1970: for what a person reads. */
+/** Milliseconds since the Unix epoch, for display. */
 export function wallClock(): number {
   return Date.now();
 }

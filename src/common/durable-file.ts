@@ -3,14 +3,14 @@ import { link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
 /**
- * Replaces a file so that after a crash at any moment either the old or the new content is there, whole:
- * write aside, fsync, rename, fsync of the folder (rename(2) alone promises order to nobody after a power loss).
+ * Replaces a file atomically. Syncs the file and its directory, because rename(2) alone is not durable after a power
+ * loss.
  */
 export async function writeDurably(path: string, content: string, mode: number): Promise<void> {
   await write(path, `${path}.new`, content, mode, () => rename(`${path}.new`, path));
 }
 
-/** The same for a file that must not be there yet. @returns false if it is, also since a moment ago: nothing is written then */
+/** Creates a file atomically and durably. @returns false if it already exists; it is then unchanged */
 export async function createDurably(
   path: string,
   content: string | Uint8Array,
@@ -36,7 +36,7 @@ async function write(
   arrive: () => Promise<void>,
 ): Promise<void> {
   try {
-    // Its name can be guessed: no link leads elsewhere.
+    // The temporary name is predictable, so do not follow a symbolic link.
     const file = await open(
       aside,
       constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NOFOLLOW,

@@ -1,26 +1,26 @@
-/** Everything that can go wrong in a way that a person must read. The set is closed: each code has one OCF exit code. */
+/** The categories of user-facing errors. Each maps to one OCF exit code. */
 export const errorCodes = [
   /** An OCF parameter is wrong on every node. */
   'bad-parameter',
   /** The VM's config file is wrong or missing on this node. */
   'bad-config',
-  /** A file, program or ability of the host is missing. */
+  /** A file, program or host capability is missing. */
   'missing-requirement',
   /** Needs root. */
   'not-permitted',
   /** state.json cannot be read, trusted or written. */
   'state-unusable',
-  /** The replica, the peer or the rules say no. */
+  /** The operation is not allowed in the current state. */
   'refused',
-  /** Nothing runs here. */
+  /** The resource is not running on this node. */
   'not-running',
-  /** The engine failed, or ended. */
+  /** The engine failed or exited. */
   'engine-failed',
-  /** The other end of a socket said something that is not the protocol. */
+  /** A socket peer violated the protocol. */
   'protocol',
-  /** An answer did not come in time. */
+  /** An operation timed out. */
   'timeout',
-  /** The cluster or a name server does not say now, and may in a moment. */
+  /** The cluster or the resolver is temporarily unavailable. */
   'unavailable',
   /** A process outlived SIGKILL. */
   'survivor',
@@ -30,7 +30,7 @@ export const errorCodes = [
 
 export type ErrorCode = (typeof errorCodes)[number];
 
-/** A failure that a person reads: one sentence that names what is wrong and what to do. Anything else is a bug. */
+/** An expected failure. Its message gives the cause and the remedy. Any other exception is a bug. */
 export class AgentError extends Error {
   readonly code: ErrorCode;
 
@@ -41,15 +41,15 @@ export class AgentError extends Error {
   }
 }
 
-/** Longest piece of somebody else's text that a sentence repeats, characters. */
+/** Maximum number of characters of external text in a message. */
 const quoteMax = 200;
 
-/** @returns what somebody else wrote, short enough to be a part of a sentence: the rest of which says what to do about it. */
+/** Truncates external text for use in an error message. */
 export function quote(text: string): string {
   return text.length <= quoteMax ? text : `${text.slice(0, quoteMax)}… (${text.length} characters)`;
 }
 
-/** @returns the error's sentence; a thing thrown that is no Error is shown as text. */
+/** The message of an Error, or any other thrown value as a string. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
@@ -60,7 +60,7 @@ export function systemCodeOf(error: unknown): string | undefined {
   return undefined;
 }
 
-/** Whatever was thrown, as an AgentError: the cause stays chained. */
+/** Wraps a thrown value, unless it already is an AgentError. */
 export function toAgentError(error: unknown, code: ErrorCode): AgentError {
   return error instanceof AgentError ? error : new AgentError(code, messageOf(error), { cause: error });
 }

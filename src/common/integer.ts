@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 
-/** A whole number within bounds that its own sentence names. */
+/** A schema for an integer in an inclusive range. */
 export const integer = (least: number, most: number) => {
   const sentence = `must be a whole number from ${least} to ${most}`;
   return v.pipe(

@@ -4,7 +4,6 @@ import { limits } from './limits.js';
 import { parseLine, type Message } from './message.js';
 
 const NEWLINE = 0x0a;
-/** What is read at once: a status, and more. */
 const READ_BYTES = 16 * 1024;
 
 interface Pending {
@@ -13,7 +12,7 @@ interface Pending {
   readonly timer: NodeJS.Timeout;
 }
 
-/** Cuts a stream into lines. A line longer than the limit is refused before it fills the memory. */
+/** Splits a stream into lines and limits the memory that an unterminated line can use. */
 export function lineSplitter(onLine: (line: string) => void, onTooLong: () => void): (chunk: Buffer) => void {
   let pieces: Buffer[] = [];
   let held = 0;
@@ -33,15 +32,14 @@ export function lineSplitter(onLine: (line: string) => void, onTooLong: () => vo
       held = 0;
       onTooLong();
     } else if (start < chunk.length) {
-      // A copy: what chunks are read into may be used again.
       pieces.push(Buffer.from(chunk.subarray(start)));
     }
   };
 }
 
 /**
- * The asking end of a control socket: JSON lines `{"v":1,"id":N,...}`, answers matched by id, each with a time-out.
- * Content is checked by who asks; only the envelope is checked here, because `monitor` loads nothing else.
+ * A control socket client. Sends JSON lines and matches replies by id. The caller validates the payload, so that
+ * `monitor` needs no schema library.
  */
 export class LineChannel {
   readonly #socket: Socket;
@@ -62,7 +60,6 @@ export class LineChannel {
         this.#end(new AgentError('protocol', `${peer} sent a line of more than ${limits.line_bytes} bytes`));
       },
     );
-    // Read into one buffer: what else a stream can do with its data would be loaded by every monitor.
     const buffer = Buffer.allocUnsafe(READ_BYTES);
     const onread = {
       buffer,
@@ -80,10 +77,7 @@ export class LineChannel {
     });
   }
 
-  /**
-   * @param peer what the other end is called in an error
-   * @throws AgentError not-running when nobody listens, timeout
-   */
+  /** @param peer the server's name in error messages @throws AgentError not-running, timeout */
   static open(path: string, peer: string, timeoutMs: number): Promise<LineChannel> {
     return new Promise((resolve, reject) => {
       const channel = new LineChannel(path, peer);
@@ -127,7 +121,12 @@ export class LineChannel {
   #receive(line: string): void {
     const message = parseLine(line);
     if (message?.['v'] !== 1) {
-      this.#end(new AgentError('protocol', `${this.#peer} does not speak version 1: ${line.slice(0, 100)}`));
+      this.#end(
+        new AgentError(
+          'protocol',
+          `${this.#peer} sent a message that is not protocol version 1: ${line.slice(0, 100)}`,
+        ),
+      );
       return;
     }
     if (typeof message['event'] === 'string') {
@@ -136,7 +135,7 @@ export class LineChannel {
     }
     const id = message['id'];
     const pending = typeof id === 'number' ? this.#pending.get(id) : undefined;
-    // The answer to a request that timed out: nobody waits for it.
+    // Ignore a late reply to a request that timed out.
     if (!pending || typeof id !== 'number') return;
     this.#pending.delete(id);
     clearTimeout(pending.timer);

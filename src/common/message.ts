@@ -1,4 +1,4 @@
-/** One line of a control socket, as whoever checks no more than the envelope sees it. */
+/** A control socket message with an unvalidated payload. */
 export type Message = Readonly<Record<string, unknown>>;
 
 /** @returns the message, or undefined when the line is not a JSON object. */

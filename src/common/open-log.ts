@@ -1,6 +1,6 @@
 import { openSync } from 'node:fs';
 
-/** Opens a log to be appended to. A disk that takes no file must not keep a guest from going on: then nothing is logged. */
+/** Opens a log for appending. Falls back to /dev/null, because a logging failure must not block a failover. */
 export function openLog(path: string): number {
   try {
     return openSync(path, 'a', 0o600);

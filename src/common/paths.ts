@@ -10,11 +10,11 @@ export interface ResourcePaths {
   readonly run_dir: string;
   readonly supervisor_socket: string;
   readonly engine_socket: string;
-  /** Held by the one supervisor of the resource on this node, by flock(2): the kernel drops it with the process. */
+  /** The flock(2) file that allows only one supervisor per resource. */
   readonly lock: string;
-  /** What a supervisor needs to know; written by `start`, so a second supervisor needs no OCF environment. */
+  /** Written by `start`, so that a restarted supervisor needs no OCF environment. */
   readonly launch: string;
-  /** Who runs: pid and start time of supervisor, engine and QEMU. */
+  /** The PIDs and start times of the supervisor, the engine and QEMU. */
   readonly processes: string;
   readonly spec: string;
   readonly state_dir: string;
@@ -29,20 +29,19 @@ export function runRoot(env: Environment): string {
   return env['KEMARI_RUN_DIR'] ?? '/run/kemari';
 }
 
-/** Whether it can name a folder, and the sockets in it fit into a sun_path (unix(7): 108 bytes). */
+/** Whether the name is a safe directory name whose socket paths fit in sun_path (108 bytes, unix(7)). */
 export function isFolderName(resource: string): boolean {
   return /^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$/.test(resource);
 }
 
-/** @throws AgentError bad-parameter when the name could leave its folder. */
+/** @throws AgentError bad-parameter: the resource name is invalid */
 export function pathsOf(resource: string, env: Environment): ResourcePaths {
   if (!isFolderName(resource)) {
     throw new AgentError(
       'bad-parameter',
-      `the resource name "${resource.slice(0, 80)}" cannot name a folder: use up to 64 letters, digits, "_", "." and "-"`,
+      `the resource name "${resource.slice(0, 80)}" is invalid: use up to 64 letters, digits, "_", "." and "-"`,
     );
   }
-  // Without node:path: its functions would be compiled by every monitor.
   const runDir = `${runRoot(env)}/${resource}`;
   const stateDir = `${env['KEMARI_STATE_DIR'] ?? '/var/lib/kemari'}/${resource}`;
   const logDir = env['KEMARI_LOG_DIR'] ?? '/var/log/kemari';
@@ -64,7 +63,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
   };
 }
 
-/** The folder of the engine and the preload library: beside the executable itself, wherever links to it lie. */
+/** The directory of the engine and the preload library. Defaults to the real directory of the executable. */
 export function libraryDir(env: Environment): string {
   return env['KEMARI_LIB_DIR'] ?? dirname(realpathSync(process.execPath));
 }

@@ -4,7 +4,7 @@ import { monotonic } from './clock.js';
 import { systemCodeOf } from './error.js';
 import { limits } from './limits.js';
 
-/** A pid alone may be anybody's by the time it is used; with its start time it is one process or none. */
+/** Identifies a process. The start time guards against PID reuse. */
 export interface ProcessIdentity {
   readonly pid: number;
   /** Clock ticks since boot: field 22 of /proc/PID/stat, proc(5). */
@@ -43,17 +43,17 @@ export function identify(pid: number): ProcessIdentity | undefined {
 }
 
 /**
- * A killed process shows as a zombie as soon as its first thread has ended; the others may still be at work, with its
- * files, locks and memory. num_threads (proc(5)) falls to one when they have given all of it up.
+ * A process appears as a zombie once its main thread exits, while other threads may still hold files, locks and memory.
+ * num_threads (proc(5)) drops to one when they have all exited.
  */
 function hasEnded(stat: Stat): boolean {
   return (stat.state === 'Z' && stat.threads <= 1) || stat.state === 'X';
 }
 
-/** PF_EXITING, include/linux/sched.h: it will run no more of its program, and gives back what it has. */
+/** PF_EXITING in include/linux/sched.h: the thread has left user space and is releasing its resources. */
 const EXITING = 0x4;
 
-/** With all of its threads. A large guest's memory takes a quarter of a second for each GiB. */
+/** Whether all threads are exiting. Releasing guest memory takes about 0.25 s per GiB. */
 function isExiting({ pid }: ProcessIdentity): boolean {
   try {
     const threads = readdirSync(`/proc/${pid}/task`);
@@ -68,7 +68,7 @@ export function isAlive(identity: ProcessIdentity): boolean {
   return stat?.start_time === identity.start_time && !hasEnded(stat);
 }
 
-/** SIGKILL to exactly this process, which also ends one that is stopped. */
+/** Sends SIGKILL, which also terminates a stopped process. */
 function kill(identity: ProcessIdentity): void {
   if (!isAlive(identity)) return;
   try {
@@ -78,7 +78,7 @@ function kill(identity: ProcessIdentity): void {
   }
 }
 
-/** @returns those that are still alive when the time is over; `exitingMs` if all of them are giving back what they have. */
+/** Returns the processes still alive at the timeout. Extends the timeout to `exitingMs` if all of them are exiting. */
 export async function awaitEnd(
   identities: readonly ProcessIdentity[],
   timeoutMs: number,
@@ -93,7 +93,7 @@ export async function awaitEnd(
   }
 }
 
-/** @returns those that outlived SIGKILL by this time. */
+/** @returns the processes that are still alive at the timeout */
 export function killAndWait(
   identities: readonly ProcessIdentity[],
   timeoutMs: number = limits.kill_ms,

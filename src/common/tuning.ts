@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { integer } from './integer.js';
 
-/** How a running guest is kept in step; `native/src/checkpoint/tuning.rs` says what each setting means. */
+/** The reloadable replication settings. See `native/src/checkpoint/tuning.rs`. */
 export const tuning = v.strictObject({
   sync_mode: v.picklist(['event', 'interval', 'adaptive'], 'must be event, interval or adaptive'),
   commit: v.picklist(['pipelined', 'sync'], 'must be pipelined or sync'),
@@ -16,7 +16,7 @@ export const tuning = v.strictObject({
 
 export type Tuning = v.InferOutput<typeof tuning>;
 
-/** What bounds an epoch and what waits for it; `native/src/spec.rs` says what each bound means. */
+/** The limits for epochs and buffered output. See `native/src/spec.rs`. */
 export const epochLimits = v.strictObject({
   max_epoch_age_ms: integer(5, 10_000),
   max_epoch_bytes: integer(1 << 20, 1 << 30),

@@ -104,7 +104,7 @@ function insertChild(parent: Node, name: string, after: string | undefined, dept
 
 function elementOf(node: Node, prefixes: Prefixes, depth: number): Element {
   const line = node.lineNumber ?? 1;
-  if (depth > DEPTH_MAX) throw new XmlError(line, `more than ${DEPTH_MAX} elements within each other`);
+  if (depth > DEPTH_MAX) throw new XmlError(line, `more than ${DEPTH_MAX} levels of nested elements`);
   const inside = [...node.childNodes];
   refuseInstructions(inside);
   const attributes = [...node.attributes].filter((attribute) => !isDeclaration(attribute, prefixes));

@@ -21,13 +21,13 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
     await access(file, constants.R_OK).catch((error: unknown) => {
       throw new AgentError(
         'missing-requirement',
-        `${values.config}: <${name}> names ${file}, which cannot be read on this host (${systemCodeOf(error) ?? messageOf(error)}): put the file there`,
+        `cannot read <${name}> ${file} (${systemCodeOf(error) ?? messageOf(error)}): copy it to this host or correct ${values.config}`,
         { cause: error },
       );
     });
   }
   const copied = copiedDisks(vm, values);
-  for (const disk of vm.disks) await checkDisk(disk, values.config, copied.has(disk.name));
+  for (const disk of vm.disks) await checkDisk(disk, copied.has(disk.name));
   if (!vm.disks.every(isRaw) || vm.nvram?.format === 'qcow2')
     await checkProgram(STORAGE_DAEMON, 'qemu-utils');
   if (vm.nvram) await checkNvram(vm.nvram);
@@ -74,52 +74,46 @@ async function checkProgram(program: string, debianPackage: string): Promise<voi
 /** Explains how to create the storage for a disk replica. */
 function howToMake(path: string, format: Disk['format']): string {
   if (path.startsWith('/dev/'))
-    return `make a volume of the same size as on the other node (lvcreate), and empty it (blkdiscard -z ${path})`;
+    return `create a zeroed volume of the peer's size (lvcreate, then blkdiscard -z ${path})`;
   const command = format === 'raw' ? `truncate -s 10G ${path}` : `qemu-img create -f ${format} ${path} 10G`;
-  return `make an empty one of the same size as on the other node (${command})`;
+  return `create an empty image of the peer's size (${command})`;
 }
 
 /** Does not open the disk, because the peer may be writing to it. */
-async function checkDisk(
-  { name, source, format, read_only }: Disk,
-  config: string,
-  isCopied: boolean,
-): Promise<void> {
+async function checkDisk({ name, source, format, read_only }: Disk, isCopied: boolean): Promise<void> {
   // The engine checks NBD exports.
   if (source.kind === 'nbd') return;
   const { path } = source;
   const complain = (why: string, cause?: unknown): AgentError =>
-    new AgentError('missing-requirement', `${config}: disk ${name}, ${path}, ${why}`, { cause });
+    new AgentError('missing-requirement', `disk ${name}: ${path} ${why}`, { cause });
   const found = await stat(path).catch((error: unknown) => {
     throw complain(
-      `cannot be found on this host (${systemCodeOf(error) ?? messageOf(error)}): ${isCopied ? howToMake(path, format) : 'both nodes need the same store there'}`,
+      `was not found (${systemCodeOf(error) ?? messageOf(error)}): ${isCopied ? howToMake(path, format) : 'attach the shared storage on this host'}`,
       error,
     );
   });
   if (!found.isFile() && !found.isBlockDevice())
-    throw complain('is neither an image nor a block device: name one of them');
+    throw complain('is not a file or a block device: correct the path');
   if (found.isFile() && found.size === 0)
     throw complain(
-      `is empty: ${format === 'raw' ? `give it its size (truncate -s 10G ${path})` : `make an image (qemu-img create -f ${format} ${path} 10G)`}`,
+      `is empty: ${format === 'raw' ? `set its size (truncate -s 10G ${path})` : `create an image (qemu-img create -f ${format} ${path} 10G)`}`,
     );
   await access(path, read_only ? constants.R_OK : constants.R_OK | constants.W_OK).catch((error: unknown) => {
     throw complain(
-      `cannot be ${read_only ? 'read' : 'written'} by root on this host (${systemCodeOf(error) ?? messageOf(error)}): mount its store so that it can be`,
+      `cannot be ${read_only ? 'read' : 'written'} (${systemCodeOf(error) ?? messageOf(error)}): check permissions and mount options`,
       error,
     );
   });
   const [mount] = read_only ? [] : await mountsOf(path, found.isFile());
   if (mount !== undefined)
-    throw complain(
-      `is in use by this host itself, at ${mount}: unmount it (umount ${mount}), or both would destroy what is on it`,
-    );
+    throw complain(`is mounted on this host: unmount ${mount} to avoid data corruption`);
 }
 
 async function checkVideoFirmware(): Promise<void> {
   await access(VIDEO_FIRMWARE, constants.R_OK).catch((error: unknown) => {
     throw new AgentError(
       'missing-requirement',
-      `${VIDEO_FIRMWARE}, the firmware of <video>, cannot be read on this host (${systemCodeOf(error) ?? messageOf(error)}): install it (apt-get install seabios)`,
+      `cannot read the video BIOS ${VIDEO_FIRMWARE} (${systemCodeOf(error) ?? messageOf(error)}): install it (apt-get install seabios)`,
       { cause: error },
     );
   });
@@ -127,12 +121,12 @@ async function checkVideoFirmware(): Promise<void> {
 
 async function checkScript(script: string): Promise<void> {
   try {
-    if (!(await stat(script)).isFile()) throw new Error('it is no file');
+    if (!(await stat(script)).isFile()) throw new Error('not a regular file');
     await access(script, constants.X_OK);
   } catch (error) {
     throw new AgentError(
       'missing-requirement',
-      `monitor script ${script} cannot be run on this host (${systemCodeOf(error) ?? messageOf(error)}): put it there, with chmod 755`,
+      `monitor script ${script} cannot be run on this host (${systemCodeOf(error) ?? messageOf(error)}): install it with mode 755`,
       { cause: error },
     );
   }

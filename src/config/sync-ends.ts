@@ -42,7 +42,7 @@ export function syncEnds(
   if (!listen) {
     throw new AgentError(
       'bad-config',
-      `${from} names ${names.join(' and ')}, but this node is ${node}: use the names that crm_node -l shows`,
+      `${from} does not list this node, ${node}: use the names that crm_node -l shows (found ${names.join(', ')})`,
     );
   }
   const peers = names

@@ -10,14 +10,14 @@ import { dirname } from 'node:path';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 
-/** The key that both hosts of a VM share, unless its config names another. */
+/** The default path of the shared key. */
 export const syncKeyPath = '/etc/kemari/sync.key';
 
-const how = 'make it once with "kemari keygen" and copy the file to the other node';
+const how = 'copy it from the peer or run "kemari keygen"';
 
 /**
- * What names a key without giving it away, as the engine's log does: SHA-256 of its public half (DER). The same as
- * `openssl pkey -in FILE -pubout -outform DER | sha256sum`.
+ * The SHA-256 of the public key in DER format, as the engine logs it. Equivalent to `openssl pkey -in FILE -pubout
+ * -outform DER | sha256sum`.
  */
 export function fingerprintOf(key: KeyObject): string {
   const half = key.type === 'public' ? key : createPublicKey(key);
@@ -27,10 +27,9 @@ export function fingerprintOf(key: KeyObject): string {
 }
 
 /**
- * Makes a new Ed25519 key, for root alone; whole or not at all.
- * @returns its fingerprint
- * @throws AgentError refused: there is one already, and it is not to be replaced.
- * @throws AgentError not-permitted: the folder cannot be written.
+ * Atomically creates an Ed25519 key file with mode 0600.
+ * @returns the fingerprint
+ * @throws AgentError refused: the file exists and `replace` is false; not-permitted: the write failed
  */
 export async function makeSyncKey(path: string, replace: boolean): Promise<string> {
   const { privateKey } = generateKeyPairSync('ed25519');
@@ -39,14 +38,14 @@ export async function makeSyncKey(path: string, replace: boolean): Promise<strin
     await mkdir(dirname(path), { recursive: true, mode: 0o755 });
     const file = await open(aside, 'wx', 0o600);
     try {
-      // What the umask took away may be missing too: a key that its owner cannot read.
+      // The umask may have removed the owner's permissions.
       await file.chmod(0o600);
       await file.writeFile(privateKey.export({ type: 'pkcs8', format: 'pem' }));
       await file.sync();
     } finally {
       await file.close();
     }
-    // link(2) fails if the name is taken, whoever takes it.
+    // Unlike rename(2), link(2) fails if the file exists.
     await (replace ? rename(aside, path) : link(aside, path).catch(refuseTaken(path)));
   } catch (error) {
     if (error instanceof AgentError) throw error;
@@ -68,7 +67,7 @@ function refuseTaken(path: string): (error: unknown) => never {
     if (systemCodeOf(error) !== 'EEXIST') throw error;
     throw new AgentError(
       'refused',
-      `${path} exists already: copy it to the other node; --force replaces it, and then both nodes need the new one`,
+      `${path} already exists: copy it to the other nodes, or replace it with --force and copy the new key`,
       { cause: error },
     );
   };
@@ -85,10 +84,7 @@ async function readKey(path: string): Promise<{ pem: string; mode: number; uid: 
   }
 }
 
-/**
- * Whether the engine will take the key; it looks again itself.
- * @throws AgentError missing-requirement: one sentence that names the file and the remedy.
- */
+/** Checks the key's permissions and format. The engine repeats these checks. @throws AgentError missing-requirement */
 export async function checkSyncKey(path: string): Promise<void> {
   const complain = (what: string, cause?: unknown) =>
     new AgentError('missing-requirement', `the sync key ${path} ${what}`, { cause });
@@ -100,13 +96,12 @@ export async function checkSyncKey(path: string): Promise<void> {
   if ((key.mode & 0o077) !== 0 || (key.uid !== 0 && key.uid !== process.geteuid?.())) {
     const mode = key.mode.toString(8).padStart(4, '0');
     throw complain(
-      `is open to others (mode ${mode}, owner ${key.uid}): chown root and chmod 600 it; make a new one if it may have been read`,
+      `is not private (mode ${mode}, owner ${key.uid}): chown root and chmod 600 it; replace it if exposed`,
     );
   }
   try {
-    if (createPrivateKey(key.pem).asymmetricKeyType !== 'ed25519')
-      throw new Error('it is not of the kind Ed25519');
+    if (createPrivateKey(key.pem).asymmetricKeyType !== 'ed25519') throw new Error('not an Ed25519 key');
   } catch (error) {
-    throw complain(`is no key (${messageOf(error)}): ${how}`, error);
+    throw complain(`is invalid: ${how} (${messageOf(error)})`, error);
   }
 }

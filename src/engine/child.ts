@@ -13,15 +13,15 @@ import { engineEndError, readLastWords } from './last-words.js';
 
 export interface EngineChild {
   readonly identity: ProcessIdentity;
-  /** Bytes that were in the log before it. */
+  /** The size of the log when the engine started. */
   readonly log_offset: number;
-  /** Resolves when the engine is gone, with the reason. */
+  /** Resolves with the reason when the engine exits. */
   readonly ended: Promise<AgentError>;
 }
 
 /**
- * Starts the engine so that it outlives this process: a supervisor that crashes must not take the guest along, and a
- * pipe to it would kill the engine at its next log line. Hence its own session, and a file for its output.
+ * Starts the engine in its own session, so that the guest survives a supervisor crash. Output goes to a file, because a
+ * broken pipe would kill the engine.
  * @throws AgentError missing-requirement
  */
 export async function startEngine(
@@ -50,10 +50,7 @@ export async function startEngine(
     if (!identity) {
       const { code } = await child;
       if (code === undefined) throw await ended;
-      throw new AgentError(
-        'missing-requirement',
-        `${executable} cannot be run (${code}): install kemari again`,
-      );
+      throw new AgentError('missing-requirement', `${executable} cannot be run (${code}): reinstall Kemari`);
     }
     child.unref();
     return { identity, log_offset: offset, ended };
@@ -63,8 +60,8 @@ export async function startEngine(
 }
 
 /**
- * The engine binds its control socket when it is ready: readiness raced against its end and the clock.
- * @throws AgentError the engine's own reason, or timeout
+ * Waits for the control socket, which the engine binds when it is ready.
+ * @throws AgentError if the engine exits or the timeout expires
  */
 export async function awaitReady(
   child: EngineChild,

@@ -20,14 +20,14 @@ import {
   type TuningChange,
 } from './messages.js';
 
-/** What its other refusals are to an agent: `refused`. */
+/** Maps engine error codes to agent error codes. The default is `refused`. */
 const AGENT_CODES = new Map<string, ErrorCode>([
   ['bad-request', 'protocol'],
-  // Another host's lock, which its death has left behind, passes; a store that cannot be reached may be back soon.
+  // Temporary: the lock of a failed host expires, and unreachable storage may return.
   ['disk-unavailable', 'unavailable'],
 ]);
 
-/** The engine said no: its code decides whether anything has changed. */
+/** An error reply from the engine. Its code shows whether the engine's state may have changed. */
 export class EngineRefusal extends AgentError {
   readonly engine_code: string;
 
@@ -43,12 +43,10 @@ export class EngineRefusal extends AgentError {
 
 function check<Output>(schema: v.GenericSchema<unknown, Output>, reply: Message): Output {
   const outer = v.safeParse(replyEnvelope, reply);
-  if (!outer.success)
-    throw new AgentError('protocol', `the engine's answer is not of the protocol: ${issue(outer)}`);
+  if (!outer.success) throw new AgentError('protocol', `invalid reply from the engine: ${issue(outer)}`);
   if ('error' in outer.output) throw new EngineRefusal(outer.output.error.code, outer.output.error.message);
   const inner = v.safeParse(schema, outer.output.ok);
-  if (!inner.success)
-    throw new AgentError('protocol', `the engine's answer is not of the protocol: ${issue(inner)}`);
+  if (!inner.success) throw new AgentError('protocol', `invalid reply from the engine: ${issue(inner)}`);
   return inner.output;
 }
 
@@ -70,7 +68,7 @@ export class EngineClient {
     return new EngineClient(await LineChannel.open(socket, 'the engine', limits.status_ms));
   }
 
-  /** Events of this connection from now on; a message that is no event of the protocol ends the connection. */
+  /** Subscribes to events. An invalid event closes the connection. */
   async subscribe(onEvent: (event: EngineEvent) => void, onClose: (why: AgentError) => void): Promise<void> {
     this.#channel.onClose = onClose;
     this.#channel.onEvent = (message) => {
@@ -79,9 +77,7 @@ export class EngineClient {
         onEvent(event.output);
       } else {
         this.#channel.close();
-        onClose(
-          new AgentError('protocol', `the engine sent an event that is not of the protocol: ${issue(event)}`),
-        );
+        onClose(new AgentError('protocol', `invalid event from the engine: ${issue(event)}`));
       }
     };
     await this.#ask({ command: 'subscribe' }, emptyReply, limits.status_ms);
@@ -92,7 +88,7 @@ export class EngineClient {
   }
 
   /**
-   * Has the disks take for good what the guest wrote last here, so that a generation can begin with its replica.
+   * Durably stores the replica's pending disk writes. This must precede a new generation.
    * @param connections see {@link promote}
    */
   async takeOverDisks(generation: number, timeoutMs: number, connections?: number): Promise<void> {
@@ -100,7 +96,7 @@ export class EngineClient {
     await this.#ask({ command: 'take-over-disks', generation, ...known }, emptyReply, timeoutMs);
   }
 
-  /** @param connections how many there had been when it was decided: refused if another primary has connected since */
+  /** @param connections the connection count at the time of the decision; the engine refuses if it has changed */
   async promote(
     mode: 'cold' | 'hot',
     generation: number,
@@ -111,36 +107,36 @@ export class EngineClient {
     await this.#ask({ command: 'promote', mode, generation, ...known }, promoteReply, timeoutMs);
   }
 
-  /** @param swapGeneration what the other node begins with the guest if this one is to keep it as a replica */
+  /** @param swapGeneration for a role reversal, the generation that the new primary starts */
   async demote(timeoutMs: number, swapGeneration?: number): Promise<DemoteOutcome> {
     const swap = swapGeneration === undefined ? {} : { swap_generation: swapGeneration };
     const command = { command: 'demote', timeout_ms: Math.floor(timeoutMs), ...swap } as const;
-    // The engine keeps the bound itself; this one is for an engine that hangs.
+    // The engine enforces the timeout itself. The longer timeout here covers a hung engine.
     return (await this.#ask(command, demoteReply, timeoutMs + limits.action_margin_ms / 2)).demoted;
   }
 
-  /** @param connections what there is proof about; undefined: the secondary itself has said goodbye */
+  /** @param connections the connection count that the fencing confirmation covers; undefined after an outdate notice */
   async enterSolo(generation: number, connections: number | undefined): Promise<void> {
     const proof = connections === undefined ? {} : { connections };
     await this.#ask({ command: 'enter-solo', generation, ...proof }, emptyReply, limits.engine_command_ms);
   }
 
-  /** Lets a replica be made of this generation: the disk does not say any more that it may be booted alone. */
+  /** Allows a replica of this generation. Call it once state.json no longer permits booting without the peer. */
   async admitReplica(generation: number): Promise<void> {
     await this.#ask({ command: 'admit-replica', generation }, emptyReply, limits.engine_command_ms);
   }
 
-  /** Drops a replica up to this generation for good. @throws EngineRefusal peer-is-primary: it is in use */
+  /** Permanently discards a replica up to this generation. @throws EngineRefusal peer-is-primary: it is in use */
   async outdate(through: number): Promise<void> {
     await this.#ask({ command: 'outdate', through }, emptyReply, limits.engine_command_ms);
   }
 
-  /** Changes how the guest is kept in step, now and for as long as this engine lives. */
+  /** Changes the replication settings until the engine exits. */
   async configure(tuning: TuningChange): Promise<void> {
     await this.#ask({ command: 'configure', tuning }, configureReply, limits.engine_command_ms);
   }
 
-  /** Asks the guest to power itself off; returns when it has been asked. */
+  /** Presses the ACPI power button. Does not wait for the shutdown. */
   async pressPowerButton(): Promise<void> {
     await this.#ask({ command: 'press-power-button' }, emptyReply, limits.engine_command_ms);
   }
@@ -150,22 +146,22 @@ export class EngineClient {
     await this.#ask({ command: 'agent-shutdown' }, emptyReply, limits.engine_command_ms);
   }
 
-  /** Ends the guest as if it had powered itself off: no replica of it goes on. Its state becomes `ended` some time later. */
+  /** Forces the guest off and invalidates its replica. The state changes to `ended` asynchronously. */
   async endGuest(): Promise<void> {
     await this.#ask({ command: 'end-guest' }, emptyReply, limits.engine_command_ms);
   }
 
-  /** Has QEMU say how the guest is. @throws EngineRefusal guest-broken */
+  /** Checks QEMU's run state. @throws EngineRefusal guest-broken */
   async checkGuest(timeoutMs: number): Promise<void> {
     await this.#ask({ command: 'check-guest' }, emptyReply, timeoutMs);
   }
 
-  /** Makes the engine log so much from now on. */
+  /** Sets the engine's log level. */
   async logLevel(level: LogLevel): Promise<void> {
     await this.#ask({ command: 'log-level', level }, emptyReply, limits.engine_command_ms);
   }
 
-  /** The quantiles of the status are from now on those of what follows. */
+  /** Resets the quantiles in the status. */
   async restartStatistics(): Promise<void> {
     await this.#ask({ command: 'restart-statistics' }, emptyReply, limits.engine_command_ms);
   }
@@ -187,7 +183,7 @@ export class EngineClient {
   }
 }
 
-/** One question on a connection of its own: a command that takes long must not hold up the others. */
+/** Runs `use` on a separate connection, so that a slow command does not block others. */
 export async function withEngine<Result>(
   socket: string,
   use: (engine: EngineClient) => Promise<Result>,

@@ -5,8 +5,8 @@ import { limits } from '../common/limits.js';
 /** Exit codes of the engine. */
 const exitSentences: Readonly<Record<number, string>> = {
   0: 'it was stopped',
-  2: 'it refused its spec',
-  3: 'the host lacks something it needs',
+  2: 'invalid configuration',
+  3: 'missing host requirement',
   4: 'the guest was lost',
   70: 'internal error',
 };
@@ -16,12 +16,12 @@ interface LastWords {
   readonly message: string;
 }
 
-/** Bytes in the log now; 0 when there is none. */
+/** The size of the log in bytes, or 0 if it does not exist. */
 export function logSize(log: string): number {
   return statSync(log, { throwIfNoEntry: false })?.size ?? 0;
 }
 
-/** The engine's last line of log at level ERROR since `offset` bytes, which is its own account of its end. */
+/** Returns the last ERROR entry after `offset`, which is the engine's exit reason. */
 export function readLastWords(log: string, offset: number): LastWords | undefined {
   let text: string;
   try {
@@ -48,19 +48,19 @@ export function readLastWords(log: string, offset: number): LastWords | undefine
         return { message, code: typeof code === 'string' ? code : undefined };
       }
     } catch {
-      // A line of QEMU's or of a panic: not the engine's own account.
+      // Skip lines that are not JSON, such as QEMU output or a panic.
     }
   }
   return undefined;
 }
 
-/** What an engine's end means. A port that is taken may be free at the next try; other requirements stay missing. */
+/** Maps an engine exit to an error. A busy port is a soft failure, because a retry may succeed. */
 export function engineEndError(
   exit: { readonly exitCode?: number | undefined; readonly signal?: string | undefined },
   words: LastWords | undefined,
 ): AgentError {
   const how = describeEnd(exit);
-  const message = words?.message ?? `the engine ended (${how}) and left no reason in its log`;
+  const message = words?.message ?? `the engine exited (${how}) without logging a reason`;
   if (exit.exitCode === 2) return new AgentError('bad-config', message);
   if (exit.exitCode === 3 && words?.code !== 'port-taken')
     return new AgentError('missing-requirement', message);
@@ -72,6 +72,6 @@ function describeEnd(exit: {
   readonly signal?: string | undefined;
 }): string {
   if (exit.signal !== undefined) return `signal ${exit.signal}`;
-  if (exit.exitCode === undefined) return 'its exit code went to an earlier supervisor';
-  return `exit code ${exit.exitCode}: ${exitSentences[exit.exitCode] ?? 'not a code of the engine'}`;
+  if (exit.exitCode === undefined) return 'exit code unknown after a supervisor restart';
+  return `exit code ${exit.exitCode}: ${exitSentences[exit.exitCode] ?? 'unknown code'}`;
 }

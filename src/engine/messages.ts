@@ -3,8 +3,8 @@ import { logLevels } from '../common/log-level.js';
 import { tuning } from '../common/tuning.js';
 
 /**
- * The control protocol, version 1, as the engine speaks it; golden samples in test/contract/control are read by both
- * languages. Unknown fields of an answer are let through: a newer engine of the same version may add some.
+ * Version 1 of the engine's control protocol. The Rust and TypeScript tests share the samples in test/contract/control.
+ * Replies may have unknown fields, because a newer engine may add some.
  */
 const count = v.pipe(v.number(), v.integer(), v.minValue(0));
 const someQuantiles = v.object({ p50: count, p99: count, max: count });
@@ -39,17 +39,17 @@ export const engineStatus = v.object({
   paused_for: v.nullable(v.string()),
   generation: count,
   epoch: count,
-  /** The generation to begin with a guest that was handed over, if its former node keeps it as a replica. */
+  /** After a switchover with role reversal, the generation that this node must start. */
   swap_generation: v.nullable(count),
   peer: v.object({
     connected: v.boolean(),
-    /** Connected, and has said nothing for longer than one that lives does. */
+    /** The peer is connected but has missed its heartbeats. */
     silent: v.optional(v.boolean(), false),
-    /** How long ago anything was last heard of any peer, or since the engine began. */
+    /** Time since the last message from any peer, or since the engine started. */
     silence_ms: v.optional(count, 0),
     node: v.nullable(v.string()),
     engine_id: v.nullable(v.string()),
-    /** To any peer, in this engine's life: a proof about replicas names how many there were. */
+    /** Peer connections since the engine started. A fencing confirmation is valid for one value of this counter. */
     connections: v.optional(count, 0),
   }),
   transport: v.picklist(['tls', 'plain']),
@@ -95,17 +95,17 @@ export const engineStatus = v.object({
   transaction_bytes: quantiles,
   promotion_us: v.nullable(v.object({ load: count, total: count })),
   data_thread_idle_ms: count,
-  /** For how long the disks of the guest have taken nothing of what they are owed. */
+  /** How long pending disk writes have made no progress. */
   disks_wait_ms: v.optional(count, 0),
-  /** One refuses what it is owed: it is tried again and again. */
+  /** A disk returns I/O errors. The engine keeps retrying. */
   disks_refuse: v.optional(v.boolean(), false),
-  /** A copy of a disk that this node has is no whole one: the guest cannot be booted from it. */
+  /** A local disk replica is inconsistent, so the guest cannot boot from it. */
   half_copies: v.optional(v.boolean(), false),
   last_error: v.nullable(v.string()),
 });
 export type EngineStatus = v.InferOutput<typeof engineStatus>;
 
-/** Nobody acknowledges what the guest does, and so it stands still: after `freeze_timeout`, or because `commit` is sync. */
+/** Whether an unreachable peer has paused the guest, after `freeze_timeout` or with commit=sync. */
 export function standsFrozen({ state, paused_for }: Pick<EngineStatus, 'state' | 'paused_for'>): boolean {
   return state === 'frozen' && (paused_for === 'freeze' || paused_for === 'ack');
 }
@@ -119,7 +119,7 @@ export const configureReply = v.object({ configured: tuning });
 export const emptyReply = v.object({});
 export type DemoteOutcome = v.InferOutput<typeof demoteReply>['demoted'];
 
-/** The engine checks these before it touches anything: the guest and the replica are as they were. */
+/** Errors that leave the guest and the replica unchanged. */
 export const nothingChangedCodes = [
   'bad-request',
   'wrong-role',

@@ -32,22 +32,22 @@ export async function requestShutdown(
   }
 }
 
-/** Asks a guest that runs here. @returns false if none does */
+/** Requests a shutdown. @returns false if no guest runs here */
 export async function askToPowerOff(owner: GuestOwner, mode: ShutdownMode): Promise<boolean> {
   const engine = await owner.status();
   if (!RUNNING.includes(engine.state)) return false;
-  // One that is paused because nobody acknowledges its outputs would not hear it.
+  // Resume a paused guest, so that it can handle the request.
   if (standsFrozen(engine)) await owner.configure({ freeze_timeout_ms: 0, commit: 'pipelined' });
   await requestShutdown(owner, mode);
   return true;
 }
 
-/** Without a link nobody acknowledges its end; but it does not run any more, and waits for nothing. */
+/** Without a link, the shutdown is not acknowledged. The guest then appears as paused without a reason. */
 export function isOff({ state, guest, paused_for }: EngineStatus): boolean {
   return state === 'ended' || (state === 'frozen' && guest === 'paused' && paused_for === null);
 }
 
-/** Waits for the end of one that was asked; `see`: is told how it is meanwhile. @returns false if it did not come in time */
+/** Waits for the guest to power off and passes each status to `see`. @returns false on timeout */
 export async function hasPoweredOff(
   owner: GuestOwner,
   deadline: number,

@@ -1,28 +1,28 @@
-// Who gets the processors first, where a host has more to do than they can.
+// Raises the CPU priority of the engine and QEMU during a promotion.
 import { writeFileSync } from 'node:fs';
 import { limits } from '../common/limits.js';
 import { isAlive, type ProcessIdentity } from '../common/process-identity.js';
 
-/** As a nice value: thirty times the share of the others. */
+/** This nice value gives about 30 times the default CPU share. */
 const FIRST = -15;
 const EQUAL = 0;
 
 /**
- * A session's share, which counts where no CPU cgroup has a say: nice values compare threads of one session only (sched(7),
- * the autogroup feature). The engine and its QEMU have a session of their own. Best effort: not every kernel has it.
+ * Sets the nice value of the autogroup that contains the engine and QEMU. Without a CPU cgroup, per-thread nice values
+ * apply only within a session (sched(7)).
  */
 function setShare(engine: ProcessIdentity, nice: number): void {
   if (!isAlive(engine)) return;
   try {
     writeFileSync(`/proc/${engine.pid}/autogroup`, String(nice));
   } catch {
-    // Then it waits for its turn.
+    // Best effort: the kernel may lack autogroups.
   }
 }
 
 /**
- * A guest that goes on here begins with cold caches, while the cluster's own programs run to bring it about: it comes before
- * them until `work` is done and a moment longer. Never for good: a guest that is busy would keep the host's monitors waiting.
+ * Boosts the priority until shortly after `work` completes. A resumed guest has cold caches and competes with the
+ * cluster daemons. A permanent boost would let a busy guest starve the monitors.
  */
 export async function withPrecedence<Result>(
   engine: ProcessIdentity,
@@ -36,7 +36,7 @@ export async function withPrecedence<Result>(
   }
 }
 
-/** Also for an engine whose last supervisor may have died before it could. */
+/** Resets the priority. A new supervisor also calls this, in case its predecessor died during a boost. */
 export function endPrecedence(engine: ProcessIdentity): void {
   setShare(engine, EQUAL);
 }

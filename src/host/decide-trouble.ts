@@ -1,25 +1,24 @@
 import type { HostSigns } from './signs.js';
 
-/** Below the temperature at which the kernel powers the host off, thousandths of a degree. */
+/** Warning margin below the critical temperature, in millidegrees Celsius. */
 const MARGIN = 5_000;
-/** Corrected errors of a memory controller that are many, if they come as often. */
+/** Corrected memory errors cause a warning if they reach both this count and this rate. */
 const CORRECTED_MIN = 100;
 const CORRECTED_PER_HOUR = 10;
 
-/** Why this host may be about to fail, as a sentence; undefined: nothing says so. Pure. */
+/** Returns a warning if the indicators predict a host failure. Pure. */
 export function decideTrouble(signs: HostSigns): string | undefined {
   const { memory, zones, machine_checks, failing_disks, uptime_s } = signs;
   const lost = memory.find(({ uncorrected }) => uncorrected > 0);
-  if (lost)
-    return `memory controller ${lost.name} has had ${lost.uncorrected} errors that it could not correct`;
+  if (lost) return `memory controller ${lost.name} reported ${lost.uncorrected} uncorrectable errors`;
   if (machine_checks > 0)
-    return `the processors have had ${machine_checks} machine check exceptions (see ras-mc-ctl --errors, or the kernel's log)`;
+    return `the CPUs reported ${machine_checks} machine check exceptions (see ras-mc-ctl --errors, or the kernel's log)`;
   const [disk] = failing_disks ?? [];
-  if (disk !== undefined) return `${disk} says that it is about to fail (see smartctl --all ${disk})`;
+  if (disk !== undefined) return `${disk} failed its SMART health check (see smartctl --all ${disk})`;
   const hot = zones.find(({ temperature, critical }) => critical > 0 && temperature >= critical - MARGIN);
   if (hot)
-    return `${hot.name} has ${hot.temperature / 1000} °C, and this host powers itself off at ${hot.critical / 1000} °C`;
+    return `${hot.name} is at ${hot.temperature / 1000} °C, near the critical temperature of ${hot.critical / 1000} °C`;
   const often = Math.max((uptime_s / 3600) * CORRECTED_PER_HOUR, CORRECTED_MIN);
   const weak = memory.find(({ corrected }) => corrected >= often);
-  return weak && `memory controller ${weak.name} has had to correct ${weak.corrected} errors`;
+  return weak && `memory controller ${weak.name} reported ${weak.corrected} corrected errors`;
 }

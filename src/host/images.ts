@@ -6,7 +6,7 @@ import type { DiskFormat } from '../domain/disk-source.js';
 /** What `qemu-img map` prints. */
 const extents = v.array(v.object({ zero: v.boolean() }));
 
-/** Whether the first `bytes` bytes of what is in an image, a file or `nbd://`, read as zeroes without having to be read. */
+/** Whether the allocation map of an image file or NBD export shows its first `bytes` bytes as zero. */
 export async function isUnwritten(image: string, format: DiskFormat, bytes: number): Promise<boolean> {
   const words = ['map', '--force-share', '--output=json', `--max-length=${bytes}`, '-f', format, image];
   const { stdout } = await execa('qemu-img', words, {

@@ -5,7 +5,7 @@ import * as v from 'valibot';
 import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 
-/** What a tool of util-linux prints, line by line; nothing if it is not installed, or does not answer. */
+/** Returns the output lines of a util-linux tool, or none if it is missing or hangs. */
 async function lines(tool: string, words: readonly string[]): Promise<readonly string[]> {
   const options = { reject: false, timeout: limits.mounts_ms, maxBuffer: limits.cib_bytes } as const;
   const { stdout } = await execa(tool, words, options);
@@ -16,14 +16,14 @@ async function lines(tool: string, words: readonly string[]): Promise<readonly s
 }
 
 /**
- * Where this host has mounted a file system of a disk image or a block device, of a partition of it or of a volume on it. Nothing of
- * the disk itself is read for that.
+ * Lists the local mount points of an image or block device, including its partitions and volumes. Does not read the
+ * disk.
  */
 export async function mountsOf(path: string, isFile: boolean): Promise<readonly string[]> {
   const devices = isFile
     ? await lines('losetup', ['--noheadings', '--output', 'NAME', '--associated', path])
     : [path];
-  // Without a name it would speak of all devices.
+  // Without arguments, lsblk lists all devices.
   return devices.length === 0
     ? []
     : await lines('lsblk', ['--noheadings', '--output', 'MOUNTPOINT', ...devices]);

@@ -1,13 +1,13 @@
 import { execa } from 'execa';
 
 /**
- * What answers if this host could go on with a disk: a path, or the address of an NBD export. Nothing is kept of what is read, and of an
- * image or an export nothing is read at all: another host writes to it. The name of a device stays when what it leads to has gone.
+ * The commands that test access to a path or an NBD export. They cache no data, because another host writes to the
+ * disk. Only a block device is read, because its device node remains after the storage is lost.
  */
 function questionsAbout(disk: string): readonly (readonly [string, ...string[]])[] {
   if (disk.startsWith('nbd://')) return [['qemu-img', 'info', '-f', 'raw', disk]];
   const isWritable = ['test', '-w', disk] as const;
-  // What is known of a file may be answered from memory while its server is silent; how full the file system is may not.
+  // File attributes may be cached while the file server is down, but statfs(2) contacts the server.
   if (!disk.startsWith('/dev/')) return [isWritable, ['stat', '--file-system', disk]];
   return [
     isWritable,
@@ -15,7 +15,7 @@ function questionsAbout(disk: string): readonly (readonly [string, ...string[]])
   ];
 }
 
-/** Processes of their own ask: a disk that hangs keeps whoever does, also from ending. */
+/** Uses child processes, because a process that is blocked on a hung disk cannot exit. */
 export async function isReachable(disk: string): Promise<boolean> {
   for (const [program, ...words] of questionsAbout(disk)) {
     const { exitCode } = await execa(program, words, { reject: false, stdio: 'ignore' });

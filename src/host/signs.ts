@@ -2,7 +2,7 @@ import { readFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { failingDisks } from './smart.js';
 
-/** What the kernel knows of this host's hardware. */
+/** The hardware health indicators of this host. */
 export interface HostSigns {
   /** Memory controllers, from EDAC: errors since the host was booted. */
   readonly memory: readonly {
@@ -10,23 +10,20 @@ export interface HostSigns {
     readonly corrected: number;
     readonly uncorrected: number;
   }[];
-  /** Thermal zones that have a critical temperature, at which the kernel powers the host off; thousandths of a degree Celsius. */
+  /** Thermal zones with a critical (power-off) temperature, in millidegrees Celsius. */
   readonly zones: readonly {
     readonly name: string;
     readonly temperature: number;
     readonly critical: number;
   }[];
-  /** Machine check exceptions since the host was booted: a processor, a bus or memory has reported what it could not hide. */
+  /** Machine check exceptions since boot. */
   readonly machine_checks: number;
-  /**
-   * Disks that say of themselves that they are about to fail, by SMART; none where smartctl is not installed. undefined: they have not
-   * said in time.
-   */
+  /** Disks that fail the SMART health check. Empty without smartctl, and undefined after a timeout. */
   readonly failing_disks: readonly string[] | undefined;
   readonly uptime_s: number;
 }
 
-/** Reads sysfs and procfs below `root`. A host without these counters has no signs; nothing is thrown. */
+/** Reads sysfs and procfs under `root`. Ignores missing counters and never throws. */
 export async function readSigns(deadline: number, root = '/'): Promise<HostSigns> {
   const memory = await entries(join(root, 'sys/devices/system/edac/mc'), /^mc\d+$/, async (path, name) => {
     const [corrected, uncorrected] = [
@@ -48,7 +45,7 @@ export async function readSigns(deadline: number, root = '/'): Promise<HostSigns
   return { memory, zones, machine_checks, failing_disks: await failingDisks(deadline), uptime_s };
 }
 
-/** Of all processors, from the line `MCE: 0 0 … Machine check exceptions`. */
+/** Sums the per-CPU counts in the line `MCE: 0 0 … Machine check exceptions`. */
 function machineChecks(interrupts: string): number {
   const counts = /^\s*MCE:((?:\s+\d{1,15})+)/m.exec(interrupts)?.[1] ?? '';
   return counts.split(/\s+/).reduce((sum, one) => sum + Number(one), 0);

@@ -8,8 +8,8 @@ const devices = v.object({ devices: v.array(v.object({ name: v.string(), type: v
 const health = v.object({ smart_status: v.object({ passed: v.boolean() }) });
 
 /**
- * What smartctl (smartmontools 7) prints as JSON; undefined: it is not installed, or says something else. It gets no more than half of
- * the time that is left. One that waits for a disk in the kernel ends by no signal, and is left behind.
+ * Runs smartctl (smartmontools 7) for at most half of the remaining time. Abandons a process in uninterruptible I/O.
+ * @returns undefined if smartctl is missing or its output is invalid
  */
 async function smartctl<Schema extends v.GenericSchema>(
   schema: Schema,
@@ -22,14 +22,14 @@ async function smartctl<Schema extends v.GenericSchema>(
   const result = await bounded('smartctl', child, timeout).catch(() => undefined);
   if (!result || result.timedOut) return 'late';
   try {
-    // Its exit code is a set of flags, some of which are about the disk.
+    // Ignore the exit code: it is a bit mask that includes the disk's health.
     return v.parse(schema, JSON.parse(result.stdout));
   } catch {
     return undefined;
   }
 }
 
-/** Disks that say that they are about to fail; undefined: they have not said in time. One that sleeps is left asleep. */
+/** Lists the disks that fail the SMART health check, or undefined on timeout. Does not wake disks in standby. */
 export async function failingDisks(deadline: number): Promise<readonly string[] | undefined> {
   const found = await smartctl(devices, ['--scan'], deadline);
   if (found === 'late') return undefined;

@@ -1,7 +1,7 @@
 import { AgentError, quote } from '../common/error.js';
 import { XmlError, descendants, parseXml, type Element } from '../common/xml.js';
 
-/** Reads a part of the CIB, or what else a tool of the cluster prints. @throws AgentError missing-requirement: it is no XML. */
+/** Parses the XML output of a cluster tool. @throws AgentError missing-requirement: it is malformed */
 export function parseCib(output: string, tool = 'cibadmin'): Element {
   try {
     return parseXml(output);
@@ -9,7 +9,7 @@ export function parseCib(output: string, tool = 'cibadmin'): Element {
     if (!(error instanceof XmlError)) throw error;
     throw new AgentError(
       'missing-requirement',
-      `${tool} printed what is no XML of the cluster: ${quote(error.message)}`,
+      `failed to parse the XML output of ${tool}: ${quote(error.message)}`,
       {
         cause: error,
       },
@@ -17,10 +17,10 @@ export function parseCib(output: string, tool = 'cibadmin'): Element {
   }
 }
 
-/** Pacemaker's words for no. */
+/** Pacemaker's spellings of false. */
 const NO: readonly string[] = ['false', 'no', 'off', 'n', '0'];
 
-/** Pacemaker's words for yes. */
+/** Pacemaker's spellings of true. */
 const YES: readonly string[] = ['true', 'yes', 'on', 'y', '1'];
 
 export function isYes(value: string | undefined): boolean {

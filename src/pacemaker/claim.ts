@@ -1,14 +1,14 @@
 import { descendants, type Element } from '../common/xml.js';
 
 /**
- * Who may go on with the guest, as all nodes of the cluster know it: a location constraint that keeps the Promoted role off
- * every node but the owner, unless that node would go on from something as new.
+ * The fencing constraint: a location constraint that bans promotion on every node with an older generation, except the
+ * owner.
  */
 export interface Claim {
   readonly owner: string;
-  /** The generation that the owner is about to begin, or has begun: what is older is barred. */
+  /** The generation that the owner has started or is about to start. */
   readonly generation: number;
-  /** The owner's engine, of this one life. */
+  /** Identifies the owner's engine process. */
   readonly engine_id: string;
 }
 
@@ -16,7 +16,7 @@ export function claimId(resource: string): string {
   return `kemari-claim-${resource}`;
 }
 
-/** The attribute by which a node says what generation it would go on from. */
+/** The node attribute that holds the generation from which the node would resume. */
 export function generationAttribute(resource: string): string {
   return `kemari-generation-${resource}`;
 }
@@ -25,11 +25,11 @@ function ruleId(resource: string, { generation, engine_id }: Claim): string {
   return `${claimId(resource)}-${generation}-${engine_id}`;
 }
 
-/** The constraint; `target` is the resource as it can be promoted: the clone. */
+/** Formats the constraint as XML. `target` is the id of the clone. */
 export function formatClaim(resource: string, target: string, claim: Claim): string {
   const rule = ruleId(resource, claim);
   const attribute = generationAttribute(resource);
-  // Names of nodes are the cluster's own, but may hold what XML does not take.
+  // Node names may contain XML metacharacters.
   return `<rsc_location id="${claimId(resource)}" rsc="${escape(target)}">
   <rule id="${rule}" role="Promoted" score="-INFINITY" boolean-op="and">
     <expression id="${rule}-owner" attribute="#uname" operation="ne" value="${escape(claim.owner)}"/>
@@ -41,12 +41,12 @@ export function formatClaim(resource: string, target: string, claim: Claim): str
 </rsc_location>`;
 }
 
-/** What finds this very claim and no other: it is deleted only as the one that was seen. */
+/** An XPath that matches this constraint, but not a newer one with the same id. */
 export function claimPath(resource: string, claim: Claim): string {
   return `//rsc_location[@id='${claimId(resource)}' and rule/@id='${ruleId(resource, claim)}']`;
 }
 
-/** @returns the claim in the CIB's constraints; undefined: there is none; null: there is one, but not of our making. */
+/** @returns undefined if the constraint does not exist, or null if it has an unknown format */
 export function parseClaim(resource: string, constraints: Element): Claim | null | undefined {
   const id = claimId(resource);
   const found = descendants(constraints, 'rsc_location').find((one) => one.attributes.get('id') === id);

@@ -3,9 +3,9 @@ import { descendants, type Element } from '../common/xml.js';
 export interface NodeStatus {
   readonly name: string;
   readonly online: boolean;
-  /** Fencing of it is due or under way. */
+  /** The node needs fencing or is being fenced. */
   readonly unclean: boolean;
-  /** Its cluster layer is in, its resource layer not yet. */
+  /** The node has joined Corosync, but not yet Pacemaker. */
   readonly pending: boolean;
   readonly standby: boolean;
   readonly maintenance: boolean;
@@ -16,7 +16,7 @@ export interface InstanceStatus {
   readonly role: string;
   readonly node: string;
   readonly failed: boolean;
-  /** The cluster acts on it: not in maintenance. */
+  /** False in maintenance mode. */
   readonly managed: boolean;
   /** An operation that is under way, such as Promoting. */
   readonly pending: string | undefined;
@@ -44,7 +44,7 @@ export interface ClusterStatus {
   readonly attributes: readonly NodeAttribute[];
 }
 
-/** The node attribute in which people see how a guest is (`crm_mon -A`). */
+/** The status attribute that `crm_mon -A` displays. */
 export function shownAttribute(resource: string): string {
   return `kemari-${resource}`;
 }
@@ -53,7 +53,7 @@ function isTrue(element: Element, name: string): boolean {
   return element.attributes.get(name) === 'true';
 }
 
-/** Reads what `crm_mon --output-as=xml` prints, of Pacemaker 2.1 and 3.0. Pure. */
+/** Parses `crm_mon --output-as=xml` of Pacemaker 2.1 and 3.0. Pure. */
 export function readClusterStatus(document: Element): ClusterStatus {
   const [dc] = descendants(document, 'current_dc');
   const nodes = descendants(document, 'nodes').flatMap((list) => descendants(list, 'node'));

@@ -3,54 +3,54 @@ import { parseClaim, type Claim } from './claim.js';
 import { isNo, isUnfenced, isYes } from './cib.js';
 import { unfitFencing } from './unfit-fencing.js';
 
-/** Where a node stands, from its node_state. */
+/** A node's membership, derived from its node_state element. */
 export type Membership =
   | 'online'
-  /** Nothing runs there, whatever ran before: the fencer remembers it. */
+  /** The fencing history confirms that the node was fenced. */
   | 'fenced'
   /**
-   * Nothing is on record of it. Either it was fenced, or the CIB has lost its status section: a DC that has begun without one takes
-   * whoever it does not see for one that has left in order, and has another node promoted without any fencing.
+   * The node is offline and has no resource history. Either it was fenced, or the CIB lost its status section. In the
+   * latter case, the DC assumes a clean shutdown and promotes another node without fencing.
    */
   | 'forgotten'
-  /** Its Pacemaker has ended in order, and has stopped what it managed. */
+  /** Pacemaker shut down cleanly and stopped its managed resources. */
   | 'left'
-  /** Everything between: proves nothing. */
+  /** Any other state. The node may still run the guest. */
   | 'unclear';
 
-/** What the operations on the resource that are recorded of a node say that it is there. */
+/** The role of the resource on a node, according to the operation history. */
 export type RecordedRole =
   | 'stopped'
   | 'unpromoted'
   | 'promoted'
-  /** None are recorded. */
+  /** The history is empty. */
   | 'unknown'
-  /** They contradict each other, are under way, or have failed. */
+  /** The operations are contradictory, pending or failed. */
   | 'unclear';
 
 export interface NodeView {
   readonly membership: Membership;
-  /** Nobody stops the resources of such a node when it leaves. */
+  /** A node in maintenance mode leaves its resources running when Pacemaker stops. */
   readonly maintenance: boolean;
   readonly role: RecordedRole;
 }
 
-/** What the CIB says about one resource, as the DC has it. */
+/** The state of one resource in the DC's copy of the CIB. */
 export interface ClusterView {
-  /** The partition of the DC, as it sees itself. */
+  /** Whether the DC's partition has quorum. */
   readonly quorate: boolean;
   readonly dc: string | undefined;
   readonly fencing: boolean;
-  /** The agent of a fencing device that leaves running what it fences. */
+  /** The agent of a fencing device that does not power its target off. */
   readonly unfit_fencing: string | undefined;
   /** Pacemaker starts and stops the resource. */
   readonly managed: boolean;
-  /** What a constraint on the Promoted role has to name; undefined: the resource is not in the CIB. */
+  /** The resource id for the fencing constraint. Undefined if the resource is not in the CIB. */
   readonly target: string | undefined;
-  /** null: a constraint of that name which cannot be read. */
+  /** Null if the fencing constraint has an unknown format. */
   readonly claim: Claim | null | undefined;
   readonly nodes: ReadonlyMap<string, NodeView>;
-  /** When the fencer has fenced whom last, ms since 1970; left out: it was not asked. */
+  /** The last fencing time of each node, in Unix milliseconds. Absent if the fencer was not queried. */
   readonly fencings?: ReadonlyMap<string, number>;
 }
 
@@ -78,7 +78,7 @@ export function viewCluster(cib: Element, resource: string): ClusterView {
         const name = state.attributes.get('uname');
         if (name === undefined) return [];
         const view = viewNode(cib, state, name, resource);
-        // A stop may be followed by a start that nobody has recorded yet; not where nothing is started any more.
+        // Without record-pending, an unrecorded start may be in progress, unless the node has left.
         const isSure = isPendingKnown || view.membership === 'left' || view.role === 'promoted';
         const role = isSure ? view.role : 'unclear';
         return [[name, { ...view, role }] as const];
@@ -100,7 +100,7 @@ function isManaged(place: Element): boolean {
   });
 }
 
-/** Whether an operation is recorded from its beginning on, as it is if nobody has turned that off. */
+/** Whether record-pending is enabled, which is the default. */
 function recordsPending(places: readonly (Element | undefined)[]): boolean {
   return !places.some((place) =>
     (place ? [place, ...descendants(place, 'op'), ...descendants(place, 'nvpair')] : []).some(
@@ -135,8 +135,8 @@ function isInstance(id: string, resource: string): boolean {
 }
 
 /**
- * Since Pacemaker 2.1.7 (feature set 3.18) in_ccm and crmd are the times since when it is so, and 0 if it is not. Of a node
- * that leaves, the operations stay on record (lrm); only fencing, also that by the word of a person, takes them away.
+ * Since Pacemaker 2.1.7 (feature set 3.18), in_ccm and crmd are timestamps, with 0 for false. A node keeps its
+ * operation history (lrm) when it leaves. Only fencing or a manual confirmation erases it.
  */
 function membershipOf({ attributes, children }: Element): Membership {
   const isIn = (name: string): boolean | undefined => {
@@ -149,14 +149,14 @@ function membershipOf({ attributes, children }: Element): Membership {
   const [join, expected] = [attributes.get('join'), attributes.get('expected')];
   if (member === true && process === true && join === 'member') return 'online';
   const hasRecord = children.some(({ name }) => name === 'lrm');
-  // Nothing else is written of a node that was fenced after somebody had taken it out of the cluster.
+  // A node that was removed from the cluster and then fenced has only join and expected.
   const isNew = member === undefined && process === undefined && !hasRecord;
   const isOut = isNew || (member === false && process === false);
   if (!isOut || join !== 'down' || expected !== 'down') return 'unclear';
   return hasRecord ? 'left' : 'forgotten';
 }
 
-/** The same when it is known which nodes the fencer remembers to have fenced, and when. Pure. */
+/** Marks offline nodes as fenced if the fencing history confirms it. Pure. */
 export function confirmFenced(view: ClusterView, fenced: ReadonlyMap<string, number>): ClusterView {
   const confirm = (name: string, node: NodeView): NodeView =>
     node.membership === 'forgotten' && fenced.has(name) ? { ...node, membership: 'fenced' } : node;
@@ -168,12 +168,11 @@ export function confirmFenced(view: ClusterView, fenced: ReadonlyMap<string, num
 }
 
 /**
- * The same with two more kinds of nodes that count as fenced, if they were within the last `silence_ms`, in which nothing was heard of
- * the engine there: those that somebody has taken out of the cluster since, and, if `had_guest`, those that are back, and of which
- * nothing is recorded yet. Pacemaker looks what runs on these when all that is under way is over, which may be the very promotion that
- * asks. Pure.
- * @param now_ms since 1970; what is later was written by a clock that has been set since
- * @param had_guest what was on the other end of the link is all that is asked about; a guest that went on there since has a claim
+ * Marks further nodes as fenced if the fencing happened within `silence_ms`, that is, after the last message from their
+ * engine. This covers nodes removed from the cluster and, with `had_guest`, nodes that rejoined but were not probed
+ * yet. Pacemaker probes those only after the current transition, which may be waiting for this promotion. Pure.
+ * @param now_ms Unix time; later records result from a clock step and are ignored
+ * @param had_guest only the former peer's guest matters; a guest resumed there since would own the fencing constraint
  */
 export function recallFenced(
   view: ClusterView,
@@ -195,10 +194,10 @@ export function recallFenced(
 interface Operation {
   readonly name: string;
   readonly recurring: boolean;
-  /** It stays on record until somebody cleans up, whatever has happened since. */
+  /** This record remains until a cleanup, regardless of later operations. */
   readonly last_failure: boolean;
   readonly call: number;
-  /** -1: under way. */
+  /** -1 means pending. */
   readonly status: number;
   readonly code: number;
 }
@@ -219,7 +218,7 @@ const UNDER_WAY = -1;
 const NOT_RUNNING = 7;
 const RUNNING_PROMOTED = 8;
 const DEGRADED_PROMOTED = 191;
-/** asyncmon: somebody has called the resource failed (crm_resource --fail). */
+/** asyncmon is the record of `crm_resource --fail`. */
 const CHANGES_NOTHING: readonly string[] = ['notify', 'asyncmon'];
 
 const isOfPromoted = ({ recurring, last_failure, code }: Operation) =>

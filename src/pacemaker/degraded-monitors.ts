@@ -1,13 +1,13 @@
-// A recurring monitor is degraded from its second call on. Pacemaker (2.1.5, 3.0.0) writes down that it has begun one, and replaces that
-// by its first result; but a degraded one, as any other failure, it notes as the last failure, and what was begun stays so until the result
-// is another one. If the resource has left by then, or has another role, that is for ever: the instance counts as one that may still be
-// there, where there are more nodes than instances another one is restarted whenever the cluster looks, and `crm_resource --wait` of
-// Pacemaker 2.1.7 and later has no end.
+// A recurring monitor reports a degraded result only from its second run. Pacemaker (2.1.5, 3.0.0) replaces the pending
+// record of a monitor with its first result. However, it stores a degraded result as the last failure, and the monitor
+// stays pending until the result changes. If the resource stops or changes role first, the pending record remains and
+// the instance counts as possibly active. With more nodes than instances, every transition then restarts another
+// instance. Since 2.1.7, `crm_resource --wait` also hangs.
 import { closeSync, openSync, readdirSync, rmSync } from 'node:fs';
 
 const PREFIX = 'degraded-';
 
-/** Notes that the monitor with this interval has found something degraded; true: it had not before. */
+/** Records a degraded result for the monitor with this interval. Returns true the first time. */
 export function isFirstDegraded(run_dir: string, interval: string): boolean {
   try {
     closeSync(openSync(`${run_dir}/${PREFIX}${interval.replace(/\D/g, '')}`, 'wx', 0o600));
@@ -17,12 +17,12 @@ export function isFirstDegraded(run_dir: string, interval: string): boolean {
   }
 }
 
-/** Pacemaker begins its monitors anew. Never throws. */
+/** Clears the records when Pacemaker restarts its monitors. Never throws. */
 export function forgetDegraded(run_dir: string): void {
   try {
     for (const name of readdirSync(run_dir))
       if (name.startsWith(PREFIX)) rmSync(`${run_dir}/${name}`, { force: true });
   } catch {
-    // No folder, no notes.
+    // The run directory may not exist.
   }
 }

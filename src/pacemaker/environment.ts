@@ -8,21 +8,21 @@ export function resourceName(env: Environment): string {
   if (instance === undefined || instance === '') {
     throw new AgentError(
       'bad-parameter',
-      'OCF_RESOURCE_INSTANCE is not set: Pacemaker sets it; by hand, set it to the name of the resource',
+      'OCF_RESOURCE_INSTANCE is not set: set it to the resource name when running the agent manually',
     );
   }
   // A globally unique clone's instances are called vm1:0 and vm1:1; here there is one per node.
   return instance.replace(/:\d+$/, '');
 }
 
-/** How long this action may take: Pacemaker's time-out less what answering takes. Milliseconds. */
+/** The time available to the action in milliseconds: Pacemaker's timeout minus a margin. */
 export function actionBudget(env: Environment): number {
   const given = Number(env['OCF_RESKEY_CRM_meta_timeout']);
   const timeout = Number.isFinite(given) && given > 0 ? given : limits.action_ms;
   return Math.max(timeout - limits.action_margin_ms, timeout / 2);
 }
 
-/** Whether Pacemaker called, which then runs here; a person and ocf-tester name no node. */
+/** Whether Pacemaker runs the action. Manual calls and ocf-tester set no node name. */
 export function isOfCluster(env: Environment): boolean {
   return (env['OCF_RESKEY_CRM_meta_on_node'] ?? '') !== '';
 }
@@ -32,12 +32,12 @@ export function isRecurring(env: Environment): boolean {
   return Number(intervalOf(env)) > 0;
 }
 
-/** Of a recurring monitor, ms; 0 of any other. */
+/** The interval in milliseconds, or 0 if the operation is not recurring. */
 export function intervalOf(env: Environment): string {
   return env['OCF_RESKEY_CRM_meta_interval'] ?? '0';
 }
 
-/** How deep a monitor or a validation is to look: 0, 10, 20; the level of something that is no number is 0. */
+/** OCF_CHECK_LEVEL, or 0 if it is missing or invalid. */
 export function checkLevel(env: Environment): number {
   const level = Number(env['OCF_CHECK_LEVEL'] ?? 0);
   return Number.isFinite(level) ? level : 0;

@@ -17,24 +17,24 @@ export const exitCode = {
 
 export type ExitCode = (typeof exitCode)[keyof typeof exitCode];
 
-/** What each says of this agent, for the man page. */
+/** Descriptions for the man page. */
 export const exitMeanings: Readonly<Record<ExitCode, string>> = {
-  0: 'Done; monitor: unpromoted, the replica is complete, or there is none yet, or the guest is parked here.',
-  1: 'Failed here and now; monitor: the engine of an unpromoted node hangs or does not answer.',
-  2: 'The domain XML is missing or wrong on this node, or no address of it is known.',
+  0: 'Success; monitor: unpromoted, with or without a complete replica, or with the paused sole copy of the guest.',
+  1: 'Generic error; monitor: the engine of an unpromoted node hangs or does not answer.',
+  2: 'The domain XML is missing or invalid on this node, or the node has no sync address.',
   3: 'No such action.',
   4: 'start: the effective user is not root.',
-  5: 'A program, file or ability of this host is missing; start: a parameter is wrong, or fencing is turned off.',
+  5: 'A program, file or host capability is missing; start: a parameter is invalid, or fencing is turned off.',
   6: 'validate-all: a parameter or the resource name is invalid; start: the resource is not a promotable clone.',
-  7: 'Nothing runs here, a start failed, a replica was lost, or the guest has powered itself off.',
+  7: 'Not running: the resource is stopped, a start failed, a replica was lost, or the guest has powered itself off.',
   8: 'monitor: promoted, the guest is protected, or its outputs are held (frozen).',
-  9: 'monitor: promoted, the guest is lost or sick, or its engine hangs or does not answer.',
+  9: 'monitor: promoted, the guest is lost or unhealthy, or its engine hangs or does not answer.',
   191: 'recurring monitor, promoted: the guest runs without a complete replica, or is paused (freeze_timeout).',
 };
 
 /**
- * Pacemaker tries again elsewhere after 2, 4 and 5 (hard: this node only), and here after 1 (soft). After 6 (fatal: every node) it
- * would stop the guest that runs elsewhere, and that because a replica could not be started: no error maps to 6.
+ * Pacemaker retries on another node after 2, 4 and 5 (hard errors), and on this node after 1 (soft error). No error
+ * maps to 6 (fatal), because a failed secondary would then stop the guest on the primary.
  */
 export const exitCodeOf: Readonly<Record<ErrorCode, ExitCode>> = {
   'bad-parameter': exitCode.installed,

@@ -1,8 +1,8 @@
 import { writeAll } from '../common/write-all.js';
 
 /**
- * Pacemaker shows this line of stderr beside the failure (OCF 1.1: prefix and one line). It keeps the first 128 bytes and shows
- * `<` as `&lt;`: elements are in brackets here.
+ * Formats an OCF 1.1 exit reason. Pacemaker keeps the first 128 bytes. It displays `<` as `&lt;`, so angle brackets
+ * become square brackets.
  */
 export function exitReasonLine(reason: string): string {
   // Control characters would end the line early or change the terminal of who reads it.

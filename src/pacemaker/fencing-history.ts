@@ -1,15 +1,15 @@
 import { descendants, type Element } from '../common/xml.js';
 
-/** How a fencing of a node went, as the fencer remembers it. */
+/** An entry of the fencing history. */
 export interface FencingRecord {
   readonly status: 'success' | 'failed' | 'pending';
   /** `reboot`, `off` or `on`. */
   readonly action: string;
-  /** When it ended, as the cluster writes it; undefined: it has not, or nobody knows. */
+  /** The completion time in Pacemaker's format. Undefined if pending or unknown. */
   readonly completed: string | undefined;
-  /** Why it failed, in the device's words. */
+  /** The device's failure message. */
   readonly reason: string | undefined;
-  /** Of one that is under way: the one before it. The fencer tries again and again. */
+  /** For a pending operation, the previous attempt. */
   readonly before?: FencingRecord;
 }
 
@@ -30,7 +30,7 @@ export function lastFencings(history: Element): ReadonlyMap<string, FencingRecor
     };
     const known = last.get(target);
     if (status === 'pending') pending.set(target, record);
-    // The cluster's own way of writing a moment sorts by time.
+    // Pacemaker's timestamps sort chronologically as strings.
     else if (!known || (record.completed ?? '') > (known.completed ?? '')) last.set(target, record);
   }
   for (const [target, record] of pending) {
@@ -40,7 +40,7 @@ export function lastFencings(history: Element): ReadonlyMap<string, FencingRecor
   return last;
 }
 
-/** The nodes that have been fenced, by a device or by the word of a person, and when last: ms since 1970, 0 if nobody knows. Pure. */
+/** The last successful or manually confirmed fencing of each node, in Unix milliseconds (0 if unknown). Pure. */
 export function fencedNodes(history: Element): ReadonlyMap<string, number> {
   const fenced = new Map<string, number>();
   for (const { attributes } of descendants(history, 'fence_event')) {

@@ -5,9 +5,9 @@ interface ActionAdvice {
   readonly timeout: string;
   readonly interval?: string;
   readonly role?: 'Promoted' | 'Unpromoted';
-  /** OCF_CHECK_LEVEL; of a monitor 0 if it is not said. */
+  /** OCF_CHECK_LEVEL. Defaults to 0 for a monitor. */
   readonly depth?: string;
-  /** What its failure is to lead to, if it is not Pacemaker's own way; the metadata have no word for it. */
+  /** The recommended on-fail, if it differs from Pacemaker's default. */
   readonly on_fail?: 'demote';
 }
 
@@ -50,7 +50,7 @@ function attributes(pairs: Readonly<Record<string, string | undefined>>): string
     .join('');
 }
 
-/** One line: the table's sentences are broken where its source is. */
+/** Joins the lines of a description and escapes it. */
 function sentence(text: string): string {
   return escape(text.replaceAll('\n', ' '));
 }
@@ -72,8 +72,8 @@ function actionXml({ name, timeout, interval, role, depth }: ActionAdvice): stri
 }
 
 /**
- * OCF 1.1 metadata, without a word on its encoding: crmsh has its text decoded already when it reads it, and refuses one that
- * says how. ocf-tester asks for a DTD: packaging/install.sh puts the agent's own there.
+ * The OCF 1.1 metadata. It has no encoding declaration, because crmsh rejects one. ocf-tester requires the DTD, which
+ * packaging/install.sh installs.
  */
 export function metadataXml(version: string): string {
   return `<?xml version="1.0"?>
@@ -81,7 +81,7 @@ export function metadataXml(version: string): string {
 <resource-agent${attributes({ name: 'vm', version })}>
   <version>1.1</version>
   <longdesc lang="en">${escape(longDescription)}</longdesc>
-  <shortdesc lang="en">Virtual machine that survives the death of its host</shortdesc>
+  <shortdesc lang="en">Virtual machine that survives the failure of its host</shortdesc>
   <parameters>
 ${parameterList.map(parameterXml).join('\n')}
   </parameters>

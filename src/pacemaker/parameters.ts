@@ -263,7 +263,7 @@ them in sequence on the primary, within its timeout. If a program fails, the clu
 replica and boots it again. A promote that boots the guest completes only when all programs succeed.`,
   }),
   host_scripts: parameter({
-    kind: paths('/etc/kemari/disks-are-well', 16),
+    kind: paths('/etc/kemari/check-disks', 16),
     fallback: '',
     reloadable: true,
     short: 'Host health check programs',

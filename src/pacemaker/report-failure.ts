@@ -1,11 +1,11 @@
 import { tool } from './tools.js';
 
-/** What the controller is at when nothing is due anywhere in the cluster. */
+/** The controller state when no transition is pending. */
 export const IDLE = 'S_IDLE';
 
 /**
- * What the designated controller is at, as Pacemaker names it; every 1.1, 2.x and 3.x prints the word in a sentence of its own.
- * @returns undefined if it does not say, or if there is none.
+ * Returns the DC's controller state, or undefined if no DC answers. The text around the state differs between Pacemaker
+ * 1.1, 2 and 3.
  */
 export async function controllerState(): Promise<string | undefined> {
   const looked = await tool('crmadmin', ['--dc_lookup']).catch(() => '');
@@ -16,11 +16,10 @@ export async function controllerState(): Promise<string | undefined> {
 }
 
 /**
- * Has Pacemaker take the resource's instance on a node for failed, as a monitor would. It records an operation `asyncmon`, with code
- * 1, "Simulated failure" for a reason, counts it in the instance's fail-count, and interrupts the transition that is under way:
- * what has begun ends, the rest is decided anew. No on-fail of the configuration is for it: an instance that is not promoted
- * is stopped and started, and a promoted one too, before anything is promoted elsewhere (crm_simulate, 2.1.5).
- * @throws AgentError when the cluster on this node does not take it
+ * Marks the instance on a node as failed. Pacemaker records an `asyncmon` operation with code 1 ("Simulated failure"),
+ * increments the fail count and aborts the current transition. No on-fail setting applies: Pacemaker restarts the
+ * instance in either role before it promotes another one (crm_simulate, 2.1.5).
+ * @throws AgentError if the cluster rejects the report
  */
 export async function reportFailure(resource: string, node: string): Promise<void> {
   await tool('crm_resource', ['--fail', '--resource', resource, '--node', node]);

@@ -13,7 +13,6 @@ export interface SyncAddress {
 /** Addresses by node name. */
 export type SyncAddresses = ReadonlyMap<string, SyncAddress>;
 
-/** Loaded on demand, because the meta-data action imports this file and must start quickly. */
 const net = () => process.getBuiltinModule('node:net');
 
 function isHostName(text: string): boolean {

@@ -7,12 +7,12 @@ import { readClusterStatus, type ClusterStatus } from './cluster-status.js';
 import { fencedNodes, lastFencings, type FencingRecord } from './fencing-history.js';
 import { confirmFenced, viewCluster, type ClusterView } from './cluster-view.js';
 
-/** There is no such program, or none that can be run. */
+/** Spawn errors for a missing or non-executable program. */
 const NOT_INSTALLED: readonly (string | undefined)[] = ['ENOENT', 'EACCES'];
 
 /**
- * Pacemaker's command line tools, each call bounded: a cluster in trouble must not hold up the guest's supervisor.
- * @throws AgentError missing-requirement: there is no such tool; unavailable: the cluster on this node does not say
+ * Runs a cluster tool with a timeout, so that an unresponsive cluster cannot block the supervisor.
+ * @throws AgentError missing-requirement: the tool is not installed; unavailable: it failed or timed out
  */
 export async function tool(
   name: string,
@@ -23,7 +23,7 @@ export async function tool(
   const result = await execa(name, args, {
     reject: false,
     stdin: 'ignore',
-    // With it attrd_updater asks for this node alone, whatever its arguments say.
+    // If this variable is set, attrd_updater queries only the local node.
     env: { OCF_RESKEY_CRM_meta_on_node: undefined },
     timeout,
     killSignal: 'SIGKILL',
@@ -37,17 +37,17 @@ export async function tool(
   return result.stdout;
 }
 
-/** @throws AgentError when the cluster on this node does not say. */
+/** @throws AgentError if the cluster does not answer */
 export async function nodeName(): Promise<string> {
   return readNodeName(await tool('crm_node', ['-n']));
 }
 
-/** @throws AgentError when this is no name that could be handed on to a program or a file. */
+/** @throws AgentError if the name is empty or contains control characters */
 export function readNodeName(output: string): string {
   const name = output.trim();
   if (name === '') throw new AgentError('unavailable', 'crm_node -n printed no name: is Pacemaker running?');
   if (/\p{Cc}/u.test(name))
-    throw new AgentError('missing-requirement', `crm_node -n printed what is no name: ${quote(name)}`);
+    throw new AgentError('missing-requirement', `crm_node -n printed an invalid node name: ${quote(name)}`);
   return name;
 }
 
@@ -68,10 +68,10 @@ export async function modifyCib({
 }
 
 /**
- * What the whole CIB says of a resource, as the DC has it: a node's own copy, which is what `cibadmin` reads, may be older.
- * @param dc_ms how long the DC may take, if it is another node: one that has just died does not answer
- * @param peers nodes that the CIB should have
- * @throws AgentError when the cluster on this node, or the DC, does not say.
+ * Reads the state of a resource from the DC's CIB, because the local copy may be stale.
+ * @param dc_ms the timeout for a remote DC, which may have just failed
+ * @param peers the nodes expected in the CIB
+ * @throws AgentError if the local cluster or the DC does not answer
  */
 export async function clusterView(
   resource: string,
@@ -90,61 +90,62 @@ export async function clusterView(
   return confirmFenced(view, await fencingHistory().then(fencedNodes, () => new Map<string, never>()));
 }
 
-/** A utilization attribute of a resource; written only if it is another one. @throws AgentError when the cluster does not take it. */
+/** Sets a utilization attribute if its value differs. @throws AgentError if the update fails */
 export async function setUtilization(resource: string, name: string, value: string): Promise<void> {
   const which = ['--resource', resource, '--utilization'];
   const now = await tool('crm_resource', [...which, '--get-parameter', name]).catch(() => '');
   if (now.trim() === value) return;
-  // Without --force it would be written to the clone, which may not have any.
+  // Without --force, crm_resource writes to the clone, which cannot have utilization attributes.
   await tool('crm_resource', [...which, '--force', '--set-parameter', name, '--parameter-value', value]);
 }
 
-/** The whole CIB, as this node has it. @throws AgentError when the cluster on this node does not say. */
+/** The local copy of the CIB. @throws AgentError if the cluster does not answer */
 export async function cib(): Promise<Element> {
   return parseCib(await tool('cibadmin', ['--query'], limits.cib_bytes));
 }
 
-/** Who is there, and what runs where. @throws AgentError when the cluster on this node does not say. */
+/** The status of all nodes and resources. @throws AgentError if the cluster does not answer */
 export async function clusterStatus(): Promise<ClusterStatus> {
   const output = await tool('crm_mon', ['--one-shot', '--output-as=xml'], limits.cib_bytes);
   return readClusterStatus(parseCib(output, 'crm_mon'));
 }
 
-/** What Corosync runs with, a line for each setting. @throws AgentError when it does not say. */
+/** Corosync's runtime configuration, one key per line. @throws AgentError if Corosync does not answer */
 export async function corosyncMap(): Promise<string> {
   return await tool('corosync-cmapctl', [], limits.cib_bytes);
 }
 
-/** The devices that the fencer of this node would use for another, or for itself. @throws AgentError when it does not say. */
+/** The devices that the local fencer would use for a node. @throws AgentError if the fencer does not answer */
 export async function fencersOf(node: string): Promise<readonly string[]> {
   const output = await tool('stonith_admin', ['--list', node, '--output-as=xml'], limits.cib_bytes);
   return descendants(parseCib(output, 'stonith_admin'), 'item').map(({ text }) => text);
 }
 
 /**
- * What the fencer of this node remembers, also of what others have done: it lives no longer than the CIB that it reads, and asks the
- * others when it begins. @throws AgentError when it does not say
+ * The cluster-wide fencing history. The local fencer does not outlive the CIB manager, and fetches the history from its
+ * peers at start-up.
+ * @throws AgentError if the fencer does not answer
  */
 async function fencingHistory(): Promise<Element> {
-  // Without --verbose it tells of one fencing only, whichever node that was.
+  // Without --verbose, stonith_admin prints only one event in total.
   const args = ['--history', '*', '--verbose', '--output-as=xml'];
   return parseCib(await tool('stonith_admin', args, limits.cib_bytes), 'stonith_admin');
 }
 
-/** How the last fencing of each node went, for people. None when the fencer does not answer. */
+/** The last fencing result of each node, for display. Empty if the fencer does not answer. */
 export async function fencingRecords(): Promise<ReadonlyMap<string, FencingRecord>> {
   return await fencingHistory().then(lastFencings, () => new Map<string, never>());
 }
 
 /**
- * That the cluster lives on another node, and not only in what this one still believes of it.
- * @throws AgentError unavailable: it does not answer
+ * Queries another node directly, because the local membership may be stale.
+ * @throws AgentError unavailable: the node does not answer
  */
 export async function checkAnswers(node: string): Promise<void> {
   await tool('cibadmin', ['--query', '--scope', 'crm_config', '--node', node]);
 }
 
-/** Quorum, as this node sees it now. No answer is no quorum. */
+/** Whether this node has quorum. Returns false if the query fails. */
 export async function hasQuorum(): Promise<boolean> {
   try {
     return (await tool('crm_node', ['-q'])).trim() === '1';
@@ -154,24 +155,24 @@ export async function hasQuorum(): Promise<boolean> {
 }
 
 /**
- * A transient node attribute (attrd keeps it in memory and in the CIB's status; it dies with the node's membership).
- * `master-NAME` is the promotion score of resource NAME in every Pacemaker since 1.0, 3.x included.
+ * Sets a transient node attribute, which is deleted when the node leaves. `master-NAME` is the promotion score of
+ * resource NAME in Pacemaker 1.0 to 3.x.
  */
 export async function setAttribute(name: string, node: string, value: string): Promise<void> {
   await tool('attrd_updater', ['-n', name, '-N', node, '-U', value]);
 }
 
-/** The same of one that nobody waits for: a few seconds later, so that a failover has no second write of the CIB in it. */
+/** Sets an attribute with a delay, which keeps the CIB write out of a failover. */
 export async function setDampenedAttribute(name: string, node: string, value: string): Promise<void> {
   await tool('attrd_updater', ['-n', name, '-N', node, '-B', value, '-d', '3s']);
 }
 
-/** A private one: shared between the nodes' attrd, never in the CIB, so a change of it aborts no transition. */
+/** Sets a private attribute. It is not written to the CIB, so a change does not abort a transition. */
 export async function setPrivateAttribute(name: string, node: string, value: string): Promise<void> {
   await tool('attrd_updater', ['-p', '-n', name, '-N', node, '-U', value]);
 }
 
-/** An attribute that does not exist is deleted with success. */
+/** Also succeeds if the attribute does not exist. */
 export async function deleteAttribute(name: string, node: string): Promise<void> {
   await tool('attrd_updater', ['-n', name, '-N', node, '-D']);
 }
@@ -181,7 +182,7 @@ export async function queryAttribute(name: string, node: string): Promise<string
   return (await askAttrd(['-n', name, '-N', node])).get(node);
 }
 
-/** The same of all nodes that are in the cluster now; none when the cluster on this node does not say. */
+/** The values on all current members. Empty if the query fails. */
 export function queryAttributes(name: string): Promise<ReadonlyMap<string, string>> {
   return askAttrd(['-n', name, '-A']);
 }
@@ -195,7 +196,7 @@ async function askAttrd(which: readonly string[]): Promise<ReadonlyMap<string, s
   }
 }
 
-/** What `attrd_updater --query --output-as=xml` says (Pacemaker 2.1.3 and later), by node. */
+/** Parses `attrd_updater --query --output-as=xml` (Pacemaker 2.1.3 and later) into values by node. */
 export function readAttributes(answer: Element): ReadonlyMap<string, string> {
   const told = descendants(answer, 'attribute').map(({ attributes }) => [
     attributes.get('host') ?? '',

@@ -1,16 +1,13 @@
 import { descendants, type Element } from '../common/xml.js';
 import { namesOfNodes } from './cib.js';
 
-/**
- * Agents that keep a host from its storage or its network, or do nothing at all, and leave it running: its guest would go on talking to
- * everybody who still hears it.
- */
+/** Fabric and no-op fence agents. They leave the node running, so its guest could still send output. */
 const LEAVES_RUNNING =
   /^(?:fence_(?:scsi|mpath|brocade|sanbox2|cisco_mds|ifmib|dummy|heuristics_ping)|null)$/;
 
 /**
- * The agent of a device that may be all that fences a node, and leaves it running; undefined: there is none. Beside one that switches
- * hosts off, in the same level of a topology, such a device does no harm. Pure.
+ * Returns the agent of a device that could fence a node without powering it off. Such a device is safe if it shares a
+ * topology level with a power fencing device. Pure.
  */
 export function unfitFencing(cib: Element): string | undefined {
   const devices = descendants(cib, 'primitive').filter((one) => one.attributes.get('class') === 'stonith');
@@ -27,8 +24,8 @@ export function unfitFencing(cib: Element): string | undefined {
 }
 
 /**
- * The devices of each level for a node. Only those that name it: who else is meant by a pattern or an attribute the fencer knows, and a
- * node without a level may be fenced by any device alone.
+ * The devices of each level that targets the node by name. Patterns and attributes are not evaluated. Without a level,
+ * any single device may fence the node.
  */
 function levelsOf(cib: Element, node: string): readonly (readonly string[])[] {
   return descendants(cib, 'fencing-level')
@@ -36,11 +33,11 @@ function levelsOf(cib: Element, node: string): readonly (readonly string[])[] {
     .map(({ attributes }) => (attributes.get('devices') ?? '').split(',').map((id) => id.trim()));
 }
 
-/** Why being fenced proves nothing in a cluster, as a sentence with the remedy; undefined: it does. Pure. */
+/** Returns the cause and the remedy if fencing cannot guarantee that a node is off. Pure. */
 export function fencingBar(fencing: boolean, unfit: string | undefined): string | undefined {
   if (!fencing)
-    return 'fencing is turned off in this cluster: turn it on (pcs property set stonith-enabled=true; or fencing-enabled, if that is what is set)';
+    return 'fencing is turned off in this cluster: run pcs property set stonith-enabled=true (or fencing-enabled=true, if that is in use)';
   return unfit === undefined
     ? undefined
-    : `${unfit} leaves running what it fences: give each node, by name, a level in which another switches it off (pcs stonith level)`;
+    : `${unfit} does not power nodes off: add a level with a power fencing device for each node by name (pcs stonith level)`;
 }

@@ -1,5 +1,4 @@
-// Two actions on one resource at once, as Pacemaker and an operator may have them: each gets a true answer, and what is left is
-// what the later one wanted.
+// Concurrent actions on one resource. Each must return a correct result, and the later one determines the final state.
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
@@ -21,7 +20,7 @@ const codes = (results: readonly ActionResult[]): number[] => results.map(({ cod
 const times = (count: number, host: Host, action: string, env = {}): Promise<ActionResult>[] =>
   Array.from({ length: count }, () => host.run(action, env));
 
-test('a monitor beside a stop says that it runs or that it does not, and never that it failed', async () => {
+test('monitor never reports a failure during a stop', async () => {
   const host = await started(protectedPrimary);
   await host.awaitScore('10000');
   const recurring = { OCF_RESKEY_CRM_meta_interval: '5000', OCF_CHECK_LEVEL: '20' };
@@ -34,11 +33,11 @@ test('a monitor beside a stop says that it runs or that it does not, and never t
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
 });
 
-test('a guest that takes its time to power itself off runs, for every monitor', async () => {
+test('monitor reports a guest as running during a slow shutdown', async () => {
   const host = await started(protectedPrimary, { deaf: true });
   await host.awaitScore('10000');
   const stopping = host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '40000' });
-  await eventually('it is asked', async () =>
+  await eventually('the shutdown is requested', async () =>
     (await host.journal()).some((line) => line.includes('press-power-button')),
   );
   expect(await host.run('monitor')).toMatchObject({ code: 8 });
@@ -47,7 +46,7 @@ test('a guest that takes its time to power itself off runs, for every monitor', 
   expect(await stopping).toMatchObject({ code: 0 });
 });
 
-test('a monitor beside a start says that it runs or that it does not', async () => {
+test('monitor never reports a failure during a start', async () => {
   const host = await Host.create({ status: inSync });
   const starting = host.run('start');
   const seen = codes(await Promise.all(times(6, host, 'monitor')));
@@ -56,7 +55,7 @@ test('a monitor beside a start says that it runs or that it does not', async () 
   expect(await host.journal()).toEqual(['start']);
 });
 
-test('two stops at once both succeed, and end everything once', async () => {
+test('concurrent stops succeed and shut the guest down once', async () => {
   const host = await started(protectedPrimary);
   await host.awaitScore('10000');
   const { supervisor, engine, qemu } = await host.record();
@@ -67,7 +66,7 @@ test('two stops at once both succeed, and end everything once', async () => {
   expect(await host.state()).toMatchObject({ sync: 'clean' });
 });
 
-test('three starts of which two meet what the first has made start one engine', async () => {
+test('three concurrent starts launch one engine', async () => {
   const host = await Host.create({ status: inSync });
   expect(codes(await Promise.all(times(3, host, 'start')))).toEqual([0, 0, 0]);
   expect(await host.journal()).toEqual(['start']);
@@ -75,18 +74,18 @@ test('three starts of which two meet what the first has made start one engine', 
   expect(supervisor && isAlive(supervisor)).toBe(true);
 });
 
-test('two demotes at once hand the guest over once', async () => {
+test('concurrent demotes perform one switchover', async () => {
   const host = await started(protectedPrimary);
   await host.awaitScore('10000');
   expect(codes(await Promise.all(times(2, host, 'demote')))).toEqual([0, 0]);
   expect((await host.journal()).filter((line) => line.includes('demote'))).toHaveLength(1);
 });
 
-test('a demote whose supervisor dies is carried on, and its end heard by the next one', async () => {
+test('demote completes after a supervisor crash', async () => {
   const host = await started(protectedPrimary, { mute: 'demote' });
   await host.awaitScore('10000');
   const demoting = host.run('demote');
-  await eventually('the engine was told', async () =>
+  await eventually('the engine receives the command', async () =>
     (await host.journal()).some((line) => line.includes('demote')),
   );
   await host.direct({ status: protectedPrimary });
@@ -96,7 +95,7 @@ test('a demote whose supervisor dies is carried on, and its end heard by the nex
   expect(await host.run('monitor')).toMatchObject({ code: 0 });
 });
 
-test('a reload beside a demote does not disturb it, and both are done', async () => {
+test('a concurrent reload and demote both complete', async () => {
   const host = await started(protectedPrimary);
   await host.awaitScore('10000');
   const env = { OCF_RESKEY_sync_mode: 'interval' };
@@ -108,12 +107,12 @@ test('a reload beside a demote does not disturb it, and both are done', async ()
   expect(journal.filter((line) => line.includes('"interval"'))).toHaveLength(1);
 });
 
-test('a stop beside a promote ends what the promote may have begun', async () => {
+test('stop aborts a pending promote', async () => {
   const host = await started(inSync, { mute: 'promote' });
   await host.awaitState('protected', 2);
   const { engine, qemu } = await host.record();
   const promoting = host.run('promote');
-  await eventually('the engine was told to promote', async () =>
+  await eventually('the engine receives promote', async () =>
     (await host.journal()).some((line) => line.includes('"promote"')),
   );
   expect(await host.run('stop')).toMatchObject({ code: 0 });
@@ -122,11 +121,11 @@ test('a stop beside a promote ends what the promote may have begun', async () =>
   expect(await host.attribute('master-vm1')).toBeUndefined();
 });
 
-/** What may be said of a start whose resource is being stopped under it. */
+/** The acceptable errors of a start that races with a stop. */
 const OVERTAKEN =
-  /is being stopped|the supervisor ended at once|the supervisor was not ready within|engine and supervisor ended unexpectedly|cannot be read/;
+  /is being stopped|the supervisor exited during start-up|the supervisor was not ready within|engine and supervisor ended unexpectedly|cannot be read/;
 
-test('a start after a stop that is still under way runs, or says that it was overtaken; a second one runs', async () => {
+test('start during a stop succeeds or reports the race, and a retry succeeds', async () => {
   const host = await started(inSync);
   const stopping = host.run('stop');
   const starting = await host.run('start');
@@ -139,7 +138,7 @@ test('a start after a stop that is still under way runs, or says that it was ove
   await host.awaitScore('1000');
 });
 
-test('a start beside a stop of a guest that takes its time to power off does not cut its power', async () => {
+test('start does not interrupt a guest shutdown', async () => {
   const host = await started(protectedPrimary, { deaf: true });
   await host.awaitScore('10000');
   const { engine } = await host.record();
@@ -156,7 +155,7 @@ test('a start beside a stop of a guest that takes its time to power off does not
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
 });
 
-test('a demote beside a promote is done before it or after it', async () => {
+test('a concurrent demote and promote are serialized', async () => {
   const host = await started(inSync);
   await host.awaitState('protected', 2);
   await host.direct({});
@@ -168,7 +167,7 @@ test('a demote beside a promote is done before it or after it', async () => {
   expect(await host.run('monitor')).toMatchObject({ code: demoted ? 0 : 8 });
 });
 
-test('a promote beside a start waits for what starts, or says that nothing runs yet', async () => {
+test('promote during a start waits or returns 7', async () => {
   const host = await Host.create({ status: inSync });
   const starting = host.run('start');
   const promotions = await Promise.all(times(4, host, 'promote'));
@@ -183,7 +182,7 @@ test('a promote beside a start waits for what starts, or says that nothing runs 
   expect(await host.run('monitor')).toMatchObject({ code: promoted === 1 ? 8 : 0 });
 });
 
-test('of two reloads at once the later one is what the engine has, and what a later supervisor will read', async () => {
+test('the last of several concurrent reloads is applied and saved', async () => {
   const host = await started(inSync);
   const interval = (ms: number): Promise<ActionResult> =>
     host.run('reload-agent', { OCF_RESKEY_sync_mode: 'interval', OCF_RESKEY_interval: `${ms}ms` });

@@ -58,7 +58,7 @@ test('start resolves host-model in memory and logs the notices of check-config',
   expect(await readFile(host.config, 'utf8')).toBe(text);
 });
 
-/** The VM of `host`, with these arguments for QEMU. */
+/** Adds QEMU arguments to the domain XML. */
 async function addArguments(host: Host, ...words: readonly string[]): Promise<void> {
   const text = await readFile(host.config, 'utf8');
   const list = words.map((word) => `<qemu:arg value='${word}'/>`).join('');

@@ -1,4 +1,4 @@
-// The clock of a host is set: by a time server that it hears soon after its boot, or by a person.
+// NTP or an administrator may step the wall clock at any time.
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { eventually } from '../fixtures/eventually.js';
@@ -7,7 +7,7 @@ import { Host } from '../fixtures/host.js';
 const jumping = { NODE_OPTIONS: `--import=${join(import.meta.dirname, '../fixtures/jumping-clock.mjs')}` };
 const peer = { connected: false, node: 'n2', engine_id: null, connections: 1 };
 
-test('a clock that jumps changes nothing: neither a failover nor any other action fails for it', async () => {
+test('all actions tolerate wall clock steps', async () => {
   const replica = { role: 'secondary', state: 'in-sync', generation: 2, peer };
   const host = await Host.create({ status: replica });
   await host.setCib('fenced');

@@ -1,4 +1,4 @@
-// What users of agents such as this one complain about, each as the behaviour that they would have wanted.
+// Guards against failure modes that users commonly report for resource agents.
 import { existsSync } from 'node:fs';
 import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -21,19 +21,19 @@ async function started(status: Readonly<Record<string, unknown>>, more: Script =
   return host;
 }
 
-/** What was written of an attribute, in order. */
+/** The writes to an attribute, in order. */
 async function writes(host: Host, attribute: string): Promise<string[]> {
   const calls = await readFile(join(host.folder, 'cluster', 'calls'), 'utf8').catch(() => '');
   return calls.split('\n').filter((line) => line.startsWith(attribute));
 }
 
-describe('stale data is promoted', () => {
-  test('what was left behind is neither scored nor promoted, whatever the operator forces', async () => {
+describe('stale data', () => {
+  test('a stale replica gets no score and cannot be promoted', async () => {
     const host = await started(receiving);
     await host.setAttribute('kemari-vm1-disk', 'n2', '9:n2:solo:secondary');
     for (const status of [receiving, { role: 'secondary', state: 'empty', generation: 0 }]) {
       await host.direct({ status });
-      await eventually('it is seen', async () => {
+      await eventually('the supervisor reports the new state', async () => {
         const { engine } = await host.status();
         return (engine as { state: string }).state === status.state;
       });
@@ -44,8 +44,8 @@ describe('stale data is promoted', () => {
   });
 });
 
-describe('a stale score blocks the survivor', () => {
-  test('a score that an earlier life has left goes at the start, and at a stop that finds nothing', async () => {
+describe('stale scores', () => {
+  test('start and stop delete the score of an earlier instance', async () => {
     const host = await Host.create({ status: receiving });
     await host.setAttribute('master-vm1', 'n1', '10000');
     await host.run('start');
@@ -57,11 +57,11 @@ describe('a stale score blocks the survivor', () => {
   });
 });
 
-describe('a hanging score update fails over a healthy node', () => {
-  test('monitor, reload and demote go on without an answer from the cluster', async () => {
+describe('hung cluster tools', () => {
+  test('monitor, reload and demote succeed', async () => {
     const host = await started(inSync);
     await host.direct({});
-    // This one needs proof that nobody else runs the guest.
+    // Promote needs the cluster to confirm that no other node runs the guest.
     expect(await host.run('promote')).toMatchObject({ code: 0 });
     await writeFile(join(host.folder, 'cluster', 'hangs'), '');
     for (const [action, code] of [
@@ -77,8 +77,8 @@ describe('a hanging score update fails over a healthy node', () => {
   });
 });
 
-describe('what manages the VM hangs, and the node is fenced for it', () => {
-  test('an engine that says nothing fails its monitor in time, with a reason, and its stop succeeds', async () => {
+describe('a hung engine', () => {
+  test('monitor fails in time with a reason, and stop succeeds', async () => {
     const host = await started(protectedPrimary);
     await host.awaitScore('10000');
     await host.direct({ status: protectedPrimary, mute: 'status' });
@@ -89,7 +89,7 @@ describe('what manages the VM hangs, and the node is fenced for it', () => {
   });
 });
 
-describe('stop fails, because something of the VM has gone already', () => {
+describe('stop with missing files', () => {
   test.each<[string, (host: Host) => Promise<void>]>([
     ['config', (host) => rm(host.config)],
     ['key', (host) => rm(join(host.folder, 'sync.key'))],
@@ -98,15 +98,15 @@ describe('stop fails, because something of the VM has gone already', () => {
     ['run folder', (host) => rm(host.paths.run_dir, { recursive: true })],
     ['log folder', (host) => rm(host.paths.log_dir, { recursive: true })],
     [
-      'record of who runs',
+      'process record',
       async (host) => {
         await writeFile(host.paths.processes, '{"supervisor":');
       },
     ],
-  ])('without the %s everything ends all the same', async (_, take) => {
+  ])('all processes exit without the %s', async (_, take) => {
     const host = await started(protectedPrimary);
     await host.awaitScore('10000');
-    await eventually('QEMU is on record', async () => (await host.record()).qemu !== undefined);
+    await eventually('QEMU is in the process record', async () => (await host.record()).qemu !== undefined);
     const { supervisor, engine, qemu } = await host.record();
     await take(host);
     expect(await host.run('stop', { OCF_RESKEY_sync_mode: 'nonsense' })).toMatchObject({ code: 0 });
@@ -115,8 +115,8 @@ describe('stop fails, because something of the VM has gone already', () => {
   });
 });
 
-describe('what runs is failed, because something that only a start needs has gone', () => {
-  test('without description, key and programs a VM is monitored, moved and stopped', async () => {
+describe('missing start-up files', () => {
+  test('a running VM needs no domain XML, key or engine executable', async () => {
     const host = await started(inSync);
     await host.awaitState('protected', 2);
     for (const file of [
@@ -140,36 +140,33 @@ describe('what runs is failed, because something that only a start needs has gon
   });
 });
 
-describe('stop claims success while the VM lives', () => {
-  testWith('root')(
-    'a process that outlives SIGKILL, as one that is blocked in the kernel, fails the stop',
-    async () => {
-      const host = await Host.create();
-      await mkdir(host.paths.run_dir, { recursive: true });
-      // The first process of a PID namespace outlives a SIGKILL from within it, as one that the kernel holds does.
-      const story = `
+describe('unkillable processes', () => {
+  testWith('root')('stop fails if a process survives SIGKILL', async () => {
+    const host = await Host.create();
+    await mkdir(host.paths.run_dir, { recursive: true });
+    // PID 1 ignores SIGKILL from inside its namespace, which simulates a process blocked in the kernel.
+    const story = `
       start=$(cut -d' ' -f22 /proc/1/stat)
       echo '{"qemu":{"pid":1,"start_time":'$start'},"promoted":true}' > ${host.paths.processes}
       ${process.execPath} ${inject('kemari')} stop; echo "stop $?"
       ${process.execPath} ${inject('kemari')} demote; echo "demote $?"
       kill -0 1 && echo alive`;
-      const told = await execa('unshare', ['--pid', '--fork', '--mount-proc', 'bash', '-c', story], {
-        // All of it is waited for.
-        env: { ...host.env, OCF_RESKEY_CRM_meta_timeout: '15000' },
-        extendEnv: false,
-        reject: false,
-      });
-      expect(told.stdout.split('\n')).toEqual(['stop 1', 'demote 1', 'alive']);
-      expect(told.stderr).toMatch(/ocf-exit-reason:processes? 1 of vm1 outlived SIGKILL/);
-    },
-  );
+    const told = await execa('unshare', ['--pid', '--fork', '--mount-proc', 'bash', '-c', story], {
+      // The stop uses its whole timeout.
+      env: { ...host.env, OCF_RESKEY_CRM_meta_timeout: '15000' },
+      extendEnv: false,
+      reject: false,
+    });
+    expect(told.stdout.split('\n')).toEqual(['stop 1', 'demote 1', 'alive']);
+    expect(told.stderr).toMatch(/ocf-exit-reason:processes? 1 of vm1 outlived SIGKILL/);
+  });
 });
 
-describe('lock files are to be deleted by hand after a failover', () => {
-  test('killed at any moment, with all its files left behind, it starts again', async () => {
+describe('stale lock files', () => {
+  test('start succeeds after all processes were killed', async () => {
     const host = await started(inSync);
     await host.awaitScore('1000');
-    await eventually('QEMU is on record', async () => (await host.record()).qemu !== undefined);
+    await eventually('QEMU is in the process record', async () => (await host.record()).qemu !== undefined);
     const { supervisor, engine, qemu } = await host.record();
     send('SIGKILL', supervisor, engine, qemu);
     await eventually('all are gone', () => [supervisor, engine, qemu].every((one) => one && !isAlive(one)));
@@ -184,7 +181,7 @@ describe('lock files are to be deleted by hand after a failover', () => {
   });
 });
 
-describe('validate-all demands what a resource that is being created does not have', () => {
+describe('validation before the resource exists', () => {
   test('no meta attribute is needed, on any level', async () => {
     const host = await Host.create();
     const bare = {
@@ -201,32 +198,35 @@ describe('validate-all demands what a resource that is being created does not ha
   });
 });
 
-describe('metadata is slow, or for root only', () => {
-  testWith('root')('nobody gets it, with no environment', async () => {
-    await chmod(dirname(inject('kemari')), 0o755);
-    const nobody = ['--reuid=65534', '--regid=65534', '--clear-groups'];
-    const told = await execa('setpriv', [...nobody, process.execPath, inject('kemari'), 'meta-data'], {
-      env: {},
-      extendEnv: false,
-    });
-    expect(told.stdout).toContain('<resource-agent name="vm"');
-    expect(told.stderr).toBe('');
-  });
+describe('metadata access', () => {
+  testWith('works for an unprivileged user with an empty environment')(
+    'nobody gets it, with no environment',
+    async () => {
+      await chmod(dirname(inject('kemari')), 0o755);
+      const nobody = ['--reuid=65534', '--regid=65534', '--clear-groups'];
+      const told = await execa('setpriv', [...nobody, process.execPath, inject('kemari'), 'meta-data'], {
+        env: {},
+        extendEnv: false,
+      });
+      expect(told.stdout).toContain('<resource-agent name="vm"');
+      expect(told.stderr).toBe('');
+    },
+  );
 });
 
-describe('scores written inside a transition abort it', () => {
-  test('a score is written when it changes, and neither by a monitor nor by an action that changes nothing', async () => {
+describe('transition aborts', () => {
+  test('the score is written only when it changes', async () => {
     const host = await started(inSync);
     await host.awaitScore('1000');
     await eventually(
-      'a word on the disk',
+      'the node state attribute is published',
       async () => (await host.attribute('kemari-vm1-disk')) !== undefined,
     );
     const before = await writes(host, 'master-vm1');
     const shown = await writes(host, 'kemari-vm1-disk');
     for (const action of ['monitor', 'demote', 'start', 'reload-agent', 'notify', 'monitor'])
       expect(await host.run(action)).toMatchObject({ code: 0 });
-    // Some looks of the supervisor at everything.
+    // Wait for several supervisor ticks.
     await sleep(3000);
     expect(await writes(host, 'master-vm1')).toEqual(before);
     expect(await writes(host, 'kemari-vm1-disk')).toEqual(shown);
@@ -239,11 +239,11 @@ describe('scores written inside a transition abort it', () => {
   });
 });
 
-describe('a VM is taken for dead because ps does not show it', () => {
-  test('who lives is known without any program, whatever the processes are called', async () => {
+describe('process detection', () => {
+  test('does not depend on process names or external tools', async () => {
     const host = await started(protectedPrimary, { disguise: 'other' });
     await host.awaitScore('10000');
-    await eventually('QEMU is on record', async () => (await host.record()).qemu !== undefined);
+    await eventually('QEMU is in the process record', async () => (await host.record()).qemu !== undefined);
     const { engine, qemu } = await host.record();
     for (const pid of [engine?.pid, qemu?.pid]) {
       expect(await readFile(`/proc/${pid ?? ''}/comm`, 'utf8')).toBe('other\n');
@@ -257,7 +257,7 @@ describe('a VM is taken for dead because ps does not show it', () => {
     for (const one of [engine, qemu]) expect(one && isAlive(one)).toBe(false);
   });
 
-  test('a process that has got the number of one that ended is somebody else, and is left alone', async () => {
+  test('stop does not kill a process that reuses a recorded PID', async () => {
     const host = await Host.create();
     const other = execa('sleep', ['600']);
     await mkdir(host.paths.run_dir, { recursive: true });

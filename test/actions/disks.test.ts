@@ -18,14 +18,14 @@ async function image(host: Host, name: string): Promise<string> {
   return path;
 }
 
-test('a VM with a disk starts with what the engine needs to know of it', async () => {
+test('a VM with a disk validates and starts', async () => {
   const host = await Host.create();
   await describeDisk(host, await image(host, 'vm1.img'));
   expect(await host.run('validate-all', { OCF_CHECK_LEVEL: '10' })).toMatchObject({ code: 0 });
   expect(await host.run('start')).toMatchObject({ code: 0 });
 });
 
-test('a disk of which nobody has a copy any more leaves no marks of one', async () => {
+test('start deletes the dirty bitmap of a disk that is no longer replicated', async () => {
   const host = await Host.create();
   await describeDisk(host, await image(host, 'vm1.img'));
   const folder = join(host.folder, 'state/vm1');
@@ -35,25 +35,25 @@ test('a disk of which nobody has a copy any more leaves no marks of one', async 
   expect(await readdir(folder)).not.toContain('vda.marks');
 });
 
-test('a disk that this host cannot use is refused by its name and path, with the remedy', async () => {
+test('an unusable disk is reported with its name, path and remedy', async () => {
   const host = await Host.create();
   const empty = join(host.folder, 'empty.img');
   await writeFile(empty, '');
   for (const [path, why] of [
-    ['/nowhere/vm1.img', 'cannot be found on this host (ENOENT): both nodes need the same store there'],
-    [host.folder, 'is neither an image nor a block device: name one of them'],
-    [empty, `is empty: give it its size (truncate -s 10G ${empty})`],
+    ['/nowhere/vm1.img', 'was not found (ENOENT): attach the shared storage on this host'],
+    [host.folder, 'is not a file or a block device: correct the path'],
+    [empty, `is empty: set its size (truncate -s 10G ${empty})`],
   ] as const) {
     await describeDisk(host, path);
     for (const action of ['validate-all', 'start'])
       expect(await host.run(action, { OCF_CHECK_LEVEL: '10' })).toMatchObject({
         code: 5,
-        reason: `${host.config}: disk vda, ${path}, ${why}`,
+        reason: `disk vda: ${path} ${why}`,
       });
   }
 });
 
-test('a disk that this host has mounted itself is refused, unless the guest only reads it', async () => {
+test('a locally mounted disk is rejected unless it is read-only', async () => {
   const host = await Host.create();
   const path = await image(host, 'vm1.img');
   const folder = join(host.folder, 'mounted');
@@ -66,7 +66,7 @@ test('a disk that this host has mounted itself is refused, unless the guest only
   const level10 = { OCF_CHECK_LEVEL: '10', PATH: `${host.env['PATH'] ?? ''}:/usr/sbin:/sbin` };
   await describeDisk(host, path);
   const refused = await host.run('validate-all', level10);
-  expect(refused.reason).toContain(`is in use by this host itself, at ${folder}: unmount it`);
+  expect(refused.reason).toContain(`is mounted on this host: unmount ${folder}`);
   await describeDisk(host, path, '<readonly/>');
   expect(await host.run('validate-all', level10)).toMatchObject({ code: 0 });
 });

@@ -1,4 +1,4 @@
-// `kemari fence-peer`: what a person or a handler hears of who may go on alone.
+// The output and exit codes of `kemari fence-peer`.
 import { expect, test } from 'vitest';
 import { formatClaim } from '../../src/pacemaker/claim.js';
 import { eventually } from '../fixtures/eventually.js';
@@ -7,7 +7,7 @@ import { Host } from '../fixtures/host.js';
 const peer = { connected: false, node: 'n2', engine_id: null, connections: 3 };
 const frozen = { role: 'primary', state: 'frozen', generation: 4, peer };
 
-test('a dry run says what is seen and what is next, and ends at once', async () => {
+test('a dry run prints the state and the next step without waiting', async () => {
   const host = await Host.create({ status: frozen });
   await host.run('start');
   const { code, stdout } = await host.run('fence-peer vm1 --dry-run');
@@ -19,7 +19,7 @@ test('a dry run says what is seen and what is next, and ends at once', async () 
   expect(stdout).toMatch(/\nnext: .+\n/);
 });
 
-test('it ends with the code of the proof, once the guest goes on', async () => {
+test('exits with 7 once the peer is fenced', async () => {
   const host = await Host.create({ status: frozen });
   await host.run('start');
   const waiting = host.run('fence-peer vm1');
@@ -30,16 +30,16 @@ test('it ends with the code of the proof, once the guest goes on', async () => {
 
 const ENGINE = '8b0f2c8e-1111-4222-8333-444455556666';
 
-test('it ends with 4 once the other node has said that it is outdated', async () => {
+test('exits with 4 once the peer is outdated', async () => {
   const host = await Host.create({ status: frozen });
   await host.run('start');
   const waiting = host.run('fence-peer vm1');
-  await eventually('the question', async () => (await host.attribute('kemari-ask-vm1')) !== undefined);
+  await eventually('the outdate request', async () => (await host.attribute('kemari-ask-vm1')) !== undefined);
   await host.setAttribute('kemari-outdated-vm1', 'n2', (await host.attribute('kemari-ask-vm1')) ?? '');
   expect(await waiting).toMatchObject({ code: 4 });
 });
 
-test('a guest with which the other node goes on is ended: 6, whoever asks how late', async () => {
+test('exits with 6 on every call after the peer has taken over', async () => {
   const host = await Host.create({ status: frozen });
   await host.run('start');
   const claim = formatClaim('vm1', 'vm1-clone', { owner: 'n2', generation: 6, engine_id: ENGINE });
@@ -48,7 +48,7 @@ test('a guest with which the other node goes on is ended: 6, whoever asks how la
   expect(await host.run('fence-peer vm1')).toMatchObject({ code: 6 });
 });
 
-test('a dry run on the node of the replica says whether it may be promoted', async () => {
+test('a dry run on the secondary shows whether it may be promoted', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 4, peer } });
   await host.run('start');
   expect(await host.run('fence-peer vm1')).toMatchObject({
@@ -65,7 +65,7 @@ test('a dry run on the node of the replica says whether it may be promoted', asy
   );
 });
 
-test('a guest that had no replica needs nobody fenced', async () => {
+test('exits with 3 if the guest has no replica', async () => {
   const host = await Host.create({ status: { ...frozen, state: 'solo' } });
   await host.run('start');
   expect(await host.run('fence-peer vm1')).toMatchObject({ code: 3 });
@@ -74,15 +74,12 @@ test('a guest that had no replica needs nobody fenced', async () => {
 test.each([
   ['nothing runs', 'fence-peer vm1'],
   ['no resource is named', 'fence-peer'],
-  ['too many are', 'fence-peer vm1 vm2'],
-  ['the name is none', 'fence-peer ../vm1'],
-  ['there is no such switch', '--dry fence-peer vm1'],
-])(
-  '%s: nobody can say anything, and never is it a code that says how the other node is',
-  async (_, words) => {
-    const host = await Host.create();
-    const { code, stderr } = await host.run(words);
-    expect(code).toBe(1);
-    expect(stderr).not.toBe('');
-  },
-);
+  ['too many arguments', 'fence-peer vm1 vm2'],
+  ['an invalid name', 'fence-peer ../vm1'],
+  ['an unknown option', '--dry fence-peer vm1'],
+])('%s: exits with 1 instead of a peer status code', async (_, words) => {
+  const host = await Host.create();
+  const { code, stderr } = await host.run(words);
+  expect(code).toBe(1);
+  expect(stderr).not.toBe('');
+});

@@ -1,4 +1,4 @@
-// The disk below /var/lib/kemari answers nothing any more, and the guest runs on.
+// The disk that holds /var/lib/kemari hangs while the guest keeps running.
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { execa } from 'execa';
@@ -10,12 +10,12 @@ import { Host } from '../fixtures/host.js';
 const recurring = { OCF_RESKEY_CRM_meta_interval: '5000', OCF_RESKEY_CRM_meta_timeout: '20000' };
 const peer = { connected: true, silent: false, node: 'n2', engine_id: null, connections: 1 };
 
-test('a guest whose supervisor died is not called dead while the next one waits for the disk', async () => {
+test('monitor succeeds while a restarted supervisor is blocked on state.json', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2, peer } });
   expect(await host.run('start')).toMatchObject({ code: 0 });
   const { supervisor } = await host.record();
   if (!supervisor) throw new Error('there is no supervisor');
-  // Whoever opens it to read waits for ever.
+  // Opening a FIFO without a writer blocks forever.
   await rm(host.paths.state);
   await execa('mkfifo', [host.paths.state]);
   await killAndWait([supervisor]);

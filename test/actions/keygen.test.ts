@@ -12,7 +12,7 @@ function keyOf(byte: number): string {
   return `-----BEGIN PRIVATE KEY-----\n${der.toString('base64')}\n-----END PRIVATE KEY-----\n`;
 }
 
-test('a key is made for its owner alone, and never shown', async () => {
+test('keygen creates a private file and does not print the key', async () => {
   const host = await Host.create();
   const path = join(host.folder, 'etc', 'kemari', 'sync.key');
   const result = await host.run(`keygen ${path}`);
@@ -27,13 +27,13 @@ test('a key is made for its owner alone, and never shown', async () => {
   await checkSyncKey(path);
 });
 
-test('a key that is there is replaced only if that is wanted', async () => {
+test('keygen replaces a key only with --force', async () => {
   const host = await Host.create();
   const path = join(host.folder, 'sync.key');
   const before = await readFile(path, 'utf8');
   const refused = await host.run(`keygen ${path}`);
   expect(refused.code).toBe(1);
-  expect(refused.reason).toContain(`${path} exists already`);
+  expect(refused.reason).toContain(`${path} already exists`);
   expect(refused.reason).toContain('--force');
   expect(await readFile(path, 'utf8')).toBe(before);
   const made = await host.run(`keygen ${path} --force --json`);
@@ -41,14 +41,14 @@ test('a key that is there is replaced only if that is wanted', async () => {
   const after = await readFile(path, 'utf8');
   expect(after).not.toBe(before);
   expect([key, fingerprint]).toEqual([path, fingerprintOf(createPrivateKey(after))]);
-  // A link that somebody has laid is not followed.
+  // A symbolic link is not followed.
   await writeFile(join(host.folder, 'precious'), 'precious');
   await symlink(join(host.folder, 'precious'), join(host.folder, 'link.key'));
   expect((await host.run(`keygen ${join(host.folder, 'link.key')}`)).code).toBe(1);
   expect(await readFile(join(host.folder, 'precious'), 'utf8')).toBe('precious');
 });
 
-test('a place that cannot be written is named', async () => {
+test('keygen reports an unwritable path', async () => {
   const host = await Host.create();
   const result = await host.run(`keygen ${host.config}/sync.key`);
   expect(result.code).toBe(4);
@@ -62,14 +62,14 @@ test('the fingerprint is the one that the engine logs', () => {
   );
 });
 
-test('help tells of it', async () => {
+test('the help describes keygen', async () => {
   const host = await Host.create();
   const help = await host.run('keygen --help');
   expect(help.stdout).toContain('--force');
   expect((await host.run('--help')).stdout).toContain('kemari keygen');
 });
 
-test('validate-all judges the key of this host, and start does too', async () => {
+test('validate-all and start check the key', async () => {
   const host = await Host.create();
   const path = join(host.folder, 'sync.key');
   const good = await readFile(path, 'utf8');
@@ -80,15 +80,15 @@ test('validate-all judges the key of this host, and start does too', async () =>
   };
   expect(await reasonOf()).toBeUndefined();
   await chmod(path, 0o640);
-  expect(await reasonOf()).toContain(`${path} is open to others (mode 0640`);
+  expect(await reasonOf()).toContain(`${path} is not private (mode 0640`);
   expect(await host.run('start')).toMatchObject({ code: 5 });
   await chmod(path, 0o600);
   await writeFile(path, 'secret');
-  expect(await reasonOf()).toContain(`${path} is no key`);
+  expect(await reasonOf()).toContain(`${path} is invalid`);
   await writeFile(path, 'x'.repeat(5000));
   expect(await reasonOf()).toContain(`${path} cannot be read`);
   await rm(path);
-  expect(await reasonOf()).toContain(`${path} does not exist: make it once with "kemari keygen"`);
+  expect(await reasonOf()).toContain(`${path} does not exist: copy it from the peer or run "kemari keygen"`);
   expect(await reasonOf({ OCF_RESKEY_transport: 'plain' })).toBeUndefined();
   await writeFile(path, good, { mode: 0o600 });
   expect(await reasonOf()).toBeUndefined();

@@ -30,7 +30,7 @@ test('a cold start, a promotion, a demotion and a stop', async () => {
   for (const code of [8, 191, 191])
     expect(await host.run('monitor', { OCF_RESKEY_CRM_meta_interval: '5000' })).toMatchObject({ code });
   await eventually(
-    'the disk word says primary',
+    'the node state attribute shows the primary role',
     async () => (await host.attribute('kemari-vm1-disk')) === '1:n1:solo:primary',
   );
 
@@ -53,7 +53,7 @@ test('a cold start, a promotion, a demotion and a stop', async () => {
   for (const one of [supervisor, engine, qemu]) expect(one && isAlive(one)).toBe(false);
   expect(existsSync(host.paths.run_dir)).toBe(false);
   expect(await host.attribute('master-vm1')).toBeUndefined();
-  // The other nodes may want to know what is on this one's disk.
+  // The node state attribute remains available to the peers.
   expect(await host.attribute('kemari-vm1-disk')).toBe('1:n1:outdated:stopped');
   expect(await host.run('stop')).toMatchObject({ code: 0 });
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
@@ -65,7 +65,7 @@ test('a cold start, a promotion, a demotion and a stop', async () => {
   ]);
 });
 
-test('a replica in sync is promoted hot, into a generation above the replica’s', async () => {
+test('promoting a synchronized replica starts a new generation', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 6 } });
   await host.run('start');
   await host.awaitScore('1000');
@@ -77,7 +77,7 @@ test('a replica in sync is promoted hot, into a generation above the replica’s
   expect(await host.state()).toMatchObject({ generation: 7, owner: 'n1', role: 'primary', sync: 'solo' });
 });
 
-test('an incomplete replica is refused with the reason, and the engine is not even asked', async () => {
+test('promote rejects an incomplete replica without an engine command', async () => {
   const host = await Host.create({
     status: {
       role: 'secondary',
@@ -112,7 +112,7 @@ test('an incomplete replica is refused with the reason, and the engine is not ev
 
 test.each([
   ['has no complete replica', 'promote', 'replica-incomplete', 'the replica of vm1 on n1 is not complete'],
-  // The disks come before the generation.
+  // The disks are taken over before the generation changes.
   ['cannot write to its disks', 'take-over-disks', 'engine-failed', 'a write to /srv/vm1.img failed: EIO'],
 ])('an engine that %s leaves the generation in state.json as it was', async (_, command, code, message) => {
   const host = await Host.create({
@@ -126,7 +126,7 @@ test.each([
   expect(await host.state()).toEqual(before);
 });
 
-test('a guest whose disk another host still seems to have is booted once that has passed', async () => {
+test('promote retries while another host holds the disk lock', async () => {
   const refuse = {
     promote: { code: 'disk-unavailable', message: 'the disk /srv/vm1.img is in use on another host' },
   };
@@ -141,7 +141,7 @@ test('a guest whose disk another host still seems to have is booted once that ha
   expect(await promotion).toMatchObject({ code: 0 });
 });
 
-test('a promotion that the engine never answers ends with the action’s time, and the disk claims no guest', async () => {
+test('promote times out on a hung engine, and state.json keeps the secondary role', async () => {
   const status = { role: 'secondary', state: 'in-sync', generation: 2 };
   const host = await Host.create({ status, mute: 'promote' });
   await host.run('start');
@@ -161,7 +161,7 @@ test('a cold start is refused while the other node runs the guest', async () => 
   expect((await host.run('promote')).reason).toContain('n2 runs the guest of vm1');
 });
 
-test('a guest that was handed over is not booted anew where it was, and its score is gone before the answer', async () => {
+test('after a switchover, the source has no score and refuses to boot', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
   await host.setAttribute('kemari-vm1-disk', 'n2', '2:n1:protected:secondary');
   await host.run('start');
@@ -169,7 +169,7 @@ test('a guest that was handed over is not booted anew where it was, and its scor
   await host.direct({ demoted: 'handed-over' });
   expect(await host.run('demote')).toMatchObject({ code: 0 });
   expect(await host.attribute('master-vm1')).toBeUndefined();
-  // Pacemaker may have decided before that.
+  // Pacemaker may already have scheduled a promote.
   expect(await host.run('promote')).toMatchObject({
     code: 1,
     reason: 'n2 has the newer guest of vm1 (generation 2, here 2): promote n2',
@@ -186,11 +186,11 @@ test('a solo guest that is demoted is parked, and a stop then leaves it clean', 
   expect(await host.state()).toMatchObject({ role: 'secondary', sync: 'solo' });
   await host.awaitScore('1000');
   expect(await host.run('stop')).toMatchObject({ code: 0 });
-  // It has run on once more, to be shut down in order.
+  // The guest was resumed for a graceful shutdown, which started a new generation.
   expect(await host.state()).toMatchObject({ generation: 2, owner: 'n1', sync: 'clean' });
 });
 
-test('a replica that is stopped writes outdated before the engine says farewell', async () => {
+test('stop marks a replica outdated before the engine sends the outdate notice', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   await host.run('start');
   await host.awaitState('protected', 2);
@@ -199,7 +199,7 @@ test('a replica that is stopped writes outdated before the engine says farewell'
   expect(await host.journal()).toEqual(['start', '{"command":"stop"}']);
 });
 
-test('a frozen primary goes solo on the other’s word, with quorum, in a new durable generation', async () => {
+test('a frozen primary with quorum runs unprotected in a new generation after an outdate notice', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'frozen', generation: 4 } });
   await host.run('start');
   await host.direct({
@@ -229,7 +229,7 @@ test('two starts at once start one engine', async () => {
   expect(await host.journal()).toEqual(['start']);
 });
 
-test('a probe says what is on the disk of a node where nothing runs, and nothing of one that cannot be read', async () => {
+test('a probe publishes the persistent state, or withdraws it if it is unreadable', async () => {
   const host = await Host.create();
   const disk = async () => {
     await host.told();
@@ -250,7 +250,7 @@ test('a probe says what is on the disk of a node where nothing runs, and nothing
   expect(await disk()).toBeUndefined();
 });
 
-test('a probe does not wait for the cluster, and a start waits for what the probe has left to be told', async () => {
+test('a probe publishes in the background, and start waits for it', async () => {
   const host = await Host.create();
   await writeFile(join(host.folder, 'cluster', 'slow'), '1000');
   expect(await host.run('monitor')).toMatchObject({ code: 7, reason: undefined });
@@ -261,7 +261,7 @@ test('a probe does not wait for the cluster, and a start waits for what the prob
   expect(words.slice(1).filter((call) => call.includes(':stopped'))).toEqual([]);
 });
 
-test('one of three nodes boots the guest only when both others have said what is on their disks', async () => {
+test('a cold start with three nodes needs the state of both peers', async () => {
   const host = await Host.create();
   const three = { OCF_RESKEY_sync_address: 'n1:10.0.0.1;n2:10.0.0.2;n3:10.0.0.3' };
   await host.setAttribute('kemari-vm1-disk', 'n2', '0:-:none:secondary');
@@ -275,7 +275,7 @@ test('one of three nodes boots the guest only when both others have said what is
   expect(await host.run('promote', three)).toMatchObject({ code: 0 });
 });
 
-test('of three nodes the one with the newest disk draws an instance to it when nothing runs', async () => {
+test('with three stopped nodes, the node with the newest state gets a score', async () => {
   const three = { OCF_RESKEY_sync_address: 'n1:10.0.0.1;n2:10.0.0.2;n3:10.0.0.3' };
   const host = await Host.create();
   await mkdir(dirname(host.paths.state), { recursive: true });
@@ -292,17 +292,17 @@ test('of three nodes the one with the newest disk draws an instance to it when n
   expect(await probed('5:n2:clean:stopped', '2:n2:outdated:stopped')).toBeUndefined();
   expect(await probed('4:n1:outdated:secondary', '5:n3:solo:primary')).toBeUndefined();
   expect(await probed('4:n1:outdated:stopped', 'nothing')).toBeUndefined();
-  // Of two each has an instance anyhow.
+  // With two nodes, each gets an instance anyway.
   expect(await probed('4:n1:outdated:secondary', '-', {})).toBeUndefined();
-  // A stop says it too, also when it finds nothing to stop.
+  // A stop also publishes the score, even if nothing was running.
   await host.setAttribute('kemari-vm1-disk', 'n3', '2:n2:outdated:stopped');
   expect(await host.run('stop', three)).toMatchObject({ code: 0 });
   expect(await host.attribute('master-vm1')).toBe('900');
-  // Whose replica was here goes on waiting for this node.
+  // The primary waits for the node that held its replica.
   await writeFile(host.paths.state, JSON.stringify({ ...state, owner: 'n2', sync: 'protected' }));
   expect(await probed('4:n2:protected:primary', '2:n2:outdated:secondary')).toBe('900');
   expect(await probed('5:n2:protected:primary', '5:n2:protected:secondary')).toBeUndefined();
-  // Nobody runs: either of the two may boot it. A stop in the middle of a failover leaves that to others.
+  // With both stopped, either node may boot the guest. A stop sets no score, because a failover may be in progress.
   expect(await probed('4:n2:protected:stopped', '2:n2:outdated:stopped')).toBe('900');
   expect(await host.run('stop', three)).toMatchObject({ code: 0 });
   expect(await host.attribute('master-vm1')).toBeUndefined();

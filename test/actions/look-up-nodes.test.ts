@@ -25,7 +25,7 @@ test.each([
   expect(hostNameOf(node, '-sync')).toBe(name);
 });
 
-test('each node has the address of its name', async () => {
+test('each node name resolves to its address', async () => {
   expect([...(await lookUpNodes(['n1', 'n2'], '-sync', lookUp))]).toEqual([
     ['n1', { address: '10.0.0.1', port: undefined }],
     ['n2', { address: 'fd00::2', port: undefined }],
@@ -34,12 +34,12 @@ test('each node has the address of its name', async () => {
 
 test.each([
   ['n3', 'n3-sync (node n3) cannot be resolved (ENOTFOUND)'],
-  ['home', 'resolves to 127.0.1.1, which other nodes cannot reach'],
+  ['home', 'resolves to the local address 127.0.1.1'],
 ])('%s is refused', async (node, sentence) => {
   await expect(lookUpNodes(['n1', node], '-sync', lookUp)).rejects.toThrow(sentence);
 });
 
-test('of several nodes without an address the first is named, whichever name is refused first', async () => {
+test('the error names the first unresolvable node regardless of timing', async () => {
   const refuse = async (name: string) => {
     if (name.startsWith('n3')) await sleep(20);
     return lookUp(name);
@@ -47,7 +47,7 @@ test('of several nodes without an address the first is named, whichever name is 
   await expect(lookUpNodes(['n3', 'n4'], '-sync', refuse)).rejects.toThrow('the host name n3-sync (node n3');
 });
 
-test('a name server that does not answer holds nothing up', async () => {
+test('a lookup times out if the resolver hangs', async () => {
   const silent = () => new Promise<never>(() => undefined);
   await expect(lookUpNodes(['n1', 'n2'], '-sync', silent, 10)).rejects.toMatchObject({
     code: 'unavailable',
@@ -55,25 +55,25 @@ test('a name server that does not answer holds nothing up', async () => {
   });
 });
 
-test('a start says which name has no address on this node', async () => {
+test('start reports an unresolvable host name', async () => {
   const host = await Host.create();
   const nodes = '<nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes>';
   await writeFile(join(host.folder, 'cluster', 'nodes.xml'), nodes);
   const env = {
     OCF_RESKEY_sync_address: '',
     OCF_RESKEY_migration_network_suffix: '-sync.invalid',
-    // No time to ask again.
+    // Too short for a retry.
     OCF_RESKEY_CRM_meta_timeout: '10000',
   };
   const started = await host.run('start', env);
   expect(started.reason).toContain('the host name n1-sync.invalid (node n1');
-  // Without a name server nobody can say that there is no such name.
+  // Without a name server, the error is temporary instead of ENOTFOUND.
   expect(started.code).toBe(started.reason?.includes('(ENOTFOUND)') ? 2 : 1);
 });
 
 test.each([
   ['a name that does not exist', 'ENOTFOUND', 'bad-config'],
-  ['a name server that is away', 'EAI_AGAIN', 'unavailable'],
+  ['an unavailable name server', 'EAI_AGAIN', 'unavailable'],
 ])('%s (%s) is %s', async (_, code, expected) => {
   const refuse = () => Promise.reject(Object.assign(new Error(code), { code }));
   await expect(lookUpNodes(['n1'], '-sync', refuse)).rejects.toMatchObject({ code: expected });

@@ -29,7 +29,7 @@ async function runs(host: Host): Promise<number> {
   return text.split('\n').length - 1;
 }
 
-/** For how long the guest's outputs have not had to wait, as the supervisor knows it. */
+/** How long guest output has flowed without interruption. */
 function flowingMs(status: Readonly<Record<string, unknown>>): number {
   return (status['flow'] as { flowing_ms: number | null }).flowing_ms ?? 0;
 }
@@ -46,7 +46,7 @@ const orders = async (host: Host): Promise<string[]> =>
     .map((line) => (JSON.parse(line) as { command: string }).command)
     .filter((command) => command !== 'check-guest');
 
-/** A guest counts as sick only when its outputs have gone for a while. */
+/** Repeats the monitor, because a script failure counts only after output has flowed for a while. */
 async function monitorUntil(
   host: Host,
   env: Readonly<Record<string, string>>,
@@ -60,7 +60,7 @@ async function monitorUntil(
   return last;
 }
 
-test('level 10 has QEMU itself answer, on both nodes, and level 0 does not', async () => {
+test('level 10 queries QEMU in both roles, and level 0 does not', async () => {
   for (const [status, code] of [
     [protectedPrimary, 8],
     [inSync, 0],
@@ -73,7 +73,7 @@ test('level 10 has QEMU itself answer, on both nodes, and level 0 does not', asy
   }
 });
 
-test('a guest that QEMU has stopped for good is failed, and ended instead of handed over', async () => {
+test('a guest that QEMU stopped fails the monitor, and demote shuts it down', async () => {
   const message = 'QEMU has stopped the guest for good (internal-error): see its log';
   const host = await started(protectedPrimary, {
     refuse: { 'check-guest': { code: 'guest-broken', message } },
@@ -84,7 +84,7 @@ test('a guest that QEMU has stopped for good is failed, and ended instead of han
   expect(await orders(host)).toEqual(['press-power-button']);
 });
 
-test('an engine that does not know the question, or is busy, fails no guest', async () => {
+test('an older or busy engine does not fail the monitor', async () => {
   const refuse = { 'check-guest': { code: 'bad-request', message: 'unknown variant' } };
   const older = await started(protectedPrimary, { refuse });
   expect(await older.run('monitor', level10)).toMatchObject({ code: 8 });
@@ -94,7 +94,7 @@ test('an engine that does not know the question, or is busy, fails no guest', as
   });
 });
 
-test('scripts run at level 20, one after the other, with the environment of the action, where the guest runs', async () => {
+test("level 20 runs the scripts in sequence on the primary, with the action's environment", async () => {
   const host = await started(protectedPrimary);
   const first = await script(host, 'first', WELL);
   const second = await script(
@@ -114,14 +114,14 @@ test('scripts run at level 20, one after the other, with the environment of the 
   expect(await runs(host)).toBe(before);
 });
 
-test('a sick guest fails its monitor, is ended on both nodes by the demote, and can be booted anew', async () => {
+test('an unhealthy guest fails the monitor, is shut down by demote, and boots again', async () => {
   const host = await started(protectedPrimary);
   await host.awaitScore('10000');
   const scripts = `${await script(host, 'sick', SICK)} ${await script(host, 'well', 'touch "$0.ran"')}`;
   const env = { ...level20, OCF_RESKEY_monitor_scripts: scripts };
   const found = await monitorUntil(host, env, 9);
   expect(found.reason).toMatch(/^monitor script \S+\/sick failed \(exit 3\): no answer from the web server$/);
-  // Only who has looked says so; and what Pacemaker does next, it does by that.
+  // Only level 20 reports the failure, so Pacemaker applies the recovery of that monitor.
   expect(await host.run('monitor', recurring)).toMatchObject({ code: 8 });
   expect(await host.run('demote')).toMatchObject({ code: 0, reason: undefined });
   expect(await orders(host)).toEqual(['press-power-button']);
@@ -136,7 +136,7 @@ test('a sick guest fails its monitor, is ended on both nodes by the demote, and 
   expect(await host.journal()).toContain('{"command":"promote","mode":"cold","generation":3}');
 });
 
-test('a sick guest that hears no power button is ended all the same; with force_stop it is not asked', async () => {
+test('demote forces an unresponsive unhealthy guest off, immediately with force_stop', async () => {
   for (const [env, expected] of [
     [{ OCF_RESKEY_CRM_meta_timeout: '10000' }, ['press-power-button', 'end-guest']],
     [
@@ -154,7 +154,7 @@ test('a sick guest that hears no power button is ended all the same; with force_
   }
 });
 
-test('a sick guest whose end the other node cannot hear of is demoted as any other', async () => {
+test('demote proceeds normally if the peer does not acknowledge the forced stop', async () => {
   const host = await started(protectedPrimary, { deaf: true, endless: true });
   const sick = { ...level20, OCF_RESKEY_monitor_scripts: await script(host, 'sick', SICK) };
   await monitorUntil(host, sick, 9);
@@ -163,7 +163,7 @@ test('a sick guest whose end the other node cannot hear of is demoted as any oth
   expect(await orders(host)).toEqual(['end-guest', 'demote']);
 });
 
-test('a guest that is well again is handed over', async () => {
+test('a guest that has recovered is switched over', async () => {
   const host = await started(protectedPrimary);
   const path = await script(host, 'moody', SICK);
   const env = { ...level20, OCF_RESKEY_monitor_scripts: path };
@@ -176,8 +176,8 @@ test('a guest that is well again is handed over', async () => {
 
 test.each([
   ['by hand', { OCF_CHECK_LEVEL: '20' }],
-  ['by a monitor that on-fail=ignore is said of', { ...level20, OCF_RESKEY_CRM_meta_on_fail: 'ignore' }],
-])('a guest that is found sick %s is still handed over', async (_, asked) => {
+  ['by a monitor with on-fail=ignore', { ...level20, OCF_RESKEY_CRM_meta_on_fail: 'ignore' }],
+])('a guest found unhealthy %s is still switched over', async (_, asked) => {
   const host = await started(protectedPrimary);
   const env = { ...asked, OCF_RESKEY_monitor_scripts: await script(host, 'sick', SICK) };
   await monitorUntil(host, env, 9);
@@ -185,7 +185,7 @@ test.each([
   expect(await orders(host)).toEqual(['demote']);
 });
 
-test('a script that cannot be run says nothing of the guest: it is shown, and nothing follows', async () => {
+test('a script that cannot run gives a degraded result without recovery', async () => {
   const host = await started(protectedPrimary);
   const env = { ...level20, OCF_RESKEY_monitor_scripts: '/nowhere/script' };
   const shown = await monitorUntil(host, env, 191);
@@ -197,45 +197,39 @@ test('a script that cannot be run says nothing of the guest: it is shown, and no
   expect(await orders(host)).toEqual(['demote']);
 });
 
-test('a script that does not end is ended, with all that it has started, within the time of the monitor', async () => {
+test('a hung script and its children are killed within the monitor timeout', async () => {
   const host = await started(protectedPrimary);
   const path = await script(host, 'slow', 'sh -c \'echo $$ >> "$0.pid"; exec sleep 600\' "$0" & wait');
   const env = { ...level20, OCF_RESKEY_monitor_scripts: path, OCF_RESKEY_CRM_meta_timeout: '7000' };
   const found = await monitorUntil(host, env, 9);
-  expect(found.reason).toMatch(/slow did not end within \d s/);
+  expect(found.reason).toMatch(/slow timed out after \d s/);
   const pids = (await readFile(`${path}.pid`, 'utf8')).trim().split('\n').map(Number);
-  await eventually('nobody of them is left', () => pids.every((pid) => identify(pid) === undefined));
+  await eventually('all child processes exit', () => pids.every((pid) => identify(pid) === undefined));
 });
 
-test('a script that somebody else has ended says nothing about the guest', async () => {
+test('a script that is killed externally is inconclusive', async () => {
   const host = await started(protectedPrimary);
   const path = await script(host, 'shot', 'kill -KILL $$');
   const env = { ...level20, OCF_RESKEY_monitor_scripts: path };
   const found = await monitorUntil(host, env, 191);
-  expect(found.reason).toMatch(/shot was ended by SIGKILL/);
+  expect(found.reason).toMatch(/shot was killed by SIGKILL/);
 });
 
-test('an engine that is busy leaves a script its time', async () => {
+test('a busy engine leaves enough time for the scripts', async () => {
   const host = await started(protectedPrimary, { mute: 'check-guest' });
   const env = { ...level20, OCF_RESKEY_monitor_scripts: await script(host, 'slow', 'sleep 2') };
-  await eventually(
-    'its outputs have gone for long enough',
-    async () => flowingMs(await host.status()) > 8000,
-  );
+  await eventually('output has flowed for 8 s', async () => flowingMs(await host.status()) > 8000);
   expect(await host.run('monitor', { ...env, OCF_RESKEY_CRM_meta_timeout: '9000' })).toMatchObject({
     code: 8,
     reason: undefined,
   });
 });
 
-test('a script that was given little time, because the host was slow, finds no guest sick by not ending', async () => {
+test('a script timeout is inconclusive if the host was slow', async () => {
   const host = await started(protectedPrimary);
   const env = { ...level20, OCF_RESKEY_monitor_scripts: await script(host, 'slow', 'sleep 600') };
-  await eventually(
-    'its outputs have gone for long enough',
-    async () => flowingMs(await host.status()) > 8000,
-  );
-  // The first one that is degraded is not told.
+  await eventually('output has flowed for 8 s', async () => flowingMs(await host.status()) > 8000);
+  // The first degraded result is not reported.
   await host.run('monitor', { ...env, OCF_RESKEY_monitor_scripts: '/nowhere/script' });
   const { supervisor } = await host.record();
   send('SIGSTOP', supervisor);
@@ -244,12 +238,14 @@ test('a script that was given little time, because the host was slow, finds no g
   send('SIGCONT', supervisor);
   const monitored = await monitoring;
   expect(monitored).toMatchObject({ code: 191 });
-  expect(monitored.reason).toContain("this host had used up more than half of the monitor's time");
+  expect(monitored.reason).toContain(
+    'inconclusive, because host delays used over half of the monitor timeout',
+  );
   expect(await host.run('demote')).toMatchObject({ code: 0 });
   expect(await orders(host)).toEqual(['demote']);
 });
 
-test('what a script says is kept in part only', async () => {
+test('script output is truncated', async () => {
   const host = await started(protectedPrimary);
   const path = await script(host, 'loud', 'yes complaint | head -c 3000000; exit 1');
   const found = await monitorUntil(host, { ...level20, OCF_RESKEY_monitor_scripts: path }, 9);
@@ -257,7 +253,7 @@ test('what a script says is kept in part only', async () => {
   expect(found.stderr.length).toBeLessThan(20_000);
 });
 
-test('a guest whose outputs wait is not asked, and not found sick by what was asked before', async () => {
+test('scripts are skipped or ignored while guest output is suspended', async () => {
   const host = await started(frozen);
   const sick = await script(host, 'sick', SICK);
   const env = { ...level20, OCF_RESKEY_monitor_scripts: sick };
@@ -265,11 +261,11 @@ test('a guest whose outputs wait is not asked, and not found sick by what was as
   expect(await runs(host)).toBe(0);
   await host.direct({ status: protectedPrimary });
   await eventually('protected', async () => (await host.status())['promotion_score'] === '10000');
-  await eventually('it is asked', async () => {
+  await eventually('the script runs', async () => {
     await host.run('monitor', env);
     return (await runs(host)) > 0;
   });
-  // The link goes while the script runs, and is back before it fails.
+  // The link fails and recovers while the script runs.
   const fake = join(host.folder, 'lib', 'fake.json');
   const now = (status: object) =>
     `echo '${JSON.stringify({ status })}' > ${fake}.new; mv ${fake}.new ${fake}; sleep 1`;
@@ -282,7 +278,7 @@ test('a guest whose outputs wait is not asked, and not found sick by what was as
   });
 });
 
-test('a promote that boots the guest is done when the scripts succeed; one that goes on with a replica is not held up', async () => {
+test('promote waits for the scripts after a boot, but not after a failover', async () => {
   const cold = await Host.create();
   await cold.setAttribute('kemari-vm1-disk', 'n2', '0:-:none:secondary');
   const booting = await script(
@@ -303,7 +299,7 @@ test('a promote that boots the guest is done when the scripts succeed; one that 
   expect(await runs(hot)).toBe(0);
 });
 
-test('a guest that does not come up fails its promote, and is ended and not handed over', async () => {
+test('a failed boot fails the promote, and demote shuts the guest down', async () => {
   const host = await Host.create();
   await host.setAttribute('kemari-vm1-disk', 'n2', '0:-:none:secondary');
   const env = { OCF_RESKEY_monitor_scripts: await script(host, 'sick', SICK) };
@@ -316,14 +312,14 @@ test('a guest that does not come up fails its promote, and is ended and not hand
   expect(await orders(host)).toEqual(['promote', 'press-power-button']);
 });
 
-test('a script that is not there, or cannot be run, is a missing requirement of this host', async () => {
+test('a missing or non-executable script is a missing requirement', async () => {
   const host = await Host.create();
   const plain = await script(host, 'plain', WELL);
   await chmod(plain, 0o644);
   for (const [path, why] of [
     ['/nowhere/script', 'ENOENT'],
     [plain, 'EACCES'],
-    [host.folder, 'it is no file'],
+    [host.folder, 'not a regular file'],
   ] as const) {
     const env = { OCF_RESKEY_monitor_scripts: path };
     for (const [action, level] of [
@@ -338,12 +334,12 @@ test('a script that is not there, or cannot be run, is a missing requirement of 
   }
 });
 
-test('a protected guest has less than its replica on a host that may be about to fail, until that is well again', async () => {
+test('a host health warning lowers the score of a protected guest until it clears', async () => {
   const host = await started(protectedPrimary);
   await host.awaitScore('10000');
   const path = await script(host, 'disks', 'echo "sda is failing"; exit 1');
   const env = { ...level20, OCF_RESKEY_host_scripts: path };
-  // Of who only looks nothing follows.
+  // A probe does not change the score.
   expect(await host.run('monitor', { OCF_CHECK_LEVEL: '20', OCF_RESKEY_host_scripts: path })).toMatchObject({
     code: 8,
   });
@@ -361,7 +357,7 @@ test('a protected guest has less than its replica on a host that may be about to
   await host.awaitScore('10000');
 });
 
-test('a disk that does not answer holds up no monitor, and takes back nothing that was said before', async () => {
+test('a hung smartctl neither blocks the monitor nor clears a warning', async () => {
   const host = await started(protectedPrimary);
   const disk = (body: string) =>
     script(
@@ -372,10 +368,10 @@ test('a disk that does not answer holds up no monitor, and takes back nothing th
   await disk(`echo '{"smart_status":{"passed":false}}'`);
   expect(await host.run('monitor', level20)).toMatchObject({ code: 8 });
   await host.awaitScore('500');
-  // What it has begun outlives every signal to it, and ends with the host's folder.
+  // The child survives signals to its parent. It exits when the test directory is removed.
   await disk('while [ -e "$0" ]; do sleep 0.1; done & wait');
   expect(await host.run('monitor', level20)).toMatchObject({ code: 8 });
-  expect((await host.status())['host_trouble']).toMatch(/^\/dev\/sda says that it is about to fail/);
+  expect((await host.status())['host_trouble']).toMatch(/^\/dev\/sda failed its SMART health check/);
   await disk(`echo '{"smart_status":{"passed":true}}'`);
   expect(await host.run('monitor', level20)).toMatchObject({ code: 8 });
   await host.awaitScore('10000');

@@ -5,7 +5,7 @@ import { send } from '../fixtures/send.js';
 
 const recurring = { OCF_RESKEY_CRM_meta_interval: '10000' };
 
-test('a recurring monitor that finds nothing running says why; for a probe that is no failure', async () => {
+test('only a recurring monitor gives an exit reason for a guest that powered off', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'ended', generation: 2 } });
   await host.run('start');
   const reason = 'the guest has powered itself off';
@@ -13,7 +13,7 @@ test('a recurring monitor that finds nothing running says why; for a probe that 
   expect(await host.run('monitor')).toMatchObject({ code: 7, reason: undefined });
 });
 
-test('the first monitor after the demote of a guest that has ended is not the one that fails', async () => {
+test('the first monitor after demoting a powered-off guest succeeds', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'ended', generation: 2 } });
   await host.run('start');
   expect(await host.run('demote')).toMatchObject({ code: 0 });
@@ -21,7 +21,7 @@ test('the first monitor after the demote of a guest that has ended is not the on
   expect(codes.map(({ code }) => code)).toEqual([0, 7]);
 });
 
-test('a recurring monitor says of what a replica was lost', async () => {
+test('a recurring monitor reports why a replica was lost', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   await host.run('start');
   await host.awaitScore('1000');
@@ -32,15 +32,15 @@ test('a recurring monitor says of what a replica was lost', async () => {
   expect(await host.run('monitor')).toMatchObject({ code: 7, reason: undefined });
 });
 
-test('a recurring monitor of what somebody has stopped says so', async () => {
+test('a recurring monitor reports a stopped resource', async () => {
   const host = await Host.create();
   expect(await host.run('monitor', recurring)).toMatchObject({
     code: 7,
-    reason: 'nothing of vm1 runs on this node',
+    reason: 'vm1 is not running on this node',
   });
 });
 
-test('a Pacemaker that was started anew hears of the score with its first look, and not half a minute later', async () => {
+test('a probe restores the score immediately after a Pacemaker restart', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
   await host.run('start');
   await host.awaitScore('10000');

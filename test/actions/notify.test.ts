@@ -19,13 +19,13 @@ test.each([
   expect(readNotification(named({ ...promotion, ...names }))).toEqual(expected);
 });
 
-test('what is no notification is none', () => {
+test('an incomplete or invalid notification is ignored', () => {
   expect(readNotification({})).toBeUndefined();
   expect(readNotification(named({ type: 'during', operation: 'stop' }))).toBeUndefined();
   expect(readNotification(named({ type: 'post' }))).toBeUndefined();
 });
 
-test('a notification is logged, and whatever it says is no error', async () => {
+test('notify logs the notification and always succeeds', async () => {
   const host = await Host.create();
   const env = named({
     type: 'post',

@@ -6,7 +6,7 @@ import { Host } from '../fixtures/host.js';
 
 const COUNT = 3000;
 
-/** What the shell makes of `kemari check-config` of a description with so much wrong with it that no pipe holds the answer. */
+/** Pipes check-config output that exceeds the pipe buffer into a shell command. */
 async function complainInto(rest: string): Promise<{ stdout: string; stderr: string }> {
   const host = await Host.create();
   const file = join(host.folder, 'long.xml');
@@ -17,12 +17,12 @@ async function complainInto(rest: string): Promise<{ stdout: string; stderr: str
   return await execa('bash', ['--norc', '-c', line], { env: host.env, extendEnv: false });
 }
 
-test('an answer that no pipe holds arrives whole at a reader that takes its time', async () => {
+test('a slow reader receives all output', async () => {
   const { stdout } = await complainInto('(sleep 2; grep -c "is not supported")');
   expect(Number(stdout)).toBe(COUNT);
 });
 
-test('a reader that has had enough is no bug', async () => {
+test('a closed pipe causes no error', async () => {
   const { stdout, stderr } = await complainInto('head -n 1');
   expect(stdout.split('\n')).toHaveLength(1);
   expect(stderr).toBe('');

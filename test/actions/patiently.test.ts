@@ -13,7 +13,7 @@ const failure = (code: ErrorCode, system?: string): AgentError =>
     cause: system === undefined ? undefined : Object.assign(new Error(system), { code: system }),
   });
 
-/** Who fails so often, and then answers. @returns the answer, or the failure, and how long that took, ms */
+/** Retries an operation that fails `times` times. @returns the result or error, and the elapsed milliseconds */
 async function asked(error: Error, times: number, timeMs: number): Promise<[unknown, number]> {
   const began = monotonic();
   let left = times;
@@ -22,7 +22,7 @@ async function asked(error: Error, times: number, timeMs: number): Promise<[unkn
   return [answer, monotonic() - began];
 }
 
-test('who does not say now is asked again, until there is no time for one more try', async () => {
+test('a temporary error is retried until the deadline', async () => {
   const silent = failure('unavailable');
   expect((await asked(silent, 5, 5000))[0]).toBe('well');
   const [answer, took] = await asked(silent, Infinity, 600);
@@ -31,7 +31,7 @@ test('who does not say now is asked again, until there is no time for one more t
   expect(took).toBeLessThan(600);
 });
 
-test('a name that does not exist is believed after a while: a host that boots may have no name server yet', async () => {
+test('an unknown host name is retried only briefly', async () => {
   const unknown = failure('bad-config', 'ENOTFOUND');
   expect((await asked(unknown, 3, 5000))[0]).toBe('well');
   const [answer, took] = await asked(unknown, Infinity, 5000);
@@ -39,7 +39,7 @@ test('a name that does not exist is believed after a while: a host that boots ma
   expect(took).toBeLessThan(1000);
 });
 
-test('a definite answer is one', async () => {
+test('a permanent error is not retried', async () => {
   const wrong = failure('bad-config');
   expect((await asked(wrong, 1, 5000))[0]).toBe(wrong);
 });

@@ -7,7 +7,7 @@ import { eventually } from '../fixtures/eventually.js';
 import { Host } from '../fixtures/host.js';
 import { send } from '../fixtures/send.js';
 
-test('a supervisor that hangs does not keep the last copy from being promoted', async () => {
+test('promote replaces a hung supervisor', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   await host.run('start');
   await host.awaitState('protected', 2);
@@ -24,7 +24,7 @@ test('a supervisor that hangs does not keep the last copy from being promoted', 
   await host.awaitScore('10000');
 });
 
-test('a promote that takes long, of a supervisor that answers, is left alone', async () => {
+test('a slow promote does not kill a responsive supervisor', async () => {
   const status = { role: 'secondary', state: 'in-sync', generation: 2 };
   const host = await Host.create({ status, mute: 'promote' });
   await host.run('start');
@@ -37,7 +37,7 @@ test('a promote that takes long, of a supervisor that answers, is left alone', a
 test.each([
   ['boots', 'is waited for until its scripts succeed', undefined, 2],
   [
-    'goes on with a replica',
+    'resumes from a replica',
     'is not held up by its scripts',
     { role: 'secondary', state: 'in-sync', generation: 2 },
     0,
@@ -51,10 +51,10 @@ test.each([
   const env = { OCF_RESKEY_monitor_scripts: script };
   expect(await host.run('start', env)).toMatchObject({ code: 0 });
   const promoting = host.run('promote', env);
-  await eventually('the engine was told', async () =>
+  await eventually('the engine receives the command', async () =>
     (await host.journal()).some((line) => line.includes('promote')),
   );
-  // What was asked beside it has been answered.
+  // Wait for the reply to the concurrent status request.
   await sleep(300);
   send('SIGKILL', (await host.record()).supervisor);
   await host.direct({ status: { role: 'primary', state: 'solo', generation: 3 } });
@@ -63,7 +63,7 @@ test.each([
   expect(runs.split('\n').length - 1).toBe(expected);
 });
 
-test('a guest that had powered itself off before its host died is booted anew and not gone on with', async () => {
+test('a guest that powered off before its host failed is booted again', async () => {
   const status = { role: 'secondary', state: 'in-sync', generation: 2 };
   const host = await Host.create({ status, ended: true });
   await host.run('start');
@@ -73,7 +73,7 @@ test('a guest that had powered itself off before its host died is booted anew an
   const reason = 'the guest has powered itself off';
   expect(await host.run('monitor', recurring)).toMatchObject({ code: 7, reason });
   await host.awaitState('clean', 3);
-  // What Pacemaker does then.
+  // Simulate Pacemaker's recovery.
   await host.run('demote');
   await host.run('stop');
   await host.direct({ status: { role: 'secondary', state: 'empty', generation: 0 } });
@@ -86,7 +86,7 @@ test('a guest that had powered itself off before its host died is booted anew an
   ]);
 });
 
-test('a guest that ends while it is waited for to boot fails the promote at once', async () => {
+test('promote fails immediately if the guest powers off during boot', async () => {
   const host = await Host.create();
   await host.setAttribute('kemari-vm1-disk', 'n2', '0:-:none:secondary');
   const env = { OCF_RESKEY_monitor_scripts: '/bin/false' };
@@ -96,10 +96,10 @@ test('a guest that ends while it is waited for to boot fails the promote at once
   await host.direct({ status: { state: 'ended' } });
   const promoted = await promoting;
   expect(promoted).toMatchObject({ code: 1 });
-  expect(promoted.reason).toContain('the guest has ended while it booted: the guest has powered itself off');
+  expect(promoted.reason).toContain('the guest stopped during boot: the guest has powered itself off');
 });
 
-test('a supervisor that follows another one and cannot write its record leaves the guest alone', async () => {
+test('the guest survives a restarted supervisor that cannot write the process record', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'solo', generation: 3 } });
   await host.run('start');
   await host.awaitScore('10000');

@@ -22,7 +22,7 @@ const tuning = {
   resync_mib_per_s: 0,
 };
 
-test('other values go to the running engine, and to whoever supervises it later', async () => {
+test('reload applies new values to the engine and saves them', async () => {
   const host = await Host.create({ status: inSync });
   expect(await host.run('reload-agent', other)).toMatchObject({ code: 7 });
   expect(await host.run('start')).toMatchObject({ code: 0 });
@@ -33,13 +33,13 @@ test('other values go to the running engine, and to whoever supervises it later'
     { command: 'configure', tuning },
     { command: 'log-level', level: 'debug' },
   ]);
-  // The same processes: whom the engine started itself may become known only after `start`.
+  // No process restarted. QEMU may be added to the record after `start` returns.
   expect(await host.record()).toMatchObject(before);
   expect(JSON.parse(await readFile(host.paths.spec, 'utf8'))).toMatchObject({ tuning });
   expect(JSON.parse(await readFile(host.paths.launch, 'utf8'))).toMatchObject({ log_level: 'debug' });
 });
 
-test('a supervisor that is gone is started again for it', async () => {
+test('reload restarts a dead supervisor', async () => {
   const host = await Host.create({ status: inSync });
   await host.run('start');
   const { supervisor } = await host.record();
@@ -49,7 +49,7 @@ test('a supervisor that is gone is started again for it', async () => {
   expect((await host.journal()).some((line) => line.includes('"configure"'))).toBe(true);
 });
 
-test('a value that is wrong, or an engine that refuses, is said and changes nothing', async () => {
+test('a rejected value is reported and changes nothing', async () => {
   const refuse = { configure: { code: 'bad-request', message: 'interval_ms is too short' } };
   const host = await Host.create({ status: inSync, refuse });
   await host.run('start');
@@ -60,15 +60,12 @@ test('a value that is wrong, or an engine that refuses, is said and changes noth
     expect(await host.run('monitor', values)).toMatchObject({ code: 0 });
     expect(await host.status()).toMatchObject({ monitor: { reason: why } });
   };
-  await isKept(
-    { OCF_RESKEY_commit: 'never' },
-    /^parameter commit .*: the VM runs on with the values that it had$/,
-  );
-  await isKept(other, /^interval_ms is too short: the VM runs on/);
+  await isKept({ OCF_RESKEY_commit: 'never' }, /^parameter commit .*: the previous values remain in effect$/);
+  await isKept(other, /^interval_ms is too short: the previous values/);
   expect(JSON.parse(await readFile(host.paths.launch, 'utf8'))).toMatchObject({ log_level: 'info' });
 });
 
-test('the cluster is told what the running VM takes of a host, when that is wanted from now on', async () => {
+test('reload sets the utilization from the running VM', async () => {
   const host = await Host.create({ status: inSync });
   const wanted = (word: string): Record<string, string> => ({
     OCF_RESKEY_autoset_utilization_cpu: word,
@@ -81,7 +78,7 @@ test('the cluster is told what the running VM takes of a host, when that is want
   expect(await host.run('start', wanted('no'))).toMatchObject({ code: 0 });
   expect(await host.run('reload-agent', wanted('no'))).toMatchObject({ code: 0 });
   expect(await calls()).toEqual([]);
-  // What the next start would make of it is not what runs.
+  // An edit to the domain XML must not affect the result.
   await host.describe({ memory: '512' });
   expect(await host.run('reload-agent', wanted('yes'))).toMatchObject({ code: 0, reason: undefined });
   expect(await calls()).toEqual(['utilization-cpu=1', 'utilization-hv_memory=256']);

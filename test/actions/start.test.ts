@@ -12,7 +12,7 @@ import { testWith } from '../fixtures/prerequisites.js';
 
 const inSync = { role: 'secondary', state: 'in-sync', generation: 2 };
 
-test('an engine that cannot start gives its own last words, and leaves nothing behind', async () => {
+test("a failed start reports the engine's exit reason and cleans up", async () => {
   const host = await Host.create({ behaviour: 'dies-early' });
   const started = await host.run('start');
   expect(started).toMatchObject({
@@ -22,7 +22,7 @@ test('an engine that cannot start gives its own last words, and leaves nothing b
   expect(existsSync(host.paths.run_dir)).toBe(false);
 });
 
-test('a port that is taken may be free at the next try: not a missing requirement', async () => {
+test('a busy port is a soft error', async () => {
   const message = '10.77.2.1:7900 is in use by another process';
   const host = await Host.create({ behaviour: 'dies-early', code: 'port-taken', exit: 3, message });
   expect(await host.run('start')).toMatchObject({ code: 1, reason: message });
@@ -36,11 +36,11 @@ test('an engine that is never ready fails the start within its time-out and is k
   expect(existsSync(host.paths.run_dir)).toBe(false);
 });
 
-test('an engine that speaks no protocol fails the start', async () => {
+test('a protocol error from the engine fails the start', async () => {
   const host = await Host.create({ behaviour: 'garbage' });
   const started = await host.run('start');
   expect(started.code).toBe(1);
-  expect(started.reason).toContain('does not speak version 1');
+  expect(started.reason).toContain('sent a message that is not protocol version 1');
 });
 
 test('a missing engine is a missing requirement', async () => {
@@ -51,14 +51,14 @@ test('a missing engine is a missing requirement', async () => {
   expect(started.reason).toContain('kemari-engine cannot be run (ENOENT)');
 });
 
-test('a start is over when the score is there: of two nodes Pacemaker would promote the one whose score is', async () => {
+test('start waits until the score is set, so that Pacemaker promotes the right node', async () => {
   const host = await Host.create({ status: inSync });
   await host.setCluster('slow-writes');
   expect(await host.run('start')).toMatchObject({ code: 0 });
   expect(await host.attribute('master-vm1')).toBe('1000');
 });
 
-test('cluster tools that hang hold up neither start nor monitor nor stop', async () => {
+test('hung cluster tools do not block start, monitor or stop', async () => {
   const host = await Host.create({ status: inSync });
   await writeFile(join(host.folder, 'cluster', 'hangs'), '');
   expect(await host.run('start')).toMatchObject({ code: 0 });
@@ -66,9 +66,9 @@ test('cluster tools that hang hold up neither start nor monitor nor stop', async
   expect(await host.run('stop')).toMatchObject({ code: 0 });
 });
 
-test('the supervisor keeps little memory for new objects, and hands its own settings of node to nobody', async () => {
+test("the supervisor's heap limit is not passed to the engine", async () => {
   const host = await Host.create({ status: inSync });
-  // Somebody else's would be for somebody else's programs.
+  // The caller's NODE_OPTIONS must be ignored.
   expect(await host.run('start', { NODE_OPTIONS: '--stack-trace-limit=3' })).toMatchObject({ code: 0 });
   const { supervisor, engine } = await host.record();
   const options = async (pid: number | undefined): Promise<string[]> =>
@@ -79,21 +79,24 @@ test('the supervisor keeps little memory for new objects, and hands its own sett
   expect(await options(engine?.pid)).toEqual([]);
 });
 
-testWith('root')('start needs root, wherever its folders are', async () => {
-  const host = await Host.create();
-  // A user namespace without a mapping: the user in it is nobody.
-  const started = await execa('unshare', ['--user', process.execPath, inject('kemari'), 'start'], {
-    env: host.env,
-    extendEnv: false,
-    reject: false,
-  });
-  expect(started.exitCode).toBe(4);
-  expect(started.stderr).toContain('needs root');
-  expect(existsSync(host.paths.run_dir)).toBe(false);
-  expect(await host.journal()).toEqual([]);
-});
+testWith('start requires root even with writable directories')(
+  'start needs root, wherever its folders are',
+  async () => {
+    const host = await Host.create();
+    // A user namespace without a mapping: the user in it is nobody.
+    const started = await execa('unshare', ['--user', process.execPath, inject('kemari'), 'start'], {
+      env: host.env,
+      extendEnv: false,
+      reject: false,
+    });
+    expect(started.exitCode).toBe(4);
+    expect(started.stderr).toContain('needs root');
+    expect(existsSync(host.paths.run_dir)).toBe(false);
+    expect(await host.journal()).toEqual([]);
+  },
+);
 
-test('a console log that is there stays as it is; one that cannot be made is named before any engine', async () => {
+test('start keeps an existing console log, and fails early if it cannot create one', async () => {
   const host = await Host.create({ status: inSync });
   await mkdir(host.paths.log_dir, { recursive: true });
   await writeFile(host.paths.console_log, 'what the guest said before\n');
@@ -107,7 +110,7 @@ test('a console log that is there stays as it is; one that cannot be made is nam
   expect((await host.journal()).filter((line) => line === 'start')).toHaveLength(1);
 });
 
-test('the addresses of the sync network may be attributes of the nodes', async () => {
+test('start reads sync addresses from node attributes', async () => {
   const host = await Host.create({ status: inSync });
   const unset = { OCF_RESKEY_sync_address: '' };
   const nodes = (addresses: readonly string[]): Promise<void> =>
@@ -132,7 +135,7 @@ test('the addresses of the sync network may be attributes of the nodes', async (
   });
 });
 
-test('a cluster that has fencing turned off gets no VM, unless that is what somebody wants', async () => {
+test('start requires fencing unless allow_unfenced is set', async () => {
   const host = await Host.create({ status: inSync });
   const property = (name: string, value: string): Promise<void> =>
     host.setCib('protected', (cib) =>
@@ -150,7 +153,7 @@ test('a cluster that has fencing turned off gets no VM, unless that is what some
   expect(await host.run('start')).toMatchObject({ code: 0 });
 });
 
-test('a cluster that does not say at once whether it has fencing is asked again', async () => {
+test('start retries reading the fencing configuration', async () => {
   const host = await Host.create({ status: inSync });
   const hangs = join(host.folder, 'cluster', 'hangs');
   await host.setCib('protected', (cib) =>
@@ -163,7 +166,7 @@ test('a cluster that does not say at once whether it has fencing is asked again'
   expect(await starting).toMatchObject({ code: 5 });
 });
 
-test('the cluster is told what the VM takes of a host, once, and only if that is wanted', async () => {
+test('start sets the utilization only if it is enabled and has changed', async () => {
   const host = await Host.create({ status: inSync });
   const calls = async (): Promise<string[]> =>
     (await readFile(join(host.folder, 'cluster', 'calls'), 'utf8').catch(() => ''))
@@ -183,7 +186,7 @@ test('the cluster is told what the VM takes of a host, once, and only if that is
   }
 });
 
-test('a start of what runs already, whose supervisor cannot be started again, leaves the guest alone and says why', async () => {
+test('a repeated start leaves the guest running if the supervisor cannot restart', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
   await host.run('start');
   await host.awaitScore('10000');
@@ -195,7 +198,7 @@ test('a start of what runs already, whose supervisor cannot be started again, le
   await eventually('the supervisor is gone', () => supervisor !== undefined && !isAlive(supervisor));
   const refused = await host.run('start');
   expect(refused.code).toBe(1);
-  expect(refused.reason).toMatch(/^vm1 runs, but nobody supervises it, and no supervisor can be started: /);
+  expect(refused.reason).toMatch(/^vm1 is running, but its supervisor failed to restart: /);
   expect(engine && isAlive(engine)).toBe(true);
   await rm(flock);
   expect(await host.run('start')).toMatchObject({ code: 0, reason: undefined });
@@ -203,7 +206,7 @@ test('a start of what runs already, whose supervisor cannot be started again, le
   expect(await host.journal()).toEqual(['start']);
 });
 
-test('a start waits for a cluster that does not say yet where the nodes are', async () => {
+test('start retries reading the node list', async () => {
   const host = await Host.create({ status: inSync });
   const starting = host.run('start', { OCF_RESKEY_sync_address: '' });
   await sleep(2500);
@@ -213,7 +216,7 @@ test('a start waits for a cluster that does not say yet where the nodes are', as
   expect(await starting).toMatchObject({ code: 0, reason: undefined });
 });
 
-test('a start that the cluster never answers may succeed at the next try; one without its tools may not', async () => {
+test('an unresponsive cluster is a soft error, and a missing tool is a hard error', async () => {
   const host = await Host.create({ status: inSync });
   const env = { OCF_RESKEY_sync_address: '', OCF_RESKEY_CRM_meta_timeout: '14000' };
   const began = Date.now();

@@ -11,14 +11,14 @@ const replies = JSON.parse(
 ) as readonly Reply[];
 const [primary, secondary] = replies.flatMap(({ ok }) => (ok?.status ? [ok.status] : []));
 
-test('status says how the guest is paused and how its clocks are doing', () => {
+test('status shows the pause reason and the guest clock lag', () => {
   const lines = describe({ resource: 'vm1', node: 'n1', engine: primary }).split('\n');
   expect(lines).toContain('  paused       48% of the last seconds');
-  expect(lines.join('\n')).toMatch(/ guest {8}stands still: it has reached epoch_age/);
+  expect(lines.join('\n')).toMatch(/ guest {8}paused: it has reached epoch_age/);
   expect(lines).toContain("  guest time   0 ms behind the host's");
 });
 
-test('status says since when outputs wait', () => {
+test('status shows when output was suspended', () => {
   const engine = { ...primary, state: 'frozen' };
   const frozen = {
     resource: 'vm1',
@@ -30,16 +30,16 @@ test('status says since when outputs wait', () => {
   expect(describe({ ...frozen, frozen_since_ms: null })).toMatch(/primary, frozen$/m);
 });
 
-test('a node without the guest does not speak of its time', () => {
+test('status omits guest timing on a secondary', () => {
   const text = describe({ resource: 'vm1', node: 'n2', engine: secondary });
   expect(text).toContain('secondary, receiving');
-  expect(text).not.toMatch(/paused|stands still|guest time/);
+  expect(text).not.toMatch(/paused|guest time/);
 });
 
-test('a sick guest is called so, with the reason', () => {
+test('status shows why a guest is unhealthy', () => {
   const sick = 'monitor script /etc/kemari/web failed (exit 1)';
   expect(describe({ resource: 'vm1', node: 'n1', engine: primary, sick }).split('\n')).toContain(
-    `  guest        SICK: ${sick}`,
+    `  guest        UNHEALTHY: ${sick}`,
   );
-  expect(describe({ resource: 'vm1', node: 'n1', engine: primary, sick: null })).not.toContain('SICK');
+  expect(describe({ resource: 'vm1', node: 'n1', engine: primary, sick: null })).not.toContain('UNHEALTHY');
 });

@@ -10,11 +10,11 @@ import { send } from '../fixtures/send.js';
 
 const inSync = { role: 'secondary', state: 'in-sync', generation: 2 };
 const protectedPrimary = { role: 'primary', state: 'protected', generation: 2 };
-test('stop ends everything although supervisor, engine and QEMU are stopped processes', async () => {
+test('stop kills all processes after SIGSTOP', async () => {
   const host = await Host.create({ status: inSync });
   await host.run('start');
   await host.awaitState('protected', 2);
-  await eventually('QEMU is on record', async () => (await host.record()).qemu !== undefined);
+  await eventually('QEMU is in the process record', async () => (await host.record()).qemu !== undefined);
   const { supervisor, engine, qemu } = await host.record();
   send('SIGSTOP', supervisor, engine, qemu);
   const stopped = await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '12000' });
@@ -24,7 +24,7 @@ test('stop ends everything although supervisor, engine and QEMU are stopped proc
   expect(await host.state()).toMatchObject({ sync: 'outdated' });
 });
 
-test('stop needs neither config nor programs nor state folder nor run folder', async () => {
+test('stop needs no configuration, executables or directories', async () => {
   const host = await Host.create({ status: protectedPrimary });
   await host.run('start');
   await host.awaitScore('10000');
@@ -37,7 +37,7 @@ test('stop needs neither config nor programs nor state folder nor run folder', a
   await eventually('all are gone', () => [supervisor, engine, qemu].every((one) => one && !isAlive(one)));
 });
 
-test('a supervisor alone that is a stopped process makes room for one that lets the guest end in order', async () => {
+test('stop replaces a hung supervisor for a graceful shutdown', async () => {
   const host = await Host.create({ status: protectedPrimary });
   await host.run('start');
   await host.awaitScore('10000');
@@ -48,7 +48,7 @@ test('a supervisor alone that is a stopped process makes room for one that lets 
   expect(supervisor && isAlive(supervisor)).toBe(false);
 });
 
-/** A guest whose supervisor is dead; whoever would start another one takes its lock by this `flock`. */
+/** Starts a guest, kills its supervisor, and replaces the flock(1) that a restart uses. */
 async function unsupervised(flock: string): Promise<Host> {
   const host = await Host.create({ status: protectedPrimary });
   await host.run('start');
@@ -73,7 +73,7 @@ test('shutdown_mode=agent uses the guest agent, with and without a supervisor', 
   }
 });
 
-test('a guest ends in order although no supervisor can be started', async () => {
+test('the guest shuts down gracefully even if no supervisor can start', async () => {
   const host = await unsupervised('#!/bin/sh\nexit 1\n');
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '60000' })).toMatchObject({ code: 0 });
   expect(await orders(host)).toEqual(['press-power-button', 'stop']);
@@ -92,11 +92,11 @@ const orders = async (host: Host): Promise<string[]> =>
   (await host.journal())
     .filter((line) => line.startsWith('{'))
     .map((line) => (JSON.parse(line) as { command: string }).command)
-    // Repeated for as long as a replica is made.
+    // This command repeats during the initial sync.
     .filter((command) => command !== 'admit-replica');
 
 test.each(['solo', 'protected', 'syncing'])(
-  'a guest that is %s is asked to power itself off before its engine is ended',
+  'a %s guest is shut down before the engine stops',
   async (state) => {
     const host = await Host.create({ status: { role: 'primary', state, generation: 2 } });
     await host.run('start');
@@ -110,16 +110,16 @@ test.each(['solo', 'protected', 'syncing'])(
 test.each([
   ['handed-over', 'secondary'],
   ['parked', 'secondary'],
-])('a guest that is %s, the only copy, goes on to be shut down in order', async (state, role) => {
+])('a sole copy in state %s is resumed for a graceful shutdown', async (state, role) => {
   const host = await Host.create({ status: { role, state, generation: 6 } });
   await host.run('start');
-  await eventually('it is known', async () => (await host.state()).sync !== 'none');
+  await eventually('the state is saved', async () => (await host.state()).sync !== 'none');
   expect(await host.run('stop')).toMatchObject({ code: 0 });
   expect(await orders(host)).toEqual(['take-over-disks', 'promote', 'press-power-button', 'stop']);
   expect(await host.state()).toMatchObject({ sync: 'clean', generation: 7 });
 });
 
-test('a frozen guest, whose end nobody acknowledges, is not waited for after it has ended', async () => {
+test('stop does not wait for the peer to acknowledge the shutdown of a frozen guest', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'frozen', generation: 2 } });
   await host.run('start');
   await host.awaitScore('10000');
@@ -130,7 +130,7 @@ test('a frozen guest, whose end nobody acknowledges, is not waited for after it 
 });
 
 test.each(['freeze', 'ack'])(
-  'a frozen guest that is paused (%s) runs on, so that it can be shut down',
+  'a frozen guest that is paused (%s) is resumed for the shutdown',
   async (paused_for) => {
     const status = { role: 'primary', state: 'frozen', generation: 2, guest: 'paused', paused_for };
     const host = await Host.create({ status });
@@ -143,7 +143,7 @@ test.each(['freeze', 'ack'])(
   },
 );
 
-test('a guest that does not listen is ended like by a power cut, in time', async () => {
+test('a guest that ignores the power button is forced off in time', async () => {
   const host = await Host.create({ status: protectedPrimary, deaf: true });
   await host.run('start');
   await host.awaitScore('10000');
@@ -153,7 +153,7 @@ test('a guest that does not listen is ended like by a power cut, in time', async
   expect(engine && isAlive(engine)).toBe(false);
 });
 
-test('force_stop, and a stop that has no time, ask nobody', async () => {
+test('force_stop or a short timeout skips the graceful shutdown', async () => {
   for (const env of [{ OCF_RESKEY_force_stop: 'yes' }, { OCF_RESKEY_CRM_meta_timeout: '12000' }] as const) {
     const host = await Host.create({ status: protectedPrimary });
     await host.run('start');
@@ -163,14 +163,14 @@ test('force_stop, and a stop that has no time, ask nobody', async () => {
   }
 });
 
-test('a secondary that is in sync or empty just ends: its guest runs elsewhere', async () => {
+test('a secondary stops without a guest shutdown', async () => {
   const host = await Host.create({ status: inSync });
   await host.run('start');
   expect(await host.run('stop')).toMatchObject({ code: 0 });
   expect(await orders(host)).toEqual(['stop']);
 });
 
-test('a supervisor that is dead is started again to let the guest end in order', async () => {
+test('stop restarts a dead supervisor for a graceful shutdown', async () => {
   const host = await Host.create({ status: protectedPrimary });
   await host.run('start');
   await host.awaitScore('10000');
@@ -181,40 +181,37 @@ test('a supervisor that is dead is started again to let the guest end in order',
   expect(await orders(host)).toEqual(['press-power-button', 'stop']);
 });
 
-test('a supervisor that is dead may take its time to come back on a busy host', async () => {
+test('stop waits for a slow supervisor restart', async () => {
   const host = await unsupervised('#!/bin/sh\nsleep 5\nexec /usr/bin/flock "$@"\n');
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '120000' })).toMatchObject({ code: 0 });
   expect(await orders(host)).toEqual(['press-power-button', 'stop']);
 });
 
 test.each([
-  ['takes no write', 'a replica', inSync, '1000', '.new'],
-  ['takes no write', 'a guest', protectedPrimary, '10000', '.new'],
-  ['cannot be read', 'a guest', protectedPrimary, '10000', ''],
-])(
-  'a disk that hangs and %s does not keep %s from being ended',
-  async (_how, _what, status, score, suffix) => {
-    const host = await Host.create({ status });
-    await host.run('start');
-    await host.awaitScore(score);
-    await eventually('QEMU is on record', async () => (await host.record()).qemu !== undefined);
-    const { supervisor, engine, qemu } = await host.record();
-    await hangingFile(`${host.paths.state}${suffix}`);
-    expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '15000' })).toMatchObject({ code: 0 });
-    for (const one of [supervisor, engine, qemu]) expect(one && isAlive(one)).toBe(false);
-    expect(existsSync(host.paths.run_dir)).toBe(false);
-  },
-);
+  ['blocks writes', 'a replica', inSync, '1000', '.new'],
+  ['blocks writes', 'a guest', protectedPrimary, '10000', '.new'],
+  ['blocks reads', 'a guest', protectedPrimary, '10000', ''],
+])('a state disk that %s does not prevent stopping %s', async (_how, _what, status, score, suffix) => {
+  const host = await Host.create({ status });
+  await host.run('start');
+  await host.awaitScore(score);
+  await eventually('QEMU is in the process record', async () => (await host.record()).qemu !== undefined);
+  const { supervisor, engine, qemu } = await host.record();
+  await hangingFile(`${host.paths.state}${suffix}`);
+  expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '15000' })).toMatchObject({ code: 0 });
+  for (const one of [supervisor, engine, qemu]) expect(one && isAlive(one)).toBe(false);
+  expect(existsSync(host.paths.run_dir)).toBe(false);
+});
 
-test('a guest whose supervisor waits for a disk that hangs is asked to power itself off all the same', async () => {
+test('stop requests a shutdown even if the supervisor is blocked on state.json', async () => {
   const host = await Host.create({ status: protectedPrimary });
   await host.run('start');
   await host.awaitScore('10000');
   await hangingFile(`${host.paths.state}.new`);
-  // The next write waits for good, and all that comes after it.
+  // The next write blocks forever, and so does the supervisor's queue.
   await host.direct({ status: { ...protectedPrimary, generation: 3 } });
-  // Told as an event, which makes the supervisor write.
-  await eventually('the engine has moved', async () =>
+  // The engine's state event triggers the write.
+  await eventually('the engine reports generation 3', async () =>
     JSON.stringify((await host.status())['engine']).includes('"generation":3'),
   );
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '30000' })).toMatchObject({ code: 0 });

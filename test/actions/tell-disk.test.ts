@@ -7,7 +7,7 @@ import { Host } from '../fixtures/host.js';
 
 const three = { OCF_RESKEY_sync_address: 'n1:10.0.0.1;n2:10.0.0.2;n3:10.0.0.3' };
 
-/** A node where nothing runs, whose disk has the newest guest. */
+/** A stopped node that has the newest generation. */
 async function stoppedHost(): Promise<Host> {
   const host = await Host.create();
   await mkdir(dirname(host.paths.state), { recursive: true });
@@ -21,24 +21,21 @@ async function stoppedHost(): Promise<Host> {
 test.each([
   ['monitor', 7],
   ['stop', 0],
-])(
-  'a cluster that takes its time for every answer does not get more of it than %s has',
-  async (action, code) => {
-    const host = await stoppedHost();
-    // One answer takes longer than all that there is time for.
-    await writeFile(join(host.folder, 'cluster', 'slow'), '1500');
-    const env = { ...three, OCF_RESKEY_CRM_meta_timeout: '1500' };
-    expect(await host.run(action, env)).toMatchObject({ code, reason: undefined });
-    await host.told();
-    const calls = await readFile(join(host.folder, 'cluster', 'calls'), 'utf8').catch(() => '');
-    expect(calls).not.toContain('master-vm1=');
-  },
-);
+])('a slow cluster does not make %s exceed its timeout', async (action, code) => {
+  const host = await stoppedHost();
+  // A single reply exceeds the action's time budget.
+  await writeFile(join(host.folder, 'cluster', 'slow'), '1500');
+  const env = { ...three, OCF_RESKEY_CRM_meta_timeout: '1500' };
+  expect(await host.run(action, env)).toMatchObject({ code, reason: undefined });
+  await host.told();
+  const calls = await readFile(join(host.folder, 'cluster', 'calls'), 'utf8').catch(() => '');
+  expect(calls).not.toContain('master-vm1=');
+});
 
 test.each([
   ['monitor', 7],
   ['stop', 0],
-])('a disk that hangs is not waited for by %s, and nothing is said of it', async (action, code) => {
+])('%s withdraws the node state attribute if the state disk hangs', async (action, code) => {
   const host = await stoppedHost();
   await host.setAttribute('kemari-vm1-disk', 'n1', '4:n1:clean:stopped');
   await hangingFile(host.paths.state);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Host } from '../fixtures/host.js';
 
-test('level 0 judges the parameters alone: the tool that creates a resource may run anywhere', async () => {
+test('level 0 checks only the parameters', async () => {
   const host = await Host.create();
   await rm(host.config);
   expect(await host.run('validate-all')).toMatchObject({ code: 0, reason: undefined });
@@ -14,20 +14,16 @@ test.each([
   ['a wildcard address', { OCF_RESKEY_sync_address: 'n1:0.0.0.0;n2:10.0.0.2' }, 'wildcard address 0.0.0.0'],
   ['a relative config', { OCF_RESKEY_config: 'vm1.xml' }, 'parameter config must be an absolute path'],
   [
-    'a log level that is none',
+    'an unknown log level',
     { OCF_RESKEY_log_level: 'loud' },
     'must be one of trace, debug, info, warn, error',
   ],
-  ['a mode that is none', { OCF_RESKEY_sync_mode: 'sometimes' }, 'must be one of adaptive, event, interval'],
-  [
-    'a budget beyond its bound',
-    { OCF_RESKEY_latency_budget: '2s' },
-    'must be a time from 0 to 1s in whole ms',
-  ],
-  ['a port that is none', { OCF_RESKEY_sync_port: '0' }, 'must be a whole number from 1 to 65535'],
+  ['an unknown mode', { OCF_RESKEY_sync_mode: 'sometimes' }, 'must be one of adaptive, event, interval'],
+  ['a budget out of range', { OCF_RESKEY_latency_budget: '2s' }, 'must be a time from 0 to 1s in whole ms'],
+  ['an invalid port', { OCF_RESKEY_sync_port: '0' }, 'must be a whole number from 1 to 65535'],
   ['one address', { OCF_RESKEY_sync_address: 'n1:10.0.0.1' }, 'must be a list of at least two nodes'],
   ['a relative key', { OCF_RESKEY_key: 'sync.key' }, 'must be an absolute path'],
-])('%s is wrong on every node, which no start says', async (_, env, reason) => {
+])('%s gives 6 from validate-all, but 5 from start', async (_, env, reason) => {
   const host = await Host.create();
   for (const [action, code] of [
     ['validate-all', 6],
@@ -39,7 +35,7 @@ test.each([
   }
 });
 
-test('level 10 judges this host: config, files, programs', async () => {
+test('level 10 checks the domain XML, files and programs on this host', async () => {
   const host = await Host.create();
   const level10 = { OCF_CHECK_LEVEL: '10' };
   expect(await host.run('validate-all', level10)).toMatchObject({ code: 0, reason: undefined });

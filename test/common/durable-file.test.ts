@@ -3,7 +3,7 @@ import { basename, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { writeDurably } from '../../src/common/durable-file.js';
 
-/** What is done to which file, in order. */
+/** The file operations, in order. */
 const done = vi.hoisted((): string[] => []);
 vi.mock('node:fs/promises', async (importOriginal) => {
   const actual = await importOriginal<typeof import('node:fs/promises')>();
@@ -25,7 +25,7 @@ vi.mock('node:fs/promises', async (importOriginal) => {
   };
 });
 
-test('a new content is on the disk before it takes the place of the old one, and so is that it has', async () => {
+test('the file is synced before the rename, and the directory after it', async () => {
   const folder = await mkdtemp('/tmp/kemari-durable-');
   onTestFinished(() => rm(folder, { recursive: true }));
   const path = join(folder, 'state.json');

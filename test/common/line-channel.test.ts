@@ -25,7 +25,7 @@ async function peer(onData: (socket: Socket, text: string) => void): Promise<Lin
   return channel;
 }
 
-test('answers find their questions, in any order and in pieces', async () => {
+test('fragmented and reordered replies are matched to their requests', async () => {
   const ids: number[] = [];
   const channel = await peer((socket, text) => {
     for (const line of text.trim().split('\n')) ids.push((JSON.parse(line) as { id: number }).id);
@@ -41,7 +41,7 @@ test('answers find their questions, in any order and in pieces', async () => {
   expect(answers.map((answer) => answer['ok'])).toEqual([{ n: 1 }, { n: 2 }]);
 });
 
-test('a peer that hangs up ends every question', async () => {
+test('a closed connection fails all requests', async () => {
   const channel = await peer((socket) => {
     socket.destroy();
   });
@@ -54,14 +54,14 @@ test.each([
   ['no object', '[1]\n'],
   ['another version', '{"v":2,"id":1,"ok":{}}\n'],
   ['no end of line', 'x'.repeat(limits.line_bytes + 1)],
-])('a peer that says %s breaks the protocol', async (_, text) => {
+])('a reply with %s is a protocol error', async (_, text) => {
   const channel = await peer((socket) => {
     socket.write(text);
   });
   await expect(channel.request({}, 5_000)).rejects.toMatchObject({ code: 'protocol' });
 });
 
-test('a peer that is silent is late, and the next question is answered', async () => {
+test('the channel remains usable after a timeout', async () => {
   let asked = 0;
   const channel = await peer((socket, text) => {
     asked += 1;
@@ -72,7 +72,7 @@ test('a peer that is silent is late, and the next question is answered', async (
   expect(await channel.request({}, 5_000)).toMatchObject({ ok: {} });
 });
 
-test('lines are the same however the stream is cut', () => {
+test('line splitting does not depend on chunk boundaries', () => {
   const stream = Buffer.from('one\nzwölf\n\nthree\n');
   for (let size = 1; size <= stream.length; size += 1) {
     const lines: string[] = [];

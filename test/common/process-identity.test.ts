@@ -28,7 +28,7 @@ function statOf(pid: number): readonly string[] {
 const residentPages = (pid: number): number => Number(statOf(pid)[23] ?? 0);
 const flagsOf = (pid: number): number => Number(statOf(pid)[8] ?? 0);
 
-test('a process whose first thread has ended lives as long as another one does', async () => {
+test('a process is alive until its last thread exits', async () => {
   // 60 is exit(2) on x86-64: of this one thread, without the group.
   const pid = started('perl', ['-Mthreads', '-e', 'threads->create(sub { sleep 3600 }); syscall(60, 0);']);
   await eventually('the first thread is a zombie', () => stateOf(pid) === 'Z');
@@ -40,13 +40,13 @@ test('a process whose first thread has ended lives as long as another one does',
   expect(isAlive(identity)).toBe(false);
 });
 
-test('a process that gives back its memory is waited for longer than one that the kernel holds', async () => {
+test('the timeout is extended while a process releases its memory', async () => {
   const pid = started('perl', ['-e', '$memory = "x" x 2e9; print "there\\n"; sleep 3600']);
   await eventually('it has the memory', () => stateOf(pid) === 'S' && residentPages(pid) > 400_000);
   const identity = identify(pid);
   if (!identity) throw new Error('it has ended');
   process.kill(pid, 'SIGKILL');
-  // PF_EXITING in field 9 of /proc/PID/stat; one that has ended already is none to wait for.
+  // Wait for PF_EXITING (field 9 of /proc/PID/stat), unless the process has already exited.
   while (isAlive(identity) && (flagsOf(pid) & 4) === 0);
   expect(await awaitEnd([identity], 0, 60_000)).toEqual([]);
 });

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { build } from 'esbuild';
 import { expect, onTestFinished, test } from 'vitest';
 
-/** More than any pipe holds. */
+/** Larger than the pipe buffer. */
 const BYTES = 1 << 20;
 
-/** A program that writes a text and ends at once, through a pipe that is non-blocking at both ends. */
+/** Builds a program that runs the given code and exits immediately. */
 async function writer(text: string): Promise<string> {
   const folder = await mkdtemp('/tmp/kemari-write-all-');
   onTestFinished(() => rm(folder, { recursive: true }));
@@ -27,9 +27,9 @@ async function writer(text: string): Promise<string> {
   return outfile;
 }
 
-test('a text that no pipe holds arrives whole before the program ends', async () => {
+test('output larger than the pipe buffer is written before exit', async () => {
   const program = await writer(`writeAll(1, 'ä'.repeat(${BYTES}));`);
-  // O_NONBLOCK, as a reader that shares its end with the writer may have made it.
+  // Another process that shares the descriptor may have set O_NONBLOCK.
   const script = 'use Fcntl; fcntl(STDOUT, F_SETFL, O_WRONLY | O_NONBLOCK) or die; exec @ARGV';
   const child = spawn('perl', ['-e', script, process.execPath, program], {
     stdio: ['ignore', 'pipe', 'inherit'],

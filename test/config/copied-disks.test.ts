@@ -30,7 +30,7 @@ test.each([
   ['vdb:replicated', ['vdb']],
   ['vda:replicated;vdb:shared', ['vda']],
   ['vda:replicated, vdc:replicated', ['vda']],
-])('disk_mode="%s" copies %j: nobody writes to the third', (mode, names) => {
+])('disk_mode="%s" replicates %j, but never the read-only disk', (mode, names) => {
   expect([...copiedWith(mode)]).toEqual(names);
 });
 
@@ -43,12 +43,12 @@ test.each([
   expect(() => copiedWith(mode)).toThrow(why);
 });
 
-test('a guest whose disks each node has for itself is not booted from the older ones', () => {
+test('boot_elsewhere is rejected with a replicated disk', () => {
   expect(() => copiedWith('vdb:replicated', 'true')).toThrow(/^boot_elsewhere=true .* old copy of vdb/);
   expect(copiedWith('vdc:replicated', 'true').size).toBe(0);
 });
 
-test('copies are blank when nothing is at the beginning of any', async () => {
+test('disk replicas are blank if all start with zeros', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'kemari-disks-'));
   onTestFinished(() => rm(folder, { recursive: true }));
   const [first, second] = [join(folder, 'a'), join(folder, 'b')];

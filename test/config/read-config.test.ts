@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(folder, { recursive: true }));
 
-test('the example is taken', async () => {
+test('the example is accepted', async () => {
   const example = new URL('../../ocf/examples/vm1.xml', import.meta.url).pathname;
   expect(await readVm(example, {})).toMatchObject({
     name: 'vm1',
@@ -29,29 +29,29 @@ test('the example is taken', async () => {
 
 test.each([
   ['nothing', '', /vm1\.xml:1: not a libvirt domain description/],
-  ['half of it', '<domain type="kvm">\n<name>', /vm1\.xml:\d: not a libvirt domain description/],
+  ['truncated XML', '<domain type="kvm">\n<name>', /vm1\.xml:\d: not a libvirt domain description/],
   ['JSON', '{"uuid": 1}', /not a libvirt domain description/],
-  ['too much', `<domain><!-- ${'x'.repeat(300_000)} --></domain>`, /a domain XML has at most/],
+  ['too much data', `<domain><!-- ${'x'.repeat(300_000)} --></domain>`, /a domain XML has at most/],
 ])('a file that holds %s is refused', async (_, content, sentence) => {
   await writeFile(file, content);
   await expect(readVm(file, {})).rejects.toThrow(sentence);
 });
 
-test('a file that is not there, and a folder, are refused', async () => {
+test('a missing file and a directory are rejected', async () => {
   await expect(readVm(join(folder, 'none.xml'), {})).rejects.toThrow('does not exist');
   await expect(readVm(folder, {})).rejects.toThrow('is not a file');
 });
 
-test('a file that the description names and the host lacks is a missing requirement', async () => {
+test('a missing kernel is a missing requirement', async () => {
   const vm = await readVm(new URL('../../ocf/examples/vm1.xml', import.meta.url).pathname, {});
   const values = readParameters({ OCF_RESKEY_config: file });
   const lacking = { ...vm, kernel: join(folder, 'none') };
   const error: unknown = await checkRequirements(lacking, values).catch((thrown: unknown) => thrown);
   expect(error).toMatchObject({ code: 'missing-requirement' });
-  expect((error as AgentError).message).toContain(`${file}: <kernel> names ${join(folder, 'none')}`);
+  expect((error as AgentError).message).toContain(`cannot read <kernel> ${join(folder, 'none')}`);
 });
 
-test('a FIFO is refused, and nobody is waited for who would write into it', async () => {
+test('a FIFO is rejected without blocking', async () => {
   const fifo = join(folder, 'fifo.xml');
   await hangingFile(fifo);
   await expect(readVm(fifo, {})).rejects.toThrow('is not a file');
@@ -60,7 +60,7 @@ test('a FIFO is refused, and nobody is waited for who would write into it', asyn
 const from = 'parameter sync_address';
 const address = (text: string): SyncAddress => ({ address: text, port: undefined });
 
-test('a node finds its own end and the other one; a port of its own goes before that of all', () => {
+test("a per-node port overrides the resource's port", () => {
   const addresses = new Map<string, SyncAddress>([
     ['n1', { address: '10.0.0.1', port: 7901 }],
     ['n2', address('fd00::2')],
@@ -71,13 +71,13 @@ test('a node finds its own end and the other one; a port of its own goes before 
   });
 });
 
-test('addresses that do not name this node and others, each with its own, are refused by name', () => {
+test('missing, duplicate and too many addresses are rejected', () => {
   const two = new Map([
     ['n1', address('10.0.0.1')],
     ['n2', address('10.0.0.2')],
   ]);
   expect(() => syncEnds({ addresses: two, from }, 7900, 'n3')).toThrow(
-    'parameter sync_address names n1 and n2, but this node is n3',
+    'parameter sync_address does not list this node, n3: use the names that crm_node -l shows (found n1, n2)',
   );
   const one = new Map([['n1', address('10.0.0.1')]]);
   expect(() => syncEnds({ addresses: one, from }, 7900, 'n1')).toThrow('only n1 has a sync address');
@@ -91,7 +91,7 @@ test('addresses that do not name this node and others, each with its own, are re
   );
 });
 
-test('of three nodes each may have the replica of either other', () => {
+test('with three nodes, both other nodes are peers', () => {
   const three = new Map(['n1', 'n2', 'n3'].map((node, i) => [node, address(`10.0.0.${i + 1}`)] as const));
   const { listen, peers } = syncEnds({ addresses: three, from }, 7900, 'n2');
   expect(listen).toEqual({ address: '10.0.0.2', port: 7900 });

@@ -1,4 +1,4 @@
-// What is found in clusters that are set up well, and in others: over the CIB of a real one, and changes of it.
+// Runs the doctor checks on variations of a CIB from a real cluster.
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parseXml } from '../../src/common/xml.js';
@@ -15,7 +15,7 @@ const CIB = readFileSync(new URL('../fixtures/cib/protected.xml', import.meta.ur
 const property = (name: string, value: string) =>
   `<nvpair id="extra-${name}" name="${name}" value="${value}"/>`;
 
-/** The real one with these properties first, and with changes of its text. */
+/** The fixture CIB with extra properties and text replacements. */
 function cib(properties = '', ...changes: readonly (readonly [from: string, to: string])[]) {
   const set = '<cluster_property_set id="lab-properties">';
   let text = CIB.replace(set, `${set}${properties}`);
@@ -55,7 +55,7 @@ const good: DoctorEvidence = {
   settings: cib('', ...ADVISED),
   status: status(running('fence-n1') + running('fence-n2')),
   corosync: corosync(LINKS, TWO_NODE, TIMES),
-  // n1 knows no device that may not run there.
+  // The fencer on n1 omits devices that are banned from n1.
   fencers: new Map([
     ['n1', []],
     ['n2', ['fence-n2']],
@@ -66,7 +66,7 @@ const good: DoctorEvidence = {
 };
 const found = (change: Partial<DoctorEvidence> = {}) => examine({ ...good, ...change });
 
-test('in a cluster that is set up well there is nothing to mend, and it is said why', () => {
+test('a correctly configured cluster passes all checks', () => {
   expect(found().map(({ about, verdict, says }) => [about, verdict, says])).toEqual([
     ['fencing of n1', 'good', 'fence-n1 can fence n1'],
     ['fencing of n2', 'good', 'fence-n2 can fence n2'],
@@ -123,14 +123,14 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     /^guest output is suspended on n1 \(frozen since 2026/,
   ],
   [
-    'what is fenced runs on',
+    'fabric-only fencing',
     { settings: device('fence_scsi') },
     'fencing',
     'bad',
     /^fence_scsi may be the only device that fences a node, and it does not power the node off/,
   ],
   [
-    'nobody fences n2',
+    'no device for n2',
     {
       settings: cib('', ...ADVISED, ['name="pcmk_host_list" value="n2"', 'name="pcmk_host_list" value="n9"']),
       fencers: new Map(),
@@ -171,7 +171,7 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     'weak',
     /If n1 loses power, fencing fails/,
   ],
-  ['one of two without two_node', { corosync: corosync(LINKS) }, 'quorum', 'bad', /two_node is not set/],
+  ['two nodes without two_node', { corosync: corosync(LINKS) }, 'quorum', 'bad', /two_node is not set/],
   [
     'wait_for_all turned off',
     { corosync: corosync(LINKS, TWO_NODE, 'quorum.wait_for_all (u8) = 0') },
@@ -199,7 +199,7 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     'bad',
     /no-quorum-policy is ignore/,
   ],
-  ['Corosync says nothing', { corosync: undefined }, 'quorum', 'weak', /failed to read the Corosync/],
+  ['Corosync does not respond', { corosync: undefined }, 'quorum', 'weak', /failed to read the Corosync/],
   [
     'one link',
     {
@@ -222,21 +222,21 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
   ],
   ['both are fenced at once', { settings: withoutTie }, 'fencing race', 'weak', /both may go down/],
   [
-    'a delay for a priority that nobody has',
+    'a priority delay without priorities',
     { settings: cib(property('priority-fencing-delay', '10s'), ADVISED[0]) },
     'fencing race',
     'weak',
     /no VM has a priority/,
   ],
   [
-    'a delay shorter than the lot',
+    'a priority delay below twice the random delay',
     { settings: cib(property('priority-fencing-delay', '5s'), ADVISED[0], priority, lot) },
     'fencing race',
     'weak',
     /less than twice pcmk_delay_max/,
   ],
   [
-    'nothing is pending on record',
+    'record-pending is disabled',
     {
       settings: cib('', ...ADVISED, [
         '</configuration>',
@@ -292,10 +292,10 @@ test.each<[string, Partial<DoctorEvidence>]>([
     'the host with the guest is fenced last',
     { settings: cib(property('priority-fencing-delay', '10s'), ADVISED[0], priority, lot) },
   ],
-  ['a lot decides', { settings: cib('', ADVISED[0], lot) }],
-  ['a guest that has no replica yet is no failure', { status: failure('vm1_monitor_5000', 191) }],
+  ['a random delay breaks the tie', { settings: cib('', ADVISED[0], lot) }],
+  ['a degraded monitor is not a failure', { status: failure('vm1_monitor_5000', 191) }],
   [
-    'of a device that finds out by itself this node need not know all',
+    'a device with a dynamic target list may be unknown locally',
     {
       settings: cib('', ...ADVISED, [
         'name="pcmk_host_list" value="n1"',
@@ -307,7 +307,7 @@ test.each<[string, Partial<DoctorEvidence>]>([
   expect(found(change).filter(({ verdict }) => verdict !== 'good')).toEqual([]);
 });
 
-test('who is away is named', () => {
+test('an unavailable node is reported', () => {
   const nodes = `<nodes><node name="n1" online="true"/><node name="n2" online="true" standby="true"/></nodes>`;
   const away = readClusterStatus(
     parseXml(`<r>${nodes}<resources>${running('fence-n1')}${running('fence-n2')}</resources></r>`),

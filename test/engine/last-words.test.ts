@@ -13,7 +13,7 @@ async function emptyLog(): Promise<string> {
   return join(folder, 'vm1.engine.log');
 }
 
-test('the last words of an earlier engine are not this one’s', async () => {
+test('the exit reason of an earlier engine is ignored', async () => {
   const log = await emptyLog();
   await writeFile(log, line('an earlier end'));
   const offset = logSize(log);
@@ -22,7 +22,7 @@ test('the last words of an earlier engine are not this one’s', async () => {
   expect(readLastWords(log, offset)).toEqual({ message: 'this end', code: 'guest-lost' });
 });
 
-test('last words are found in a log that was rotated by copying and truncating', async () => {
+test('the exit reason is found after a copytruncate rotation', async () => {
   const log = await emptyLog();
   await writeFile(log, line('an earlier end').repeat(10));
   const offset = logSize(log);

@@ -7,22 +7,22 @@ import { waitFor } from '../lab/wait-for.js';
 
 const PATIENCE = { timeout_ms: 60_000 };
 
-test('a guest that is promoted comes first on its host, and for a moment only', async () => {
+test('a promotion raises the CPU priority temporarily', async () => {
   const child = execa('sleep', ['600'], { detached: true, reject: false });
   try {
     const engine = identify(child.pid ?? 0);
     if (!engine) throw new Error('sleep was not started');
     const file = `/proc/${engine.pid}/autogroup`;
-    // A kernel that knows no shares of sessions takes none, and the guest is promoted all the same.
+    // The promotion must also succeed on a kernel without autogroups.
     const share = () =>
       existsSync(file) ? readFileSync(file, 'utf8').replace(/^.* /, '').trim() : undefined;
     const [first, equal] = existsSync(file) ? ['-15', '0'] : [undefined, undefined];
     expect(await withPrecedence(engine, () => Promise.resolve(share()))).toBe(first);
-    await waitFor('the others to have their share again', () => share() === equal, PATIENCE);
+    await waitFor('the priority to be reset', () => share() === equal, PATIENCE);
     await expect(withPrecedence(engine, () => Promise.reject(new Error('refused')))).rejects.toThrow(
       'refused',
     );
-    await waitFor('the same after a promotion that failed', () => share() === equal, PATIENCE);
+    await waitFor('the priority to be reset after a failed promotion', () => share() === equal, PATIENCE);
   } finally {
     child.kill('SIGKILL');
     await child;

@@ -17,29 +17,29 @@ const well: HostSigns = {
 };
 
 test.each<[string, Partial<HostSigns>, RegExp | undefined]>([
-  ['is well', {}, undefined],
+  ['is healthy', {}, undefined],
   ['has no counters', { memory: [], zones: [] }, undefined],
   [
-    'has lost something in memory',
+    'has an uncorrectable memory error',
     { memory: [{ name: 'mc1', corrected: 0, uncorrected: 1 }] },
-    /^memory controller mc1 has had 1 errors that it could not correct$/,
+    /^memory controller mc1 reported 1 uncorrectable errors$/,
   ],
-  ['has had a machine check', { machine_checks: 2 }, /^the processors have had 2 machine check exceptions/],
-  ['has a disk that is about to fail', { failing_disks: ['/dev/sda'] }, /^\/dev\/sda says that it is about/],
+  ['has had a machine check', { machine_checks: 2 }, /^the CPUs reported 2 machine check exceptions/],
+  ['has a disk that is about to fail', { failing_disks: ['/dev/sda'] }, /^\/dev\/sda failed its SMART/],
   [
-    'corrects much',
+    'has 100 corrected errors in an hour',
     { memory: [{ name: 'mc0', corrected: 100, uncorrected: 0 }] },
-    /had to correct 100 errors/,
+    /reported 100 corrected errors/,
   ],
   [
-    'corrects as much in half a year',
+    'has 100 corrected errors in half a year',
     { memory: [{ name: 'mc0', corrected: 100, uncorrected: 0 }], uptime_s: 15_000_000 },
     undefined,
   ],
   [
     'is about to power itself off',
     { zones: [{ name: 'acpitz', temperature: 96_000, critical: 100_000 }] },
-    /^acpitz has 96 °C, and this host powers itself off at 100 °C$/,
+    /^acpitz is at 96 °C, near the critical temperature of 100 °C$/,
   ],
 ])('a host that %s', (_, change, trouble) => {
   const decided = decideTrouble({ ...well, ...change });
@@ -47,7 +47,7 @@ test.each<[string, Partial<HostSigns>, RegExp | undefined]>([
   else expect(decided).toMatch(trouble);
 });
 
-test('the signs are read from the kernel, and what is not there or no number is none', async () => {
+test('indicators are read from sysfs and procfs, ignoring missing or invalid values', async () => {
   const root = await mkdtemp('/tmp/kemari-signs-');
   onTestFinished(() => rm(root, { recursive: true }));
   const files = {
@@ -85,7 +85,7 @@ test('the signs are read from the kernel, and what is not there or no number is 
   });
 });
 
-/** smartctl with two disks, of which the second is about to fail: its exit code says that, too. */
+/** A fake smartctl with two disks. The second is failing, which also sets the exit code. */
 const SMARTCTL = `#!/bin/sh
 case "$*" in
 *--scan*) echo '{"devices":[{"name":"/dev/sda","type":"sat"},{"name":"/dev/nvme0","type":"nvme"}]}' ;;
@@ -94,7 +94,7 @@ case "$*" in
 esac
 `;
 
-/** Puts a smartctl where it is found first. @returns its path. */
+/** Installs a fake smartctl first on PATH and returns its path. */
 async function installSmartctl(script: string): Promise<string> {
   const folder = await mkdtemp('/tmp/kemari-smart-');
   onTestFinished(() => rm(folder, { recursive: true }));
@@ -108,7 +108,7 @@ async function installSmartctl(script: string): Promise<string> {
   return tool;
 }
 
-test('disks are asked how they are, where that is possible', async () => {
+test('SMART health is checked if smartctl works', async () => {
   const tool = await installSmartctl(SMARTCTL);
   expect(await failingDisks(soon())).toEqual(['/dev/nvme0']);
   await writeFile(tool, '#!/bin/sh\necho no JSON');
@@ -117,10 +117,10 @@ test('disks are asked how they are, where that is possible', async () => {
   expect(await failingDisks(soon())).toEqual([]);
 });
 
-/** What it has begun outlives every signal to it, as it does itself where a disk holds it in the kernel; it ends with its file. */
+/** Simulates uninterruptible I/O: the child survives signals to its parent until the script is deleted. */
 const HANGS = 'while [ -e "$0" ]; do sleep 0.1; done & wait';
 
-test('a disk that does not answer is waited for no longer than there is time, and hides no other', async () => {
+test('a hung disk times out and does not hide a failing one', async () => {
   const tool = await installSmartctl(SMARTCTL.replace(`echo '{"smart_status":{"passed":true}}'`, HANGS));
   expect(await failingDisks(monotonic() + 8000)).toEqual(['/dev/nvme0']);
   await writeFile(tool, `#!/bin/sh\n${HANGS}`);

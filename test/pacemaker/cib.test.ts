@@ -22,6 +22,6 @@ test('the permanent attribute of each node that has it', () => {
   ]);
 });
 
-test('what is no XML is said to be none', () => {
-  expect(() => parseCib('Call cib_query failed')).toThrow('cibadmin printed what is no XML of the cluster');
+test('malformed XML is reported with the name of the tool', () => {
+  expect(() => parseCib('Call cib_query failed')).toThrow('failed to parse the XML output of cibadmin');
 });

@@ -37,7 +37,7 @@ test('a degraded guest that was stopped, and is started again as a replica', () 
   expect(view(restarted).nodes.get('n1')?.role).toBe('unpromoted');
 });
 
-test('a node that was fenced, and one of which the CIB has lost what it knew, are told apart by the fencer', () => {
+test('the fencing history distinguishes a fenced node from a lost status section', () => {
   const seen = view(text('fenced'));
   const n2 = { membership: 'forgotten', maintenance: false, role: 'unknown' };
   expect(seen.nodes.get('n2')).toEqual(n2);
@@ -78,7 +78,7 @@ test.each([
   expect(view(state(attributes)).nodes.get('n2')?.membership).toBe(membership);
 });
 
-test('a node that was fenced after it had been taken out of the cluster is away', () => {
+test('a node that was removed and then fenced is offline', () => {
   const bare = (attributes: string) =>
     view(
       text('protected').replace(
@@ -91,7 +91,7 @@ test('a node that was fenced after it had been taken out of the cluster is away'
   expect(bare('join="member" expected="member"')).toBe('unclear');
 });
 
-test('a node that is not in the CIB any more counts as fenced only if that was after it was heard of last', () => {
+test('a removed node counts as fenced only if the fencing followed its last message', () => {
   const seen = view(text('protected'));
   const confirmed = confirmFenced(seen, new Map([['n9', 1000]]));
   expect(recallFenced(confirmed, 5000, 4001, false).nodes.get('n9')?.membership).toBe('fenced');
@@ -100,12 +100,12 @@ test('a node that is not in the CIB any more counts as fenced only if that was a
   expect(recallFenced(seen, 5000, 5000, false).nodes).toEqual(seen.nodes);
 });
 
-test('the guest of a node that was fenced is gone, also when the node is back and Pacemaker has yet to look at it', () => {
+test('a fenced node that rejoined counts as fenced until it is probed', () => {
   const back = text('protected').replace(/<lrm_resource id="vm1"[^]*?<\/lrm_resource>/g, '');
   const confirmed = confirmFenced(view(back), new Map([['n1', 1000]]));
   expect(confirmed.nodes.get('n1')).toMatchObject({ membership: 'online', role: 'unknown' });
   expect(recallFenced(confirmed, 5000, 4001, true).nodes.get('n1')?.membership).toBe('fenced');
-  // It has claimed the guest; it was heard of since; who asks had nothing from it; something is recorded of it.
+  // Exceptions: it owns the constraint, it has sent a message since, it was not the peer, or it has a history.
   expect(recallFenced({ ...confirmed, claim }, 5000, 4001, true).nodes).toEqual(confirmed.nodes);
   expect(recallFenced(confirmed, 5000, 4000, true).nodes).toEqual(confirmed.nodes);
   expect(recallFenced(confirmed, 5000, 4001, false).nodes).toEqual(confirmed.nodes);
@@ -130,7 +130,7 @@ test.each([
     '<meta_attributes id="vm1-clone-meta_attributes">',
     pair('maintenance', 'yes'),
   ],
-])('%s: nobody stops the resource of a node that leaves', (_, place, inside) => {
+])('%s: the resource is unmanaged', (_, place, inside) => {
   const xml = text('protected');
   expect(xml).toContain(place);
   expect(view(xml.replace(place, `${place}${inside}`)).managed).toBe(false);
@@ -143,7 +143,7 @@ test.each([
     `<op_defaults><meta_attributes id="o">${pair('record-pending', 'false')}</meta_attributes></op_defaults><constraints>`,
   ],
   ['an operation', 'name="start"', 'name="start" record-pending="no"'],
-])('a stop proves nothing where %s say that what has begun is not recorded', (_, place, instead) => {
+])('the role is unclear if record-pending is disabled in %s', (_, place, instead) => {
   const xml = text('protected');
   expect(xml).toContain(place);
   const nodes = view(xml.replace(place, instead)).nodes;
@@ -166,7 +166,7 @@ test('a node in maintenance, and a cluster without fencing or quorum', () => {
   expect(alone).toMatchObject({ quorate: false, dc: undefined });
 });
 
-test('a claim is found as it was written, and by the whole of what it says', () => {
+test('a fencing constraint round-trips, and its XPath includes the generation', () => {
   const constraints = (inside: string) => parseXml(`<constraints>${inside}</constraints>`);
   const named = { ...claim, owner: `n1.<"&'` };
   expect(parseClaim('vm1', constraints(formatClaim('vm1', 'vm1-clone', named)))).toEqual(named);
@@ -198,9 +198,13 @@ test.each([
   ['a probe that found it', [operation('monitor', 3, { code: 8 })], 'promoted'],
   ['a probe that found a replica', [operation('monitor', 3)], 'unpromoted'],
   ['a probe that failed', [operation('monitor', 3, { code: 1 })], 'unclear'],
-  ['called failed by somebody', [operation('stop', 11), operation('asyncmon', 12, { code: 1 })], 'stopped'],
   [
-    'a recurring monitor says nothing new',
+    'marked failed by crm_resource',
+    [operation('stop', 11), operation('asyncmon', 12, { code: 1 })],
+    'stopped',
+  ],
+  [
+    'a recurring monitor does not change the role',
     [operation('promote', 5), operation('monitor', 7, { recurring: true, code: 7 })],
     'promoted',
   ],
@@ -210,7 +214,7 @@ test.each([
     'promoted',
   ],
   [
-    'reloaded while it was not',
+    'reloaded while unpromoted',
     [operation('monitor', 7, { recurring: true }), operation('start', 9)],
     'unpromoted',
   ],
@@ -225,12 +229,8 @@ test.each([
     [operation('promote', 3), operation('demote', 5, { status: 2, code: 1 })],
     'unclear',
   ],
-  [
-    'a start that is under way',
-    [operation('stop', 5), operation('start', -1, { status: -1, code: 193 })],
-    'unclear',
-  ],
-  ['one without a number', [operation('stop', NaN)], 'unclear'],
+  ['a pending start', [operation('stop', 5), operation('start', -1, { status: -1, code: 193 })], 'unclear'],
+  ['an operation without a call id', [operation('stop', NaN)], 'unclear'],
 ] as const)('%s', (_, operations, role) => {
   expect(recordedRole(operations)).toBe(role);
 });

@@ -11,7 +11,7 @@ const historyOf = (...events: readonly string[]) =>
     ),
   );
 
-test('of each node the last fencing counts, in whatever order they are listed', () => {
+test('the latest fencing of each node is used, regardless of list order', () => {
   const events = [
     event('n2', 'success', '2026-12-18 20:00:00Z'),
     event('n2', 'failed', '2026-12-18 21:00:00Z', 'exit-reason="no route to the device"'),
@@ -30,7 +30,7 @@ test('of each node the last fencing counts, in whatever order they are listed', 
   }
 });
 
-test('what is under way is later than all that has ended', () => {
+test('a pending fencing takes precedence over completed ones', () => {
   const events = [event('n2', 'failed', '2026-12-18 21:00:00Z'), event('n2', 'pending')];
   for (const order of [events, events.toReversed()])
     expect(historyOf(...order).get('n2')).toMatchObject({
@@ -39,14 +39,14 @@ test('what is under way is later than all that has ended', () => {
     });
 });
 
-test('what is no event of the format says nothing', () => {
+test('invalid events are ignored', () => {
   expect(
     historyOf(event('n2', 'confused', '2026-12-18 21:00:00Z'), '<fence_event status="failed"/>').size,
   ).toBe(0);
   expect(historyOf().size).toBe(0);
 });
 
-test('who was fenced once is remembered, whatever came after it', () => {
+test('a successful fencing is kept after a later failure', () => {
   const listed = (...events: readonly string[]) =>
     fencedNodes(parseCib(`<pacemaker-result><list>${events.join('')}</list></pacemaker-result>`));
   const early = event('n2', 'success', '2026-12-18 20:00:00Z');

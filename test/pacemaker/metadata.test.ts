@@ -6,7 +6,7 @@ import { INSTALLED_DTD, OWN_DTD } from '../fixtures/own-dtd.js';
 import { parameterList } from '../../src/pacemaker/parameters.js';
 import { testWith } from '../fixtures/prerequisites.js';
 
-/** As pcs asks for it: no environment at all. */
+/** Runs meta-data with an empty environment, as pcs does. */
 async function metadata(): Promise<string> {
   const asked = await execa(process.execPath, [inject('kemari'), 'meta-data', 'ignored'], {
     extendEnv: false,
@@ -28,12 +28,12 @@ test('metadata names every parameter and action', async () => {
 const dtd = '/usr/share/resource-agents';
 const xmllint = '/usr/bin/xmllint';
 
-/** What OCF 1.1 has more than 1.0. */
+/** The additions of OCF 1.1 to OCF 1.0. */
 const LATER = `<!ATTLIST action name CDATA #REQUIRED>
   <!ATTLIST parameter unique-group CDATA #IMPLIED reloadable (0|1) #IMPLIED>`;
 testWith(`${dtd}/ra-api-1.dtd`, xmllint).for([
   ['its own DTD', `SYSTEM "${fileURLToPath(OWN_DTD)}"`],
-  ['that of OCF 1.0, but for what 1.1 has added', `SYSTEM "ra-api-1.dtd" [${LATER}]`],
+  ['the OCF 1.0 DTD with the 1.1 additions', `SYSTEM "ra-api-1.dtd" [${LATER}]`],
 ])('metadata is valid by %s', async ([, declared = '']) => {
   const xml = (await metadata()).replace(`SYSTEM "${INSTALLED_DTD}"`, declared);
   expect(xml).toContain(declared);
@@ -41,11 +41,11 @@ testWith(`${dtd}/ra-api-1.dtd`, xmllint).for([
   expect(checked).toMatchObject({ exitCode: 0, stderr: '' });
 });
 
-test('nothing is declared in the metadata: Pacemaker 3 logs an assertion that failed for each declaration', async () => {
+test('metadata has no DTD declarations, for which Pacemaker 3 logs failed assertions', async () => {
   expect((await metadata()).match(/<![^-]/g)).toHaveLength(1);
 });
 
-/** What xmllint says against the metadata by a schema; nothing if it is valid. */
+/** Returns xmllint's validation errors, or an empty string. */
 async function complaintsBy(schema: string, xml: string): Promise<string> {
   const args = ['--noout', '--nonet', '--relaxng', schema, '-'];
   const { exitCode, stderr } = await execa(xmllint, args, { input: xml, reject: false });
@@ -63,7 +63,7 @@ testWith(PCS_SCHEMA, xmllint).for(schemas)('metadata is valid by the OCF 1.1 sch
 
 const ofAgents = `${dtd}/metadata.rng`;
 testWith(ofAgents, xmllint)(
-  'metadata is valid by the schema of resource-agents, but for the word that OCF 1.1 has added',
+  'metadata matches the resource-agents schema, except for the reloadable attribute',
   async () => {
     const xml = await metadata();
     expect(await complaintsBy(ofAgents, xml.replaceAll(/ reloadable="[01]"/g, ''))).toBe('');
@@ -76,7 +76,7 @@ test('every parameter has a type that OCF 1.1 knows', async () => {
   for (const type of types) expect(['boolean', 'integer', 'string']).toContain(type);
 });
 
-test('what a running VM takes as it is, is reloadable; what it is, is not', async () => {
+test('tuning parameters are reloadable, and structural parameters are not', async () => {
   const xml = await metadata();
   for (const name of ['sync_mode', 'commit', 'latency_budget', 'interval', 'paused_max', 'compression'])
     expect(xml).toContain(`<parameter name="${name}" required="0" reloadable="1">`);

@@ -25,7 +25,7 @@ testWith('root', '/usr/sbin/ocf-tester')(
       all: true,
     });
     expect(tested.all).toContain('passed all tests');
-    // It starts some dozens of agents one after the other; on a busy machine each takes seconds.
+    // ocf-tester runs dozens of actions, and each can take seconds on a busy host.
   },
   600_000,
 );

@@ -1,5 +1,5 @@
-// What the tools of Pacemaker 3.0.0 (Debian 13) printed, in test/fixtures/pacemaker-3: a protected guest whose primary is n2, and
-// the same after n2 had lost its power and was fenced. Its formats differ from 2.1.5, of which the other tests have examples.
+// Parses output of Pacemaker 3.0.0 (Debian 13) from test/fixtures/pacemaker-3: a protected guest on n2, before and
+// after n2 lost power and was fenced. The other tests use the formats of 2.1.5.
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parseCib } from '../../src/pacemaker/cib.js';
@@ -24,7 +24,7 @@ test('a protected guest', () => {
   });
 });
 
-test('a node that was fenced, by the word of the CIB and of the fencer', () => {
+test('a fenced node in the CIB and the fencing history', () => {
   const history = printed('history');
   const seen = viewCluster(printed('cib-fenced'), 'vm1');
   expect(seen.nodes.get('n1')).toEqual({ membership: 'online', maintenance: false, role: 'promoted' });

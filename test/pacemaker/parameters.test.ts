@@ -5,7 +5,7 @@ import { parameterList, readParameters } from '../../src/pacemaker/parameters.js
 
 const config = { OCF_RESKEY_config: '/etc/kemari/vm1.xml' };
 
-test('what is left out, or empty, is what the table says', () => {
+test('missing and empty parameters use their defaults', () => {
   expect(readParameters({ ...config, OCF_RESKEY_sync_mode: '' })).toEqual({
     config: '/etc/kemari/vm1.xml',
     sync_address: undefined,
@@ -43,7 +43,7 @@ test('what is left out, or empty, is what the table says', () => {
   });
 });
 
-test('every fallback is a value that would be taken', () => {
+test('every default is valid', () => {
   for (const [, { kind, fallback }] of parameterList) expect(kind.parse(fallback)).toHaveProperty('value');
 });
 
@@ -127,7 +127,7 @@ describe('addresses', () => {
     '[10.0.0.1]',
     '[fd00::1',
     'fd00::1]:1',
-  ])('"%s" is none', (text) => {
+  ])('"%s" is invalid', (text) => {
     expect(parseSyncAddress(text)).toBeUndefined();
   });
 
@@ -136,7 +136,7 @@ describe('addresses', () => {
     'n1:10.0.0.1 n2:fd00::2',
     'n1=10.0.0.1, n2=[fd00::2]',
     ' n1: 10.0.0.1 ; n2 = fd00::2; ',
-  ])('of the nodes: %s', (text) => {
+  ])('node list: %s', (text) => {
     const { sync_address } = readParameters({ ...config, OCF_RESKEY_sync_address: text });
     expect([...(sync_address ?? [])].map(([node, { address }]) => `${node} ${address}`)).toEqual([
       'n1 10.0.0.1',

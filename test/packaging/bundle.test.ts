@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { bundle } from '../../packaging/build/bundle.mjs';
 
-/** It is read, decoded and compiled by every monitor. */
+/** Every monitor loads the entry bundle. */
 const SMALL_BYTES = 40_000;
 
-test('the file that starts is small and has nothing of node_modules; the other one has everything', async () => {
+test('the entry bundle is small and has no dependencies', async () => {
   const folder = await mkdtemp('/tmp/kemari-bundle-test-');
   onTestFinished(() => rm(folder, { recursive: true }));
   const file = join(folder, 'kemari.cjs');

@@ -9,31 +9,28 @@ import { testWith } from '../fixtures/prerequisites.js';
 
 const executable = fileURLToPath(new URL('../../dist/kemari', import.meta.url));
 
-// `npm run build` comes before every test command; a developer's quick run may go without.
-testWith(executable)(
-  'the executable runs as Pacemaker runs it: by a link, with nothing around it',
-  async () => {
-    const folder = await mkdtemp('/tmp/kemari-executable-');
-    onTestFinished(() => rm(folder, { recursive: true }));
-    const agent = join(folder, 'vm');
-    await symlink(executable, agent);
-    const run = (args: string[], env: Record<string, string> = {}) =>
-      execa(agent, args, { extendEnv: false, env, reject: false });
+// Skipped unless `npm run build` has run.
+testWith(executable)('the executable runs through a symbolic link with an empty environment', async () => {
+  const folder = await mkdtemp('/tmp/kemari-executable-');
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const agent = join(folder, 'vm');
+  await symlink(executable, agent);
+  const run = (args: string[], env: Record<string, string> = {}) =>
+    execa(agent, args, { extendEnv: false, env, reject: false });
 
-    const manifest = JSON.parse(await readFile(new URL('../../package.json', import.meta.url), 'utf8')) as {
-      version: string;
-    };
-    expect((await run(['--version'])).stdout).toBe(manifest.version);
-    expect((await run(['meta-data'])).stdout).toContain('<resource-agent name="vm"');
-    expect((await run(['no-such-action'])).exitCode).toBe(3);
-    const probe = await run(['monitor'], { OCF_RESOURCE_INSTANCE: 'vm1', KEMARI_RUN_DIR: folder });
-    expect(probe).toMatchObject({ exitCode: 7, stdout: '', stderr: '' });
-    const help = await run(['--help']);
-    for (const word of ['promote', 'kemari status', 'man ocf_kemari_vm']) expect(help.stdout).toContain(word);
-  },
-);
+  const manifest = JSON.parse(await readFile(new URL('../../package.json', import.meta.url), 'utf8')) as {
+    version: string;
+  };
+  expect((await run(['--version'])).stdout).toBe(manifest.version);
+  expect((await run(['meta-data'])).stdout).toContain('<resource-agent name="vm"');
+  expect((await run(['no-such-action'])).exitCode).toBe(3);
+  const probe = await run(['monitor'], { OCF_RESOURCE_INSTANCE: 'vm1', KEMARI_RUN_DIR: folder });
+  expect(probe).toMatchObject({ exitCode: 7, stdout: '', stderr: '' });
+  const help = await run(['--help']);
+  for (const word of ['promote', 'kemari status', 'man ocf_kemari_vm']) expect(help.stdout).toContain(word);
+});
 
-/** Answers whatever it is asked as the supervisor of a protected guest does. */
+/** A fake supervisor that always reports a protected guest. */
 async function healthySupervisor(path: string): Promise<void> {
   const server = createServer((socket) => {
     socket.on('data', (line) => {
@@ -46,7 +43,7 @@ async function healthySupervisor(path: string): Promise<void> {
   onTestFinished(() => void server.close());
 }
 
-/** The scripts of kemari that a command evaluates, by the name that they have in the executable. */
+/** The names of the bundles that a command evaluates. */
 async function evaluated(command: string): Promise<string[]> {
   const folder = await mkdtemp('/tmp/kemari-evaluated-');
   onTestFinished(() => rm(folder, { recursive: true }));
@@ -69,16 +66,13 @@ async function evaluated(command: string): Promise<string[]> {
   return [...scripts].sort();
 }
 
-testWith(executable)(
-  'what Pacemaker runs all the time evaluates the small file of the executable alone',
-  async () => {
-    expect(await evaluated('monitor')).toEqual(['kemari.cjs']);
-    expect(await evaluated('meta-data')).toEqual(['kemari.cjs']);
-    expect(await evaluated('validate-all')).toEqual(['kemari-program.cjs', 'kemari.cjs']);
-  },
-);
+testWith(executable)('monitor and meta-data evaluate only the entry bundle', async () => {
+  expect(await evaluated('monitor')).toEqual(['kemari.cjs']);
+  expect(await evaluated('meta-data')).toEqual(['kemari.cjs']);
+  expect(await evaluated('validate-all')).toEqual(['kemari-program.cjs', 'kemari.cjs']);
+});
 
-testWith(executable)('what the executable writes to the log is lines of JSON', async () => {
+testWith(executable)('the executable logs JSON lines', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   const run = (action: string) =>
     execa(executable, [action], { extendEnv: false, env: host.env, reject: false });

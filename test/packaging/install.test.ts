@@ -27,7 +27,7 @@ async function built(files: readonly string[]): Promise<{ install: string; destd
   return { install: join(folder, 'packaging', 'install.sh'), destdir: join(folder, 'root') };
 }
 
-test('installing twice is installing once, and uninstalling leaves nothing', async () => {
+test('installation is idempotent, and uninstalling removes all files', async () => {
   const pages = ['ocf_kemari_vm.7', 'kemari.8'];
   const files = ['kemari', 'kemari-engine', 'libkemari_preload.so', 'resource-agent.dtd'];
   const { install, destdir } = await built([...files, ...pages]);
@@ -50,7 +50,7 @@ test('installing twice is installing once, and uninstalling leaves nothing', asy
   expect(stdout).toBe('');
 });
 
-test('what was not built is named', async () => {
+test('a missing build output is reported', async () => {
   const { install, destdir } = await built(['kemari']);
   const result = await execa('bash', [install, '--destdir', destdir], { reject: false });
   expect(result.exitCode).toBe(1);

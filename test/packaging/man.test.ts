@@ -9,14 +9,14 @@ async function page(name: string): Promise<string> {
 }
 
 describe.each(['agent', 'program'])('the manual page of the %s', (name) => {
-  testWith('/usr/bin/groff')('is taken by groff without a warning', async () => {
+  testWith('renders without groff warnings')('is taken by groff without a warning', async () => {
     const input = `${await page(name)}\n`;
     const shown = await execa('groff', ['-man', '-ww', '-Tutf8', '-rLL=100n', '-'], { input, reject: false });
     expect(shown).toMatchObject({ exitCode: 0, stderr: '' });
   });
 });
 
-test('every parameter, and every command that people type, is in them', async () => {
+test('the man pages list every parameter and operator command', async () => {
   const [agent, program] = [await page('agent'), await page('program')];
   for (const [name] of parameterList) expect(agent).toContain(`\n.B ${name}\n`);
   for (const { name, kind } of commands)
