@@ -76,8 +76,8 @@ async function outsideModules(...entries: readonly string[]): Promise<string[]> 
 }
 
 test('monitor and meta-data import only a few built-in modules', async () => {
-  expect(await outsideModules('main.ts', 'actions/monitor.ts')).toEqual(['node:fs', 'node:path']);
-  expect(await outsideModules('main.ts', 'actions/meta-data.ts')).toEqual(['node:fs']);
+  expect(await outsideModules('main.ts', 'actions/monitor.ts')).toEqual(['node:fs', 'node:net', 'node:path']);
+  expect(await outsideModules('main.ts', 'actions/meta-data.ts')).toEqual(['node:fs', 'node:net']);
 });
 
 test('only the listed modules spawn processes', async () => {

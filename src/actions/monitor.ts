@@ -4,10 +4,9 @@ import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { toAgentError, type AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
-import { parseLine } from '../common/message.js';
 import type { Environment } from '../common/paths.js';
-import { askQuickly } from '../common/quick-question.js';
-import { readAnswer, readStatus } from '../supervise/read-status.js';
+import { askSupervisor } from '../supervise/client.js';
+import { readStatus } from '../supervise/read-status.js';
 import { pathsIfStartable, wasStarted } from './context.js';
 
 /** Why the supervisor did not answer. Plain data, because it is passed between the two bundles. */
@@ -36,8 +35,9 @@ export interface Finding {
 export const QEMU_LEVEL = 10;
 export const GUEST_LEVEL = 20;
 
-const STATUS = '{"v":1,"id":1,"command":"status"}';
-const PROBE = '{"v":1,"id":1,"command":"status","probe":true}';
+const STATUS = { command: 'status' } as const;
+/** A probe makes the supervisor republish its attributes, which a restarted Pacemaker has lost. */
+const PROBE = { command: 'status', probe: true } as const;
 
 /** Runs every few seconds, so it imports few modules and sends a single request. */
 export async function monitor(env: Environment, elsewhere: MonitorElsewhere): Promise<number> {
@@ -47,9 +47,8 @@ export async function monitor(env: Environment, elsewhere: MonitorElsewhere): Pr
   const budget = Math.min(actionBudget(env), limits.monitor_ms);
   let found;
   try {
-    const question = isOfCluster(env) && !isRecurring(env) ? PROBE : STATUS;
-    const line = await askQuickly(paths.supervisor_socket, 'the supervisor', question, budget);
-    found = readStatus(readAnswer(parseLine(line) ?? {})).monitor;
+    const request = isOfCluster(env) && !isRecurring(env) ? PROBE : STATUS;
+    found = readStatus(await askSupervisor(paths.supervisor_socket, request, budget)).monitor;
   } catch (error) {
     const { code, message } = toAgentError(error, 'engine-failed');
     return await elsewhere.monitorAlone(env, { code, message });

@@ -4,7 +4,6 @@ import { limits } from './limits.js';
 import { parseLine, type Message } from './message.js';
 
 const NEWLINE = 0x0a;
-const READ_BYTES = 16 * 1024;
 
 interface Pending {
   resolve(reply: Message): void;
@@ -32,7 +31,7 @@ export function lineSplitter(onLine: (line: string) => void, onTooLong: () => vo
       held = 0;
       onTooLong();
     } else if (start < chunk.length) {
-      pieces.push(Buffer.from(chunk.subarray(start)));
+      pieces.push(chunk.subarray(start));
     }
   };
 }
@@ -60,15 +59,8 @@ export class LineChannel {
         this.#end(new AgentError('protocol', `${peer} sent a line of more than ${limits.line_bytes} bytes`));
       },
     );
-    const buffer = Buffer.allocUnsafe(READ_BYTES);
-    const onread = {
-      buffer,
-      callback: (bytes: number) => {
-        split(buffer.subarray(0, bytes));
-        return true;
-      },
-    };
-    this.#socket = connect({ path, onread });
+    this.#socket = connect({ path });
+    this.#socket.on('data', split);
     this.#socket.on('error', (error) => {
       this.#end(new AgentError('not-running', `${peer}: ${error.message}`, { cause: error }));
     });

@@ -1,4 +1,5 @@
 // Parses the sync_address parameter and the kemari-sync-address node attribute.
+import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net';
 import { listEntries, refused, type Kind } from './parameter-kinds.js';
 
 export const SYNC_ADDRESS_ATTRIBUTE = 'kemari-sync-address';
@@ -13,8 +14,6 @@ export interface SyncAddress {
 /** Addresses by node name. */
 export type SyncAddresses = ReadonlyMap<string, SyncAddress>;
 
-const net = () => process.getBuiltinModule('node:net');
-
 function isHostName(text: string): boolean {
   const labels = text.replace(/\.$/, '').split('.');
   // The resolver would read a mistyped address such as 10.0.1 as a number.
@@ -24,8 +23,8 @@ function isHostName(text: string): boolean {
 
 /** Matches every spelling of 0.0.0.0 and ::. A node can listen there, but its peers cannot connect. */
 export function isWildcard(address: string): boolean {
-  const family = net().isIP(address);
-  const wildcards = new (net().BlockList)();
+  const family = isIP(address);
+  const wildcards = new BlockList();
   wildcards.addAddress('0.0.0.0', 'ipv4');
   wildcards.addAddress('::', 'ipv6');
   return family !== 0 && wildcards.check(address, family === 4 ? 'ipv4' : 'ipv6');
@@ -34,13 +33,12 @@ export function isWildcard(address: string): boolean {
 /** Parses `10.0.0.1`, `fd00::1` or `n1-sync`, or with a port `10.0.0.1:7900`, `[fd00::1]:7900` or `n1-sync:7900`. */
 export function parseSyncAddress(input: string): SyncAddress | undefined {
   const text = input.trim();
-  if (net().isIP(text) !== 0) return { address: text, port: undefined };
+  if (isIP(text) !== 0) return { address: text, port: undefined };
   const [, bracketed, plain = '', digits] =
     /^(?:\[([\da-f:.]+)\]|([\w.-]+))(?::(\d{1,5}))?$/i.exec(text) ?? [];
   const port = digits === undefined ? undefined : Number(digits);
   if (port !== undefined && (port < 1 || port > 65_535)) return undefined;
-  const isValid =
-    bracketed === undefined ? net().isIPv4(plain) || isHostName(plain) : net().isIPv6(bracketed);
+  const isValid = bracketed === undefined ? isIPv4(plain) || isHostName(plain) : isIPv6(bracketed);
   return isValid ? { address: bracketed ?? plain, port } : undefined;
 }
 

@@ -84,3 +84,24 @@ test('line splitting does not depend on chunk boundaries', () => {
     expect(lines).toEqual(['one', 'zwölf', 'three']);
   }
 });
+
+test('a reply close to the size limit arrives intact', async () => {
+  const ok = 'x'.repeat(limits.line_bytes - 100);
+  const channel = await peer((socket) => socket.write(`${JSON.stringify({ v: 1, id: 1, ok })}\n`));
+  expect(await channel.request({}, 5_000)).toMatchObject({ ok });
+});
+
+test('a connection that closes within a line fails the request', async () => {
+  const channel = await peer((socket) => socket.end('half'));
+  await expect(channel.request({}, 5_000)).rejects.toMatchObject({ code: 'not-running' });
+});
+
+test.each(['/nowhere/sock', `/tmp/${'long'.repeat(50)}`])(
+  'a missing socket is reported as not running (%#)',
+  async (path) => {
+    await expect(LineChannel.open(path, 'the peer', 5_000)).rejects.toMatchObject({
+      code: 'not-running',
+      message: `the peer does not listen on ${path}`,
+    });
+  },
+);
