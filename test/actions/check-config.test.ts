@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import type { Finding } from '../../src/domain/finding.js';
-import { createCommand } from '../../src/pacemaker/create-command.js';
+import { advice } from '../../src/pacemaker/metadata.js';
 import { Host } from '../fixtures/host.js';
 import { lineOf, textOf } from '../resolve/fixture.js';
 
@@ -106,6 +106,22 @@ test('an argument that bypasses output commit is always refused', async () => {
 
 test('the example script has the recommended operations', async () => {
   const script = await readFile(new URL('../../ocf/examples/create.sh', import.meta.url), 'utf8');
-  const parameters = ['config=/etc/kemari/vm1.xml', "sync_address='n1:10.77.2.1;n2:10.77.2.2'"];
-  expect(script).toContain(createCommand('vm1', parameters));
+  const operations = advice
+    .filter(({ name }) => ['start', 'stop', 'promote', 'demote', 'monitor'].includes(name))
+    .map(({ name, interval, timeout, role, depth, on_fail }) => {
+      const options = Object.entries({ interval, timeout, role, OCF_CHECK_LEVEL: depth, 'on-fail': on_fail });
+      return [
+        'op',
+        name,
+        ...options.flatMap(([key, value]) => (value === undefined ? [] : `${key}=${value}`)),
+      ].join(' ');
+    });
+  const lines = [
+    'pcs resource create vm1 ocf:kemari:vm',
+    'config=/etc/kemari/vm1.xml',
+    "sync_address='n1:10.77.2.1;n2:10.77.2.2'",
+    ...operations,
+    'promotable promoted-max=1 clone-max=2 interleave=true notify=false priority=1',
+  ];
+  expect(script).toContain(lines.join(' \\\n  '));
 });
