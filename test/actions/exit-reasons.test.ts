@@ -1,0 +1,104 @@
+// Pacemaker keeps 128 bytes of an exit reason. The cause and the remedy must fit, even with long names.
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { strayReason } from '../../src/actions/absence.js';
+import { notPromotableReason, requireFencing } from '../../src/actions/cluster-checks.js';
+import { lookUpNodes } from '../../src/actions/look-up-nodes.js';
+import { verdictAlone } from '../../src/actions/monitor-alone.js';
+import { messageOf } from '../../src/common/error.js';
+import { pathsOf } from '../../src/common/paths.js';
+import { parseXml } from '../../src/common/xml.js';
+import { readVm } from '../../src/config/read-config.js';
+import { checkRequirements } from '../../src/config/requirements.js';
+import { syncEnds } from '../../src/config/sync-ends.js';
+import { exitReasonLine } from '../../src/pacemaker/exit-reason.js';
+import { readParameters } from '../../src/pacemaker/parameters.js';
+
+const RESOURCE = 'customer-db01';
+const [A, B, C] = ['node-a.example.com', 'node-b.example.com', 'node-c.example.com'];
+const IMAGE = `/var/lib/libvirt/images/${RESOURCE}`;
+const env = { OCF_RESOURCE_INSTANCE: RESOURCE, OCF_RESKEY_CRM_meta_on_node: A };
+const paths = pathsOf(RESOURCE, {});
+const example = await readVm(fileURLToPath(new URL('../../ocf/examples/vm2.xml', import.meta.url)), {});
+const disks = example.disks.map((disk) => ({
+  ...disk,
+  source: { kind: 'local', path: `${IMAGE}.qcow2` } as const,
+}));
+
+const check =
+  (change: Partial<typeof example>, parameters = {}) =>
+  () =>
+    checkRequirements({ ...example, disks: [], ...change }, readParameters({ ...env, ...parameters }));
+const cib = (content: string) => parseXml(`<cib><nodes><node uname="${A}"/></nodes>${content}</cib>`);
+const fencing = (content: string) => () => {
+  requireFencing(cib(content));
+};
+const endpoints = (node: string) => () => {
+  const addresses = new Map([A, B].map((name) => [name, { address: '192.168.100.11', port: undefined }]));
+  return syncEnds({ addresses, from: 'node attribute kemari-sync-address' }, 7900, node);
+};
+
+test.each<[cause: string, remedy: string, produce: () => unknown]>([
+  ['.xml does not exist', 'on every node', () => readVm(`/etc/kemari/${RESOURCE}.xml`, {})],
+  ['parameter sync_address', 'n1:10.0.0.1;n2:10.0.0.2', () => readParameters({ OCF_RESKEY_sync_address: A })],
+  ['is invalid', 'letters, digits, "_", "." and "-"', () => pathsOf(`${RESOURCE}:a`, {})],
+  ['cannot read [kernel]', 'copy it to this host', check({ kernel: `${IMAGE}-vmlinuz` })],
+  ['was not found', 'attach the shared storage on this host', check({ disks })],
+  [
+    'was not found',
+    "create an empty image of the peer's size",
+    check({ disks }, { OCF_RESKEY_disk_mode: 'replicated' }),
+  ],
+  [
+    'cannot be run',
+    'mode 755',
+    check({}, { OCF_RESKEY_monitor_scripts: `/usr/local/bin/check-${RESOURCE}` }),
+  ],
+  ['.key does not exist', 'kemari keygen', check({}, { OCF_RESKEY_key: `/etc/kemari/${RESOURCE}.key` })],
+  [`does not list this node, ${C}`, 'crm_node -l shows', endpoints(C)],
+  ['the same sync address', 'give each node its own', endpoints(A)],
+  [
+    'cannot be resolved',
+    'fix /etc/hosts or DNS',
+    () => lookUpNodes([A], '-sync', () => Promise.reject(new Error('ENOTFOUND'))),
+  ],
+  [
+    'the local address',
+    'fix /etc/hosts or DNS',
+    () => lookUpNodes([A], '-sync', () => Promise.resolve({ address: '127.0.1.1' })),
+  ],
+  [
+    'fencing is turned off',
+    'pcs property set stonith-enabled=true',
+    fencing('<crm_config><nvpair name="stonith-enabled" value="false"/></crm_config>'),
+  ],
+  [
+    'does not power nodes off',
+    'pcs stonith level',
+    fencing('<primitive id="san" class="stonith" type="fence_mpath"/>'),
+  ],
+  [
+    'Not a promotable clone',
+    `pcs resource cleanup ${RESOURCE}`,
+    () => notPromotableReason(cib(`<primitive id="${RESOURCE}" provider="kemari" type="vm"/>`), env),
+  ],
+  [
+    'run directory is missing',
+    'stop the resource',
+    () => strayReason(paths, [{ pid: 1_234_567, start_time: 1 }]),
+  ],
+  [
+    'supervisor have exited',
+    `see ${paths.log}`,
+    async () => {
+      const stopped = pathsOf(RESOURCE, { KEMARI_RUN_DIR: '/nowhere' });
+      const message = `the supervisor does not listen on ${paths.supervisor_socket}`;
+      return (await verdictAlone(stopped, env, { code: 'not-running', message })).reason;
+    },
+  ],
+])('"%s" and "%s" fit in the exit reason', async (cause, remedy, produce) => {
+  const reason = await Promise.resolve().then(produce).then(String, messageOf);
+  const kept = Buffer.from(exitReasonLine(reason).replace('ocf-exit-reason:', '')).toString('utf8', 0, 128);
+  expect(kept).toContain(cause);
+  expect(kept).toContain(remedy);
+});
