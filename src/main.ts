@@ -16,8 +16,8 @@ async function main(argv: readonly string[]): Promise<number> {
     case 'monitor':
       return await answer(async () =>
         (await import('./actions/monitor.js')).monitor(process.env, {
-          monitorAlone: async (...known) => await (await program()).monitorAlone(...known),
-          monitorDeeply: async (env) => await (await program()).monitorDeeply(env),
+          monitorFallback: async (...known) => await (await program()).monitorFallback(...known),
+          monitorDeep: async (env) => await (await program()).monitorDeep(env),
           monitorUnstarted: async (env) => await (await program()).monitorUnstarted(env),
         }),
       );

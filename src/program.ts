@@ -1,4 +1,4 @@
-import type { MonitorElsewhere } from './actions/monitor.js';
+import type { MonitorHandlers } from './actions/monitor.js';
 import { answer } from './cli/answer.js';
 import { commands } from './cli/commands.js';
 import { AgentError } from './common/error.js';
@@ -8,7 +8,7 @@ import type { Environment } from './common/paths.js';
  * The interface of the full program. Each bundle has its own copy of every class, so only plain data may pass between
  * them.
  */
-export interface Program extends MonitorElsewhere {
+export interface Program extends MonitorHandlers {
   /** Runs a command, reports any error, and returns the exit code. */
   run(argv: readonly string[], env: Environment): Promise<number>;
 }
@@ -34,10 +34,9 @@ function hasOwnCodes(argv: readonly string[]): boolean {
 
 export const program: Program = {
   run: (argv, env) => answer(() => run(argv, env), hasOwnCodes(argv)),
-  monitorAlone: (env, why) =>
-    answer(async () => (await import('./actions/monitor-alone.js')).monitorAlone(env, why)),
-  monitorDeeply: (env) =>
-    answer(async () => (await import('./actions/monitor-deeply.js')).monitorDeeply(env)),
+  monitorFallback: (env, why) =>
+    answer(async () => (await import('./actions/monitor-alone.js')).monitorFallback(env, why)),
+  monitorDeep: (env) => answer(async () => (await import('./actions/monitor-deeply.js')).monitorDeep(env)),
   monitorUnstarted: (env) =>
     answer(async () => (await import('./actions/monitor-alone.js')).monitorUnstarted(env)),
 };

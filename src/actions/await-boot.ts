@@ -17,14 +17,14 @@ import { runMonitorScripts } from './monitor-scripts.js';
 export async function awaitBoot(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
   const scripts = scriptsOf(env);
   for (;;) {
-    const findings = await runMonitorScripts(scripts, env, deadline);
-    if (findings.found === 'well') return;
-    if (findings.found === 'nothing') {
-      writeAll(2, `${findings.sentence}\n`);
+    const result = await runMonitorScripts(scripts, env, deadline);
+    if (result.outcome === 'passed') return;
+    if (result.outcome === 'error') {
+      writeAll(2, `${result.message}\n`);
       return;
     }
     if (monotonic() + limits.script_retry_ms >= deadline) {
-      const sick = `the guest did not come up in time: ${findings.sentence}`.slice(
+      const sick = `the guest did not come up in time: ${result.message}`.slice(
         0,
         limits.sickness_characters,
       );

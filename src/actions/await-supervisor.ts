@@ -42,7 +42,7 @@ export async function awaitSupervisor(
  * Kills the supervisor after a request timed out, to release its lock. This is safe because all its state is on disk or
  * in the engine. A supervisor that is not listening may still be starting, so it is not killed.
  */
-export async function endHungSupervisor(
+export async function killHungSupervisor(
   paths: ResourcePaths,
   error: unknown,
   boundMs: number = limits.kill_ms,
@@ -53,18 +53,18 @@ export async function endHungSupervisor(
 }
 
 /** Returns the supervisor's status. Restarts a crashed or hung supervisor first. */
-export async function reviveSupervisor(
+export async function ensureSupervisor(
   paths: ResourcePaths,
   env: Environment,
   budgetMs: number,
 ): Promise<SupervisorStatus> {
   const deadline = monotonic() + budgetMs;
   try {
-    const patience = Math.min(budgetMs / 2, limits.monitor_ms);
-    const status = await supervisorStatus(paths.supervisor_socket, patience);
+    const timeout = Math.min(budgetMs / 2, limits.monitor_ms);
+    const status = await supervisorStatus(paths.supervisor_socket, timeout);
     if (status.phase !== 'starting') return status;
   } catch (error) {
-    await endHungSupervisor(paths, error, deadline - monotonic());
+    await killHungSupervisor(paths, error, deadline - monotonic());
   }
   return await awaitSupervisor(paths, await startSupervisor(paths, env), deadline - monotonic());
 }

@@ -5,24 +5,24 @@ import { limits } from '../common/limits.js';
 import type { Environment } from '../common/paths.js';
 import { descendants, type Element } from '../common/xml.js';
 import { isUnfenced, isYes } from '../pacemaker/cib.js';
-import { isOfCluster, metaAttribute, resourceName } from '../pacemaker/environment.js';
+import { isRunByPacemaker, metaAttribute, resourceName } from '../pacemaker/environment.js';
 import { makePromotableCommand, vmResources } from '../pacemaker/resources.js';
 import { cib } from '../pacemaker/tools.js';
-import { fencingBar, unfitFencing } from '../pacemaker/unfit-fencing.js';
-import { patiently } from './patiently.js';
+import { fencingBar, nonPowerFenceAgent } from '../pacemaker/unfit-fencing.js';
+import { retryUntil } from './patiently.js';
 
 /**
  * Returns undefined if the cluster does not answer; the caller then skips the checks.
  * ocf-tester may run without a cluster, and a slow cluster must not keep a replica from starting.
  */
 export async function cibIfAvailable(env: Environment, deadline: number): Promise<Element | undefined> {
-  const last = isOfCluster(env) ? Math.min(deadline, monotonic() + limits.fencing_answer_ms) : 0;
-  return await patiently(cib, last).catch(() => undefined);
+  const last = isRunByPacemaker(env) ? Math.min(deadline, monotonic() + limits.fencing_answer_ms) : 0;
+  return await retryUntil(cib, last).catch(() => undefined);
 }
 
 /** @throws AgentError bad-parameter: the cluster cannot power off a failed node */
 export function requireFencing(root: Element): void {
-  const reason = fencingBar(!descendants(root, 'crm_config').some(isUnfenced), unfitFencing(root));
+  const reason = fencingBar(!descendants(root, 'crm_config').some(isUnfenced), nonPowerFenceAgent(root));
   if (reason !== undefined)
     throw new AgentError('bad-parameter', `${reason}, or set allow_unfenced=true for a test`);
 }
@@ -32,7 +32,7 @@ export function requireFencing(root: Element): void {
  * ocf-tester and debug-start are exempt, because their user runs `promote` directly.
  */
 export function notPromotableReason(root: Element, env: Environment): string | undefined {
-  if (!isOfCluster(env) || isYes(metaAttribute(env, 'promotable'))) return undefined;
+  if (!isRunByPacemaker(env) || isYes(metaAttribute(env, 'promotable'))) return undefined;
   const resource = resourceName(env);
   const vm = vmResources(root).find(({ id }) => id === resource);
   const command = vm && makePromotableCommand(root, vm.primitive);

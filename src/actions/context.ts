@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { resourceName } from '../pacemaker/environment.js';
-import { isFolderName, pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
+import { isValidResourceName, pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
 
 export interface ActionContext {
   readonly env: Environment;
@@ -21,7 +21,7 @@ export function contextOf(env: Environment): ActionContext {
  */
 export function pathsIfStartable(env: Environment): ResourcePaths | undefined {
   const resource = resourceName(env);
-  return isFolderName(resource) ? pathsOf(resource, env) : undefined;
+  return isValidResourceName(resource) ? pathsOf(resource, env) : undefined;
 }
 
 /** Whether the run directory exists. It is created by `start`, and removed by `stop` or a reboot. */
@@ -36,7 +36,7 @@ export function wasStarted(paths: ResourcePaths): boolean {
 export function resourceOfArgument(argument: string, env: Environment): string {
   const name = argument.trim().replace(/:\d+$/, '');
   const primitive = name.replace(/(?<=.)-(?:clone|master)$/, '');
-  if (primitive === name || !isFolderName(name)) return primitive;
+  if (primitive === name || !isValidResourceName(name)) return primitive;
   const paths = pathsOf(name, env);
   return wasStarted(paths) || existsSync(paths.state_dir) ? name : primitive;
 }

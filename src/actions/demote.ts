@@ -3,12 +3,12 @@ import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { limits } from '../common/limits.js';
 import { toAgentError } from '../common/error.js';
-import { awaitEnd } from '../common/process-identity.js';
+import { awaitExit } from '../common/process-identity.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { askSupervisor } from '../supervise/client.js';
 import { readProcessRecord } from '../supervise/process-record.js';
-import { absenceError, engineLives } from './absence.js';
-import { endHungSupervisor, reviveSupervisor } from './await-supervisor.js';
+import { noRunDirError, isEngineAlive } from './absence.js';
+import { killHungSupervisor, ensureSupervisor } from './await-supervisor.js';
 import { contextOf, wasStarted } from './context.js';
 import { isForced } from './force-stop.js';
 import { withShutdownMode } from './shutdown-mode.js';
@@ -16,21 +16,21 @@ import { withShutdownMode } from './shutdown-mode.js';
 /** Also succeeds if the guest is dead, so that Pacemaker can promote the peer immediately. */
 export async function demote(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
-  if (!wasStarted(paths)) throw await absenceError(paths);
+  if (!wasStarted(paths)) throw await noRunDirError(paths);
   const deadline = monotonic() + actionBudget(env);
   try {
     await askSupervisor(paths.supervisor_socket, { command: 'ping' }, limits.ping_ms);
   } catch (error) {
-    await endHungSupervisor(paths, error);
-    await reviveSupervisor(paths, env, deadline - monotonic());
+    await killHungSupervisor(paths, error);
+    await ensureSupervisor(paths, env, deadline - monotonic());
   }
   try {
-    await order(env, paths, deadline);
+    await requestDemote(env, paths, deadline);
   } catch (error) {
     if (toAgentError(error, 'protocol').code !== 'not-running' || !(await isOrphaned(paths))) throw error;
     // The engine continues the demotion, and a new supervisor collects the result.
-    await reviveSupervisor(paths, env, deadline - monotonic());
-    await order(env, paths, deadline);
+    await ensureSupervisor(paths, env, deadline - monotonic());
+    await requestDemote(env, paths, deadline);
   }
   return exitCode.ok;
 }
@@ -38,11 +38,11 @@ export async function demote(env: Environment): Promise<number> {
 /** Whether the supervisor exited while the engine still runs. In a normal stop, the engine exits first. */
 async function isOrphaned(paths: ResourcePaths): Promise<boolean> {
   const record = await readProcessRecord(paths);
-  const left = record.supervisor ? await awaitEnd([record.supervisor], limits.patience_ms) : [];
-  return left.length === 0 && (await engineLives(paths, record));
+  const left = record.supervisor ? await awaitExit([record.supervisor], limits.patience_ms) : [];
+  return left.length === 0 && (await isEngineAlive(paths, record));
 }
 
-async function order(env: Environment, paths: ResourcePaths, deadline: number): Promise<void> {
+async function requestDemote(env: Environment, paths: ResourcePaths, deadline: number): Promise<void> {
   const left = deadline - monotonic();
   const timeout_ms = Math.max(Math.floor(left - limits.action_margin_ms), 1);
   const shutdown_ms = isForced(env)

@@ -5,7 +5,7 @@ import { pathsOf, type Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { outcomeCode, outcomeMeanings, type Outcome } from '../fencing/outcome.js';
 import { askSupervisor } from '../supervise/client.js';
-import { absenceError } from './absence.js';
+import { noRunDirError } from './absence.js';
 import { resourceOfArgument, wasStarted } from './context.js';
 
 export interface FencePeerOptions {
@@ -21,13 +21,13 @@ export interface FencePeerOptions {
  */
 export async function fencePeer({ resource, dry_run }: FencePeerOptions, env: Environment): Promise<number> {
   const paths = pathsOf(resourceOfArgument(resource, env), env);
-  if (!wasStarted(paths)) throw await absenceError(paths);
+  if (!wasStarted(paths)) throw await noRunDirError(paths);
   const socket = paths.supervisor_socket;
   const deadline = monotonic() + limits.fence_peer_ms;
   for (;;) {
-    const { outcome, ...told } = await askSupervisor(socket, { command: 'fencing' }, limits.monitor_ms);
+    const { outcome, ...details } = await askSupervisor(socket, { command: 'fencing' }, limits.monitor_ms);
     const found = readOutcome(outcome);
-    if (dry_run) return explain(told, found);
+    if (dry_run) return explain(details, found);
     if (found !== undefined || monotonic() >= deadline) {
       const end = found ?? 'unreachable';
       writeAll(1, `${outcomeMeanings[end]}\n`);
@@ -37,8 +37,8 @@ export async function fencePeer({ resource, dry_run }: FencePeerOptions, env: En
   }
 }
 
-function readOutcome(word: unknown): Outcome | undefined {
-  return Object.keys(outcomeCode).find((one): one is Outcome => one === word);
+function readOutcome(value: unknown): Outcome | undefined {
+  return Object.keys(outcomeCode).find((one): one is Outcome => one === value);
 }
 
 /** Prints the current state, the next step, and the actual or expected outcome. */

@@ -6,19 +6,19 @@ import { isAlive } from '../common/process-identity.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { decideMonitor, type MonitorVerdict } from '../supervise/decide-monitor.js';
 import { readProcessRecord } from '../supervise/process-record.js';
-import { engineLives, straysOf, strayReason } from './absence.js';
-import { endHungSupervisor } from './await-supervisor.js';
+import { isEngineAlive, findOrphans, orphanReason } from './absence.js';
+import { killHungSupervisor } from './await-supervisor.js';
 import { contextOf, pathsIfStartable } from './context.js';
 import { readState } from './state-process.js';
-import { leaveTeller } from './teller.js';
+import { spawnPublisher } from './teller.js';
 import { actionBudget, isRecurring, resourceName } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { tellFinding, type NoAnswer } from './monitor.js';
+import { reportMonitorResult, type NoAnswer } from './monitor.js';
 import { startSupervisor } from '../supervise/start-supervisor.js';
 
 /** The fallback for an unresponsive supervisor: queries the engine directly and starts a new supervisor. */
-export async function monitorAlone(env: Environment, why: NoAnswer): Promise<number> {
-  return tellFinding(await verdictAlone(contextOf(env).paths, env, why), env);
+export async function monitorFallback(env: Environment, why: NoAnswer): Promise<number> {
+  return reportMonitorResult(await fallbackVerdict(contextOf(env).paths, env, why), env);
 }
 
 /**
@@ -28,25 +28,25 @@ export async function monitorAlone(env: Environment, why: NoAnswer): Promise<num
 export async function monitorUnstarted(env: Environment): Promise<number> {
   const paths = pathsIfStartable(env);
   const deadline = monotonic() + actionBudget(env);
-  const strays = paths ? await straysOf(paths) : [];
-  if (paths && strays.length > 0) {
+  const orphans = paths ? await findOrphans(paths) : [];
+  if (paths && orphans.length > 0) {
     const durable = await readState(paths.resource, env, deadline - monotonic()).catch(() => undefined);
     const code = durable?.role === 'primary' ? exitCode.failed_promoted : exitCode.generic;
-    return tellFinding({ code, recurring: code, reason: strayReason(paths, strays) }, env);
+    return reportMonitorResult({ code, recurring: code, reason: orphanReason(paths, orphans) }, env);
   }
   const code = exitCode.not_running;
   const reason = `${resourceName(env)} is not running on this node`;
-  if (paths && !isRecurring(env)) await leaveTeller(paths, env);
-  return tellFinding({ code, recurring: code, reason }, env);
+  if (paths && !isRecurring(env)) await spawnPublisher(paths, env);
+  return reportMonitorResult({ code, recurring: code, reason }, env);
 }
 
-export async function verdictAlone(
+export async function fallbackVerdict(
   paths: ResourcePaths,
   env: Environment,
   why: NoAnswer,
 ): Promise<MonitorVerdict> {
   const record = await readProcessRecord(paths);
-  if (!(await engineLives(paths, record))) {
+  if (!(await isEngineAlive(paths, record))) {
     const { qemu } = record;
     if (qemu && isAlive(qemu)) {
       const code = record.promoted ? exitCode.failed_promoted : exitCode.generic;
@@ -64,7 +64,7 @@ export async function verdictAlone(
     });
   }
   const status = await withEngine(paths.engine_socket, (engine) => engine.status()).catch(() => undefined);
-  await endHungSupervisor(paths, new AgentError(why.code, why.message));
+  await killHungSupervisor(paths, new AgentError(why.code, why.message));
   await startSupervisor(paths, env).catch(() => undefined);
   return decideMonitor({
     phase: 'running',

@@ -13,7 +13,7 @@ import type { SupervisorStatus } from '../supervise/read-status.js';
 import { GUEST_LEVEL } from './monitor.js';
 import { runMonitorScripts } from './monitor-scripts.js';
 
-interface Look {
+interface CheckContext {
   readonly env: Environment;
   readonly paths: ResourcePaths;
   readonly level: number;
@@ -26,10 +26,13 @@ interface Look {
  * Runs the health checks of levels 10 and 20. Pacemaker recovers from a failure with a restart. The supervisor records
  * an unhealthy guest so that this restart reboots it, because the replica has the same fault.
  */
-export async function lookDeeper(look: Look, before: SupervisorStatus): Promise<MonitorVerdict | undefined> {
+export async function checkGuestHealth(
+  context: CheckContext,
+  before: SupervisorStatus,
+): Promise<MonitorVerdict | undefined> {
   const promoted = before.monitor.code === exitCode.promoted;
-  const scripts = promoted && look.level >= GUEST_LEVEL ? scriptsOf(look.env) : [];
-  const sound: MonitorVerdict = {
+  const scripts = promoted && context.level >= GUEST_LEVEL ? scriptsOf(context.env) : [];
+  const healthy: MonitorVerdict = {
     ...before.monitor,
     reason: before.monitor.reason ?? undefined,
   } as MonitorVerdict;
@@ -38,36 +41,36 @@ export async function lookDeeper(look: Look, before: SupervisorStatus): Promise<
     return { code, recurring: code, reason };
   };
 
-  const broken = await askQemu(look);
+  const broken = await checkQemu(context);
   if (broken !== undefined) {
-    if (promoted) await note(look, broken);
+    if (promoted) await reportHealth(context, broken);
     return failed(broken);
   }
   if (scripts.length > 0 && canBeAsked(before.flow)) {
     const began = monotonic();
-    const isFair = look.deadline - began >= look.budget_ms / 2;
-    const findings = await runMonitorScripts(scripts, look.env, look.deadline);
-    if (findings.found === 'nothing') return unanswered(sound, findings.sentence);
+    const hadEnoughTime = context.deadline - began >= context.budget_ms / 2;
+    const result = await runMonitorScripts(scripts, context.env, context.deadline);
+    if (result.outcome === 'error') return inconclusive(healthy, result.message);
     // A timeout is inconclusive if a slow host left the scripts too little time.
-    if (findings.found === 'late' && !isFair)
-      return unanswered(
-        sound,
-        `${findings.sentence}; inconclusive, because host delays used over half of the monitor timeout`,
+    if (result.outcome === 'timeout' && !hadEnoughTime)
+      return inconclusive(
+        healthy,
+        `${result.message}; inconclusive, because host delays used over half of the monitor timeout`,
       );
-    if (findings.found !== 'well') {
-      const after = await supervisorStatus(look.paths.supervisor_socket, limits.status_ms);
+    if (result.outcome !== 'passed') {
+      const after = await supervisorStatus(context.paths.supervisor_socket, limits.status_ms);
       if (!isGuestsFault(before.flow, after.flow, monotonic() - began)) {
-        writeAll(2, `${findings.sentence}; ignored, because guest output was delayed during the check\n`);
-        return sound;
+        writeAll(2, `${result.message}; ignored, because guest output was delayed during the check\n`);
+        return healthy;
       }
-      await note(look, findings.sentence);
-      return failed(findings.sentence);
+      await reportHealth(context, result.message);
+      return failed(result.message);
     }
-  } else if (scripts.length > 0) return sound;
+  } else if (scripts.length > 0) return healthy;
   // If scripts are configured, only a monitor that ran them may clear the failure.
-  const asked = look.level >= GUEST_LEVEL || scriptsOf(look.env).length === 0;
-  if (promoted && asked && before.sick !== null) await note(look, null);
-  return sound;
+  const fullyChecked = context.level >= GUEST_LEVEL || scriptsOf(context.env).length === 0;
+  if (promoted && fullyChecked && before.sick !== null) await reportHealth(context, null);
+  return healthy;
 }
 
 /**
@@ -75,12 +78,12 @@ export async function lookDeeper(look: Look, before: SupervisorStatus): Promise<
  * the rest for scripts. A timeout is not a failure: if QEMU hangs, the engine exits within ten seconds and the guest
  * fails over.
  */
-async function askQemu({ paths, budget_ms, deadline }: Look): Promise<string | undefined> {
+async function checkQemu({ paths, budget_ms, deadline }: CheckContext): Promise<string | undefined> {
   const share = Math.max(Math.min(budget_ms / 4, deadline - monotonic()), 1);
   const timeout_ms = Math.ceil(Math.max(share - limits.answer_ms, share / 2));
   try {
-    const order = { command: 'check', timeout_ms } as const;
-    await askSupervisor(paths.supervisor_socket, order, share);
+    const request = { command: 'check', timeout_ms } as const;
+    await askSupervisor(paths.supervisor_socket, request, share);
   } catch (error) {
     if (error instanceof AgentError && error.code === 'refused') return error.message;
     writeAll(2, `failed to query the guest's run state: ${messageOf(error)}\n`);
@@ -89,19 +92,19 @@ async function askQemu({ paths, budget_ms, deadline }: Look): Promise<string | u
 }
 
 /** Reports an inconclusive check as degraded, which triggers no recovery. */
-function unanswered(sound: MonitorVerdict, reason: string): MonitorVerdict {
+function inconclusive(healthy: MonitorVerdict, reason: string): MonitorVerdict {
   writeAll(2, `${reason}\n`);
-  return { ...sound, recurring: exitCode.degraded_promoted, reason };
+  return { ...healthy, recurring: exitCode.degraded_promoted, reason };
 }
 
 /** The on-fail values that disable recovery. */
 const NO_RESTART: readonly (string | undefined)[] = ['ignore', 'block'];
 
 /** Reports the result to the supervisor, unless this monitor is not recurring or has recovery disabled. */
-async function note({ env, paths }: Look, sick: string | null): Promise<void> {
+async function reportHealth({ env, paths }: CheckContext, sick: string | null): Promise<void> {
   if (!isRecurring(env) || NO_RESTART.includes(env['OCF_RESKEY_CRM_meta_on_fail'])) return;
-  const order = { command: 'health', sick: sick?.slice(0, limits.sickness_characters) ?? null } as const;
-  await askSupervisor(paths.supervisor_socket, order, limits.status_ms).catch((error: unknown) => {
+  const request = { command: 'health', sick: sick?.slice(0, limits.sickness_characters) ?? null } as const;
+  await askSupervisor(paths.supervisor_socket, request, limits.status_ms).catch((error: unknown) => {
     writeAll(2, `failed to report the guest's health to the supervisor: ${messageOf(error)}\n`);
   });
 }

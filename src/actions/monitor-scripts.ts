@@ -6,8 +6,9 @@ import { limits } from '../common/limits.js';
 import type { Environment } from '../common/paths.js';
 
 /** The result of the scripts. `error` means that a script could not run. The message includes the truncated output. */
-export type Findings =
-  { readonly found: 'well' } | { readonly found: 'sick' | 'late' | 'nothing'; readonly sentence: string };
+export type ScriptResult =
+  | { readonly outcome: 'passed' }
+  | { readonly outcome: 'failed' | 'timeout' | 'error'; readonly message: string };
 
 /** Exit codes of timeout(1) and the shell for a program that is missing or cannot be executed. */
 const NOT_RUN: readonly (number | undefined)[] = [125, 126, 127];
@@ -20,15 +21,15 @@ export async function runMonitorScripts(
   scripts: readonly string[],
   env: Environment,
   deadline: number,
-): Promise<Findings> {
+): Promise<ScriptResult> {
   for (const script of scripts) {
-    const findings = await run(script, env, Math.max(deadline - monotonic(), 1));
-    if (findings.found !== 'well') return findings;
+    const result = await run(script, env, Math.max(deadline - monotonic(), 1));
+    if (result.outcome !== 'passed') return result;
   }
-  return { found: 'well' };
+  return { outcome: 'passed' };
 }
 
-async function run(script: string, env: Environment, boundMs: number): Promise<Findings> {
+async function run(script: string, env: Environment, boundMs: number): Promise<ScriptResult> {
   const seconds = boundMs / 1000;
   const began = monotonic();
   // timeout(1) creates a process group and kills all its members.
@@ -50,20 +51,20 @@ async function run(script: string, env: Environment, boundMs: number): Promise<F
     child,
     sleep(boundMs + limits.script_end_ms, undefined, { ref: false }),
   ]);
-  if (result?.exitCode === 0) return { found: 'well' };
-  const said = output.replaceAll(/\s+/g, ' ').trim();
-  const words = said === '' ? '' : `: ${said}`;
+  if (result?.exitCode === 0) return { outcome: 'passed' };
+  const text = output.replaceAll(/\s+/g, ' ').trim();
+  const detail = text === '' ? '' : `: ${text}`;
   // timeout(1) dies from the same signal as the script. A signal before the deadline is not a timeout.
   if (result?.signal !== undefined && monotonic() - began < boundMs - limits.script_end_ms)
-    return { found: 'nothing', sentence: `monitor script ${script} was killed by ${result.signal}${words}` };
+    return { outcome: 'error', message: `monitor script ${script} was killed by ${result.signal}${detail}` };
   if (result === undefined || result.signal !== undefined)
     return {
-      found: 'late',
-      sentence: `monitor script ${script} timed out after ${Math.round(seconds)} s${words}`,
+      outcome: 'timeout',
+      message: `monitor script ${script} timed out after ${Math.round(seconds)} s${detail}`,
     };
   if (result.exitCode === undefined)
-    return { found: 'nothing', sentence: `timeout(1) cannot be run: ${messageOf(result.cause)}` };
+    return { outcome: 'error', message: `timeout(1) cannot be run: ${messageOf(result.cause)}` };
   if (NOT_RUN.includes(result.exitCode))
-    return { found: 'nothing', sentence: `monitor script ${script} cannot be run${words}` };
-  return { found: 'sick', sentence: `monitor script ${script} failed (exit ${result.exitCode})${words}` };
+    return { outcome: 'error', message: `monitor script ${script} cannot be run${detail}` };
+  return { outcome: 'failed', message: `monitor script ${script} failed (exit ${result.exitCode})${detail}` };
 }

@@ -1,5 +1,11 @@
 import { forgetDegraded, isFirstDegraded } from '../pacemaker/degraded-monitors.js';
-import { actionBudget, checkLevel, intervalOf, isOfCluster, isRecurring } from '../pacemaker/environment.js';
+import {
+  actionBudget,
+  checkLevel,
+  intervalOf,
+  isRunByPacemaker,
+  isRecurring,
+} from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { toAgentError, type AgentError } from '../common/error.js';
@@ -13,17 +19,17 @@ import { pathsIfStartable, wasStarted } from './context.js';
 export type NoAnswer = Pick<AgentError, 'code' | 'message'>;
 
 /** The less common cases, which load the full program. Each returns the exit code. */
-export interface MonitorElsewhere {
+export interface MonitorHandlers {
   /** The supervisor did not answer. */
-  monitorAlone(env: Environment, why: NoAnswer): Promise<number>;
+  monitorFallback(env: Environment, why: NoAnswer): Promise<number>;
   /** The run directory does not exist. */
   monitorUnstarted(env: Environment): Promise<number>;
   /** OCF_CHECK_LEVEL is 10 or higher. */
-  monitorDeeply(env: Environment): Promise<number>;
+  monitorDeep(env: Environment): Promise<number>;
 }
 
 /** The exit codes for a probe (`code`) and for a recurring monitor. */
-export interface Finding {
+export interface MonitorResult {
   readonly code: number;
   readonly recurring: number;
   /** The exit code for the first run of a recurring monitor. Defaults to `code`. */
@@ -40,30 +46,30 @@ const STATUS = { command: 'status' } as const;
 const PROBE = { command: 'status', probe: true } as const;
 
 /** Runs every few seconds, so it imports few modules and sends a single request. */
-export async function monitor(env: Environment, elsewhere: MonitorElsewhere): Promise<number> {
+export async function monitor(env: Environment, handlers: MonitorHandlers): Promise<number> {
   const paths = pathsIfStartable(env);
-  if (!paths || !wasStarted(paths)) return await elsewhere.monitorUnstarted(env);
-  if (checkLevel(env) >= QEMU_LEVEL) return await elsewhere.monitorDeeply(env);
+  if (!paths || !wasStarted(paths)) return await handlers.monitorUnstarted(env);
+  if (checkLevel(env) >= QEMU_LEVEL) return await handlers.monitorDeep(env);
   const budget = Math.min(actionBudget(env), limits.monitor_ms);
   let found;
   try {
-    const request = isOfCluster(env) && !isRecurring(env) ? PROBE : STATUS;
+    const request = isRunByPacemaker(env) && !isRecurring(env) ? PROBE : STATUS;
     found = readStatus(await askSupervisor(paths.supervisor_socket, request, budget)).monitor;
   } catch (error) {
     const { code, message } = toAgentError(error, 'engine-failed');
-    return await elsewhere.monitorAlone(env, { code, message });
+    return await handlers.monitorFallback(env, { code, message });
   }
-  return tellFinding(found, env);
+  return reportMonitorResult(found, env);
 }
 
 /**
  * Returns the exit code and writes the exit reason of a failure. "Not running" is a failure only for a recurring
  * monitor.
  */
-export function tellFinding(found: Finding, env: Environment): number {
+export function reportMonitorResult(found: MonitorResult, env: Environment): number {
   const recurring = isRecurring(env);
   const code = recurring ? recurringCode(found, env) : found.code;
-  const paths = isOfCluster(env) && !recurring ? pathsIfStartable(env) : undefined;
+  const paths = isRunByPacemaker(env) && !recurring ? pathsIfStartable(env) : undefined;
   if (paths) forgetDegraded(paths.run_dir);
   const healthy =
     code === exitCode.ok || code === exitCode.promoted || (code === exitCode.not_running && !recurring);
@@ -72,8 +78,8 @@ export function tellFinding(found: Finding, env: Environment): number {
 }
 
 /** Defers a degraded result until the second run. See degraded-monitors.ts. */
-function recurringCode({ code, recurring, first = code }: Finding, env: Environment): number {
-  const isSound = first === exitCode.ok || first === exitCode.promoted;
-  const paths = isSound && recurring !== first ? pathsIfStartable(env) : undefined;
+function recurringCode({ code, recurring, first = code }: MonitorResult, env: Environment): number {
+  const isHealthy = first === exitCode.ok || first === exitCode.promoted;
+  const paths = isHealthy && recurring !== first ? pathsIfStartable(env) : undefined;
   return paths && isFirstDegraded(paths.run_dir, intervalOf(env)) ? first : recurring;
 }

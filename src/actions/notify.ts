@@ -5,7 +5,7 @@ import { writeAll } from '../common/write-all.js';
 /** With notify=true, Pacemaker notifies all clone instances before and after each operation. */
 export interface Notification {
   /** Such as `pre-promote`. */
-  readonly moment: string;
+  readonly event: string;
   /** Nodes on which this operation runs. */
   readonly subjects: readonly string[];
   /** The nodes in each role when the transition started. */
@@ -23,7 +23,7 @@ export function readNotification(env: Environment): Notification | undefined {
   const [type, operation] = [one('type'), one('operation')];
   if ((type !== 'pre' && type !== 'post') || operation === undefined) return undefined;
   return {
-    moment: `${type}-${operation}`,
+    event: `${type}-${operation}`,
     subjects: nodes(`${operation}_uname`),
     promoted: nodes('promoted_uname', 'master_uname'),
     unpromoted: nodes('unpromoted_uname', 'slave_uname'),
@@ -32,12 +32,12 @@ export function readNotification(env: Environment): Notification | undefined {
 
 /** Only logs the notification. Kemari does not need notifications, and a failover would wait for five of them. */
 export function notify(env: Environment): Promise<number> {
-  const told = readNotification(env);
+  const notification = readNotification(env);
   const list = (nodes: readonly string[]): string => (nodes.length === 0 ? 'nowhere' : nodes.join(' and '));
-  if (told)
+  if (notification)
     writeAll(
       2,
-      `${told.moment} on ${list(told.subjects)}; promoted on ${list(told.promoted)}, unpromoted on ${list(told.unpromoted)}\n`,
+      `${notification.event} on ${list(notification.subjects)}; promoted on ${list(notification.promoted)}, unpromoted on ${list(notification.unpromoted)}\n`,
     );
   return Promise.resolve(exitCode.ok);
 }

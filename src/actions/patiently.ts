@@ -9,16 +9,23 @@ import { isNotFound } from './look-up-nodes.js';
  * until an administrator cleans up.
  * @throws AgentError a permanent error immediately, or the last temporary error before the deadline
  */
-export async function patiently<Result>(ask: () => Promise<Result>, deadline: number): Promise<Result> {
+export async function retryUntil<Result>(
+  operation: () => Promise<Result>,
+  deadline: number,
+): Promise<Result> {
   const began = monotonic();
   // Reserve time for the last attempt.
   const last = deadline - limits.cluster_tool_ms - limits.look_up_ms - limits.tick_ms;
   for (;;) {
     try {
-      return await ask();
+      return await operation();
     } catch (error) {
-      const isOpen = error instanceof AgentError && error.code === 'unavailable';
-      const until = isOpen ? last : isNotFound(error) ? Math.min(began + limits.not_found_ms, last) : began;
+      const isTemporary = error instanceof AgentError && error.code === 'unavailable';
+      const until = isTemporary
+        ? last
+        : isNotFound(error)
+          ? Math.min(began + limits.not_found_ms, last)
+          : began;
       if (monotonic() >= until) throw error;
       await sleep(limits.tick_ms);
     }

@@ -12,8 +12,8 @@ import { watchSupervisor } from './watch-supervisor.js';
 export async function promote(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   if (!wasStarted(paths)) {
-    const { absenceError } = await import('./absence.js');
-    throw await absenceError(paths, ': start it before promoting it');
+    const { noRunDirError } = await import('./absence.js');
+    throw await noRunDirError(paths, ': start it before promoting it');
   }
   const deadline = monotonic() + actionBudget(env);
   const ask = async () => {
@@ -33,8 +33,8 @@ export async function promote(env: Environment): Promise<number> {
   } catch (error) {
     await watch.end();
     if (toAgentError(error, 'protocol').code !== 'not-running') throw error;
-    const { reviveSupervisor } = await import('./await-supervisor.js');
-    await reviveSupervisor(paths, env, deadline - monotonic());
+    const { ensureSupervisor } = await import('./await-supervisor.js');
+    await ensureSupervisor(paths, env, deadline - monotonic());
     answer = await ask();
     // The previous supervisor may have booted the guest before it died.
     wasBooted = answer['promoted'] === 'already' && (await before) === true;

@@ -13,10 +13,10 @@ import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { askSupervisor } from '../supervise/client.js';
-import { absenceError } from './absence.js';
-import { reviveSupervisor } from './await-supervisor.js';
+import { noRunDirError } from './absence.js';
+import { ensureSupervisor } from './await-supervisor.js';
 import { contextOf, wasStarted } from './context.js';
-import { tellUtilization } from './utilization.js';
+import { publishUtilization } from './utilization.js';
 
 /**
  * Applies the reloadable parameters to the running VM. If a value is rejected, the action still succeeds, the old
@@ -24,16 +24,16 @@ import { tellUtilization } from './utilization.js';
  */
 export async function reloadAgent(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
-  if (!wasStarted(paths)) throw await absenceError(paths);
+  if (!wasStarted(paths)) throw await noRunDirError(paths);
   const deadline = monotonic() + actionBudget(env);
-  await reviveSupervisor(paths, env, deadline - monotonic());
-  const ask = (order: Parameters<typeof askSupervisor>[1]) =>
-    askSupervisor(paths.supervisor_socket, order, Math.max(deadline - monotonic(), 1));
+  await ensureSupervisor(paths, env, deadline - monotonic());
+  const ask = (request: Parameters<typeof askSupervisor>[1]) =>
+    askSupervisor(paths.supervisor_socket, request, Math.max(deadline - monotonic(), 1));
   try {
     const values = readParameters(env);
     const { log_level } = values;
     await ask({ command: 'reload', tuning: tuningOf(values), log_level });
-    await tellOfRunning(paths, values, Math.max(deadline - monotonic(), 1));
+    await updateUtilization(paths, values, Math.max(deadline - monotonic(), 1));
   } catch (error) {
     const why = `${messageOf(error)}: the previous values remain in effect`;
     writeExitReason(why);
@@ -45,12 +45,16 @@ export async function reloadAgent(env: Environment): Promise<number> {
 }
 
 /** Takes the utilization from engine.json, because the domain XML may have changed since the start. */
-async function tellOfRunning(paths: ResourcePaths, values: ParameterValues, boundMs: number): Promise<void> {
-  const tell = async (): Promise<void> => {
+async function updateUtilization(
+  paths: ResourcePaths,
+  values: ParameterValues,
+  boundMs: number,
+): Promise<void> {
+  const publish = async (): Promise<void> => {
     const { machine } = v.parse(engineSpec, JSON.parse(await readFile(paths.spec, 'utf8')));
-    await tellUtilization(paths.resource, machine, values);
+    await publishUtilization(paths.resource, machine, values);
   };
-  await bounded('setting the utilization attributes', tell(), boundMs).catch((error: unknown) => {
+  await bounded('setting the utilization attributes', publish(), boundMs).catch((error: unknown) => {
     writeAll(2, `${messageOf(error)}\n`);
   });
 }

@@ -1,6 +1,6 @@
 import { mkdir, open } from 'node:fs/promises';
 import { monotonic } from '../common/clock.js';
-import { copiedDisks, lookAtCopies, sharedDisks } from '../config/copied-disks.js';
+import { replicatedDisks, inspectDiskReplicas, sharedDisks } from '../config/copied-disks.js';
 import { translate } from '../config/engine-spec.js';
 import { prepareNvram } from '../config/nvram-file.js';
 import { locateNvram, withNvram, type NvramStore } from '../config/nvram.js';
@@ -20,17 +20,17 @@ import { createRunDir, type Launch } from '../supervise/launch.js';
 import { readProcessRecord } from '../supervise/process-record.js';
 import { startSupervisor, supervisorCommand } from '../supervise/start-supervisor.js';
 import { sweep } from '../supervise/sweep.js';
-import { engineLives, strayReason, straysOf } from './absence.js';
-import { awaitSupervisor, reviveSupervisor } from './await-supervisor.js';
+import { isEngineAlive, orphanReason, findOrphans } from './absence.js';
+import { awaitSupervisor, ensureSupervisor } from './await-supervisor.js';
 import { cibIfAvailable, notPromotableReason, requireFencing } from './cluster-checks.js';
 import { contextOf, wasStarted } from './context.js';
 import { logNotices } from './log-notices.js';
-import { patiently } from './patiently.js';
+import { retryUntil } from './patiently.js';
 import { chooseEndpoints } from './sync-endpoints.js';
 import { writeSyncRecord } from './sync-record.js';
-import { tellDisk } from './tell-disk.js';
+import { publishStoppedState } from './tell-disk.js';
 import { awaitTeller } from './teller.js';
-import { tellUtilization } from './utilization.js';
+import { publishUtilization } from './utilization.js';
 
 /** Starts supervisor and engine, as a secondary with an empty replica. Never waits for a sync. */
 export async function start(env: Environment): Promise<number> {
@@ -44,8 +44,8 @@ export async function start(env: Environment): Promise<number> {
     if (await runsAlready(paths, env, deadline)) return exitCode.ok;
   } else {
     // Do not start a second engine next to one whose run directory was deleted.
-    const strays = await straysOf(paths);
-    if (strays.length > 0) throw new AgentError('engine-failed', strayReason(paths, strays));
+    const orphans = await findOrphans(paths);
+    if (orphans.length > 0) throw new AgentError('engine-failed', orphanReason(paths, orphans));
   }
 
   const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
@@ -63,7 +63,7 @@ export async function start(env: Environment): Promise<number> {
     node,
     ends,
     corosync_link = null,
-  } = await patiently(() => chooseEndpoints(env, values, cib), deadline);
+  } = await retryUntil(() => chooseEndpoints(env, values, cib), deadline);
   const supervisor = supervisorCommand(paths);
   const spec = translate({ vm, values, node, ends, supervisor }, paths, libraryDir(env));
 
@@ -75,14 +75,14 @@ export async function start(env: Environment): Promise<number> {
   const { log_level } = values;
   const peers = spec.peers.map((peer) => peer.node);
   const { allow_unfenced, boot_elsewhere } = values;
-  const copied = copiedDisks(vm, values);
+  const copied = replicatedDisks(vm, values);
   const nvram = await locateNvram(vm, values);
   const sharedNvram = nvram && nvram.mode !== 'replicated' ? [nvram.path] : [];
   const launch = {
     version: 1,
     ...{ resource, node, peers, vm_uuid, log_level },
     ...{ allow_unfenced, boot_elsewhere },
-    copies: await lookAtCopies(vm, copied),
+    copies: await inspectDiskReplicas(vm, copied),
     shared_disks: sharedDisks(vm, copied).concat(sharedNvram),
     nvram: nvram && (await setUpNvram(nvram, paths)),
   } as const;
@@ -94,11 +94,13 @@ export async function start(env: Environment): Promise<number> {
     if (status.phase === 'running') {
       // A failure to set the utilization must not fail the start.
       const left = Math.max(deadline - monotonic(), 1);
-      await bounded('setting the utilization attributes', tellUtilization(resource, vm, values), left).catch(
-        (error: unknown) => {
-          writeAll(2, `${messageOf(error)}\n`);
-        },
-      );
+      await bounded(
+        'setting the utilization attributes',
+        publishUtilization(resource, vm, values),
+        left,
+      ).catch((error: unknown) => {
+        writeAll(2, `${messageOf(error)}\n`);
+      });
       return exitCode.ok;
     }
     throw status.failure
@@ -106,7 +108,7 @@ export async function start(env: Environment): Promise<number> {
       : new AgentError('engine-failed', `the supervisor is ${status.phase}: see ${paths.log}`);
   } catch (error) {
     await sweep(paths, node);
-    await tellDisk(paths, env, 'stop', deadline);
+    await publishStoppedState(paths, env, 'stop', deadline);
     throw error;
   }
 }
@@ -118,9 +120,9 @@ export async function start(env: Environment): Promise<number> {
 async function runsAlready(paths: ResourcePaths, env: Environment, deadline: number): Promise<boolean> {
   let status;
   try {
-    status = await reviveSupervisor(paths, env, deadline - monotonic());
+    status = await ensureSupervisor(paths, env, deadline - monotonic());
   } catch (error) {
-    if (await engineLives(paths, await readProcessRecord(paths)))
+    if (await isEngineAlive(paths, await readProcessRecord(paths)))
       throw new AgentError(
         'engine-failed',
         `${paths.resource} is running, but its supervisor failed to restart: see ${paths.log} (${messageOf(error)})`,

@@ -37,13 +37,13 @@ export async function readState(
 }
 
 /** A child process that writes state.json for a stop. */
-export interface StateSettler {
+export interface StateWriter {
   /** @param engine the last known status @throws AgentError state-unusable, timeout */
   settle(engine: EngineView | undefined, timeoutMs: number): Promise<void>;
 }
 
 /** Spawns the child in advance to hide its start-up time. */
-export function startSettler(resource: string, env: Environment): StateSettler {
+export function startStateWriter(resource: string, env: Environment): StateWriter {
   const child = run('settle-state', resource, env);
   return {
     async settle(engine, timeoutMs) {

@@ -7,19 +7,19 @@ import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
-import { awaitEnd, isAlive, killAndWait } from '../common/process-identity.js';
+import { awaitExit, isAlive, killAndWait } from '../common/process-identity.js';
 import { writeAll } from '../common/write-all.js';
 import { askSupervisor } from '../supervise/client.js';
 import { findProcesses, readProcessRecord } from '../supervise/process-record.js';
 import { sweep } from '../supervise/sweep.js';
-import { reviveSupervisor } from './await-supervisor.js';
+import { ensureSupervisor } from './await-supervisor.js';
 import { pathsIfStartable, wasStarted } from './context.js';
 import { isForced } from './force-stop.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
 import { shutdownMode, withShutdownMode } from './shutdown-mode.js';
-import { startSettler } from './state-process.js';
-import { tellDisk } from './tell-disk.js';
+import { startStateWriter } from './state-process.js';
+import { publishStoppedState } from './tell-disk.js';
 
 /**
  * Stops the resource in any state, because Pacemaker fences the node after a failed stop. Tries the supervisor, then
@@ -36,52 +36,53 @@ export async function stop(env: Environment): Promise<number> {
   const began = monotonic();
   const node = nodeOf(env).catch(() => undefined);
   try {
-    await stopInOrder(paths, env, plan, began);
+    await stopGracefully(paths, env, plan, began);
   } catch {
-    if (!isForced(env)) await powerOffAlone(paths, env, began + plan.orderly_until_ms).catch(() => undefined);
-    await stopAlone(paths, env, began + plan.kill_at_ms).catch((error: unknown) => {
+    if (!isForced(env))
+      await powerOffDirectly(paths, env, began + plan.graceful_until_ms).catch(() => undefined);
+    await stopEngineDirectly(paths, env, began + plan.kill_at_ms).catch((error: unknown) => {
       writeAll(2, `failed to stop the engine gracefully; killing it: ${messageOf(error)}\n`);
     });
   }
-  await sweep(paths, await node, began + plan.sweep_until_ms);
-  await tellDisk(paths, env, 'stop', began + budget);
+  await sweep(paths, await node, began + plan.exit_until_ms);
+  await publishStoppedState(paths, env, 'stop', began + budget);
   return exitCode.ok;
 }
 
 /** @throws AgentError if the supervisor does not complete the stop in time */
-async function stopInOrder(
+async function stopGracefully(
   paths: ResourcePaths,
   env: Environment,
   plan: StopPlan,
   began: number,
 ): Promise<void> {
-  await awake(paths, env, plan.revive_ms);
-  const left = began + plan.orderly_until_ms - monotonic();
+  await pingOrRestart(paths, env, plan.restart_ms);
+  const left = began + plan.graceful_until_ms - monotonic();
   const shutdown_ms = isForced(env) ? 0 : shutdownTime(plan, left);
   await withShutdownMode(env, (mode) =>
     askSupervisor(paths.supervisor_socket, { command: 'stop', shutdown_ms, ...mode }, left),
   );
   const { supervisor } = await readProcessRecord(paths);
   if (supervisor)
-    await awaitEnd([supervisor], Math.min(limits.status_ms, began + plan.kill_at_ms - monotonic()));
+    await awaitExit([supervisor], Math.min(limits.status_ms, began + plan.kill_at_ms - monotonic()));
 }
 
 /** Restarts a dead or hung supervisor for the graceful stop. Tolerates the delays of a busy host. */
-async function awake(paths: ResourcePaths, env: Environment, budgetMs: number): Promise<void> {
+async function pingOrRestart(paths: ResourcePaths, env: Environment, budgetMs: number): Promise<void> {
   const deadline = monotonic() + budgetMs;
   try {
     await askSupervisor(paths.supervisor_socket, { command: 'ping' }, Math.min(limits.ping_ms, budgetMs / 4));
   } catch (error) {
     const { code } = toAgentError(error, 'protocol');
     if (!wasStarted(paths) || (code !== 'not-running' && code !== 'timeout')) throw error;
-    await reviveSupervisor(paths, env, deadline - monotonic());
+    await ensureSupervisor(paths, env, deadline - monotonic());
   }
 }
 
 /** Shuts the guest down directly through the engine, if enough time remains. */
-async function powerOffAlone(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
+async function powerOffDirectly(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
   const left = deadline - monotonic();
-  if (left < limits.shutdown_least_ms) return;
+  if (left < limits.shutdown_min_ms) return;
   const asked = withEngine(paths.engine_socket, async (engine) => {
     if (await askToPowerOff(engine, shutdownMode(env))) await hasPoweredOff(engine, deadline);
   });
@@ -89,22 +90,22 @@ async function powerOffAlone(paths: ResourcePaths, env: Environment, deadline: n
 }
 
 /** Stops the engine directly. Kills any supervisor first, so that state.json has a single writer. */
-async function stopAlone(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
+async function stopEngineDirectly(paths: ResourcePaths, env: Environment, deadline: number): Promise<void> {
   const left = (share = 1) => Math.max((deadline - monotonic()) * share, 1);
-  const settler = startSettler(paths.resource, env);
+  const writer = startStateWriter(paths.resource, env);
   const record = await readProcessRecord(paths);
   const supervisors = record.supervisor ? [record.supervisor] : await findProcesses(paths, 'supervisor');
   const survivors = await killAndWait(supervisors, left(1 / 4));
   if (survivors.length > 0) throw new AgentError('survivor', 'the supervisor outlived SIGKILL');
   const ask = <Result>(what: string, use: (engine: EngineClient) => Promise<Result>) =>
     bounded(what, withEngine(paths.engine_socket, use), left(1 / 3));
-  const engineLives = record.engine !== undefined && isAlive(record.engine);
-  const status = engineLives
+  const isEngineAlive = record.engine !== undefined && isAlive(record.engine);
+  const status = isEngineAlive
     ? await ask('querying the engine status', (engine) => engine.status()).catch(() => undefined)
     : undefined;
   // Write state.json before the stopping engine tells the primary that this replica is outdated.
-  await settler.settle(status, left(3 / 4));
+  await writer.settle(status, left(3 / 4));
   if (!status || !record.engine) return;
   await ask('stopping the engine', (engine) => engine.stop());
-  await awaitEnd([record.engine], Math.min(limits.engine_stop_ms, left()));
+  await awaitExit([record.engine], Math.min(limits.engine_stop_ms, left()));
 }

@@ -2,8 +2,8 @@
 import { AgentError, messageOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import type { Element } from '../common/xml.js';
-import { syncEnds, type SyncEnds } from '../config/sync-ends.js';
-import { isCloneInstance, isOfCluster, metaAttribute, resourceName } from '../pacemaker/environment.js';
+import { syncEnds, type SyncEndpoints } from '../config/sync-ends.js';
+import { isCloneInstance, isRunByPacemaker, metaAttribute, resourceName } from '../pacemaker/environment.js';
 import {
   FIRST_SYNC_PORT,
   LAST_SYNC_PORT,
@@ -25,7 +25,7 @@ import { busyPortsOf, publishBusyPorts, publishReport, runningInstanceReport } f
 
 export interface Endpoints {
   readonly node: string;
-  readonly ends: SyncEnds;
+  readonly ends: SyncEndpoints;
   /** Set if the addresses default to a Corosync link. */
   readonly corosync_link: number | undefined;
 }
@@ -61,7 +61,7 @@ export async function reportPortsAfterProbe(env: Environment): Promise<void> {
   try {
     const values = readParameters(env);
     // Report for a plain primitive too: Pacemaker does not probe again when it becomes a clone.
-    if (!isOfCluster(env) || knownPort(env, values) !== undefined) return;
+    if (!isRunByPacemaker(env) || knownPort(env, values) !== undefined) return;
     const node = await nodeOf(env);
     const { listen } = syncEnds(await addressesOf(values), undefined, node);
     await publishBusyPorts(resourceName(env), node, listen.address);
@@ -78,7 +78,7 @@ function knownPort(env: Environment, values: ParameterValues): number | undefine
 async function reservePort(
   resource: string,
   node: string,
-  { listen, peers }: SyncEnds,
+  { listen, peers }: SyncEndpoints,
   portInUse: number | undefined,
 ): Promise<number> {
   const busy: number[] = [];

@@ -59,7 +59,7 @@ export async function publishBusyPorts(resource: string, node: string, address: 
 
 /** Returns the ports that are in use on the peers. Waits briefly, because a probe publishes them in the background. */
 export async function busyPortsOf(resource: string, peers: readonly string[]): Promise<number[]> {
-  const deadline = monotonic() + limits.telling_ms;
+  const deadline = monotonic() + limits.publisher_ms;
   for (;;) {
     const reports = await readReports(resource);
     if (peers.every((peer) => reports.has(peer)) || monotonic() >= deadline)

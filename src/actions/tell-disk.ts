@@ -5,7 +5,7 @@ import { deleteAttribute, queryAttributes, setAttribute, setPrivateAttribute } f
 import { bounded } from '../common/bounded.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
-import { copiedDisks, lookAtCopies, type OwnCopies } from '../config/copied-disks.js';
+import { replicatedDisks, inspectDiskReplicas, type OwnCopies } from '../config/copied-disks.js';
 import { summarizeNvram, type NvramSummary } from '../config/nvram-file.js';
 import { locateNvram } from '../config/nvram.js';
 import { readVm } from '../config/read-config.js';
@@ -19,20 +19,20 @@ import {
 } from '../supervise/disk-word.js';
 import { initialState, type DurableState } from '../supervise/durable-state.js';
 import { isNew } from '../supervise/durable-transition.js';
-import { straysOf } from './absence.js';
+import { findOrphans } from './absence.js';
 import { wasStarted } from './context.js';
 import { nodeOf } from './node.js';
 import { readState } from './state-process.js';
 import { nodesOf } from './sync-addresses.js';
 
 /** The promotion score of a stopped node: higher than the stickiness, but lower than a replica's score. */
-const DRAW = 900;
+const PLACEMENT_SCORE = 900;
 
 /**
  * Publishes the persistent state of a stopped resource, so that other nodes do not boot an older generation. Never
  * throws, because it must not fail a probe or a stop.
  */
-export async function tellDisk(
+export async function publishStoppedState(
   paths: ResourcePaths,
   env: Environment,
   when: 'probe' | 'stop',
@@ -40,13 +40,13 @@ export async function tellDisk(
 ): Promise<void> {
   const left = Math.max(deadline - monotonic(), 1);
   try {
-    await bounded('publishing the node state', tell(paths, env, when, left), left);
+    await bounded('publishing the node state', publish(paths, env, when, left), left);
   } catch {
     // This is safe: without the attribute, other nodes wait for this node before a cold start.
   }
 }
 
-async function tell(
+async function publish(
   paths: ResourcePaths,
   env: Environment,
   when: 'probe' | 'stop',
@@ -55,7 +55,7 @@ async function tell(
   const node = await nodeOf(env);
   const diskMs = Math.min(limits.disk_stuck_ms, leftMs / 2);
   const durable = await readState(paths.resource, env, diskMs).catch(() => null);
-  const isStopped = async () => !wasStarted(paths) && (await straysOf(paths)).length === 0;
+  const isStopped = async () => !wasStarted(paths) && (await findOrphans(paths)).length === 0;
   if (!(await isStopped())) return;
   // Withdraw the attribute if state.json is unreadable.
   if (durable === null) {
@@ -77,10 +77,10 @@ async function tell(
   if (peers.length < 2) return;
   // Do not delay or disturb a possible failover. After a clean shutdown, none is in progress.
   if (when === 'stop' && known.sync !== 'clean') return;
-  const draws = await isWantedHere(paths, node, known, peers, parameters.boot_elsewhere);
+  const isNeeded = await isWantedHere(paths, node, known, peers, parameters.boot_elsewhere);
   if (!(await isStopped())) return;
   const score = scoreAttribute(paths.resource);
-  await (draws ? setAttribute(score, node, String(DRAW)) : deleteAttribute(score, node));
+  await (isNeeded ? setAttribute(score, node, String(PLACEMENT_SCORE)) : deleteAttribute(score, node));
 }
 
 /** @throws AgentError if the domain XML or a file that it names is missing */
@@ -89,7 +89,7 @@ async function copiesHere(env: Environment): Promise<OwnCopies> {
   const modes = typeof values.disk_mode === 'string' ? [values.disk_mode] : [...values.disk_mode.values()];
   if (!modes.includes('replicated')) return 'none';
   const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
-  return await lookAtCopies(vm, copiedDisks(vm, values));
+  return await inspectDiskReplicas(vm, replicatedDisks(vm, values));
 }
 
 async function nvramHere(env: Environment): Promise<NvramSummary | undefined> {
@@ -112,10 +112,10 @@ async function isWantedHere(
   boot_elsewhere: boolean,
 ): Promise<boolean> {
   const engine = { role: 'secondary', state: 'empty' } as const;
-  const deadline = monotonic() + limits.disk_words_ms;
+  const deadline = monotonic() + limits.peer_states_ms;
   for (;;) {
-    const words = await queryAttributes(diskAttribute(paths.resource));
-    const peer_disks = new Map(peers.map((peer) => [peer, parseDiskWord(words.get(peer))]));
+    const values = await queryAttributes(diskAttribute(paths.resource));
+    const peer_disks = new Map(peers.map((peer) => [peer, parseDiskWord(values.get(peer))]));
     const runs = [...peer_disks].find(([, disk]) => disk?.role === 'primary');
     if (runs) return isAwaited(me, durable, runs);
     const evidence = { me, engine, durable, peer_disks, disk_writable: true, boot_elsewhere };

@@ -4,12 +4,12 @@ import * as v from 'valibot';
 import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
 import { runRoot, type Environment, type ResourcePaths } from '../common/paths.js';
-import { awaitEnd, identify } from '../common/process-identity.js';
+import { awaitExit, identify } from '../common/process-identity.js';
 import { selfCommand } from '../common/self-command.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { contextOf } from './context.js';
 import { reportPortsAfterProbe } from './sync-endpoints.js';
-import { tellDisk } from './tell-disk.js';
+import { publishStoppedState } from './tell-disk.js';
 
 const identity = v.object({ pid: v.number(), start_time: v.number() });
 
@@ -19,7 +19,7 @@ function recordOf({ resource }: ResourcePaths, env: Environment): string {
 }
 
 /** Publishes the persistent state from a detached process, so that a probe does not wait for the cluster. */
-export async function leaveTeller(paths: ResourcePaths, env: Environment): Promise<void> {
+export async function spawnPublisher(paths: ResourcePaths, env: Environment): Promise<void> {
   try {
     await mkdir(runRoot(env), { recursive: true, mode: 0o700 });
     const [program, ...self] = selfCommand();
@@ -40,9 +40,9 @@ export async function leaveTeller(paths: ResourcePaths, env: Environment): Promi
 }
 
 /** `kemari tell-disk`: the entry point of the background publisher. */
-export async function tellDiskCommand(env: Environment): Promise<number> {
+export async function publishStateCommand(env: Environment): Promise<number> {
   await Promise.all([
-    tellDisk(contextOf(env).paths, env, 'probe', monotonic() + actionBudget(env)),
+    publishStoppedState(contextOf(env).paths, env, 'probe', monotonic() + actionBudget(env)),
     reportPortsAfterProbe(env),
   ]);
   return 0;
@@ -51,6 +51,6 @@ export async function tellDiskCommand(env: Environment): Promise<number> {
 /** Waits for the publisher of a preceding probe, which could overwrite the attributes that `start` sets. */
 export async function awaitTeller(paths: ResourcePaths, env: Environment): Promise<void> {
   const text = await readFile(recordOf(paths, env), 'utf8').catch(() => '');
-  const teller = v.safeParse(v.pipe(v.string(), v.parseJson(), identity), text);
-  if (teller.success) await awaitEnd([teller.output], limits.telling_ms);
+  const publisher = v.safeParse(v.pipe(v.string(), v.parseJson(), identity), text);
+  if (publisher.success) await awaitExit([publisher.output], limits.publisher_ms);
 }

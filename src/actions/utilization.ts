@@ -5,7 +5,7 @@ import type { ParameterValues } from '../pacemaker/parameters.js';
 import { setUtilization } from '../pacemaker/tools.js';
 
 /** Sets the utilization attributes of the resource. Failures are only logged. */
-export async function tellUtilization(
+export async function publishUtilization(
   resource: string,
   vm: Pick<Vm, 'vcpus' | 'memory_mib'>,
   values: ParameterValues,

@@ -13,28 +13,28 @@ export interface Watch {
  * caller can retry with a new supervisor.
  */
 export function watchSupervisor(paths: ResourcePaths): Watch {
-  let over = false as boolean;
+  let stopped = false as boolean;
   let killing = Promise.resolve();
-  const look = async (): Promise<void> => {
+  const ping = async (): Promise<void> => {
     try {
       await askSupervisor(paths.supervisor_socket, { command: 'ping' }, limits.ping_ms);
     } catch (error) {
-      if (over) return;
-      const { endHungSupervisor } = await import('./await-supervisor.js');
-      killing = endHungSupervisor(paths, error);
+      if (stopped) return;
+      const { killHungSupervisor } = await import('./await-supervisor.js');
+      killing = killHungSupervisor(paths, error);
       await killing;
     }
   };
   void (async () => {
     for (;;) {
       await sleep(limits.patience_ms, undefined, { ref: false });
-      if (over) return;
-      await look();
+      if (stopped) return;
+      await ping();
     }
   })();
   return {
     async end() {
-      over = true;
+      stopped = true;
       await killing;
     },
   };

@@ -115,7 +115,7 @@ export const commands: readonly Command[] = [
     name: 'tell-disk',
     summary: 'Publish the persistent state of a stopped resource',
     kind: 'internal',
-    run: async (env) => (await import('../actions/teller.js')).tellDiskCommand(env),
+    run: async (env) => (await import('../actions/teller.js')).publishStateCommand(env),
   },
   {
     name: 'man',

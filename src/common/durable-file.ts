@@ -16,29 +16,29 @@ export async function createDurably(
   content: string | Uint8Array,
   mode: number,
 ): Promise<boolean> {
-  const aside = `${path}.${process.pid}.new`;
+  const temporary = `${path}.${process.pid}.new`;
   let isNew = true;
-  await write(path, aside, content, mode, async () => {
-    await link(aside, path).catch((error: unknown) => {
+  await write(path, temporary, content, mode, async () => {
+    await link(temporary, path).catch((error: unknown) => {
       if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST')) throw error;
       isNew = false;
     });
-    await rm(aside, { force: true });
+    await rm(temporary, { force: true });
   });
   return isNew;
 }
 
 async function write(
   path: string,
-  aside: string,
+  temporary: string,
   content: string | Uint8Array,
   mode: number,
-  arrive: () => Promise<void>,
+  commit: () => Promise<void>,
 ): Promise<void> {
   try {
     // The temporary name is predictable, so do not follow a symbolic link.
     const file = await open(
-      aside,
+      temporary,
       constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NOFOLLOW,
       mode,
     );
@@ -50,9 +50,9 @@ async function write(
     } finally {
       await file.close();
     }
-    await arrive();
+    await commit();
   } catch (error) {
-    await rm(aside, { force: true }).catch(() => undefined);
+    await rm(temporary, { force: true }).catch(() => undefined);
     throw error;
   }
   const folder = await open(dirname(path), 'r');

@@ -1,12 +1,7 @@
 import * as v from 'valibot';
 
 /** A schema for an integer in an inclusive range. */
-export const integer = (least: number, most: number) => {
-  const sentence = `must be a whole number from ${least} to ${most}`;
-  return v.pipe(
-    v.number(sentence),
-    v.integer(sentence),
-    v.minValue(least, sentence),
-    v.maxValue(most, sentence),
-  );
+export const integer = (min: number, max: number) => {
+  const message = `must be a whole number from ${min} to ${max}`;
+  return v.pipe(v.number(message), v.integer(message), v.minValue(min, message), v.maxValue(max, message));
 };

@@ -13,7 +13,7 @@ export const limits = {
   /** Log data buffered while the disk is full. Further lines are dropped. */
   log_backlog_bytes: 1024 * 1024,
   /** The tail of the engine log that is searched for the exit reason. */
-  last_words_bytes: 64 * 1024,
+  exit_reason_bytes: 64 * 1024,
 
   /** A local status request. The server answers from memory, so a timeout means that it hangs. */
   status_ms: 5_000,
@@ -42,15 +42,15 @@ export const limits = {
   /** Graceful stop of the engine before it is killed. */
   engine_stop_ms: 5_000,
   /** Minimum time for a guest shutdown. With less time, none is requested. */
-  shutdown_least_ms: 3_000,
+  shutdown_min_ms: 3_000,
   /** Poll interval during a guest shutdown. */
   shutdown_poll_ms: 100,
   /** Graceful stop by the supervisor before all processes are killed. */
   supervisor_stop_ms: 12_000,
   /** Restart of a dead supervisor during a stop. */
-  supervisor_revive_ms: 30_000,
+  supervisor_restart_ms: 30_000,
   /** Time reserved for stopping without a supervisor. */
-  stop_alone_ms: 5_000,
+  direct_stop_ms: 5_000,
   /** How long a restarted supervisor delays replies while it attaches to the engine. Must be below `ping_ms`. */
   attach_ms: 300,
   /** How long a request may be pending before the action checks that the supervisor is alive. */
@@ -104,9 +104,9 @@ export const limits = {
   /** A write of state.json that takes longer counts as failed until it is done. */
   disk_stuck_ms: 5_000,
   /** Wait for the peers' node state attributes while the resource is stopped. */
-  disk_words_ms: 3_000,
+  peer_states_ms: 3_000,
   /** How long a start waits for the background publisher of a probe. */
-  telling_ms: 10_000,
+  publisher_ms: 10_000,
   /** Interval for verifying that a node attribute still exists. The score is verified every second time. */
   verify_ms: 30_000,
   /** Time for a lost link to reconnect before the primary prepares to run unprotected. */
@@ -132,7 +132,7 @@ export const limits = {
   /** How long `kemari fence-peer` waits for an outcome. */
   fence_peer_ms: 60_000,
   /** Duration of the CPU priority boost after a promotion. */
-  precedence_ms: 1_000,
+  priority_boost_ms: 1_000,
   /** Poll interval while a promotion waits for fencing confirmation. */
   proof_poll_ms: 100,
   /** Default timeout of an action. */

@@ -30,13 +30,13 @@ export function runRoot(env: Environment): string {
 }
 
 /** Whether the name is a safe directory name whose socket paths fit in sun_path (108 bytes, unix(7)). */
-export function isFolderName(resource: string): boolean {
+export function isValidResourceName(resource: string): boolean {
   return /^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$/.test(resource);
 }
 
 /** @throws AgentError bad-parameter: the resource name is invalid */
 export function pathsOf(resource: string, env: Environment): ResourcePaths {
-  if (!isFolderName(resource)) {
+  if (!isValidResourceName(resource)) {
     throw new AgentError(
       'bad-parameter',
       `the resource name "${resource.slice(0, 80)}" is invalid: use up to 64 letters, digits, "_", "." and "-"`,

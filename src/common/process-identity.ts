@@ -79,7 +79,7 @@ function kill(identity: ProcessIdentity): void {
 }
 
 /** Returns the processes still alive at the timeout. Extends the timeout to `exitingMs` if all of them are exiting. */
-export async function awaitEnd(
+export async function awaitExit(
   identities: readonly ProcessIdentity[],
   timeoutMs: number,
   exitingMs: number = timeoutMs,
@@ -100,5 +100,5 @@ export function killAndWait(
   exitingMs: number = timeoutMs,
 ): Promise<readonly ProcessIdentity[]> {
   identities.forEach(kill);
-  return awaitEnd(identities, timeoutMs, exitingMs);
+  return awaitExit(identities, timeoutMs, exitingMs);
 }

@@ -12,7 +12,7 @@ export const NVRAM_NAME = 'nvram';
  * Names of the writable disks that are replicated.
  * @throws AgentError bad-parameter
  */
-export function copiedDisks(
+export function replicatedDisks(
   { disks, nvram }: Pick<Vm, 'disks'> & Partial<Pick<Vm, 'nvram'>>,
   { config, disk_mode, boot_elsewhere }: Pick<ParameterValues, 'config' | 'disk_mode' | 'boot_elsewhere'>,
 ): ReadonlySet<string> {
@@ -61,7 +61,7 @@ const BEGINNING_BYTES = 1 << 20;
 /** The state of this node's replicated disks. `blank`: none of them has ever been written. */
 export type OwnCopies = 'none' | 'blank' | 'written';
 
-export async function lookAtCopies(
+export async function inspectDiskReplicas(
   { disks }: Pick<Vm, 'disks'>,
   copied: ReadonlySet<string>,
 ): Promise<OwnCopies> {

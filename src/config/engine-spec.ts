@@ -5,9 +5,9 @@ import type { ResourcePaths } from '../common/paths.js';
 import { epochLimits, tuning, type Tuning } from '../common/tuning.js';
 import type { Cdrom, Vm } from '../domain/vm.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
-import { copiedDisks, isAssumedShared } from './copied-disks.js';
+import { replicatedDisks, isAssumedShared } from './copied-disks.js';
 import { machineSpec, type MachineSpec } from './machine-spec.js';
-import type { SyncEnds } from './sync-ends.js';
+import type { SyncEndpoints } from './sync-ends.js';
 
 const MIB = 1 << 20;
 /** Microseconds. */
@@ -78,7 +78,7 @@ function cdromOf({
 
 /** Unused optional fields are left out, so the spec of a basic domain stays readable for older releases. */
 function machineOf(vm: Vm, values: ParameterValues, paths: ResourcePaths): MachineSpec {
-  const copied = copiedDisks(vm, values);
+  const copied = replicatedDisks(vm, values);
   return {
     uuid: vm.uuid,
     qemu: qemuOf(vm),
@@ -131,7 +131,7 @@ export interface Description {
   readonly vm: Vm;
   readonly values: ParameterValues;
   readonly node: string;
-  readonly ends: SyncEnds;
+  readonly ends: SyncEndpoints;
   /** The supervisor's command. */
   readonly supervisor: readonly string[];
 }

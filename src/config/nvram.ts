@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { Nvram, Vm } from '../domain/vm.js';
 import { isSharedFileSystem, mountContaining } from '../host/mounts.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
-import { NVRAM_NAME, copiedDisks, diskModeOf } from './copied-disks.js';
+import { NVRAM_NAME, replicatedDisks, diskModeOf } from './copied-disks.js';
 import type { EngineSpec } from './engine-spec.js';
 
 /** The UEFI variable store, and how the nodes reach it. `auto`: shared, if the engine can verify that. */
@@ -32,7 +32,7 @@ export function isDevice(path: string): boolean {
 async function isOnSharedStorage(path: string, vm: Storage, values: Parameters): Promise<boolean> {
   const mount = await mountContaining(path);
   if (isSharedFileSystem(mount.fstype)) return true;
-  const copied = copiedDisks(vm, values);
+  const copied = replicatedDisks(vm, values);
   for (const { name, source, read_only } of vm.disks) {
     if (read_only || copied.has(name) || source.kind === 'nbd') continue;
     if ((await mountContaining(source.path)).target === mount.target) return true;

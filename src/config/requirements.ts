@@ -6,7 +6,7 @@ import type { Disk, Vm } from '../domain/vm.js';
 import { mountsOf } from '../host/mounts.js';
 import { installedEmulator, isExecutable } from '../host/qemu.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
-import { copiedDisks } from './copied-disks.js';
+import { replicatedDisks } from './copied-disks.js';
 import { STORAGE_DAEMON, VIDEO_FIRMWARE, qemuOf } from './engine-spec.js';
 import { checkNvram } from './nvram-file.js';
 import { checkSyncKey } from './sync-key.js';
@@ -26,7 +26,7 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
       );
     });
   }
-  const copied = copiedDisks(vm, values);
+  const copied = replicatedDisks(vm, values);
   for (const disk of vm.disks) await checkDisk(disk, copied.has(disk.name));
   if (!vm.disks.every(isRaw) || vm.nvram?.format === 'qcow2')
     await checkProgram(STORAGE_DAEMON, 'qemu-utils');
@@ -80,33 +80,33 @@ function howToMake(path: string, format: Disk['format']): string {
 }
 
 /** Does not open the disk, because the peer may be writing to it. */
-async function checkDisk({ name, source, format, read_only }: Disk, isCopied: boolean): Promise<void> {
+async function checkDisk({ name, source, format, read_only }: Disk, isReplicated: boolean): Promise<void> {
   // The engine checks NBD exports.
   if (source.kind === 'nbd') return;
   const { path } = source;
-  const complain = (why: string, cause?: unknown): AgentError =>
+  const failure = (why: string, cause?: unknown): AgentError =>
     new AgentError('missing-requirement', `disk ${name}: ${path} ${why}`, { cause });
   const found = await stat(path).catch((error: unknown) => {
-    throw complain(
-      `was not found (${systemCodeOf(error) ?? messageOf(error)}): ${isCopied ? howToMake(path, format) : 'attach the shared storage on this host'}`,
+    throw failure(
+      `was not found (${systemCodeOf(error) ?? messageOf(error)}): ${isReplicated ? howToMake(path, format) : 'attach the shared storage on this host'}`,
       error,
     );
   });
   if (!found.isFile() && !found.isBlockDevice())
-    throw complain('is not a file or a block device: correct the path');
+    throw failure('is not a file or a block device: correct the path');
   if (found.isFile() && found.size === 0)
-    throw complain(
+    throw failure(
       `is empty: ${format === 'raw' ? `set its size (truncate -s 10G ${path})` : `create an image (qemu-img create -f ${format} ${path} 10G)`}`,
     );
   await access(path, read_only ? constants.R_OK : constants.R_OK | constants.W_OK).catch((error: unknown) => {
-    throw complain(
+    throw failure(
       `cannot be ${read_only ? 'read' : 'written'} (${systemCodeOf(error) ?? messageOf(error)}): check permissions and mount options`,
       error,
     );
   });
   const [mount] = read_only ? [] : await mountsOf(path, found.isFile());
   if (mount !== undefined)
-    throw complain(`is mounted on this host: unmount ${mount} to avoid data corruption`);
+    throw failure(`is mounted on this host: unmount ${mount} to avoid data corruption`);
 }
 
 async function checkVideoFirmware(): Promise<void> {

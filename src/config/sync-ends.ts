@@ -11,7 +11,7 @@ interface Endpoint {
 }
 
 /** The endpoints on which this node and its peers listen. */
-export interface SyncEnds {
+export interface SyncEndpoints {
   readonly listen: Endpoint;
   readonly peers: readonly (Endpoint & { readonly node: string })[];
 }
@@ -32,7 +32,7 @@ export function syncEnds(
   { addresses, from }: KnownAddresses,
   port: number | undefined,
   node: string,
-): SyncEnds {
+): SyncEndpoints {
   const endpoint = (name: string): Endpoint | undefined => {
     const found = addresses.get(name);
     return found && { address: found.address, port: found.port ?? port ?? FIRST_SYNC_PORT };

@@ -13,16 +13,16 @@ import { limits } from '../common/limits.js';
 /** The default path of the shared key. */
 export const syncKeyPath = '/etc/kemari/sync.key';
 
-const how = 'copy it from the peer or run "kemari keygen"';
+const remedy = 'copy it from the peer or run "kemari keygen"';
 
 /**
  * The SHA-256 of the public key in DER format, as the engine logs it. Equivalent to `openssl pkey -in FILE -pubout
  * -outform DER | sha256sum`.
  */
 export function fingerprintOf(key: KeyObject): string {
-  const half = key.type === 'public' ? key : createPublicKey(key);
+  const publicKey = key.type === 'public' ? key : createPublicKey(key);
   return `SHA256:${createHash('sha256')
-    .update(half.export({ type: 'spki', format: 'der' }))
+    .update(publicKey.export({ type: 'spki', format: 'der' }))
     .digest('hex')}`;
 }
 
@@ -33,10 +33,10 @@ export function fingerprintOf(key: KeyObject): string {
  */
 export async function makeSyncKey(path: string, replace: boolean): Promise<string> {
   const { privateKey } = generateKeyPairSync('ed25519');
-  const aside = `${path}.${process.pid}.new`;
+  const temporary = `${path}.${process.pid}.new`;
   try {
     await mkdir(dirname(path), { recursive: true, mode: 0o755 });
-    const file = await open(aside, 'wx', 0o600);
+    const file = await open(temporary, 'wx', 0o600);
     try {
       // The umask may have removed the owner's permissions.
       await file.chmod(0o600);
@@ -46,7 +46,7 @@ export async function makeSyncKey(path: string, replace: boolean): Promise<strin
       await file.close();
     }
     // Unlike rename(2), link(2) fails if the file exists.
-    await (replace ? rename(aside, path) : link(aside, path).catch(refuseTaken(path)));
+    await (replace ? rename(temporary, path) : link(temporary, path).catch(refuseTaken(path)));
   } catch (error) {
     if (error instanceof AgentError) throw error;
     throw new AgentError(
@@ -57,7 +57,7 @@ export async function makeSyncKey(path: string, replace: boolean): Promise<strin
       },
     );
   } finally {
-    await rm(aside, { force: true }).catch(() => undefined);
+    await rm(temporary, { force: true }).catch(() => undefined);
   }
   return fingerprintOf(privateKey);
 }
@@ -86,22 +86,22 @@ async function readKey(path: string): Promise<{ pem: string; mode: number; uid: 
 
 /** Checks the key's permissions and format. The engine repeats these checks. @throws AgentError missing-requirement */
 export async function checkSyncKey(path: string): Promise<void> {
-  const complain = (what: string, cause?: unknown) =>
+  const failure = (what: string, cause?: unknown) =>
     new AgentError('missing-requirement', `the sync key ${path} ${what}`, { cause });
   const key = await readKey(path).catch((error: unknown) => {
     throw systemCodeOf(error) === 'ENOENT'
-      ? complain(`does not exist: ${how}`, error)
-      : complain(`cannot be read (${messageOf(error)}): ${how}`, error);
+      ? failure(`does not exist: ${remedy}`, error)
+      : failure(`cannot be read (${messageOf(error)}): ${remedy}`, error);
   });
   if ((key.mode & 0o077) !== 0 || (key.uid !== 0 && key.uid !== process.geteuid?.())) {
     const mode = key.mode.toString(8).padStart(4, '0');
-    throw complain(
+    throw failure(
       `is not private (mode ${mode}, owner ${key.uid}): chown root and chmod 600 it; replace it if exposed`,
     );
   }
   try {
     if (createPrivateKey(key.pem).asymmetricKeyType !== 'ed25519') throw new Error('not an Ed25519 key');
   } catch (error) {
-    throw complain(`is invalid: ${how} (${messageOf(error)})`, error);
+    throw failure(`is invalid: ${remedy} (${messageOf(error)})`, error);
   }
 }

@@ -34,8 +34,10 @@ export interface DoctorEvidence {
 
 /** The devices that can fence a node, according to the local fencer or their configuration. */
 export function fencersOf({ settings, fencers }: DoctorEvidence, node: string): readonly string[] {
-  const said = [...settings.devices.values()].filter(({ hosts }) => hosts?.has(node)).map(({ id }) => id);
-  return [...new Set([...(fencers.get(node) ?? []), ...said])];
+  const configured = [...settings.devices.values()]
+    .filter(({ hosts }) => hosts?.has(node))
+    .map(({ id }) => id);
+  return [...new Set([...(fencers.get(node) ?? []), ...configured])];
 }
 
 /** Devices with a dynamic target list that only the fencers on other nodes know. */

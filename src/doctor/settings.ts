@@ -8,7 +8,7 @@ import {
   vmResources,
   type VmResource,
 } from '../pacemaker/resources.js';
-import { unfitFencing } from '../pacemaker/unfit-fencing.js';
+import { nonPowerFenceAgent } from '../pacemaker/unfit-fencing.js';
 
 export interface FencingDevice {
   readonly id: string;
@@ -77,7 +77,7 @@ export function readSettings(cib: Element): ClusterSettings {
       attributes.get('type') === 'remote' ? [] : (attributes.get('uname') ?? []),
     ),
     fencing: properties === undefined || !isUnfenced(properties),
-    unfit_fencing: unfitFencing(cib),
+    unfit_fencing: nonPowerFenceAgent(cib),
     no_quorum_policy: values.get('no-quorum-policy'),
     // A negative value makes Pacemaker calculate the timeout.
     diskless: isYes(values.get('have-watchdog')) && (watchdog.startsWith('-') || timeOf(watchdog) > 0),

@@ -3,7 +3,7 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 
 /** Exit codes of the engine. */
-const exitSentences: Readonly<Record<number, string>> = {
+const exitMeanings: Readonly<Record<number, string>> = {
   0: 'it was stopped',
   2: 'invalid configuration',
   3: 'missing host requirement',
@@ -11,7 +11,7 @@ const exitSentences: Readonly<Record<number, string>> = {
   70: 'internal error',
 };
 
-interface LastWords {
+interface ExitReason {
   readonly code: string | undefined;
   readonly message: string;
 }
@@ -22,14 +22,14 @@ export function logSize(log: string): number {
 }
 
 /** Returns the last ERROR entry after `offset`, which is the engine's exit reason. */
-export function readLastWords(log: string, offset: number): LastWords | undefined {
+export function readLastWords(log: string, offset: number): ExitReason | undefined {
   let text: string;
   try {
     const file = openSync(log, 'r');
     try {
       const { size } = fstatSync(file);
       // A log that is shorter than it was has been rotated since.
-      const start = Math.max(size < offset ? 0 : offset, size - limits.last_words_bytes);
+      const start = Math.max(size < offset ? 0 : offset, size - limits.exit_reason_bytes);
       const buffer = Buffer.alloc(Math.max(size - start, 0));
       readSync(file, buffer, 0, buffer.length, start);
       text = buffer.toString('utf8');
@@ -57,21 +57,21 @@ export function readLastWords(log: string, offset: number): LastWords | undefine
 /** Maps an engine exit to an error. A busy port is a soft failure, because a retry may succeed. */
 export function engineEndError(
   exit: { readonly exitCode?: number | undefined; readonly signal?: string | undefined },
-  words: LastWords | undefined,
+  reason: ExitReason | undefined,
 ): AgentError {
-  const how = describeEnd(exit);
-  const message = words?.message ?? `the engine exited (${how}) without logging a reason`;
+  const how = describeExit(exit);
+  const message = reason?.message ?? `the engine exited (${how}) without logging a reason`;
   if (exit.exitCode === 2) return new AgentError('bad-config', message);
-  if (exit.exitCode === 3 && words?.code !== 'port-taken')
+  if (exit.exitCode === 3 && reason?.code !== 'port-taken')
     return new AgentError('missing-requirement', message);
   return new AgentError('engine-failed', message);
 }
 
-function describeEnd(exit: {
+function describeExit(exit: {
   readonly exitCode?: number | undefined;
   readonly signal?: string | undefined;
 }): string {
   if (exit.signal !== undefined) return `signal ${exit.signal}`;
   if (exit.exitCode === undefined) return 'exit code unknown after a supervisor restart';
-  return `exit code ${exit.exitCode}: ${exitSentences[exit.exitCode] ?? 'unknown code'}`;
+  return `exit code ${exit.exitCode}: ${exitMeanings[exit.exitCode] ?? 'unknown code'}`;
 }

@@ -4,14 +4,14 @@ import { limits } from '../common/limits.js';
 import { isAlive, type ProcessIdentity } from '../common/process-identity.js';
 
 /** This nice value gives about 30 times the default CPU share. */
-const FIRST = -15;
-const EQUAL = 0;
+const BOOSTED_NICE = -15;
+const DEFAULT_NICE = 0;
 
 /**
  * Sets the nice value of the autogroup that contains the engine and QEMU. Without a CPU cgroup, per-thread nice values
  * apply only within a session (sched(7)).
  */
-function setShare(engine: ProcessIdentity, nice: number): void {
+function setAutogroupNice(engine: ProcessIdentity, nice: number): void {
   if (!isAlive(engine)) return;
   try {
     writeFileSync(`/proc/${engine.pid}/autogroup`, String(nice));
@@ -28,15 +28,15 @@ export async function withPrecedence<Result>(
   engine: ProcessIdentity,
   work: () => Promise<Result>,
 ): Promise<Result> {
-  setShare(engine, FIRST);
+  setAutogroupNice(engine, BOOSTED_NICE);
   try {
     return await work();
   } finally {
-    setTimeout(endPrecedence, limits.precedence_ms, engine).unref();
+    setTimeout(endPrecedence, limits.priority_boost_ms, engine).unref();
   }
 }
 
 /** Resets the priority. A new supervisor also calls this, in case its predecessor died during a boost. */
 export function endPrecedence(engine: ProcessIdentity): void {
-  setShare(engine, EQUAL);
+  setAutogroupNice(engine, DEFAULT_NICE);
 }

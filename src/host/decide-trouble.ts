@@ -1,4 +1,4 @@
-import type { HostSigns } from './signs.js';
+import type { HealthIndicators } from './signs.js';
 
 /** Warning margin below the critical temperature, in millidegrees Celsius. */
 const MARGIN = 5_000;
@@ -7,8 +7,8 @@ const CORRECTED_MIN = 100;
 const CORRECTED_PER_HOUR = 10;
 
 /** Returns a warning if the indicators predict a host failure. Pure. */
-export function decideTrouble(signs: HostSigns): string | undefined {
-  const { memory, zones, machine_checks, failing_disks, uptime_s } = signs;
+export function hostHealthWarning(indicators: HealthIndicators): string | undefined {
+  const { memory, zones, machine_checks, failing_disks, uptime_s } = indicators;
   const lost = memory.find(({ uncorrected }) => uncorrected > 0);
   if (lost) return `memory controller ${lost.name} reported ${lost.uncorrected} uncorrectable errors`;
   if (machine_checks > 0)
@@ -18,7 +18,7 @@ export function decideTrouble(signs: HostSigns): string | undefined {
   const hot = zones.find(({ temperature, critical }) => critical > 0 && temperature >= critical - MARGIN);
   if (hot)
     return `${hot.name} is at ${hot.temperature / 1000} °C, near the critical temperature of ${hot.critical / 1000} °C`;
-  const often = Math.max((uptime_s / 3600) * CORRECTED_PER_HOUR, CORRECTED_MIN);
-  const weak = memory.find(({ corrected }) => corrected >= often);
+  const threshold = Math.max((uptime_s / 3600) * CORRECTED_PER_HOUR, CORRECTED_MIN);
+  const weak = memory.find(({ corrected }) => corrected >= threshold);
   return weak && `memory controller ${weak.name} reported ${weak.corrected} corrected errors`;
 }

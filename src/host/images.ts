@@ -8,8 +8,8 @@ const extents = v.array(v.object({ zero: v.boolean() }));
 
 /** Whether the allocation map of an image file or NBD export shows its first `bytes` bytes as zero. */
 export async function isUnwritten(image: string, format: DiskFormat, bytes: number): Promise<boolean> {
-  const words = ['map', '--force-share', '--output=json', `--max-length=${bytes}`, '-f', format, image];
-  const { stdout } = await execa('qemu-img', words, {
+  const args = ['map', '--force-share', '--output=json', `--max-length=${bytes}`, '-f', format, image];
+  const { stdout } = await execa('qemu-img', args, {
     timeout: limits.mounts_ms,
     maxBuffer: limits.cib_bytes,
   });

@@ -6,9 +6,9 @@ import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 
 /** Returns the output lines of a util-linux tool, or none if it is missing or hangs. */
-async function lines(tool: string, words: readonly string[]): Promise<readonly string[]> {
+async function lines(tool: string, args: readonly string[]): Promise<readonly string[]> {
   const options = { reject: false, timeout: limits.mounts_ms, maxBuffer: limits.cib_bytes } as const;
-  const { stdout } = await execa(tool, words, options);
+  const { stdout } = await execa(tool, args, options);
   return stdout
     .split('\n')
     .map((line) => line.trim())
@@ -48,8 +48,8 @@ export async function mountContaining(path: string): Promise<v.InferOutput<typeo
   while (existing !== dirname(existing) && !(await stat(existing).catch(() => undefined)))
     existing = dirname(existing);
   try {
-    const words = ['--json', '--list', '--output', 'TARGET,FSTYPE', '--target', existing];
-    const { stdout } = await execa('findmnt', words, { timeout: limits.mounts_ms });
+    const args = ['--json', '--list', '--output', 'TARGET,FSTYPE', '--target', existing];
+    const { stdout } = await execa('findmnt', args, { timeout: limits.mounts_ms });
     // The last of stacked mounts is the visible one, such as NFS over autofs.
     return v.parse(mount, v.parse(findmntOutput, JSON.parse(stdout)).filesystems.at(-1));
   } catch (error) {

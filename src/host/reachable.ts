@@ -4,7 +4,7 @@ import { execa } from 'execa';
  * The commands that test access to a path or an NBD export. They cache no data, because another host writes to the
  * disk. Only a block device is read, because its device node remains after the storage is lost.
  */
-function questionsAbout(disk: string): readonly (readonly [string, ...string[]])[] {
+function probeCommands(disk: string): readonly (readonly [string, ...string[]])[] {
   if (disk.startsWith('nbd://')) return [['qemu-img', 'info', '-f', 'raw', disk]];
   const isWritable = ['test', '-w', disk] as const;
   // File attributes may be cached while the file server is down, but statfs(2) contacts the server.
@@ -17,8 +17,8 @@ function questionsAbout(disk: string): readonly (readonly [string, ...string[]])
 
 /** Uses child processes, because a process that is blocked on a hung disk cannot exit. */
 export async function isReachable(disk: string): Promise<boolean> {
-  for (const [program, ...words] of questionsAbout(disk)) {
-    const { exitCode } = await execa(program, words, { reject: false, stdio: 'ignore' });
+  for (const [program, ...args] of probeCommands(disk)) {
+    const { exitCode } = await execa(program, args, { reject: false, stdio: 'ignore' });
     if (exitCode !== 0) return false;
   }
   return true;

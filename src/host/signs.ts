@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { failingDisks } from './smart.js';
 
 /** The hardware health indicators of this host. */
-export interface HostSigns {
+export interface HealthIndicators {
   /** Memory controllers, from EDAC: errors since the host was booted. */
   readonly memory: readonly {
     readonly name: string;
@@ -24,7 +24,7 @@ export interface HostSigns {
 }
 
 /** Reads sysfs and procfs under `root`. Ignores missing counters and never throws. */
-export async function readSigns(deadline: number, root = '/'): Promise<HostSigns> {
+export async function readHealthIndicators(deadline: number, root = '/'): Promise<HealthIndicators> {
   const memory = await entries(join(root, 'sys/devices/system/edac/mc'), /^mc\d+$/, async (path, name) => {
     const [corrected, uncorrected] = [
       await count(join(path, 'ce_count')),
@@ -51,14 +51,14 @@ function machineChecks(interrupts: string): number {
   return counts.split(/\s+/).reduce((sum, one) => sum + Number(one), 0);
 }
 
-async function entries<Sign>(
+async function entries<Entry>(
   folder: string,
   pattern: RegExp,
-  read: (path: string, name: string) => Promise<Sign | undefined>,
-): Promise<Sign[]> {
+  read: (path: string, name: string) => Promise<Entry | undefined>,
+): Promise<Entry[]> {
   const names = (await readdir(folder).catch(() => [])).filter((name) => pattern.test(name));
   const found = await Promise.all(names.map((name) => read(join(folder, name), name)));
-  return found.filter((sign) => sign !== undefined);
+  return found.filter((entry) => entry !== undefined);
 }
 
 async function criticalOf(zone: string): Promise<number | undefined> {

@@ -13,12 +13,12 @@ const health = v.object({ smart_status: v.object({ passed: v.boolean() }) });
  */
 async function smartctl<Schema extends v.GenericSchema>(
   schema: Schema,
-  words: readonly string[],
+  args: readonly string[],
   deadline: number,
 ): Promise<v.InferOutput<Schema> | 'late' | undefined> {
   const timeout = Math.max(Math.min(limits.smart_ms, (deadline - monotonic()) / 2), 1);
   const options = { reject: false, timeout, maxBuffer: limits.cib_bytes } as const;
-  const child = execa('smartctl', ['--json=c', ...words], options);
+  const child = execa('smartctl', ['--json=c', ...args], options);
   const result = await bounded('smartctl', child, timeout).catch(() => undefined);
   if (!result || result.timedOut) return 'late';
   try {
@@ -33,13 +33,13 @@ async function smartctl<Schema extends v.GenericSchema>(
 export async function failingDisks(deadline: number): Promise<readonly string[] | undefined> {
   const found = await smartctl(devices, ['--scan'], deadline);
   if (found === 'late') return undefined;
-  const told = await Promise.all(
+  const results = await Promise.all(
     (found?.devices ?? []).map(async ({ name, type }) => {
-      const words = ['--health', '--nocheck=standby', '--device', type, name];
-      return { name, said: await smartctl(health, words, deadline) };
+      const args = ['--health', '--nocheck=standby', '--device', type, name];
+      return { name, report: await smartctl(health, args, deadline) };
     }),
   );
-  const failing = told.filter(({ said }) => said !== 'late' && said?.smart_status.passed === false);
-  const isLate = failing.length === 0 && told.some(({ said }) => said === 'late');
+  const failing = results.filter(({ report }) => report !== 'late' && report?.smart_status.passed === false);
+  const isLate = failing.length === 0 && results.some(({ report }) => report === 'late');
   return isLate ? undefined : failing.map(({ name }) => name);
 }

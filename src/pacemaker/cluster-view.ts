@@ -1,7 +1,7 @@
 import { descendants, type Element } from '../common/xml.js';
 import { parseClaim, type Claim } from './claim.js';
 import { isNo, isUnfenced, isYes } from './cib.js';
-import { unfitFencing } from './unfit-fencing.js';
+import { nonPowerFenceAgent } from './unfit-fencing.js';
 
 /** A node's membership, derived from its node_state element. */
 export type Membership =
@@ -69,7 +69,7 @@ export function viewCluster(cib: Element, resource: string): ClusterView {
     quorate: isYes(cib.attributes.get('have-quorum')),
     dc: nodeById(cib, cib.attributes.get('dc-uuid')),
     fencing: properties === undefined || !isUnfenced(properties),
-    unfit_fencing: unfitFencing(cib),
+    unfit_fencing: nonPowerFenceAgent(cib),
     managed: places.every((place) => place === undefined || isManaged(place)),
     target: (clone ?? primitive)?.attributes.get('id'),
     claim: constraints ? parseClaim(resource, constraints) : undefined,
@@ -214,7 +214,7 @@ function readOperation({ attributes }: Element): Operation {
   };
 }
 
-const UNDER_WAY = -1;
+const PENDING = -1;
 const NOT_RUNNING = 7;
 const RUNNING_PROMOTED = 8;
 const DEGRADED_PROMOTED = 191;
@@ -245,7 +245,7 @@ function roleAfterStart(operations: readonly Operation[], startCall: number): Re
 export function recordedRole(operations: readonly Operation[]): RecordedRole {
   const changes = operations.filter(({ name, recurring }) => !recurring && !CHANGES_NOTHING.includes(name));
   if (changes.length === 0) return 'unknown';
-  if (changes.some(({ status, call }) => status === UNDER_WAY || Number.isNaN(call))) return 'unclear';
+  if (changes.some(({ status, call }) => status === PENDING || Number.isNaN(call))) return 'unclear';
   const { name, call, status, code } = changes.reduce((last, one) => (one.call > last.call ? one : last));
   // A probe.
   if (name === 'monitor' && status === 0) {

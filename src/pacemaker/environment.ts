@@ -23,7 +23,7 @@ export function actionBudget(env: Environment): number {
 }
 
 /** Whether Pacemaker runs the action. Manual calls and ocf-tester set no node name. */
-export function isOfCluster(env: Environment): boolean {
+export function isRunByPacemaker(env: Environment): boolean {
   return (env['OCF_RESKEY_CRM_meta_on_node'] ?? '') !== '';
 }
 

@@ -179,15 +179,15 @@ export async function deleteAttribute(name: string, node: string): Promise<void>
 
 /** @returns undefined when the node has no such attribute, or is not in the cluster now. */
 export async function queryAttribute(name: string, node: string): Promise<string | undefined> {
-  return (await askAttrd(['-n', name, '-N', node])).get(node);
+  return (await queryAttrd(['-n', name, '-N', node])).get(node);
 }
 
 /** The values on all current members. Empty if the query fails. */
 export function queryAttributes(name: string): Promise<ReadonlyMap<string, string>> {
-  return askAttrd(['-n', name, '-A']);
+  return queryAttrd(['-n', name, '-A']);
 }
 
-async function askAttrd(which: readonly string[]): Promise<ReadonlyMap<string, string>> {
+async function queryAttrd(which: readonly string[]): Promise<ReadonlyMap<string, string>> {
   try {
     const output = await tool('attrd_updater', [...which, '-Q', '--output-as=xml']);
     return readAttributes(parseCib(output, 'attrd_updater'));
@@ -198,9 +198,9 @@ async function askAttrd(which: readonly string[]): Promise<ReadonlyMap<string, s
 
 /** Parses `attrd_updater --query --output-as=xml` (Pacemaker 2.1.3 and later) into values by node. */
 export function readAttributes(answer: Element): ReadonlyMap<string, string> {
-  const told = descendants(answer, 'attribute').map(({ attributes }) => [
+  const pairs = descendants(answer, 'attribute').map(({ attributes }) => [
     attributes.get('host') ?? '',
     attributes.get('value') ?? '',
   ]);
-  return new Map(told.filter((one): one is [string, string] => one.every((text) => text !== '')));
+  return new Map(pairs.filter((one): one is [string, string] => one.every((text) => text !== '')));
 }

@@ -9,7 +9,7 @@ const LEAVES_RUNNING =
  * Returns the agent of a device that could fence a node without powering it off. Such a device is safe if it shares a
  * topology level with a power fencing device. Pure.
  */
-export function unfitFencing(cib: Element): string | undefined {
+export function nonPowerFenceAgent(cib: Element): string | undefined {
   const devices = descendants(cib, 'primitive').filter((one) => one.attributes.get('class') === 'stonith');
   const agents = new Map(
     devices.map(({ attributes }) => [attributes.get('id') ?? '', attributes.get('type') ?? '']),

@@ -122,7 +122,7 @@ test('stop aborts a pending promote', async () => {
 });
 
 /** The acceptable errors of a start that races with a stop. */
-const OVERTAKEN =
+const RACE_ERRORS =
   /is being stopped|the supervisor exited during start-up|the supervisor was not ready within|engine and supervisor ended unexpectedly|cannot be read/;
 
 test('start during a stop succeeds or reports the race, and a retry succeeds', async () => {
@@ -132,7 +132,7 @@ test('start during a stop succeeds or reports the race, and a retry succeeds', a
   expect(await stopping).toMatchObject({ code: 0 });
   if (starting.code !== 0) {
     expect(starting.code).toBe(1);
-    expect(starting.reason).toMatch(OVERTAKEN);
+    expect(starting.reason).toMatch(RACE_ERRORS);
   }
   expect(await host.run('start')).toMatchObject({ code: 0, reason: undefined });
   await host.awaitScore('1000');
@@ -160,10 +160,10 @@ test('a concurrent demote and promote are serialized', async () => {
   await host.awaitState('protected', 2);
   await host.direct({});
   expect(codes(await Promise.all([host.run('promote'), host.run('demote')]))).toEqual([0, 0]);
-  const orders = (await host.journal()).filter((line) => /"(promote|demote)"/.test(line));
-  expect(orders.filter((line) => line.includes('"promote"'))).toHaveLength(1);
-  const demoted = orders.at(-1)?.includes('"demote"') === true;
-  expect(orders).toHaveLength(demoted ? 2 : 1);
+  const commands = (await host.journal()).filter((line) => /"(promote|demote)"/.test(line));
+  expect(commands.filter((line) => line.includes('"promote"'))).toHaveLength(1);
+  const demoted = commands.at(-1)?.includes('"demote"') === true;
+  expect(commands).toHaveLength(demoted ? 2 : 1);
   expect(await host.run('monitor')).toMatchObject({ code: demoted ? 0 : 8 });
 });
 

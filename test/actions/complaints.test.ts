@@ -145,20 +145,20 @@ describe('unkillable processes', () => {
     const host = await Host.create();
     await mkdir(host.paths.run_dir, { recursive: true });
     // PID 1 ignores SIGKILL from inside its namespace, which simulates a process blocked in the kernel.
-    const story = `
+    const script = `
       start=$(cut -d' ' -f22 /proc/1/stat)
       echo '{"qemu":{"pid":1,"start_time":'$start'},"promoted":true}' > ${host.paths.processes}
       ${process.execPath} ${inject('kemari')} stop; echo "stop $?"
       ${process.execPath} ${inject('kemari')} demote; echo "demote $?"
       kill -0 1 && echo alive`;
-    const told = await execa('unshare', ['--pid', '--fork', '--mount-proc', 'bash', '-c', story], {
+    const result = await execa('unshare', ['--pid', '--fork', '--mount-proc', 'bash', '-c', script], {
       // The stop uses its whole timeout.
       env: { ...host.env, OCF_RESKEY_CRM_meta_timeout: '15000' },
       extendEnv: false,
       reject: false,
     });
-    expect(told.stdout.split('\n')).toEqual(['stop 1', 'demote 1', 'alive']);
-    expect(told.stderr).toMatch(/ocf-exit-reason:processes? 1 of vm1 outlived SIGKILL/);
+    expect(result.stdout.split('\n')).toEqual(['stop 1', 'demote 1', 'alive']);
+    expect(result.stderr).toMatch(/ocf-exit-reason:processes? 1 of vm1 outlived SIGKILL/);
   });
 });
 
@@ -204,12 +204,12 @@ describe('metadata access', () => {
     async () => {
       await chmod(dirname(inject('kemari')), 0o755);
       const nobody = ['--reuid=65534', '--regid=65534', '--clear-groups'];
-      const told = await execa('setpriv', [...nobody, process.execPath, inject('kemari'), 'meta-data'], {
+      const result = await execa('setpriv', [...nobody, process.execPath, inject('kemari'), 'meta-data'], {
         env: {},
         extendEnv: false,
       });
-      expect(told.stdout).toContain('<resource-agent name="vm"');
-      expect(told.stderr).toBe('');
+      expect(result.stdout).toContain('<resource-agent name="vm"');
+      expect(result.stderr).toBe('');
     },
   );
 });

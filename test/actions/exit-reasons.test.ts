@@ -1,10 +1,10 @@
 // Pacemaker keeps 128 bytes of an exit reason. The cause and the remedy must fit, even with long names.
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { strayReason } from '../../src/actions/absence.js';
+import { orphanReason } from '../../src/actions/absence.js';
 import { notPromotableReason, requireFencing } from '../../src/actions/cluster-checks.js';
 import { lookUpNodes } from '../../src/actions/look-up-nodes.js';
-import { verdictAlone } from '../../src/actions/monitor-alone.js';
+import { fallbackVerdict } from '../../src/actions/monitor-alone.js';
 import { messageOf } from '../../src/common/error.js';
 import { pathsOf } from '../../src/common/paths.js';
 import { parseXml } from '../../src/common/xml.js';
@@ -85,7 +85,7 @@ test.each<[cause: string, remedy: string, produce: () => unknown]>([
   [
     'run directory is missing',
     'stop the resource',
-    () => strayReason(paths, [{ pid: 1_234_567, start_time: 1 }]),
+    () => orphanReason(paths, [{ pid: 1_234_567, start_time: 1 }]),
   ],
   [
     'supervisor have exited',
@@ -93,7 +93,7 @@ test.each<[cause: string, remedy: string, produce: () => unknown]>([
     async () => {
       const stopped = pathsOf(RESOURCE, { KEMARI_RUN_DIR: '/nowhere' });
       const message = `the supervisor does not listen on ${paths.supervisor_socket}`;
-      return (await verdictAlone(stopped, env, { code: 'not-running', message })).reason;
+      return (await fallbackVerdict(stopped, env, { code: 'not-running', message })).reason;
     },
   ],
 ])('"%s" and "%s" fit in the exit reason', async (cause, remedy, produce) => {

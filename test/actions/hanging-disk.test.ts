@@ -19,15 +19,15 @@ test('monitor succeeds while a restarted supervisor is blocked on state.json', a
   await rm(host.paths.state);
   await execa('mkfifo', [host.paths.state]);
   await killAndWait([supervisor]);
-  const isWell = async (env: Record<string, string>) => {
+  const expectHealthy = async (env: Record<string, string>) => {
     expect(await host.run('monitor', env)).toMatchObject({ code: 8, reason: undefined });
   };
-  await isWell(recurring);
+  await expectHealthy(recurring);
   await eventually('the next supervisor answers', async () => {
     const { supervisor: next } = await host.record();
     return next?.pid !== supervisor.pid && existsSync(host.paths.supervisor_socket);
   });
-  for (const env of [recurring, recurring, {}]) await isWell(env);
+  for (const env of [recurring, recurring, {}]) await expectHealthy(env);
   await rm(host.paths.state);
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '30000' })).toMatchObject({ code: 0 });
 });

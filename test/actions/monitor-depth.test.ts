@@ -13,8 +13,8 @@ const frozen = { role: 'primary', state: 'frozen', generation: 2 };
 const recurring = { OCF_RESKEY_CRM_meta_interval: '31000' };
 const level10 = { ...recurring, OCF_CHECK_LEVEL: '10' };
 const level20 = { ...recurring, OCF_CHECK_LEVEL: '20' };
-const WELL = 'echo run >> "$(dirname "$0")/ran"; exit 0';
-const SICK = 'echo run >> "$(dirname "$0")/ran"; echo no answer from the web server >&2; exit 3';
+const PASSING = 'echo run >> "$(dirname "$0")/ran"; exit 0';
+const FAILING = 'echo run >> "$(dirname "$0")/ran"; echo no answer from the web server >&2; exit 3';
 
 /** Writes a script. @returns its path. */
 async function script(host: Host, name: string, body: string): Promise<string> {
@@ -40,7 +40,7 @@ async function started(status: Readonly<Record<string, unknown>>, more = {}): Pr
   return host;
 }
 
-const orders = async (host: Host): Promise<string[]> =>
+const engineCommands = async (host: Host): Promise<string[]> =>
   (await host.journal())
     .filter((line) => line.startsWith('{'))
     .map((line) => (JSON.parse(line) as { command: string }).command)
@@ -81,7 +81,7 @@ test('a guest that QEMU stopped fails the monitor, and demote shuts it down', as
   expect(await host.run('monitor', recurring)).toMatchObject({ code: 8 });
   expect(await host.run('monitor', level10)).toMatchObject({ code: 9, reason: message });
   expect(await host.run('demote')).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['press-power-button']);
+  expect(await engineCommands(host)).toEqual(['press-power-button']);
 });
 
 test('an older or busy engine does not fail the monitor', async () => {
@@ -96,7 +96,7 @@ test('an older or busy engine does not fail the monitor', async () => {
 
 test("level 20 runs the scripts in sequence on the primary, with the action's environment", async () => {
   const host = await started(protectedPrimary);
-  const first = await script(host, 'first', WELL);
+  const first = await script(host, 'first', PASSING);
   const second = await script(
     host,
     'second',
@@ -117,14 +117,14 @@ test("level 20 runs the scripts in sequence on the primary, with the action's en
 test('an unhealthy guest fails the monitor, is shut down by demote, and boots again', async () => {
   const host = await started(protectedPrimary);
   await host.awaitScore('10000');
-  const scripts = `${await script(host, 'sick', SICK)} ${await script(host, 'well', 'touch "$0.ran"')}`;
+  const scripts = `${await script(host, 'sick', FAILING)} ${await script(host, 'well', 'touch "$0.ran"')}`;
   const env = { ...level20, OCF_RESKEY_monitor_scripts: scripts };
   const found = await monitorUntil(host, env, 9);
   expect(found.reason).toMatch(/^monitor script \S+\/sick failed \(exit 3\): no answer from the web server$/);
   // Only level 20 reports the failure, so Pacemaker applies the recovery of that monitor.
   expect(await host.run('monitor', recurring)).toMatchObject({ code: 8 });
   expect(await host.run('demote')).toMatchObject({ code: 0, reason: undefined });
-  expect(await orders(host)).toEqual(['press-power-button']);
+  expect(await engineCommands(host)).toEqual(['press-power-button']);
   expect(await host.state()).toMatchObject({ generation: 2, owner: 'n1', role: 'secondary', sync: 'clean' });
   await host.awaitScore(undefined);
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
@@ -146,32 +146,32 @@ test('demote forces an unresponsive unhealthy guest off, immediately with force_
     [{ OCF_RESKEY_force_stop: 'true' }, ['end-guest']],
   ] as const) {
     const host = await started(protectedPrimary, { deaf: true });
-    const sick = { ...level20, OCF_RESKEY_monitor_scripts: await script(host, 'sick', SICK) };
+    const sick = { ...level20, OCF_RESKEY_monitor_scripts: await script(host, 'sick', FAILING) };
     await monitorUntil(host, sick, 9);
     expect(await host.run('demote', env)).toMatchObject({ code: 0 });
-    expect(await orders(host)).toEqual(expected);
+    expect(await engineCommands(host)).toEqual(expected);
     expect(await host.state()).toMatchObject({ sync: 'clean' });
   }
 });
 
 test('demote proceeds normally if the peer does not acknowledge the forced stop', async () => {
   const host = await started(protectedPrimary, { deaf: true, endless: true });
-  const sick = { ...level20, OCF_RESKEY_monitor_scripts: await script(host, 'sick', SICK) };
+  const sick = { ...level20, OCF_RESKEY_monitor_scripts: await script(host, 'sick', FAILING) };
   await monitorUntil(host, sick, 9);
   const env = { OCF_RESKEY_force_stop: 'true', OCF_RESKEY_CRM_meta_timeout: '8000' };
   expect(await host.run('demote', env)).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['end-guest', 'demote']);
+  expect(await engineCommands(host)).toEqual(['end-guest', 'demote']);
 });
 
 test('a guest that has recovered is switched over', async () => {
   const host = await started(protectedPrimary);
-  const path = await script(host, 'moody', SICK);
+  const path = await script(host, 'moody', FAILING);
   const env = { ...level20, OCF_RESKEY_monitor_scripts: path };
   await monitorUntil(host, env, 9);
-  await script(host, 'moody', WELL);
+  await script(host, 'moody', PASSING);
   expect(await host.run('monitor', env)).toMatchObject({ code: 8 });
   expect(await host.run('demote')).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['demote']);
+  expect(await engineCommands(host)).toEqual(['demote']);
 });
 
 test.each([
@@ -179,10 +179,10 @@ test.each([
   ['by a monitor with on-fail=ignore', { ...level20, OCF_RESKEY_CRM_meta_on_fail: 'ignore' }],
 ])('a guest found unhealthy %s is still switched over', async (_, asked) => {
   const host = await started(protectedPrimary);
-  const env = { ...asked, OCF_RESKEY_monitor_scripts: await script(host, 'sick', SICK) };
+  const env = { ...asked, OCF_RESKEY_monitor_scripts: await script(host, 'sick', FAILING) };
   await monitorUntil(host, env, 9);
   expect(await host.run('demote')).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['demote']);
+  expect(await engineCommands(host)).toEqual(['demote']);
 });
 
 test('a script that cannot run gives a degraded result without recovery', async () => {
@@ -194,7 +194,7 @@ test('a script that cannot run gives a degraded result without recovery', async 
     code: 8,
   });
   expect(await host.run('demote')).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['demote']);
+  expect(await engineCommands(host)).toEqual(['demote']);
 });
 
 test('a hung script and its children are killed within the monitor timeout', async () => {
@@ -242,7 +242,7 @@ test('a script timeout is inconclusive if the host was slow', async () => {
     'inconclusive, because host delays used over half of the monitor timeout',
   );
   expect(await host.run('demote')).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['demote']);
+  expect(await engineCommands(host)).toEqual(['demote']);
 });
 
 test('script output is truncated', async () => {
@@ -255,7 +255,7 @@ test('script output is truncated', async () => {
 
 test('scripts are skipped or ignored while guest output is suspended', async () => {
   const host = await started(frozen);
-  const sick = await script(host, 'sick', SICK);
+  const sick = await script(host, 'sick', FAILING);
   const env = { ...level20, OCF_RESKEY_monitor_scripts: sick };
   expect(await host.run('monitor', env)).toMatchObject({ code: 8 });
   expect(await runs(host)).toBe(0);
@@ -271,7 +271,7 @@ test('scripts are skipped or ignored while guest output is suspended', async () 
     `echo '${JSON.stringify({ status })}' > ${fake}.new; mv ${fake}.new ${fake}; sleep 1`;
   const flapping = await script(host, 'flapping', `${now(frozen)}; ${now(protectedPrimary)}; exit 1`);
   await monitorUntil(host, env, 9);
-  await script(host, 'sick', WELL);
+  await script(host, 'sick', PASSING);
   expect(await host.run('monitor', env)).toMatchObject({ code: 8 });
   expect(await host.run('monitor', { ...env, OCF_RESKEY_monitor_scripts: flapping })).toMatchObject({
     code: 8,
@@ -284,7 +284,7 @@ test('promote waits for the scripts after a boot, but not after a failover', asy
   const booting = await script(
     cold,
     'booting',
-    SICK.replace('exit 3', '[ "$(wc -l < "$(dirname "$0")/ran")" -ge 3 ]'),
+    FAILING.replace('exit 3', '[ "$(wc -l < "$(dirname "$0")/ran")" -ge 3 ]'),
   );
   const env = { OCF_RESKEY_monitor_scripts: booting };
   await cold.run('start', env);
@@ -294,7 +294,7 @@ test('promote waits for the scripts after a boot, but not after a failover', asy
   const hot = await started(inSync);
   await hot.direct({});
   expect(
-    await hot.run('promote', { OCF_RESKEY_monitor_scripts: await script(hot, 'sick', SICK) }),
+    await hot.run('promote', { OCF_RESKEY_monitor_scripts: await script(hot, 'sick', FAILING) }),
   ).toMatchObject({ code: 0 });
   expect(await runs(hot)).toBe(0);
 });
@@ -302,19 +302,19 @@ test('promote waits for the scripts after a boot, but not after a failover', asy
 test('a failed boot fails the promote, and demote shuts the guest down', async () => {
   const host = await Host.create();
   await host.setAttribute('kemari-vm1-disk', 'n2', '0:-:none:secondary');
-  const env = { OCF_RESKEY_monitor_scripts: await script(host, 'sick', SICK) };
+  const env = { OCF_RESKEY_monitor_scripts: await script(host, 'sick', FAILING) };
   await host.run('start', env);
   await host.awaitScore('5');
   const promoted = await host.run('promote', { ...env, OCF_RESKEY_CRM_meta_timeout: '14000' });
   expect(promoted.code).toBe(1);
   expect(promoted.reason).toContain('the guest did not come up in time: monitor script');
   expect(await host.run('demote')).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['promote', 'press-power-button']);
+  expect(await engineCommands(host)).toEqual(['promote', 'press-power-button']);
 });
 
 test('a missing or non-executable script is a missing requirement', async () => {
   const host = await Host.create();
-  const plain = await script(host, 'plain', WELL);
+  const plain = await script(host, 'plain', PASSING);
   await chmod(plain, 0o644);
   for (const [path, why] of [
     ['/nowhere/script', 'ENOENT'],
@@ -352,7 +352,7 @@ test('a host health warning lowers the score of a protected guest until it clear
   await host.awaitScore('10000');
   await host.direct({ status: protectedPrimary });
   await host.awaitScore('500');
-  await script(host, 'disks', WELL);
+  await script(host, 'disks', PASSING);
   expect(await host.run('monitor', env)).toMatchObject({ code: 8 });
   await host.awaitScore('10000');
 });

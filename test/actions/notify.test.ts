@@ -7,7 +7,7 @@ const named = (values: Readonly<Record<string, string>>): Record<string, string>
     Object.entries(values).map(([name, value]) => [`OCF_RESKEY_CRM_meta_notify_${name}`, value]),
   );
 const promotion = { type: 'pre', operation: 'promote', promote_uname: 'n2' };
-const expected = { moment: 'pre-promote', subjects: ['n2'], promoted: ['n1'], unpromoted: ['n2', 'n3'] };
+const expected = { event: 'pre-promote', subjects: ['n2'], promoted: ['n1'], unpromoted: ['n2', 'n3'] };
 
 test.each([
   ['new', { promoted_uname: 'n1', unpromoted_uname: 'n2  n3 ' }],

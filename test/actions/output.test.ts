@@ -7,7 +7,7 @@ import { Host } from '../fixtures/host.js';
 const COUNT = 3000;
 
 /** Pipes check-config output that exceeds the pipe buffer into a shell command. */
-async function complainInto(rest: string): Promise<{ stdout: string; stderr: string }> {
+async function pipeErrorsInto(rest: string): Promise<{ stdout: string; stderr: string }> {
   const host = await Host.create();
   const file = join(host.folder, 'long.xml');
   const unknown = Array.from({ length: COUNT }, (_, index) => `<thing${index}/>`).join('\n');
@@ -18,12 +18,12 @@ async function complainInto(rest: string): Promise<{ stdout: string; stderr: str
 }
 
 test('a slow reader receives all output', async () => {
-  const { stdout } = await complainInto('(sleep 2; grep -c "is not supported")');
+  const { stdout } = await pipeErrorsInto('(sleep 2; grep -c "is not supported")');
   expect(Number(stdout)).toBe(COUNT);
 });
 
 test('a closed pipe causes no error', async () => {
-  const { stdout, stderr } = await complainInto('head -n 1');
+  const { stdout, stderr } = await pipeErrorsInto('head -n 1');
   expect(stdout.split('\n')).toHaveLength(1);
   expect(stderr).toBe('');
 });

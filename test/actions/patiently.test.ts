@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { patiently } from '../../src/actions/patiently.js';
+import { retryUntil } from '../../src/actions/patiently.js';
 import { monotonic } from '../../src/common/clock.js';
 import { AgentError, type ErrorCode } from '../../src/common/error.js';
 
@@ -18,7 +18,7 @@ async function asked(error: Error, times: number, timeMs: number): Promise<[unkn
   const began = monotonic();
   let left = times;
   const ask = (): Promise<string> => (left-- > 0 ? Promise.reject(error) : Promise.resolve('well'));
-  const answer = await patiently(ask, began + timeMs).catch((why: unknown) => why);
+  const answer = await retryUntil(ask, began + timeMs).catch((why: unknown) => why);
   return [answer, monotonic() - began];
 }
 

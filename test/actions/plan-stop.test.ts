@@ -7,13 +7,13 @@ test('every plan reserves time for SIGKILL after the graceful steps', () => {
     const plan = planStop(budget);
     const left = budget - plan.kill_at_ms;
     expect(left).toBeGreaterThan(Math.min(limits.kill_ms, budget / 3) - 1);
-    expect(plan.orderly_until_ms).toBeLessThan(plan.kill_at_ms);
+    expect(plan.graceful_until_ms).toBeLessThan(plan.kill_at_ms);
     // Time remains for updating the node attributes.
-    expect(plan.sweep_until_ms).toBeGreaterThan(plan.kill_at_ms);
-    expect(budget - plan.sweep_until_ms).toBeGreaterThanOrEqual(left / 4);
-    expect(plan.revive_ms).toBeLessThan(plan.orderly_until_ms);
-    const shutdown = shutdownTime(plan, plan.orderly_until_ms - plan.revive_ms);
-    expect(plan.revive_ms + shutdown + plan.supervisor_ms).toBeLessThanOrEqual(plan.orderly_until_ms);
+    expect(plan.exit_until_ms).toBeGreaterThan(plan.kill_at_ms);
+    expect(budget - plan.exit_until_ms).toBeGreaterThanOrEqual(left / 4);
+    expect(plan.restart_ms).toBeLessThan(plan.graceful_until_ms);
+    const shutdown = shutdownTime(plan, plan.graceful_until_ms - plan.restart_ms);
+    expect(plan.restart_ms + shutdown + plan.supervisor_ms).toBeLessThanOrEqual(plan.graceful_until_ms);
   }
 });
 
@@ -25,7 +25,7 @@ test.each([
   'a budget of %i ms gives %i ms to the shutdown and %i ms to a supervisor restart',
   (budget, shutdown, revive) => {
     const plan = planStop(budget);
-    expect(shutdownTime(plan, plan.orderly_until_ms)).toBe(shutdown);
-    expect(Math.floor(plan.revive_ms)).toBe(revive);
+    expect(shutdownTime(plan, plan.graceful_until_ms)).toBe(shutdown);
+    expect(Math.floor(plan.restart_ms)).toBe(revive);
   },
 );

@@ -44,7 +44,7 @@ test('stop replaces a hung supervisor for a graceful shutdown', async () => {
   const { supervisor } = await host.record();
   send('SIGSTOP', supervisor);
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '120000' })).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['press-power-button', 'stop']);
+  expect(await engineCommands(host)).toEqual(['press-power-button', 'stop']);
   expect(supervisor && isAlive(supervisor)).toBe(false);
 });
 
@@ -69,14 +69,14 @@ test('shutdown_mode=agent uses the guest agent, with and without a supervisor', 
   for (const host of [supervised, await unsupervised('#!/bin/sh\nexit 1\n')]) {
     const env = { OCF_RESKEY_shutdown_mode: 'agent', OCF_RESKEY_CRM_meta_timeout: '60000' };
     expect(await host.run('stop', env)).toMatchObject({ code: 0 });
-    expect(await orders(host)).toEqual(['agent-shutdown', 'stop']);
+    expect(await engineCommands(host)).toEqual(['agent-shutdown', 'stop']);
   }
 });
 
 test('the guest shuts down gracefully even if no supervisor can start', async () => {
   const host = await unsupervised('#!/bin/sh\nexit 1\n');
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '60000' })).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['press-power-button', 'stop']);
+  expect(await engineCommands(host)).toEqual(['press-power-button', 'stop']);
   expect(await host.state()).toMatchObject({ sync: 'clean' });
 });
 
@@ -88,7 +88,7 @@ test('an engine that ignores stop is killed', async () => {
   expect(engine && isAlive(engine)).toBe(false);
 });
 
-const orders = async (host: Host): Promise<string[]> =>
+const engineCommands = async (host: Host): Promise<string[]> =>
   (await host.journal())
     .filter((line) => line.startsWith('{'))
     .map((line) => (JSON.parse(line) as { command: string }).command)
@@ -102,7 +102,7 @@ test.each(['solo', 'protected', 'syncing'])(
     await host.run('start');
     await host.awaitScore('10000');
     expect(await host.run('stop')).toMatchObject({ code: 0 });
-    expect(await orders(host)).toEqual(['press-power-button', 'stop']);
+    expect(await engineCommands(host)).toEqual(['press-power-button', 'stop']);
     expect(await host.state()).toMatchObject({ sync: 'clean', generation: 2 });
   },
 );
@@ -115,7 +115,7 @@ test.each([
   await host.run('start');
   await eventually('the state is saved', async () => (await host.state()).sync !== 'none');
   expect(await host.run('stop')).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['take-over-disks', 'promote', 'press-power-button', 'stop']);
+  expect(await engineCommands(host)).toEqual(['take-over-disks', 'promote', 'press-power-button', 'stop']);
   expect(await host.state()).toMatchObject({ sync: 'clean', generation: 7 });
 });
 
@@ -124,7 +124,7 @@ test('stop does not wait for the peer to acknowledge the shutdown of a frozen gu
   await host.run('start');
   await host.awaitScore('10000');
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '600000' })).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['press-power-button', 'stop']);
+  expect(await engineCommands(host)).toEqual(['press-power-button', 'stop']);
   // The other node's replica may be promoted.
   expect(await host.state()).toMatchObject({ sync: 'protected', generation: 2 });
 });
@@ -139,7 +139,7 @@ test.each(['freeze', 'ack'])(
     for (const code of [8, 191])
       expect(await host.run('monitor', { OCF_RESKEY_CRM_meta_interval: '5000' })).toMatchObject({ code });
     expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '30000' })).toMatchObject({ code: 0 });
-    expect(await orders(host)).toEqual(['configure', 'press-power-button', 'stop']);
+    expect(await engineCommands(host)).toEqual(['configure', 'press-power-button', 'stop']);
   },
 );
 
@@ -149,7 +149,7 @@ test('a guest that ignores the power button is forced off in time', async () => 
   await host.awaitScore('10000');
   const { engine } = await host.record();
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '26000' })).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['press-power-button', 'stop']);
+  expect(await engineCommands(host)).toEqual(['press-power-button', 'stop']);
   expect(engine && isAlive(engine)).toBe(false);
 });
 
@@ -159,7 +159,7 @@ test('force_stop or a short timeout skips the graceful shutdown', async () => {
     await host.run('start');
     await host.awaitScore('10000');
     expect(await host.run('stop', env)).toMatchObject({ code: 0 });
-    expect(await orders(host)).toEqual(['stop']);
+    expect(await engineCommands(host)).toEqual(['stop']);
   }
 });
 
@@ -167,7 +167,7 @@ test('a secondary stops without a guest shutdown', async () => {
   const host = await Host.create({ status: inSync });
   await host.run('start');
   expect(await host.run('stop')).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['stop']);
+  expect(await engineCommands(host)).toEqual(['stop']);
 });
 
 test('stop restarts a dead supervisor for a graceful shutdown', async () => {
@@ -178,13 +178,13 @@ test('stop restarts a dead supervisor for a graceful shutdown', async () => {
   send('SIGKILL', supervisor);
   await eventually('the supervisor is gone', () => supervisor !== undefined && !isAlive(supervisor));
   expect(await host.run('stop')).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['press-power-button', 'stop']);
+  expect(await engineCommands(host)).toEqual(['press-power-button', 'stop']);
 });
 
 test('stop waits for a slow supervisor restart', async () => {
   const host = await unsupervised('#!/bin/sh\nsleep 5\nexec /usr/bin/flock "$@"\n');
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '120000' })).toMatchObject({ code: 0 });
-  expect(await orders(host)).toEqual(['press-power-button', 'stop']);
+  expect(await engineCommands(host)).toEqual(['press-power-button', 'stop']);
 });
 
 test.each([
@@ -215,5 +215,5 @@ test('stop requests a shutdown even if the supervisor is blocked on state.json',
     JSON.stringify((await host.status())['engine']).includes('"generation":3'),
   );
   expect(await host.run('stop', { OCF_RESKEY_CRM_meta_timeout: '30000' })).toMatchObject({ code: 0 });
-  expect((await orders(host))[0]).toBe('press-power-button');
+  expect((await engineCommands(host))[0]).toBe('press-power-button');
 });

@@ -1,6 +1,6 @@
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
-import { awaitEnd, identify, isAlive, killAndWait } from '../../src/common/process-identity.js';
+import { awaitExit, identify, isAlive, killAndWait } from '../../src/common/process-identity.js';
 import { readFileSync } from 'node:fs';
 import { eventually } from '../fixtures/eventually.js';
 
@@ -48,7 +48,7 @@ test('the timeout is extended while a process releases its memory', async () => 
   process.kill(pid, 'SIGKILL');
   // Wait for PF_EXITING (field 9 of /proc/PID/stat), unless the process has already exited.
   while (isAlive(identity) && (flagsOf(pid) & 4) === 0);
-  expect(await awaitEnd([identity], 0, 60_000)).toEqual([]);
+  expect(await awaitExit([identity], 0, 60_000)).toEqual([]);
 });
 
 test('a pid with another start time is another process', async () => {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
-import { copiedDisks, lookAtCopies } from '../../src/config/copied-disks.js';
+import { replicatedDisks, inspectDiskReplicas } from '../../src/config/copied-disks.js';
 import type { Disk } from '../../src/domain/vm.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
 
@@ -14,7 +14,7 @@ const disk = (name: string, change: Partial<Disk> = {}): Disk => ({
 });
 const disks = [disk('vda'), disk('vdb'), disk('vdc', { read_only: true })];
 const copiedWith = (disk_mode: string, boot_elsewhere = 'false') =>
-  copiedDisks(
+  replicatedDisks(
     { disks },
     readParameters({
       OCF_RESKEY_config: '/etc/kemari/vm1.xml',
@@ -59,13 +59,13 @@ test('disk replicas are blank if all start with zeros', async () => {
       disk('vdb', { source: { kind: 'local', path: second } }),
     ],
   };
-  expect(await lookAtCopies(both, new Set(['vda', 'vdb']))).toBe('blank');
-  expect(await lookAtCopies(both, new Set())).toBe('none');
+  expect(await inspectDiskReplicas(both, new Set(['vda', 'vdb']))).toBe('blank');
+  expect(await inspectDiskReplicas(both, new Set())).toBe('none');
   const content = Buffer.alloc(2 << 20);
   content[65_600] = 1;
   await writeFile(second, content);
-  expect(await lookAtCopies(both, new Set(['vda', 'vdb']))).toBe('written');
-  expect(await lookAtCopies(both, new Set(['vda']))).toBe('blank');
+  expect(await inspectDiskReplicas(both, new Set(['vda', 'vdb']))).toBe('written');
+  expect(await inspectDiskReplicas(both, new Set(['vda']))).toBe('blank');
 });
 
 test('an image is blank until something is written to its beginning', async () => {
@@ -74,7 +74,7 @@ test('an image is blank until something is written to its beginning', async () =
   const path = join(folder, 'a.qcow2');
   await execa('qemu-img', ['create', '-q', '-f', 'qcow2', path, '8M']);
   const image = { disks: [disk('vda', { source: { kind: 'local', path }, format: 'qcow2' })] };
-  expect(await lookAtCopies(image, new Set(['vda']))).toBe('blank');
+  expect(await inspectDiskReplicas(image, new Set(['vda']))).toBe('blank');
   await execa('qemu-io', ['-c', 'write -P 1 64k 4k', path]);
-  expect(await lookAtCopies(image, new Set(['vda']))).toBe('written');
+  expect(await inspectDiskReplicas(image, new Set(['vda']))).toBe('written');
 });

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
-import { copiedDisks } from '../../src/config/copied-disks.js';
+import { replicatedDisks } from '../../src/config/copied-disks.js';
 import { checkNvram, prepareNvram, summarizeNvram } from '../../src/config/nvram-file.js';
 import { locateNvram, type NvramStore } from '../../src/config/nvram.js';
 import type { Disk } from '../../src/domain/vm.js';
@@ -38,11 +38,11 @@ test.each([
   const disk = { name: 'vda', source: { kind: 'local', path }, read_only: false } as Disk;
   const [vm, values] = [{ nvram, disks: [disk] }, parameters(disk_mode)];
   expect(await locateNvram(vm, values)).toMatchObject({ mode });
-  expect(copiedDisks(vm, values).has('nvram')).toBe(false);
+  expect(replicatedDisks(vm, values).has('nvram')).toBe(false);
 });
 
 test('disk_mode cannot name the store of a VM that has none', () => {
-  expect(() => copiedDisks({ disks: [] }, parameters('nvram:shared'))).toThrow(/names nvram/);
+  expect(() => replicatedDisks({ disks: [] }, parameters('nvram:shared'))).toThrow(/names nvram/);
 });
 
 test('network and cluster file systems are shared', () => {

@@ -87,7 +87,7 @@ const priority = [
   '<meta_attributes id="vm1-clone-meta_attributes">',
   `<meta_attributes id="vm1-clone-meta_attributes">${property('priority', '1')}`,
 ] as const;
-const lot = [
+const randomDelay = [
   '<nvpair id="fence-n1-plug"',
   `${property('pcmk_delay_max', '3s')}<nvpair id="fence-n1-plug"`,
 ] as const;
@@ -230,7 +230,7 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
   ],
   [
     'a priority delay below twice the random delay',
-    { settings: cib(property('priority-fencing-delay', '5s'), ADVISED[0], priority, lot) },
+    { settings: cib(property('priority-fencing-delay', '5s'), ADVISED[0], priority, randomDelay) },
     'fencing race',
     'weak',
     /less than twice pcmk_delay_max/,
@@ -290,9 +290,9 @@ test.each<[string, Partial<DoctorEvidence>]>([
   ],
   [
     'the host with the guest is fenced last',
-    { settings: cib(property('priority-fencing-delay', '10s'), ADVISED[0], priority, lot) },
+    { settings: cib(property('priority-fencing-delay', '10s'), ADVISED[0], priority, randomDelay) },
   ],
-  ['a random delay breaks the tie', { settings: cib('', ADVISED[0], lot) }],
+  ['a random delay breaks the tie', { settings: cib('', ADVISED[0], randomDelay) }],
   ['a degraded monitor is not a failure', { status: failure('vm1_monitor_5000', 191) }],
   [
     'a device with a dynamic target list may be unknown locally',

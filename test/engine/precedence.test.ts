@@ -5,7 +5,7 @@ import { identify } from '../../src/common/process-identity.js';
 import { withPrecedence } from '../../src/engine/precedence.js';
 import { waitFor } from '../lab/wait-for.js';
 
-const PATIENCE = { timeout_ms: 60_000 };
+const TIMEOUT = { timeout_ms: 60_000 };
 
 test('a promotion raises the CPU priority temporarily', async () => {
   const child = execa('sleep', ['600'], { detached: true, reject: false });
@@ -18,11 +18,11 @@ test('a promotion raises the CPU priority temporarily', async () => {
       existsSync(file) ? readFileSync(file, 'utf8').replace(/^.* /, '').trim() : undefined;
     const [first, equal] = existsSync(file) ? ['-15', '0'] : [undefined, undefined];
     expect(await withPrecedence(engine, () => Promise.resolve(share()))).toBe(first);
-    await waitFor('the priority to be reset', () => share() === equal, PATIENCE);
+    await waitFor('the priority to be reset', () => share() === equal, TIMEOUT);
     await expect(withPrecedence(engine, () => Promise.reject(new Error('refused')))).rejects.toThrow(
       'refused',
     );
-    await waitFor('the priority to be reset after a failed promotion', () => share() === equal, PATIENCE);
+    await waitFor('the priority to be reset after a failed promotion', () => share() === equal, TIMEOUT);
   } finally {
     child.kill('SIGKILL');
     await child;

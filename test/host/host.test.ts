@@ -2,13 +2,13 @@ import { chmod, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { monotonic } from '../../src/common/clock.js';
-import { decideTrouble } from '../../src/host/decide-trouble.js';
-import { readSigns, type HostSigns } from '../../src/host/signs.js';
+import { hostHealthWarning } from '../../src/host/decide-trouble.js';
+import { readHealthIndicators, type HealthIndicators } from '../../src/host/signs.js';
 import { failingDisks } from '../../src/host/smart.js';
 
 const soon = () => monotonic() + 10_000;
 
-const well: HostSigns = {
+const healthy: HealthIndicators = {
   memory: [{ name: 'mc0', corrected: 3, uncorrected: 0 }],
   zones: [{ name: 'x86_pkg_temp', temperature: 61_000, critical: 100_000 }],
   machine_checks: 0,
@@ -16,7 +16,7 @@ const well: HostSigns = {
   uptime_s: 3600,
 };
 
-test.each<[string, Partial<HostSigns>, RegExp | undefined]>([
+test.each<[string, Partial<HealthIndicators>, RegExp | undefined]>([
   ['is healthy', {}, undefined],
   ['has no counters', { memory: [], zones: [] }, undefined],
   [
@@ -41,10 +41,10 @@ test.each<[string, Partial<HostSigns>, RegExp | undefined]>([
     { zones: [{ name: 'acpitz', temperature: 96_000, critical: 100_000 }] },
     /^acpitz is at 96 °C, near the critical temperature of 100 °C$/,
   ],
-])('a host that %s', (_, change, trouble) => {
-  const decided = decideTrouble({ ...well, ...change });
-  if (trouble === undefined) expect(decided).toBeUndefined();
-  else expect(decided).toMatch(trouble);
+])('a host that %s', (_, change, warning) => {
+  const decided = hostHealthWarning({ ...healthy, ...change });
+  if (warning === undefined) expect(decided).toBeUndefined();
+  else expect(decided).toMatch(warning);
 });
 
 test('indicators are read from sysfs and procfs, ignoring missing or invalid values', async () => {
@@ -69,14 +69,14 @@ test('indicators are read from sysfs and procfs, ignoring missing or invalid val
     await mkdir(dirname(join(root, file)), { recursive: true });
     await writeFile(join(root, file), content);
   }
-  expect(await readSigns(soon(), root)).toEqual({
+  expect(await readHealthIndicators(soon(), root)).toEqual({
     memory: [{ name: 'mc0', corrected: 7, uncorrected: 0 }],
     zones: [{ name: 'acpitz', temperature: 45_000, critical: 105_000 }],
     machine_checks: 3,
     failing_disks: [],
     uptime_s: 123.45,
   });
-  expect(await readSigns(soon(), join(root, 'nowhere'))).toEqual({
+  expect(await readHealthIndicators(soon(), join(root, 'nowhere'))).toEqual({
     memory: [],
     zones: [],
     machine_checks: 0,

@@ -46,7 +46,7 @@ test('metadata has no DTD declarations, for which Pacemaker 3 logs failed assert
 });
 
 /** Returns xmllint's validation errors, or an empty string. */
-async function complaintsBy(schema: string, xml: string): Promise<string> {
+async function schemaErrors(schema: string, xml: string): Promise<string> {
   const args = ['--noout', '--nonet', '--relaxng', schema, '-'];
   const { exitCode, stderr } = await execa(xmllint, args, { input: xml, reject: false });
   return exitCode === 0 ? '' : stderr;
@@ -58,7 +58,7 @@ const schemas = [PCS_SCHEMA, '/usr/share/pacemaker/api/ocf-ra-1.1.rng'].filter(
   (schema, index) => index === 0 || existsSync(schema),
 );
 testWith(PCS_SCHEMA, xmllint).for(schemas)('metadata is valid by the OCF 1.1 schema %s', async (schema) => {
-  expect(await complaintsBy(schema, await metadata())).toBe('');
+  expect(await schemaErrors(schema, await metadata())).toBe('');
 });
 
 const ofAgents = `${dtd}/metadata.rng`;
@@ -66,7 +66,7 @@ testWith(ofAgents, xmllint)(
   'metadata matches the resource-agents schema, except for the reloadable attribute',
   async () => {
     const xml = await metadata();
-    expect(await complaintsBy(ofAgents, xml.replaceAll(/ reloadable="[01]"/g, ''))).toBe('');
+    expect(await schemaErrors(ofAgents, xml.replaceAll(/ reloadable="[01]"/g, ''))).toBe('');
   },
 );
 

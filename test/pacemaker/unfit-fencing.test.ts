@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { parseXml } from '../../src/common/xml.js';
-import { unfitFencing } from '../../src/pacemaker/unfit-fencing.js';
+import { nonPowerFenceAgent } from '../../src/pacemaker/unfit-fencing.js';
 
 const device = (id: string, type: string) => `<primitive id="${id}" class="stonith" type="${type}"/>`;
 const levelOf = (target: string) => (index: number, devices: string) =>
@@ -31,5 +31,5 @@ test.each([
   ],
   ['a resource of that name', '<primitive id="a" class="ocf" type="fence_scsi"/>', undefined],
 ])('hosts are fenced by %s', (_, inside, unfit) => {
-  expect(unfitFencing(parseXml(`<cib>${NODES}${inside}</cib>`))).toBe(unfit);
+  expect(nonPowerFenceAgent(parseXml(`<cib>${NODES}${inside}</cib>`))).toBe(unfit);
 });
