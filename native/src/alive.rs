@@ -1,10 +1,10 @@
-//! Whether the data thread lives: what it says of that, and who asks.
+//! Liveness tracking for the data thread.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Written by the data thread, or for it, and read by others. Clones share it.
+/// The data thread's heartbeat, which other threads read. Clones share the same state.
 #[derive(Debug, Clone)]
 pub struct Alive {
     made: Instant,
@@ -23,30 +23,30 @@ impl Default for Alive {
 }
 
 impl Alive {
-    /// The data thread is alive. Cheap: call it in every round of its loop.
+    /// Records a heartbeat. It is cheap enough to call on every loop iteration.
     pub fn beat(&self) {
         self.last_beat_ms.store(self.now_ms(), Ordering::Relaxed);
         self.disks_wait_ms.store(0, Ordering::Relaxed);
     }
 
-    /// The data thread is alive, and has `waited` for the guest's disks: it can do nothing else meanwhile.
+    /// Records a heartbeat while the data thread has been blocked on disk I/O for `waited`.
     pub fn beat_at_disks(&self, waited: Duration) {
         self.beat();
         self.disks_wait_ms.store(millis(waited), Ordering::Relaxed);
     }
 
-    /// For how long it has waited for them, ms; 0: it does not.
+    /// How long the thread has been blocked on disk I/O, in ms. 0 if it is not blocked.
     pub fn disks_wait_ms(&self) -> u64 {
         self.disks_wait_ms.load(Ordering::Relaxed)
     }
 
-    /// The data thread is about to be busy for up to `most` with something that nobody can interrupt: it is alive all that time.
+    /// Counts the thread as alive for the next `most`. Call this before an uninterruptible operation.
     pub fn beat_ahead(&self, most: Duration) {
         let until_ms = self.now_ms().saturating_add(millis(most));
         self.last_beat_ms.store(until_ms, Ordering::Relaxed);
     }
 
-    /// How long nothing has been heard of it, ms.
+    /// The time since the last heartbeat, in ms.
     pub fn idle_ms(&self) -> u64 {
         let last_beat_ms = self.last_beat_ms.load(Ordering::Relaxed);
         self.now_ms().saturating_sub(last_beat_ms)
@@ -67,14 +67,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thread_that_said_for_how_long_it_is_busy_is_not_idle() {
+    fn announced_busy_period_does_not_count_as_idle() {
         let alive = Alive::default();
         std::thread::sleep(Duration::from_millis(20));
         assert!(alive.idle_ms() >= 20);
         alive.beat_ahead(Duration::from_secs(3600));
         std::thread::sleep(Duration::from_millis(20));
         assert_eq!(alive.idle_ms(), 0);
-        // What it says afterwards counts again.
+        // The next heartbeat ends the announced period.
         alive.beat();
         std::thread::sleep(Duration::from_millis(20));
         assert!(alive.idle_ms() >= 20);

@@ -1,13 +1,13 @@
-//! What time it is: by the host's clock, or by a simulated one.
+//! Real and simulated time sources.
 
 use std::time::{Instant, SystemTime};
 
-/// A source of time. Nothing on the data path asks the host itself, so that a simulator can run it at its own pace.
+/// A time source. The data path reads time only through this trait, so that the simulator can control it.
 pub trait Clock: Clone {
-    /// For spans; never goes back.
+    /// Monotonic time.
     fn now(&self) -> Instant;
 
-    /// For comparison with QEMU's events, which tell the host's time of day.
+    /// Wall-clock time, for comparison with the timestamps of QMP events.
     fn wall(&self) -> SystemTime;
 }
 

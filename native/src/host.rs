@@ -1,4 +1,4 @@
-//! The real outside of the roles: QEMU, TCP, the TAP device and the host's clock.
+//! The production implementation of the roles' ports: QEMU, TCP, the TAP device and the host clock.
 
 use std::cell::RefCell;
 use std::io;
@@ -19,12 +19,12 @@ use crate::sys::bridge;
 use crate::wake::Wake;
 use crate::wire::Fingerprint;
 
-/// This host.
+/// The host resources that the roles use.
 #[derive(Debug)]
 pub struct Host {
-    /// What the guest runs on.
+    /// The accelerator, dirty-page tracker and disk bitmaps.
     pub platform: Platform,
-    /// Rung for orders, callers and results of dialing.
+    /// Signalled on control commands, incoming connections and completed connection attempts.
     pub wake: Wake,
     /// The guest agent socket.
     pub agent: Rc<RefCell<AgentServer>>,
@@ -68,7 +68,7 @@ impl Ports for Host {
     }
 }
 
-/// What to wait for on a link: readiness to be written only while something waits.
+/// The poll flags for a link. They include writability only while output is queued.
 pub fn link_flags(anything_waits: bool) -> PollFlags {
     if anything_waits {
         PollFlags::IN | PollFlags::OUT
@@ -77,8 +77,7 @@ pub fn link_flags(anything_waits: bool) -> PollFlags {
     }
 }
 
-/// Waits until one of `descriptors` is ready or `timeout` has passed; returns which are ready. An unused
-/// place is never ready.
+/// Waits until a descriptor is ready or `timeout` expires, and returns the readiness of each. A `None` slot is never ready.
 ///
 /// # Errors
 /// [`Fatal::Poll`].
@@ -87,7 +86,7 @@ pub fn wait<const N: usize>(
     descriptors: [(Option<BorrowedFd<'_>>, PollFlags); N],
     timeout: Duration,
 ) -> Result<[bool; N], Fatal> {
-    // An unused place polls the wake for nothing, which costs less than a list of changing length.
+    // An unused slot polls the eventfd with no events, which is cheaper than a variable-length list.
     let mut polled = descriptors.map(|(descriptor, flags)| match descriptor {
         Some(descriptor) => PollFd::from_borrowed_fd(descriptor, flags),
         None => PollFd::new(wake, PollFlags::empty()),

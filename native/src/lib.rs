@@ -1,7 +1,7 @@
 //! The sync engine: keeps a replica of a running QEMU guest on a second host.
 //!
-//! The folders are the stages of the data path, in the order in which an output travels: `hold`, `checkpoint`, `wire`,
-//! (on the other host) `role/secondary`, `release`. `role` is the thread that moves everything along it.
+//! Output passes through these modules in order: `hold`, `checkpoint`, `wire`, `role/secondary` (on the peer) and `release`.
+//! `role` implements the data thread that drives them.
 
 pub mod alive;
 pub mod checkpoint;

@@ -9,13 +9,12 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// Keeps a replica of a running QEMU guest on a second host and holds what leaves the guest until it is acknowledged.
+/// Replicates a running QEMU guest to a second host and buffers its output until each checkpoint is acknowledged.
 #[derive(Parser)]
 #[command(
     version,
     about,
-    after_help = "Exit codes: 0 stopped by order, 2 bad specification, 3 something on this host is \
-missing or in use, 4 the guest was lost, 70 internal error."
+    after_help = "Exit codes: 0 stopped on request, 2 invalid specification, 3 host resource missing or in use, 4 guest lost, 70 internal error."
 )]
 struct Arguments {
     /// The specification written by `kemari supervise`.
@@ -24,7 +23,7 @@ struct Arguments {
     /// How much to log: error, warn, info, debug, trace.
     #[arg(long, value_name = "LEVEL", default_value = "info")]
     log_level: tracing::level_filters::LevelFilter,
-    /// The cluster was told that no replica up to this generation is gone on from here: none of those is taken.
+    /// Reject replicas up to this generation, which this node has reported to the cluster as outdated.
     #[arg(long, value_name = "GENERATION", default_value_t = 0)]
     outdated_through: u64,
 }
@@ -37,7 +36,7 @@ fn main() -> ExitCode {
         .flatten_event(true)
         .with_current_span(false)
         .with_target(false)
-        // A disk that is full takes no line: it would be told on the same one, and a guest end of it.
+        // Ignore log write errors such as ENOSPC. Reporting one on stderr would fail too and terminate the guest.
         .log_internal_errors(false)
         .with_writer(std::io::stderr);
     tracing_subscriber::registry()
@@ -45,7 +44,7 @@ fn main() -> ExitCode {
         .with(lines)
         .init();
     let set_log_level = move |level| {
-        // It fails when nothing is logged any more.
+        // This fails only if the subscriber has been dropped.
         let _ = handle.reload(level);
     };
     match run::engine(
@@ -55,7 +54,7 @@ fn main() -> ExitCode {
     ) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // The last line on standard error: the supervisor makes the exit reason of it.
+            // The supervisor uses the last line on stderr as the exit reason.
             tracing::error!(code = error.code(), "{}", report::chain(&error));
             ExitCode::from(error.exit_code())
         }

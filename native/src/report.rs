@@ -1,4 +1,4 @@
-//! How an error is told: the whole chain of causes in one sentence.
+//! Formats an error and its causes on one line.
 
 use std::error::Error;
 

@@ -1,4 +1,4 @@
-//! Start of the engine: everything that can be missing is found out before the control socket says that we are ready.
+//! Engine startup. All prerequisites are checked before the control socket reports readiness.
 
 use std::cell::RefCell;
 use std::io;
@@ -28,49 +28,49 @@ use crate::supervisor::Guardian;
 use crate::sys::interface::Tap;
 use crate::wake::Wake;
 
-/// Why the engine ended without having been told to.
+/// The reason for an unrequested engine exit.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
-    /// The specification is bad.
+    /// The specification is invalid.
     #[error(transparent)]
     Spec(#[from] SpecError),
-    /// The kernel cannot track written pages.
+    /// The kernel cannot track dirty pages.
     #[error("{0}")]
     Kernel(String),
-    /// KVM was demanded.
+    /// KVM is required but unavailable.
     #[error("{0}")]
     Accel(String),
     /// The sync key is not usable.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The sync port is not to be had.
+    /// The sync port cannot be bound.
     #[error(transparent)]
     Listen(#[from] ListenError),
-    /// The guest's network is not to be had.
-    #[error("the guest's network cannot be set up")]
+    /// The TAP devices cannot be set up.
+    #[error("failed to set up the guest network")]
     Network(#[source] io::Error),
-    /// The control socket is not to be had.
+    /// The control socket cannot be bound.
     #[error("cannot bind the control socket {path}")]
     Control {
-        /// Where.
+        /// The socket path.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// The first QEMU does not start.
+    /// The first QEMU process failed to start.
     #[error(transparent)]
     Start(GuestError),
     /// The guest was lost.
     #[error(transparent)]
     Lost(#[from] Fatal),
-    /// A thread or descriptor is not to be had.
-    #[error("the engine cannot be set up")]
+    /// A thread or file descriptor cannot be created.
+    #[error("failed to initialize the engine")]
     Setup(#[source] io::Error),
 }
 
 impl EngineError {
-    /// For the program.
+    /// The machine-readable error code.
     pub fn code(&self) -> &'static str {
         match self {
             Self::Spec(_) => "bad-spec",
@@ -86,7 +86,7 @@ impl EngineError {
         }
     }
 
-    /// For the parent.
+    /// The process exit code.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Spec(_) => 2,
@@ -103,7 +103,8 @@ impl EngineError {
     }
 }
 
-/// Runs an engine to its end; whoever controls it may `set_log_level`. It takes no replica up to `outdated_through`.
+/// Runs the engine until it exits. Control clients can invoke `set_log_level`. Replicas up to generation `outdated_through`
+/// are rejected.
 ///
 /// # Errors
 /// An [`EngineError`].
@@ -116,12 +117,12 @@ pub fn engine(
     let tracker = choice::choose(spec.machine.tracker).map_err(EngineError::Kernel)?;
     if let Some(reason) = &tracker.reason {
         tracing::warn!(
-            "all of guest RAM is compared at every checkpoint, which is slow, and takes as much memory again: {reason}"
+            "dirty tracking compares all guest RAM at every checkpoint, which is slow and doubles memory use: {reason}"
         );
     }
     let accel = accel::choose(spec.machine.accel).map_err(EngineError::Accel)?;
     if let Some(reason) = &accel.reason {
-        tracing::warn!("the guest runs in software (TCG): {reason}");
+        tracing::warn!("using software emulation (TCG): {reason}");
     }
     check_transport(&spec.transport)?;
     let id = Uuid::new_v4();
@@ -201,7 +202,7 @@ pub fn engine(
     Ok(result?)
 }
 
-/// The key is read anew for every connection, so that a new one needs no restart; that it can be is found out here.
+/// Verifies at startup that the key is readable. Each connection rereads the key, so key rotation needs no restart.
 fn check_transport(choice: &TransportChoice) -> Result<(), KeyError> {
     match choice {
         TransportChoice::Tls { key } => {
@@ -209,8 +210,7 @@ fn check_transport(choice: &TransportChoice) -> Result<(), KeyError> {
             tracing::info!(fingerprint, "the link to the other host is encrypted");
         }
         TransportChoice::Plain => tracing::warn!(
-            "the link to the other host is plain TCP: whoever reaches its network can read the guest's memory and \
-             change it; remove \"transport\" from the VM's config to encrypt it"
+            "the link to the other host is plain TCP: anyone on its network can read and modify guest memory; remove \"transport\" from the VM's config to encrypt it"
         ),
     }
     Ok(())
@@ -221,7 +221,7 @@ fn release_of_kernel() -> io::Result<String> {
     Ok(release.trim_end().to_owned())
 }
 
-/// From role to role.
+/// Runs the role state machine until the engine stops.
 fn live(engine: &mut Engine<Host>, guest: Guest) -> Result<(), Fatal> {
     let mut next = Secondary::new(engine, guest)?.run(engine)?;
     loop {
@@ -234,13 +234,13 @@ fn live(engine: &mut Engine<Host>, guest: Guest) -> Result<(), Fatal> {
     }
 }
 
-/// What is said of an engine before its first role says more.
+/// The status reported until the first role publishes its own.
 pub fn first_status(spec: &Spec, id: Uuid, platform: &Platform, qemu_pid: u32) -> Status {
     let (accel, tracker) = (&platform.accel, &platform.tracker);
     Status::at_start(Setting {
         engine_id: id,
         resource: spec.resource.clone(),
-        // Of several it is not known before one has been met.
+        // With several candidates, the peer is unknown until the first handshake.
         peer: match &spec.peers[..] {
             [only] => Some(only.node.clone()),
             _ => None,

@@ -32,35 +32,35 @@ pub enum SpecError {
     Read {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: std::io::Error,
     },
-    /// It is not the JSON we know.
+    /// The file does not match the JSON schema.
     #[error("the specification {path} is not valid")]
     Parse {
         /// The file.
         path: PathBuf,
-        /// Which field, and where.
+        /// The parse error, with the field and position.
         #[source]
         source: serde_json::Error,
     },
-    /// A setting of the synchronization is out of bounds.
+    /// A replication setting is out of range.
     #[error("tuning.{0}")]
     Tuning(#[from] TuningError),
     /// A value is out of bounds.
     #[error("{field} is {value}: {expected}")]
     Value {
-        /// Which field.
+        /// The field name.
         field: &'static str,
-        /// What it holds.
+        /// The invalid value.
         value: String,
-        /// What it may hold.
+        /// The constraint that the value violates.
         expected: &'static str,
     },
 }
 
-/// Everything an engine needs to know; golden sample in `test/contract/spec`.
+/// The engine's configuration. See `test/contract/spec` for golden samples.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Spec {
@@ -70,35 +70,35 @@ pub struct Spec {
     pub resource: String,
     /// Name of this cluster node.
     pub node: String,
-    /// Where this engine waits for a primary.
+    /// The address on which this engine listens for a primary.
     pub listen: Endpoint,
-    /// Where the other nodes' engines wait, if they run: at most one of them has the replica.
+    /// The other nodes. At most one of them holds the replica.
     pub peers: Vec<Peer>,
-    /// How the two speak to each other; the same on both.
+    /// The link transport, which must match on both hosts.
     pub transport: TransportChoice,
-    /// Private folder of this resource (0700).
+    /// Private directory of this resource (0700).
     pub runtime_dir: PathBuf,
     /// Path of the control socket to bind.
     pub control_socket: PathBuf,
-    /// How to bring a supervisor back that has died; nobody does if it is not said.
+    /// The command that respawns a dead supervisor. `None` disables respawning.
     pub supervisor: Option<SupervisorCommand>,
     /// Path of the preload library.
     pub preload: PathBuf,
     /// The guest.
     pub machine: Machine,
-    /// How the guest is kept in step; changeable later.
+    /// Replication settings, which can be changed at run time.
     pub tuning: Tuning,
-    /// Bounds that a user may change.
+    /// User-configurable limits.
     pub limits: UserLimits,
 }
 
-/// A supervisor's command. Of several that are started at once all but one must end by themselves.
+/// The command that starts a supervisor. If several start concurrently, all but one must exit.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SupervisorCommand {
     /// The program and its arguments.
     pub arguments: Vec<String>,
-    /// File that takes what it prints.
+    /// The file that receives its stdout and stderr.
     pub log: PathBuf,
 }
 
@@ -113,7 +113,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// As the standard library wants it.
+    /// The address and port as a [`SocketAddr`].
     pub fn socket_address(&self) -> SocketAddr {
         SocketAddr::new(self.address, self.port)
     }
@@ -132,22 +132,22 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// As the standard library wants it.
+    /// The address and port as a [`SocketAddr`].
     pub fn socket_address(&self) -> SocketAddr {
         SocketAddr::new(self.address, self.port)
     }
 }
 
-/// How two engines speak to each other.
+/// The transport of the replication link.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 pub enum TransportChoice {
     /// TLS 1.3; each side proves that it has the key in this file.
     Tls {
-        /// The key's file, of root alone.
+        /// The key file, accessible only to root.
         key: PathBuf,
     },
-    /// TCP as it is: whoever is on the network between can read and change the guest.
+    /// Unencrypted TCP. Anyone on the network path can read and modify the guest.
     Plain,
 }
 
@@ -159,7 +159,7 @@ pub struct Machine {
     pub uuid: uuid::Uuid,
     /// QEMU's executable.
     pub qemu: PathBuf,
-    /// The program that reads disk images for us which only QEMU can read.
+    /// The `qemu-storage-daemon` executable.
     pub storage_daemon: PathBuf,
     /// Versioned machine type.
     #[serde(rename = "type")]
@@ -168,9 +168,9 @@ pub struct Machine {
     pub cpu: String,
     /// Whether there is a high precision event timer.
     pub hpet: bool,
-    /// Accelerator wanted.
+    /// The requested accelerator.
     pub accel: AccelWish,
-    /// How to find the pages that the guest writes.
+    /// The requested dirty-page tracking method.
     pub tracker: TrackerWish,
     /// RAM (MiB).
     pub memory_mib: u32,
@@ -178,7 +178,7 @@ pub struct Machine {
     pub vcpus: u16,
     /// Number of CPU slots, including the empty ones. Defaults to `vcpus`.
     pub max_vcpus: Option<u16>,
-    /// How they are arranged; as QEMU does it if nothing is said.
+    /// The CPU topology. Defaults to QEMU's choice.
     pub topology: Option<Topology>,
     /// Firmware image, mapped read-only as flash.
     pub firmware: PathBuf,
@@ -189,11 +189,11 @@ pub struct Machine {
     /// Its command line.
     #[serde(default)]
     pub cmdline: String,
-    /// File that collects the serial console. It is not held: it shows epochs that may be rolled back.
+    /// The serial console log. It is not buffered, so it can show epochs that are later rolled back.
     pub console_log: PathBuf,
-    /// Network interfaces, one at least.
+    /// Network interfaces. At least one is required.
     pub interfaces: Vec<Interface>,
-    /// Its disks, in their order.
+    /// Disks, indexed by disk number.
     pub disks: Vec<Disk>,
     /// CD-ROM drives.
     #[serde(default)]
@@ -210,14 +210,14 @@ pub struct Machine {
     pub on_watchdog: Option<WatchdogAction>,
     /// The response to a panic that the guest reports through a panic device.
     pub on_crash: Option<CrashAction>,
-    /// Where the guest gets random numbers, if it has a device for that.
+    /// The random number generator device.
     pub rng: Option<Rng>,
-    /// Its display, if it has one.
+    /// The video adapter.
     pub video: Option<Video>,
-    /// Where its display can be seen, if anywhere.
+    /// The VNC server.
     pub vnc: Option<Vnc>,
-    /// What QEMU is given behind the engine's own arguments, word by word. Which options may be there the agent knows, who reads
-    /// the description; that both hosts have the same, and that no device comes with them that a replica would lack, is looked at here.
+    /// Arguments appended to QEMU's command line. The agent checks which options are allowed when it reads the domain XML.
+    /// The engine checks that both hosts use the same arguments and that they add no device that a replica would lack.
     pub qemu_arguments: Vec<String>,
 }
 
@@ -227,14 +227,14 @@ impl Machine {
         self.memory_mib as usize * MIB
     }
 
-    /// Memory of its display (bytes), which is carried behind guest RAM.
+    /// Video memory (bytes), which is replicated as an extension of guest RAM.
     pub fn video_bytes(&self) -> usize {
         let mib = self.video.as_ref().map_or(0, |video| video.memory_mib);
         mib as usize * MIB
     }
 }
 
-/// How virtual CPUs are arranged.
+/// The vCPU topology.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Topology {
@@ -249,7 +249,7 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// Virtual CPUs that are arranged so.
+    /// The total number of vCPUs.
     pub fn vcpus(&self) -> u64 {
         [self.sockets, self.dies, self.cores, self.threads]
             .into_iter()
@@ -258,61 +258,63 @@ impl Topology {
     }
 }
 
-/// How to run the guest's CPUs.
+/// The requested accelerator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum AccelWish {
     /// KVM where it works, else TCG.
     Auto,
-    /// KVM or nothing.
+    /// Require KVM.
     Kvm,
-    /// Software.
+    /// Software emulation.
     Tcg,
 }
 
-/// How to find the pages that the guest writes.
+/// The requested dirty-page tracking method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TrackerWish {
-    /// By `PAGEMAP_SCAN` where the kernel has it, else by comparison.
+    /// Use `PAGEMAP_SCAN` if the kernel supports it, otherwise compare RAM.
     Auto,
-    /// By `PAGEMAP_SCAN` or not at all.
+    /// Require `PAGEMAP_SCAN`.
     PagemapScan,
-    /// By comparison of all of RAM: works on any kernel, and is slow.
+    /// Compare all RAM. This is slow but works on any kernel.
     Compare,
 }
 
-/// Bounds that a user may change.
+/// User-configurable limits.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UserLimits {
-    /// A checkpoint is made at least this often, outputs or not.
+    /// Maximum interval between checkpoints, even without output.
     pub max_epoch_age_ms: u32,
-    /// Bytes that the guest should not write in one epoch, by the rate of the epochs before.
+    /// Target limit on the bytes dirtied per epoch, estimated from the dirty rate of earlier epochs.
     pub max_epoch_bytes: u64,
-    /// Bytes of outputs that may wait; beyond it the guest is paused.
+    /// Size of the output buffer. The guest is paused when it fills.
     pub hold_bytes: usize,
     /// A peer that does not acknowledge for this long counts as lost.
     pub ack_timeout_ms: u32,
-    /// By how much the clocks of a guest that stood still are set forward at once, at most.
+    /// The largest single step by which guest clocks advance after a pause.
     pub time_catch_up_max_ms: u32,
-    /// How long the processors may take to wake up while checkpoints are close to each other (microseconds).
+    /// Maximum CPU wake-up latency at high checkpoint rates (microseconds).
     pub wake_latency_us: i32,
 }
 
 impl Spec {
-    /// The guest's Ethernet addresses, by the numbers of its interfaces.
+    /// The guest's MAC addresses, indexed by interface number.
     ///
     /// # Panics
     /// If they have not been checked by [`Spec::read`].
     pub fn guest_addresses(&self) -> Vec<[u8; 6]> {
         let addresses = self.machine.interfaces.iter();
         addresses
-            .map(|interface| parse_mac(&interface.mac).expect("checked when it was read"))
+            .map(|interface| {
+                parse_mac(&interface.mac).expect("Spec::read validated the MAC address")
+            })
             .collect()
     }
 
-    /// What bounds an epoch, however it is tuned.
+    /// The epoch limits that apply regardless of tuning.
     pub fn epoch_bounds(&self) -> EpochBounds {
         EpochBounds {
             age: Duration::from_millis(u64::from(self.limits.max_epoch_age_ms)),
@@ -320,13 +322,13 @@ impl Spec {
         }
     }
 
-    /// How long a primary that lives may be silent.
+    /// The idle time after which the primary counts as unresponsive.
     pub fn silence(&self) -> Duration {
         let age = Duration::from_millis(u64::from(self.limits.max_epoch_age_ms));
         limits::PRIMARY_SILENCE.max(3 * age)
     }
 
-    /// By how much the clocks of a guest that stood still are set forward at once, at most.
+    /// The largest single step by which guest clocks advance after a pause.
     pub fn time_catch_up_max(&self) -> Duration {
         Duration::from_millis(u64::from(self.limits.time_catch_up_max_ms))
     }

@@ -1,5 +1,4 @@
-//! The supervisor, brought back when it has died: until the next monitor nobody else would notice, and what happens to the
-//! guest meanwhile would reach the cluster as late.
+//! Respawns a dead supervisor. Otherwise the cluster would not learn of guest events until the next monitor operation.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -15,7 +14,7 @@ use crate::control::server::Attended;
 use crate::limits::{SUPERVISOR_ABSENCE_MAX, SUPERVISORS_APART};
 use crate::spec::SupervisorCommand;
 
-/// Watches over whether there is one. Clones know the same.
+/// The supervisor respawner. Clones share the same state.
 #[derive(Clone)]
 pub struct Guardian {
     command: Option<SupervisorCommand>,
@@ -23,18 +22,18 @@ pub struct Guardian {
 }
 
 struct Watch {
-    /// Nobody is missed who comes back within this.
+    /// Grace period for a supervisor to reconnect.
     absence_max: Duration,
-    /// Between two starts, if the first supervisor dies at once.
+    /// Backoff after a supervisor exits soon after its start.
     apart: Duration,
-    /// Somebody listens to what happens here.
+    /// Whether a supervisor is connected.
     attended: AtomicBool,
-    /// A thread sees to it that somebody does again.
+    /// Whether the respawn thread is running.
     going_on: AtomicBool,
 }
 
 impl Guardian {
-    /// One that starts supervisors by `command`; none at all without it.
+    /// Creates a respawner that runs `command`. `None` disables respawning.
     pub fn new(command: Option<SupervisorCommand>) -> Self {
         Self::with_pauses(command, SUPERVISOR_ABSENCE_MAX, SUPERVISORS_APART)
     }
@@ -56,7 +55,7 @@ impl Guardian {
         }
     }
 
-    /// The engine ends without having been told to: somebody must tell the cluster, now.
+    /// On an unrequested engine exit, starts a supervisor if none is connected, so that the cluster is notified immediately.
     pub fn leave(&self) {
         let Some(command) = &self.command else {
             return;
@@ -64,9 +63,11 @@ impl Guardian {
         if self.watch.attended.load(Ordering::SeqCst) {
             return;
         }
-        tracing::warn!("there is no supervisor to tell of this end: another one is started");
+        tracing::warn!(
+            "engine is exiting with no supervisor connected; starting one to report the failure"
+        );
         if let Err(error) = start(command) {
-            tracing::error!(%error, "no supervisor could be started");
+            tracing::error!(%error, "failed to start a supervisor");
         }
     }
 }
@@ -84,34 +85,34 @@ impl Attended for Guardian {
         let thread = thread::Builder::new().name("guardian".to_owned());
         if let Err(error) = thread.spawn(move || watch.bring_back(&command)) {
             self.watch.going_on.store(false, Ordering::SeqCst);
-            tracing::error!(%error, "the supervisor is gone, and nobody can look after it");
+            tracing::error!(%error, "supervisor disconnected; failed to start the respawn thread");
         }
     }
 }
 
 impl Watch {
-    /// Until somebody listens.
+    /// Respawns the supervisor until one connects.
     fn bring_back(&self, command: &SupervisorCommand) {
-        // Whoever ends it on purpose ends the engine next, or connects anew.
+        // Wait first: an intentional disconnect is followed by an engine stop or a reconnect.
         let mut pause = self.absence_max;
         loop {
             thread::sleep(pause);
             if self.attended.load(Ordering::SeqCst) {
                 self.going_on.store(false, Ordering::SeqCst);
-                // It may have gone before this thread was seen to end.
+                // The supervisor may have disconnected again before the flag was cleared.
                 let is_deserted = !self.attended.load(Ordering::SeqCst);
                 if is_deserted && !self.going_on.swap(true, Ordering::SeqCst) {
                     continue;
                 }
                 return;
             }
-            tracing::warn!("the supervisor is gone: another one is started");
+            tracing::warn!("supervisor disconnected; starting a new one");
             let began = Instant::now();
-            // Waited for, so that it leaves no zombie.
+            // Reap the child to avoid a zombie.
             if let Err(error) = start(command).and_then(|mut child| child.wait()) {
-                tracing::error!(%error, "no supervisor could be started");
+                tracing::error!(%error, "failed to start a supervisor");
             }
-            // One that dies at once dies again.
+            // Back off after an early exit, which is likely to recur.
             let lived = began.elapsed();
             pause = if lived < self.apart {
                 self.apart
@@ -131,14 +132,14 @@ fn start(command: &SupervisorCommand) -> io::Result<Child> {
         .create(true)
         .mode(0o600)
         .open(&command.log)
-        // A disk that takes no file must not keep it from coming back.
+        // A failure to open the log must not prevent the respawn.
         .or_else(|_| OpenOptions::new().append(true).open("/dev/null"))?;
     Command::new(program)
         .args(arguments)
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
-        // What ends the engine's group must not end the one that has to tell of it.
+        // The supervisor must survive a signal to the engine's process group in order to report it.
         .process_group(0)
         .spawn()
 }
@@ -165,19 +166,19 @@ mod tests {
     fn await_starts(folder: &Path, count: usize) {
         let patience = Instant::now() + Duration::from_secs(60);
         while started(folder) < count {
-            assert!(Instant::now() < patience, "nobody was started");
+            assert!(Instant::now() < patience, "timed out waiting for a respawn");
             thread::sleep(Duration::from_millis(20));
         }
     }
 
     #[test]
-    fn one_that_is_gone_is_brought_back_until_somebody_listens() {
-        let folder = tempfile::tempdir().expect("a folder");
+    fn respawns_until_a_supervisor_connects() {
+        let folder = tempfile::tempdir().expect("create or locate the directory");
         let [absence_max, apart] = [50, 500].map(Duration::from_millis);
         let mut guardian = Guardian::with_pauses(Some(command(folder.path())), absence_max, apart);
         guardian.changed(true);
         guardian.changed(false);
-        // The first dies at once and is not the last.
+        // The first supervisor exits immediately, so a second one must start.
         await_starts(folder.path(), 2);
         guardian.changed(true);
         while guardian.watch.going_on.load(Ordering::SeqCst) {
@@ -189,8 +190,8 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_that_nobody_listens_to_does_not_end_unheard() {
-        let folder = tempfile::tempdir().expect("a folder");
+    fn fatal_exit_starts_supervisor_only_if_disconnected() {
+        let folder = tempfile::tempdir().expect("create or locate the directory");
         let mut guardian = Guardian::new(Some(command(folder.path())));
         guardian.changed(true);
         guardian.leave();
@@ -202,8 +203,8 @@ mod tests {
     }
 
     #[test]
-    fn one_that_comes_back_by_itself_is_the_only_one() {
-        let folder = tempfile::tempdir().expect("a folder");
+    fn reconnect_prevents_respawn() {
+        let folder = tempfile::tempdir().expect("create or locate the directory");
         let mut guardian = Guardian::new(Some(command(folder.path())));
         guardian.changed(true);
         guardian.changed(false);

@@ -1,4 +1,4 @@
-//! How another thread gets the data thread out of its poll.
+//! Lets other threads wake the data thread from poll(2).
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -6,15 +6,15 @@ use std::sync::Arc;
 
 use rustix::event::{EventfdFlags, eventfd};
 
-/// An eventfd that several threads ring and one listens to.
+/// An eventfd that several threads signal and one thread polls.
 #[derive(Debug, Clone)]
 pub struct Wake(Arc<OwnedFd>);
 
 impl Wake {
-    /// A silent one.
+    /// Creates an unsignalled eventfd.
     ///
     /// # Errors
-    /// Whatever eventfd(2) reports.
+    /// The error from eventfd(2).
     pub fn new() -> io::Result<Self> {
         Ok(Self(Arc::new(eventfd(
             0,
@@ -22,13 +22,13 @@ impl Wake {
         )?)))
     }
 
-    /// Makes the listener's poll return.
+    /// Wakes the polling thread.
     pub fn ring(&self) {
-        // Fails only if the counter is full, and then the listener is rung already.
+        // The write fails only if the counter is full, in which case a wakeup is already pending.
         let _ = rustix::io::write(&*self.0, &1u64.to_ne_bytes());
     }
 
-    /// Makes it silent again.
+    /// Clears the pending wakeup.
     pub fn hush(&self) {
         let _ = rustix::io::read(&*self.0, &mut [0; 8]);
     }

@@ -1,8 +1,8 @@
-//! Whether a store does what it is asked for, or hangs.
+//! I/O counters that distinguish a slow backend from a hung one.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What it has been asked for, and what of that it has done.
+/// Counts started and completed backend operations.
 #[derive(Debug, Default)]
 pub struct Activity {
     asked: AtomicU64,
@@ -10,7 +10,7 @@ pub struct Activity {
 }
 
 impl Activity {
-    /// Whoever waits for `work` waits for the store.
+    /// Runs `work` and counts it as one backend operation.
     pub fn count<T>(&self, work: impl FnOnce() -> T) -> T {
         self.asked.fetch_add(1, Ordering::Relaxed);
         let done = work();
@@ -18,13 +18,13 @@ impl Activity {
         done
     }
 
-    /// Whether it is doing something.
+    /// Whether an operation is in flight.
     pub fn is_busy(&self) -> bool {
         let done = self.done();
         self.asked.load(Ordering::Relaxed) != done
     }
 
-    /// A number that grows whenever it has done something: one that hangs has not.
+    /// The number of completed operations. It stops increasing when the backend hangs.
     pub fn done(&self) -> u64 {
         self.done.load(Ordering::Relaxed)
     }

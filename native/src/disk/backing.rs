@@ -1,4 +1,4 @@
-//! What a store is read and written through while it is open.
+//! The I/O interface of an open storage backend.
 
 use std::fmt::Debug;
 use std::fs::File;
@@ -9,12 +9,12 @@ use std::os::unix::fs::FileExt;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
-/// Several threads may use it at once. Reads and writes are of whole blocks.
+/// Thread-safe block I/O. Reads and writes must be block-aligned.
 pub trait Backing: Debug + Send + Sync {
-    /// Reads from `offset` on.
+    /// Fills `into` with the data at `offset`.
     ///
     /// # Errors
-    /// Whatever is reported by what is below; the same for the others.
+    /// The I/O error of the underlying storage.
     fn read(&self, offset: u64, into: &mut [u8]) -> io::Result<()>;
 
     /// Writes `data`.
@@ -23,16 +23,16 @@ pub trait Backing: Debug + Send + Sync {
     /// See [`Backing::read`].
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()>;
 
-    /// Writes zeroes; with `unmap` their room may be given back.
+    /// Writes zeroes. With `unmap`, the range may be deallocated.
     ///
     /// # Errors
-    /// See [`Backing::read`]; [`io::ErrorKind::Unsupported`] if they have to be written like anything else.
+    /// See [`Backing::read`]. [`io::ErrorKind::Unsupported`] means that the caller must fall back to ordinary writes.
     fn zero(&self, range: Range<u64>, unmap: bool) -> io::Result<()>;
 
-    /// All that was written survives a power failure from here on.
+    /// Flushes all completed writes to stable storage.
     ///
     /// # Errors
-    /// See [`Backing::read`]. Nobody knows what of it survives then, also after another call that succeeds.
+    /// See [`Backing::read`]. After a failure, earlier writes may be lost even if a later flush succeeds.
     fn flush(&self) -> io::Result<()>;
 }
 
@@ -54,7 +54,7 @@ impl Backing for File {
         };
         let flags = how | FallocateFlags::KEEP_SIZE;
         match fallocate(self, flags, range.start, range.end - range.start) {
-            // Not every store can.
+            // Not every file system or device supports this `fallocate` mode.
             Err(Errno::OPNOTSUPP | Errno::INVAL | Errno::NODEV) => {
                 Err(io::ErrorKind::Unsupported.into())
             }

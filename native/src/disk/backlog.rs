@@ -1,7 +1,7 @@
-//! What the guest was told is written, and its stores may not have.
+//! The write buffer: writes that have completed for the guest but may not be on stable storage yet.
 //!
 //! ```text
-//!  write, flush ─► open ──seal──► sealed ──Acked──► due ──carried out, in order──► gone
+//!  write, flush ─► open ──seal──► sealed ──Acked──► due ──ordered writeback──► stored
 //!                   ▲                │                ▲
 //!                   └─────unseal─────┘                └── Solo: all of it
 //! ```
@@ -16,19 +16,19 @@ use super::extents::Extents;
 use super::writes::Writes;
 use crate::release::{Acked, Solo};
 
-/// Writes that wait, of all disks of a guest.
+/// The buffered writes of all disks of a guest.
 #[derive(Debug)]
 pub struct Backlog {
     disks: usize,
     open: Writes,
     sealed: Option<(u64, Arc<Writes>)>,
     due: VecDeque<Arc<Writes>>,
-    /// What an epoch without writes has: a guest that stands still does not wait for memory.
+    /// Shared by all epochs without writes, to avoid an allocation while the guest is paused.
     none: Arc<Writes>,
 }
 
 impl Backlog {
-    /// An empty one, of a guest with so many disks.
+    /// Creates an empty buffer for `disks` disks.
     pub fn new(disks: usize) -> Self {
         Self {
             disks,
@@ -39,27 +39,27 @@ impl Backlog {
         }
     }
 
-    /// Data is written in the running epoch.
+    /// Adds a write to the current epoch.
     pub fn write(&mut self, disk: usize, offset: u64, data: Bytes) {
         self.open.write(disk, offset, data);
     }
 
-    /// Zeroes are written in the running epoch.
+    /// Adds a write-zeroes request to the current epoch.
     pub fn zero(&mut self, disk: usize, range: Range<u64>, unmap: bool) {
         self.open.zero(disk, range, unmap);
     }
 
-    /// A disk is flushed in the running epoch.
+    /// Adds a flush to the current epoch.
     pub fn flush(&mut self, disk: usize) {
         self.open.flush(disk);
     }
 
-    /// Memory that the running epoch takes.
+    /// Memory used by the current epoch, in bytes.
     pub fn charged_to_epoch(&self) -> usize {
         self.open.charged()
     }
 
-    /// Memory that it takes.
+    /// Memory used by the whole buffer, in bytes.
     pub fn charged(&self) -> usize {
         let due: usize = self.due.iter().map(|writes| writes.charged()).sum();
         let sealed = self
@@ -69,7 +69,7 @@ impl Backlog {
         self.open.charged() + sealed + due
     }
 
-    /// What of `range` is newer here than in the store, the newest at each place.
+    /// Returns the latest buffered data within `range`.
     pub fn find(&self, disk: usize, range: &Range<u64>) -> Extents {
         let mut found = Extents::default();
         let sealed = self.sealed.iter().map(|(_, writes)| writes);
@@ -80,12 +80,12 @@ impl Backlog {
         found
     }
 
-    /// Ends the running epoch: what was written in it belongs to `epoch`, and goes to the secondary with it.
+    /// Closes the current epoch as `epoch` and returns its writes for the checkpoint.
     ///
     /// # Panics
     /// If another epoch is sealed already.
     pub fn seal(&mut self, epoch: u64) -> Arc<Writes> {
-        assert!(self.sealed.is_none(), "one epoch at a time is on its way");
+        assert!(self.sealed.is_none(), "only one epoch may be in flight");
         let writes = if self.open.is_empty() {
             Arc::clone(&self.none)
         } else {
@@ -95,7 +95,7 @@ impl Backlog {
         writes
     }
 
-    /// Takes the sealed epoch back: its transaction failed.
+    /// Merges the sealed epoch back into the current one after its transaction failed.
     pub fn unseal(&mut self) {
         if let Some((_, writes)) = self.sealed.take() {
             let later = std::mem::replace(&mut self.open, Arc::unwrap_or_clone(writes));
@@ -103,14 +103,14 @@ impl Backlog {
         }
     }
 
-    /// The secondary has the sealed epoch: it may be carried out.
+    /// Queues the sealed epoch for writeback if `permit` acknowledges it.
     pub fn settle(&mut self, permit: &Acked) {
         if let Some((_, writes)) = self.sealed.take_if(|(epoch, _)| *epoch == permit.epoch()) {
             self.owe(writes);
         }
     }
 
-    /// Nobody else has the guest: everything may be carried out.
+    /// Queues all writes for writeback because the guest runs unprotected.
     pub fn settle_all(&mut self, _permit: &Solo) {
         self.unseal();
         let writes = std::mem::replace(&mut self.open, Writes::new(self.disks));
@@ -123,17 +123,17 @@ impl Backlog {
         }
     }
 
-    /// What is to be carried out next. It stays until that is done: until then it is what is read.
+    /// The next epoch to write back. It stays in the buffer to serve reads until its writeback completes.
     pub fn next(&self) -> Option<Arc<Writes>> {
         self.due.front().cloned()
     }
 
-    /// The next one has been carried out, and survives a power failure.
+    /// Removes the oldest queued epoch, which is now on stable storage.
     pub fn carried_out(&mut self) {
         self.due.pop_front();
     }
 
-    /// Whether nothing that may be carried out is left to be.
+    /// Whether the writeback queue is empty.
     pub fn is_settled(&self) -> bool {
         self.due.is_empty()
     }
@@ -182,15 +182,16 @@ mod tests {
             generation: 1,
             epoch,
         };
-        Acked::from_frame(&Header::forged_ack(1, epoch), awaited).expect("that very one")
+        Acked::from_frame(&Header::forged_ack(1, epoch), awaited)
+            .expect("the ack matches the epoch")
     }
 
-    /// A backlog above a store, and what the guest must find.
+    /// A write buffer, a model backend and the contents that the guest must read.
     struct Play {
         backlog: Backlog,
         store: [u8; BYTES as usize],
         wanted: [u8; BYTES as usize],
-        /// The disk as it was when each acknowledged epoch was sealed.
+        /// The disk contents when the in-flight epoch was sealed.
         sealed: Option<[u8; BYTES as usize]>,
         acked: [u8; BYTES as usize],
         epoch: u64,
@@ -210,7 +211,7 @@ mod tests {
         }
 
         fn step(&mut self, number: usize, step: Step) {
-            let byte = u8::try_from(number + 1).expect("few");
+            let byte = u8::try_from(number + 1).expect("the step number fits in u8");
             let place = |range: &Range<u64>| range.start as usize..range.end as usize;
             match step {
                 Step::Write(range) => {
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_that_wrote_nothing_is_not_waited_for() {
+    fn empty_epoch_needs_no_writeback() {
         let mut backlog = Backlog::new(1);
         backlog.seal(1);
         backlog.settle(&acked(1));
@@ -289,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ack_of_another_epoch_lets_nothing_through() {
+    fn ack_for_another_epoch_releases_nothing() {
         let mut backlog = Backlog::new(1);
         backlog.zero(0, 0..1, false);
         backlog.seal(2);

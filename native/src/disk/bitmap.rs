@@ -1,9 +1,9 @@
-//! Where a copy of a disk may differ from the one on another host, so that a power failure does not undo it: what a resync has to
-//! bring.
+//! The persistent write-intent bitmap. It records the chunks in which two disk replicas may differ, which a resync must
+//! copy.
 //!
-//! Every host marks a part, for good, before it writes there. So whichever of them dies, and when, all that differs is marked on one of
-//! the two. Marks go when both have the same there, and may go late: the file has more of them than there must be, so that a guest
-//! which writes here and there seldom waits for one.
+//! Each host durably marks a chunk dirty before it writes to the chunk. After any crash, the union of both bitmaps therefore
+//! covers all differences. Bits are cleared lazily once both replicas match. The file holds a superset of the dirty bits, so
+//! random writes rarely wait for a bitmap update.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -23,36 +23,36 @@ use super::bitmap_file::{
 use super::mark::Known;
 use super::marks::Marks;
 
-/// Parts of a disk, unless that is too large for so many.
+/// Minimum chunk size. A large disk uses larger chunks to stay within the maximum chunk count.
 const PART_BYTES: u64 = 64 << 10;
-/// Most parts: their bits fit in a frame.
+/// Maximum number of chunks. The bitmap must fit in one frame.
 const PARTS_MAX: u64 = 1 << 22;
-/// Parts that the file has marked together: a mark costs a flush of the host's disk.
+/// Number of adjacent chunks marked together in the file, because each update costs a flush.
 const GROUP: usize = 64;
 
-/// Why there is no bitmap.
+/// An I/O error on the bitmap file.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot use the bitmap {path}")]
+#[error("failed to access the dirty bitmap {path}")]
 pub struct BitmapError {
-    /// Its file.
+    /// The path of the bitmap file.
     pub path: PathBuf,
-    /// Why.
+    /// The underlying error.
     #[source]
     pub source: io::Error,
 }
 
-/// What is on a disk of which marks are made.
+/// The state of a disk when its bitmap is created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Contents {
-    /// Whatever somebody has put there.
+    /// The disk contains data.
     Something,
-    /// Nothing, and there never was.
+    /// The disk has always been blank.
     Nothing,
-    /// Not all that was there: the other host has what is missing.
+    /// The disk has lost data and needs a resync from the peer.
     Lost,
 }
 
-/// Marks of one disk.
+/// The dirty bitmap of one disk.
 #[derive(Debug)]
 pub struct Bitmap {
     path: PathBuf,
@@ -60,14 +60,14 @@ pub struct Bitmap {
     /// [`Known::name`] of the disk.
     store: String,
     bytes: u64,
-    /// Who has the disk open.
+    /// The number of open handles to the disk.
     users: AtomicUsize,
-    /// As in the header.
+    /// A lock-free copy of the header flag.
     has_content: AtomicBool,
-    /// Held by whoever writes it. Never taken by one who holds `state`.
+    /// Held while the header is written. Never lock it while holding `state`.
     header: Mutex<Header>,
     state: Mutex<State>,
-    /// Held by whoever writes to the file. Never taken by one who holds `state`.
+    /// Serializes writes of bitmap pages. Never lock it while holding `state`.
     writing: Mutex<()>,
 }
 
@@ -75,14 +75,14 @@ pub struct Bitmap {
 struct State {
     copy: Copy,
     marks: Marks,
-    /// What the file is to have: all marks, and some more.
+    /// The target contents of the file: a superset of the dirty bits.
     wanted: FixedBitSet,
-    /// What it has.
+    /// The bits known to be on stable storage.
     durable: FixedBitSet,
 }
 
 impl State {
-    /// The file is to have these parts; returns what it lacks of them, and what is around that.
+    /// Adds `parts` to the target bits. If any is not durable yet, returns the enclosing groups, which must be saved.
     fn want(&mut self, parts: Range<usize>) -> Option<Range<usize>> {
         self.wanted.insert_range(parts.clone());
         if self.durable.contains_all_in_range(parts.clone()) {
@@ -94,13 +94,13 @@ impl State {
         Some(group)
     }
 
-    /// The pages among these that the file has to be given, with their bits.
+    /// Returns the number and new contents of each changed page within `pages`.
     fn begin_saving(&mut self, pages: Range<usize>) -> Vec<(usize, [u8; PAGE_BYTES])> {
         let mut changed = Vec::new();
         for page in pages {
             let (new, old) = (page_of(&self.wanted, page), page_of(&self.durable, page));
             if new != old {
-                // Of what goes nobody may believe that it is there still.
+                // A bit that is being cleared must stop counting as durable before the write starts.
                 let kept = std::array::from_fn(|at| new[at] & old[at]);
                 put_page(&mut self.durable, page, &kept);
                 changed.push((page, new));
@@ -110,7 +110,7 @@ impl State {
     }
 }
 
-/// A write that is under way.
+/// Keeps the chunks of an in-flight write dirty until it is dropped.
 #[derive(Debug)]
 pub struct UnderWay<'a> {
     bitmap: &'a Bitmap,
@@ -124,10 +124,10 @@ impl Drop for UnderWay<'_> {
 }
 
 impl Bitmap {
-    /// One of a disk of `bytes` bytes on a store that is `known`, of which no other copy is: all of it is marked.
+    /// Creates a fully dirty bitmap with a new replica ID, for the backend `known` of size `bytes`.
     ///
     /// # Errors
-    /// A [`BitmapError`]; what was there before is there still.
+    /// A [`BitmapError`]. The previous file is preserved.
     pub fn create(
         path: &Path,
         bytes: u64,
@@ -150,11 +150,11 @@ impl Bitmap {
             .map_err(|source| of_path(path, source))
     }
 
-    /// The one that is there; `None` if there is none, or none that can be read, or that of another disk, or of this one before somebody
-    /// else has written to it: then nothing is known of any other copy.
+    /// Loads an existing bitmap. Returns `None` if the file is missing, corrupt or belongs to another disk, or if the disk
+    /// was modified externally. The differences from the peer are then unknown.
     ///
     /// # Errors
-    /// A [`BitmapError`] if that cannot be told.
+    /// A [`BitmapError`] on an I/O error.
     pub fn find(path: &Path, bytes: u64, known: &Known) -> Result<Option<Self>, BitmapError> {
         let mut file = match open(path) {
             Ok(file) => file,
@@ -169,7 +169,7 @@ impl Bitmap {
                 let header = decode_header(&header).filter(|header| header.is_about(bytes, known));
                 let marks = decode_bits(&bits, parts(bytes));
                 let found = header.map(|header| Self::of(path, file, known, header, marks));
-                // From here on it is in use.
+                // Clear the clean-close timestamp, because the disk is in use again.
                 found.iter().try_for_each(|found| found.leave(0))?;
                 Ok(found)
             }
@@ -207,32 +207,32 @@ impl Bitmap {
         &self.store
     }
 
-    /// Its file.
+    /// The path of the bitmap file.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Which copy the disk is.
+    /// The ID and consistency flag of this replica.
     pub fn copy(&self) -> Copy {
         self.lock().copy
     }
 
-    /// Says which copy the disk is from here on.
+    /// Durably sets the replica ID and consistency flag.
     ///
     /// # Errors
-    /// A [`BitmapError`]: then nobody knows what is there after a power failure.
+    /// A [`BitmapError`]. The header on stable storage is then undefined.
     pub fn set_copy(&self, copy: Copy) -> Result<(), BitmapError> {
         self.change_header(|header| header.copy = copy)?;
         self.lock().copy = copy;
         Ok(())
     }
 
-    /// Whether something was put on the disk.
+    /// Whether the disk has ever contained data.
     pub fn has_content(&self) -> bool {
         self.has_content.load(Ordering::Relaxed)
     }
 
-    /// Something is about to be.
+    /// Records that the disk contains data. Call this before the write.
     ///
     /// # Errors
     /// A [`BitmapError`].
@@ -242,22 +242,22 @@ impl Bitmap {
         Ok(())
     }
 
-    /// Somebody has the disk open from here on, and may write to it.
+    /// Records that the disk has been opened and may be written.
     ///
     /// # Errors
-    /// A [`BitmapError`]: then he must not.
+    /// A [`BitmapError`]. The caller must then not write to the disk.
     pub fn enter(&self) -> Result<(), BitmapError> {
         self.users.fetch_add(1, Ordering::SeqCst);
         let noted = self.change_header(|header| header.left_ns = 0);
         noted.inspect_err(|_| self.exit())
     }
 
-    /// He has closed it.
+    /// Records that one handle to the disk has been closed.
     pub fn exit(&self) {
         self.users.fetch_sub(1, Ordering::SeqCst);
     }
 
-    /// This host has written to the disk last at `written_ns` (see [`Known::written_ns`]), unless somebody has it open.
+    /// Records a clean close with the modification time [`Known::written_ns`]. Does nothing while the disk is open.
     ///
     /// # Errors
     /// A [`BitmapError`].
@@ -283,17 +283,19 @@ impl Bitmap {
         Ok(())
     }
 
-    /// Bytes of a part; all parts but the last have them.
+    /// The chunk size in bytes. The last chunk may be shorter.
     pub fn part_bytes(&self) -> u64 {
         part_bytes(self.bytes)
     }
 
-    /// The parts of which something is in `range` of the disk.
+    /// The chunks that overlap the byte range `range`.
     ///
     /// # Panics
-    /// If it ends beyond the disk.
+    /// If a chunk index does not fit in `usize`.
     pub fn parts_of(&self, range: &Range<u64>) -> Range<usize> {
-        let part = |at: u64| usize::try_from(at / self.part_bytes()).expect("within the disk");
+        let part = |at: u64| {
+            usize::try_from(at / self.part_bytes()).expect("the chunk index fits in usize")
+        };
         if range.is_empty() {
             0..0
         } else {
@@ -301,16 +303,16 @@ impl Bitmap {
         }
     }
 
-    /// Where these parts are.
+    /// The byte range that the given chunks cover.
     pub fn range_of(&self, parts: &Range<usize>) -> Range<u64> {
         let at = |part: usize| (part as u64 * self.part_bytes()).min(self.bytes);
         at(parts.start)..at(parts.end)
     }
 
-    /// These ranges of the disk may differ from here on, also after a power failure. Returns at once if that is so already.
+    /// Durably marks the byte ranges dirty. Does no I/O if the file already covers them.
     ///
     /// # Errors
-    /// Whatever the file reports: then nothing may be written there.
+    /// An I/O error on the bitmap file. The caller must then not write to these ranges.
     pub fn mark(&self, ranges: impl Iterator<Item = Range<u64>>) -> io::Result<()> {
         let mut state = self.lock();
         if !state.copy.is_whole {
@@ -328,7 +330,7 @@ impl Bitmap {
         missing.map_or(Ok(()), |parts| self.save(parts))
     }
 
-    /// The same of one range, which is written until the result is dropped.
+    /// Durably marks one range dirty. The write counts as in flight until the result is dropped.
     ///
     /// # Errors
     /// See [`Bitmap::mark`].
@@ -350,19 +352,19 @@ impl Bitmap {
         Ok(under_way)
     }
 
-    /// Both hosts have for good what was written until now.
+    /// Clears the dirty bits after both hosts have durably stored all completed writes.
     pub fn agree(&self) {
         let state = &mut *self.lock();
         state.marks.agree();
         state.wanted.clone_from(state.marks.differ());
     }
 
-    /// All parts that may differ.
+    /// Returns the dirty chunks.
     pub fn marked(&self) -> FixedBitSet {
         self.lock().marks.differ().clone()
     }
 
-    /// The same as the other host is told.
+    /// Encodes the dirty chunks for the peer.
     pub fn to_bytes(&self) -> Vec<u8> {
         let marked = self.marked();
         let mut bytes: Vec<u8> = (marked.as_slice().iter())
@@ -372,8 +374,8 @@ impl Bitmap {
         bytes
     }
 
-    /// The other host says that these may differ, by [`Bitmap::to_bytes`]; `None` if it has a copy of another disk, and everything may.
-    /// Returns when a power failure would not undo it.
+    /// Durably merges the peer's bitmap, as encoded by [`Bitmap::to_bytes`]. `None` means that the peer's replica is
+    /// unrelated, and marks every chunk dirty.
     ///
     /// # Errors
     /// A [`BitmapError`].
@@ -387,43 +389,43 @@ impl Bitmap {
         self.tidy()
     }
 
-    /// From here on [`Bitmap::take`] says what the other host lacks.
+    /// Starts a resync. [`Bitmap::take`] then returns the chunks to send.
     pub fn send(&self) {
         self.lock().marks.send();
     }
 
-    /// Nothing more is sent.
+    /// Ends the resync.
     pub fn end_sending(&self) {
         self.lock().marks.end_sending();
     }
 
-    /// Bytes that the other host lacks.
+    /// The number of bytes that remain to be sent.
     pub fn lacking(&self) -> u64 {
         self.lock().marks.lacking() as u64 * self.part_bytes()
     }
 
-    /// The first parts that it lacks, from this one on; they are to be read after that.
+    /// Dequeues up to `most` consecutive unsent chunks at or after `from`. Read their data only after this call.
     pub fn take(&self, from: usize, most: usize) -> Option<Range<usize>> {
         self.lock().marks.take(from, most)
     }
 
-    /// Both hosts have for good what was read of these.
+    /// Records that both hosts have durably stored the data sent for these chunks.
     pub fn confirm(&self, parts: Range<usize>) {
         let state = &mut *self.lock();
         state.marks.confirm(parts);
         state.wanted.clone_from(state.marks.differ());
     }
 
-    /// Lets the file forget what has been cleared.
+    /// Writes the cleared bits to the file.
     ///
     /// # Errors
-    /// A [`BitmapError`]; it has more marks than it must have then.
+    /// A [`BitmapError`]. The file then keeps extra dirty bits, which is safe.
     pub fn tidy(&self) -> Result<(), BitmapError> {
         let saved = self.save(0..parts(self.bytes));
         saved.map_err(|source| of_path(&self.path, source))
     }
 
-    /// As long as this is there, the disk with the file takes nothing.
+    /// Simulates hung I/O on the bitmap file until the guard is dropped.
     #[cfg(test)]
     pub fn hang(&self) -> MutexGuard<'_, ()> {
         self.writing.lock().unwrap_or_else(PoisonError::into_inner)
@@ -433,8 +435,7 @@ impl Bitmap {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes every page of these parts that is not as it should be, and waits for the disk once. Several that come meanwhile have
-    /// their marks written by one of them.
+    /// Writes the changed bitmap pages that cover `parts`, with one flush. Updates from waiting callers are batched.
     fn save(&self, parts: Range<usize>) -> io::Result<()> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let pages = parts.start / PAGE_BITS..parts.end.div_ceil(PAGE_BITS);
@@ -462,14 +463,14 @@ fn of_path(path: &Path, source: io::Error) -> BitmapError {
     }
 }
 
-/// Those of the parts of a disk with so many bytes: a power of two.
+/// The chunk size for a disk of size `bytes`. It is a power of two.
 pub fn part_bytes(bytes: u64) -> u64 {
     let least = bytes.div_ceil(PARTS_MAX).next_power_of_two();
     least.max(PART_BYTES)
 }
 
 fn parts(bytes: u64) -> usize {
-    usize::try_from(bytes.div_ceil(part_bytes(bytes))).expect("there is a bound")
+    usize::try_from(bytes.div_ceil(part_bytes(bytes))).expect("the chunk count is bounded")
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
-//! The file of a [`Bitmap`](super::Bitmap).
+//! The file format of a [`Bitmap`](super::Bitmap).
 //!
 //! ```text
 //! one page: header (see `encode_header()`)
-//! then a bit for each part of the disk, lowest first
+//! then one bit per chunk, least significant bit first
 //! ```
-//! A page of bits is written in place. One that a power failure cuts short has some new bits and some old ones, and that is right
-//! either way: nobody relies on a mark before the write that makes it has ended, and one that goes could have gone before.
+//! Bitmap pages are updated in place. A torn write leaves a mix of old and new bits, which is safe. No caller relies on a
+//! new bit before the write completes, and a bit that is being cleared is already obsolete.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -23,17 +23,17 @@ const VERSION: u32 = 3;
 pub(super) const PAGE_BYTES: usize = 4096;
 pub(super) const PAGE_BITS: usize = PAGE_BYTES * 8;
 
-/// Which copy this is.
+/// The identity and state of a disk replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Copy {
-    /// Given to both copies when one is made from the other: only then do the marks of both say all that differs.
+    /// Assigned to both replicas by a full sync. The two bitmaps cover all differences only if the IDs match.
     pub id: Uuid,
-    /// It is a disk, and not a mixture of two: nobody was bringing it up to date when this was written. Marks are made only then:
-    /// until it is whole the other host has them.
+    /// Whether the replica is consistent, that is, not partway through a resync. Only a consistent replica records dirty
+    /// bits. During a resync, the source records them.
     pub is_whole: bool,
 }
 
-/// What the file is about.
+/// The file header, which identifies the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Header {
     /// Size of the disk.
@@ -41,11 +41,11 @@ pub(super) struct Header {
     pub(super) copy: Copy,
     /// A digest of [`Known::name`] and [`Known::owner`].
     pub(super) store: u64,
-    /// One of the latter.
+    /// A digest of [`Known::owner`].
     pub(super) owner: u64,
-    /// Something was put on it.
+    /// Whether the disk has ever contained data.
     pub(super) has_content: bool,
-    /// [`Known::written_ns`] when it was left in order. 0: it is in use, or was when its host died.
+    /// [`Known::written_ns`] at the last clean close. It is 0 while the disk is in use and after a crash.
     pub(super) left_ns: i64,
 }
 
@@ -61,7 +61,7 @@ impl Header {
         }
     }
 
-    /// Whether nobody else can have written to the store since.
+    /// Whether the header matches the backend and shows no external modification.
     pub(super) fn is_about(&self, bytes: u64, known: &Known) -> bool {
         let now = Self::new(bytes, self.copy, known);
         let is_untouched = [0, known.written_ns].contains(&self.left_ns);
@@ -69,19 +69,19 @@ impl Header {
     }
 }
 
-/// What marks say of the disk that had them, when they do not fit any more.
+/// The previous state of a disk, according to a bitmap that no longer matches it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Former {
-    /// Nothing was ever put on it, or it was none of this owner.
+    /// The disk was always blank or belonged to another owner.
     New,
-    /// Something was put on it.
+    /// The disk contained data.
     Used,
-    /// It is this store, and another host was bringing it up to date.
+    /// This backend was the target of an unfinished resync.
     Half,
 }
 
 impl Former {
-    /// By the file at `path`, for a store that is `known`. One that is not there, or cannot be read, says nothing.
+    /// Reads the state of backend `known` from the bitmap at `path`. A missing or unreadable file yields [`Former::New`].
     pub fn read(path: &Path, known: &Known) -> Self {
         let mut page = [0; PAGE_BYTES];
         let read = open(path).and_then(|mut file| file.read_exact(&mut page));
@@ -103,7 +103,7 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
     OpenOptions::new().read(true).write(true).open(path)
 }
 
-/// Puts a whole file in the place of whatever was there.
+/// Atomically replaces the bitmap file.
 pub(super) fn write_anew(path: &Path, header: Header, marks: &FixedBitSet) -> io::Result<()> {
     let next = path.with_extension("new");
     let mut options = OpenOptions::new();
@@ -123,8 +123,8 @@ pub(super) fn write_anew(path: &Path, header: Header, marks: &FixedBitSet) -> io
 }
 
 /// ```text
-/// 8 magic, u32 version, u16 whether the copy is whole, u16 whether something was put on it, 16 id, u64 bytes of the disk, u64 store, i64 left, u64 owner,
-/// u64 xxh3 of all before
+/// 8 magic, u32 version, u16 consistent, u16 has content, 16 replica ID, u64 disk size, u64 backend digest, i64 mtime at
+/// clean close, u64 owner digest, u64 xxh3 of the preceding bytes
 /// ```
 pub(super) fn encode_header(header: Header) -> [u8; PAGE_BYTES] {
     let mut page = [0; PAGE_BYTES];
@@ -142,7 +142,7 @@ pub(super) fn encode_header(header: Header) -> [u8; PAGE_BYTES] {
     page
 }
 
-/// `None`: it is none, or not whole.
+/// Returns `None` if the page is not a valid header.
 pub(super) fn decode_header(page: &[u8; PAGE_BYTES]) -> Option<Header> {
     let header = Header {
         bytes: u64::from_le_bytes(*page[32..].first_chunk()?),
@@ -184,7 +184,7 @@ pub(super) fn full(parts: usize) -> FixedBitSet {
     all
 }
 
-/// The first `parts` bits; those that are not there are 0.
+/// Decodes the first `parts` bits. Missing bits are 0.
 pub(super) fn decode_bits(bytes: &[u8], parts: usize) -> FixedBitSet {
     let words = bytes.chunks(WORD_BYTES).map(|bytes| {
         let mut word = [0; WORD_BYTES];
@@ -195,10 +195,13 @@ pub(super) fn decode_bits(bytes: &[u8], parts: usize) -> FixedBitSet {
     for (place, word) in marks.as_mut_slice().iter_mut().zip(words) {
         *place = word;
     }
-    // Bits beyond the disk are nobody's.
+    // Clear the bits beyond the end of the disk.
     let beyond = parts..marks.as_slice().len() * usize::BITS as usize;
     if !beyond.is_empty() {
-        let last = marks.as_mut_slice().last_mut().expect("there is one");
+        let last = marks
+            .as_mut_slice()
+            .last_mut()
+            .expect("the bitmap is not empty");
         *last &= usize::MAX >> beyond.len();
     }
     marks

@@ -1,4 +1,4 @@
-//! Reads and writes of any bytes, through whole blocks: another host may have smaller ones, and the guest knows of those.
+//! Unaligned I/O on top of whole blocks. The guest may have started on a host with a smaller block size.
 
 use std::io;
 use std::ops::Range;
@@ -9,18 +9,18 @@ use super::backing::Backing;
 use super::buffer::Buffer;
 use crate::limits::DISK_ZEROES_BYTES;
 
-/// A store that is open.
+/// An open backend that accepts unaligned requests.
 #[derive(Debug)]
 pub struct Blocks {
     backing: Box<dyn Backing>,
     block_bytes: u64,
     activity: Arc<Activity>,
-    /// Held by who writes less than whole blocks.
+    /// Serializes read-modify-write cycles.
     patching: Mutex<()>,
 }
 
 impl Blocks {
-    /// Those of `backing`, which reads and writes `block_bytes` at least.
+    /// Wraps `backing`, whose minimum I/O size is `block_bytes`.
     pub fn new(backing: Box<dyn Backing>, block_bytes: u32, activity: Arc<Activity>) -> Self {
         Self {
             backing,
@@ -30,10 +30,10 @@ impl Blocks {
         }
     }
 
-    /// Reads from `offset` on.
+    /// Fills `into` with the data at `offset`.
     ///
     /// # Errors
-    /// Whatever the backing reports; the same for the others.
+    /// The I/O error of the backend.
     pub fn read(&self, offset: u64, into: &mut Buffer) -> io::Result<()> {
         let (whole, at) = self.around(offset, into.len());
         if at.len() as u64 == whole.end - whole.start {
@@ -50,7 +50,7 @@ impl Blocks {
         Ok(blocks)
     }
 
-    /// The blocks of which something is in so many bytes from `offset` on, and where these are within them.
+    /// Returns the block-aligned range that encloses the request, and the position of the request within it.
     fn around(&self, offset: u64, bytes: usize) -> (Range<u64>, Range<usize>) {
         let end = offset + bytes as u64;
         let first = offset / self.block_bytes * self.block_bytes;
@@ -59,7 +59,7 @@ impl Blocks {
         (whole, before..before + bytes)
     }
 
-    /// Writes `data`, which begins at a block's border in memory, too.
+    /// Writes `data`, which must be block-aligned in memory.
     ///
     /// # Errors
     /// See [`Blocks::read`].
@@ -69,14 +69,14 @@ impl Blocks {
         if at.len() as u64 == whole.end - whole.start {
             return write(offset, data);
         }
-        // The rest of these blocks may be written at the same time, in parts as well.
+        // Concurrent requests may modify other parts of the same blocks.
         let _alone = self.patching.lock().unwrap_or_else(PoisonError::into_inner);
         let mut blocks = self.read_whole(&whole)?;
         blocks[at].copy_from_slice(data);
         write(whole.start, &blocks)
     }
 
-    /// Writes zeroes; with `unmap` their room may be given back.
+    /// Writes zeroes. With `unmap`, the range may be deallocated.
     ///
     /// # Errors
     /// See [`Blocks::read`].
@@ -86,12 +86,12 @@ impl Blocks {
         if whole.is_empty() {
             return self.write_zeroes(range);
         }
-        // What is written beside them in the same blocks is written with all of these.
+        // The unaligned head and tail need a read-modify-write cycle.
         self.write_zeroes(range.start..whole.start)?;
         self.write_zeroes(whole.end..range.end)?;
         let zero = || self.backing.zero(whole.clone(), unmap);
         match self.activity.count(zero) {
-            // They can be written anywhere.
+            // Fall back to ordinary writes.
             Err(error) if error.kind() == io::ErrorKind::Unsupported => self.write_zeroes(whole),
             done => done,
         }
@@ -109,17 +109,17 @@ impl Blocks {
         Ok(())
     }
 
-    /// All that was written survives a power failure from here on.
+    /// Flushes all completed writes to stable storage.
     ///
     /// # Errors
-    /// See [`Blocks::read`]. Nobody knows what of it survives then, also after another call that succeeds.
+    /// See [`Blocks::read`]. After a failure, earlier writes may be lost even if a later flush succeeds.
     pub fn flush(&self) -> io::Result<()> {
         self.activity.count(|| self.backing.flush())
     }
 }
 
 fn in_memory(range: &Range<u64>) -> usize {
-    usize::try_from(range.end - range.start).expect("in memory")
+    usize::try_from(range.end - range.start).expect("the length fits in usize")
 }
 
 #[cfg(test)]
@@ -128,7 +128,7 @@ mod tests {
 
     use super::*;
 
-    /// A device, which has nothing smaller than its blocks.
+    /// A device that rejects unaligned I/O.
     #[derive(Debug)]
     struct Device(File);
 
@@ -161,11 +161,11 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_blocks_are_written_and_read_by_whole_ones() {
-        let file = tempfile::NamedTempFile::new().expect("a file");
+    fn unaligned_io_uses_whole_blocks() {
+        let file = tempfile::NamedTempFile::new().expect("create a temporary file");
         let mut after: Vec<u8> = (0..32_768_u32).map(|at| (at % 251) as u8).collect();
-        fs::write(file.path(), &after).expect("written");
-        let device = Device(file.reopen().expect("opened"));
+        fs::write(file.path(), &after).expect("write");
+        let device = Device(file.reopen().expect("open"));
         let blocks = Blocks::new(Box::new(device), 4096, Arc::default());
         std::thread::scope(|scope| {
             for part in 1..60_u8 {
@@ -176,9 +176,9 @@ mod tests {
                 scope.spawn(move || {
                     if is_zero {
                         let range = at as u64..at as u64 + 512;
-                        return blocks.zero(range, true).expect("written");
+                        return blocks.zero(range, true).expect("write");
                     }
-                    blocks.write(at as u64, &[part; 512]).expect("written");
+                    blocks.write(at as u64, &[part; 512]).expect("write");
                 });
             }
         });
@@ -186,7 +186,7 @@ mod tests {
         blocks.read(512, &mut read).expect("read");
         assert!(read[..] == after[512..6 * 512]);
         assert!(fs::read(file.path()).expect("read") == after);
-        blocks.zero(512..16_384 + 512, true).expect("written");
+        blocks.zero(512..16_384 + 512, true).expect("write");
         after[512..16_384 + 512].fill(0);
         assert!(fs::read(file.path()).expect("read") == after);
     }

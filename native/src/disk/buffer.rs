@@ -1,10 +1,10 @@
-//! Memory that a store can be read into and written from without a copy in the kernel (`O_DIRECT`).
+//! Aligned buffers for `O_DIRECT` I/O.
 
 use std::ops::{Deref, DerefMut};
 
 use crate::limits::PAGE_BYTES;
 
-/// Zeroes at first; begins with a page, which is enough for any disk.
+/// A zero-initialized buffer. It is page-aligned, which is sufficient for any disk.
 #[derive(Debug)]
 pub struct Buffer {
     memory: Vec<u8>,
@@ -13,7 +13,7 @@ pub struct Buffer {
 }
 
 impl Buffer {
-    /// One of `bytes` bytes.
+    /// Allocates `bytes` bytes.
     pub fn new(bytes: usize) -> Self {
         let memory = vec![0; bytes + PAGE_BYTES - 1];
         let start = memory.as_ptr().align_offset(PAGE_BYTES);
@@ -24,7 +24,7 @@ impl Buffer {
         }
     }
 
-    /// Makes it `bytes` bytes long, and says nothing of what is in them.
+    /// Sets the length to `bytes`. The contents are unspecified afterwards.
     pub fn resize(&mut self, bytes: usize) {
         if self.memory.len() < bytes + PAGE_BYTES - 1 {
             *self = Self::new(bytes);
@@ -47,7 +47,7 @@ impl DerefMut for Buffer {
     }
 }
 
-/// So that it can become [`Bytes`](bytes::Bytes), and stays where it is.
+/// Allows conversion to [`Bytes`](bytes::Bytes) without a copy, which preserves the alignment.
 impl AsRef<[u8]> for Buffer {
     fn as_ref(&self) -> &[u8] {
         self

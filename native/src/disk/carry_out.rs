@@ -1,4 +1,4 @@
-//! Brings what waited to the stores.
+//! Applies buffered writes to the storage backends.
 
 use std::io;
 use std::panic::resume_unwind;
@@ -13,48 +13,48 @@ use super::store::Store;
 use super::writes::{Segment, Writes};
 use crate::limits::DISK_WRITERS;
 
-/// Why the stores lack something that the guest was told is written: it must not run on here.
+/// A failure to store a write that has already completed for the guest. The guest must not continue on this host.
 #[derive(Debug, thiserror::Error)]
 pub enum LostWrite {
-    /// A store refuses it.
-    #[error("a write to {store} failed after the guest had been told that it is written")]
+    /// The backend returned an error.
+    #[error("failed to write buffered guest data to {store}")]
     Refused {
-        /// Its name.
+        /// The backend name.
         store: String,
-        /// What the store says.
+        /// The backend error.
         #[source]
         source: io::Error,
     },
-    /// It does not answer, or not well: what it is given next it will not take either.
-    #[error("the disk {store} cannot be read")]
+    /// The backend failed a probe read, so writes are expected to fail too.
+    #[error("failed to read the disk {store}")]
     OutOfReach {
-        /// Its name.
+        /// The backend name.
         store: String,
-        /// What it says.
+        /// The backend error.
         #[source]
         source: io::Error,
     },
-    /// Nobody knows whether it will ever be there.
-    #[error("the copies of disks here have taken nothing for {} s", waited.as_secs())]
+    /// The backend hangs, so the outcome of the write is unknown.
+    #[error("I/O to the local disk replicas has stalled for {} s", waited.as_secs())]
     Stuck {
-        /// Since something was given to them.
+        /// The time without progress.
         waited: Duration,
     },
 }
 
-/// Which stores get what was written.
+/// Selects the backends to write to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stores {
-    /// All.
+    /// All backends.
     All,
-    /// Those that this host has for itself: the others are the primary's.
+    /// Only the local disk replicas. The primary writes to the shared disks.
     Copies,
-    /// Those that another host reaches, too.
+    /// Only the shared disks.
     Shared,
 }
 
 impl Stores {
-    /// The copies have more of an epoch than what the hosts share, or the other way round.
+    /// Splits the selection, because replicated and shared disks can have different replay positions.
     fn apart(self) -> &'static [Self] {
         match self {
             Self::All => &[Self::Copies, Self::Shared],
@@ -72,16 +72,16 @@ impl Stores {
     }
 }
 
-/// Writes a whole epoch, in its order, and flushes it. `stores` are by their disks' numbers.
+/// Writes a whole epoch in order and flushes it. `stores` is indexed by disk number.
 ///
 /// # Errors
-/// The [`LostWrite`] at which it ended.
+/// The [`LostWrite`] that stopped the writeback.
 pub fn carry_out(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), LostWrite> {
     mark(stores, writes)?;
     write_all(stores, writes, which)
 }
 
-/// The same of an epoch of which something may be there: another host had begun with it and died, or it has failed here.
+/// Replays an epoch that may be partly written, either by a failed host or by a failed local attempt.
 ///
 /// # Errors
 /// See [`carry_out`].
@@ -92,7 +92,7 @@ pub fn carry_on(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), 
             .filter(|disk| which.include(&stores[*disk]))
             .collect();
         let read = |disk: usize, at, into: &mut Buffer| stores[disk].read(at, into);
-        // What cannot be read can be written, maybe.
+        // If the read fails, replay from the start: writes may still succeed.
         let done = progress::carried_out(writes, &disks, read).unwrap_or(0);
         write_all(stores, &writes.from(done), which)?;
     }
@@ -114,7 +114,7 @@ fn write_all(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), Los
             }
         }
     }
-    // The secondary forgets what has been carried out.
+    // Flush the remaining writes, because the secondary discards an epoch once it has been written back.
     for (disk, _) in unflushed
         .iter()
         .enumerate()
@@ -125,7 +125,7 @@ fn write_all(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), Los
     Ok(())
 }
 
-/// Marks all that is written to copies at once: one by one each might wait for the disk.
+/// Marks all ranges of the epoch dirty in one batch, to avoid a bitmap flush per write.
 fn mark(stores: &[Store], writes: &Writes) -> Result<(), LostWrite> {
     for (disk, store) in stores.iter().enumerate() {
         let written = writes.segments().iter();
@@ -144,7 +144,7 @@ fn flush(stores: &[Store], disk: usize) -> Result<(), LostWrite> {
     store.flush().map_err(|source| store.lost(source))
 }
 
-/// Several at once, as the guest would have: no order counts within a segment.
+/// Issues the writes of a segment in parallel. They have no ordering constraints.
 fn write(stores: &[Store], segment: &Segment, which: Stores) -> Result<(), LostWrite> {
     let parts = segment.disks.iter().enumerate();
     let parts = parts.filter(|(disk, _)| which.include(&stores[*disk]));
@@ -167,14 +167,14 @@ fn write(stores: &[Store], segment: &Segment, which: Stores) -> Result<(), LostW
         }
         Ok(())
     };
-    // A thread costs as much as a write.
+    // Spawning a thread costs about as much as one write.
     let helpers = (all.len() / 4).min(DISK_WRITERS - 1);
     if helpers == 0 {
         return write_some();
     }
     thread::scope(|scope| {
         let help = || thread::Builder::new().spawn_scoped(scope, write_some);
-        // Where there are no threads to be had, those that are there do it all.
+        // If spawning fails, the existing threads do all the work.
         let helpers: Vec<_> = (0..helpers).map_while(|_| help().ok()).collect();
         let ours = write_some();
         let theirs = helpers
@@ -197,26 +197,26 @@ mod tests {
 
     const BLOCK: usize = 4096;
 
-    /// How much a shared store is asked for by who goes on with three segments, of which it has two; the guest may have a copied disk, too,
-    /// which has all of them.
+    /// Replays three segments and returns the number of operations on a shared disk that already holds two of them. With
+    /// `has_copy`, the guest also has a replicated disk that holds all three.
     fn asked_for(has_copy: bool) -> u64 {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("create or locate the directory");
         let store = |name: &str, content: u8| {
             let path = folder.path().join(name);
-            fs::write(&path, [content; BLOCK]).expect("written");
-            Store::find(Place::Raw(path), false).expect("a store")
+            fs::write(&path, [content; BLOCK]).expect("write");
+            Store::find(Place::Raw(path), false).expect("find the backend")
         };
         let mut stores = vec![store("shared", 2)];
         if has_copy {
             let copy = store("copied", 3);
-            let known = copy.known("a guest").expect("known");
+            let known = copy.known("a guest").expect("read the identity");
             let marks = Bitmap::create(
                 &folder.path().join("marks"),
                 BLOCK as u64,
                 &known,
                 Contents::Something,
             );
-            stores.push(copy.marked_by(Arc::new(marks.expect("created"))));
+            stores.push(copy.marked_by(Arc::new(marks.expect("create"))));
         }
         let mut writes = Writes::new(stores.len());
         for content in 1..4 {
@@ -228,15 +228,15 @@ mod tests {
             }
         }
         for store in &stores {
-            store.open(Others::Gone).expect("opened");
+            store.open(Others::Gone).expect("open");
         }
-        carry_on(&stores, &writes, Stores::All).expect("written");
+        carry_on(&stores, &writes, Stores::All).expect("write");
         assert_eq!(fs::read(folder.path().join("shared")).expect("read")[0], 3);
         stores[0].done()
     }
 
     #[test]
-    fn what_a_shared_store_has_is_not_written_again_because_a_copy_has_more() {
+    fn replay_position_of_shared_disk_is_independent_of_replicas() {
         assert_eq!(asked_for(true), asked_for(false));
     }
 }

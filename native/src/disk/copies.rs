@@ -1,4 +1,4 @@
-//! Disks of which each host has a copy of its own: what the roles ask of them. All calls return at once, unless they say otherwise.
+//! The interface between the roles and replicated disks. Methods do not block unless documented otherwise.
 //!
 //! ```text
 //!  primary                                     secondary
@@ -19,7 +19,7 @@ use uuid::Uuid;
 use super::carry_out::LostWrite;
 use super::writes::Writes;
 
-/// A copy, as hosts know it again.
+/// Identifies a disk replica between hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
     /// The disk's number.
@@ -28,100 +28,100 @@ pub struct Identity {
     pub id: Uuid,
 }
 
-/// A copy of the secondary's, and where it may differ from the primary's.
+/// A disk replica on the secondary, with its dirty bitmap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Marked {
-    /// Which.
+    /// The identity of the replica.
     pub copy: Identity,
     /// See [`super::Bitmap::to_bytes`].
     pub marks: Vec<u8>,
 }
 
-/// What the copies of a secondary have got since somebody asked last, for good.
+/// The data that the secondary has durably stored since the last query.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Stored {
-    /// Batches of parts.
+    /// The number of resync batches.
     pub batches: u32,
     /// The last epoch, if there was one.
     pub epoch: Option<u64>,
 }
 
-/// What a guest that is stopped has yet to bring the other host.
+/// The result of fetching the remaining resync data while the guest is paused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Rest {
-    /// Some of it.
+    /// The next batch.
     Batch(Arc<Writes>),
-    /// Something that a disk has yet to answer.
+    /// A disk read is still in progress.
     Awaited,
-    /// Nothing more.
+    /// No data remains.
     Nothing,
 }
 
-/// The copies of one guest. Who has none needs to say nothing.
+/// The replicated disks of one guest. The default methods suit a guest without any.
 pub trait Copies {
-    /// How many of the guest's disks are ones.
+    /// The number of replicated disks.
     fn copies(&self) -> usize {
         0
     }
 
-    /// Secondary: where the copies here may differ from the primary's. Waits for what is under way.
+    /// Secondary: returns the local dirty bitmaps. Waits for pending writes.
     fn marks(&self) -> Vec<Marked> {
         Vec::new()
     }
 
-    /// Primary: the copies of the secondary are to be brought up to date.
+    /// Primary: starts a resync of the secondary's disks.
     fn send(&self, _theirs: Vec<Marked>) {}
 
-    /// What the copies are called from now on, once that is settled; told once.
+    /// Returns the replica IDs once, after the bitmaps have been merged.
     fn begun(&self) -> Option<Vec<Identity>> {
         None
     }
 
-    /// Something that the secondary lacks, if it has been read.
+    /// Returns the next resync batch if one is ready.
     fn next(&self) -> Option<Arc<Writes>> {
         None
     }
 
-    /// The same of a guest that is stopped, until nothing is left. Waits for it, and no longer than `most`.
+    /// Returns the next remaining batch while the guest is paused. Blocks for at most `most`.
     ///
     /// # Errors
-    /// Whatever a store reports.
+    /// The I/O error of a backend.
     fn rest(&self, _most: Duration) -> io::Result<Rest> {
         Ok(Rest::Nothing)
     }
 
-    /// How many bytes the secondary lacks; `None` while that is not known, or it is sent nothing.
+    /// The number of bytes left to send. `None` if it is not known yet or no resync is running.
     fn lacking(&self) -> Option<u64> {
         Some(0)
     }
 
-    /// Why nothing more can be read, if so; told once.
+    /// Takes the error that stopped the resync reader, if any.
     fn unreadable(&self) -> Option<io::Error> {
         None
     }
 
-    /// The secondary has the oldest batch that it was sent, for good.
+    /// Records that the secondary has durably stored the oldest unconfirmed batch.
     fn confirm(&self) {}
 
-    /// Nothing more is sent.
+    /// Ends the resync.
     fn end_sending(&self) {}
 
-    /// Both hosts have the same for good: the copies do not differ.
+    /// Clears the dirty bitmaps because both hosts have durably stored the same data.
     fn agree(&self) {}
 
-    /// Secondary: the copies here become these, and are none until an epoch comes.
+    /// Secondary: adopts these replica IDs. The replicas are inconsistent until the first epoch arrives.
     fn receive(&self, _copies: Vec<Identity>) {}
 
-    /// Secondary: contents of some parts.
+    /// Secondary: queues a resync batch.
     fn take_parts(&self, _parts: Writes) {}
 
-    /// Secondary: what the guest has written in an epoch that was acknowledged.
+    /// Secondary: queues the writes of an acknowledged epoch.
     fn take_epoch(&self, _epoch: u64, _writes: &Arc<Writes>) {}
 
-    /// Secondary: what has been stored.
+    /// Secondary: returns the progress since the last call.
     ///
     /// # Errors
-    /// The write that cannot be made; told once.
+    /// A failed write, which is reported only once, or stalled I/O.
     fn stored(&self) -> Result<Stored, LostWrite> {
         Ok(Stored::default())
     }

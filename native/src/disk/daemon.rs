@@ -1,6 +1,7 @@
-//! An image that only QEMU can read: a storage daemon (`qemu-storage-daemon`) serves it for as long as this host uses it.
+//! Accesses images that need QEMU's block layer through `qemu-storage-daemon`.
 //!
-//! What the daemon knows of an image another host must not change, so it ends with that use, and nothing is on its way by then.
+//! The daemon caches image metadata, which another host would invalidate. It therefore runs only while this host uses the
+//! image, and no I/O is in flight after it exits.
 
 use std::fs;
 use std::io::{self, Read};
@@ -23,33 +24,33 @@ use super::nbd::{Client, Export};
 use crate::limits::{DISK_WORKERS, STORAGE_DAEMON_END};
 use crate::sys::process::spawn_bound;
 
-/// An image, as a storage daemon is told of it.
+/// The configuration of an image for the storage daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Image {
-    /// For people.
+    /// The name used in messages.
     pub name: String,
-    /// Its file, if it is in one that this host reaches.
+    /// The path of the image, unless it is a network export.
     pub file: Option<PathBuf>,
-    /// The daemon's program.
+    /// The daemon's executable.
     pub program: PathBuf,
-    /// A folder in which nobody else may look for sockets.
+    /// A private directory for sockets.
     pub folder: PathBuf,
-    /// What QEMU calls a block device: an object of `blockdev-add` without a name.
+    /// The `blockdev-add` options, without `node-name`.
     pub node: Value,
 }
 
-/// What is done with an image.
+/// The access mode of an image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// Its size is asked for. Another host may be using it.
+    /// Only queries the size. Another host may be using the image.
     Look,
-    /// It is read.
+    /// Read-only.
     Read,
-    /// It is read and written.
+    /// Read-write.
     Write,
 }
 
-/// A daemon, and the only connections that it will ever have.
+/// A storage daemon and its fixed pool of connections.
 #[derive(Debug)]
 pub struct Daemon {
     idle: Mutex<Vec<Client>>,
@@ -59,17 +60,17 @@ pub struct Daemon {
 }
 
 impl Daemon {
-    /// Starts one and waits until it serves `image`.
+    /// Starts a daemon and waits until it exports `image`.
     ///
     /// # Errors
-    /// What the daemon says, if it ends, or why it cannot be started.
+    /// The spawn error, or the daemon's error message if it exits.
     pub fn start(image: &Image, access: Access) -> io::Result<Self> {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let path = image.folder.join(format!("disk-{number}.socket"));
         let pid_file = image.folder.join(format!("disk-{number}.pid"));
         let listener = UnixListener::bind(&path)?;
-        // They wait there for the daemon. Nobody can make another one without the file.
+        // The connections wait in the listen queue. Unlinking the socket prevents further connections.
         let streams: io::Result<Vec<_>> = (0..DISK_WORKERS)
             .map(|_| UnixStream::connect(&path))
             .collect();
@@ -95,7 +96,7 @@ impl Daemon {
         })
     }
 
-    /// What it serves.
+    /// The properties of the export.
     pub fn export(&self) -> Export {
         self.export
     }
@@ -103,13 +104,14 @@ impl Daemon {
     fn with(&self, ask: impl FnOnce(&mut Client) -> io::Result<()>) -> io::Result<()> {
         let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         let idle = self.freed.wait_while(idle, |idle| idle.is_empty());
-        let mut client = (idle.unwrap_or_else(PoisonError::into_inner).pop()).expect("one is idle");
+        let mut client = (idle.unwrap_or_else(PoisonError::into_inner).pop())
+            .expect("an idle connection is available");
         let answered = if client.is_sound() {
             ask(&mut client)
         } else {
             Err(io::Error::new(
                 io::ErrorKind::BrokenPipe,
-                "its storage daemon has ended",
+                "lost the connection to qemu-storage-daemon",
             ))
         };
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
@@ -140,21 +142,21 @@ impl Backing for Daemon {
 
 impl Drop for Daemon {
     fn drop(&mut self) {
-        // It ends in order only when nobody is connected.
+        // The daemon exits cleanly only when it has no clients.
         let idle = self.idle.get_mut().unwrap_or_else(PoisonError::into_inner);
         idle.clear();
         self.process.end();
     }
 }
 
-/// By `pid_file` the agent finds it when this engine has died and the kernel still holds it in a write.
+/// The agent uses `pid_file` to find a daemon that is still blocked in a write after the engine has died.
 fn command(image: &Image, access: Access, listener: i32, pid_file: &Path) -> Command {
     let mut node = image.node.clone();
     node["node-name"] = json!("disk");
     node["read-only"] = json!(access != Access::Write);
     node["force-share"] = json!(access == Access::Look);
     if image.file.is_some() {
-        // Its store has locked it. QEMU would not go on with an image whose host has just died.
+        // `Store` already holds the lock. QEMU's own locking would reject an image whose host has just failed.
         node["file"]["locking"] = json!("off");
     }
     let writable = if access == Access::Write { "on" } else { "off" };
@@ -176,11 +178,12 @@ fn command(image: &Image, access: Access, listener: i32, pid_file: &Path) -> Com
     command
 }
 
-/// A process that ends before we do. The kernel ends it with the thread that has started it, so that thread does nothing else.
+/// A child process that cannot outlive the engine. The kernel kills it when its parent thread exits, so it has a dedicated
+/// thread.
 #[derive(Debug)]
 struct Process {
     pidfd: OwnedFd,
-    /// Returns what it has said.
+    /// The parent thread, which returns the daemon's stderr.
     keeper: Option<JoinHandle<String>>,
 }
 
@@ -190,7 +193,7 @@ impl Process {
         let keeper = thread::Builder::new().name("disk-daemon".to_owned());
         let keeper = keeper.spawn(move || {
             let started = spawn_bound(command, &[listener.as_fd()]);
-            // What nobody will serve is to end at once.
+            // Close this copy so that queued connections fail immediately if the daemon is not running.
             drop(listener);
             let started = started.and_then(|child| Ok((pidfd_of(&child)?, child)));
             match started {
@@ -204,19 +207,19 @@ impl Process {
                 }
             }
         })?;
-        let pidfd = told.recv().expect("the thread says how it went")?;
+        let pidfd = told.recv().expect("the thread reports the spawn result")?;
         let keeper = Some(keeper);
         Ok(Self { pidfd, keeper })
     }
 
-    /// Waits for its end, and says what it has said of that.
+    /// Stops the daemon and returns its last stderr line as an error, or `otherwise` if there is none.
     fn explain(mut self, otherwise: io::Error) -> io::Error {
         let said = self.end();
         let last = said.lines().rev().find(|line| !line.trim().is_empty());
         last.map_or(otherwise, |line| io::Error::other(line.trim().to_owned()))
     }
 
-    /// In order if it can, and in any case.
+    /// Sends SIGTERM, then SIGKILL after a timeout. Returns the daemon's stderr.
     fn end(&mut self) -> String {
         let Some(keeper) = self.keeper.take() else {
             return String::new();
@@ -229,7 +232,7 @@ impl Process {
     }
 
     fn ends_within(&self, time: Duration) -> bool {
-        let time = Timespec::try_from(time).expect("some seconds");
+        let time = Timespec::try_from(time).expect("the timeout fits in a timespec");
         let mut ended = [PollFd::new(&self.pidfd, PollFlags::IN)];
         !matches!(poll(&mut ended, Some(&time)), Ok(0))
     }
@@ -245,7 +248,7 @@ fn pidfd_of(child: &Child) -> io::Result<OwnedFd> {
     Ok(pidfd_open(Pid::from_child(child), PidfdFlags::empty())?)
 }
 
-/// Returns the beginning of what it says, when it has ended.
+/// Waits for the child to exit and returns the start of its stderr.
 fn keep(mut child: Child) -> String {
     const KEPT_BYTES: u64 = 4096;
     let mut said = Vec::new();

@@ -14,14 +14,14 @@ use super::shared::{Mode, Refused, Shared, State};
 use super::store::Store;
 use crate::limits::STORE_AGAIN_AFTER;
 
-/// Answers for one disk what QEMU asks of it.
+/// Handles QEMU's requests for one disk.
 pub struct Device<'a> {
     shared: &'a Shared,
     number: usize,
 }
 
 impl<'a> Device<'a> {
-    /// The one with that number.
+    /// Creates the handler for disk `number`.
     pub fn new(shared: &'a Shared, number: usize) -> Self {
         Self { shared, number }
     }
@@ -30,7 +30,7 @@ impl<'a> Device<'a> {
         &self.shared.stores[self.number]
     }
 
-    /// Takes a note of a change, or has `through` make it at once.
+    /// Buffers a change with `note`, or applies it with `through` in write-through mode.
     fn change(
         &self,
         note: impl FnOnce(&mut Backlog),
@@ -52,10 +52,10 @@ impl<'a> Device<'a> {
         drop(state);
         let done = through(self.store());
         self.shared.lock().through -= 1;
-        done.map_err(|error| self.refuse("written", error))
+        done.map_err(|error| self.refuse("write", error))
     }
 
-    /// Has `write` done as soon as there is room for it: a guest that were told of a full disk would take it for a broken one.
+    /// Retries `write` until the backend has free space. A guest would treat `ENOSPC` as a disk failure.
     fn with_room(&self, write: impl Fn() -> io::Result<()>) -> io::Result<()> {
         loop {
             let source = match write() {
@@ -74,7 +74,7 @@ impl<'a> Device<'a> {
         }
     }
 
-    /// What the guest is told of it.
+    /// Records a backend error and converts it to the error for the guest.
     fn refuse(&self, what: &'static str, source: io::Error) -> Failure {
         let failure = Failure::of_store(&source);
         if failure != Failure::Shutdown {
@@ -102,7 +102,7 @@ impl Medium for Device<'_> {
 
     fn read(&self, offset: u64, into: &mut Buffer) -> Result<(), Failure> {
         let range = offset..offset + into.len() as u64;
-        // What is here is newer than what the store has by then, or the same.
+        // Buffered data is at least as recent as the data that the backend returns afterwards.
         let held = self.shared.lock().backlog.find(self.number, &range);
         if !held.covers(range) {
             self.store()
@@ -135,7 +135,7 @@ impl Medium for Device<'_> {
         }
         drop(state);
         let flushed = self.change(|backlog| backlog.flush(self.number), Store::flush);
-        // What there was no room for is kept until there is.
+        // Only an I/O error loses data. After `ENOSPC`, the data is kept until space is available.
         if flushed == Err(Failure::Io) {
             let mut state = self.shared.lock();
             if state.is_drained {

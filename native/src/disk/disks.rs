@@ -1,8 +1,8 @@
-//! The disks of a guest that runs here: who serves them, what their stores are owed, and who carries that out.
+//! Manages the disks of a guest: the NBD servers, the write buffer and the writeback thread.
 //!
-//! A guest without a replica writes straight to its stores, and a flush takes as long as it takes. One with a replica is answered
-//! at once: QEMU waits for all answers when it stops the guest, so none may depend on a checkpoint. What it wrote is held on the far
-//! side, and so are the packets that may speak of it.
+//! An unprotected guest writes through to its backends and waits for each flush. The writes of a protected guest complete
+//! immediately. QEMU drains all I/O when it pauses the guest, so no completion may depend on a checkpoint. The engine
+//! buffers these writes, along with the packets that could reveal them.
 
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -37,17 +37,17 @@ pub struct Disks {
     copying: Mutex<Copying>,
 }
 
-/// What the stores of a guest's disks are doing.
+/// A handle for observing the I/O state of the backends.
 #[derive(Debug, Clone)]
 pub struct Work(Arc<Shared>);
 
 impl Work {
-    /// Whether any of them is doing something, or has yet to do what a write of the guest waits for.
+    /// Whether backend I/O is in flight, or guest writes must wait for writeback.
     pub fn is_under_way(&self) -> bool {
         is_under_way(&self.0)
     }
 
-    /// Whether they have answered, and refuse what the guest waits for.
+    /// Whether a backend is returning errors for I/O that the guest waits for.
     pub fn is_refused(&self) -> bool {
         self.0.lock().is_refused()
     }
@@ -60,23 +60,23 @@ fn is_under_way(shared: &Shared) -> bool {
     waits || shared.stores.iter().any(Store::is_busy)
 }
 
-/// What is done about the copies of another host, or with those of this one.
+/// The sender and receiver state of disk replication.
 #[derive(Debug, Default)]
 struct Copying {
     sending: Option<Sending>,
-    /// One that was told to end: a disk that hangs holds up nobody else.
+    /// A reader thread that is stopping. The next reader joins it, so a hung disk does not block the caller.
     former: Option<JoinHandle<()>>,
     receiving: Option<Receiving>,
-    /// No thread was to be had.
+    /// The error from starting a sender or receiver.
     failure: Option<io::Error>,
 }
 
 impl Disks {
-    /// Those whose contents are in `stores`, none of which is open, by their numbers. At most `bound_bytes` of writes wait while the
-    /// guest runs; `wake` is rung when there is news.
+    /// Creates the disks from closed `stores`, indexed by disk number. At most `bound_bytes` of writes are buffered while
+    /// the guest runs. State changes signal `wake`.
     ///
     /// # Errors
-    /// If no thread can be had.
+    /// If the thread cannot be spawned.
     pub fn new(stores: Vec<Store>, bound_bytes: usize, wake: Wake) -> io::Result<Self> {
         let shared = Arc::new(Shared::new(stores, bound_bytes, wake));
         let theirs = Arc::clone(&shared);
@@ -100,7 +100,7 @@ impl Disks {
         Some(self.shared.lock().flash.as_ref()?.contents().to_vec())
     }
 
-    /// One as QEMU has it.
+    /// The request handler for disk `number`.
     #[cfg(test)]
     pub(in crate::disk) fn device(&self, number: usize) -> Device<'_> {
         Device::new(&self.shared, number)
@@ -110,14 +110,14 @@ impl Disks {
         self.copying.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// With who stores what arrives.
+    /// Calls `give` with the receiver, which is started if necessary.
     fn receiving(&self, give: impl FnOnce(&Receiving)) {
         let copying = &mut *self.copying();
         if let Some(former) = &copying.receiving
             && former.is_closed()
         {
             if !former.has_ended() {
-                let message = "a write to a copy of a disk here does not end";
+                let message = "an earlier write to a local disk replica is still blocked";
                 copying.failure = Some(io::Error::new(io::ErrorKind::TimedOut, message));
                 return;
             }
@@ -134,7 +134,7 @@ impl Disks {
         }
     }
 
-    /// Nothing more arrives here. One that cannot be closed stays: whoever writes next must come after it.
+    /// Stops the receiver. A hung receiver is retained so that later writers wait for it.
     fn finish_receiving(&self, patience: Duration) -> Result<(), LostWrite> {
         let copying = &mut *self.copying();
         let Some(receiving) = &mut copying.receiving else {
@@ -147,14 +147,14 @@ impl Disks {
         closed
     }
 
-    /// Has everything stored that has arrived. Of the guest there may be no other copy: what fails is kept for the next try.
+    /// Stores all received data. Failed writes are kept for a retry, because this may be the only copy of the guest.
     fn store_what_arrived(&self) -> Result<(), LostWrite> {
         let no_copy = |source| {
-            let store = "a copy of a disk".to_owned();
+            let store = "a disk replica".to_owned();
             LostWrite::Refused { store, source }
         };
         let copying = &mut *self.copying();
-        // Something of what has arrived was not kept.
+        // Some received data was dropped.
         if let Some(error) = &copying.failure {
             return Err(no_copy(io::Error::new(error.kind(), error.to_string())));
         }
@@ -166,25 +166,25 @@ impl Disks {
         Ok(())
     }
 
-    /// The guest is about to run here: what is below its disks is opened.
+    /// Opens the backends before the guest runs on this host.
     ///
     /// # Errors
-    /// A [`StoreError`] that names it.
+    /// A [`StoreError`] that names the backend.
     pub fn open(&self, others: Others) -> Result<(), StoreError> {
         let mut stores = self.shared.stores.iter();
         stores.try_for_each(|store| store.open(others))?;
         flash::load(&self.shared)
     }
 
-    /// What their stores are doing.
+    /// Returns a handle for observing the I/O state.
     pub fn work(&self) -> Work {
         Work(Arc::clone(&self.shared))
     }
 
-    /// Serves the disk with that number to the QEMU at the other end of `socket`, until that one ends.
+    /// Serves disk `number` to QEMU over `socket` until QEMU disconnects.
     ///
     /// # Errors
-    /// If no thread can be had.
+    /// If the thread cannot be spawned.
     pub fn serve(&self, number: usize, socket: UnixStream) -> io::Result<()> {
         let shared = Arc::clone(&self.shared);
         let server = thread::Builder::new().name(format!("disk-{number}"));
@@ -197,14 +197,14 @@ impl Disks {
                 tracing::warn!(
                     disk = number,
                     error = report::chain(&error),
-                    "QEMU's connection to the disk ended"
+                    "NBD connection from QEMU failed"
                 );
             }
         })?;
         Ok(())
     }
 
-    /// The guest is about to be stopped, or runs again: while QEMU waits for all answers, nobody is held up.
+    /// Suspends or restores write throttling. Writes must not block while QEMU drains I/O to pause the guest.
     pub fn drain(&self, is_drained: bool) {
         self.shared.lock().is_drained = is_drained;
         self.shared.changed.notify_all();
@@ -223,7 +223,7 @@ impl Storage for Disks {
     fn take_over(&self, last: &Writes, others: Others) -> Result<(), TakeOverError> {
         match others {
             Others::Gone => self.store_what_arrived()?,
-            // The guest is to be booted anew: a copy that was begun is of no use.
+            // A cold start has no use for an unfinished resync.
             Others::Live => self.finish_receiving(DISK_PATIENCE)?,
         }
         let stores = &self.shared.stores;
@@ -244,7 +244,10 @@ impl Storage for Disks {
 
     fn hold(&self) {
         let mut state = self.shared.lock();
-        debug_assert_eq!(state.through, 0, "a stopped guest asks for nothing");
+        debug_assert_eq!(
+            state.through, 0,
+            "a paused guest must have no I/O in flight"
+        );
         state.mode = Mode::Held;
     }
 
@@ -313,7 +316,7 @@ impl Copies for Disks {
     }
 
     fn marks(&self) -> Vec<Marked> {
-        // What cannot be stored is marked.
+        // The dirty bitmaps cover any write that failed.
         let _ = self.finish_receiving(COPY_STUCK_AFTER);
         self.copying().failure = None;
         let stores = self.shared.stores.iter().zip(0..);
@@ -400,7 +403,7 @@ impl Copies for Disks {
     fn stored(&self) -> Result<Stored, LostWrite> {
         let copying = &mut *self.copying();
         if let Some(source) = copying.failure.take() {
-            let store = "a copy of a disk".to_owned();
+            let store = "a disk replica".to_owned();
             return Err(LostWrite::Refused { store, source });
         }
         match &copying.receiving {
@@ -415,19 +418,19 @@ impl Drop for Disks {
         self.shared.lock().has_ended = true;
         self.shared.changed.notify_all();
         if let Some(carrier) = self.carrier.take() {
-            // What it was doing is finished; what it had not begun belongs to whoever goes on with the guest.
+            // The current writeback completes. The host that resumes the guest applies the remaining writes.
             let _ = carrier.join();
         }
-        // What it was told is stored, too.
+        // Store the data already received from the primary.
         let _ = self.finish_receiving(COPY_STUCK_AFTER);
-        // Another host may be next.
+        // Release the backends so that another host can open them.
         self.shared.stores.iter().for_each(Store::close);
         self.shared.stores.iter().for_each(Store::leave);
     }
 }
 
-/// Brings what is due to the stores, in order, for as long as there are disks. What fails is tried again and again, and what comes later
-/// waits: whether another host can do better is for the role to say.
+/// Writes queued epochs back in order until the disks are dropped. A failed epoch is retried indefinitely and blocks later
+/// ones. The role decides whether to fail over.
 fn carry_out_what_is_due(shared: &Shared) {
     let mut tidied = Tidied::now();
     let mut is_again = false;
@@ -454,7 +457,7 @@ fn carry_out_what_is_due(shared: &Shared) {
             shared.wait_for(STORE_AGAIN_AFTER);
             continue;
         }
-        // That they take something answers it as well.
+        // A successful writeback also satisfies a pending probe.
         shared.doubt(false);
         if next.is_some() {
             tidied.look(&shared.stores);

@@ -1,24 +1,24 @@
-//! What is written where: stretches of a disk that do not overlap, the newest at each place.
+//! A map of non-overlapping disk extents in which the latest write wins.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
 
-/// What a stretch of a disk holds.
+/// The contents of an extent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Content {
-    /// These bytes, as many as the stretch is long.
+    /// Data of the same length as the extent.
     Data(Bytes),
     /// Zeroes.
     Zeroes {
-        /// The store may give back the room that they take.
+        /// Whether the backend may deallocate the range.
         unmap: bool,
     },
 }
 
 impl Content {
-    /// A part of it, counted from its own start.
+    /// Returns a slice. `range` is relative to the start of the extent.
     fn part(&self, range: Range<u64>) -> Self {
         match self {
             Self::Data(bytes) => {
@@ -35,17 +35,17 @@ struct Stretch {
     content: Content,
 }
 
-/// The newest contents of a part of a disk.
+/// The latest contents of the written ranges of a disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Extents(BTreeMap<u64, Stretch>);
 
 impl Extents {
-    /// Whether there is nothing.
+    /// Whether the map has no extents.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Puts `content` at `range`, over whatever was there.
+    /// Overwrites `range` with `content`.
     ///
     /// # Panics
     /// If data is not as long as the range.
@@ -54,7 +54,7 @@ impl Extents {
             assert_eq!(
                 bytes.len() as u64,
                 range.end - range.start,
-                "as long as its place"
+                "the data length must match the range"
             );
         }
         if range.is_empty() {
@@ -65,20 +65,20 @@ impl Extents {
         self.0.insert(range.start, Stretch { end, content });
     }
 
-    /// Puts everything of `newer` over what is here.
+    /// Overlays all extents of `newer`.
     pub fn put_all(&mut self, newer: &Self) {
         for (range, content) in newer.iter() {
             self.put(range, content.clone());
         }
     }
 
-    /// Every stretch, by its place.
+    /// Iterates over the extents in offset order.
     pub fn iter(&self) -> impl Iterator<Item = (Range<u64>, &Content)> {
         let stretches = self.0.iter();
         stretches.map(|(&start, stretch)| (start..stretch.end, &stretch.content))
     }
 
-    /// What is here of `range`. The bytes are shared, not copied.
+    /// Returns the extents clipped to `range`, without copying their data.
     pub fn within(&self, range: Range<u64>) -> impl Iterator<Item = (Range<u64>, Content)> {
         self.touching(range.clone()).map(move |(start, stretch)| {
             let part = start.max(range.start)..stretch.end.min(range.end);
@@ -87,7 +87,7 @@ impl Extents {
         })
     }
 
-    /// Whether nothing of `range` is missing here.
+    /// Whether the extents cover all of `range`.
     pub fn covers(&self, range: Range<u64>) -> bool {
         let mut reached = range.start;
         for (start, stretch) in self.touching(range.clone()) {
@@ -99,7 +99,7 @@ impl Extents {
         reached >= range.end
     }
 
-    /// Lays what is here over `below`, which was read from `offset` of the disk.
+    /// Overlays the extents on `below`, which was read from disk offset `offset`.
     pub fn lay_over(&self, offset: u64, below: &mut [u8]) {
         for (part, content) in self.within(offset..offset + below.len() as u64) {
             let place = &mut below[in_memory(part.start - offset)..in_memory(part.end - offset)];
@@ -110,9 +110,9 @@ impl Extents {
         }
     }
 
-    /// Stretches of which something lies in `range`, in order.
+    /// The extents that overlap `range`, in offset order.
     fn touching(&self, range: Range<u64>) -> impl Iterator<Item = (u64, &Stretch)> {
-        // They do not overlap: of those that begin before the range only the last can reach into it.
+        // Extents are disjoint, so only the last one that starts before the range can overlap it.
         let before = self.0.range(..range.start).next_back();
         let before = before.filter(|(_, stretch)| stretch.end > range.start);
         let inside = (!range.is_empty()).then(|| self.0.range(range));
@@ -120,7 +120,7 @@ impl Extents {
         all.map(|(&start, stretch)| (start, stretch))
     }
 
-    /// Takes away what is here of `range`; what is around it stays.
+    /// Removes `range` and splits any extent that crosses its ends.
     fn carve(&mut self, range: Range<u64>) {
         let touched: Vec<u64> = self
             .touching(range.clone())
@@ -141,9 +141,9 @@ impl Extents {
     }
 }
 
-/// A length that is in memory, and so fits it.
+/// Converts the length of an in-memory buffer to `usize`.
 fn in_memory(bytes: u64) -> usize {
-    usize::try_from(bytes).expect("in memory")
+    usize::try_from(bytes).expect("the length fits in usize")
 }
 
 #[cfg(test)]
@@ -155,7 +155,7 @@ mod tests {
 
     const DISK: u64 = 64;
 
-    /// What may be written: place, length, and a byte or zeroes.
+    /// Generates writes: a range, and a seed byte or `None` for zeroes.
     fn writes() -> impl Strategy<Value = Vec<(Range<u64>, Option<u8>)>> {
         let place = (0..DISK, 0..DISK).prop_map(|(a, b)| a.min(b)..a.max(b));
         prop::collection::vec((place, prop::option::of(1..=255u8)), 0..40)
@@ -164,7 +164,7 @@ mod tests {
     fn content(range: &Range<u64>, byte: Option<u8>) -> Content {
         match byte {
             Some(byte) => {
-                // No two bytes alike: a wrong part shows.
+                // Distinct bytes expose an incorrect slice.
                 let bytes = range.clone().map(|at| byte.wrapping_add(at as u8));
                 Content::Data(bytes.collect())
             }
@@ -172,7 +172,7 @@ mod tests {
         }
     }
 
-    /// The same on a plain disk, whose bytes are `None` where nothing was written.
+    /// Applies the writes to a flat reference disk. Unwritten bytes are `None`.
     fn flat(writes: &[(Range<u64>, Option<u8>)]) -> Vec<Option<u8>> {
         let mut disk = vec![None; DISK as usize];
         for (range, byte) in writes {

@@ -1,5 +1,5 @@
-//! Says to every QEMU that an image is in use, and hears it from them: by locks on bytes that nobody reads, as `block/file-posix.c`
-//! has them. Other hosts see them if the file system carries locks (NFS, GFS2).
+//! Image locking compatible with QEMU's byte-range locks (`block/file-posix.c`). Other hosts see the locks if the file
+//! system supports that (NFS, GFS2).
 
 use std::fmt;
 use std::fs::{self, File};
@@ -11,29 +11,29 @@ use rustix::fs::{major, minor};
 
 use crate::sys::file_lock::{free, is_locked, share};
 
-/// A byte from here on is locked by who does what its number says.
+/// A process locks the byte at this offset plus a permission number to hold that permission.
 const DOES: u32 = 100;
-/// The same by who wants nobody else to do that.
+/// The corresponding offset for denying a permission to other processes.
 const FORBIDS: u32 = 200;
 
 const READ: u32 = 0;
 const WRITE: u32 = 1;
 const RESIZE: u32 = 3;
 
-/// What is said of whoever else may have locked an image.
+/// How to treat other holders of the image lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Others {
-    /// They use it.
+    /// They may be using the image, so their locks are respected.
     Live,
-    /// The cluster has seen to it that they do not, whatever a server of files still believes: it forgets a dead host's locks after a
-    /// minute and more.
+    /// The cluster has stopped or fenced them, so their locks are ignored. A file server can keep a failed host's locks for
+    /// more than a minute.
     Gone,
 }
 
-/// Who has an image that is wanted here.
+/// The holder of a conflicting lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum User {
-    /// Another program of this host.
+    /// Another process on this host.
     Here,
     /// Another host.
     Elsewhere,
@@ -42,25 +42,24 @@ pub enum User {
 impl fmt::Display for User {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
         to.write_str(match self {
-            Self::Here => {
-                "by another program of this host, maybe another VM: end that first (`lslocks` shows who has locked it)"
-            }
+            Self::Here => "by another local process: find it with `lslocks` and stop it",
             Self::Elsewhere => {
-                "on another host, or was until that host died: a file server forgets the locks of a dead host after a minute or two"
+                "on another host; if that host failed, wait 1-2 min for its lock to expire"
             }
         })
     }
 }
 
-/// An image that is in use here, until this is dropped.
+/// An image lock, released on drop.
 #[derive(Debug)]
 pub struct Lock {
-    /// Nobody reads it: when it is closed, its locks are gone.
+    /// Closing this file releases the locks.
     _file: File,
 }
 
 impl Lock {
-    /// Takes it; the inner error is who has it. `None`: its file system has no locks.
+    /// Locks the image. The inner error identifies a conflicting holder. `None` means that the file system lacks lock
+    /// support.
     ///
     /// # Errors
     /// If the image cannot be opened.
@@ -75,7 +74,7 @@ impl Lock {
         let ours: Vec<_> = ours
             .chain([WRITE, RESIZE].map(|what| FORBIDS + what))
             .collect();
-        // First said and then asked: of two who begin at once, one at least finds the other.
+        // Lock before checking, so that at least one of two racing processes detects the other.
         if ours.iter().any(|byte| share(&file, *byte).is_err()) {
             return Ok(Ok(None));
         }
@@ -95,7 +94,7 @@ impl Lock {
     }
 }
 
-/// Whether the kernel has any lock on it that a program of this host has made.
+/// Whether a local process holds any lock on `file`.
 fn is_locked_here(file: &File) -> io::Result<bool> {
     let found = file.metadata()?;
     let (major, minor) = (major(found.dev()), minor(found.dev()));

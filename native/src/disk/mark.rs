@@ -1,4 +1,5 @@
-//! By what a store is known: on every host that reaches it, and on this one after a while.
+//! Identifies a storage backend across hosts and restarts. The identity strings are sent in the handshake and hashed into
+//! the bitmap header, so their format must not change.
 
 use std::fs::{self, File};
 use std::io;
@@ -7,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, StatxFlags, major, minor, statfs, statx};
 
-/// File systems that a server has, by their `statfs(2)` numbers: NFS, SMB (two of them), Ceph, 9P and whatever is behind FUSE. What a
-/// client tells of their files beside the inode depends on its kernel.
+/// The `statfs(2)` magic numbers of network file systems: NFS, SMB (two variants), Ceph, 9P and FUSE. Apart from the inode
+/// number, the metadata that a client reports depends on its kernel.
 const REMOTE: [u32; 6] = [
     0x6969,
     0xff53_4d42,
@@ -18,28 +19,28 @@ const REMOTE: [u32; 6] = [
     0x6573_5546,
 ];
 
-/// Whether a server has the file system of a file.
+/// Whether `path` is on a network file system.
 ///
 /// # Errors
-/// If that cannot be told.
+/// The error from `statfs(2)`.
 pub fn is_remote(path: &Path) -> io::Result<bool> {
     let kind = statfs(path)?.f_type.cast_unsigned() & 0xffff_ffff;
     Ok(REMOTE.iter().any(|remote| u64::from(*remote) == kind))
 }
 
-/// What all hosts find at `path` if it leads to the same store, and not if each has a copy of its own, which would pass for the same
-/// disk until the guest moves. Of some devices nothing is known that is the same everywhere.
+/// Returns an identity that is equal on all hosts if `path` is shared storage. It exposes separate local copies, which would
+/// otherwise go unnoticed until the guest moves. Some devices have no host-independent identity.
 ///
 /// # Errors
-/// If there is nothing at `path`.
+/// If `path` cannot be inspected.
 pub fn mark_of(path: &Path) -> io::Result<String> {
     Ok(name_of(path)?.unwrap_or_else(nameless))
 }
 
-/// Whether what [`mark_of`] says of the store at `path` proves that it is the same.
+/// Whether [`mark_of`] identifies the backend at `path` uniquely.
 ///
 /// # Errors
-/// If there is nothing at `path`.
+/// If `path` cannot be inspected.
 pub fn is_named(path: &Path) -> io::Result<bool> {
     Ok(name_of(path)?.is_some())
 }
@@ -48,14 +49,14 @@ fn nameless() -> String {
     "a device".to_owned()
 }
 
-/// The same; `None` for a device of which nothing is known.
+/// Returns the identity, or `None` for a device that has none.
 fn name_of(path: &Path) -> io::Result<Option<String>> {
     let found = fs::metadata(path)?;
     if !found.is_file() {
         return Ok(device_name(&device_folder(found.rdev())));
     }
     let inode = format!("inode {}", found.ino());
-    // On two hosts the first file of a new file system has the same inode.
+    // Add the birth time, because new file systems on different hosts assign the same inode numbers.
     let born = (!is_remote(path)?).then(|| born(path)).flatten();
     Ok(Some(born.map_or_else(
         || inode.clone(),
@@ -63,7 +64,7 @@ fn name_of(path: &Path) -> io::Result<Option<String>> {
     )))
 }
 
-/// When a file was made: seconds since 1970.
+/// The birth time of a file, in seconds since 1970.
 fn born(path: &Path) -> Option<String> {
     let told = statx(CWD, path, AtFlags::empty(), StatxFlags::BTIME).ok()?;
     let is_told = told.stx_mask & StatxFlags::BTIME.bits() != 0;
@@ -71,13 +72,13 @@ fn born(path: &Path) -> Option<String> {
     is_told.then(|| format!("{}.{:09}", at.tv_sec, at.tv_nsec))
 }
 
-/// Where the kernel tells of a device.
+/// The sysfs directory of a block device.
 pub fn device_folder(device: u64) -> PathBuf {
     let (major, minor) = (major(device), minor(device));
     PathBuf::from(format!("/sys/dev/block/{major}:{minor}"))
 }
 
-/// What a device, or the volume on it, says that it is called, in the `folder` that the kernel has for it.
+/// Reads the device-mapper UUID or WWID from a device's sysfs directory.
 fn device_name(folder: &Path) -> Option<String> {
     let read = |file: &str| {
         let told = fs::read_to_string(folder.join(file)).ok()?;
@@ -87,7 +88,7 @@ fn device_name(folder: &Path) -> Option<String> {
     if let Some(volume) = read("dm/uuid") {
         return Some(volume);
     }
-    // A partition is in the folder of its disk.
+    // A partition is a subdirectory of its disk.
     let Some(number) = read("partition") else {
         return read("wwid").or_else(|| read("device/wwid"));
     };
@@ -95,28 +96,28 @@ fn device_name(folder: &Path) -> Option<String> {
     disk.map(|disk| format!("{disk}, partition {number}"))
 }
 
-/// What this host knows a store by, as long as nobody else has written to it.
+/// The identity and modification time of a backend, used to detect replacement and external writes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Known {
-    /// Whose disk it is.
+    /// The guest that owns the disk.
     pub owner: String,
-    /// Which store it is; see [`mark_of`].
+    /// The storage identity; see [`mark_of`].
     pub name: String,
-    /// Another one in its place would have another name.
+    /// Whether `name` is unique to this backend.
     pub is_named: bool,
-    /// When it was written to last: ns since 1970. 0: it does not say.
+    /// The modification time in ns since 1970, or 0 if unavailable.
     pub written_ns: i64,
 }
 
-/// The same of the store at `path`, of a disk of `owner`.
+/// Returns the identity and modification time of the backend at `path`, which belongs to `owner`.
 ///
 /// # Errors
-/// If it cannot be looked at.
+/// If the backend cannot be inspected or synced.
 pub fn known_by(path: &Path, owner: &str) -> io::Result<Known> {
     let found = fs::metadata(path)?;
     let mut written_ns = 0;
     if found.is_file() {
-        // Its times as well.
+        // Make the timestamps durable too.
         File::open(path)?.sync_all()?;
         let found = fs::metadata(path)?;
         written_ns = found.mtime() * 1_000_000_000 + found.mtime_nsec();
@@ -135,20 +136,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_device_is_known_by_its_volume_its_wwid_and_its_disk() {
-        let folder = tempfile::tempdir().expect("a folder");
+    fn device_identity_uses_dm_uuid_wwid_or_parent_disk() {
+        let folder = tempfile::tempdir().expect("create or locate the directory");
         let disk = folder.path().join("disk");
         let partition = disk.join("part2");
         let put = |file: &str, told: &str| {
             let path = disk.join(file);
-            fs::create_dir_all(path.parent().expect("a folder")).expect("made");
-            fs::write(path, told).expect("written");
+            fs::create_dir_all(path.parent().expect("create or locate the directory"))
+                .expect("create the directory");
+            fs::write(path, told).expect("write");
         };
         put("part2/partition", "2\n");
         put("device/wwid", "\n");
         let names = || [&disk, &partition].map(|folder| device_name(folder));
         assert_eq!(names(), [None, None]);
-        // Of SCSI, and of NVMe.
+        // The SCSI and NVMe locations.
         for file in ["device/wwid", "wwid"] {
             let wwid = format!("naa.{file}");
             put(file, &format!("{wwid}\n"));
@@ -160,15 +162,15 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_another_store_by_whatever_path_it_is_reached() {
-        let folder = tempfile::tempdir().expect("folder");
+    fn hard_link_shares_identity_but_copy_does_not() {
+        let folder = tempfile::tempdir().expect("create a temporary directory");
         let [store, link, copy] = ["store", "link", "copy"].map(|name| folder.path().join(name));
-        fs::write(&store, [0; 512]).expect("written");
-        fs::hard_link(&store, &link).expect("a link");
-        fs::copy(&store, &copy).expect("a copy");
-        let mark = |path| mark_of(path).expect("a mark");
+        fs::write(&store, [0; 512]).expect("write");
+        fs::hard_link(&store, &link).expect("create a hard link");
+        fs::copy(&store, &copy).expect("copy the file");
+        let mark = |path| mark_of(path).expect("read the identity");
         assert_eq!(mark(&store), mark(&link));
         assert_ne!(mark(&store), mark(&copy));
-        mark_of(&folder.path().join("none")).expect_err("nothing there");
+        mark_of(&folder.path().join("none")).expect_err("the file does not exist");
     }
 }

@@ -1,24 +1,24 @@
-//! Where two copies of a disk may differ, and what of it another host is still to be sent: parts of the disk, by their numbers.
+//! Tracks in memory which chunks of a disk are dirty and which remain to be sent in a resync.
 
 use std::ops::Range;
 
 use fixedbitset::FixedBitSet;
 
-/// Marks of one disk.
+/// The dirty chunks of one disk.
 #[derive(Debug)]
 pub struct Marks {
-    /// The copies may differ there.
+    /// The chunks in which the replicas may differ.
     differ: FixedBitSet,
-    /// What is being written: it differs, whatever else is known.
+    /// Chunks with writes in flight. They always stay dirty.
     under_way: Vec<Range<usize>>,
-    /// What is to be sent to the other host, while its copy is brought up to date.
+    /// The chunks that remain to be sent. `None` outside a resync.
     lacking: Option<FixedBitSet>,
-    /// What was read, and is not there for good: the same parts may be on their way twice.
+    /// Ranges sent but not yet confirmed. The same chunk can be in flight twice.
     sent: Vec<Range<usize>>,
 }
 
 impl Marks {
-    /// The copies may differ in these parts.
+    /// Creates a set with the given dirty chunks.
     pub fn new(differ: FixedBitSet) -> Self {
         Self {
             differ,
@@ -28,34 +28,34 @@ impl Marks {
         }
     }
 
-    /// All parts that may differ.
+    /// Returns the dirty chunks.
     pub fn differ(&self) -> &FixedBitSet {
         &self.differ
     }
 
-    /// Something may differ in these parts, too.
+    /// Marks additional chunks dirty.
     pub fn add(&mut self, parts: &FixedBitSet) {
         self.differ.union_with(parts);
     }
 
-    /// These parts are about to be written.
+    /// Records the start of a write.
     pub fn begin(&mut self, parts: Range<usize>) {
         self.differ.insert_range(parts.clone());
         self.under_way.push(parts);
     }
 
-    /// They have been written, or some of them.
+    /// Records the end of a write, which may have failed.
     pub fn end(&mut self, parts: &Range<usize>) {
         if let Some(at) = self.under_way.iter().position(|other| other == parts) {
             self.under_way.swap_remove(at);
         }
-        // Not before: what was read in between is neither old nor new.
+        // Queue the chunks only now, because a read during the write may have returned torn data.
         if let Some(lacking) = &mut self.lacking {
             lacking.insert_range(parts.clone());
         }
     }
 
-    /// Both hosts have for good what was written until now.
+    /// Clears the dirty bits after both hosts have durably stored all completed writes.
     pub fn agree(&mut self) {
         self.differ.clear();
         for parts in &self.under_way {
@@ -63,25 +63,25 @@ impl Marks {
         }
     }
 
-    /// From here on it is known what the other host lacks: all that differs.
+    /// Starts a resync by queuing all dirty chunks.
     pub fn send(&mut self) {
         self.lacking = Some(self.differ.clone());
     }
 
-    /// Nothing more is sent.
+    /// Ends the resync.
     pub fn end_sending(&mut self) {
         self.lacking = None;
         self.sent.clear();
     }
 
-    /// How many parts the other host lacks.
+    /// The number of chunks that remain to be sent.
     pub fn lacking(&self) -> usize {
         self.lacking
             .as_ref()
             .map_or(0, |lacking| lacking.count_ones(..))
     }
 
-    /// The first that it lacks, from number `from` on, and what follows it, `most` of them: they are read now.
+    /// Dequeues up to `most` consecutive unsent chunks at or after `from`, for the caller to read.
     pub fn take(&mut self, from: usize, most: usize) -> Option<Range<usize>> {
         let lacking = self.lacking.as_mut()?;
         let start = first_from(lacking, from)?;
@@ -93,7 +93,7 @@ impl Marks {
         Some(start..end)
     }
 
-    /// The other host has for good what was read of these parts the first time.
+    /// Records that the peer has durably stored the oldest transfer of these chunks.
     pub fn confirm(&mut self, parts: Range<usize>) {
         if let Some(at) = self.sent.iter().position(|other| *other == parts) {
             self.sent.remove(at);
@@ -134,11 +134,11 @@ mod tests {
     enum Step {
         /// A write begins.
         Begin(Range<usize>),
-        /// One of those under way reaches the disk and ends.
+        /// An in-flight write completes.
         End(usize),
-        /// Something is read and sent.
+        /// The resync reads and sends some chunks.
         Take(usize),
-        /// The oldest that was sent is there for good.
+        /// The peer confirms the oldest transfer.
         Confirm,
     }
 
@@ -155,7 +155,8 @@ mod tests {
     }
 
     proptest! {
-        /// Two copies as lists of versions: what differs is marked or lacking, whatever is read while it is written.
+        /// Models both replicas as chunk versions. Differing chunks must stay dirty for any interleaving of reads and
+        /// writes.
         #[test]
         fn whatever_differs_is_marked(steps in steps(), at_first in prop::collection::vec(any::<bool>(), PARTS)) {
             let mut marks = Marks::new((0..PARTS).filter(|&part| at_first[part]).collect());

@@ -1,4 +1,4 @@
-//! The guest's disks: what it writes is held like what it sends, until the secondary has it.
+//! Guest disks. Like network output, disk writes are buffered until the secondary acknowledges their checkpoint.
 
 mod activity;
 mod backing;

@@ -1,4 +1,4 @@
-//! Where a store is: how large it is there, and how it is opened.
+//! Queries and opens a storage backend by its location.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Seek, SeekFrom};
@@ -12,17 +12,17 @@ use super::daemon::{Access, Daemon, Image};
 use super::mark::{device_folder, is_remote};
 use super::store_error::StoreError;
 
-/// Smallest block of any disk.
+/// The minimum block size.
 const SECTOR_BYTES: u32 = 512;
-/// Largest of one whose file system does not say what it needs.
+/// The block size assumed if the file system does not report its direct I/O alignment.
 const CAUTIOUS_BLOCK_BYTES: u32 = 4096;
 
-/// Where a store is.
+/// The location of a storage backend.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Place {
     /// A raw image, or a block device.
     Raw(PathBuf),
-    /// What only QEMU can read.
+    /// An image accessed through `qemu-storage-daemon`.
     Image(Image),
 }
 
@@ -34,14 +34,14 @@ impl Place {
         }
     }
 
-    /// The file whose locks tell who uses it; none if a server has it.
+    /// The file to lock, or `None` for a network export.
     pub(super) fn file(&self) -> Option<&Path> {
         match self {
             Self::Raw(path) => Some(path),
             Self::Image(image) => image.file.as_deref(),
         }
     }
-    /// Size and block size of what is there. Opens nothing: of an image a daemon reads them, and ends.
+    /// Returns the size and block size without keeping the backend open. An image needs a short-lived storage daemon.
     ///
     /// # Errors
     /// A [`StoreError`] that names the store.
@@ -59,8 +59,8 @@ impl Place {
         }
     }
 
-    /// Whether it gives back room by itself. Where it would be given zeroes to write, it is better not to be asked: nobody waits for
-    /// what a guest no longer needs.
+    /// Whether the backend can deallocate ranges natively. Otherwise trim is not offered, because emulating it by writing
+    /// zeroes would delay other I/O.
     pub(super) fn trims(&self) -> bool {
         let Self::Raw(path) = self else {
             return true;
@@ -77,10 +77,10 @@ impl Place {
         most.is_ok_and(|most| most.trim() != "0")
     }
 
-    /// Opens it; returns its size as well.
+    /// Opens the backend and also returns its size.
     ///
     /// # Errors
-    /// Whatever the kernel or the daemon reports.
+    /// The error from the kernel or the storage daemon.
     pub(super) fn open(&self, read_only: bool) -> io::Result<(Box<dyn Backing>, u64)> {
         match self {
             Self::Raw(path) => open_raw(path, read_only),
@@ -126,7 +126,7 @@ fn size_of_raw(path: &Path) -> Result<(u64, u32), StoreError> {
     }
 }
 
-/// What the file system says that `O_DIRECT` needs (Linux 6.1), or what is enough for all of them.
+/// The `O_DIRECT` alignment that the file system reports (since Linux 6.1), or a safe default.
 fn block_of_file(path: &Path) -> u32 {
     let told = statx(CWD, path, AtFlags::empty(), StatxFlags::DIOALIGN).ok();
     let told = told.filter(|told| told.stx_mask & StatxFlags::DIOALIGN.bits() != 0);
@@ -138,11 +138,11 @@ fn block_of_file(path: &Path) -> u32 {
     }
 }
 
-/// Size and block size of a device, as the kernel tells of one that nobody has opened.
+/// Reads the size and block size of a device from sysfs, without opening the device.
 fn size_of_device(device: u64) -> io::Result<(u64, u32)> {
     let folder = device_folder(device);
     let read = |file: &str| fs::read_to_string(folder.join(file));
-    // A partition has those of its disk.
+    // A partition uses the queue limits of its parent disk.
     let block =
         read("queue/logical_block_size").or_else(|_| read("../queue/logical_block_size"))?;
     let sectors: u64 = read("size")?.trim().parse().map_err(io::Error::other)?;

@@ -1,5 +1,5 @@
-//! How far another host had got with the writes of an epoch when it died. What it had told of may be on the disk already: nothing
-//! older may take its place, not even until the newer comes again, because this host may die as well.
+//! Finds how much of an epoch a failed host had written. Writes that it confirmed to clients may already be on disk. Replay
+//! must not overwrite them with older data even temporarily, because this host may fail too.
 
 use std::io;
 use std::ops::Range;
@@ -8,17 +8,17 @@ use super::buffer::Buffer;
 use super::extents::{Content, Extents};
 use super::writes::Writes;
 
-/// No disk writes less at once.
+/// The smallest unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
-/// Read at a time.
+/// The size of each read.
 const PIECE_BYTES: u64 = 1 << 20;
 
-/// The most segments of `writes` of which all is there, so that what else is there can be of the next one only. That is what a disk
-/// has of them whose power fails; so they may be gone on with from there. Only these `disks` are looked at; `read` fills a buffer from a
-/// place of one.
+/// Returns the largest number of complete segments that, with part of the next segment, explains the disk contents. A power
+/// failure leaves such a state, so replay can resume there. Only `disks` are examined. `read` fills a buffer from a disk
+/// number and offset.
 ///
 /// # Errors
-/// Whatever `read` reports.
+/// The error from `read`.
 pub fn carried_out(
     writes: &Writes,
     disks: &[usize],
@@ -26,7 +26,7 @@ pub fn carried_out(
 ) -> io::Result<usize> {
     let segments = writes.segments();
     let mut tally = Tally::new(segments.len());
-    // Of a single one nothing is written twice.
+    // A single segment writes no sector twice, so a full replay is safe.
     if segments.len() < 2 {
         return Ok(0);
     }
@@ -52,19 +52,19 @@ fn pieces(range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
     starts.map(move |start| start..range.end.min(start + PIECE_BYTES))
 }
 
-/// For how many sectors each number of segments would explain what is there.
+/// Counts the sectors that are consistent with each candidate replay position.
 struct Tally {
-    /// By numbers of segments: how many more explain it than those below.
+    /// A difference array: the count for each position minus the count for the previous one.
     steps: Vec<isize>,
     sectors: isize,
 }
 
-/// What is known of a sector, up to some segment.
+/// The state of one sector during the scan over the segments.
 #[derive(Clone, Copy)]
 struct Seen {
-    /// The first number of segments that has not been counted.
+    /// The first position that has not been counted.
     from: usize,
-    /// The last content that was written is there; at first whatever is there may be.
+    /// Whether the sector matches the latest write scanned. Any contents match before the first write.
     is_there: bool,
 }
 
@@ -76,7 +76,7 @@ impl Tally {
         }
     }
 
-    /// Looks at what was `found` at `place` of a disk, by what each segment has written there.
+    /// Compares the data `found` at `place` with the writes of each segment.
     fn look(&mut self, by_segment: &[&Extents], place: &Range<u64>, found: &[u8]) {
         let mut sectors = vec![
             Seen {
@@ -96,7 +96,7 @@ impl Tally {
                         Content::Data(data) => data[bytes(at)] == *there,
                         Content::Zeroes { .. } => there.iter().all(|byte| *byte == 0),
                     };
-                    // Something of a segment may be there before all of it is.
+                    // A segment may be partly written.
                     if seen.is_there {
                         self.count(seen.from..before + 1);
                     }
@@ -116,7 +116,7 @@ impl Tally {
         self.steps[numbers.end] -= 1;
     }
 
-    /// The most segments that explain every sector.
+    /// The highest position that is consistent with every sector.
     fn most(&self) -> usize {
         let explained = self.steps.iter().scan(0, |sectors, step| {
             *sectors += step;
@@ -133,7 +133,7 @@ impl Tally {
 }
 
 fn in_memory(bytes: u64) -> usize {
-    usize::try_from(bytes).expect("in memory")
+    usize::try_from(bytes).expect("the length fits in usize")
 }
 
 #[cfg(test)]
@@ -148,7 +148,7 @@ mod tests {
 
     type Sectors = [[u8; SECTORS]; DISKS];
 
-    /// A write of few different contents, so that an older one is often the same as a newer; or a flush.
+    /// A write, or `None` for a flush. Writes use few values, so old and new data often match.
     type Step = Option<(usize, usize, u8)>;
 
     fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -174,7 +174,7 @@ mod tests {
         writes
     }
 
-    /// What a segment has for each sector.
+    /// The value that a segment writes to each sector.
     fn written(writes: &Writes, segment: usize) -> [[Option<u8>; SECTORS]; DISKS] {
         let mut all = [[None; SECTORS]; DISKS];
         for (disk, part) in writes.segments()[segment].disks.iter().enumerate() {
@@ -203,7 +203,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(4000))]
 
-        /// A host dies after some segments and a part of the next one, and another goes on with the rest.
+        /// A host fails partway through a segment, and another host finds the replay position.
         #[test]
         fn what_is_there_is_what_some_segments_and_a_part_of_the_next_have(
             steps in steps(), done in 0..8usize, part in any::<u8>(), original in any::<[[u8; SECTORS]; DISKS]>(),
@@ -222,7 +222,7 @@ mod tests {
                 Ok(())
             });
             let found = found.expect("read");
-            prop_assert!(found >= done || count < 2, "{found} of {count}, and {done} were done");
+            prop_assert!(found >= done || count < 2, "found position {found} of {count}, but {done} segments were written");
             let mut explained = original;
             (0..found).for_each(|segment| play(&writes, segment, |_| true, &mut explained));
             for disk in 0..DISKS {

@@ -1,5 +1,4 @@
-//! The copies of a guest's disks that this host has for itself, while the guest runs elsewhere: a thread of its own stores what
-//! arrives, in its order.
+//! The secondary side of disk replication. A dedicated thread writes received data to the local replicas in order.
 
 use std::collections::VecDeque;
 use std::io;
@@ -21,7 +20,7 @@ use crate::limits::{COPY_STUCK_AFTER, DISK_PATIENCE};
 
 #[derive(Debug)]
 enum Item {
-    /// The copies become these, and are mixtures until an epoch comes.
+    /// Adopts these replica IDs. The replicas are inconsistent until the first epoch arrives.
     Become(Vec<Identity>),
     Parts(Writes),
     Epoch(u64, Arc<Writes>),
@@ -29,17 +28,17 @@ enum Item {
 
 #[derive(Debug, Default)]
 struct State {
-    /// What failed stays where it was: of the guest there may be no other copy, and the disk may take it later.
+    /// A failed item stays queued for a retry, because this may be the only copy of the guest.
     queue: VecDeque<Item>,
     stored: Stored,
     lost: Option<LostWrite>,
-    /// While something is being stored.
+    /// Set while the writer is doing I/O.
     busy: Option<Busy>,
     is_closing: bool,
     has_ended: bool,
 }
 
-/// What the stores had done when they had last done anything.
+/// The time and the completed-operation count at the last observed progress.
 #[derive(Debug)]
 struct Busy {
     since: Instant,
@@ -47,14 +46,14 @@ struct Busy {
 }
 
 impl Busy {
-    /// From then on.
+    /// Starts the stall timer at `since`.
     fn since(since: Instant, stores: &[Store]) -> Self {
         let done = done(stores);
         Self { since, done }
     }
 }
 
-/// How much all of them have done.
+/// The total number of completed backend operations.
 fn done(stores: &[Store]) -> u64 {
     stores.iter().map(Store::done).sum()
 }
@@ -66,7 +65,7 @@ struct Table {
     disks: Arc<Shared>,
 }
 
-/// As long as this is there, the copies may be written to.
+/// The receiver. It may write to the replicas for as long as it exists.
 #[derive(Debug)]
 pub struct Receiving {
     table: Arc<Table>,
@@ -74,10 +73,10 @@ pub struct Receiving {
 }
 
 impl Receiving {
-    /// Opens the copies.
+    /// Starts the writer thread, which opens the replicas.
     ///
     /// # Errors
-    /// If no thread can be had.
+    /// If the thread cannot be spawned.
     pub fn start(disks: &Arc<Shared>) -> io::Result<Self> {
         let table = Arc::new(Table {
             state: Mutex::default(),
@@ -88,16 +87,16 @@ impl Receiving {
         Ok(Self { table, writer })
     }
 
-    /// What could not be stored is begun with again, and so is all that was behind it.
+    /// Restarts a failed writer to retry the failed item and the rest of the queue.
     ///
     /// # Errors
-    /// If no thread can be had.
+    /// If the thread cannot be spawned.
     pub fn go_on(&mut self) -> io::Result<()> {
         let mut state = self.table.lock();
         if !state.has_ended || state.queue.is_empty() {
             return Ok(());
         }
-        // It waits for this lock.
+        // The new thread blocks on the state lock until the state has been reset.
         let writer = write(&self.table, true)?;
         (state.has_ended, state.lost) = (false, None);
         drop(state);
@@ -122,10 +121,10 @@ impl Receiving {
         self.put(Item::Epoch(epoch, writes));
     }
 
-    /// What has been stored since this was asked last.
+    /// Returns the progress since the last call.
     ///
     /// # Errors
-    /// The write that cannot be made; told once.
+    /// A failed write, which is reported only once, or stalled I/O.
     pub fn stored(&self) -> Result<Stored, LostWrite> {
         let state = &mut *self.table.lock();
         let stuck = |state| self.table.stuck(state, COPY_STUCK_AFTER);
@@ -140,11 +139,11 @@ impl Receiving {
         self.table.changed.notify_all();
     }
 
-    /// Returns when everything has been stored: all that it was told is acknowledged, or of no worth. A disk that hangs is waited for no
-    /// longer than `patience`; then this is still there, and so is who writes to it.
+    /// Waits until the queue has been stored. This is safe because each item is either acknowledged or disposable. If I/O
+    /// stalls for `patience`, the call fails and the writer thread keeps running.
     ///
     /// # Errors
-    /// The write that cannot be made.
+    /// The failed or stalled write.
     pub fn close(&mut self, patience: Duration) -> Result<(), LostWrite> {
         let mut state = self.table.lock();
         state.is_closing = true;
@@ -164,18 +163,18 @@ impl Receiving {
         lost.map_or(Ok(()), Err)
     }
 
-    /// Nobody writes any more.
+    /// Whether the writer thread has finished.
     pub fn has_ended(&self) -> bool {
         self.table.lock().has_ended
     }
 
-    /// It takes nothing more.
+    /// Whether the receiver has stopped accepting data.
     pub fn is_closed(&self) -> bool {
         self.table.lock().is_closing
     }
 }
 
-/// Starts who writes; `is_again`: something of what comes first may be there.
+/// Spawns the writer thread. `is_again` means that the first item may be partly written.
 fn write(table: &Arc<Table>, is_again: bool) -> io::Result<JoinHandle<()>> {
     let table = Arc::clone(table);
     let writer = thread::Builder::new().name("disk-replica".to_owned());
@@ -187,7 +186,7 @@ fn write(table: &Arc<Table>, is_again: bool) -> io::Result<JoinHandle<()>> {
 }
 
 impl Table {
-    /// A disk that takes nothing for so long is no better than one that refuses.
+    /// Returns an error if I/O has made no progress for `after`.
     fn stuck(&self, state: &mut State, after: Duration) -> Option<LostWrite> {
         let busy = state.busy.as_mut()?;
         let done = done(&self.disks.stores);
@@ -205,7 +204,7 @@ impl Table {
 
     fn write_on(&self, mut is_again: bool) {
         let stores = &self.disks.stores;
-        // For an image a program is started, which takes its time.
+        // Allow extra time, because opening an image starts a storage daemon.
         let opened_by = Instant::now() + DISK_PATIENCE;
         self.lock().busy = Some(Busy::since(opened_by, stores));
         let copies = stores.iter();
@@ -246,7 +245,7 @@ impl Table {
             }
             drop(state);
             self.disks.wake.ring();
-            // The marks may be on another disk, which may hang as well.
+            // The stall timer is still running: the bitmap may be on another device, which can also hang.
             tidied.look(stores);
         }
     }
@@ -254,7 +253,7 @@ impl Table {
     fn store(&self, item: &Item, is_again: bool) -> Result<(), LostWrite> {
         let stores = &self.disks.stores;
         for store in stores {
-            // What cannot be looked up for a moment is open still.
+            // Ignore a transient lookup failure, because the backend is still open.
             if let Err(replaced @ StoreError::Replaced { .. }) = store.is_itself() {
                 return Err(store.lost(io::Error::other(replaced)));
             }
@@ -268,7 +267,7 @@ impl Table {
                     else {
                         continue;
                     };
-                    // The other host has all marks from here on.
+                    // From now on, the primary's bitmap covers all differences.
                     let copy = Copy {
                         id: *id,
                         is_whole: false,
@@ -295,7 +294,7 @@ impl Table {
                         whole.map_err(|error| store.lost(io::Error::other(error)))?;
                     }
                 }
-                // The primary makes an epoch when its own stores have all that was before.
+                // The primary takes a checkpoint only after it has stored all earlier epochs.
                 marked(stores).for_each(Bitmap::agree);
                 if is_again {
                     carry_on(stores, writes, Stores::Copies)

@@ -1,4 +1,4 @@
-//! The copies of a guest's disks that another host is brought: what it lacks is read by a thread of its own, while the guest runs.
+//! The primary side of a disk resync. A dedicated thread reads the dirty chunks while the guest runs.
 
 use std::collections::VecDeque;
 use std::io;
@@ -20,7 +20,7 @@ use super::store::Store;
 use super::writes::Writes;
 use crate::limits::{COPY_AHEAD, COPY_BATCH_BYTES, COPY_PIECE_BYTES, MARKS_TIDIED_EVERY};
 
-/// Parts of a disk.
+/// A disk number and a range of chunks.
 type Parts = (usize, Range<usize>);
 
 #[derive(Debug)]
@@ -29,36 +29,36 @@ struct Batch {
     writes: Arc<Writes>,
 }
 
-/// How much is read.
+/// The flow control mode of the reader.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Pace {
-    /// A few batches more than the other host has.
+    /// Read a few batches ahead of the peer's confirmations.
     #[default]
     Ahead,
-    /// All that is left: the guest is stopped, and nobody looks at what the other host has.
+    /// Read all remaining data without waiting for confirmations, because the guest is paused.
     Rest,
-    /// Nothing more.
+    /// Stop reading.
     Ended,
 }
 
-/// Where it goes on: what a guest writes again and again must not keep the rest from its turn.
+/// A round-robin cursor, which prevents frequently written chunks from starving the others.
 #[derive(Debug, Default)]
 struct Turn {
     disk: usize,
-    /// By disk.
+    /// The next chunk of each disk.
     parts: Vec<usize>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// Told once.
+    /// The replica IDs, until the role takes them.
     begun: Option<Vec<Identity>>,
-    /// The marks of both hosts are here.
+    /// Whether the bitmaps of both hosts have been merged.
     has_begun: bool,
     is_reading: bool,
     next: Turn,
     ready: Option<Batch>,
-    /// Sent, the oldest first.
+    /// Batches that await confirmation, oldest first.
     unconfirmed: VecDeque<Vec<Parts>>,
     failure: Option<io::Error>,
     pace: Pace,
@@ -71,7 +71,7 @@ struct Table {
     disks: Arc<Shared>,
 }
 
-/// As long as this is there, the other host is brought what it lacks.
+/// A running resync.
 #[derive(Debug)]
 pub struct Sending {
     table: Arc<Table>,
@@ -79,10 +79,10 @@ pub struct Sending {
 }
 
 impl Sending {
-    /// Begins with the copies that the other host has, once the `former` reader has ended.
+    /// Starts a resync against the peer's bitmaps. The new reader first waits for the `former` one to exit.
     ///
     /// # Errors
-    /// If no thread can be had.
+    /// If the thread cannot be spawned.
     pub fn start(
         disks: &Arc<Shared>,
         theirs: Vec<Marked>,
@@ -107,30 +107,30 @@ impl Sending {
         Ok(Self { table, reader })
     }
 
-    /// Tells the reader to end, and waits for nothing.
+    /// Asks the reader to stop, without waiting for it.
     pub fn end(self) -> JoinHandle<()> {
         self.table.lock().pace = Pace::Ended;
         self.table.changed.notify_all();
         self.reader
     }
 
-    /// What the copies are called from now on; told once.
+    /// Returns the replica IDs once, after the bitmaps have been merged.
     pub fn begun(&self) -> Option<Vec<Identity>> {
         self.table.lock().begun.take()
     }
 
-    /// What has been read.
+    /// Returns the next batch if one is ready.
     pub fn next(&self) -> Option<Arc<Writes>> {
         let next = self.table.lock().take_ready();
-        // There may be more to read since somebody looked.
+        // Always wake the reader: the guest may have dirtied more chunks.
         self.table.changed.notify_all();
         next
     }
 
-    /// The same of a guest that is stopped, until nothing is left; waits for it, and no longer than `most`.
+    /// Returns the next remaining batch while the guest is paused. Blocks for at most `most`.
     ///
     /// # Errors
-    /// Whatever a store reports.
+    /// The I/O error of a backend.
     pub fn rest(&self, most: Duration) -> io::Result<Rest> {
         let mut state = self.table.lock();
         state.pace = Pace::Rest;
@@ -154,18 +154,18 @@ impl Sending {
         })
     }
 
-    /// Bytes that the other host lacks; `None` while that is not known.
+    /// The number of bytes left to send, or `None` before the bitmaps are merged.
     pub fn lacking(&self) -> Option<u64> {
         let is_known = self.table.lock().has_begun;
         is_known.then(|| marked(&self.table.disks.stores).map(Bitmap::lacking).sum())
     }
 
-    /// Why nothing more can be read; told once.
+    /// Takes the error that stopped the reader, if any.
     pub fn failure(&self) -> Option<io::Error> {
         self.table.lock().failure.take()
     }
 
-    /// The other host has the oldest batch for good.
+    /// Records that the peer has durably stored the oldest batch.
     pub fn confirm(&self) {
         let parts = self.table.lock().unconfirmed.pop_front();
         for (disk, parts) in parts.into_iter().flatten() {
@@ -231,23 +231,24 @@ impl Table {
     }
 }
 
-/// Those of the copies.
+/// The bitmaps of all replicated disks.
 pub fn marked(stores: &[Store]) -> impl Iterator<Item = &Bitmap> {
     stores.iter().filter_map(Store::marks)
 }
 
-/// When the files of marks forgot last what does not differ any more. A guest that writes all over its disks waits for a mark now and
-/// then, and a resync brings what was written since.
+/// The time at which clean bits were last cleared in the bitmap files. Clearing makes random writes wait for bitmap updates
+/// again, but limits a resync to the chunks written since.
 #[derive(Debug)]
 pub struct Tidied(Instant);
 
 impl Tidied {
-    /// Just now.
+    /// Starts the interval.
     pub fn now() -> Self {
         Self(Instant::now())
     }
 
-    /// Has it done if it is due. One that fails has more marks than it must have, and the next write that needs one finds out.
+    /// Clears the bits if the interval has elapsed. A failure only leaves extra dirty bits. The next write that needs a
+    /// bitmap update reports the error.
     pub fn look(&mut self, stores: &[Store]) {
         if self.0.elapsed() >= MARKS_TIDIED_EVERY {
             *self = Self::now();
@@ -258,8 +259,8 @@ impl Tidied {
     }
 }
 
-/// Puts the marks of the other host to those that are here, for good. Copies that were not made from each other differ all over, and
-/// have a name in common only from now on: a third one may have the old name.
+/// Durably merges the peer's bitmaps into the local ones. Unrelated replicas are marked fully dirty. They get a new common
+/// ID, because a third replica may have the old one.
 fn unite(stores: &[Store], theirs: &[Marked]) -> io::Result<Vec<Identity>> {
     let mut copies = Vec::new();
     for Marked { copy, marks } in theirs {
@@ -283,14 +284,14 @@ fn unite(stores: &[Store], theirs: &[Marked]) -> io::Result<Vec<Identity>> {
     Ok(copies)
 }
 
-/// Most memory that a batch takes where it arrives, of disks with so many bytes: all but the last piece of it is less than a batch, and
-/// the pieces in which it travels take some for themselves.
+/// The maximum memory charge of a batch on the receiver, for the given disk sizes. A batch exceeds its nominal size by at
+/// most one read, and splitting it into frames adds overhead.
 pub fn batch_charge_max(disks: &[u64]) -> u64 {
     let part = disks.iter().map(|bytes| part_bytes(*bytes)).max();
     2 * (COPY_BATCH_BYTES + COPY_PIECE_BYTES.max(part.unwrap_or(0)))
 }
 
-/// Reads some of what the other host lacks; `None` if it lacks nothing. What was read is on the disk here for good.
+/// Reads the next batch and flushes the local disks so that its data is durable. Returns `None` if no chunks remain.
 fn read_batch(disks: &Shared, next: &mut Turn) -> io::Result<Option<Batch>> {
     let stores = &disks.stores;
     next.parts.resize(stores.len(), 0);
@@ -314,7 +315,7 @@ fn read_batch(disks: &Shared, next: &mut Turn) -> io::Result<Option<Batch>> {
             parts.push((disk, taken));
         }
         if parts.len() > before {
-            // A store tells only once that it has lost something, and it is the guest that must know.
+            // A backend reports a flush error only once, so record it for the guest's next flush.
             if let Err(error) = store.flush() {
                 if Failure::of_store(&error) == Failure::Io {
                     disks.lock().unsaid.insert(disk);
@@ -324,7 +325,7 @@ fn read_batch(disks: &Shared, next: &mut Turn) -> io::Result<Option<Batch>> {
             last = Some(disk);
         }
     }
-    // Once, whatever disks it is about: by its flush the other host knows where a batch ends. All are flushed then.
+    // A single flush marks the end of the batch, even across several disks. The peer then flushes all of them.
     if let Some(last) = last {
         writes.flush(last);
         next.disk = (last + 1) % stores.len();
@@ -333,7 +334,7 @@ fn read_batch(disks: &Shared, next: &mut Turn) -> io::Result<Option<Batch>> {
     Ok((!parts.is_empty()).then_some(Batch { parts, writes }))
 }
 
-/// Stretches that are zero cost nothing.
+/// Reads `range` into `writes`. Zero runs become write-zeroes entries, which carry no data.
 fn read_piece(
     store: &Store,
     disk: usize,
@@ -341,7 +342,7 @@ fn read_piece(
     writes: &mut Writes,
 ) -> io::Result<()> {
     const STRETCH_BYTES: usize = 64 << 10;
-    let length = usize::try_from(range.end - range.start).expect("a piece");
+    let length = usize::try_from(range.end - range.start).expect("the length fits in usize");
     let mut buffer = Buffer::new(length);
     store.read(range.start, &mut buffer)?;
     let is_zero: Vec<bool> = (buffer.chunks(STRETCH_BYTES))

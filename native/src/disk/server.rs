@@ -1,8 +1,8 @@
 //! Serves a disk to the guest's QEMU.
 //!
-//! Several threads take turns: one receives, and carries out what it has received itself while the next one receives. So no
-//! request changes threads on its way, and slow ones do not wait for each other. Threads, and not `io_uring`: distributions that our
-//! users run turn that off (RHEL 9).
+//! The workers follow the leader/followers pattern: one receives a request and executes it while the next one receives. A
+//! request never changes threads, and slow requests run in parallel. The server avoids `io_uring` because some
+//! distributions, such as RHEL 9, disable it.
 
 use std::io::{self, BufReader, IoSlice, Read, Write};
 use std::ops::Range;
@@ -17,38 +17,38 @@ use super::buffer::Buffer;
 use super::nbd::{Command, Export, Failure, Outcome, ProtocolError, Request, negotiate, reply};
 use crate::limits::{DISK_READ_KEPT_BYTES, DISK_RECEIVE_BYTES, DISK_WORKERS};
 
-/// What is behind a disk. Several threads may ask at once.
+/// The storage behind an export. It must support concurrent requests.
 pub trait Medium: Sync {
-    /// What the client is told of it.
+    /// The properties of the export.
     fn export(&self) -> Export;
-    /// Whether a change only takes a note of it, and no time.
+    /// Whether writes are currently buffered without blocking.
     fn is_instant(&self) -> bool;
-    /// Reads from `offset` on.
+    /// Fills `into` with the data at `offset`.
     ///
     /// # Errors
-    /// What the client is to be told; the same for the others.
+    /// The error to return to the client.
     fn read(&self, offset: u64, into: &mut Buffer) -> Result<(), Failure>;
     /// Writes `data`.
     ///
     /// # Errors
     /// See [`Medium::read`].
     fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure>;
-    /// Writes zeroes; with `unmap` the store may give back their room.
+    /// Writes zeroes. With `unmap`, the range may be deallocated.
     ///
     /// # Errors
     /// See [`Medium::read`].
     fn zero(&self, range: Range<u64>, unmap: bool) -> Result<(), Failure>;
-    /// Makes sure of everything that was answered.
+    /// Flushes all completed writes.
     ///
     /// # Errors
     /// See [`Medium::read`].
     fn flush(&self) -> Result<(), Failure>;
 }
 
-/// Serves `medium` to whoever is at the other end of `socket`, until that one leaves.
+/// Serves `medium` over `socket` until the client disconnects.
 ///
 /// # Errors
-/// A [`ProtocolError`] if it speaks no NBD.
+/// A [`ProtocolError`] if the connection fails or the client violates the protocol.
 pub fn serve(socket: &UnixStream, medium: &impl Medium) -> Result<(), ProtocolError> {
     let export = medium.export();
     if negotiate(&mut &*socket, &export)? == Outcome::Left {
@@ -74,14 +74,14 @@ pub fn serve(socket: &UnixStream, medium: &impl Medium) -> Result<(), ProtocolEr
 struct Server<'a, M> {
     export: Export,
     medium: &'a M,
-    /// Whoever has it receives. `None`: nothing comes any more.
+    /// The worker that holds this lock receives the next request. `None` after the connection ends.
     requests: Mutex<Option<BufReader<&'a UnixStream>>>,
     answers: Mutex<&'a UnixStream>,
 }
 
 impl<M: Medium> Server<'_, M> {
     fn work(&self) -> Result<(), ProtocolError> {
-        // Taking new memory costs more than a short read.
+        // Reuse the buffer, because an allocation costs more than a small read.
         let mut read = Buffer::new(0);
         loop {
             let mut requests = lock(&self.requests);
@@ -93,7 +93,7 @@ impl<M: Medium> Server<'_, M> {
                 *requests = None;
                 return received.map(|_| ());
             };
-            // Waking the next one costs more than taking a note.
+            // Keep the lock for a buffered write, which is cheaper than waking another worker.
             let _still_receives = match request.command {
                 Ok(Command::Write { .. } | Command::Zero { .. } | Command::Flush)
                     if self.medium.is_instant() =>
@@ -137,7 +137,7 @@ impl<M: Medium> Server<'_, M> {
                 self.flush_if(flushes)
             }
             Command::Flush => self.medium.flush(),
-            // It was not handed on.
+            // `receive` filters out this command.
             Command::Disconnect => Ok(()),
         });
         let head = reply(request.cookie, outcome);
@@ -153,7 +153,7 @@ impl<M: Medium> Server<'_, M> {
     }
 }
 
-/// The next request and what belongs to it; `None` if there will be none.
+/// Reads the next request and its payload. Returns `None` on disconnect.
 fn receive(
     stream: &mut impl Read,
     export: &Export,
@@ -176,10 +176,10 @@ fn write_both(mut socket: &UnixStream, head: &[u8], data: &[u8]) -> io::Result<(
 }
 
 fn length_of(range: &Range<u64>) -> usize {
-    usize::try_from(range.end - range.start).expect("no request is longer than memory")
+    usize::try_from(range.end - range.start).expect("the length fits in usize")
 }
 
-/// What a panic left is as good as before: nothing here is changed in several steps.
+/// Ignores poisoning. The protected values have no multi-step updates that a panic could interrupt.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! What is shared by all who have to do with a guest's disks: those who serve them, who makes its checkpoints, and who carries out.
+//! Disk state shared by the NBD workers, the data thread and the writeback thread.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,67 +13,67 @@ use super::store::Store;
 use crate::limits::STORE_AGAIN_AFTER;
 use crate::wake::Wake;
 
-/// What a guest's writes wait for.
+/// How guest writes reach the backends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// Nothing but the store.
+    /// Writes go directly to the backend.
     Through,
-    /// The ack of their epoch.
+    /// Writes are buffered until their epoch is acknowledged.
     Held,
 }
 
-/// What the guest notices of a store that fails.
+/// A backend failure that is visible to the guest.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
-    /// What it makes of that is its own matter.
-    #[error("the guest was told that {store} cannot be {what}")]
+    /// The error was returned to the guest.
+    #[error("returned a {what} error on {store} to the guest")]
     Told {
-        /// What is below its disk.
+        /// The backend name.
         store: String,
-        /// `read` or `written`.
+        /// `read` or `write`.
         what: &'static str,
-        /// What the store says.
+        /// The backend error.
         #[source]
         source: io::Error,
     },
-    /// It waits until there is some.
-    #[error("the guest waits for room on {store}")]
+    /// The request blocks until space is available.
+    #[error("guest writes are waiting for free space on {store}")]
     NoRoom {
-        /// What is below its disk.
+        /// The backend name.
         store: String,
-        /// What the store says.
+        /// The backend error.
         #[source]
         source: io::Error,
     },
 }
 
-/// Where everything stands.
+/// The mutable state of all disks.
 #[derive(Debug)]
 pub struct State {
-    /// What writes wait for.
+    /// The current write mode.
     pub mode: Mode,
-    /// What waits.
+    /// The write buffer.
     pub backlog: Backlog,
     /// The UEFI variables, if the guest has any.
     pub flash: Option<FlashImage>,
-    /// Bytes that may wait while the guest runs.
+    /// The size limit of the write buffer while the guest runs.
     pub bound_bytes: usize,
-    /// QEMU waits for all answers: nobody is held up.
+    /// Lifts the limit while QEMU drains I/O.
     pub is_drained: bool,
-    /// Nor while the guest is to power itself off.
+    /// Lifts the limit while the guest shuts down.
     pub is_unbounded: bool,
-    /// Requests on their way to a store.
+    /// The number of write-through requests in flight.
     pub through: usize,
-    /// When a store has refused last what is tried again until it takes it.
+    /// The time of the last failure of an operation that is being retried.
     pub refused_at: Option<Instant>,
-    /// Why what is due was not carried out when that was tried last.
+    /// The last writeback error.
     pub lost: Option<LostWrite>,
-    /// The last one that nobody has been told of.
+    /// The last guest-visible failure that has not been reported to the role.
     pub refused: Option<Refused>,
-    /// Disks that have lost what was not flushed, which the guest has not heard: QEMU flushes whenever it stops the guest, and does not
-    /// look what comes of it, and so does who reads for another host.
+    /// Disks with a flush error that the guest has not received yet. QEMU flushes at every pause and ignores the result. A
+    /// flush by the resync reader also consumes the error.
     pub unsaid: BTreeSet<usize>,
-    /// The disks are gone: nobody waits any more.
+    /// Set when the disks are dropped, to release all waiters.
     pub has_ended: bool,
 }
 
@@ -86,7 +86,7 @@ impl State {
         &mut self.backlog
     }
 
-    /// Whether a change has to wait.
+    /// Whether a new write must block.
     pub fn holds_up(&self) -> bool {
         match self.mode {
             Mode::Held => self.is_full() && !self.is_drained && !self.is_unbounded,
@@ -94,42 +94,42 @@ impl State {
         }
     }
 
-    /// Whether the guest waits for what was held before.
+    /// Whether write-through I/O must wait for the writeback of earlier buffered writes.
     pub fn is_behind(&self) -> bool {
         self.mode == Mode::Through && self.backlog.next().is_some()
     }
 
-    /// Whether the stores answer, and refuse what the guest waits for. One that hangs since does not.
+    /// Whether a retried operation failed recently. Becomes false if the retry hangs.
     pub fn is_refused(&self) -> bool {
         (self.refused_at).is_some_and(|at| at.elapsed() < 3 * STORE_AGAIN_AFTER)
     }
 
-    /// Whether as much waits as may.
+    /// Whether the write buffer has reached its limit.
     fn is_full(&self) -> bool {
         self.backlog.charged() >= self.bound_bytes
     }
 
-    /// Whether the running epoch has so much that the guest would soon be held up.
+    /// Whether the current epoch is large enough that guest writes would soon block.
     pub fn wants_checkpoint(&self) -> bool {
         self.mode == Mode::Held && self.backlog.charged_to_epoch() >= self.bound_bytes / 4
     }
 }
 
-/// The state and the stores. Whoever changes the state says so by `changed`.
+/// The state and the backends. Notify `changed` after modifying the state.
 #[derive(Debug)]
 pub struct Shared {
-    /// By the numbers of their disks.
+    /// Indexed by disk number.
     pub stores: Vec<Store>,
     state: Mutex<State>,
-    /// Whether they are still there is to be looked at.
+    /// Whether a probe of the backends is pending.
     in_doubt: AtomicBool,
     pub changed: Condvar,
-    /// Rung when something has been carried out, or is lost, or when a checkpoint is wanted.
+    /// Signalled when writeback completes or fails, or when a checkpoint is needed.
     pub wake: Wake,
 }
 
 impl Shared {
-    /// Disks that write straight to their `stores`; see [`super::Disks::new`].
+    /// Starts in write-through mode; see [`super::Disks::new`].
     pub fn new(stores: Vec<Store>, bound_bytes: usize, wake: Wake) -> Self {
         Self {
             state: Mutex::new(State {
@@ -153,32 +153,32 @@ impl Shared {
         }
     }
 
-    /// The stores are to be looked at, or have been.
+    /// Requests a probe of the backends, or marks it complete.
     pub fn doubt(&self, is_in_doubt: bool) {
-        // Whoever waits has seen the one or the other.
+        // Hold the lock to prevent a lost wakeup.
         let state = self.lock();
         self.in_doubt.store(is_in_doubt, Ordering::Relaxed);
         drop(state);
         self.changed.notify_all();
     }
 
-    /// Whether they are to be looked at.
+    /// Whether a probe is pending.
     pub fn is_in_doubt(&self) -> bool {
         self.in_doubt.load(Ordering::Relaxed)
     }
 
-    /// What a panic has left is looked at by nobody: the engine ends.
+    /// Ignores poisoning, because a panic terminates the engine.
     pub fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// So long, or until the disks are gone.
+    /// Sleeps for `time` or until the disks are dropped.
     pub fn wait_for(&self, time: Duration) {
         let waits = |state: &mut State| !state.has_ended;
         drop(self.changed.wait_timeout_while(self.lock(), time, waits));
     }
 
-    /// Once `condition` does not hold any more, or the disks are gone.
+    /// Waits until `condition` is false or the disks are dropped.
     pub fn wait_while(&self, condition: impl Fn(&State) -> bool) -> MutexGuard<'_, State> {
         let waits = |state: &mut State| !state.has_ended && condition(state);
         let waited = self.changed.wait_while(self.lock(), waits);

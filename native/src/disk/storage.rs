@@ -1,7 +1,7 @@
-//! What the roles ask of a guest's disks, whoever has them: this host, or a simulator.
+//! The interface between the roles and a guest's disks, implemented by the host and the simulator.
 //!
-//! A checkpoint is made only when [`Storage::is_settled`]: so the stores lack nothing but the writes of the last epoch that was
-//! acknowledged, and those the secondary has. It keeps no more, and a new replica lacks nothing that an earlier one was given.
+//! The primary takes a checkpoint only when [`Storage::is_settled`]. The backends therefore lack at most the writes of the
+//! last acknowledged epoch. The secondary keeps only that epoch, and a new replica needs no data from an earlier one.
 
 use std::sync::Arc;
 
@@ -13,91 +13,92 @@ use super::store_error::StoreError;
 use super::writes::Writes;
 use crate::release::{Acked, Solo};
 
-/// Why a host cannot go on with a guest's disks.
+/// A failure to take over a guest's disks.
 #[derive(Debug, thiserror::Error)]
 pub enum TakeOverError {
-    /// One cannot be opened.
+    /// A backend cannot be opened.
     #[error(transparent)]
     Open(#[from] StoreError),
-    /// What the guest wrote last cannot be written here. It can be tried again.
+    /// Replaying the last epoch failed. The caller may retry.
     #[error(transparent)]
     Write(#[from] LostWrite),
 }
 
 impl TakeOverError {
-    /// Whether that may end by itself, when nothing is wrong but that another host has been here just before.
+    /// Whether the error may be transient, because another host's lock may be about to expire.
     pub fn may_pass(&self) -> bool {
         let user = User::Elsewhere;
         matches!(self, Self::Open(StoreError::InUse { user: found, .. }) if *found == user)
     }
 }
 
-/// The disks of one guest. All calls return at once, unless they say otherwise.
+/// The disks of one guest. Methods do not block unless documented otherwise.
 pub trait Storage: Copies {
-    /// Their sizes (bytes), by their numbers.
+    /// The sizes in bytes, indexed by disk number.
     fn sizes(&self) -> Vec<u64>;
 
-    /// Whether nothing is missing on the copies that this host has for itself.
+    /// Whether all local disk replicas are consistent.
     fn are_whole(&self) -> bool;
 
-    /// The guest is about to go on here: opens the stores, and brings them what it wrote in its last epoch. Returns when they have
-    /// it for good.
+    /// Opens the backends and replays the last epoch before the guest resumes on this host. Blocks until the data is
+    /// durable.
     ///
     /// # Errors
-    /// A [`TakeOverError`]; if `others` live, also that they use one. None is open then.
+    /// A [`TakeOverError`], including a lock conflict with [`Others::Live`]. No backend is left open.
     fn take_over(&self, last: &Writes, others: Others) -> Result<(), TakeOverError>;
 
-    /// Another host may write from here on, and this one does not any more. Waits for what is under way.
+    /// Closes the backends so that another host may write to them. Waits for in-flight I/O.
     fn leave(&self);
 
-    /// From here on writes wait for the ack of their epoch. The guest is stopped, and QEMU has all its answers.
+    /// Starts buffering writes until their epoch is acknowledged. The guest must be paused and its I/O drained.
     fn hold(&self);
 
-    /// Ends the running epoch: what was written in it belongs to `epoch`, and goes to the secondary with it. The guest is stopped.
+    /// Closes the current epoch as `epoch` and returns its writes for the checkpoint. The guest must be paused.
     fn seal(&self, epoch: u64) -> Arc<Writes>;
 
-    /// Takes the sealed epoch back: its transaction failed.
+    /// Merges the sealed epoch back into the current one after its transaction failed.
     fn unseal(&self);
 
-    /// The secondary has the sealed epoch: the stores get it.
+    /// Starts the writeback of the sealed epoch, which the secondary has acknowledged.
     fn settle(&self, permit: &Acked);
 
-    /// Nobody else has the guest: the stores get all that waits, and what it writes from then on at once.
+    /// Writes back all buffered data and switches to write-through mode, because the guest runs unprotected.
     fn let_through(&self, permit: &Solo);
 
-    /// Whether the stores have for good all that they were to get.
+    /// Whether all released writes are on stable storage.
     fn is_settled(&self) -> bool;
 
-    /// Has the stores looked at, which are not settled until they have answered: who has lost one network may have lost another.
+    /// Requests a probe read, because a network failure may also affect storage. The disks are not settled until it
+    /// succeeds.
     fn probe(&self) {}
 
-    /// Whether a store is doing something, or the guest waits for one.
+    /// Whether backend I/O is in flight or the guest is waiting for a backend.
     fn are_at_work(&self) -> bool {
         false
     }
 
-    /// Whether the stores refuse what the guest waits for: it cannot be stopped before they take it.
+    /// Whether a backend is returning errors for I/O that the guest waits for. QEMU cannot pause the guest until it
+    /// succeeds.
     fn refuse(&self) -> bool {
         false
     }
 
-    /// A number that grows whenever a store has done something.
+    /// The number of completed backend operations.
     fn done(&self) -> u64 {
         0
     }
 
-    /// What a store has refused since this was asked last: a write of which the guest was told that it is made, or to answer at all. It is
-    /// tried again and again.
+    /// Takes the latest writeback or probe error. The failed operation is retried indefinitely.
     fn lost(&self) -> Option<LostWrite>;
 
-    /// What the guest was told to have failed last. Told once.
+    /// Takes the latest guest-visible failure.
     fn refused(&self) -> Option<Refused> {
         None
     }
 
-    /// Whether so much was written in the running epoch that it should end.
+    /// Whether the current epoch has enough buffered writes to need a checkpoint.
     fn wants_checkpoint(&self) -> bool;
 
-    /// Whether the guest may write however much: it is to power itself off, and cannot while it waits for its disks.
+    /// Lifts or restores the write buffer limit. A guest cannot shut down while its writes are blocked.
     fn set_unbounded(&self, is_unbounded: bool);
 }

@@ -1,7 +1,6 @@
-//! What is below a guest's disk: a raw image file or a block device, or an image that a storage daemon reads.
+//! The storage backend of a guest disk: a raw file, a block device or an image served by a storage daemon.
 //!
-//! The kernel keeps none of it in memory (`O_DIRECT`): what one host had kept of a store that two share would be old as soon as the
-//! other has written.
+//! I/O bypasses the page cache (`O_DIRECT`). On shared storage, cached data would be stale as soon as the other host wrote.
 
 use std::io;
 use std::ops::Range;
@@ -26,16 +25,16 @@ use crate::report;
 
 const BEGINNING_BYTES: u64 = 1 << 20;
 
-/// What is below a disk. It is found first, and open only while the guest may run here: else another host may write to it.
+/// A storage backend. It is open only while this host may use it, because another host may write to it at other times.
 #[derive(Debug)]
 pub struct Store {
     place: Place,
     bytes: u64,
     block_bytes: u32,
     read_only: bool,
-    /// Of a copy that this host has for itself: where it may differ from the other one.
+    /// The dirty bitmap, if the disk is replicated.
     marks: Option<Arc<Bitmap>>,
-    /// Whoever reads or writes has it for that long.
+    /// Each I/O operation holds the read lock.
     opened: RwLock<Option<Opened>>,
     activity: Arc<Activity>,
 }
@@ -43,12 +42,12 @@ pub struct Store {
 #[derive(Debug)]
 struct Opened {
     blocks: Blocks,
-    /// Given back when nothing is on its way any more.
+    /// Declared last so that it is released after all I/O has finished.
     _lock: Option<Lock>,
 }
 
 impl Store {
-    /// Looks at what is there, and opens nothing: of an image a daemon reads how large it is, and ends.
+    /// Queries the size of the backend without keeping it open. An image needs a short-lived storage daemon.
     ///
     /// # Errors
     /// A [`StoreError`] that names the store.
@@ -72,8 +71,8 @@ impl Store {
         })
     }
 
-    /// The same of a copy that this host has for itself: what is written to it is marked before. One that has grown since the marks were
-    /// looked for is as large as it was.
+    /// Attaches the write-intent bitmap of a replicated disk. A disk that has grown since the bitmap was loaded keeps its
+    /// old size.
     #[must_use]
     pub fn marked_by(self, marks: Arc<Bitmap>) -> Self {
         Self {
@@ -83,7 +82,7 @@ impl Store {
         }
     }
 
-    /// One that is open, with something else below it.
+    /// Opens the store on a mock backend.
     #[cfg(test)]
     #[must_use]
     pub fn upon(self, backing: Box<dyn Backing>) -> Self {
@@ -97,16 +96,16 @@ impl Store {
         }
     }
 
-    /// Where the copy may differ from the one of the other host; none if it is the same store.
+    /// The dirty bitmap, or `None` for shared storage.
     pub fn marks(&self) -> Option<&Bitmap> {
         self.marks.as_deref()
     }
 
-    /// Looks whether it is the copy that the marks are about. Another one in its place has nothing of what this one has been given, and is
-    /// found first by whoever opens it next.
+    /// Verifies that the path still refers to the replica that the bitmap describes. A replacement lacks the replicated
+    /// writes, and the next open would use it.
     ///
     /// # Errors
-    /// [`StoreError::Replaced`], or [`StoreError::Find`] if nothing can be told.
+    /// [`StoreError::Replaced`], or [`StoreError::Find`] if the identity cannot be read.
     pub fn is_itself(&self) -> Result<(), StoreError> {
         let Some((marks, path)) = self.marks.as_ref().zip(self.place.file()) else {
             return Ok(());
@@ -119,7 +118,7 @@ impl Store {
         }
     }
 
-    /// What this host knows it by, as a disk of `owner`.
+    /// Returns the identity and modification time of the backend, which belongs to `owner`.
     ///
     /// # Errors
     /// A [`StoreError`] that names the store.
@@ -138,8 +137,8 @@ impl Store {
         })
     }
 
-    /// Whether nothing was ever put on it: where it begins, every partition table, file system and volume leaves something. Of one that
-    /// cannot be read nobody says so.
+    /// Whether the start of the disk is all zeroes. Any partition table, file system or volume leaves data there. Returns
+    /// false if the read fails.
     pub fn is_blank(&self) -> bool {
         let bytes = self.bytes.min(BEGINNING_BYTES);
         let mut beginning = Buffer::new(in_memory(bytes));
@@ -148,21 +147,23 @@ impl Store {
         read.is_ok() && is_zero(&beginning)
     }
 
-    /// It is closed, and this host does not write to it any more: whoever does from here on has copies differ of which nobody knows
-    /// where.
+    /// Records a clean close, so that later external writes can be detected. The bitmap does not cover such writes.
     pub fn leave(&self) {
         if let Some(marks) = &self.marks
             && let Ok(known) = self.known("")
             && let Err(error) = marks.leave(known.written_ns)
         {
-            tracing::warn!(error = report::chain(&error), "a disk is left");
+            tracing::warn!(
+                error = report::chain(&error),
+                "failed to record the clean close in the dirty bitmap"
+            );
         }
     }
 
-    /// Opens it for a guest: from here on it can be read and written.
+    /// Opens the backend for guest I/O.
     ///
     /// # Errors
-    /// A [`StoreError`] that names the store; [`StoreError::InUse`] if `others` live and have it.
+    /// A [`StoreError`] that names the backend. With [`Others::Live`], a lock conflict yields [`StoreError::InUse`].
     pub fn open(&self, others: Others) -> Result<(), StoreError> {
         if let Some(marks) = &self.marks
             && !marks.copy().is_whole
@@ -175,12 +176,12 @@ impl Store {
         self.open_for_copying(others)
     }
 
-    /// The same for who brings it up to date.
+    /// Opens the backend as a resync target, even if it is inconsistent.
     ///
     /// # Errors
     /// See [`Store::open`].
     pub fn open_for_copying(&self, others: Others) -> Result<(), StoreError> {
-        // Of an image there is never a second daemon that writes.
+        // Two storage daemons must never write to the same image.
         self.close();
         let store = || self.place.name();
         let failed = |source| StoreError::Open {
@@ -197,7 +198,7 @@ impl Store {
         })?;
         let (backing, bytes) = self.place.open(self.read_only).map_err(failed)?;
         self.is_itself()?;
-        // One that has grown has what the guest knows of it.
+        // A backend that has grown still covers the size that the guest sees.
         if bytes < self.bytes {
             return Err(StoreError::Changed {
                 store: store(),
@@ -215,7 +216,7 @@ impl Store {
         Ok(())
     }
 
-    /// Nothing is read or written from here on. Waits for what is under way, however long that takes: another host is about to write.
+    /// Closes the backend. Waits for in-flight I/O without a timeout, because another host is about to write.
     pub fn close(&self) {
         let opened = (self.opened.write().unwrap_or_else(PoisonError::into_inner)).take();
         if let (Some(_), Some(marks)) = (opened, &self.marks) {
@@ -231,19 +232,19 @@ impl Store {
         }
     }
 
-    /// As people know it.
+    /// The name used in messages.
     pub fn name(&self) -> String {
         self.place.name()
     }
 
-    /// Looks whether there is still something that answers, if it is open.
+    /// Reads one block to check that an open backend still responds.
     ///
     /// # Errors
     /// See [`Store::read`].
     pub fn probe(&self) -> Result<(), LostWrite> {
         let opened = self.opened.read().unwrap_or_else(PoisonError::into_inner);
         let Some(Opened { blocks, .. }) = &*opened else {
-            // Another host has the guest by then, or is about to.
+            // The guest has moved to another host, or is about to.
             return Ok(());
         };
         let block = in_memory(self.block_bytes.into());
@@ -254,13 +255,13 @@ impl Store {
         })
     }
 
-    /// Of a write that the guest was told of.
+    /// Wraps the error of a write that has already completed for the guest.
     pub fn lost(&self, source: io::Error) -> LostWrite {
         let store = self.name();
         LostWrite::Refused { store, source }
     }
 
-    /// Whether it is doing something.
+    /// Whether an operation is in flight.
     pub fn is_busy(&self) -> bool {
         self.activity.is_busy()
     }
@@ -270,25 +271,25 @@ impl Store {
         self.activity.done()
     }
 
-    /// Size; a multiple of a block.
+    /// The size in bytes, a multiple of the block size.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Reads and writes begin and end at multiples of it.
+    /// The request alignment in bytes.
     pub fn block_bytes(&self) -> u32 {
         self.block_bytes
     }
 
-    /// Reads from `offset` on.
+    /// Fills `into` with the data at `offset`.
     ///
     /// # Errors
-    /// Whatever the store reports; the same for the others.
+    /// The I/O error of the backend.
     pub fn read(&self, offset: u64, into: &mut Buffer) -> io::Result<()> {
         self.with(|blocks| blocks.read(offset, into))
     }
 
-    /// Writes `data`, which begins at a block's border in memory, too.
+    /// Writes `data`, which must be block-aligned in memory.
     ///
     /// # Errors
     /// See [`Store::read`].
@@ -305,7 +306,7 @@ impl Store {
         self.with(|blocks| blocks.write(offset, data))
     }
 
-    /// Writes zeroes; with `unmap` their room may be given back.
+    /// Writes zeroes. With `unmap`, the range may be deallocated.
     ///
     /// # Errors
     /// See [`Store::read`].
@@ -316,15 +317,15 @@ impl Store {
 
     fn mark(&self, range: &Range<u64>) -> io::Result<Option<UnderWay<'_>>> {
         let marks = self.marks.as_ref();
-        // They are on a disk as well, which may take its time.
+        // Count bitmap updates as I/O, because they can also stall.
         let marked = marks.map(|marks| self.activity.count(|| marks.write(range)));
         marked.transpose()
     }
 
-    /// Marks all that is about to be written to a copy.
+    /// Marks `ranges` dirty before they are written, if the disk is replicated.
     ///
     /// # Errors
-    /// If the file of marks cannot be written.
+    /// If the bitmap file cannot be written.
     pub fn mark_all(&self, ranges: impl Iterator<Item = Range<u64>>) -> io::Result<()> {
         match &self.marks {
             Some(marks) => self.activity.count(|| marks.mark(ranges)),
@@ -332,16 +333,16 @@ impl Store {
         }
     }
 
-    /// All that was written survives a power failure from here on.
+    /// Flushes all completed writes to stable storage.
     ///
     /// # Errors
-    /// See [`Store::read`]. Nobody knows what of it survives then, also after another call that succeeds.
+    /// See [`Store::read`]. After a failure, earlier writes may be lost even if a later flush succeeds.
     pub fn flush(&self) -> io::Result<()> {
         self.with(Blocks::flush)
     }
 }
 
-/// A disk that is its store, and nothing in between.
+/// Exports the backend directly, without a write buffer.
 impl Medium for Store {
     fn export(&self) -> Export {
         Export {
@@ -381,7 +382,7 @@ fn is_zero(data: &[u8]) -> bool {
 }
 
 fn in_memory(bytes: u64) -> usize {
-    usize::try_from(bytes).expect("in memory")
+    usize::try_from(bytes).expect("the length fits in usize")
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
-//! Why a store cannot be used.
+//! Storage backend errors.
 
 use std::io;
 use std::path::PathBuf;
 
 use super::lock::User;
 
-/// Why a store cannot be used.
+/// A failure to find, validate or open a backend.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The store cannot be a flash chip.
@@ -13,91 +13,87 @@ pub enum StoreError {
         "the NVRAM file {store} has {bytes} bytes, more than a flash chip holds: correct the path in <nvram>"
     )]
     FlashSize {
-        /// Its name.
+        /// The backend name.
         store: String,
-        /// Its size.
+        /// The size in bytes.
         bytes: u64,
     },
-    /// It is not there, or cannot be looked at.
+    /// The backend is missing or cannot be inspected.
     #[error("cannot find the disk {store}")]
     Find {
-        /// The store.
+        /// The backend name.
         store: String,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// It cannot be opened.
+    /// The backend cannot be opened.
     #[error("cannot open the disk {store}")]
     Open {
-        /// The store.
+        /// The backend name.
         store: String,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// Somebody else writes to it, or wants nobody else to.
+    /// Another process holds a conflicting lock.
     #[error("the disk {store} is in use {user}")]
     InUse {
-        /// The store.
+        /// The backend name.
         store: String,
-        /// Who.
+        /// The lock holder.
         user: User,
     },
-    /// It is neither a file nor a block device.
+    /// The path is neither a file nor a block device.
     #[error("{store} is neither a raw image nor a block device")]
     NoDisk {
-        /// The store.
+        /// The backend name.
         store: String,
     },
-    /// Its size is not what it was when this host was made ready.
-    #[error("{store} had {was} bytes, and has {bytes} now")]
+    /// The backend has shrunk since the engine started.
+    #[error("{store} shrank from {was} to {bytes} bytes: restore its size")]
     Changed {
-        /// The store.
+        /// The backend name.
         store: String,
-        /// Its size then.
+        /// The original size in bytes.
         was: u64,
-        /// Its size.
+        /// The size in bytes.
         bytes: u64,
     },
-    /// What was written to the one that was there before is not on it.
-    #[error(
-        "{store} is another disk than when this host was made ready: stop the VM here, and start it again (pcs node standby, unstandby)"
-    )]
+    /// The path now refers to a different backend, which lacks the replicated writes.
+    #[error("{store} was replaced: restart the VM on this node (pcs node standby, unstandby)")]
     Replaced {
-        /// The store.
+        /// The backend name.
         store: String,
     },
-    /// It is a mixture of two, or was put in the place of a disk and is empty.
+    /// The replica is partly resynced, or is a blank replacement for a used disk.
     #[error(
-        "{store} is no whole copy: the other host has what is missing. Start the guest there, or copy the disk by hand and remove \
-         {bitmap}"
+        "{store} is inconsistent: start the guest on the other host, or copy the disk from there and remove {bitmap}"
     )]
     Half {
-        /// The store.
+        /// The backend name.
         store: String,
-        /// What says so.
+        /// The bitmap file that records the inconsistency.
         bitmap: PathBuf,
     },
-    /// The other host may have another one under the same name: it would go on with the guest above a disk that it has never seen.
+    /// The backend has no unique identity. The peer could resume the guest on a different disk with the same path.
     #[error(
-        "nothing tells whether {store} is the same disk on both nodes: set disk_mode to shared if it is, or to replicated if each has \
-         its own"
+        "cannot verify that {store} is shared: set disk_mode to shared or replicated (one copy per node)"
     )]
     Unproven {
-        /// The store.
+        /// The backend name.
         store: String,
     },
-    /// It ends within a block.
+    /// The size is zero or not a multiple of the block size.
     #[error(
-        "{store} has {bytes} bytes, and its last block of {block_bytes} is not whole: make it larger (truncate -s %{block_bytes} {store})"
+        "{store} must be extended to a multiple of {block_bytes} bytes (it has {bytes}): truncate -s %{block_bytes} {store}"
     )]
     Torn {
-        /// The store.
+        /// The backend name.
         store: String,
-        /// Its size.
+        /// The size in bytes.
         bytes: u64,
-        /// What it is read and written in.
+        /// The block size in bytes.
         block_bytes: u32,
     },
 }

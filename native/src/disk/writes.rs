@@ -1,4 +1,4 @@
-//! What a guest wrote to its disks, in the order that counts: between two flushes there is none.
+//! A log of guest writes, ordered by flushes. Writes between two flushes are unordered.
 
 use std::ops::Range;
 
@@ -7,20 +7,20 @@ use bytes::Bytes;
 use super::extents::{Content, Extents};
 use crate::limits::{DISK_ENTRY_BYTES, PAGE_BYTES};
 
-/// What was written between two flushes, and what is to be flushed behind it. Any of it may reach a store first; nothing that
-/// comes later may, before the flushes are over.
+/// The writes between two flush barriers. They may reach the backends in any order. Later writes must wait until the flushes
+/// of this segment complete.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Segment {
-    /// By the numbers of the disks.
+    /// Indexed by disk number.
     pub disks: Vec<Part>,
 }
 
 /// A disk's part of a segment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Part {
-    /// What is written.
+    /// The written extents.
     pub written: Extents,
-    /// Whether it is flushed then, with all that was written to this disk before.
+    /// Whether the segment ends with a flush of this disk, which also covers all earlier writes.
     pub flushed: bool,
 }
 
@@ -36,17 +36,17 @@ impl Segment {
     }
 }
 
-/// Writes and flushes of all disks of a guest, over some time.
+/// A sequence of writes and flushes for all disks of a guest.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Writes {
     disks: usize,
-    /// All but the last are flushed.
+    /// Only the last segment may lack a flush.
     segments: Vec<Segment>,
     charged: usize,
 }
 
 impl Writes {
-    /// None yet, of a guest with so many disks.
+    /// Creates an empty log for `disks` disks.
     pub fn new(disks: usize) -> Self {
         Self {
             disks,
@@ -60,29 +60,29 @@ impl Writes {
         self.segments.is_empty()
     }
 
-    /// Whether something is flushed behind all that was written.
+    /// Whether the log ends with a flush.
     pub fn is_flushed(&self) -> bool {
         self.segments.last().is_some_and(Segment::is_flushed)
     }
 
-    /// Memory that they take, at most: what was written over is still there while a part of it is.
+    /// An upper bound on memory use, in bytes. A partly overwritten buffer stays allocated in full.
     pub fn charged(&self) -> usize {
         self.charged
     }
 
-    /// How much of the disks they are about.
+    /// The total length of the written extents.
     pub fn bytes(&self) -> u64 {
         let parts = self.segments.iter().flat_map(|segment| &segment.disks);
         let written = parts.flat_map(|part| part.written.iter());
         written.map(|(range, _)| range.end - range.start).sum()
     }
 
-    /// In order.
+    /// The segments, oldest first.
     pub fn segments(&self) -> &[Segment] {
         &self.segments
     }
 
-    /// Data is written from `offset` on. It begins with a page in memory ([`super::Buffer`]), which takes another one.
+    /// Appends a write. The charge includes one page for the alignment of its [`super::Buffer`].
     pub fn write(&mut self, disk: usize, offset: u64, data: Bytes) {
         self.charged += data.len() + PAGE_BYTES + DISK_ENTRY_BYTES;
         let range = offset..offset + data.len() as u64;
@@ -91,7 +91,7 @@ impl Writes {
             .put(range, Content::Data(data));
     }
 
-    /// Zeroes are written; with `unmap` the store may give back their room.
+    /// Appends a write-zeroes request. With `unmap`, the backend may deallocate the range.
     pub fn zero(&mut self, disk: usize, range: Range<u64>, unmap: bool) {
         self.charged += DISK_ENTRY_BYTES;
         self.open().disks[disk]
@@ -99,9 +99,9 @@ impl Writes {
             .put(range, Content::Zeroes { unmap });
     }
 
-    /// Everything that was written to this disk is flushed.
+    /// Appends a flush of `disk`.
     pub fn flush(&mut self, disk: usize) {
-        // Flushes of several disks in a row are one moment.
+        // Consecutive flushes of several disks form one barrier.
         if let Some(last) = self.segments.last_mut() {
             last.disks[disk].flushed = true;
         } else {
@@ -111,8 +111,9 @@ impl Writes {
         }
     }
 
-    /// The same for a store that has what the first `done` segments say, and maybe not for good: another host has written it, and a flush
-    /// here need not be about that. So it is written again, all at once: nothing older takes the place of anything.
+    /// Returns the log to replay when the first `done` segments are already on disk. They must be rewritten, because a local
+    /// flush may not cover another host's writes. They are merged into one segment so that old data never overwrites new
+    /// data.
     #[must_use]
     pub fn from(&self, done: usize) -> Self {
         let (there, rest) = self.segments.split_at(done);
@@ -130,11 +131,11 @@ impl Writes {
         }
     }
 
-    /// What was written after these comes behind them.
+    /// Appends the `later` log.
     pub fn append(&mut self, later: Self) {
         self.charged += later.charged;
         let mut later = later.segments.into_iter();
-        // No flush is between the last of these and the first of those.
+        // Merge the adjoining segments if no flush separates them.
         if let Some(last) = self.segments.last_mut()
             && !last.is_flushed()
             && let Some(first) = later.next()
@@ -147,7 +148,7 @@ impl Writes {
         self.segments.extend(later);
     }
 
-    /// Puts what was written within `range` over what `found` has of it.
+    /// Overlays the writes within `range` on `found`.
     pub fn find(&self, disk: usize, range: &Range<u64>, found: &mut Extents) {
         for segment in &self.segments {
             for (part, content) in segment.disks[disk].written.within(range.clone()) {
@@ -156,12 +157,14 @@ impl Writes {
         }
     }
 
-    /// The segment that takes what is written now.
+    /// Returns the segment for new writes.
     fn open(&mut self) -> &mut Segment {
         if self.segments.last().is_none_or(Segment::is_flushed) {
             self.segments.push(Segment::new(self.disks));
         }
-        self.segments.last_mut().expect("there is one now")
+        self.segments
+            .last_mut()
+            .expect("the log has at least one segment")
     }
 }
 
@@ -174,7 +177,7 @@ mod tests {
     const DISKS: usize = 2;
     const BYTES: usize = 16;
 
-    /// What a guest does, one after the other.
+    /// A guest operation.
     #[derive(Debug, Clone)]
     enum Step {
         Write { disk: usize, range: Range<usize> },
@@ -193,11 +196,11 @@ mod tests {
         prop::collection::vec(step, 0..30)
     }
 
-    /// Each write has a byte of its own: which one is where tells how far the disk has got.
+    /// Builds a log in which each write has a unique byte value.
     fn log(steps: &[Step], first: usize) -> Writes {
         let mut writes = Writes::new(DISKS);
         for (number, step) in steps.iter().enumerate() {
-            let byte = u8::try_from(first + number + 1).expect("few");
+            let byte = u8::try_from(first + number + 1).expect("the step number fits in u8");
             match step.clone() {
                 Step::Write { disk, range } => {
                     writes.write(disk, range.start as u64, vec![byte; range.len()].into());
@@ -211,7 +214,7 @@ mod tests {
         writes
     }
 
-    /// Disks on which the first `steps` were done; each byte with the number of the step that put it there.
+    /// Applies `steps` to model disks. Each byte holds the number of the step that last wrote it.
     fn played(steps: &[Step]) -> [[usize; BYTES]; DISKS] {
         let mut disks = [[0; BYTES]; DISKS];
         for (number, step) in steps.iter().enumerate() {
@@ -234,15 +237,15 @@ mod tests {
                 let mut bytes = [0; BYTES];
                 found.lay_over(0, &mut bytes);
                 let wanted = wanted.map(|step| match step.checked_sub(1).map(|step| &steps[step]) {
-                    Some(Step::Write { .. }) => u8::try_from(step).expect("few"),
+                    Some(Step::Write { .. }) => u8::try_from(step).expect("the step number fits in u8"),
                     _ => 0,
                 });
                 prop_assert_eq!(bytes, wanted);
             }
         }
 
-        /// The power goes while they are carried out, and of the segment that was under way anything may have got to the disk: what
-        /// was flushed before anything that is there must be there too.
+        /// A power failure can persist any subset of the current segment. If a write persists, all writes flushed before it
+        /// must persist too.
         #[test]
         fn nothing_overtakes_a_flush(steps in steps(), cut in 0..30usize) {
             let cut = cut.min(steps.len());
@@ -254,7 +257,7 @@ mod tests {
             });
             for (at, flushed) in flushes {
                 let there = played(&steps[..at])[flushed];
-                // The first segment in which anything is that was written after the flush.
+                // Find the first segment that contains a write issued after the flush.
                 let later = |segment: &Segment| segment.disks.iter().any(|part| {
                     part.written.iter().any(|(_, content)| matches!(
                         content, Content::Data(bytes) if bytes.first().is_some_and(|byte| usize::from(*byte) > at + 1)

@@ -1,4 +1,4 @@
-//! The bounds of what a specification may say.
+//! Validates a specification.
 
 use super::{Spec, SpecError, UserLimits};
 use crate::limits;
@@ -10,21 +10,21 @@ impl Spec {
             return refuse(
                 "version",
                 self.version.to_string(),
-                "this engine reads version 1",
+                "this engine supports only version 1",
             );
         }
         if !(16..=limits::MEMORY_MAX_MIB).contains(&machine.memory_mib) {
             return refuse(
                 "machine.memory_mib",
                 machine.memory_mib.to_string(),
-                "16 to 1048576 are possible",
+                "must be between 16 and 1048576",
             );
         }
         if !(1..=64).contains(&machine.vcpus) {
             return refuse(
                 "machine.vcpus",
                 machine.vcpus.to_string(),
-                "1 to 64 are possible",
+                "must be between 1 and 64",
             );
         }
         let slots = machine.max_vcpus.unwrap_or(machine.vcpus);
@@ -40,7 +40,7 @@ impl Spec {
         {
             return refuse(
                 "machine.topology",
-                format!("one of {} CPUs", topology.vcpus()),
+                format!("{} CPUs", topology.vcpus()),
                 "must match machine.max_vcpus, or machine.vcpus without it",
             );
         }
@@ -62,7 +62,7 @@ impl Spec {
                 return refuse(
                     field,
                     text.clone(),
-                    "a name of letters, digits, - _ . = + is expected",
+                    "must consist of letters, digits and - _ . = +",
                 );
             }
         }
@@ -72,7 +72,7 @@ impl Spec {
                 return refuse(
                     "a path",
                     path.display().to_string(),
-                    "QEMU's options cannot hold a comma here",
+                    "must not contain a comma, which separates QEMU options",
                 );
             }
         }
@@ -81,7 +81,7 @@ impl Spec {
         self.limits.check()
     }
 
-    /// Some, and each of them once: a replica is told from another by the node that holds it.
+    /// Requires at least one peer and no duplicates, because a replica is identified by its node.
     fn check_peers(&self) -> Result<(), SpecError> {
         let refuse = |value: String, expected| {
             Err(SpecError::Value {
@@ -92,18 +92,21 @@ impl Spec {
         };
         let peers = &self.peers;
         if !(1..=limits::PEERS_MAX).contains(&peers.len()) {
-            return refuse(format!("{} nodes", peers.len()), "1 to 31 are possible");
+            return refuse(format!("{} nodes", peers.len()), "must be between 1 and 31");
         }
         for (index, peer) in peers.iter().enumerate() {
             if peer.node == self.node || peers[..index].iter().any(|one| one.node == peer.node) {
-                return refuse(peer.node.clone(), "every other node once is expected");
+                return refuse(
+                    peer.node.clone(),
+                    "must list each peer once and exclude the local node",
+                );
             }
             let address = peer.socket_address();
             if peers[..index]
                 .iter()
                 .any(|one| one.socket_address() == address)
             {
-                return refuse(address.to_string(), "an address for each node is expected");
+                return refuse(address.to_string(), "each peer must have a unique address");
             }
         }
         Ok(())
@@ -117,37 +120,37 @@ impl UserLimits {
                 "limits.max_epoch_age_ms",
                 u64::from(self.max_epoch_age_ms),
                 5..=10_000,
-                "5 to 10000 are possible",
+                "must be between 5 and 10000",
             ),
             (
                 "limits.max_epoch_bytes",
                 self.max_epoch_bytes,
                 1 << 20..=1 << 30,
-                "1048576 to 1073741824 are possible",
+                "must be between 1048576 and 1073741824",
             ),
             (
                 "limits.hold_bytes",
                 self.hold_bytes as u64,
                 65_536..=limits::HOLD_MAX_BYTES as u64,
-                "65536 to 268435456 are possible",
+                "must be between 65536 and 268435456",
             ),
             (
                 "limits.ack_timeout_ms",
                 u64::from(self.ack_timeout_ms),
                 100..=60_000,
-                "100 to 60000 are possible",
+                "must be between 100 and 60000",
             ),
             (
                 "limits.time_catch_up_max_ms",
                 u64::from(self.time_catch_up_max_ms),
                 0..=86_400_000,
-                "0 to 86400000 are possible",
+                "must be between 0 and 86400000",
             ),
             (
                 "limits.wake_latency_us",
                 u64::try_from(self.wake_latency_us).unwrap_or(u64::MAX),
                 0..=2_000_000_000,
-                "0 to 2000000000 are possible",
+                "must be between 0 and 2000000000",
             ),
         ] {
             if !range.contains(&value) {

@@ -6,13 +6,13 @@ use super::{DiskBus, Machine, SpecError};
 use crate::limits;
 
 impl Machine {
-    /// Bounds of the network interfaces.
+    /// Validates the network interfaces.
     pub(super) fn check_interfaces(&self) -> Result<(), SpecError> {
         if !(1..=limits::INTERFACES_MAX).contains(&self.interfaces.len()) {
             return refuse(
                 "machine.interfaces",
                 self.interfaces.len().to_string(),
-                "1 to 8 are possible",
+                "must be between 1 and 8",
             );
         }
         for (number, interface) in self.interfaces.iter().enumerate() {
@@ -20,11 +20,11 @@ impl Machine {
                 return refuse(
                     "machine.interfaces: mac",
                     interface.mac.clone(),
-                    "six bytes in hexadecimal, such as 52:54:00:6b:00:01",
+                    "must be six hexadecimal bytes, such as 52:54:00:6b:00:01",
                 );
             };
             let others = &self.interfaces[..number];
-            let unique = "each interface needs one of its own";
+            let unique = "must be unique per interface";
             if others
                 .iter()
                 .any(|other| parse_mac(&other.mac) == Some(address))
@@ -38,13 +38,13 @@ impl Machine {
         Ok(())
     }
 
-    /// Bounds of the disks.
+    /// Validates the disks.
     pub(super) fn check_disks(&self) -> Result<(), SpecError> {
         if self.disks.len() > limits::DISKS_MAX {
             return refuse(
                 "machine.disks",
                 self.disks.len().to_string(),
-                "16 at most are possible",
+                "the limit is 16",
             );
         }
         for (number, disk) in self.disks.iter().enumerate() {
@@ -55,7 +55,7 @@ impl Machine {
                 return refuse(
                     "machine.disks: source",
                     disk.source.to_string(),
-                    "each disk needs one of its own",
+                    "must be unique per disk",
                 );
             }
             if let Some(order) = disk.boot_order
@@ -66,7 +66,7 @@ impl Machine {
                 return refuse(
                     "machine.disks: boot_order",
                     order.to_string(),
-                    "each number is expected once",
+                    "must be unique",
                 );
             }
             let plain = |c: char| c.is_ascii_alphanumeric() || "-_.+ ".contains(c);
@@ -88,7 +88,7 @@ impl Machine {
         Ok(())
     }
 
-    /// There is something to boot from, and nothing that would be for another way to boot.
+    /// Requires a boot source, and rejects direct kernel boot settings without a kernel.
     pub(super) fn check_boot(&self) -> Result<(), SpecError> {
         if self.kernel.is_some() {
             return Ok(());
@@ -97,14 +97,14 @@ impl Machine {
             return refuse(
                 "machine.initrd",
                 initrd.display().to_string(),
-                "without machine.kernel there is none",
+                "requires machine.kernel",
             );
         }
         if !self.cmdline.is_empty() {
             return refuse(
                 "machine.cmdline",
                 self.cmdline.clone(),
-                "without machine.kernel there is none",
+                "requires machine.kernel",
             );
         }
         let cdroms = self.cdroms.iter().map(|cdrom| &cdrom.properties);
@@ -115,13 +115,13 @@ impl Machine {
             return refuse(
                 "machine.kernel",
                 "null".to_owned(),
-                "a file is expected, or a disk with a boot_order",
+                "set a kernel or give a disk a boot_order",
             );
         }
         Ok(())
     }
 
-    /// Bounds of the devices that a machine can do without.
+    /// Validates the optional devices.
     pub(super) fn check_devices(&self) -> Result<(), SpecError> {
         if let Some(video) = &self.video
             && !matches!(video.memory_mib, 8 | 16 | 32 | 64)
@@ -129,7 +129,7 @@ impl Machine {
             return refuse(
                 "machine.video.memory_mib",
                 video.memory_mib.to_string(),
-                "8, 16, 32 and 64 are possible",
+                "must be 8, 16, 32 or 64",
             );
         }
         if let Some(vnc) = &self.vnc {
@@ -137,21 +137,21 @@ impl Machine {
                 return refuse(
                     "machine.vnc.address",
                     vnc.address.to_string(),
-                    "a loopback address is expected, for there is no password",
+                    "must be a loopback address because VNC has no password",
                 );
             }
             if vnc.port.is_some_and(|port| port < 1024) {
                 return refuse(
                     "machine.vnc.port",
                     vnc.port.unwrap_or_default().to_string(),
-                    "1024 to 65535 are possible",
+                    "must be between 1024 and 65535",
                 );
             }
             if self.video.is_none() {
                 return refuse(
                     "machine.vnc",
                     vnc.address.to_string(),
-                    "there is nothing to see without machine.video",
+                    "requires machine.video",
                 );
             }
         }
@@ -161,13 +161,13 @@ impl Machine {
             return refuse(
                 "machine.rng.rate",
                 format!("{} bytes in {} ms", rate.bytes, rate.period_ms),
-                "at least one byte in at least one millisecond",
+                "both values must be at least 1",
             );
         }
         Ok(())
     }
 
-    /// Bounds of the hardware that the agent lays out.
+    /// Validates the hardware that the agent lays out.
     pub(super) fn check_layout(&self) -> Result<(), SpecError> {
         for (field, count) in [
             ("machine.devices", self.devices.len()),
@@ -197,22 +197,22 @@ impl Machine {
         }
     }
 
-    /// Bounds of the words that are added to QEMU's command line.
+    /// Validates the extra QEMU arguments.
     pub(super) fn check_qemu_arguments(&self) -> Result<(), SpecError> {
         let words = &self.qemu_arguments;
         if words.len() > limits::QEMU_ARGUMENTS_MAX {
             return refuse(
                 "machine.qemu_arguments",
-                format!("{} words", words.len()),
-                "64 at most are possible",
+                format!("{} arguments", words.len()),
+                "the limit is 64",
             );
         }
-        // A first word that is no option would be a disk.
+        // QEMU would treat a leading non-option argument as a disk image.
         if let Some(first) = words.first().filter(|first| !first.starts_with('-')) {
             return refuse(
                 "machine.qemu_arguments",
                 first.clone(),
-                "an option is expected first",
+                "must start with an option",
             );
         }
         let is_sound = |word: &&String| {
@@ -224,13 +224,13 @@ impl Machine {
             Some(word) => refuse(
                 "machine.qemu_arguments",
                 format!("{word:?}"),
-                "words of 1 to 1024 bytes without control characters are expected",
+                "each argument must be 1 to 1024 bytes without control characters",
             ),
         }
     }
 }
 
-/// An Ethernet address as it is written.
+/// Parses a colon-separated MAC address.
 pub(super) fn parse_mac(text: &str) -> Option<[u8; 6]> {
     let parts: Option<Vec<u8>> = text
         .split(':')

@@ -14,9 +14,9 @@ use super::hardware::{Properties, Virtio};
 pub struct Interface {
     /// The guest's MAC address.
     pub mac: String,
-    /// What the guest sees.
+    /// The emulated NIC model.
     pub model: InterfaceModel,
-    /// Name of the TAP device to make.
+    /// Name of the TAP device to create.
     pub tap: String,
     /// Bridge to add it to.
     pub bridge: Option<String>,
@@ -30,7 +30,7 @@ pub struct Interface {
     pub properties: Properties,
 }
 
-/// Network devices.
+/// NIC models.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum InterfaceModel {
@@ -47,7 +47,7 @@ pub enum InterfaceModel {
 }
 
 impl InterfaceModel {
-    /// As libvirt calls it.
+    /// The libvirt model name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Virtio => "virtio",
@@ -63,20 +63,20 @@ impl InterfaceModel {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Disk {
-    /// Where its bytes are.
+    /// The storage location.
     pub source: DiskSource,
-    /// How they are to be read there.
+    /// The image format.
     pub format: DiskFormat,
     /// The guest cannot write to it.
     pub read_only: bool,
-    /// Where this host notes how its copy may differ from that of the other one; none if both open the same store.
+    /// The dirty bitmap file of a replicated disk; `None` for shared storage.
     pub marks: Option<PathBuf>,
-    /// Nobody has said that both hosts open the same store: it has to have a name that proves it.
+    /// The disk was not explicitly configured as shared, so its storage identity must prove that it is.
     #[serde(default)]
     pub assumed_shared: bool,
-    /// By what the guest knows it again.
+    /// The serial number reported to the guest.
     pub serial: Option<String>,
-    /// The firmware tries to boot from the lowest number first, and not from a disk that has none.
+    /// The boot priority, lowest first. The firmware skips disks without one.
     pub boot_order: Option<u16>,
     /// How the disk is attached.
     #[serde(default)]
@@ -140,22 +140,22 @@ pub struct GuestAgent {
     pub properties: Properties,
 }
 
-/// Where a disk's bytes are.
+/// The storage location of a disk.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 pub enum DiskSource {
     /// A file, or a block device.
     Local {
-        /// Where.
+        /// The path on this host.
         path: PathBuf,
     },
-    /// A server that speaks the protocol of network block devices.
+    /// An NBD export.
     Nbd {
         /// Its name or address.
         host: String,
         /// Its TCP port.
         port: u16,
-        /// What it calls the disk.
+        /// The export name.
         export: String,
     },
 }
@@ -172,27 +172,26 @@ impl Display for DiskSource {
     }
 }
 
-/// What QEMU calls a driver.
+/// The image format, named after QEMU's block driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DiskFormat {
-    /// The bytes of the disk, one after the other.
+    /// A raw image.
     Raw,
-    /// QEMU's own.
+    /// A qcow2 image.
     Qcow2,
 }
 
-/// A device that gives the guest random numbers.
+/// A virtio random number generator.
 ///
-/// They are no output, so nothing has to wait for them: what the guest has read before a checkpoint is in its RAM, and what it
-/// has read since rolls back with it. A promoted guest is given other numbers than the lost one was, of which nobody has
-/// seen anything.
+/// Entropy is input, so it needs no buffering. Bytes read before a checkpoint are in guest RAM, and later reads roll back
+/// with the guest. The guest gets different bytes after a failover, but no output based on the lost ones was released.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rng {
-    /// Who makes them.
+    /// The entropy source.
     pub source: RngSource,
-    /// How many the guest may have; any number if nothing is said.
+    /// The rate limit. Unlimited by default.
     pub rate: Option<RngRate>,
     /// The virtio interfaces of the device.
     #[serde(default)]
@@ -202,7 +201,7 @@ pub struct Rng {
     pub properties: Properties,
 }
 
-/// Who makes random numbers.
+/// An entropy source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RngSource {
@@ -210,17 +209,17 @@ pub enum RngSource {
     Urandom,
     /// The host's kernel, through `/dev/random`.
     Random,
-    /// QEMU, which asks the host's kernel by getrandom(2).
+    /// QEMU's built-in backend, which uses getrandom(2).
     Builtin,
 }
 
-/// How fast a guest gets random numbers.
+/// An entropy rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RngRate {
     /// Bytes in each period.
     pub bytes: u32,
-    /// Its length.
+    /// The length of a period.
     pub period_ms: u32,
 }
 
@@ -228,9 +227,9 @@ pub struct RngRate {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Video {
-    /// Memory of its own (MiB).
+    /// Video memory (MiB).
     pub memory_mib: u32,
-    /// Its firmware, which the guest's runs.
+    /// The VGA BIOS image.
     pub firmware: PathBuf,
     /// Additional device properties, such as the address.
     #[serde(default)]
@@ -239,12 +238,12 @@ pub struct Video {
 
 /// A VNC server, on the host that runs the guest.
 ///
-/// What it shows is not held: like the serial console it shows epochs that may be rolled back.
+/// Display output is not buffered. Like the serial console, it can show epochs that are later rolled back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Vnc {
-    /// A loopback address: whoever reaches it has the guest's keyboard.
+    /// Must be a loopback address, because any client gets control of the guest's keyboard.
     pub address: IpAddr,
-    /// TCP port; the first free one from 5900 on if nothing is said.
+    /// The TCP port. Defaults to the first free port from 5900.
     pub port: Option<u16>,
 }

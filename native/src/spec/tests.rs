@@ -1,11 +1,11 @@
 use super::*;
 
 const SAMPLE: &str = include_str!("../../../test/contract/spec/engine.json");
-/// Of a guest that boots from a disk.
+/// The specification of a guest that boots from a disk.
 const WITH_DISKS: &str = include_str!("../../../test/contract/spec/disks.json");
 
 fn parse(text: &str) -> Result<Spec, String> {
-    let folder = tempfile::tempdir().expect("folder");
+    let folder = tempfile::tempdir().expect("create a temporary directory");
     let path = folder.path().join("engine.json");
     std::fs::write(&path, text).expect("write");
     Spec::read(&path).map_err(|error| crate::report::chain(&error))
@@ -26,7 +26,7 @@ fn the_golden_specifications_are_accepted() {
     assert_eq!(spec.peers[0].socket_address().to_string(), "10.77.2.2:7900");
 }
 
-/// What the sample is refused for with the one replaced by the other.
+/// For each `(from, to, expected)`, replaces `from` with `to` in the sample and checks the error.
 fn refused(rows: &[(&str, &str, &str)]) {
     refused_in(SAMPLE, rows);
 }
@@ -52,7 +52,7 @@ fn each_bad_value_is_refused_by_name() {
         (
             "\"topology\": null",
             r#""topology": {"sockets": 65535, "dies": 65535, "cores": 65535, "threads": 65535}"#,
-            "machine.topology is one of 18445618199572250625 CPUs",
+            "machine.topology is 18445618199572250625 CPUs",
         ),
         ("qemu64,svm=off", "qemu64 -monitor", "machine.cpu"),
         ("\"auto\"", "\"xen\"", "unknown variant `xen`"),
@@ -109,14 +109,14 @@ fn each_bad_device_is_refused_by_name() {
             "machine.interfaces: mac is 52:54:00:6b:00:zz",
         ),
         (
-            r#"{ "mac""#,
-            r#"{ "mac": "52:54:00:6B:00:01", "model": "e1000", "tap": "other", "bridge": null }, { "mac""#,
-            "machine.interfaces: mac is 52:54:00:6b:00:01: each interface needs one of its own",
+            r#"{ "mac"#,
+            r#"{ "mac": "52:54:00:6B:00:01", "model": "e1000", "tap": "other", "bridge": null }, { "mac"#,
+            "machine.interfaces: mac is 52:54:00:6b:00:01: must be unique per interface",
         ),
         (
-            r#"{ "mac""#,
-            r#"{ "mac": "52:54:00:6b:00:02", "model": "e1000", "tap": "kvm1", "bridge": null }, { "mac""#,
-            "machine.interfaces: tap is kvm1: each interface needs one of its own",
+            r#"{ "mac"#,
+            r#"{ "mac": "52:54:00:6b:00:02", "model": "e1000", "tap": "kvm1", "bridge": null }, { "mac"#,
+            "machine.interfaces: tap is kvm1: must be unique per interface",
         ),
         ("\"virtio\"", "\"rtl8139\"", "unknown variant `rtl8139`"),
         (
@@ -142,12 +142,12 @@ fn each_bad_device_is_refused_by_name() {
         (
             "\"vnc\": null",
             r#""vnc": {"address": "127.0.0.1", "port": null}"#,
-            "nothing to see without machine.video",
+            "requires machine.video",
         ),
         (
             "\"vnc\": null",
             r#""vnc": {"address": "0.0.0.0", "port": null}"#,
-            "machine.vnc.address is 0.0.0.0: a loopback address",
+            "machine.vnc.address is 0.0.0.0: must be a loopback address",
         ),
         (
             "\"vnc\": null",
@@ -157,12 +157,12 @@ fn each_bad_device_is_refused_by_name() {
         (
             "\"qemu_arguments\": []",
             r#""qemu_arguments": ["disk.img"]"#,
-            "machine.qemu_arguments is disk.img: an option is expected first",
+            "machine.qemu_arguments is disk.img: must start with an option",
         ),
         (
             "\"qemu_arguments\": []",
             r#""qemu_arguments": ["-rtc", ""]"#,
-            "machine.qemu_arguments is \"\": words of 1 to 1024 bytes",
+            "machine.qemu_arguments is \"\": each argument must be 1 to 1024 bytes",
         ),
         (
             "\"qemu_arguments\": []",
@@ -175,17 +175,17 @@ fn each_bad_device_is_refused_by_name() {
                 r#""qemu_arguments": [{}"-S"]"#,
                 r#""-S", "#.repeat(crate::limits::QEMU_ARGUMENTS_MAX)
             ),
-            "machine.qemu_arguments is 65 words: 64 at most are possible",
+            "machine.qemu_arguments is 65 arguments: the limit is 64",
         ),
     ]);
 }
 
 #[test]
-fn a_guest_needs_something_to_boot_from() {
+fn boot_source_is_required() {
     refused(&[(
         "\"/var/lib/kemari/images/vmlinuz\"",
         "null",
-        "machine.initrd is /var/lib/kemari/images/initrd.gz: without machine.kernel there is none",
+        "machine.initrd is /var/lib/kemari/images/initrd.gz: requires machine.kernel",
     )]);
     refused_in(
         WITH_DISKS,
@@ -193,12 +193,12 @@ fn a_guest_needs_something_to_boot_from() {
             (
                 "\"boot_order\": 1",
                 "\"boot_order\": null",
-                "machine.kernel is null: a file is expected, or a disk with a boot_order",
+                "machine.kernel is null: set a kernel or give a disk a boot_order",
             ),
             (
                 "\"boot_order\": null",
                 "\"boot_order\": 1",
-                "machine.disks: boot_order is 1: each number is expected once",
+                "machine.disks: boot_order is 1: must be unique",
             ),
             (
                 "\"cmdline\": \"\"",

@@ -1,4 +1,4 @@
-//! What a Linux bridge is asked for beside taking a port.
+//! Flushes the forwarding database of a Linux bridge.
 //!
 //! Source: rtnetlink(7), `IFLA_BR_FDB_FLUSH` in `include/uapi/linux/if_link.h`.
 
@@ -14,12 +14,11 @@ use netlink_packet_route::link::{
 use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{Socket, SocketAddr};
 
-/// Makes `bridge` forget which address is behind which port, as the spanning tree protocol does when the topology has
-/// changed: until it has learnt them again it sends a frame to all its ports.
+/// Flushes the learned MAC addresses of `bridge`, as STP does after a topology change. The bridge floods frames to all ports
+/// until it relearns them.
 ///
 /// # Errors
-/// What the kernel answers: `ENODEV` if there is no such interface, `EOPNOTSUPP` if it is no bridge, `EPERM` without
-/// `CAP_NET_ADMIN`.
+/// `ENODEV` if the interface does not exist, `EOPNOTSUPP` if it is not a bridge, `EPERM` without `CAP_NET_ADMIN`.
 pub fn forget_addresses(bridge: &str) -> io::Result<()> {
     let socket = {
         let mut socket = Socket::new(NETLINK_ROUTE)?;
@@ -46,10 +45,10 @@ pub fn forget_addresses(bridge: &str) -> io::Result<()> {
     understand(&answer)
 }
 
-/// What the kernel's answer means.
+/// Parses a netlink acknowledgement.
 ///
 /// # Errors
-/// What it says, or `InvalidData` if it says nothing.
+/// The kernel's error, or `InvalidData` if the message is not an acknowledgement.
 pub fn understand(answer: &[u8]) -> io::Result<()> {
     let answer = NetlinkMessage::<RouteNetlinkMessage>::deserialize(answer)
         .map_err(|error| io::Error::other(error.to_string()))?;

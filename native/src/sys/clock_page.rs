@@ -10,7 +10,7 @@ use rustix::mm::{MapFlags, ProtFlags};
 
 use super::memory::MemoryFile;
 
-/// The engine's mapping of it.
+/// The engine's mapping of the shared page.
 #[derive(Debug)]
 pub struct ClockPage {
     file: MemoryFile,
@@ -21,10 +21,10 @@ pub struct ClockPage {
 unsafe impl Send for ClockPage {}
 
 impl ClockPage {
-    /// A new one, all zero.
+    /// Creates a zeroed page.
     ///
     /// # Errors
-    /// Whatever `memfd_create(2)` or mmap(2) report.
+    /// The error from `memfd_create(2)` or mmap(2).
     pub fn create() -> io::Result<Self> {
         let file = MemoryFile::create("kemari-guest-clock", PAGE_BYTES)?;
         // SAFETY: a new mapping at an address of the kernel's choice.

@@ -1,4 +1,4 @@
-//! Pairs of sockets, and descriptors that come through one.
+//! Socket pairs and file descriptor passing.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -13,7 +13,7 @@ use rustix::net::{
 /// A connected pair of datagram sockets, each able to queue `bytes` bytes.
 ///
 /// # Errors
-/// Whatever socketpair(2) or setsockopt(2) report; raising the limit needs `CAP_NET_ADMIN`.
+/// The error from socketpair(2) or setsockopt(2); raising the limit needs `CAP_NET_ADMIN`.
 pub fn datagram_pair(bytes: usize) -> io::Result<(OwnedFd, OwnedFd)> {
     let (one, other) = socketpair(
         AddressFamily::UNIX,
@@ -28,10 +28,10 @@ pub fn datagram_pair(bytes: usize) -> io::Result<(OwnedFd, OwnedFd)> {
     Ok((one, other))
 }
 
-/// A connected pair of sockets that keep messages apart, and whose end shows at the other end.
+/// A connected pair of `SOCK_SEQPACKET` sockets, which preserve message boundaries and report a closed peer.
 ///
 /// # Errors
-/// Whatever socketpair(2) reports.
+/// The error from socketpair(2).
 pub fn packet_pair() -> io::Result<(OwnedFd, OwnedFd)> {
     let kind = SocketType::SEQPACKET;
     Ok(socketpair(
@@ -45,7 +45,7 @@ pub fn packet_pair() -> io::Result<(OwnedFd, OwnedFd)> {
 /// Receives the two descriptors that the preload library sends.
 ///
 /// # Errors
-/// The library's error number, or that the peer closed the socket or was silent for the socket's time-out.
+/// The errno sent by the library, an unexpected EOF or a socket timeout.
 pub fn receive(socket: &UnixStream) -> io::Result<[OwnedFd; 2]> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
     let mut ancillary = RecvAncillaryBuffer::new(&mut space);
@@ -60,7 +60,7 @@ pub fn receive(socket: &UnixStream) -> io::Result<[OwnedFd; 2]> {
     if received.bytes == 0 {
         return Err(io::Error::new(
             io::ErrorKind::UnexpectedEof,
-            "the socket was closed without a word",
+            "the socket was closed before the descriptors arrived",
         ));
     }
     for message in ancillary.drain() {

@@ -1,18 +1,18 @@
-//! Locks on bytes of a file that belong to whoever has it open, and not to a process: `fcntl(2)`, "open file description locks".
+//! Single-byte open file description (OFD) locks; see `fcntl(2)`.
 
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
 
-/// Locks a byte, beside others who do the same. It is free when the last descriptor of this opening is closed.
+/// Takes a shared lock on `byte`. Closing the last descriptor of the open file description releases it.
 ///
 /// # Errors
-/// Whatever the kernel reports: not every file system has locks.
+/// The error from `fcntl(2)`. Not every file system supports locks.
 pub fn share(file: &File, byte: u32) -> io::Result<()> {
     ask(file, libc::F_OFD_SETLK, libc::F_RDLCK, byte).map(|_| ())
 }
 
-/// Frees it.
+/// Releases the lock on `byte`.
 ///
 /// # Errors
 /// See [`share`].
@@ -20,7 +20,7 @@ pub fn free(file: &File, byte: u32) -> io::Result<()> {
     ask(file, libc::F_OFD_SETLK, libc::F_UNLCK, byte).map(|_| ())
 }
 
-/// Whether somebody who has opened the file for himself has locked the byte.
+/// Whether another open file description holds a lock on `byte`.
 ///
 /// # Errors
 /// See [`share`].
@@ -29,12 +29,12 @@ pub fn is_locked(file: &File, byte: u32) -> io::Result<bool> {
     Ok(i32::from(found) != libc::F_UNLCK)
 }
 
-/// Returns the kind of lock that the kernel leaves in the question.
+/// Runs a lock command and returns the resulting `l_type`.
 fn ask(file: &File, command: i32, kind: i32, byte: u32) -> io::Result<i16> {
-    // SAFETY: all fields are numbers, and zero is one.
+    // SAFETY: all fields are integers, for which zero is valid.
     let mut lock: libc::flock = unsafe { std::mem::zeroed() };
-    lock.l_type = i16::try_from(kind).expect("a small number");
-    lock.l_whence = i16::try_from(libc::SEEK_SET).expect("a small number");
+    lock.l_type = i16::try_from(kind).expect("the lock type fits in i16");
+    lock.l_whence = i16::try_from(libc::SEEK_SET).expect("SEEK_SET fits in i16");
     lock.l_start = byte.into();
     lock.l_len = 1;
     // SAFETY: the kernel reads and writes this structure only, and only during the call.

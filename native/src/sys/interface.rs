@@ -15,7 +15,7 @@ const NAME_BYTES: usize = 16;
 const MTU_MAX: i32 = 65_521;
 const IFF_TAP: i16 = 0x0002;
 const IFF_NO_PI: i16 = 0x1000;
-/// Each frame comes and goes with a `virtio_net_hdr` of ten bytes in front of it.
+/// Prefixes each frame with a 10-byte `virtio_net_hdr`.
 const IFF_VNET_HDR: i16 = 0x4000;
 const IFF_UP: i16 = 0x1;
 const TUNSETIFF: Opcode = 0x4004_54CA;
@@ -77,7 +77,7 @@ impl Tap {
     /// Without `mtu` it inherits the MTU of the bridge, because a port with a smaller MTU would lower that of the bridge.
     ///
     /// # Errors
-    /// A sentence that names the step, the interface and the remedy.
+    /// An error that names the failed step, the interface and the remedy.
     pub fn open(name: &str, bridge: Option<&str>, mtu: Option<u16>) -> io::Result<Self> {
         let explain = |step: String| {
             move |error: io::Error| io::Error::new(error.kind(), format!("{step}: {error}"))
@@ -95,16 +95,20 @@ impl Tap {
         request.call::<TUNSETIFF>(&device).map_err(explain(format!(
             "cannot create the TAP device {name} (is it in use already?)"
         )))?;
-        // One that was there before may have been left otherwise.
+        // A pre-existing device may have different settings.
         (|| {
             let mut header = VNET_HEADER_BYTES;
-            // SAFETY: the one opcode takes an int, the other a number and not a pointer.
+            // SAFETY: TUNSETVNETHDRSZ takes a pointer to an int, and TUNSETOFFLOAD takes an integer by value.
             unsafe {
                 ioctl(&device, Updater::<TUNSETVNETHDRSZ, i32>::new(&mut header))?;
                 ioctl(&device, IntegerSetter::<TUNSETOFFLOAD>::new_usize(0))
             }
         })()
-        .map_err(|error| explain(format!("cannot set {name} up as the guest's"))(error.into()))?;
+        .map_err(|error| {
+            explain(format!(
+                "failed to set the vnet header size and offloads of {name}"
+            ))(error.into())
+        })?;
         let control = rustix::net::socket_with(
             AddressFamily::INET,
             SocketType::DGRAM,
@@ -135,10 +139,10 @@ impl Tap {
         &self.name
     }
 
-    /// Frames that are received from now on may lack as much as `offloads` says (`linux/if_tun.h`, `TUN_F_*`). None do at first.
+    /// Sets the offloads that received frames may use (`TUN_F_*` in `linux/if_tun.h`). All are initially disabled.
     ///
     /// # Errors
-    /// Whatever `TUNSETOFFLOAD` reports: something that this kernel does not know.
+    /// The error from `TUNSETOFFLOAD` if the kernel does not support a flag.
     pub fn set_offloads(&self, offloads: u32) -> io::Result<()> {
         if self.offloads.replace(offloads) != offloads {
             let value = usize::try_from(offloads).map_err(io::Error::other)?;
@@ -154,7 +158,7 @@ impl Tap {
     /// Reads one Ethernet frame, with its header; `None` if none is waiting.
     ///
     /// # Errors
-    /// Whatever read(2) reports.
+    /// The error from read(2).
     pub fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
         match rustix::io::read(&self.device, into) {
             Ok(length) => Ok(Some(length)),
@@ -166,7 +170,7 @@ impl Tap {
     /// Writes one Ethernet frame, with its header.
     ///
     /// # Errors
-    /// Whatever write(2) reports; `EIO` while the interface is down, `EINVAL` for a header that makes no sense.
+    /// The error from write(2): `EIO` while the interface is down, `EINVAL` for an invalid header.
     pub fn send(&self, frame: &[u8]) -> io::Result<()> {
         rustix::io::write(&self.device, frame)?;
         Ok(())

@@ -1,7 +1,7 @@
-//! Memory that several processes share, or that must be in place before it is needed.
+//! Shared memory and prefaulted buffers.
 //!
-//! Guest RAM is a memfd that the engine makes and QEMU inherits: it has no name in any file system, so nobody else can
-//! open it, and the kernel frees it when the last of the two processes ends.
+//! Guest RAM is a memfd that the engine creates and QEMU inherits. It has no file system name that other processes could
+//! open. The kernel frees it when both processes have exited.
 
 use std::arch::asm;
 use std::io;
@@ -19,20 +19,20 @@ pub struct MemoryFile {
 }
 
 impl MemoryFile {
-    /// Makes a file of `bytes` bytes, all zero, none of them allocated yet.
+    /// Creates a sparse, zeroed file of `bytes` bytes.
     ///
     /// # Errors
-    /// Whatever `memfd_create(2)` or ftruncate(2) report.
+    /// The error from `memfd_create(2)` or ftruncate(2).
     pub fn create(name: &str, bytes: usize) -> io::Result<Self> {
         let file = rustix::fs::memfd_create(name, MemfdFlags::CLOEXEC)?;
         rustix::fs::ftruncate(&file, bytes as u64)?;
         Ok(Self { file, bytes })
     }
 
-    /// The same file for somebody else, who may outlive us.
+    /// Duplicates the descriptor. The new handle may outlive this one.
     ///
     /// # Errors
-    /// Whatever dup(2) reports.
+    /// The error from dup(2).
     pub fn share(&self) -> io::Result<Self> {
         Ok(Self {
             file: self.file.try_clone()?,
@@ -40,7 +40,7 @@ impl MemoryFile {
         })
     }
 
-    /// Allocates every byte now. Without it a full host answers a later write with SIGBUS.
+    /// Allocates all pages. Otherwise a later write would raise SIGBUS if the host is out of memory.
     ///
     /// # Errors
     /// `ENOMEM` or `ENOSPC` if the host does not have the memory.
@@ -57,12 +57,12 @@ impl MemoryFile {
     /// The inode number by which `/proc/PID/maps` shows a mapping of this file.
     ///
     /// # Errors
-    /// Whatever fstat(2) reports.
+    /// The error from fstat(2).
     pub fn inode(&self) -> io::Result<u64> {
         Ok(rustix::fs::fstat(&self.file)?.st_ino)
     }
 
-    /// Reads the file's content from its start into `into` and returns how many bytes it now holds there.
+    /// Reads the whole file into `into` and returns its length.
     ///
     /// # Errors
     /// `FileTooLarge` if the content does not fit.
@@ -90,7 +90,7 @@ impl AsFd for MemoryFile {
 
 /// A shared mapping of a [`MemoryFile`] that another process may write at the same time.
 ///
-/// There is deliberately no way to get a `&[u8]` into it: its bytes change under our eyes. They are copied out and in.
+/// The contents can change at any time, so the type exposes no `&[u8]`. Callers copy data in and out.
 #[derive(Debug)]
 pub struct SharedMapping {
     start: NonNull<u8>,
@@ -100,14 +100,14 @@ pub struct SharedMapping {
 
 // SAFETY: the mapping belongs to the process, not to a thread; all access goes through raw copies.
 unsafe impl Send for SharedMapping {}
-// SAFETY: what is done through a shared reference reads bytes that another process may write at any time anyway.
+// SAFETY: shared references only read bytes that another process may already write concurrently.
 unsafe impl Sync for SharedMapping {}
 
 impl SharedMapping {
     /// Maps the whole file, readable and writable.
     ///
     /// # Errors
-    /// Whatever mmap(2) reports.
+    /// The error from mmap(2).
     pub fn new(file: &MemoryFile) -> io::Result<Self> {
         let descriptor = file.file.try_clone()?;
         // SAFETY: a new mapping at an address of the kernel's choice; nothing in this process refers to it yet.
@@ -134,13 +134,13 @@ impl SharedMapping {
         self.bytes
     }
 
-    /// Where it is in this process.
+    /// The start address in this process.
     pub fn address(&self) -> u64 {
         self.start.as_ptr() as u64
     }
 
-    /// Copies `into.len()` bytes from `offset`, once: whatever is made of the copy is made of the same bytes, even if the guest
-    /// has written meanwhile.
+    /// Copies `into.len()` bytes from `offset`. The source is read exactly once, so later guest writes do not affect the
+    /// copy.
     ///
     /// # Panics
     /// If the range lies outside the mapping.
@@ -155,8 +155,9 @@ impl SharedMapping {
                 into.len(),
             );
         }
-        // The compiler takes memory to change only where it sees it, and would read ours again to copy the copy.
-        // SAFETY: no instruction; only what the compiler believes to know of memory ends here.
+        // Without this barrier, the compiler could assume that the mapping is unchanged and read it again instead of the
+        // copy.
+        // SAFETY: the block contains no instructions and acts only as a compiler barrier.
         unsafe { asm!("", options(nostack, preserves_flags)) };
     }
 
@@ -176,8 +177,8 @@ impl SharedMapping {
         }
     }
 
-    /// As [`SharedMapping::copy_in`], for a lot of memory that is not soon written again: through the file. The first write to
-    /// a mapped page is a fault, which costs more than the copy of the page.
+    /// Like [`SharedMapping::copy_in`], but uses pwrite(2). This suits large ranges that are not rewritten soon, because the
+    /// first write to a mapped page causes a fault that costs more than the copy.
     ///
     /// # Panics
     /// If the range lies outside the mapping.
@@ -188,13 +189,13 @@ impl SharedMapping {
             match rustix::io::pwrite(&self.file, &from[done..], (offset + done) as u64) {
                 Ok(count) if count > 0 => done += count,
                 Err(rustix::io::Errno::INTR) => {}
-                // What a file does not take, a mapping does: its memory is reserved.
+                // Fall back to the mapping, which cannot fail because its memory is reserved.
                 Ok(_) | Err(_) => return self.copy_in(offset + done, &from[done..]),
             }
         }
     }
 
-    /// Makes `bytes` bytes from `offset` zero.
+    /// Zeroes `bytes` bytes at `offset`.
     ///
     /// # Panics
     /// If the range lies outside the mapping.
@@ -206,7 +207,7 @@ impl SharedMapping {
         }
     }
 
-    /// Whether the bytes from `offset` on differ from `from`; by the C library's comparison, which uses vectors.
+    /// Whether the bytes at `offset` differ from `from`. Uses the C library's vectorized `memcmp`.
     ///
     /// # Panics
     /// If the range lies outside the mapping.
@@ -222,7 +223,7 @@ impl SharedMapping {
         }
     }
 
-    /// As [`SharedMapping::differs`], between the same places of two mappings.
+    /// Like [`SharedMapping::differs`], but compares the same range of two mappings.
     ///
     /// # Panics
     /// If the range lies outside one of them.
@@ -239,19 +240,20 @@ impl SharedMapping {
         }
     }
 
-    /// Writes one value at `offset`, as a guest does: by any thread at any time.
+    /// Simulates a guest write at `offset`. Any thread may call this at any time.
     ///
     /// # Panics
     /// If the range lies outside the mapping.
     #[cfg(test)]
     pub fn store(&self, offset: usize, value: u64) {
         self.check(offset, 8);
-        // SAFETY: in bounds (checked), aligned (the caller's offset is), and written by nobody but with atomic stores.
+        // SAFETY: the range is in bounds (checked), the caller passes an aligned offset, and all concurrent stores are
+        // atomic.
         unsafe { std::sync::atomic::AtomicU64::from_ptr(self.start.as_ptr().add(offset).cast()) }
             .store(value, std::sync::atomic::Ordering::Relaxed);
     }
 
-    /// Has the kernel forget the page table entries of a range, as it may at any time; the content stays.
+    /// Drops the page table entries of a range, as the kernel may do at any time. The contents are preserved.
     ///
     /// # Panics
     /// If the range lies outside the mapping.
@@ -287,7 +289,7 @@ impl Drop for SharedMapping {
     }
 }
 
-/// A private buffer whose pages are in place from the start, so that writing to it never faults.
+/// A private buffer that is populated at creation, so writes to it never fault.
 #[derive(Debug)]
 pub struct PrefaultedBuffer {
     start: NonNull<u8>,
@@ -301,7 +303,7 @@ impl PrefaultedBuffer {
     /// Allocates and touches `bytes` bytes.
     ///
     /// # Errors
-    /// Whatever mmap(2) reports.
+    /// The error from mmap(2).
     pub fn new(bytes: usize) -> io::Result<Self> {
         // SAFETY: a new private mapping at an address of the kernel's choice.
         let start = unsafe {
@@ -365,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_file_does_not_take_is_written_all_the_same() {
+    fn failed_pwrite_falls_back_to_mapping() {
         let file = MemoryFile::create("test", 8192).expect("memfd");
         let mut mapping = SharedMapping::new(&file).expect("map");
         let read_only = format!("/proc/self/fd/{}", file.as_fd().as_raw_fd());

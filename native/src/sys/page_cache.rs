@@ -1,20 +1,20 @@
-//! What the kernel keeps of files.
+//! Page cache statistics.
 
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
 
-/// The same number on all architectures; libc has it for some.
+/// The syscall number is the same on all architectures, but libc defines it only for some.
 const CACHESTAT: libc::c_long = 451;
 
-/// `struct cachestat_range`; 0 bytes: up to the end.
+/// `struct cachestat_range`. A length of 0 extends to the end of the file.
 #[repr(C)]
 struct Range {
     offset: u64,
     bytes: u64,
 }
 
-/// `struct cachestat`: pages.
+/// `struct cachestat`. All values are page counts.
 #[repr(C)]
 #[derive(Default)]
 struct Pages {
@@ -25,17 +25,17 @@ struct Pages {
     recently_evicted: u64,
 }
 
-/// Pages of a file that its disk has yet to get: cachestat(2), Linux 6.5.
+/// Counts the pages of `file` that are dirty or under writeback. Uses cachestat(2), available since Linux 6.5.
 ///
 /// # Errors
-/// Whatever the kernel reports.
+/// The error from the kernel.
 pub fn unwritten_pages(file: &File) -> io::Result<u64> {
     let all = Range {
         offset: 0,
         bytes: 0,
     };
     let mut pages = Pages::default();
-    // SAFETY: both structures are as the kernel has them, and live until it returns.
+    // SAFETY: both structures match the kernel's layout and outlive the call.
     let done = unsafe {
         libc::syscall(
             CACHESTAT,

@@ -67,7 +67,7 @@ unsafe impl Ioctl for Scan<'_> {
 /// What a scan does with the pages that it reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rearm {
-    /// Protects them again in the same call, so the next scan reports only what is written after this one.
+    /// Write-protects the pages in the same call, so the next scan reports only later writes.
     Atomically,
     /// Leaves them; the caller protects exactly the reported ranges. For KVM: `PM_SCAN_WP_MATCHING` notifies the MMU of
     /// the whole scanned range (`fs/proc/task_mmu.c`), which would drop every second-level mapping of the guest.
@@ -84,18 +84,17 @@ impl Pagemap {
     /// Opens the page map of `pid`.
     ///
     /// # Errors
-    /// `ENOENT` if it is gone, `EACCES` without ptrace rights over it.
+    /// `ENOENT` if the process has exited, `EACCES` without ptrace access to it.
     pub fn open(pid: u32) -> io::Result<Self> {
         Ok(Self {
             file: File::open(format!("/proc/{pid}/pagemap"))?,
         })
     }
 
-    /// Reports the written pages in `start..end` into `regions`; returns how many regions were filled in and up to
-    /// which address the scan came (less than `end` if `regions` was full).
+    /// Fills `regions` with the dirty pages in `start..end`. Returns the number of regions and the address at which the scan
+    /// stopped, which is below `end` if `regions` is full.
     ///
-    /// Only "written" is asked for: with "present" in the mask a written page whose page table entry was dropped since
-    /// is missed.
+    /// The mask contains only "written". Adding "present" would miss a dirty page whose page table entry has been dropped.
     ///
     /// # Errors
     /// `EPERM` if part of the range is not registered for asynchronous write protection.

@@ -1,29 +1,29 @@
-//! On which processors threads may run: `sched_setaffinity(2)`.
+//! CPU affinity; see `sched_setaffinity(2)`.
 
 use std::io;
 
 use rustix::process::Pid;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 
-/// With more processors than this one of them is idle nearly always, and the kernel finds it by itself.
+/// With more CPUs than this, the scheduler nearly always finds an idle one without pinning.
 const FEW: u32 = 4;
 
-/// The calling thread and another process, each on processors of its own, for as long as this exists.
+/// Keeps the calling thread and another process on disjoint CPUs until dropped.
 #[derive(Debug)]
 pub struct Apart {
     process: u32,
-    /// Where all of them may run usually.
+    /// The original affinity of both.
     usual: CpuSet,
-    /// Where the process runs meanwhile.
+    /// The temporary affinity of the other process.
     theirs: CpuSet,
 }
 
 impl Apart {
-    /// The calling thread stays on its processor, and the threads of `process`, of which `busy` may want one each, keep off it. `None`
-    /// where that would leave them too few, where there are many, or where somebody has placed these threads already.
+    /// Pins the calling thread to its current CPU and excludes `process` from that CPU. Returns `None` if fewer than `busy`
+    /// CPUs would remain, if the host has many CPUs, or if the threads already have a custom affinity.
     ///
     /// # Errors
-    /// Whatever the kernel reports; everybody runs as before then.
+    /// The kernel's error. The original affinities are restored.
     pub fn keep(process: u32, busy: u32) -> io::Result<Option<Self>> {
         let usual = sched_getaffinity(None)?;
         let ours = sched_getcpu();
@@ -44,7 +44,7 @@ impl Apart {
             usual,
             theirs,
         };
-        // What has been done by then is undone by `Drop`.
+        // If a call fails, `Drop` undoes the earlier ones.
         sched_setaffinity(None, &alone)?;
         for thread in threads(process)? {
             sched_setaffinity(Some(thread), &theirs)?;
@@ -55,7 +55,7 @@ impl Apart {
 
 impl Drop for Apart {
     fn drop(&mut self) {
-        // A thread or a process that has ended needs nothing.
+        // Ignore errors: a thread or the process may have exited.
         let _ = sched_setaffinity(None, &self.usual);
         for thread in threads(self.process).unwrap_or_default() {
             if sched_getaffinity(Some(thread)).is_ok_and(|where_| where_ == self.theirs) {
@@ -82,25 +82,25 @@ mod tests {
     use std::thread;
 
     fn places(process: u32) -> Vec<CpuSet> {
-        let threads = threads(process).expect("it lives");
-        let place = |thread| sched_getaffinity(Some(thread)).expect("it lives");
+        let threads = threads(process).expect("list the threads");
+        let place = |thread| sched_getaffinity(Some(thread)).expect("read the affinity");
         threads.into_iter().map(place).collect()
     }
 
     #[test]
-    fn two_share_no_processor_as_long_as_they_are_kept_apart() {
-        // In a thread of its own: the other tests' are left alone.
+    fn affinities_are_disjoint_until_drop() {
+        // Use a separate thread to avoid changing the affinity of other tests.
         thread::spawn(|| {
-            let usual = sched_getaffinity(None).expect("our own");
+            let usual = sched_getaffinity(None).expect("read the affinity");
             let mut sleeper = Command::new("sleep").arg("60").spawn().expect("sleep");
             let other = sleeper.id();
             assert!(
                 Apart::keep(other, usual.count())
-                    .expect("too few")
+                    .expect("check the CPU count")
                     .is_none()
             );
-            if let Some(apart) = Apart::keep(other, 1).expect("kept apart") {
-                let ours = sched_getaffinity(None).expect("our own");
+            if let Some(apart) = Apart::keep(other, 1).expect("set the affinities") {
+                let ours = sched_getaffinity(None).expect("read the affinity");
                 assert_eq!(ours.count(), 1);
                 for theirs in places(other) {
                     assert_eq!(theirs.count(), usual.count() - 1);
@@ -108,14 +108,18 @@ mod tests {
                         (0..CpuSet::MAX_CPU).all(|cpu| !(ours.is_set(cpu) && theirs.is_set(cpu)))
                     );
                 }
-                // Somebody has placed it.
-                assert!(Apart::keep(other, 1).expect("left alone").is_none());
+                // The process now has a custom affinity.
+                assert!(
+                    Apart::keep(other, 1)
+                        .expect("check the affinities")
+                        .is_none()
+                );
                 drop(apart);
             }
-            assert_eq!(sched_getaffinity(None).expect("our own"), usual);
+            assert_eq!(sched_getaffinity(None).expect("read the affinity"), usual);
             assert_eq!(places(other), [usual]);
-            sleeper.kill().expect("killed");
-            sleeper.wait().expect("ended");
+            sleeper.kill().expect("kill the child");
+            sleeper.wait().expect("reap the child");
         })
         .join()
         .expect("no panic");

@@ -14,13 +14,13 @@ use rustix::process::Signal;
 /// The thread that calls this must live as long as the process does: `PR_SET_PDEATHSIG` is tied to the thread.
 ///
 /// # Errors
-/// Whatever fork(2), prctl(2) or execve(2) report.
+/// The error from fork(2), prctl(2) or execve(2).
 pub fn spawn_bound(mut command: Command, inherit: &[BorrowedFd<'_>]) -> io::Result<Child> {
     let parent = rustix::process::getpid();
     let numbers: Vec<RawFd> = inherit.iter().map(AsRawFd::as_raw_fd).collect();
     let before_exec = move || {
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
-        // If we died between fork and prctl, nobody would ever kill it.
+        // If the parent died between fork and prctl, the death signal would never arrive.
         if rustix::process::getppid() != Some(parent) {
             return Err(io::Error::from(io::ErrorKind::BrokenPipe));
         }
@@ -42,7 +42,7 @@ mod tests {
     use std::os::fd::AsFd;
 
     #[test]
-    fn a_child_has_the_descriptors_it_was_given() {
+    fn child_inherits_given_descriptors() {
         let (mut ours, theirs) = io::pipe().expect("pipe");
         let mut command = Command::new("/bin/sh");
         command.args([

@@ -1,4 +1,4 @@
-//! userfaultfd(2) write protection of another process's memory: what happens at a write to a protected page.
+//! Write protection of another process's memory with userfaultfd(2).
 //!
 //! Source: Linux `include/uapi/linux/userfaultfd.h`, Documentation/admin-guide/mm/userfaultfd.rst; `WP_ASYNC` since 6.7.
 
@@ -18,9 +18,9 @@ const EVENT_PAGEFAULT: u8 = 0x12;
 /// What a write to a protected page does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// It lifts the page's protection and goes on; [`super::pagemap`] sees that it has happened.
+    /// The kernel unprotects the page and the write proceeds. [`super::pagemap`] reports the page as dirty.
     Noted,
-    /// It waits until whoever reads the descriptor lifts the protection, or wakes it.
+    /// The write blocks until the fault handler unprotects the page or wakes the thread.
     Reported,
 }
 
@@ -128,12 +128,12 @@ impl Userfault {
         Ok(())
     }
 
-    /// Lifts all protection in a range and forgets it. Whoever waits there because of [`Mode::Reported`] goes on waiting
-    /// until [`Userfault::wake`].
+    /// Unprotects and unregisters a range. Threads blocked there in [`Mode::Reported`] stay blocked until
+    /// [`Userfault::wake`].
     ///
     /// # Errors
-    /// `ENOMEM` if the process has too many mappings; the range may have lost its protection then. Or whatever else
-    /// `UFFDIO_UNREGISTER` reports.
+    /// The error from `UFFDIO_UNREGISTER`. `ENOMEM` means that the process has too many mappings, and the range may have
+    /// lost its protection.
     pub fn unregister(&self, start: u64, len: u64) -> io::Result<()> {
         self.set::<UFFDIO_UNREGISTER>(start, len)
     }
@@ -141,31 +141,31 @@ impl Userfault {
     /// Protects a registered range.
     ///
     /// # Errors
-    /// Whatever `UFFDIO_WRITEPROTECT` reports.
+    /// The error from `UFFDIO_WRITEPROTECT`.
     pub fn protect(&self, start: u64, len: u64) -> io::Result<()> {
         self.write_protect(start, len, WRITEPROTECT_MODE_WP)
     }
 
-    /// Lifts the protection of a registered range and wakes whoever waits for that.
+    /// Unprotects a registered range and wakes the threads blocked on it.
     ///
     /// # Errors
-    /// Whatever `UFFDIO_WRITEPROTECT` reports.
+    /// The error from `UFFDIO_WRITEPROTECT`.
     pub fn allow(&self, start: u64, len: u64) -> io::Result<()> {
         self.write_protect(start, len, 0)
     }
 
-    /// Has whoever waits in a range try again.
+    /// Wakes the threads blocked on a range so that they retry the access.
     ///
     /// # Errors
-    /// Whatever `UFFDIO_WAKE` reports.
+    /// The error from `UFFDIO_WAKE`.
     pub fn wake(&self, start: u64, len: u64) -> io::Result<()> {
         self.set::<UFFDIO_WAKE>(start, len)
     }
 
-    /// The page to which somebody waits to write; `None` if there is nobody that has not been told of before.
+    /// Returns the address of the next unreported write fault, if any.
     ///
     /// # Errors
-    /// Whatever read(2) reports, or that what it returned is not a write to a protected page.
+    /// If read(2) fails or the message is not a page fault.
     pub fn next_fault(&self) -> io::Result<Option<u64>> {
         // struct uffd_msg: the event's number, then for a page fault the flags at 8 and the address at 16.
         let mut message = [0u8; 32];
@@ -196,7 +196,7 @@ impl Userfault {
                 )
             };
             match result {
-                // The address space is changing right now (mmap in QEMU): again.
+                // Retry: QEMU is changing its address space, or a signal interrupted the call.
                 Err(rustix::io::Errno::AGAIN | rustix::io::Errno::INTR) => {}
                 other => return Ok(other?),
             }

@@ -1,4 +1,4 @@
-//! How long the processors of this host may take to wake up: a request to the kernel that lasts as long as a file is open.
+//! A CPU wake-up latency request. It stays in effect while its file is open.
 //!
 //! Source: Linux `Documentation/power/pm_qos_interface.rst`, `/dev/cpu_dma_latency`.
 
@@ -6,20 +6,20 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 
 const DEVICE: &str = "/dev/cpu_dma_latency";
-/// As if there were no request (`PM_QOS_CPU_LATENCY_DEFAULT_VALUE`).
+/// No latency constraint (`PM_QOS_CPU_LATENCY_DEFAULT_VALUE`).
 pub const ANY_US: i32 = 2_000_000_000;
 
-/// A request.
+/// An open latency request.
 #[derive(Debug)]
 pub struct WakeLatency {
     file: File,
 }
 
 impl WakeLatency {
-    /// A request that asks for nothing yet.
+    /// Opens a request without a constraint.
     ///
     /// # Errors
-    /// `EACCES` without the rights of root, `ENOENT` where the kernel has no such device.
+    /// `EACCES` without root privileges, `ENOENT` if the kernel lacks the device.
     pub fn open() -> io::Result<Self> {
         let file = OpenOptions::new().write(true).open(DEVICE)?;
         let request = Self { file };
@@ -27,10 +27,10 @@ impl WakeLatency {
         Ok(request)
     }
 
-    /// From now on, at most `most_us` microseconds; 0 keeps the processors from sleeping at all.
+    /// Limits the latency to `most_us` microseconds. 0 keeps the CPUs out of all sleep states.
     ///
     /// # Errors
-    /// Whatever write(2) reports.
+    /// The error from write(2).
     pub fn ask(&self, most_us: i32) -> io::Result<()> {
         (&self.file).write_all(&most_us.to_ne_bytes())
     }

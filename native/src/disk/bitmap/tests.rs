@@ -12,17 +12,17 @@ const SECTOR_BYTES: usize = 512;
 
 fn found(path: &Path) -> Bitmap {
     Bitmap::find(path, BYTES, &Known::default())
-        .expect("readable")
-        .expect("one of ours")
+        .expect("load the bitmap")
+        .expect("the bitmap matches the disk")
 }
 
 fn empty(folder: &tempfile::TempDir) -> (PathBuf, Bitmap) {
     let path = folder.path().join("disk-0.bitmap");
     let bitmap =
-        Bitmap::create(&path, BYTES, &Known::default(), Contents::Nothing).expect("created");
+        Bitmap::create(&path, BYTES, &Known::default(), Contents::Nothing).expect("create");
     assert!(bitmap.marked().is_full());
     bitmap.agree();
-    bitmap.tidy().expect("written");
+    bitmap.tidy().expect("write");
     (path, bitmap)
 }
 
@@ -51,10 +51,10 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// The last write of a page is cut short between two sectors of it, as by a power failure.
+    /// Simulates a power failure that tears the last page write at a sector boundary.
     #[test]
     fn what_was_marked_is_there_after_a_power_failure(steps in steps(), cut in 0..=PAGE_BYTES / SECTOR_BYTES) {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("create or locate the directory");
         let (path, bitmap) = empty(&folder);
         let mut marked = FixedBitSet::with_capacity(PARTS);
         let mut before = fs::read(&path).expect("read");
@@ -63,8 +63,8 @@ proptest! {
             before = if number == last { fs::read(&path).expect("read") } else { before };
             match step {
                 Step::Write(parts) => {
-                    drop(bitmap.write(&range(&parts)).expect("written"));
-                    // The one that is cut short has not been told yet.
+                    drop(bitmap.write(&range(&parts)).expect("write"));
+                    // The torn write never completed, so its bits may be missing.
                     if number < last {
                         marked.insert_range(parts);
                     }
@@ -73,7 +73,7 @@ proptest! {
                     bitmap.agree();
                     marked.clear();
                 }
-                Step::Tidy => bitmap.tidy().expect("written"),
+                Step::Tidy => bitmap.tidy().expect("write"),
             }
             prop_assert!(marked.is_subset(&bitmap.marked()));
         }
@@ -81,14 +81,14 @@ proptest! {
         for (page, old) in torn.chunks_mut(PAGE_BYTES).zip(before.chunks(PAGE_BYTES)) {
             page[cut * SECTOR_BYTES..].copy_from_slice(&old[cut * SECTOR_BYTES..]);
         }
-        fs::write(&path, torn).expect("written");
+        fs::write(&path, torn).expect("write");
         prop_assert!(marked.is_subset(&found(&path).marked()));
     }
 }
 
 #[test]
-fn marks_of_several_writers_are_there_while_each_writes() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn concurrent_writes_stay_dirty_while_in_flight() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let (path, bitmap) = empty(&folder);
     std::thread::scope(|scope| {
         let writers: Vec<_> = (0..4)
@@ -99,79 +99,79 @@ fn marks_of_several_writers_are_there_while_each_writes() {
                         let part = (number * 4 + writer) * 97 % PARTS;
                         let under_way = bitmap.write(&range(&(part..part + 1)));
                         assert!(found(path).marked().contains(part));
-                        drop(under_way.expect("written"));
+                        drop(under_way.expect("write"));
                     }
                 })
             })
             .collect();
         while writers.iter().any(|writer| !writer.is_finished()) {
             bitmap.agree();
-            bitmap.tidy().expect("written");
+            bitmap.tidy().expect("write");
         }
     });
 }
 
 #[test]
-fn of_a_file_that_is_not_whole_nothing_is_believed() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn corrupt_file_is_ignored() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let path = folder.path().join("disk-0.bitmap");
-    let find = || Bitmap::find(&path, BYTES, &Known::default()).expect("looked");
+    let find = || Bitmap::find(&path, BYTES, &Known::default()).expect("load the bitmap");
     assert!(find().is_none());
     let (path, bitmap) = empty(&folder);
     assert_eq!(found(&path).copy(), bitmap.copy());
     let other_size = Bitmap::find(&path, BYTES - 1, &Known::default());
-    assert!(other_size.expect("looked").is_none());
+    assert!(other_size.expect("load the bitmap").is_none());
     let whole = fs::read(&path).expect("read");
     let zeroes = vec![0; whole.len()];
     for damaged in [&whole[..whole.len() - 1], &whole[..100], &zeroes] {
-        fs::write(&path, damaged).expect("written");
+        fs::write(&path, damaged).expect("write");
         assert!(find().is_none());
     }
     for at in [0, 8, 20, 33, 41, 49, 57] {
         let mut damaged = whole.clone();
         damaged[at] ^= 1;
-        fs::write(&path, damaged).expect("written");
+        fs::write(&path, damaged).expect("write");
         assert!(find().is_none(), "byte {at}");
     }
 }
 
 #[test]
-fn a_copy_that_another_host_brings_up_to_date_has_no_marks_of_its_own() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn resync_target_records_no_dirty_bits() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let (path, bitmap) = empty(&folder);
     let [arriving, whole] = [false, true].map(|is_whole| Copy {
         is_whole,
         ..bitmap.copy()
     });
-    bitmap.set_copy(arriving).expect("written");
-    drop(bitmap.write(&range(&(5..6))).expect("written"));
+    bitmap.set_copy(arriving).expect("write");
+    drop(bitmap.write(&range(&(5..6))).expect("write"));
     assert_eq!(found(&path).copy(), arriving);
     assert!(bitmap.marked().is_clear() && found(&path).marked().is_clear());
-    bitmap.set_copy(whole).expect("written");
-    drop(bitmap.write(&range(&(5..6))).expect("written"));
+    bitmap.set_copy(whole).expect("write");
+    drop(bitmap.write(&range(&(5..6))).expect("write"));
     assert!(bitmap.marked().contains(5) && found(&path).marked().contains(5));
 }
 
 #[test]
-fn what_one_host_says_the_other_understands() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn peer_bitmap_is_merged() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let (path, bitmap) = empty(&folder);
-    drop(bitmap.write(&range(&(PARTS - 3..PARTS))).expect("written"));
+    drop(bitmap.write(&range(&(PARTS - 3..PARTS))).expect("write"));
     let told = bitmap.to_bytes();
     assert!(told.len() <= 1 << 20);
     bitmap.agree();
-    drop(bitmap.write(&range(&(0..1))).expect("written"));
-    bitmap.add(Some(&told)).expect("written");
+    drop(bitmap.write(&range(&(0..1))).expect("write"));
+    bitmap.add(Some(&told)).expect("write");
     let wanted: FixedBitSet = [0, PARTS - 3, PARTS - 2, PARTS - 1].into_iter().collect();
     assert_eq!(bitmap.marked(), wanted);
     assert!(wanted.is_subset(&found(&path).marked()));
-    bitmap.add(None).expect("written");
+    bitmap.add(None).expect("write");
     assert!(bitmap.marked().is_full());
 }
 
 #[test]
-fn parts_are_those_that_a_write_touches_and_grow_with_the_disk() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn chunks_cover_the_write_and_scale_with_disk_size() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let (_, bitmap) = empty(&folder);
     assert_eq!(bitmap.parts_of(&(0..1)), 0..1);
     assert_eq!(bitmap.parts_of(&(PART_BYTES - 1..PART_BYTES + 1)), 0..2);
@@ -181,8 +181,8 @@ fn parts_are_those_that_a_write_touches_and_grow_with_the_disk() {
 }
 
 #[test]
-fn marks_are_about_one_store_until_somebody_else_has_written_to_it() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn other_backend_or_external_write_invalidates_bitmap() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let path = folder.path().join("disk-0.bitmap");
     let known = |name: &str, written_ns| Known {
         owner: "a guest".to_owned(),
@@ -191,18 +191,22 @@ fn marks_are_about_one_store_until_somebody_else_has_written_to_it() {
         written_ns,
     };
     let bitmap =
-        Bitmap::create(&path, BYTES, &known("this", 5), Contents::Nothing).expect("created");
-    let is_found = |known: &Known| Bitmap::find(&path, BYTES, known).expect("looked").is_some();
-    // Its host has died: what it wrote last nobody knows.
+        Bitmap::create(&path, BYTES, &known("this", 5), Contents::Nothing).expect("create");
+    let is_found = |known: &Known| {
+        Bitmap::find(&path, BYTES, known)
+            .expect("load the bitmap")
+            .is_some()
+    };
+    // After a host crash, the last modification time is unknown.
     assert!(is_found(&known("this", 7)));
     assert!(!is_found(&known("that", 7)));
-    bitmap.leave(8).expect("written");
+    bitmap.leave(8).expect("write");
     assert!(!is_found(&known("this", 9)));
     assert!(is_found(&known("this", 8)));
-    // It is in use again.
+    // Loading the bitmap has marked the disk as in use.
     assert!(is_found(&known("this", 9)));
     assert_eq!(Former::read(&path, &known("that", 9)), Former::New);
-    bitmap.note_content().expect("written");
+    bitmap.note_content().expect("write");
     assert_eq!(Former::read(&path, &known("that", 9)), Former::Used);
     let owner = "another guest".to_owned();
     let known = Known {
@@ -212,26 +216,31 @@ fn marks_are_about_one_store_until_somebody_else_has_written_to_it() {
     assert_eq!(Former::read(&path, &known), Former::New);
 }
 
-/// What the kernel has yet to write would be lost in a power failure.
+/// Dirty pages in the page cache would be lost in a power failure.
 #[test]
-fn what_the_file_has_is_on_its_disk() {
-    // On the disk that this program is on: `/tmp` may be in memory, of which nothing is ever written.
-    let program = std::env::current_exe().expect("a program");
-    let folder = tempfile::tempdir_in(program.parent().expect("a folder")).expect("a folder");
+fn updates_are_flushed() {
+    // Use the directory of the executable: `/tmp` may be a tmpfs, which has no writeback.
+    let program = std::env::current_exe().expect("locate the executable");
+    let folder = tempfile::tempdir_in(program.parent().expect("create or locate the directory"))
+        .expect("create or locate the directory");
     let (path, bitmap) = empty(&folder);
     let file = File::options().read(true).write(true).open(path);
-    let file = file.expect("the marks");
+    let file = file.expect("open the bitmap");
     let unwritten = || unwritten_pages(&file).expect("cachestat");
-    file.write_all_at(&[0], 4096).expect("written");
+    file.write_all_at(&[0], 4096).expect("write");
     if unwritten() == 0 {
         // On overlayfs, the dirty pages belong to the underlying file.
         return crate::skip::skip("cachestat reports no dirty pages on this file system");
     }
-    file.sync_data().expect("synced");
-    let _first = bitmap.write(&range(&(5..6))).expect("marked");
-    assert_eq!(unwritten(), 0, "a mark, before its write");
-    bitmap.note_content().expect("noted");
-    assert_eq!(unwritten(), 0, "the header");
+    file.sync_data().expect("sync");
+    let _first = bitmap.write(&range(&(5..6))).expect("mark the range dirty");
+    assert_eq!(
+        unwritten(),
+        0,
+        "the dirty bit must be flushed before the write"
+    );
+    bitmap.note_content().expect("update the header");
+    assert_eq!(unwritten(), 0, "the header must be flushed");
 }
 
 /// The store digest depends on the original image file, so this test decodes the bitmaps without `Bitmap::find`.

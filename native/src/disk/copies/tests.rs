@@ -19,10 +19,10 @@ use crate::wire::disk_writes::{decode, encode};
 
 const BLOCK: usize = 4096;
 const BYTES: u64 = 24 << 20;
-/// Where a guest writes that does not write all over its disk.
+/// The size of the region used for localized writes.
 const PLACE: u64 = 1 << 20;
 
-/// A host with copies of a guest's disks.
+/// A host with replicas of a guest's disks.
 struct Host {
     folder: tempfile::TempDir,
     marks: Vec<Arc<Bitmap>>,
@@ -39,10 +39,10 @@ impl Host {
     }
 
     fn with_disks(disks: usize) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("create or locate the directory");
         for disk in 0..disks {
-            let store = fs::File::create(path(folder.path(), disk)).expect("created");
-            store.set_len(BYTES).expect("sparse");
+            let store = fs::File::create(path(folder.path(), disk)).expect("create");
+            store.set_len(BYTES).expect("set the file size");
         }
         Self::begin(folder)
     }
@@ -51,27 +51,27 @@ impl Host {
         let paths = (0..).map(|disk| path(folder.path(), disk));
         let stores = paths.take_while(|path| path.exists()).map(|path| {
             let marks = path.with_extension("marks");
-            let store = Store::find(Place::Raw(path), false).expect("a store");
-            let known = store.known("a guest").expect("known");
-            let found = Bitmap::find(&marks, BYTES, &known).expect("readable");
+            let store = Store::find(Place::Raw(path), false).expect("find the backend");
+            let known = store.known("a guest").expect("read the identity");
+            let found = Bitmap::find(&marks, BYTES, &known).expect("load the bitmap");
             let new = || Bitmap::create(&marks, BYTES, &known, Contents::Something);
-            let marks = Arc::new(found.unwrap_or_else(|| new().expect("created")));
+            let marks = Arc::new(found.unwrap_or_else(|| new().expect("create")));
             (store.marked_by(Arc::clone(&marks)), marks)
         });
         let (stores, marks) = stores.unzip();
-        let disks = Disks::new(stores, 1 << 20, Wake::new().expect("an eventfd"));
+        let disks = Disks::new(stores, 1 << 20, Wake::new().expect("create an eventfd"));
         Self {
             folder,
             marks,
-            disks: disks.expect("a thread"),
+            disks: disks.expect("spawn the thread"),
         }
     }
 
-    /// Its engine ends, and another one begins.
+    /// Simulates an engine restart.
     fn restart(self) -> Self {
-        // That is done now and then.
+        // A running engine does this periodically.
         for marks in &self.marks {
-            marks.tidy().expect("written");
+            marks.tidy().expect("write");
         }
         Self::begin(self.folder)
     }
@@ -91,8 +91,7 @@ impl Host {
         data.fill(random.u8(..));
         let offset = random.u64(..within / BLOCK as u64) * BLOCK as u64;
         let disk = self.disks.device(0);
-        disk.write(offset, Bytes::from_owner(data))
-            .expect("written");
+        disk.write(offset, Bytes::from_owner(data)).expect("write");
     }
 }
 
@@ -102,12 +101,15 @@ fn until<T>(mut what: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = what() {
             return found;
         }
-        assert!(Instant::now() < deadline, "it comes some time");
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for the condition"
+        );
         thread::sleep(Duration::from_millis(1));
     }
 }
 
-/// A batch arrives as it does from another host: in pieces. Returns what it took.
+/// Delivers a batch in frames, as the link does. Returns its memory charge.
 fn give(to: &Host, batch: &Writes) -> u64 {
     let sizes = to.disks.sizes();
     let mut arrived = Writes::new(sizes.len());
@@ -121,11 +123,11 @@ fn give(to: &Host, batch: &Writes) -> u64 {
             batches += 1;
         }
     });
-    assert_eq!(batches, 1, "each is confirmed once");
+    assert_eq!(batches, 1, "each batch must be confirmed once");
     batch.charged() as u64
 }
 
-/// All that a guest which is stopped has yet to bring.
+/// Delivers the remaining batches, as for a paused guest.
 fn give_rest(from: &Host, to: &Host) -> u64 {
     let mut sent = 0;
     until(|| {
@@ -139,7 +141,7 @@ fn give_rest(from: &Host, to: &Host) -> u64 {
     sent
 }
 
-/// Brings the copy of `to` up to date, until a guest would be stopped for its first epoch; returns how many bytes it took.
+/// Resyncs `to` and commits the first epoch. Returns the number of bytes sent.
 fn bring(from: &Host, to: &Host, epoch: u64) -> u64 {
     from.disks.send(to.disks.marks());
     to.disks.receive(until(|| from.disks.begun()));
@@ -148,7 +150,7 @@ fn bring(from: &Host, to: &Host, epoch: u64) -> u64 {
         if let Some(batch) = from.disks.next() {
             sent += give(to, &batch);
         }
-        for _ in 0..to.disks.stored().expect("stored").batches {
+        for _ in 0..to.disks.stored().expect("store the received data").batches {
             from.disks.confirm();
         }
         (from.disks.lacking()? < 1 << 20).then_some(())
@@ -160,7 +162,7 @@ fn bring(from: &Host, to: &Host, epoch: u64) -> u64 {
     sent
 }
 
-/// An epoch gets to both.
+/// Commits an epoch on both hosts.
 fn commit(from: &Host, to: &Host, epoch: u64) {
     let writes = from.disks.seal(epoch);
     to.disks.take_epoch(epoch, &writes);
@@ -169,9 +171,11 @@ fn commit(from: &Host, to: &Host, epoch: u64) {
         epoch,
     };
     let ack = Acked::from_frame(&Header::forged_ack(1, epoch), awaited);
-    from.disks.settle(&ack.expect("that very one"));
+    from.disks.settle(&ack.expect("the ack matches the epoch"));
     until(|| from.disks.is_settled().then_some(()));
-    until(|| (to.disks.stored().expect("stored").epoch == Some(epoch)).then_some(()));
+    until(|| {
+        (to.disks.stored().expect("store the received data").epoch == Some(epoch)).then_some(())
+    });
     from.disks.agree();
 }
 
@@ -179,14 +183,14 @@ fn assert_equal(one: &Host, other: &Host) {
     let [one, other] = [one, other].map(Host::contents);
     let differs = one.chunks(4096).zip(other.chunks(4096));
     let differs = differs.into_iter().position(|(one, other)| one != other);
-    assert_eq!(differs, None, "block");
+    assert_eq!(differs, None, "index of the first differing block");
 }
 
 #[test]
-fn copies_are_equal_after_every_epoch_and_outages_cost_only_what_was_written_since() {
+fn replicas_match_after_each_epoch_and_resync_is_incremental() {
     let mut random = fastrand::Rng::with_seed(3);
     let (mut one, mut other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("opened");
+    one.disks.open(Others::Live).expect("open");
     for _ in 0..200 {
         one.write(&mut random, BYTES);
     }
@@ -199,7 +203,7 @@ fn copies_are_equal_after_every_epoch_and_outages_cost_only_what_was_written_sin
         commit(&one, &other, epoch);
         assert_equal(&one, &other);
     }
-    // What was written last gets to one of them only: the guest dies with its host.
+    // The primary fails, so the last write reaches only the secondary.
     one.write(&mut random, PLACE);
     let writes = one.disks.seal(12);
     other.disks.take_epoch(12, &writes);
@@ -207,27 +211,27 @@ fn copies_are_equal_after_every_epoch_and_outages_cost_only_what_was_written_sin
     other
         .disks
         .take_over(&writes, Others::Gone)
-        .expect("it goes on there");
+        .expect("take over the disks");
     for _ in 0..20 {
         other.write(&mut random, PLACE);
     }
     let few = bring(&other, &one, 1);
     assert!(few < whole / 2, "{few} of {whole} bytes");
     assert_equal(&one, &other);
-    // And the other way round.
+    // Fail over in the opposite direction.
     other = other.restart();
     one.disks
         .take_over(&Writes::default(), Others::Gone)
-        .expect("it goes on here");
+        .expect("take over the disks");
     one.write(&mut random, PLACE);
     assert!(bring(&one, &other, 1) < whole / 2);
     assert_equal(&one, &other);
 }
 
 #[test]
-fn a_guest_that_writes_meanwhile_gets_an_equal_copy() {
+fn resync_converges_with_concurrent_writes() {
     let (one, other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("opened");
+    one.disks.open(Others::Live).expect("open");
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
         let guest = scope.spawn(|| {
@@ -244,7 +248,12 @@ fn a_guest_that_writes_meanwhile_gets_an_equal_copy() {
             if let Some(batch) = one.disks.next() {
                 give(&other, &batch);
             }
-            for _ in 0..other.disks.stored().expect("stored").batches {
+            for _ in 0..other
+                .disks
+                .stored()
+                .expect("store the received data")
+                .batches
+            {
                 one.disks.confirm();
             }
             (began.elapsed() > Duration::from_secs(2)).then_some(())
@@ -258,12 +267,12 @@ fn a_guest_that_writes_meanwhile_gets_an_equal_copy() {
     assert_equal(&one, &other);
 }
 
-/// The guest's memory is of a later time than what was on the disk before.
+/// The guest's memory is newer than the previous disk contents.
 #[test]
-fn a_disk_that_was_out_of_reach_gets_all_that_had_arrived_before_the_guest_goes_on_there() {
+fn failover_stores_queued_data_after_disk_returns() {
     let mut random = fastrand::Rng::with_seed(6);
     let (one, other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("opened");
+    one.disks.open(Others::Live).expect("open");
     one.write(&mut random, BYTES);
     bring(&one, &other, 1);
     one.disks.let_through(&Solo::cold_start(2));
@@ -272,7 +281,7 @@ fn a_disk_that_was_out_of_reach_gets_all_that_had_arrived_before_the_guest_goes_
     }
     let marks = other.disks.marks();
     let (path, away) = (other.path(), other.path().with_extension("away"));
-    fs::rename(&path, &away).expect("there");
+    fs::rename(&path, &away).expect("the file exists");
     one.disks.send(marks);
     other.disks.receive(until(|| one.disks.begun()));
     give_rest(&one, &other);
@@ -283,38 +292,41 @@ fn a_disk_that_was_out_of_reach_gets_all_that_had_arrived_before_the_guest_goes_
     other.disks.take_epoch(2, &writes);
     for _ in 0..2 {
         let refused = other.disks.take_over(&writes, Others::Gone);
-        refused.expect_err("it is out of reach");
+        refused.expect_err("the disk is unavailable");
     }
-    fs::rename(&away, &path).expect("there");
+    fs::rename(&away, &path).expect("the file exists");
     let taken = other.disks.take_over(&writes, Others::Gone);
-    taken.expect("it goes on there");
+    taken.expect("take over the disks");
     one.disks.let_through(&Solo::cold_start(2));
     until(|| one.disks.is_settled().then_some(()));
     assert_equal(&one, &other);
 }
 
 #[test]
-fn half_a_copy_is_never_booted() {
+fn inconsistent_replica_cannot_be_opened() {
     let (one, other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("opened");
+    one.disks.open(Others::Live).expect("open");
     one.disks.let_through(&Solo::cold_start(1));
     one.disks.send(other.disks.marks());
     other.disks.receive(until(|| one.disks.begun()));
     other.disks.marks();
-    let refused = other.disks.open(Others::Live).expect_err("a mixture");
-    assert!(refused.to_string().contains("no whole copy"), "{refused}");
+    let refused = other
+        .disks
+        .open(Others::Live)
+        .expect_err("the replica is inconsistent");
+    assert!(refused.to_string().contains("is inconsistent"), "{refused}");
     let marked = &other.disks.marks()[0];
     assert!(
         marked.marks.iter().all(|byte| *byte == 0),
-        "the other host has them"
+        "only the resync source keeps dirty bits"
     );
 }
 
-/// It is the end of a batch that the other host counts by: one that would end with each disk would be confirmed too early.
+/// The peer counts batches by their final flush. A flush per disk would confirm a batch too early.
 #[test]
-fn a_batch_with_parts_of_several_disks_is_one() {
+fn batch_spanning_disks_is_confirmed_once() {
     let (one, other) = (Host::with_disks(3), Host::with_disks(3));
-    one.disks.open(Others::Live).expect("opened");
+    one.disks.open(Others::Live).expect("open");
     bring(&one, &other, 1);
     one.disks.let_through(&Solo::cold_start(2));
     for disk in 0..3 {
@@ -323,7 +335,7 @@ fn a_batch_with_parts_of_several_disks_is_one() {
             let mut data = Buffer::new(1 << 20);
             data.fill(7);
             let written = device.write(at, Bytes::from_owner(data));
-            written.expect("written");
+            written.expect("write");
         }
     }
     bring(&one, &other, 2);
@@ -331,10 +343,10 @@ fn a_batch_with_parts_of_several_disks_is_one() {
 }
 
 #[test]
-fn a_disk_that_was_put_in_the_place_of_another_gets_all_of_it() {
+fn replaced_disk_gets_full_resync() {
     let mut random = fastrand::Rng::with_seed(4);
     let (one, other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("opened");
+    one.disks.open(Others::Live).expect("open");
     for _ in 0..50 {
         one.write(&mut random, BYTES);
     }
@@ -342,9 +354,9 @@ fn a_disk_that_was_put_in_the_place_of_another_gets_all_of_it() {
     assert_equal(&one, &other);
     let path = other.path();
     let Host { folder, .. } = other;
-    fs::remove_file(&path).expect("there");
-    let empty = fs::File::create(&path).expect("created");
-    empty.set_len(BYTES).expect("sparse");
+    fs::remove_file(&path).expect("the file exists");
+    let empty = fs::File::create(&path).expect("create");
+    empty.set_len(BYTES).expect("set the file size");
     let other = Host::begin(folder);
     one.disks.let_through(&Solo::cold_start(2));
     bring(&one, &other, 2);
@@ -352,18 +364,18 @@ fn a_disk_that_was_put_in_the_place_of_another_gets_all_of_it() {
 }
 
 #[test]
-fn what_a_guest_writes_again_and_again_does_not_keep_the_rest_from_its_turn() {
+fn hot_region_does_not_starve_resync() {
     let (one, other) = (Host::with_disks(2), Host::with_disks(2));
-    one.disks.open(Others::Live).expect("opened");
+    one.disks.open(Others::Live).expect("open");
     one.disks.send(other.disks.marks());
     other.disks.receive(until(|| one.disks.begun()));
     let mut last = [0; 2];
     until(|| {
-        // All of the first half of the first disk, before each batch.
+        // Dirty the first half of disk 0 before each batch.
         let disk = one.disks.device(0);
         for at in (0..BYTES / 2).step_by(1 << 20) {
             let data = Buffer::new(1 << 20);
-            disk.write(at, Bytes::from_owner(data)).expect("written");
+            disk.write(at, Bytes::from_owner(data)).expect("write");
         }
         let parts = one.disks.next()?;
         one.disks.confirm();
@@ -375,14 +387,14 @@ fn what_a_guest_writes_again_and_again_does_not_keep_the_rest_from_its_turn() {
     });
 }
 
-/// The disk that has the marks may hang, and the copies' own not.
+/// The bitmap can be on a different device, which can hang independently.
 #[test]
-fn a_copy_whose_marks_hang_is_one_that_hangs() {
+fn hung_bitmap_counts_as_hung_replica() {
     let (one, other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("opened");
+    one.disks.open(Others::Live).expect("open");
     bring(&one, &other, 1);
     for host in [&one, &other] {
-        host.marks[0].tidy().expect("written");
+        host.marks[0].tidy().expect("write");
     }
     let hanging = [&one, &other].map(|host| host.marks[0].hang());
     one.write(&mut fastrand::Rng::with_seed(7), BLOCK as u64);
@@ -393,7 +405,7 @@ fn a_copy_whose_marks_hang_is_one_that_hangs() {
         epoch: 2,
     };
     let ack = Acked::from_frame(&Header::forged_ack(1, 2), awaited);
-    one.disks.settle(&ack.expect("that very one"));
+    one.disks.settle(&ack.expect("the ack matches the epoch"));
     let stuck = until(|| other.disks.stored().err());
     assert!(matches!(stuck, LostWrite::Stuck { .. }), "{stuck}");
     assert!(one.disks.are_at_work() && !one.disks.is_settled());

@@ -27,28 +27,32 @@ fn acked(epoch: u64) -> Acked {
         generation: 1,
         epoch,
     };
-    Acked::from_frame(&Header::forged_ack(1, epoch), awaited).expect("that very one")
+    Acked::from_frame(&Header::forged_ack(1, epoch), awaited).expect("the ack matches the epoch")
 }
 
 fn disks(folder: &tempfile::TempDir, bound_bytes: usize) -> Disks {
     let path = folder.path().join("store");
-    fs::write(&path, vec![0; BLOCK * BLOCKS]).expect("written");
-    let store = Store::find(Place::Raw(path), false).expect("a store");
-    let disks = Disks::new(vec![store], bound_bytes, Wake::new().expect("an eventfd"));
-    let disks = disks.expect("a thread");
-    disks.open(Others::Live).expect("opened");
+    fs::write(&path, vec![0; BLOCK * BLOCKS]).expect("write");
+    let store = Store::find(Place::Raw(path), false).expect("find the backend");
+    let disks = Disks::new(
+        vec![store],
+        bound_bytes,
+        Wake::new().expect("create an eventfd"),
+    );
+    let disks = disks.expect("spawn the thread");
+    disks.open(Others::Live).expect("open");
     disks
 }
 
 fn wait_for(disks: &Disks) {
     let deadline = Instant::now() + Duration::from_mins(1);
     while !disks.is_settled() {
-        assert!(Instant::now() < deadline, "it is carried out some time");
+        assert!(Instant::now() < deadline, "timed out waiting for writeback");
         thread::sleep(Duration::from_millis(1));
     }
 }
 
-/// A part of a guest that has every third block to itself; what it reads is what it wrote.
+/// Simulates a guest thread that owns every third block and verifies its reads.
 fn write_and_read(disks: &Disks, runs: &RwLock<()>, number: usize) -> Vec<u8> {
     let disk = Device::new(&disks.shared, 0);
     let mut random = fastrand::Rng::with_seed(number as u64);
@@ -58,10 +62,10 @@ fn write_and_read(disks: &Disks, runs: &RwLock<()>, number: usize) -> Vec<u8> {
         let block = number + WRITERS * random.usize(..BLOCKS / WRITERS);
         let offset = (block * BLOCK) as u64;
         match random.u8(..16) {
-            0 => disk.flush().expect("flushed"),
+            0 => disk.flush().expect("flush"),
             1 => {
                 disk.zero(offset..offset + BLOCK as u64, random.bool())
-                    .expect("written");
+                    .expect("write");
                 wrote[block] = 0;
             }
             2..8 => {
@@ -76,8 +80,7 @@ fn write_and_read(disks: &Disks, runs: &RwLock<()>, number: usize) -> Vec<u8> {
                 wrote[block] = random.u8(..);
                 let mut data = Buffer::new(BLOCK);
                 data.fill(wrote[block]);
-                disk.write(offset, Bytes::from_owner(data))
-                    .expect("written");
+                disk.write(offset, Bytes::from_owner(data)).expect("write");
             }
         }
     }
@@ -85,11 +88,11 @@ fn write_and_read(disks: &Disks, runs: &RwLock<()>, number: usize) -> Vec<u8> {
 }
 
 #[test]
-fn a_guest_reads_what_it_wrote_whatever_becomes_of_its_epochs() {
-    let folder = tempfile::tempdir().expect("a folder");
-    // So little that the guest is held up now and then.
+fn reads_return_latest_writes_for_any_epoch_outcome() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
+    // The buffer is small enough to throttle the guest occasionally.
     let disks = disks(&folder, 40 * BLOCK);
-    // Whoever has all of it has stopped the guest.
+    // Taking the write lock simulates a guest pause.
     let runs = RwLock::new(());
     let wrote = thread::scope(|scope| {
         let (disks, runs) = (&disks, &runs);
@@ -134,7 +137,7 @@ fn a_guest_reads_what_it_wrote_whatever_becomes_of_its_epochs() {
 
 #[test]
 fn nothing_reaches_the_store_before_its_ack() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let disks = disks(&folder, 1 << 20);
     let disk = Device::new(&disks.shared, 0);
     let written = |byte| {
@@ -142,7 +145,7 @@ fn nothing_reaches_the_store_before_its_ack() {
         data.fill(byte);
         disk.write(0, Bytes::from_owner(data))
             .and_then(|()| disk.flush())
-            .expect("written");
+            .expect("write");
     };
     let stored = || fs::read(folder.path().join("store")).expect("read")[0];
     written(1);
@@ -159,8 +162,8 @@ fn nothing_reaches_the_store_before_its_ack() {
 }
 
 #[test]
-fn who_writes_more_than_may_wait_is_held_up() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn full_buffer_blocks_writes() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let disks = disks(&folder, 10 * BLOCK);
     disks.hold();
     let written = AtomicUsize::new(0);
@@ -169,7 +172,7 @@ fn who_writes_more_than_may_wait_is_held_up() {
             for block in 0..BLOCKS {
                 let data = Bytes::from_owner(Buffer::new(BLOCK));
                 let disk = Device::new(&disks.shared, 0);
-                disk.write((block * BLOCK) as u64, data).expect("written");
+                disk.write((block * BLOCK) as u64, data).expect("write");
                 written.fetch_add(1, Ordering::Relaxed);
             }
         });
@@ -178,14 +181,14 @@ fn who_writes_more_than_may_wait_is_held_up() {
             thread::sleep(Duration::from_millis(1));
         }
         let before = written.load(Ordering::Relaxed);
-        // QEMU waits for all answers.
+        // Simulate QEMU draining I/O.
         disks.drain(true);
         assert!(before <= 10, "{before}");
     });
     assert_eq!(written.load(Ordering::Relaxed), BLOCKS);
 }
 
-/// What a disk does with requests of several kinds, for nbdsh.
+/// An nbdsh script that exercises each request type.
 const SCRIPT: &str = r#"
 h.pwrite(b"\x07" * 8192, 4096)
 assert h.pread(8192, 4096) == b"\x07" * 8192
@@ -196,17 +199,17 @@ assert h.pread(16384, 4096) == b"\x07" * 4096 + bytes(4096) + h.pread(4096, 1228
 "#;
 
 #[test]
-fn the_tools_that_everybody_uses_find_what_they_wrote_while_it_is_held() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn standard_nbd_clients_read_buffered_writes() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let disks = disks(&folder, 40 * BLOCK);
     disks.hold();
     let [socket, source] = ["socket", "source"].map(|name| folder.path().join(name));
     let mut content = vec![0; BLOCK * BLOCKS];
     fastrand::Rng::with_seed(11).fill(&mut content);
-    fs::write(&source, &content).expect("written");
+    fs::write(&source, &content).expect("write");
     let uri = format!("nbd+unix:///?socket={}", socket.display());
     let source = source.display().to_string();
-    let listener = UnixListener::bind(&socket).expect("a socket");
+    let listener = UnixListener::bind(&socket).expect("bind the socket");
     thread::scope(|scope| {
         let tools = scope.spawn(|| {
             for tool in [
@@ -230,12 +233,16 @@ fn the_tools_that_everybody_uses_find_what_they_wrote_while_it_is_held() {
                 assert!(ended.success(), "{tool:?}: {ended}");
             }
         });
-        listener.set_nonblocking(true).expect("set");
+        listener
+            .set_nonblocking(true)
+            .expect("set the blocking mode");
         let mut epoch = 0;
         while !tools.is_finished() {
             if let Ok((caller, _)) = listener.accept() {
-                caller.set_nonblocking(false).expect("set");
-                disks.serve(0, caller).expect("a thread");
+                caller
+                    .set_nonblocking(false)
+                    .expect("set the blocking mode");
+                disks.serve(0, caller).expect("spawn the thread");
             }
             epoch += 1;
             disks.seal(epoch);
@@ -243,7 +250,7 @@ fn the_tools_that_everybody_uses_find_what_they_wrote_while_it_is_held() {
             disks.settle(&acked(epoch));
             wait_for(&disks);
         }
-        tools.join().expect("all is as it should be");
+        tools.join().expect("all clients succeed");
     });
     disks.let_through(&Solo::cold_start(1));
     wait_for(&disks);
@@ -253,7 +260,7 @@ fn the_tools_that_everybody_uses_find_what_they_wrote_while_it_is_held() {
     assert!(fs::read(folder.path().join("store")).expect("read") == content);
 }
 
-/// Takes nothing for a while.
+/// A backend that returns `ENOSPC` while `is_full` is set.
 #[derive(Debug)]
 struct Full {
     file: fs::File,
@@ -282,11 +289,15 @@ impl Backing for Full {
 }
 
 #[test]
-fn a_guest_that_nobody_else_has_waits_for_room() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn unprotected_guest_waits_for_free_space() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let (store, is_full) = full_store(&folder.path().join("store"));
-    let disks = Disks::new(vec![store], 1 << 20, Wake::new().expect("an eventfd"));
-    let disks = disks.expect("a thread");
+    let disks = Disks::new(
+        vec![store],
+        1 << 20,
+        Wake::new().expect("create an eventfd"),
+    );
+    let disks = disks.expect("spawn the thread");
     thread::scope(|scope| {
         let mut data = Buffer::new(BLOCK);
         data.fill(1);
@@ -297,8 +308,8 @@ fn a_guest_that_nobody_else_has_waits_for_room() {
             assert!(Instant::now() < deadline && !guest.is_finished());
             thread::sleep(Duration::from_millis(1));
         }
-        assert!(disks.are_at_work(), "QEMU is waited for");
-        assert!(disks.refuse(), "and no store");
+        assert!(disks.are_at_work(), "the write must count as in flight");
+        assert!(disks.refuse(), "the backend must count as failing");
         is_full.store(false, Ordering::Relaxed);
         assert_eq!(guest.join().expect("no panic"), Ok(()));
     });
@@ -307,13 +318,14 @@ fn a_guest_that_nobody_else_has_waits_for_room() {
 }
 
 #[test]
-fn nobody_waits_for_a_disk_that_another_host_has() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn probe_skips_released_disk() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let path = folder.path().join("store");
-    fs::write(&path, [0; BLOCK]).expect("written");
-    let store = Store::find(Place::Raw(path), false).expect("a store");
-    let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("an eventfd")).expect("a thread");
-    disks.open(Others::Gone).expect("opened");
+    fs::write(&path, [0; BLOCK]).expect("write");
+    let store = Store::find(Place::Raw(path), false).expect("find the backend");
+    let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("create an eventfd"))
+        .expect("spawn the thread");
+    disks.open(Others::Gone).expect("open");
     disks.leave();
     disks.probe();
     let deadline = Instant::now() + Duration::from_mins(1);
@@ -323,36 +335,40 @@ fn nobody_waits_for_a_disk_that_another_host_has() {
     }
 }
 
-/// Takes nothing while it is full.
+/// Returns a full backend and the flag that controls it.
 fn full_store(path: &Path) -> (Store, Arc<AtomicBool>) {
-    fs::write(path, [0; BLOCK]).expect("written");
+    fs::write(path, [0; BLOCK]).expect("write");
     let file = fs::File::options().read(true).write(true).open(path);
     let is_full = Arc::new(AtomicBool::new(true));
     let full = Full {
-        file: file.expect("there"),
+        file: file.expect("the file exists"),
         is_full: Arc::clone(&is_full),
     };
-    let store = Store::find(Place::Raw(path.to_owned()), false).expect("a store");
+    let store = Store::find(Place::Raw(path.to_owned()), false).expect("find the backend");
     (store.upon(Box::new(full)), is_full)
 }
 
 #[test]
-fn what_there_was_no_room_for_is_there_before_anything_else_when_there_is() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn writeback_keeps_order_after_enospc() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let path = folder.path().join("store");
     let (store, is_full) = full_store(&path);
-    let disks = Disks::new(vec![store], 1 << 20, Wake::new().expect("an eventfd"));
-    let disks = disks.expect("a thread");
+    let disks = Disks::new(
+        vec![store],
+        1 << 20,
+        Wake::new().expect("create an eventfd"),
+    );
+    let disks = disks.expect("spawn the thread");
     let write = |byte| {
         let mut data = Buffer::new(BLOCK);
         data.fill(byte);
         let written = disks.device(0).write(0, Bytes::from_owner(data));
-        written.expect("written");
+        written.expect("write");
     };
     let lost = || {
         let deadline = Instant::now() + Duration::from_mins(1);
         while disks.lost().is_none() {
-            assert!(Instant::now() < deadline, "it is tried again");
+            assert!(Instant::now() < deadline, "timed out waiting for a retry");
             thread::sleep(Duration::from_millis(1));
         }
     };
@@ -361,7 +377,7 @@ fn what_there_was_no_room_for_is_there_before_anything_else_when_there_is() {
     disks.seal(1);
     disks.settle(&acked(1));
     lost();
-    // Nobody else has the guest.
+    // Switch to unprotected mode with a write still buffered.
     write(2);
     disks.let_through(&Solo::cold_start(1));
     thread::scope(|scope| {
@@ -375,7 +391,7 @@ fn what_there_was_no_room_for_is_there_before_anything_else_when_there_is() {
     assert_eq!(fs::read(&path).expect("read"), [3; BLOCK]);
 }
 
-/// Loses what it was given whenever it is to say so.
+/// A backend whose flush fails on demand.
 #[derive(Debug)]
 struct Losing(Arc<AtomicUsize>);
 
@@ -392,7 +408,7 @@ impl Backing for Losing {
         Ok(())
     }
 
-    /// The kernel says it once.
+    /// Reports the error only once, as the kernel does.
     fn flush(&self) -> io::Result<()> {
         match self.0.swap(0, Ordering::Relaxed) {
             0 => Ok(()),
@@ -402,18 +418,19 @@ impl Backing for Losing {
 }
 
 #[test]
-fn what_who_reads_for_another_host_has_heard_the_guest_hears_too() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn flush_error_during_resync_reaches_guest() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let path = folder.path().join("store");
-    fs::write(&path, vec![0; BLOCK]).expect("written");
-    let store = Store::find(Place::Raw(path), false).expect("a store");
-    let known = store.known("a guest").expect("known");
+    fs::write(&path, vec![0; BLOCK]).expect("write");
+    let store = Store::find(Place::Raw(path), false).expect("find the backend");
+    let known = store.known("a guest").expect("read the identity");
     let marks = folder.path().join("marks");
     let marks = Bitmap::create(&marks, BLOCK as u64, &known, Contents::Something);
-    let store = store.marked_by(Arc::new(marks.expect("created")));
+    let store = store.marked_by(Arc::new(marks.expect("create")));
     let store = store.upon(Box::new(Losing(Arc::new(AtomicUsize::new(1)))));
-    let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("an eventfd")).expect("a thread");
-    // A copy of another disk: it lacks everything.
+    let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("create an eventfd"))
+        .expect("spawn the thread");
+    // An unrelated replica ID forces a full resync.
     let copy = Identity {
         disk: 0,
         id: Uuid::nil(),
@@ -429,21 +446,34 @@ fn what_who_reads_for_another_host_has_heard_the_guest_hears_too() {
 }
 
 #[test]
-fn what_only_qemu_has_heard_the_guest_hears_at_its_next_flush() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn flush_error_during_drain_reaches_guest() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let path = folder.path().join("store");
-    fs::write(&path, vec![0; BLOCK]).expect("written");
+    fs::write(&path, vec![0; BLOCK]).expect("write");
     let loses = Arc::new(AtomicUsize::new(0));
-    let store = Store::find(Place::Raw(path), false).expect("a store");
+    let store = Store::find(Place::Raw(path), false).expect("find the backend");
     let store = store.upon(Box::new(Losing(Arc::clone(&loses))));
-    let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("an eventfd")).expect("a thread");
+    let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("create an eventfd"))
+        .expect("spawn the thread");
     let disk = disks.device(0);
     let flush = || disk.flush().is_ok();
     loses.store(1, Ordering::Relaxed);
-    assert_eq!([flush(), flush()], [false, true], "the guest was told");
+    assert_eq!(
+        [flush(), flush()],
+        [false, true],
+        "a running guest gets the error once"
+    );
     loses.store(1, Ordering::Relaxed);
     disks.drain(true);
-    assert_eq!([flush(), flush()], [false, true], "it stands still");
+    assert_eq!(
+        [flush(), flush()],
+        [false, true],
+        "QEMU gets the error during the pause"
+    );
     disks.drain(false);
-    assert_eq!([flush(), flush()], [false, true], "it runs on");
+    assert_eq!(
+        [flush(), flush()],
+        [false, true],
+        "the guest gets the error after it resumes"
+    );
 }

@@ -10,11 +10,11 @@ const BLOCK: usize = 4096;
 
 /// A chip of two blocks of ones, whose write buffer is always full.
 fn chip() -> (Shared, NamedTempFile) {
-    let file = NamedTempFile::new().expect("a file");
+    let file = NamedTempFile::new().expect("create a temporary file");
     fs::write(&file, [1; 2 * BLOCK]).expect("write");
-    let store = Store::find(Place::Raw(file.path().into()), false).expect("a store");
+    let store = Store::find(Place::Raw(file.path().into()), false).expect("find the backend");
     store.open(Others::Live).expect("open");
-    let shared = Shared::new(vec![store], 0, Wake::new().expect("an eventfd"));
+    let shared = Shared::new(vec![store], 0, Wake::new().expect("create an eventfd"));
     shared.lock().flash = Some(FlashImage::placeholder(0, 2 * BLOCK as u64));
     load(&shared).expect("load");
     (shared, file)

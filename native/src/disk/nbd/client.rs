@@ -1,4 +1,4 @@
-//! The client's side: one connection, one request at a time.
+//! A synchronous NBD client with one connection and one request in flight.
 
 use std::io::{self, IoSlice, Read, Write};
 use std::ops::Range;
@@ -13,46 +13,46 @@ use super::numbers::{
 use super::{Export, ProtocolError};
 use crate::limits::{DISK_REQUEST_MAX_BYTES, NBD_OPTION_MAX_BYTES, NBD_OPTIONS_MAX};
 
-/// Smallest block of any disk.
+/// The minimum block size.
 const SECTOR_BYTES: u32 = 512;
-/// Zeroes that are asked for at once.
+/// Maximum length of a write-zeroes request.
 const ZERO_MAX_BYTES: u32 = 1 << 30;
 
-/// Somebody else's disk.
+/// A connection to an NBD export.
 #[derive(Debug)]
 pub struct Client {
     stream: UnixStream,
     export: Export,
     requests: u64,
-    /// Nobody knows any more what comes next.
+    /// Set after a transport or framing error, which makes the stream unusable.
     is_broken: bool,
 }
 
 impl Client {
-    /// Asks for the one export that the server has.
+    /// Negotiates the server's default export.
     ///
     /// # Errors
-    /// A [`ProtocolError`] if the server speaks no NBD, has no such export, or has gone.
+    /// A [`ProtocolError`] if the server violates the protocol, lacks the export or disconnects.
     pub fn negotiate(mut stream: UnixStream) -> Result<Self, ProtocolError> {
         for wanted in [GREETING, OPTION] {
             let magic = u64::from_be_bytes(read(&mut stream)?);
             if magic != wanted {
                 return Err(ProtocolError::Unexpected {
-                    what: "the server's greeting",
+                    what: "server magic",
                     value: magic,
                 });
             }
         }
         let flags = u16::from_be_bytes(read(&mut stream)?);
         if flags & FIXED_NEWSTYLE == 0 {
-            return Err(unexpected("the server's flags", flags.into()));
+            return Err(unexpected("server flags", flags.into()));
         }
         let mut question = Message::new();
         question
             .u32(u32::from(flags & (FIXED_NEWSTYLE | NO_ZEROES)))
             .u64(OPTION)
             .u32(GO)
-            // Four bytes of a name's length, two of how much is asked for, two of what.
+            // Option length: name length (4 bytes), request count (2) and one information type (2).
             .u32(8)
             .u32(0)
             .u16(1)
@@ -67,20 +67,20 @@ impl Client {
         })
     }
 
-    /// What the server has.
+    /// The properties of the export.
     pub fn export(&self) -> Export {
         self.export
     }
 
-    /// Whether it can be asked for more.
+    /// Whether the connection is still usable.
     pub fn is_sound(&self) -> bool {
         !self.is_broken
     }
 
-    /// Reads from `offset` on.
+    /// Fills `into` with the data at `offset`.
     ///
     /// # Errors
-    /// What the server says, or what has become of the connection; the same for the others.
+    /// The server's error or a connection error.
     pub fn read(&mut self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         let pieces = into.chunks_mut(DISK_REQUEST_MAX_BYTES as usize);
         for (piece, offset) in pieces.zip((offset..).step_by(DISK_REQUEST_MAX_BYTES as usize)) {
@@ -101,7 +101,7 @@ impl Client {
         Ok(())
     }
 
-    /// Writes zeroes; with `unmap` the server may give back their room.
+    /// Writes zeroes. With `unmap`, the range may be deallocated.
     ///
     /// # Errors
     /// See [`Client::read`].
@@ -115,7 +115,7 @@ impl Client {
         Ok(())
     }
 
-    /// Makes sure of everything that was answered, on any connection to this server.
+    /// Flushes all completed writes, including those of other connections to this server.
     ///
     /// # Errors
     /// See [`Client::read`].
@@ -140,7 +140,7 @@ impl Client {
         answered?
     }
 
-    /// The outer error is one of the connection, the inner one is the server's answer.
+    /// The outer error is a connection failure. The inner error comes from the server's reply.
     fn exchange(
         &mut self,
         request: &[u8],
@@ -162,12 +162,12 @@ impl Client {
         if magic != REPLY.to_be_bytes() || cookie != self.requests.to_be_bytes() {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                "this is no answer to what was asked",
+                "NBD reply has an invalid magic or cookie",
             ));
         }
         match i32::from_be_bytes(error.try_into().expect("four bytes")) {
             0 => self.stream.read_exact(into).map(Ok),
-            // The protocol took its numbers from Linux.
+            // NBD error codes match Linux errno values.
             number => Ok(Err(io::Error::from_raw_os_error(number))),
         }
     }
@@ -175,7 +175,7 @@ impl Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
-        // It expects no answer, and may be heard by nobody.
+        // A disconnect has no reply, and the server may already have exited.
         let _ = self.stream.write_all(&request(DISCONNECT, 0, 0, 0, 0));
     }
 }
@@ -193,10 +193,10 @@ fn request(kind: u16, flags: u16, cookie: u64, offset: u64, length: u32) -> Vec<
 }
 
 fn length(piece: &[u8]) -> u32 {
-    u32::try_from(piece.len()).expect("no longer than a request may be")
+    u32::try_from(piece.len()).expect("the length is within the request limit")
 }
 
-/// What the server says of its export.
+/// Reads the export information from the replies to `NBD_OPT_GO`.
 fn told(stream: &mut UnixStream) -> Result<Export, ProtocolError> {
     let mut size = None;
     let mut block_bytes = SECTOR_BYTES;
@@ -204,7 +204,7 @@ fn told(stream: &mut UnixStream) -> Result<Export, ProtocolError> {
         let magic = u64::from_be_bytes(read(stream)?);
         if magic != OPTION_REPLY {
             return Err(ProtocolError::Unexpected {
-                what: "the magic of an answer",
+                what: "option reply magic",
                 value: magic,
             });
         }
@@ -212,7 +212,7 @@ fn told(stream: &mut UnixStream) -> Result<Export, ProtocolError> {
         let kind = u32::from_be_bytes(read(stream)?);
         let length = u32::from_be_bytes(read(stream)?);
         if length > NBD_OPTION_MAX_BYTES {
-            return Err(unexpected("the length of an answer", length));
+            return Err(unexpected("option reply length", length));
         }
         let mut data = [0; NBD_OPTION_MAX_BYTES as usize];
         let data = &mut data[..length as usize];
@@ -229,13 +229,16 @@ fn told(stream: &mut UnixStream) -> Result<Export, ProtocolError> {
                 }
                 _ => {}
             },
-            _ => return Err(unexpected("the answer to what is served", kind)),
+            _ => return Err(unexpected("option reply type", kind)),
         }
     }
-    let (bytes, flags) = size.ok_or_else(|| unexpected("the number of sizes", 0))?;
+    let (bytes, flags) = size.ok_or_else(|| unexpected("number of export size replies", 0))?;
     let read_only = flags & READ_ONLY != 0;
     if !read_only && flags & (SEND_FLUSH | SEND_WRITE_ZEROES) != SEND_FLUSH | SEND_WRITE_ZEROES {
-        return Err(unexpected("what the server can do", flags.into()));
+        return Err(unexpected(
+            "transmission flags (flush and write-zeroes are required)",
+            flags.into(),
+        ));
     }
     Ok(Export {
         bytes,
@@ -260,46 +263,47 @@ mod tests {
         trims: true,
     };
 
-    /// What our own server hears, each answered by `outcome`.
+    /// Returns the commands that the server receives. The server replies to each with `outcome`.
     fn heard(outcome: Result<(), Failure>, ask: impl FnOnce(&mut Client)) -> Vec<Command> {
-        let (ours, mut theirs) = UnixStream::pair().expect("sockets");
+        let (ours, mut theirs) = UnixStream::pair().expect("create a socket pair");
         let server = thread::spawn(move || {
-            negotiate(&mut theirs, &EXPORT).expect("a client");
+            negotiate(&mut theirs, &EXPORT).expect("negotiate with the client");
             let mut heard = Vec::new();
             loop {
-                let request = Request::read(&mut theirs, &EXPORT).expect("a request");
-                let request = request.expect("it says when it leaves");
+                let request = Request::read(&mut theirs, &EXPORT).expect("read a request");
+                let request = request.expect("the client sends a disconnect request");
                 let mut data = vec![0; request.payload as usize];
                 theirs.read_exact(&mut data).expect("data");
-                let command = request.command.expect("a command");
+                let command = request.command.expect("the command is valid");
                 if command == Command::Disconnect {
                     return heard;
                 }
                 let answer = reply(request.cookie, outcome);
-                theirs.write_all(&answer).expect("answered");
+                theirs.write_all(&answer).expect("send the reply");
                 if let (Command::Read(range), Ok(())) = (&command, outcome) {
-                    let bytes = usize::try_from(range.end - range.start).expect("a length");
-                    theirs.write_all(&vec![7; bytes]).expect("answered");
+                    let bytes =
+                        usize::try_from(range.end - range.start).expect("the length fits in usize");
+                    theirs.write_all(&vec![7; bytes]).expect("send the reply");
                 }
                 heard.push(command);
             }
         });
-        let mut client = Client::negotiate(ours).expect("a server");
+        let mut client = Client::negotiate(ours).expect("negotiate with the server");
         assert_eq!(client.export(), EXPORT);
         ask(&mut client);
         drop(client);
-        server.join().expect("served")
+        server.join().expect("the server succeeds")
     }
 
     #[test]
-    fn what_is_asked_is_what_our_server_hears() {
+    fn requests_reach_server_unchanged() {
         let all = heard(Ok(()), |client| {
             let mut read = [0; 1024];
             client.read(512, &mut read).expect("read");
             assert_eq!(read, [7; 1024]);
-            client.write(0, &[1; 512]).expect("written");
-            client.zero(0..3 << 30, false).expect("zeroed");
-            client.flush().expect("flushed");
+            client.write(0, &[1; 512]).expect("write");
+            client.zero(0..3 << 30, false).expect("write zeroes");
+            client.flush().expect("flush");
         });
         let zero = |range| Command::Zero {
             range,
@@ -321,10 +325,10 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_the_servers_and_ends_nothing() {
+    fn server_error_keeps_connection_usable() {
         heard(Err(Failure::NoSpace), |client| {
             for _ in 0..2 {
-                let refused = client.write(0, &[1; 512]).expect_err("it is full");
+                let refused = client.write(0, &[1; 512]).expect_err("the export is full");
                 assert_eq!(refused.kind(), io::ErrorKind::StorageFull);
                 assert!(client.is_sound());
             }
@@ -332,12 +336,15 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_goes_is_asked_no_more() {
-        let (ours, mut theirs) = UnixStream::pair().expect("sockets");
+    fn server_disconnect_breaks_connection() {
+        let (ours, mut theirs) = UnixStream::pair().expect("create a socket pair");
         let server = thread::spawn(move || negotiate(&mut theirs, &EXPORT).map(|_| ()));
-        let mut client = Client::negotiate(ours).expect("a server");
-        server.join().expect("no panic").expect("served");
-        client.flush().expect_err("nobody is there");
+        let mut client = Client::negotiate(ours).expect("negotiate with the server");
+        server
+            .join()
+            .expect("no panic")
+            .expect("the server succeeds");
+        client.flush().expect_err("the server has disconnected");
         assert!(!client.is_sound());
     }
 }

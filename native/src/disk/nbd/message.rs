@@ -1,20 +1,20 @@
-//! Numbers as the protocol has them.
+//! Encoding and decoding helpers for NBD fields.
 
 use std::io::Read;
 
 use super::ProtocolError;
 
-/// The next bytes.
+/// Reads exactly `N` bytes.
 ///
 /// # Errors
-/// A [`ProtocolError`] if the other side has gone.
+/// A [`ProtocolError`] if the connection fails.
 pub fn read<const N: usize>(stream: &mut impl Read) -> Result<[u8; N], ProtocolError> {
     let mut bytes = [0; N];
     stream.read_exact(&mut bytes)?;
     Ok(bytes)
 }
 
-/// A field of 32 bits that is not what it may be.
+/// Creates the error for an invalid 32-bit field.
 pub fn unexpected(what: &'static str, value: u32) -> ProtocolError {
     ProtocolError::Unexpected {
         what,
@@ -22,12 +22,12 @@ pub fn unexpected(what: &'static str, value: u32) -> ProtocolError {
     }
 }
 
-/// Numbers one after the other, the highest byte first.
+/// Builds a message from big-endian integers.
 #[derive(Debug)]
 pub struct Message(pub Vec<u8>);
 
 impl Message {
-    /// An empty one.
+    /// Creates an empty message.
     pub fn new() -> Self {
         Self(Vec::with_capacity(32))
     }

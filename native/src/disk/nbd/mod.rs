@@ -1,8 +1,8 @@
 //! The NBD protocol: "fixed newstyle" negotiation with `NBD_OPT_GO`, then requests with simple replies. Source: `doc/proto.md` of
 //! the `NetworkBlockDevice` project.
 //!
-//! By it QEMU reaches the guest's disks, and the engine what only QEMU's storage daemon can read. Both were started by the engine, which
-//! speaks to them over sockets that nobody else has. The guest's QEMU is not trusted for that: it runs what a guest made of it.
+//! The engine is an NBD server for QEMU and a client of `qemu-storage-daemon`. It starts both processes and connects to them
+//! over private sockets. QEMU is still untrusted, because the guest may have compromised it.
 
 mod client;
 mod message;
@@ -16,52 +16,52 @@ pub use client::Client;
 pub use negotiation::{Outcome, negotiate};
 pub use request::{Command, Request, reply};
 
-/// What a client is told of a disk.
+/// The properties of an export, as advertised to the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Export {
-    /// Bytes; a multiple of `block_bytes`.
+    /// The size in bytes, a multiple of `block_bytes`.
     pub bytes: u64,
-    /// Requests begin and end at multiples of it; a power of two.
+    /// The request alignment, a power of two.
     pub block_bytes: u32,
-    /// Nothing can be written.
+    /// Whether the export is read-only.
     pub read_only: bool,
-    /// What is trimmed reads as zeroes, on every store of this disk.
+    /// Whether trim is supported. Trimmed ranges read as zeroes on every replica.
     pub trims: bool,
 }
 
-/// Why a client is not served any longer.
+/// An error that terminates the connection.
 #[derive(Debug, thiserror::Error)]
 pub enum ProtocolError {
     /// The connection failed.
-    #[error("the connection failed")]
+    #[error("the NBD connection failed")]
     Io(#[from] io::Error),
-    /// The client says something that this is not.
-    #[error("{what} is {value:#x}")]
+    /// The other side sent an invalid field.
+    #[error("unexpected NBD {what}: {value:#x}")]
     Unexpected {
-        /// Which field.
+        /// The field name.
         what: &'static str,
-        /// What it holds.
+        /// The invalid value.
         value: u64,
     },
 }
 
-/// Why a request fails, as the client is told.
+/// The error returned to the client for a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failure {
     /// The disk is read-only.
     NotPermitted,
     /// The store failed.
     Io,
-    /// Out of bounds, not at a block's border, or unknown.
+    /// The request is out of bounds, unaligned or unknown.
     Invalid,
     /// The store is full.
     NoSpace,
-    /// Nobody may use the disk here now.
+    /// The disk is closed on this host.
     Shutdown,
 }
 
 impl Failure {
-    /// By the protocol, which took it from Linux.
+    /// The NBD error code, which matches the Linux errno value.
     fn number(self) -> u32 {
         match self {
             Self::NotPermitted => 1,
@@ -72,7 +72,7 @@ impl Failure {
         }
     }
 
-    /// What a failure of the store is to a client.
+    /// Converts a backend error to an NBD error.
     pub fn of_store(error: &io::Error) -> Self {
         match error.kind() {
             _ if is_full(error) => Self::NoSpace,
@@ -82,7 +82,7 @@ impl Failure {
     }
 }
 
-/// Whether there was no room for something.
+/// Whether the error is `ENOSPC` or `EDQUOT`.
 pub fn is_full(error: &io::Error) -> bool {
     use io::ErrorKind::{QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded)

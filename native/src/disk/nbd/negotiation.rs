@@ -1,4 +1,4 @@
-//! What both sides agree on before the first request.
+//! The server side of the NBD handshake.
 
 use std::io::{Read, Write};
 
@@ -12,12 +12,12 @@ use super::numbers::{
 use super::{Export, ProtocolError};
 use crate::limits::{DISK_REQUEST_MAX_BYTES, NBD_OPTION_MAX_BYTES, NBD_OPTIONS_MAX};
 
-/// What a negotiation came to.
+/// The result of the handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     /// Requests follow.
     Serve,
-    /// The client only looked.
+    /// The client aborted the handshake.
     Left,
 }
 
@@ -34,10 +34,10 @@ impl Export {
     }
 }
 
-/// Tells a new client of `export`, whatever name it asks for: each socket leads to one disk.
+/// Offers `export` to a new client. The export name is ignored, because each socket serves one disk.
 ///
 /// # Errors
-/// A [`ProtocolError`] if the client speaks no NBD, or has gone.
+/// A [`ProtocolError`] if the client violates the protocol or disconnects.
 pub fn negotiate(
     stream: &mut (impl Read + Write),
     export: &Export,
@@ -51,20 +51,20 @@ pub fn negotiate(
     let flags = u32::from_be_bytes(read(stream)?);
     if flags & !u32::from(FIXED_NEWSTYLE | NO_ZEROES) != 0 || flags & u32::from(FIXED_NEWSTYLE) == 0
     {
-        return Err(unexpected("the client's flags", flags));
+        return Err(unexpected("client flags", flags));
     }
     for _ in 0..NBD_OPTIONS_MAX {
         let magic = u64::from_be_bytes(read(stream)?);
         if magic != OPTION {
             return Err(ProtocolError::Unexpected {
-                what: "the magic of an option",
+                what: "option magic",
                 value: magic,
             });
         }
         let option = u32::from_be_bytes(read(stream)?);
         let length = u32::from_be_bytes(read(stream)?);
         if length > NBD_OPTION_MAX_BYTES {
-            return Err(unexpected("the length of an option", length));
+            return Err(unexpected("option length", length));
         }
         let mut data = [0; NBD_OPTION_MAX_BYTES as usize];
         let data = &mut data[..length as usize];
@@ -80,12 +80,12 @@ pub fn negotiate(
                 return Ok(Outcome::Serve);
             }
             ABORT => {
-                // It may be gone already, and that is fine.
+                // The client may disconnect without waiting for the reply.
                 let _ = answer(stream, option, REPLY_ACK, &[]);
                 return Ok(Outcome::Left);
             }
             LIST if data.is_empty() => {
-                // One, without a name.
+                // List one export with an empty name.
                 answer(stream, option, REPLY_SERVER, &[0; 4])?;
                 answer(stream, option, REPLY_ACK, &[])?;
             }
@@ -110,12 +110,12 @@ pub fn negotiate(
         }
     }
     Err(ProtocolError::Unexpected {
-        what: "the number of options",
+        what: "option count",
         value: u64::from(NBD_OPTIONS_MAX),
     })
 }
 
-/// Whether the data of `INFO` and `GO` are a name and a list of what is asked for, each with its length.
+/// Validates an `INFO` or `GO` payload: a length-prefixed name and a counted list of information requests.
 fn is_question(data: &[u8]) -> bool {
     let Some((length, rest)) = data.split_first_chunk() else {
         return false;
@@ -135,7 +135,7 @@ fn answer(
     kind: u32,
     data: &[u8],
 ) -> Result<(), ProtocolError> {
-    let length = u32::try_from(data.len()).expect("a few bytes");
+    let length = u32::try_from(data.len()).expect("the reply length fits in u32");
     let mut message = Message::new();
     message
         .u64(OPTION_REPLY)

@@ -1,12 +1,12 @@
-//! What the protocol calls things, in the order in which they are used. Of its flags and commands those that we know.
+//! Constants for the supported subset of NBD, in order of use.
 
 pub const GREETING: u64 = u64::from_be_bytes(*b"NBDMAGIC");
 pub const OPTION: u64 = u64::from_be_bytes(*b"IHAVEOPT");
 pub const OPTION_REPLY: u64 = 0x0003_e889_0455_65a9;
 
-/// Both sides: options are answered one by one.
+/// Handshake flag: the server replies to each option.
 pub const FIXED_NEWSTYLE: u16 = 1 << 0;
-/// Both sides: the answer to [`EXPORT_NAME`] has no 124 zeroes behind it.
+/// Handshake flag: the reply to [`EXPORT_NAME`] omits the 124 bytes of padding.
 pub const NO_ZEROES: u16 = 1 << 1;
 
 pub const EXPORT_NAME: u32 = 1;

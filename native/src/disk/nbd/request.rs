@@ -1,4 +1,4 @@
-//! What a client asks for once it is served, and how that is answered.
+//! Requests and replies of the NBD transmission phase.
 
 use std::io::{ErrorKind, Read};
 use std::ops::Range;
@@ -9,49 +9,49 @@ use super::numbers::{
 use super::{Export, Failure, ProtocolError};
 use crate::limits::DISK_REQUEST_MAX_BYTES;
 
-/// What is to be done, within the bounds of the disk and at borders of its blocks.
+/// A command whose bounds and alignment have been validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// Answer with what is there.
+    /// Read a byte range.
     Read(Range<u64>),
     /// Write the bytes that follow.
     Write {
-        /// Where.
+        /// The byte range.
         range: Range<u64>,
-        /// They are flushed, too.
+        /// Whether to flush afterwards (FUA).
         flushes: bool,
     },
     /// Write zeroes.
     Zero {
-        /// Where.
+        /// The byte range.
         range: Range<u64>,
-        /// The store may give back their room.
+        /// Whether the backend may deallocate the range.
         unmap: bool,
-        /// They are flushed, too.
+        /// Whether to flush afterwards (FUA).
         flushes: bool,
     },
-    /// All that was answered has to survive a power failure.
+    /// Make all completed writes durable.
     Flush,
-    /// The client leaves, and expects no answer.
+    /// Disconnect without a reply.
     Disconnect,
 }
 
 /// A request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
-    /// The client's name for it.
+    /// The client's request identifier.
     pub cookie: u64,
-    /// What is to be done, or why it cannot be.
+    /// The command, or the reason for rejecting it.
     pub command: Result<Command, Failure>,
-    /// Bytes that follow the request, whether or not it can be done.
+    /// The payload length. The payload must be consumed even if the command is rejected.
     pub payload: u32,
 }
 
 impl Request {
-    /// Takes the next request to `export`; `None` if the client has gone.
+    /// Reads the next request for `export`. Returns `None` if the client has disconnected.
     ///
     /// # Errors
-    /// A [`ProtocolError`] after which nobody knows where the next one begins.
+    /// A [`ProtocolError`]. The stream is unusable afterwards.
     pub fn read(stream: &mut impl Read, export: &Export) -> Result<Option<Self>, ProtocolError> {
         let mut header = [0; 28];
         match stream.read_exact(&mut header) {
@@ -65,7 +65,7 @@ impl Request {
         let magic = u32::from_be_bytes(at(header, 0));
         if magic != REQUEST {
             return Err(ProtocolError::Unexpected {
-                what: "the magic of a request",
+                what: "request magic",
                 value: magic.into(),
             });
         }
@@ -79,7 +79,7 @@ impl Request {
         let payload = if kind == WRITE { length } else { 0 };
         if payload > DISK_REQUEST_MAX_BYTES {
             return Err(ProtocolError::Unexpected {
-                what: "the length of a write",
+                what: "write length",
                 value: payload.into(),
             });
         }
@@ -99,7 +99,7 @@ fn command(
     length: u32,
     export: &Export,
 ) -> Result<Command, Failure> {
-    // The first is meant for what changes the disk, and clients send it with the rest, too: it changes nothing there.
+    // Clients also set FUA on commands that do not write, where it has no effect.
     let possible = if kind == WRITE_ZEROES {
         FUA | NO_HOLE
     } else {
@@ -118,7 +118,7 @@ fn command(
         return Err(Failure::NotPermitted);
     }
     let flushes = flags & FUA != 0;
-    // What the guest no longer needs QEMU hands on as it is.
+    // QEMU forwards discard requests without aligning them.
     let block = if kind == TRIM { 1 } else { export.block_bytes };
     let range = range_of(offset, length, export.bytes, block)?;
     match kind {
@@ -139,7 +139,7 @@ fn command(
     }
 }
 
-/// What is asked for, if it is all on the disk and begins and ends with a block.
+/// Returns the requested range if it is in bounds and block-aligned.
 fn range_of(offset: u64, length: u32, bytes: u64, block: u32) -> Result<Range<u64>, Failure> {
     let end = offset.checked_add(length.into()).ok_or(Failure::Invalid)?;
     if end > bytes {
@@ -150,7 +150,7 @@ fn range_of(offset: u64, length: u32, bytes: u64, block: u32) -> Result<Range<u6
     is_whole.then_some(offset..end).ok_or(Failure::Invalid)
 }
 
-/// The head of an answer; what was read follows it.
+/// Encodes a simple reply header. For a read, the data follows it.
 pub fn reply(cookie: u64, outcome: Result<(), Failure>) -> [u8; 16] {
     let mut head = [0; 16];
     head[..4].copy_from_slice(&REPLY.to_be_bytes());
@@ -160,7 +160,9 @@ pub fn reply(cookie: u64, outcome: Result<(), Failure>) -> [u8; 16] {
 }
 
 fn at<const N: usize>(header: &[u8; 28], place: usize) -> [u8; N] {
-    header[place..place + N].try_into().expect("as many bytes")
+    header[place..place + N]
+        .try_into()
+        .expect("the slice has N bytes")
 }
 
 #[cfg(test)]
@@ -185,14 +187,14 @@ mod tests {
     }
 
     fn asked(bytes: &[u8], export: &Export) -> Result<Command, Failure> {
-        let request = Request::read(&mut &bytes[..], export).expect("a request");
-        let request = request.expect("the client is there");
+        let request = Request::read(&mut &bytes[..], export).expect("read a request");
+        let request = request.expect("the client is connected");
         assert_eq!(request.cookie, 7);
         request.command
     }
 
     #[test]
-    fn what_is_not_whole_blocks_of_the_disk_is_refused() {
+    fn unaligned_and_out_of_bounds_requests_are_rejected() {
         let ask = |kind, offset, length| asked(&request(kind, 0, offset, length), &EXPORT);
         assert_eq!(ask(READ, 512, 7680), Ok(Command::Read(512..8192)));
         assert_eq!(ask(READ, 8192, 512), Err(Failure::NoSpace));
@@ -205,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_say_how_it_is_to_be_done() {
+    fn command_flags_are_decoded() {
         let ask = |kind, flags| asked(&request(kind, flags, 0, 512), &EXPORT);
         let zeroes = |unmap, flushes| {
             Ok(Command::Zero {
@@ -221,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_is_not_to_be_written_is_not() {
+    fn read_only_export_rejects_writes() {
         let export = Export {
             read_only: true,
             trims: false,
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_goes_ends_it_and_nonsense_does_too() {
+    fn eof_or_malformed_request_ends_connection() {
         let read = |bytes: &[u8]| Request::read(&mut &bytes[..], &EXPORT);
         assert!(matches!(read(&[]), Ok(None)));
         assert!(matches!(read(&request(READ, 0, 0, 512)[..20]), Ok(None)));

@@ -4,25 +4,25 @@ use std::path::{Path, PathBuf};
 use super::*;
 use crate::disk::bitmap::Contents;
 
-/// The host dies then, and what it wrote last nobody knows.
+/// If the host crashes after the reopen, the last modification time is unknown.
 #[test]
-fn a_copy_that_was_left_and_is_opened_again_is_in_use() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn reopening_clears_clean_close_timestamp() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let [path, marks] = ["store", "marks"].map(|name| folder.path().join(name));
-    fs::write(&path, [0; 16_384]).expect("written");
-    let store = Store::find(Place::Raw(path), false).expect("a store");
-    let mut known = store.known("a guest").expect("known");
-    let bitmap = Bitmap::create(&marks, 16_384, &known, Contents::Nothing).expect("created");
+    fs::write(&path, [0; 16_384]).expect("write");
+    let store = Store::find(Place::Raw(path), false).expect("find the backend");
+    let mut known = store.known("a guest").expect("read the identity");
+    let bitmap = Bitmap::create(&marks, 16_384, &known, Contents::Nothing).expect("create");
     let store = store.marked_by(Arc::new(bitmap));
     store.leave();
-    store.open(Others::Live).expect("opened");
+    store.open(Others::Live).expect("open");
     known.written_ns += 1;
     let is_found = || {
-        let found = Bitmap::find(&marks, 16_384, &known).expect("looked");
+        let found = Bitmap::find(&marks, 16_384, &known).expect("load the bitmap");
         found.is_some()
     };
     assert!(is_found());
-    // As after a planned move, when the guest that was here before leaves it late.
+    // After a switchover, the previous guest instance may release the disk late.
     store.leave();
     assert!(is_found());
     store.close();
@@ -30,16 +30,16 @@ fn a_copy_that_was_left_and_is_opened_again_is_in_use() {
     assert!(!is_found());
 }
 
-/// A copy, its marks, and another one that is about to take its place.
+/// Creates a replica, its bitmap and a file to replace it with.
 fn replaced(folder: &Path) -> (PathBuf, Arc<Bitmap>, PathBuf) {
     let [path, other] = ["store", "other"].map(|name| folder.join(name));
     for path in [&path, &other] {
-        fs::write(path, [0; 4096]).expect("written");
+        fs::write(path, [0; 4096]).expect("write");
     }
-    let store = Store::find(Place::Raw(path.clone()), false).expect("a store");
-    let known = store.known("a guest").expect("known");
+    let store = Store::find(Place::Raw(path.clone()), false).expect("find the backend");
+    let known = store.known("a guest").expect("read the identity");
     let marks = Bitmap::create(&folder.join("marks"), 4096, &known, Contents::Something);
-    (path, Arc::new(marks.expect("created")), other)
+    (path, Arc::new(marks.expect("create")), other)
 }
 
 fn assert_replaced(refused: &Result<(), StoreError>) {
@@ -50,33 +50,36 @@ fn assert_replaced(refused: &Result<(), StoreError>) {
 }
 
 #[test]
-fn a_copy_that_was_replaced_under_a_running_engine_is_not_gone_on_with() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn replica_replaced_at_runtime_is_rejected() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let (path, marks, other) = replaced(folder.path());
-    let find = || Store::find(Place::Raw(path.clone()), false).expect("a store");
+    let find = || Store::find(Place::Raw(path.clone()), false).expect("find the backend");
     let store = find().marked_by(Arc::clone(&marks));
-    store.open(Others::Live).expect("that one");
+    store.open(Others::Live).expect("open the original");
     fs::rename(&other, &path).expect("replaced");
-    // Who has it open for another guest's host may find that out before it is needed.
+    // A secondary can detect the replacement before a failover.
     assert_replaced(&store.is_itself());
     store.close();
     assert_replaced(&store.open(Others::Live));
-    // After a planned move the same engine looks for it again.
+    // After a switchover, the same engine looks up the disk again.
     assert_replaced(&find().marked_by(marks).open(Others::Live));
 }
 
 #[test]
-fn a_copy_that_grows_under_a_running_engine_is_as_large_as_it_was() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn replica_grown_at_runtime_keeps_its_size() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
     let (path, marks, _) = replaced(folder.path());
-    let store = Store::find(Place::Raw(path.clone()), false).expect("a store");
+    let store = Store::find(Place::Raw(path.clone()), false).expect("find the backend");
     let store = store.marked_by(marks);
-    let file = fs::File::options().write(true).open(path).expect("there");
-    file.set_len(8192).expect("it grows");
-    store.open(Others::Live).expect("all is there");
+    let file = fs::File::options()
+        .write(true)
+        .open(path)
+        .expect("the file exists");
+    file.set_len(8192).expect("grow the file");
+    store.open(Others::Live).expect("open the grown file");
     assert_eq!(store.export().bytes, 4096);
     store.close();
-    file.set_len(2048).expect("it shrinks");
+    file.set_len(2048).expect("shrink the file");
     let refused = store.open(Others::Live);
     assert!(
         matches!(
