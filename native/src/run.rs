@@ -171,7 +171,7 @@ pub fn engine(
             agent: agent.clone(),
         },
         clock: HostClock,
-        kernel: release_of_kernel().map_err(EngineError::Setup)?,
+        kernel: kernel_release().map_err(EngineError::Setup)?,
         sizes: Sizes::FULL,
         board,
         events,
@@ -186,7 +186,7 @@ pub fn engine(
         outdated_through,
     };
     tracing::info!(engine_id = %id, resource = engine.spec.resource, node = engine.spec.node, "ready");
-    let result = live(&mut engine, guest);
+    let result = run_roles(&mut engine, guest);
     if let Err(error) = &result {
         engine.events.send(Event::Fatal {
             message: report::chain(error),
@@ -216,13 +216,13 @@ fn check_transport(choice: &TransportChoice) -> Result<(), KeyError> {
     Ok(())
 }
 
-fn release_of_kernel() -> io::Result<String> {
+fn kernel_release() -> io::Result<String> {
     let release = std::fs::read_to_string("/proc/sys/kernel/osrelease")?;
     Ok(release.trim_end().to_owned())
 }
 
 /// Runs the role state machine until the engine stops.
-fn live(engine: &mut Engine<Host>, guest: Guest) -> Result<(), Fatal> {
+fn run_roles(engine: &mut Engine<Host>, guest: Guest) -> Result<(), Fatal> {
     let mut next = Secondary::new(engine, guest)?.run(engine)?;
     loop {
         next = match next {

@@ -23,31 +23,31 @@ pub struct Guardian {
 
 struct Watch {
     /// Grace period for a supervisor to reconnect.
-    absence_max: Duration,
+    grace_period: Duration,
     /// Backoff after a supervisor exits soon after its start.
-    apart: Duration,
+    backoff: Duration,
     /// Whether a supervisor is connected.
-    attended: AtomicBool,
+    connected: AtomicBool,
     /// Whether the respawn thread is running.
-    going_on: AtomicBool,
+    respawning: AtomicBool,
 }
 
 impl Guardian {
     /// Creates a respawner that runs `command`. `None` disables respawning.
     pub fn new(command: Option<SupervisorCommand>) -> Self {
-        Self::with_pauses(command, SUPERVISOR_ABSENCE_MAX, SUPERVISORS_APART)
+        Self::with_delays(command, SUPERVISOR_ABSENCE_MAX, SUPERVISORS_APART)
     }
 
-    fn with_pauses(
+    fn with_delays(
         command: Option<SupervisorCommand>,
-        absence_max: Duration,
-        apart: Duration,
+        grace_period: Duration,
+        backoff: Duration,
     ) -> Self {
         let watch = Watch {
-            absence_max,
-            apart,
-            attended: AtomicBool::new(false),
-            going_on: AtomicBool::new(false),
+            grace_period,
+            backoff,
+            connected: AtomicBool::new(false),
+            respawning: AtomicBool::new(false),
         };
         Self {
             command,
@@ -60,7 +60,7 @@ impl Guardian {
         let Some(command) = &self.command else {
             return;
         };
-        if self.watch.attended.load(Ordering::SeqCst) {
+        if self.watch.connected.load(Ordering::SeqCst) {
             return;
         }
         tracing::warn!(
@@ -73,18 +73,18 @@ impl Guardian {
 }
 
 impl Attended for Guardian {
-    fn changed(&mut self, attended: bool) {
-        self.watch.attended.store(attended, Ordering::SeqCst);
-        let Some(command) = self.command.clone().filter(|_| !attended) else {
+    fn changed(&mut self, connected: bool) {
+        self.watch.connected.store(connected, Ordering::SeqCst);
+        let Some(command) = self.command.clone().filter(|_| !connected) else {
             return;
         };
-        if self.watch.going_on.swap(true, Ordering::SeqCst) {
+        if self.watch.respawning.swap(true, Ordering::SeqCst) {
             return;
         }
         let watch = Arc::clone(&self.watch);
         let thread = thread::Builder::new().name("guardian".to_owned());
-        if let Err(error) = thread.spawn(move || watch.bring_back(&command)) {
-            self.watch.going_on.store(false, Ordering::SeqCst);
+        if let Err(error) = thread.spawn(move || watch.respawn(&command)) {
+            self.watch.respawning.store(false, Ordering::SeqCst);
             tracing::error!(%error, "supervisor disconnected; failed to start the respawn thread");
         }
     }
@@ -92,16 +92,16 @@ impl Attended for Guardian {
 
 impl Watch {
     /// Respawns the supervisor until one connects.
-    fn bring_back(&self, command: &SupervisorCommand) {
+    fn respawn(&self, command: &SupervisorCommand) {
         // Wait first: an intentional disconnect is followed by an engine stop or a reconnect.
-        let mut pause = self.absence_max;
+        let mut pause = self.grace_period;
         loop {
             thread::sleep(pause);
-            if self.attended.load(Ordering::SeqCst) {
-                self.going_on.store(false, Ordering::SeqCst);
+            if self.connected.load(Ordering::SeqCst) {
+                self.respawning.store(false, Ordering::SeqCst);
                 // The supervisor may have disconnected again before the flag was cleared.
-                let is_deserted = !self.attended.load(Ordering::SeqCst);
-                if is_deserted && !self.going_on.swap(true, Ordering::SeqCst) {
+                let is_disconnected = !self.connected.load(Ordering::SeqCst);
+                if is_disconnected && !self.respawning.swap(true, Ordering::SeqCst) {
                     continue;
                 }
                 return;
@@ -114,10 +114,10 @@ impl Watch {
             }
             // Back off after an early exit, which is likely to recur.
             let lived = began.elapsed();
-            pause = if lived < self.apart {
-                self.apart
+            pause = if lived < self.backoff {
+                self.backoff
             } else {
-                self.absence_max
+                self.grace_period
             };
         }
     }
@@ -164,9 +164,9 @@ mod tests {
     }
 
     fn await_starts(folder: &Path, count: usize) {
-        let patience = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + Duration::from_secs(60);
         while started(folder) < count {
-            assert!(Instant::now() < patience, "timed out waiting for a respawn");
+            assert!(Instant::now() < deadline, "timed out waiting for a respawn");
             thread::sleep(Duration::from_millis(20));
         }
     }
@@ -174,14 +174,15 @@ mod tests {
     #[test]
     fn respawns_until_a_supervisor_connects() {
         let folder = tempfile::tempdir().expect("create or locate the directory");
-        let [absence_max, apart] = [50, 500].map(Duration::from_millis);
-        let mut guardian = Guardian::with_pauses(Some(command(folder.path())), absence_max, apart);
+        let [grace_period, backoff] = [50, 500].map(Duration::from_millis);
+        let mut guardian =
+            Guardian::with_delays(Some(command(folder.path())), grace_period, backoff);
         guardian.changed(true);
         guardian.changed(false);
         // The first supervisor exits immediately, so a second one must start.
         await_starts(folder.path(), 2);
         guardian.changed(true);
-        while guardian.watch.going_on.load(Ordering::SeqCst) {
+        while guardian.watch.respawning.load(Ordering::SeqCst) {
             thread::sleep(Duration::from_millis(20));
         }
         let count = started(folder.path());

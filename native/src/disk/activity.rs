@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Counts started and completed backend operations.
 #[derive(Debug, Default)]
 pub struct Activity {
-    asked: AtomicU64,
+    started: AtomicU64,
     done: AtomicU64,
 }
 
 impl Activity {
     /// Runs `work` and counts it as one backend operation.
     pub fn count<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.asked.fetch_add(1, Ordering::Relaxed);
+        self.started.fetch_add(1, Ordering::Relaxed);
         let done = work();
         self.done.fetch_add(1, Ordering::Relaxed);
         done
@@ -21,7 +21,7 @@ impl Activity {
     /// Whether an operation is in flight.
     pub fn is_busy(&self) -> bool {
         let done = self.done();
-        self.asked.load(Ordering::Relaxed) != done
+        self.started.load(Ordering::Relaxed) != done
     }
 
     /// The number of completed operations. It stops increasing when the backend hangs.

@@ -106,7 +106,7 @@ impl Backlog {
     /// Queues the sealed epoch for writeback if `permit` acknowledges it.
     pub fn settle(&mut self, permit: &Acked) {
         if let Some((_, writes)) = self.sealed.take_if(|(epoch, _)| *epoch == permit.epoch()) {
-            self.owe(writes);
+            self.queue_writeback(writes);
         }
     }
 
@@ -114,10 +114,10 @@ impl Backlog {
     pub fn settle_all(&mut self, _permit: &Solo) {
         self.unseal();
         let writes = std::mem::replace(&mut self.open, Writes::new(self.disks));
-        self.owe(Arc::new(writes));
+        self.queue_writeback(Arc::new(writes));
     }
 
-    fn owe(&mut self, writes: Arc<Writes>) {
+    fn queue_writeback(&mut self, writes: Arc<Writes>) {
         if !writes.is_empty() {
             self.due.push_back(writes);
         }
@@ -159,7 +159,7 @@ mod tests {
         Seal,
         Unseal,
         Ack,
-        CarryOut,
+        WriteBack,
     }
 
     fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -172,7 +172,7 @@ mod tests {
             2 => Just(Step::Seal),
             1 => Just(Step::Unseal),
             2 => Just(Step::Ack),
-            2 => Just(Step::CarryOut),
+            2 => Just(Step::WriteBack),
         ];
         prop::collection::vec(step, 0..60)
     }
@@ -187,7 +187,7 @@ mod tests {
     }
 
     /// A write buffer, a model backend and the contents that the guest must read.
-    struct Play {
+    struct Model {
         backlog: Backlog,
         store: [u8; BYTES as usize],
         wanted: [u8; BYTES as usize],
@@ -197,7 +197,7 @@ mod tests {
         epoch: u64,
     }
 
-    impl Play {
+    impl Model {
         fn new() -> Self {
             let empty = [0; BYTES as usize];
             Self {
@@ -239,12 +239,12 @@ mod tests {
                         self.acked = then;
                     }
                 }
-                Step::CarryOut => self.carry_out(),
+                Step::WriteBack => self.write_back(),
                 Step::Seal => {}
             }
         }
 
-        fn carry_out(&mut self) {
+        fn write_back(&mut self) {
             for segment in self
                 .backlog
                 .next()
@@ -259,18 +259,18 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_guest_reads_what_it_wrote_and_the_store_gets_what_was_acknowledged(steps in steps()) {
-            let mut play = Play::new();
+        fn reads_see_all_writes_and_backend_gets_only_acked_writes(steps in steps()) {
+            let mut model = Model::new();
             for (number, step) in steps.into_iter().enumerate() {
-                play.step(number, step);
-                let mut read = play.store;
-                play.backlog.find(0, &(0..BYTES)).lay_over(0, &mut read);
-                prop_assert_eq!(read, play.wanted);
+                model.step(number, step);
+                let mut read = model.store;
+                model.backlog.find(0, &(0..BYTES)).lay_over(0, &mut read);
+                prop_assert_eq!(read, model.wanted);
             }
-            while play.backlog.next().is_some() {
-                play.carry_out();
+            while model.backlog.next().is_some() {
+                model.write_back();
             }
-            prop_assert_eq!(play.store, play.acked);
+            prop_assert_eq!(model.store, model.acked);
         }
     }
 

@@ -18,15 +18,15 @@ use uuid::Uuid;
 
 use super::bitmap_file::{
     Copy, Header, PAGE_BITS, PAGE_BYTES, decode_bits, decode_header, encode_header, full, open,
-    page_of, put_page, write_anew,
+    page_of, put_page, replace_file,
 };
 use super::mark::Known;
-use super::marks::Marks;
+use super::marks::DirtySet;
 
 /// Minimum chunk size. A large disk uses larger chunks to stay within the maximum chunk count.
-const PART_BYTES: u64 = 64 << 10;
+const CHUNK_BYTES: u64 = 64 << 10;
 /// Maximum number of chunks. The bitmap must fit in one frame.
-const PARTS_MAX: u64 = 1 << 22;
+const CHUNKS_MAX: u64 = 1 << 22;
 /// Number of adjacent chunks marked together in the file, because each update costs a flush.
 const GROUP: usize = 64;
 
@@ -74,7 +74,7 @@ pub struct Bitmap {
 #[derive(Debug)]
 struct State {
     copy: Copy,
-    marks: Marks,
+    marks: DirtySet,
     /// The target contents of the file: a superset of the dirty bits.
     wanted: FixedBitSet,
     /// The bits known to be on stable storage.
@@ -82,14 +82,14 @@ struct State {
 }
 
 impl State {
-    /// Adds `parts` to the target bits. If any is not durable yet, returns the enclosing groups, which must be saved.
-    fn want(&mut self, parts: Range<usize>) -> Option<Range<usize>> {
-        self.wanted.insert_range(parts.clone());
-        if self.durable.contains_all_in_range(parts.clone()) {
+    /// Adds `chunks` to the target bits. If any is not durable yet, returns the enclosing groups, which must be saved.
+    fn want(&mut self, chunks: Range<usize>) -> Option<Range<usize>> {
+        self.wanted.insert_range(chunks.clone());
+        if self.durable.contains_all_in_range(chunks.clone()) {
             return None;
         }
-        let end = parts.end.next_multiple_of(GROUP).min(self.wanted.len());
-        let group = parts.start / GROUP * GROUP..end;
+        let end = chunks.end.next_multiple_of(GROUP).min(self.wanted.len());
+        let group = chunks.start / GROUP * GROUP..end;
         self.wanted.insert_range(group.clone());
         Some(group)
     }
@@ -112,14 +112,14 @@ impl State {
 
 /// Keeps the chunks of an in-flight write dirty until it is dropped.
 #[derive(Debug)]
-pub struct UnderWay<'a> {
+pub struct InFlightWrite<'a> {
     bitmap: &'a Bitmap,
-    parts: Range<usize>,
+    chunks: Range<usize>,
 }
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlightWrite<'_> {
     fn drop(&mut self) {
-        self.bitmap.lock().marks.end(&self.parts);
+        self.bitmap.lock().marks.end(&self.chunks);
     }
 }
 
@@ -138,12 +138,12 @@ impl Bitmap {
             id: Uuid::new_v4(),
             is_whole: contents != Contents::Lost,
         };
-        let marks = full(parts(bytes));
+        let marks = full(chunks(bytes));
         let header = Header {
             has_content: contents != Contents::Nothing,
             ..Header::new(bytes, copy, known)
         };
-        let written = write_anew(path, header, &marks);
+        let written = replace_file(path, header, &marks);
         written
             .and_then(|()| open(path))
             .map(|file| Self::of(path, file, known, header, marks))
@@ -162,12 +162,12 @@ impl Bitmap {
             Err(source) => return Err(of_path(path, source)),
         };
         let mut header = [0; PAGE_BYTES];
-        let mut bits = vec![0; parts(bytes).div_ceil(PAGE_BITS) * PAGE_BYTES];
+        let mut bits = vec![0; chunks(bytes).div_ceil(PAGE_BITS) * PAGE_BYTES];
         let read = file.read_exact(&mut header);
         match read.and_then(|()| file.read_exact(&mut bits)) {
             Ok(()) => {
-                let header = decode_header(&header).filter(|header| header.is_about(bytes, known));
-                let marks = decode_bits(&bits, parts(bytes));
+                let header = decode_header(&header).filter(|header| header.matches(bytes, known));
+                let marks = decode_bits(&bits, chunks(bytes));
                 let found = header.map(|header| Self::of(path, file, known, header, marks));
                 // Clear the clean-close timestamp, because the disk is in use again.
                 found.iter().try_for_each(|found| found.leave(0))?;
@@ -189,7 +189,7 @@ impl Bitmap {
             header: Mutex::new(header),
             state: Mutex::new(State {
                 copy: header.copy,
-                marks: Marks::new(marks.clone()),
+                marks: DirtySet::new(marks.clone()),
                 wanted: marks.clone(),
                 durable: marks,
             }),
@@ -248,7 +248,7 @@ impl Bitmap {
     /// A [`BitmapError`]. The caller must then not write to the disk.
     pub fn enter(&self) -> Result<(), BitmapError> {
         self.users.fetch_add(1, Ordering::SeqCst);
-        let noted = self.change_header(|header| header.left_ns = 0);
+        let noted = self.change_header(|header| header.closed_mtime_ns = 0);
         noted.inspect_err(|_| self.exit())
     }
 
@@ -264,7 +264,7 @@ impl Bitmap {
     pub fn leave(&self, written_ns: i64) -> Result<(), BitmapError> {
         self.change_header(|header| {
             if self.users.load(Ordering::SeqCst) == 0 {
-                header.left_ns = written_ns;
+                header.closed_mtime_ns = written_ns;
             }
         })
     }
@@ -284,29 +284,29 @@ impl Bitmap {
     }
 
     /// The chunk size in bytes. The last chunk may be shorter.
-    pub fn part_bytes(&self) -> u64 {
-        part_bytes(self.bytes)
+    pub fn chunk_bytes(&self) -> u64 {
+        chunk_bytes(self.bytes)
     }
 
     /// The chunks that overlap the byte range `range`.
     ///
     /// # Panics
     /// If a chunk index does not fit in `usize`.
-    pub fn parts_of(&self, range: &Range<u64>) -> Range<usize> {
-        let part = |at: u64| {
-            usize::try_from(at / self.part_bytes()).expect("the chunk index fits in usize")
+    pub fn chunks_of(&self, range: &Range<u64>) -> Range<usize> {
+        let chunk = |at: u64| {
+            usize::try_from(at / self.chunk_bytes()).expect("the chunk index fits in usize")
         };
         if range.is_empty() {
             0..0
         } else {
-            part(range.start)..part(range.end - 1) + 1
+            chunk(range.start)..chunk(range.end - 1) + 1
         }
     }
 
     /// The byte range that the given chunks cover.
-    pub fn range_of(&self, parts: &Range<usize>) -> Range<u64> {
-        let at = |part: usize| (part as u64 * self.part_bytes()).min(self.bytes);
-        at(parts.start)..at(parts.end)
+    pub fn range_of(&self, chunks: &Range<usize>) -> Range<u64> {
+        let at = |chunk: usize| (chunk as u64 * self.chunk_bytes()).min(self.bytes);
+        at(chunks.start)..at(chunks.end)
     }
 
     /// Durably marks the byte ranges dirty. Does no I/O if the file already covers them.
@@ -320,48 +320,48 @@ impl Bitmap {
         }
         let mut missing: Option<Range<usize>> = None;
         for range in ranges {
-            let parts = self.parts_of(&range);
-            if let Some(group) = state.want(parts) {
+            let chunks = self.chunks_of(&range);
+            if let Some(group) = state.want(chunks) {
                 let before = missing.unwrap_or(group.clone());
                 missing = Some(before.start.min(group.start)..before.end.max(group.end));
             }
         }
         drop(state);
-        missing.map_or(Ok(()), |parts| self.save(parts))
+        missing.map_or(Ok(()), |chunks| self.save(chunks))
     }
 
     /// Durably marks one range dirty. The write counts as in flight until the result is dropped.
     ///
     /// # Errors
     /// See [`Bitmap::mark`].
-    pub fn write(&self, range: &Range<u64>) -> io::Result<UnderWay<'_>> {
+    pub fn write(&self, range: &Range<u64>) -> io::Result<InFlightWrite<'_>> {
         let mut state = self.lock();
-        let parts = if state.copy.is_whole {
-            self.parts_of(range)
+        let chunks = if state.copy.is_whole {
+            self.chunks_of(range)
         } else {
             0..0
         };
-        state.marks.begin(parts.clone());
-        let missing = state.want(parts.clone());
+        state.marks.begin(chunks.clone());
+        let missing = state.want(chunks.clone());
         drop(state);
-        let under_way = UnderWay {
+        let in_flight = InFlightWrite {
             bitmap: self,
-            parts,
+            chunks,
         };
-        missing.map_or(Ok(()), |parts| self.save(parts))?;
-        Ok(under_way)
+        missing.map_or(Ok(()), |chunks| self.save(chunks))?;
+        Ok(in_flight)
     }
 
     /// Clears the dirty bits after both hosts have durably stored all completed writes.
     pub fn agree(&self) {
         let state = &mut *self.lock();
         state.marks.agree();
-        state.wanted.clone_from(state.marks.differ());
+        state.wanted.clone_from(state.marks.dirty());
     }
 
     /// Returns the dirty chunks.
     pub fn marked(&self) -> FixedBitSet {
-        self.lock().marks.differ().clone()
+        self.lock().marks.dirty().clone()
     }
 
     /// Encodes the dirty chunks for the peer.
@@ -381,8 +381,8 @@ impl Bitmap {
     /// A [`BitmapError`].
     pub fn add(&self, theirs: Option<&[u8]>) -> Result<(), BitmapError> {
         let mut state = self.lock();
-        let parts = state.wanted.len();
-        let theirs = theirs.map_or_else(|| full(parts), |bytes| decode_bits(bytes, parts));
+        let chunks = state.wanted.len();
+        let theirs = theirs.map_or_else(|| full(chunks), |bytes| decode_bits(bytes, chunks));
         state.marks.add(&theirs);
         state.wanted.union_with(&theirs);
         drop(state);
@@ -401,7 +401,7 @@ impl Bitmap {
 
     /// The number of bytes that remain to be sent.
     pub fn lacking(&self) -> u64 {
-        self.lock().marks.lacking() as u64 * self.part_bytes()
+        self.lock().marks.lacking() as u64 * self.chunk_bytes()
     }
 
     /// Dequeues up to `most` consecutive unsent chunks at or after `from`. Read their data only after this call.
@@ -410,10 +410,10 @@ impl Bitmap {
     }
 
     /// Records that both hosts have durably stored the data sent for these chunks.
-    pub fn confirm(&self, parts: Range<usize>) {
+    pub fn confirm(&self, chunks: Range<usize>) {
         let state = &mut *self.lock();
-        state.marks.confirm(parts);
-        state.wanted.clone_from(state.marks.differ());
+        state.marks.confirm(chunks);
+        state.wanted.clone_from(state.marks.dirty());
     }
 
     /// Writes the cleared bits to the file.
@@ -421,7 +421,7 @@ impl Bitmap {
     /// # Errors
     /// A [`BitmapError`]. The file then keeps extra dirty bits, which is safe.
     pub fn tidy(&self) -> Result<(), BitmapError> {
-        let saved = self.save(0..parts(self.bytes));
+        let saved = self.save(0..chunks(self.bytes));
         saved.map_err(|source| of_path(&self.path, source))
     }
 
@@ -435,10 +435,10 @@ impl Bitmap {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes the changed bitmap pages that cover `parts`, with one flush. Updates from waiting callers are batched.
-    fn save(&self, parts: Range<usize>) -> io::Result<()> {
+    /// Writes the changed bitmap pages that cover `chunks`, with one flush. Updates from waiting callers are batched.
+    fn save(&self, chunks: Range<usize>) -> io::Result<()> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let pages = parts.start / PAGE_BITS..parts.end.div_ceil(PAGE_BITS);
+        let pages = chunks.start / PAGE_BITS..chunks.end.div_ceil(PAGE_BITS);
         let changed = self.lock().begin_saving(pages);
         if changed.is_empty() {
             return Ok(());
@@ -464,13 +464,13 @@ fn of_path(path: &Path, source: io::Error) -> BitmapError {
 }
 
 /// The chunk size for a disk of size `bytes`. It is a power of two.
-pub fn part_bytes(bytes: u64) -> u64 {
-    let least = bytes.div_ceil(PARTS_MAX).next_power_of_two();
-    least.max(PART_BYTES)
+pub fn chunk_bytes(bytes: u64) -> u64 {
+    let least = bytes.div_ceil(CHUNKS_MAX).next_power_of_two();
+    least.max(CHUNK_BYTES)
 }
 
-fn parts(bytes: u64) -> usize {
-    usize::try_from(bytes.div_ceil(part_bytes(bytes))).expect("the chunk count is bounded")
+fn chunks(bytes: u64) -> usize {
+    usize::try_from(bytes.div_ceil(chunk_bytes(bytes))).expect("the chunk count is bounded")
 }
 
 #[cfg(test)]

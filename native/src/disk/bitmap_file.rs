@@ -46,7 +46,7 @@ pub(super) struct Header {
     /// Whether the disk has ever contained data.
     pub(super) has_content: bool,
     /// [`Known::written_ns`] at the last clean close. It is 0 while the disk is in use and after a crash.
-    pub(super) left_ns: i64,
+    pub(super) closed_mtime_ns: i64,
 }
 
 impl Header {
@@ -57,14 +57,14 @@ impl Header {
             store: xxh3_64(format!("{}: {}", known.owner, known.name).as_bytes()),
             owner: xxh3_64(known.owner.as_bytes()),
             has_content: false,
-            left_ns: 0,
+            closed_mtime_ns: 0,
         }
     }
 
     /// Whether the header matches the backend and shows no external modification.
-    pub(super) fn is_about(&self, bytes: u64, known: &Known) -> bool {
+    pub(super) fn matches(&self, bytes: u64, known: &Known) -> bool {
         let now = Self::new(bytes, self.copy, known);
-        let is_untouched = [0, known.written_ns].contains(&self.left_ns);
+        let is_untouched = [0, known.written_ns].contains(&self.closed_mtime_ns);
         (now.bytes, now.store) == (self.bytes, self.store) && is_untouched
     }
 }
@@ -104,7 +104,7 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
 }
 
 /// Atomically replaces the bitmap file.
-pub(super) fn write_anew(path: &Path, header: Header, marks: &FixedBitSet) -> io::Result<()> {
+pub(super) fn replace_file(path: &Path, header: Header, marks: &FixedBitSet) -> io::Result<()> {
     let next = path.with_extension("new");
     let mut options = OpenOptions::new();
     let mut file = options
@@ -135,7 +135,7 @@ pub(super) fn encode_header(header: Header) -> [u8; PAGE_BYTES] {
     page[16..32].copy_from_slice(header.copy.id.as_bytes());
     page[32..40].copy_from_slice(&header.bytes.to_le_bytes());
     page[40..48].copy_from_slice(&header.store.to_le_bytes());
-    page[48..56].copy_from_slice(&header.left_ns.to_le_bytes());
+    page[48..56].copy_from_slice(&header.closed_mtime_ns.to_le_bytes());
     page[56..64].copy_from_slice(&header.owner.to_le_bytes());
     let checksum = xxh3_64(&page[..64]);
     page[64..72].copy_from_slice(&checksum.to_le_bytes());
@@ -151,7 +151,7 @@ pub(super) fn decode_header(page: &[u8; PAGE_BYTES]) -> Option<Header> {
             is_whole: page[12] != 0,
         },
         store: u64::from_le_bytes(*page[40..].first_chunk()?),
-        left_ns: i64::from_le_bytes(*page[48..].first_chunk()?),
+        closed_mtime_ns: i64::from_le_bytes(*page[48..].first_chunk()?),
         owner: u64::from_le_bytes(*page[56..].first_chunk()?),
         has_content: page[14] != 0,
     };
@@ -178,25 +178,25 @@ pub(super) fn put_page(marks: &mut FixedBitSet, page: usize, bytes: &[u8; PAGE_B
     }
 }
 
-pub(super) fn full(parts: usize) -> FixedBitSet {
-    let mut all = FixedBitSet::with_capacity(parts);
+pub(super) fn full(chunks: usize) -> FixedBitSet {
+    let mut all = FixedBitSet::with_capacity(chunks);
     all.insert_range(..);
     all
 }
 
-/// Decodes the first `parts` bits. Missing bits are 0.
-pub(super) fn decode_bits(bytes: &[u8], parts: usize) -> FixedBitSet {
+/// Decodes the first `chunks` bits. Missing bits are 0.
+pub(super) fn decode_bits(bytes: &[u8], chunks: usize) -> FixedBitSet {
     let words = bytes.chunks(WORD_BYTES).map(|bytes| {
         let mut word = [0; WORD_BYTES];
         word[..bytes.len()].copy_from_slice(bytes);
         usize::from_le_bytes(word)
     });
-    let mut marks = FixedBitSet::with_capacity(parts);
+    let mut marks = FixedBitSet::with_capacity(chunks);
     for (place, word) in marks.as_mut_slice().iter_mut().zip(words) {
         *place = word;
     }
     // Clear the bits beyond the end of the disk.
-    let beyond = parts..marks.as_slice().len() * usize::BITS as usize;
+    let beyond = chunks..marks.as_slice().len() * usize::BITS as usize;
     if !beyond.is_empty() {
         let last = marks
             .as_mut_slice()

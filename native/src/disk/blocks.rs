@@ -16,7 +16,7 @@ pub struct Blocks {
     block_bytes: u64,
     activity: Arc<Activity>,
     /// Serializes read-modify-write cycles.
-    patching: Mutex<()>,
+    rmw_lock: Mutex<()>,
 }
 
 impl Blocks {
@@ -26,7 +26,7 @@ impl Blocks {
             backing,
             block_bytes: block_bytes.into(),
             activity,
-            patching: Mutex::default(),
+            rmw_lock: Mutex::default(),
         }
     }
 
@@ -35,7 +35,7 @@ impl Blocks {
     /// # Errors
     /// The I/O error of the backend.
     pub fn read(&self, offset: u64, into: &mut Buffer) -> io::Result<()> {
-        let (whole, at) = self.around(offset, into.len());
+        let (whole, at) = self.enclosing_blocks(offset, into.len());
         if at.len() as u64 == whole.end - whole.start {
             return self.activity.count(|| self.backing.read(offset, into));
         }
@@ -51,7 +51,7 @@ impl Blocks {
     }
 
     /// Returns the block-aligned range that encloses the request, and the position of the request within it.
-    fn around(&self, offset: u64, bytes: usize) -> (Range<u64>, Range<usize>) {
+    fn enclosing_blocks(&self, offset: u64, bytes: usize) -> (Range<u64>, Range<usize>) {
         let end = offset + bytes as u64;
         let first = offset / self.block_bytes * self.block_bytes;
         let before = in_memory(&(first..offset));
@@ -65,12 +65,12 @@ impl Blocks {
     /// See [`Blocks::read`].
     pub fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let write = |offset, data: &[u8]| self.activity.count(|| self.backing.write(offset, data));
-        let (whole, at) = self.around(offset, data.len());
+        let (whole, at) = self.enclosing_blocks(offset, data.len());
         if at.len() as u64 == whole.end - whole.start {
             return write(offset, data);
         }
         // Concurrent requests may modify other parts of the same blocks.
-        let _alone = self.patching.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = self.rmw_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let mut blocks = self.read_whole(&whole)?;
         blocks[at].copy_from_slice(data);
         write(whole.start, &blocks)

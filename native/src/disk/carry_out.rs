@@ -55,7 +55,7 @@ pub enum Stores {
 
 impl Stores {
     /// Splits the selection, because replicated and shared disks can have different replay positions.
-    fn apart(self) -> &'static [Self] {
+    fn split(self) -> &'static [Self] {
         match self {
             Self::All => &[Self::Copies, Self::Shared],
             Self::Copies => &[Self::Copies],
@@ -85,15 +85,15 @@ pub fn carry_out(stores: &[Store], writes: &Writes, which: Stores) -> Result<(),
 ///
 /// # Errors
 /// See [`carry_out`].
-pub fn carry_on(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), LostWrite> {
+pub fn replay(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), LostWrite> {
     mark(stores, writes)?;
-    for &which in which.apart() {
+    for &which in which.split() {
         let disks: Vec<usize> = (0..stores.len())
             .filter(|disk| which.include(&stores[*disk]))
             .collect();
         let read = |disk: usize, at, into: &mut Buffer| stores[disk].read(at, into);
         // If the read fails, replay from the start: writes may still succeed.
-        let done = progress::carried_out(writes, &disks, read).unwrap_or(0);
+        let done = progress::position(writes, &disks, read).unwrap_or(0);
         write_all(stores, &writes.from(done), which)?;
     }
     Ok(())
@@ -199,7 +199,7 @@ mod tests {
 
     /// Replays three segments and returns the number of operations on a shared disk that already holds two of them. With
     /// `has_copy`, the guest also has a replicated disk that holds all three.
-    fn asked_for(has_copy: bool) -> u64 {
+    fn shared_operations(has_copy: bool) -> u64 {
         let folder = tempfile::tempdir().expect("create or locate the directory");
         let store = |name: &str, content: u8| {
             let path = folder.path().join(name);
@@ -230,13 +230,13 @@ mod tests {
         for store in &stores {
             store.open(Others::Gone).expect("open");
         }
-        carry_on(&stores, &writes, Stores::All).expect("write");
+        replay(&stores, &writes, Stores::All).expect("write");
         assert_eq!(fs::read(folder.path().join("shared")).expect("read")[0], 3);
         stores[0].done()
     }
 
     #[test]
     fn replay_position_of_shared_disk_is_independent_of_replicas() {
-        assert_eq!(asked_for(true), asked_for(false));
+        assert_eq!(shared_operations(true), shared_operations(false));
     }
 }

@@ -43,7 +43,7 @@ pub struct Image {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     /// Only queries the size. Another host may be using the image.
-    Look,
+    Query,
     /// Read-only.
     Read,
     /// Read-write.
@@ -101,13 +101,13 @@ impl Daemon {
         self.export
     }
 
-    fn with(&self, ask: impl FnOnce(&mut Client) -> io::Result<()>) -> io::Result<()> {
+    fn with(&self, request: impl FnOnce(&mut Client) -> io::Result<()>) -> io::Result<()> {
         let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         let idle = self.freed.wait_while(idle, |idle| idle.is_empty());
         let mut client = (idle.unwrap_or_else(PoisonError::into_inner).pop())
             .expect("an idle connection is available");
-        let answered = if client.is_sound() {
-            ask(&mut client)
+        let result = if client.is_usable() {
+            request(&mut client)
         } else {
             Err(io::Error::new(
                 io::ErrorKind::BrokenPipe,
@@ -118,7 +118,7 @@ impl Daemon {
         idle.push(client);
         drop(idle);
         self.freed.notify_one();
-        answered
+        result
     }
 }
 
@@ -154,7 +154,7 @@ fn command(image: &Image, access: Access, listener: i32, pid_file: &Path) -> Com
     let mut node = image.node.clone();
     node["node-name"] = json!("disk");
     node["read-only"] = json!(access != Access::Write);
-    node["force-share"] = json!(access == Access::Look);
+    node["force-share"] = json!(access == Access::Query);
     if image.file.is_some() {
         // `Store` already holds the lock. QEMU's own locking would reject an image whose host has just failed.
         node["file"]["locking"] = json!("off");
@@ -184,51 +184,56 @@ fn command(image: &Image, access: Access, listener: i32, pid_file: &Path) -> Com
 struct Process {
     pidfd: OwnedFd,
     /// The parent thread, which returns the daemon's stderr.
-    keeper: Option<JoinHandle<String>>,
+    parent_thread: Option<JoinHandle<String>>,
 }
 
 impl Process {
     fn start(command: Command, listener: UnixListener) -> io::Result<Self> {
-        let (tell, told) = mpsc::sync_channel(1);
-        let keeper = thread::Builder::new().name("disk-daemon".to_owned());
-        let keeper = keeper.spawn(move || {
+        let (sender, receiver) = mpsc::sync_channel(1);
+        let parent_thread = thread::Builder::new().name("disk-daemon".to_owned());
+        let parent_thread = parent_thread.spawn(move || {
             let started = spawn_bound(command, &[listener.as_fd()]);
             // Close this copy so that queued connections fail immediately if the daemon is not running.
             drop(listener);
             let started = started.and_then(|child| Ok((pidfd_of(&child)?, child)));
             match started {
                 Ok((pidfd, child)) => {
-                    let _ = tell.send(Ok(pidfd));
-                    keep(child)
+                    let _ = sender.send(Ok(pidfd));
+                    collect_stderr(child)
                 }
                 Err(error) => {
-                    let _ = tell.send(Err(error));
+                    let _ = sender.send(Err(error));
                     String::new()
                 }
             }
         })?;
-        let pidfd = told.recv().expect("the thread reports the spawn result")?;
-        let keeper = Some(keeper);
-        Ok(Self { pidfd, keeper })
+        let pidfd = receiver
+            .recv()
+            .expect("the thread reports the spawn result")?;
+        let parent_thread = Some(parent_thread);
+        Ok(Self {
+            pidfd,
+            parent_thread,
+        })
     }
 
     /// Stops the daemon and returns its last stderr line as an error, or `otherwise` if there is none.
     fn explain(mut self, otherwise: io::Error) -> io::Error {
-        let said = self.end();
-        let last = said.lines().rev().find(|line| !line.trim().is_empty());
+        let output = self.end();
+        let last = output.lines().rev().find(|line| !line.trim().is_empty());
         last.map_or(otherwise, |line| io::Error::other(line.trim().to_owned()))
     }
 
     /// Sends SIGTERM, then SIGKILL after a timeout. Returns the daemon's stderr.
     fn end(&mut self) -> String {
-        let Some(keeper) = self.keeper.take() else {
+        let Some(parent_thread) = self.parent_thread.take() else {
             return String::new();
         };
         let _ = pidfd_send_signal(&self.pidfd, Signal::TERM);
         if !self.ends_within(STORAGE_DAEMON_END) {
             let _ = pidfd_send_signal(&self.pidfd, Signal::KILL);
         }
-        keeper.join().unwrap_or_default()
+        parent_thread.join().unwrap_or_default()
     }
 
     fn ends_within(&self, time: Duration) -> bool {
@@ -249,13 +254,13 @@ fn pidfd_of(child: &Child) -> io::Result<OwnedFd> {
 }
 
 /// Waits for the child to exit and returns the start of its stderr.
-fn keep(mut child: Child) -> String {
+fn collect_stderr(mut child: Child) -> String {
     const KEPT_BYTES: u64 = 4096;
-    let mut said = Vec::new();
+    let mut output = Vec::new();
     if let Some(mut stderr) = child.stderr.take() {
-        let _ = stderr.by_ref().take(KEPT_BYTES).read_to_end(&mut said);
+        let _ = stderr.by_ref().take(KEPT_BYTES).read_to_end(&mut output);
         let _ = io::copy(&mut stderr, &mut io::sink());
     }
     let _ = child.wait();
-    String::from_utf8_lossy(&said).into_owned()
+    String::from_utf8_lossy(&output).into_owned()
 }

@@ -36,7 +36,7 @@ impl<'a> Device<'a> {
         note: impl FnOnce(&mut Backlog),
         through: impl FnOnce(&Store) -> io::Result<()>,
     ) -> Result<(), Failure> {
-        let mut state = self.shared.wait_while(State::holds_up);
+        let mut state = self.shared.wait_while(State::blocks_writes);
         if state.has_ended {
             return Err(Failure::Shutdown);
         }
@@ -52,11 +52,11 @@ impl<'a> Device<'a> {
         drop(state);
         let done = through(self.store());
         self.shared.lock().through -= 1;
-        done.map_err(|error| self.refuse("write", error))
+        done.map_err(|error| self.report_error("write", error))
     }
 
     /// Retries `write` until the backend has free space. A guest would treat `ENOSPC` as a disk failure.
-    fn with_room(&self, write: impl Fn() -> io::Result<()>) -> io::Result<()> {
+    fn retry_on_enospc(&self, write: impl Fn() -> io::Result<()>) -> io::Result<()> {
         loop {
             let source = match write() {
                 Err(error) if is_full(&error) => error,
@@ -75,7 +75,7 @@ impl<'a> Device<'a> {
     }
 
     /// Records a backend error and converts it to the error for the guest.
-    fn refuse(&self, what: &'static str, source: io::Error) -> Failure {
+    fn report_error(&self, what: &'static str, source: io::Error) -> Failure {
         let failure = Failure::of_store(&source);
         if failure != Failure::Shutdown {
             let store = self.store().name();
@@ -97,7 +97,7 @@ impl Medium for Device<'_> {
 
     fn is_instant(&self) -> bool {
         let state = self.shared.lock();
-        state.mode == Mode::Held && !state.holds_up()
+        state.mode == Mode::Held && !state.blocks_writes()
     }
 
     fn read(&self, offset: u64, into: &mut Buffer) -> Result<(), Failure> {
@@ -107,7 +107,7 @@ impl Medium for Device<'_> {
         if !held.covers(range) {
             self.store()
                 .read(offset, into)
-                .map_err(|error| self.refuse("read", error))?;
+                .map_err(|error| self.report_error("read", error))?;
         }
         held.lay_over(offset, into);
         Ok(())
@@ -117,20 +117,20 @@ impl Medium for Device<'_> {
         let kept = data.clone();
         self.change(
             |backlog| backlog.write(self.number, offset, kept),
-            |store| self.with_room(|| store.write(offset, &data)),
+            |store| self.retry_on_enospc(|| store.write(offset, &data)),
         )
     }
 
     fn zero(&self, range: Range<u64>, unmap: bool) -> Result<(), Failure> {
         self.change(
             |backlog| backlog.zero(self.number, range.clone(), unmap),
-            |store| self.with_room(|| store.zero(range.clone(), unmap)),
+            |store| self.retry_on_enospc(|| store.zero(range.clone(), unmap)),
         )
     }
 
     fn flush(&self) -> Result<(), Failure> {
         let mut state = self.shared.lock();
-        if !state.is_drained && state.unsaid.remove(&self.number) {
+        if !state.is_drained && state.pending_flush_errors.remove(&self.number) {
             return Err(Failure::Io);
         }
         drop(state);
@@ -139,7 +139,7 @@ impl Medium for Device<'_> {
         if flushed == Err(Failure::Io) {
             let mut state = self.shared.lock();
             if state.is_drained {
-                state.unsaid.insert(self.number);
+                state.pending_flush_errors.insert(self.number);
             }
         }
         flushed

@@ -11,13 +11,13 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use super::bitmap::Bitmap;
-use super::carry_out::{LostWrite, Stores, carry_on, carry_out};
+use super::carry_out::{LostWrite, Stores, carry_out, replay};
 use super::copies::{Copies, Identity, Marked, Rest, Stored};
 use super::device::Device;
 use super::flash::{self, Flash, FlashImage};
 use super::lock::Others;
-use super::receiving::Receiving;
-use super::sending::{Sending, Tidied, marked};
+use super::receiving::Receiver;
+use super::sending::{BitmapCleaner, Sender, marked};
 use super::server::serve;
 use super::shared::{Mode, Refused, Shared, State};
 use super::storage::{Storage, TakeOverError};
@@ -33,8 +33,8 @@ use crate::wake::Wake;
 #[derive(Debug)]
 pub struct Disks {
     shared: Arc<Shared>,
-    carrier: Option<JoinHandle<()>>,
-    copying: Mutex<Copying>,
+    writeback_thread: Option<JoinHandle<()>>,
+    replication: Mutex<Replication>,
 }
 
 /// A handle for observing the I/O state of the backends.
@@ -62,11 +62,11 @@ fn is_under_way(shared: &Shared) -> bool {
 
 /// The sender and receiver state of disk replication.
 #[derive(Debug, Default)]
-struct Copying {
-    sending: Option<Sending>,
+struct Replication {
+    sending: Option<Sender>,
     /// A reader thread that is stopping. The next reader joins it, so a hung disk does not block the caller.
     former: Option<JoinHandle<()>>,
-    receiving: Option<Receiving>,
+    receiving: Option<Receiver>,
     /// The error from starting a sender or receiver.
     failure: Option<io::Error>,
 }
@@ -80,12 +80,12 @@ impl Disks {
     pub fn new(stores: Vec<Store>, bound_bytes: usize, wake: Wake) -> io::Result<Self> {
         let shared = Arc::new(Shared::new(stores, bound_bytes, wake));
         let theirs = Arc::clone(&shared);
-        let carrier = thread::Builder::new().name("disk-writes".to_owned());
-        let carrier = carrier.spawn(move || carry_out_what_is_due(&theirs))?;
+        let writeback_thread = thread::Builder::new().name("disk-writes".to_owned());
+        let writeback_thread = writeback_thread.spawn(move || writeback_loop(&theirs))?;
         Ok(Self {
             shared,
-            carrier: Some(carrier),
-            copying: Mutex::default(),
+            writeback_thread: Some(writeback_thread),
+            replication: Mutex::default(),
         })
     }
 
@@ -106,62 +106,64 @@ impl Disks {
         Device::new(&self.shared, number)
     }
 
-    fn copying(&self) -> MutexGuard<'_, Copying> {
-        self.copying.lock().unwrap_or_else(PoisonError::into_inner)
+    fn replication(&self) -> MutexGuard<'_, Replication> {
+        self.replication
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Calls `give` with the receiver, which is started if necessary.
-    fn receiving(&self, give: impl FnOnce(&Receiving)) {
-        let copying = &mut *self.copying();
-        if let Some(former) = &copying.receiving
+    fn receiving(&self, give: impl FnOnce(&Receiver)) {
+        let replication = &mut *self.replication();
+        if let Some(former) = &replication.receiving
             && former.is_closed()
         {
             if !former.has_ended() {
                 let message = "an earlier write to a local disk replica is still blocked";
-                copying.failure = Some(io::Error::new(io::ErrorKind::TimedOut, message));
+                replication.failure = Some(io::Error::new(io::ErrorKind::TimedOut, message));
                 return;
             }
-            copying.receiving = None;
+            replication.receiving = None;
         }
-        if copying.receiving.is_none() {
-            match Receiving::start(&self.shared) {
-                Ok(receiving) => copying.receiving = Some(receiving),
-                Err(error) => copying.failure = Some(error),
+        if replication.receiving.is_none() {
+            match Receiver::start(&self.shared) {
+                Ok(receiving) => replication.receiving = Some(receiving),
+                Err(error) => replication.failure = Some(error),
             }
         }
-        if let Some(receiving) = &copying.receiving {
+        if let Some(receiving) = &replication.receiving {
             give(receiving);
         }
     }
 
     /// Stops the receiver. A hung receiver is retained so that later writers wait for it.
-    fn finish_receiving(&self, patience: Duration) -> Result<(), LostWrite> {
-        let copying = &mut *self.copying();
-        let Some(receiving) = &mut copying.receiving else {
+    fn finish_receiving(&self, timeout: Duration) -> Result<(), LostWrite> {
+        let replication = &mut *self.replication();
+        let Some(receiving) = &mut replication.receiving else {
             return Ok(());
         };
-        let closed = receiving.close(patience);
+        let closed = receiving.close(timeout);
         if receiving.has_ended() {
-            copying.receiving = None;
+            replication.receiving = None;
         }
         closed
     }
 
     /// Stores all received data. Failed writes are kept for a retry, because this may be the only copy of the guest.
-    fn store_what_arrived(&self) -> Result<(), LostWrite> {
+    fn store_received(&self) -> Result<(), LostWrite> {
         let no_copy = |source| {
             let store = "a disk replica".to_owned();
             LostWrite::Refused { store, source }
         };
-        let copying = &mut *self.copying();
+        let replication = &mut *self.replication();
         // Some received data was dropped.
-        if let Some(error) = &copying.failure {
+        if let Some(error) = &replication.failure {
             return Err(no_copy(io::Error::new(error.kind(), error.to_string())));
         }
-        if let Some(receiving) = &mut copying.receiving {
-            receiving.go_on().map_err(no_copy)?;
+        if let Some(receiving) = &mut replication.receiving {
+            receiving.retry().map_err(no_copy)?;
             receiving.close(DISK_PATIENCE)?;
-            copying.receiving = None;
+            replication.receiving = None;
         }
         Ok(())
     }
@@ -222,14 +224,14 @@ impl Storage for Disks {
 
     fn take_over(&self, last: &Writes, others: Others) -> Result<(), TakeOverError> {
         match others {
-            Others::Gone => self.store_what_arrived()?,
+            Others::Gone => self.store_received()?,
             // A cold start has no use for an unfinished resync.
             Others::Live => self.finish_receiving(DISK_PATIENCE)?,
         }
         let stores = &self.shared.stores;
         let opened = stores.iter().try_for_each(|store| store.open(others));
         let taken = opened.map_err(TakeOverError::from).and_then(|()| {
-            carry_on(stores, last, Stores::All)?;
+            replay(stores, last, Stores::All)?;
             Ok(flash::load(&self.shared)?)
         });
         if taken.is_err() {
@@ -273,11 +275,11 @@ impl Storage for Disks {
     }
 
     fn is_settled(&self) -> bool {
-        self.shared.lock().backlog.is_settled() && !self.shared.is_in_doubt()
+        self.shared.lock().backlog.is_settled() && !self.shared.is_probe_pending()
     }
 
     fn probe(&self) {
-        self.shared.doubt(true);
+        self.shared.set_probe_pending(true);
     }
 
     fn are_at_work(&self) -> bool {
@@ -318,7 +320,7 @@ impl Copies for Disks {
     fn marks(&self) -> Vec<Marked> {
         // The dirty bitmaps cover any write that failed.
         let _ = self.finish_receiving(COPY_STUCK_AFTER);
-        self.copying().failure = None;
+        self.replication().failure = None;
         let stores = self.shared.stores.iter().zip(0..);
         let copies = stores.filter_map(|(store, disk)| Some((store.marks()?, disk)));
         copies
@@ -333,54 +335,54 @@ impl Copies for Disks {
     }
 
     fn send(&self, theirs: Vec<Marked>) {
-        let copying = &mut *self.copying();
-        let former = copying.former.take();
-        match Sending::start(&self.shared, theirs, former) {
-            Ok(sending) => copying.sending = Some(sending),
-            Err(error) => copying.failure = Some(error),
+        let replication = &mut *self.replication();
+        let former = replication.former.take();
+        match Sender::start(&self.shared, theirs, former) {
+            Ok(sending) => replication.sending = Some(sending),
+            Err(error) => replication.failure = Some(error),
         }
     }
 
     fn begun(&self) -> Option<Vec<Identity>> {
-        self.copying().sending.as_ref()?.begun()
+        self.replication().sending.as_ref()?.begun()
     }
 
     fn next(&self) -> Option<Arc<Writes>> {
-        self.copying().sending.as_ref()?.next()
+        self.replication().sending.as_ref()?.next()
     }
 
     fn rest(&self, most: Duration) -> io::Result<Rest> {
-        match &self.copying().sending {
+        match &self.replication().sending {
             Some(sending) => sending.rest(most),
             None => Ok(Rest::Nothing),
         }
     }
 
     fn lacking(&self) -> Option<u64> {
-        match &self.copying().sending {
+        match &self.replication().sending {
             Some(sending) => sending.lacking(),
             None => (self.copies() == 0).then_some(0),
         }
     }
 
     fn unreadable(&self) -> Option<io::Error> {
-        let copying = &mut *self.copying();
-        let failure = copying.failure.take();
-        failure.or_else(|| copying.sending.as_ref()?.failure())
+        let replication = &mut *self.replication();
+        let failure = replication.failure.take();
+        failure.or_else(|| replication.sending.as_ref()?.failure())
     }
 
     fn confirm(&self) {
-        if let Some(sending) = &self.copying().sending {
+        if let Some(sending) = &self.replication().sending {
             sending.confirm();
         }
     }
 
     fn end_sending(&self) {
-        let copying = &mut *self.copying();
-        if let Some(sending) = copying.sending.take() {
-            copying.former = Some(sending.end());
+        let replication = &mut *self.replication();
+        if let Some(sending) = replication.sending.take() {
+            replication.former = Some(sending.end());
         }
-        copying.failure = None;
+        replication.failure = None;
     }
 
     fn agree(&self) {
@@ -401,12 +403,12 @@ impl Copies for Disks {
     }
 
     fn stored(&self) -> Result<Stored, LostWrite> {
-        let copying = &mut *self.copying();
-        if let Some(source) = copying.failure.take() {
+        let replication = &mut *self.replication();
+        if let Some(source) = replication.failure.take() {
             let store = "a disk replica".to_owned();
             return Err(LostWrite::Refused { store, source });
         }
-        match &copying.receiving {
+        match &replication.receiving {
             Some(receiving) => receiving.stored(),
             None => Ok(Stored::default()),
         }
@@ -417,9 +419,9 @@ impl Drop for Disks {
     fn drop(&mut self) {
         self.shared.lock().has_ended = true;
         self.shared.changed.notify_all();
-        if let Some(carrier) = self.carrier.take() {
+        if let Some(writeback_thread) = self.writeback_thread.take() {
             // The current writeback completes. The host that resumes the guest applies the remaining writes.
-            let _ = carrier.join();
+            let _ = writeback_thread.join();
         }
         // Store the data already received from the primary.
         let _ = self.finish_receiving(COPY_STUCK_AFTER);
@@ -431,11 +433,11 @@ impl Drop for Disks {
 
 /// Writes queued epochs back in order until the disks are dropped. A failed epoch is retried indefinitely and blocks later
 /// ones. The role decides whether to fail over.
-fn carry_out_what_is_due(shared: &Shared) {
-    let mut tidied = Tidied::now();
-    let mut is_again = false;
+fn writeback_loop(shared: &Shared) {
+    let mut cleaner = BitmapCleaner::now();
+    let mut is_retry = false;
     loop {
-        let is_idle = |state: &State| state.backlog.next().is_none() && !shared.is_in_doubt();
+        let is_idle = |state: &State| state.backlog.next().is_none() && !shared.is_probe_pending();
         let state = shared.wait_while(is_idle);
         let (next, has_ended) = (state.backlog.next(), state.has_ended);
         drop(state);
@@ -443,11 +445,11 @@ fn carry_out_what_is_due(shared: &Shared) {
             return;
         }
         let done = match &next {
-            Some(writes) if is_again => carry_on(&shared.stores, writes, Stores::All),
+            Some(writes) if is_retry => replay(&shared.stores, writes, Stores::All),
             Some(writes) => carry_out(&shared.stores, writes, Stores::All),
             None => shared.stores.iter().try_for_each(Store::probe),
         };
-        is_again = next.is_some() && done.is_err();
+        is_retry = next.is_some() && done.is_err();
         if let Err(lost) = done {
             let mut state = shared.lock();
             state.refused_at = Some(Instant::now());
@@ -458,9 +460,9 @@ fn carry_out_what_is_due(shared: &Shared) {
             continue;
         }
         // A successful writeback also satisfies a pending probe.
-        shared.doubt(false);
+        shared.set_probe_pending(false);
         if next.is_some() {
-            tidied.look(&shared.stores);
+            cleaner.run_if_due(&shared.stores);
             shared.lock().backlog.carried_out();
             shared.changed.notify_all();
         }

@@ -30,14 +30,14 @@ impl Content {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Stretch {
+struct Extent {
     end: u64,
     content: Content,
 }
 
 /// The latest contents of the written ranges of a disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Extents(BTreeMap<u64, Stretch>);
+pub struct Extents(BTreeMap<u64, Extent>);
 
 impl Extents {
     /// Whether the map has no extents.
@@ -62,7 +62,7 @@ impl Extents {
         }
         self.carve(range.clone());
         let end = range.end;
-        self.0.insert(range.start, Stretch { end, content });
+        self.0.insert(range.start, Extent { end, content });
     }
 
     /// Overlays all extents of `newer`.
@@ -74,15 +74,15 @@ impl Extents {
 
     /// Iterates over the extents in offset order.
     pub fn iter(&self) -> impl Iterator<Item = (Range<u64>, &Content)> {
-        let stretches = self.0.iter();
-        stretches.map(|(&start, stretch)| (start..stretch.end, &stretch.content))
+        let extents = self.0.iter();
+        extents.map(|(&start, extent)| (start..extent.end, &extent.content))
     }
 
     /// Returns the extents clipped to `range`, without copying their data.
     pub fn within(&self, range: Range<u64>) -> impl Iterator<Item = (Range<u64>, Content)> {
-        self.touching(range.clone()).map(move |(start, stretch)| {
-            let part = start.max(range.start)..stretch.end.min(range.end);
-            let content = stretch.content.part(part.start - start..part.end - start);
+        self.touching(range.clone()).map(move |(start, extent)| {
+            let part = start.max(range.start)..extent.end.min(range.end);
+            let content = extent.content.part(part.start - start..part.end - start);
             (part, content)
         })
     }
@@ -90,11 +90,11 @@ impl Extents {
     /// Whether the extents cover all of `range`.
     pub fn covers(&self, range: Range<u64>) -> bool {
         let mut reached = range.start;
-        for (start, stretch) in self.touching(range.clone()) {
+        for (start, extent) in self.touching(range.clone()) {
             if start > reached {
                 return false;
             }
-            reached = stretch.end;
+            reached = extent.end;
         }
         reached >= range.end
     }
@@ -111,13 +111,13 @@ impl Extents {
     }
 
     /// The extents that overlap `range`, in offset order.
-    fn touching(&self, range: Range<u64>) -> impl Iterator<Item = (u64, &Stretch)> {
+    fn touching(&self, range: Range<u64>) -> impl Iterator<Item = (u64, &Extent)> {
         // Extents are disjoint, so only the last one that starts before the range can overlap it.
         let before = self.0.range(..range.start).next_back();
-        let before = before.filter(|(_, stretch)| stretch.end > range.start);
+        let before = before.filter(|(_, extent)| extent.end > range.start);
         let inside = (!range.is_empty()).then(|| self.0.range(range));
         let all = before.into_iter().chain(inside.into_iter().flatten());
-        all.map(|(&start, stretch)| (start, stretch))
+        all.map(|(&start, extent)| (start, extent))
     }
 
     /// Removes `range` and splits any extent that crosses its ends.
@@ -127,14 +127,14 @@ impl Extents {
             .map(|(start, _)| start)
             .collect();
         for start in touched {
-            let Some(Stretch { end, content }) = self.0.remove(&start) else {
+            let Some(Extent { end, content }) = self.0.remove(&start) else {
                 continue;
             };
             for rest in [start..range.start, range.end..end] {
                 if !rest.is_empty() {
                     let content = content.part(rest.start - start..rest.end - start);
                     let end = rest.end;
-                    self.0.insert(rest.start, Stretch { end, content });
+                    self.0.insert(rest.start, Extent { end, content });
                 }
             }
         }
@@ -193,7 +193,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn they_read_as_a_plain_disk_does(writes in writes(), (a, b) in (0..DISK, 0..DISK)) {
+        fn reads_match_flat_disk(writes in writes(), (a, b) in (0..DISK, 0..DISK)) {
             let (extents, disk) = (extents(&writes), flat(&writes));
             let range = a.min(b)..a.max(b);
             let wanted = &disk[range.start as usize..range.end as usize];
@@ -205,7 +205,7 @@ mod tests {
         }
 
         #[test]
-        fn no_two_of_them_overlap(writes in writes()) {
+        fn extents_never_overlap(writes in writes()) {
             let extents = extents(&writes);
             let mut reached = 0;
             for (range, content) in extents.iter() {
@@ -218,7 +218,7 @@ mod tests {
         }
 
         #[test]
-        fn what_is_newer_covers_what_is_older(older in writes(), newer in writes()) {
+        fn newer_extents_overwrite_older_ones(older in writes(), newer in writes()) {
             let mut both = extents(&older);
             both.put_all(&extents(&newer));
             let all: Vec<_> = older.into_iter().chain(newer).collect();

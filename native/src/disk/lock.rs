@@ -12,9 +12,9 @@ use rustix::fs::{major, minor};
 use crate::sys::file_lock::{free, is_locked, share};
 
 /// A process locks the byte at this offset plus a permission number to hold that permission.
-const DOES: u32 = 100;
+const PERMISSION_BASE: u32 = 100;
 /// The corresponding offset for denying a permission to other processes.
-const FORBIDS: u32 = 200;
+const DENY_BASE: u32 = 200;
 
 const READ: u32 = 0;
 const WRITE: u32 = 1;
@@ -69,17 +69,20 @@ impl Lock {
         others: Others,
     ) -> io::Result<Result<Option<Self>, User>> {
         let file = File::open(path)?;
-        let does: &[u32] = if read_only { &[READ] } else { &[READ, WRITE] };
-        let ours = does.iter().map(|what| DOES + what);
+        let permissions: &[u32] = if read_only { &[READ] } else { &[READ, WRITE] };
+        let ours = permissions
+            .iter()
+            .map(|permission| PERMISSION_BASE + permission);
         let ours: Vec<_> = ours
-            .chain([WRITE, RESIZE].map(|what| FORBIDS + what))
+            .chain([WRITE, RESIZE].map(|permission| DENY_BASE + permission))
             .collect();
         // Lock before checking, so that at least one of two racing processes detects the other.
         if ours.iter().any(|byte| share(&file, *byte).is_err()) {
             return Ok(Ok(None));
         }
-        let theirs = does.iter().map(|what| FORBIDS + what);
-        let mut theirs = theirs.chain([WRITE, RESIZE].map(|what| DOES + what));
+        let theirs = permissions.iter().map(|permission| DENY_BASE + permission);
+        let mut theirs =
+            theirs.chain([WRITE, RESIZE].map(|permission| PERMISSION_BASE + permission));
         if others == Others::Gone || !theirs.any(|byte| is_locked(&file, byte).unwrap_or(false)) {
             return Ok(Ok(Some(Self { _file: file })));
         }

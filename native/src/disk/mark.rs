@@ -53,27 +53,27 @@ fn nameless() -> String {
 fn name_of(path: &Path) -> io::Result<Option<String>> {
     let found = fs::metadata(path)?;
     if !found.is_file() {
-        return Ok(device_name(&device_folder(found.rdev())));
+        return Ok(device_name(&sysfs_dir(found.rdev())));
     }
     let inode = format!("inode {}", found.ino());
     // Add the birth time, because new file systems on different hosts assign the same inode numbers.
-    let born = (!is_remote(path)?).then(|| born(path)).flatten();
-    Ok(Some(born.map_or_else(
+    let birth_time = (!is_remote(path)?).then(|| birth_time(path)).flatten();
+    Ok(Some(birth_time.map_or_else(
         || inode.clone(),
-        |born| format!("{inode} of {born}"),
+        |birth_time| format!("{inode} of {birth_time}"),
     )))
 }
 
 /// The birth time of a file, in seconds since 1970.
-fn born(path: &Path) -> Option<String> {
-    let told = statx(CWD, path, AtFlags::empty(), StatxFlags::BTIME).ok()?;
-    let is_told = told.stx_mask & StatxFlags::BTIME.bits() != 0;
-    let at = told.stx_btime;
-    is_told.then(|| format!("{}.{:09}", at.tv_sec, at.tv_nsec))
+fn birth_time(path: &Path) -> Option<String> {
+    let value = statx(CWD, path, AtFlags::empty(), StatxFlags::BTIME).ok()?;
+    let is_available = value.stx_mask & StatxFlags::BTIME.bits() != 0;
+    let at = value.stx_btime;
+    is_available.then(|| format!("{}.{:09}", at.tv_sec, at.tv_nsec))
 }
 
 /// The sysfs directory of a block device.
-pub fn device_folder(device: u64) -> PathBuf {
+pub fn sysfs_dir(device: u64) -> PathBuf {
     let (major, minor) = (major(device), minor(device));
     PathBuf::from(format!("/sys/dev/block/{major}:{minor}"))
 }
@@ -81,9 +81,9 @@ pub fn device_folder(device: u64) -> PathBuf {
 /// Reads the device-mapper UUID or WWID from a device's sysfs directory.
 fn device_name(folder: &Path) -> Option<String> {
     let read = |file: &str| {
-        let told = fs::read_to_string(folder.join(file)).ok()?;
-        let told = told.trim().to_owned();
-        (!told.is_empty()).then_some(told)
+        let value = fs::read_to_string(folder.join(file)).ok()?;
+        let value = value.trim().to_owned();
+        (!value.is_empty()).then_some(value)
     };
     if let Some(volume) = read("dm/uuid") {
         return Some(volume);
@@ -140,11 +140,11 @@ mod tests {
         let folder = tempfile::tempdir().expect("create or locate the directory");
         let disk = folder.path().join("disk");
         let partition = disk.join("part2");
-        let put = |file: &str, told: &str| {
+        let put = |file: &str, value: &str| {
             let path = disk.join(file);
             fs::create_dir_all(path.parent().expect("create or locate the directory"))
                 .expect("create the directory");
-            fs::write(path, told).expect("write");
+            fs::write(path, value).expect("write");
         };
         put("part2/partition", "2\n");
         put("device/wwid", "\n");

@@ -6,66 +6,66 @@ use fixedbitset::FixedBitSet;
 
 /// The dirty chunks of one disk.
 #[derive(Debug)]
-pub struct Marks {
+pub struct DirtySet {
     /// The chunks in which the replicas may differ.
-    differ: FixedBitSet,
+    dirty: FixedBitSet,
     /// Chunks with writes in flight. They always stay dirty.
-    under_way: Vec<Range<usize>>,
+    in_flight: Vec<Range<usize>>,
     /// The chunks that remain to be sent. `None` outside a resync.
     lacking: Option<FixedBitSet>,
     /// Ranges sent but not yet confirmed. The same chunk can be in flight twice.
     sent: Vec<Range<usize>>,
 }
 
-impl Marks {
+impl DirtySet {
     /// Creates a set with the given dirty chunks.
-    pub fn new(differ: FixedBitSet) -> Self {
+    pub fn new(dirty: FixedBitSet) -> Self {
         Self {
-            differ,
-            under_way: Vec::new(),
+            dirty,
+            in_flight: Vec::new(),
             lacking: None,
             sent: Vec::new(),
         }
     }
 
     /// Returns the dirty chunks.
-    pub fn differ(&self) -> &FixedBitSet {
-        &self.differ
+    pub fn dirty(&self) -> &FixedBitSet {
+        &self.dirty
     }
 
     /// Marks additional chunks dirty.
-    pub fn add(&mut self, parts: &FixedBitSet) {
-        self.differ.union_with(parts);
+    pub fn add(&mut self, chunks: &FixedBitSet) {
+        self.dirty.union_with(chunks);
     }
 
     /// Records the start of a write.
-    pub fn begin(&mut self, parts: Range<usize>) {
-        self.differ.insert_range(parts.clone());
-        self.under_way.push(parts);
+    pub fn begin(&mut self, chunks: Range<usize>) {
+        self.dirty.insert_range(chunks.clone());
+        self.in_flight.push(chunks);
     }
 
     /// Records the end of a write, which may have failed.
-    pub fn end(&mut self, parts: &Range<usize>) {
-        if let Some(at) = self.under_way.iter().position(|other| other == parts) {
-            self.under_way.swap_remove(at);
+    pub fn end(&mut self, chunks: &Range<usize>) {
+        if let Some(at) = self.in_flight.iter().position(|other| other == chunks) {
+            self.in_flight.swap_remove(at);
         }
         // Queue the chunks only now, because a read during the write may have returned torn data.
         if let Some(lacking) = &mut self.lacking {
-            lacking.insert_range(parts.clone());
+            lacking.insert_range(chunks.clone());
         }
     }
 
     /// Clears the dirty bits after both hosts have durably stored all completed writes.
     pub fn agree(&mut self) {
-        self.differ.clear();
-        for parts in &self.under_way {
-            self.differ.insert_range(parts.clone());
+        self.dirty.clear();
+        for chunks in &self.in_flight {
+            self.dirty.insert_range(chunks.clone());
         }
     }
 
     /// Starts a resync by queuing all dirty chunks.
     pub fn send(&mut self) {
-        self.lacking = Some(self.differ.clone());
+        self.lacking = Some(self.dirty.clone());
     }
 
     /// Ends the resync.
@@ -86,7 +86,7 @@ impl Marks {
         let lacking = self.lacking.as_mut()?;
         let start = first_from(lacking, from)?;
         let end = (start..lacking.len().min(start + most))
-            .find(|&part| !lacking.contains(part))
+            .find(|&chunk| !lacking.contains(chunk))
             .unwrap_or(lacking.len().min(start + most));
         lacking.remove_range(start..end);
         self.sent.push(start..end);
@@ -94,16 +94,16 @@ impl Marks {
     }
 
     /// Records that the peer has durably stored the oldest transfer of these chunks.
-    pub fn confirm(&mut self, parts: Range<usize>) {
-        if let Some(at) = self.sent.iter().position(|other| *other == parts) {
+    pub fn confirm(&mut self, chunks: Range<usize>) {
+        if let Some(at) = self.sent.iter().position(|other| *other == chunks) {
             self.sent.remove(at);
         }
-        for part in parts {
-            let mut newer = self.under_way.iter().chain(&self.sent);
-            let is_newer = self.lacking.as_ref().is_none_or(|lacking| lacking[part])
-                || newer.any(|other| other.contains(&part));
+        for chunk in chunks {
+            let mut newer = self.in_flight.iter().chain(&self.sent);
+            let is_newer = self.lacking.as_ref().is_none_or(|lacking| lacking[chunk])
+                || newer.any(|other| other.contains(&chunk));
             if !is_newer {
-                self.differ.remove(part);
+                self.dirty.remove(chunk);
             }
         }
     }
@@ -128,7 +128,7 @@ mod tests {
 
     use super::*;
 
-    const PARTS: usize = 150;
+    const CHUNKS: usize = 150;
 
     #[derive(Debug, Clone)]
     enum Step {
@@ -143,10 +143,10 @@ mod tests {
     }
 
     fn steps() -> impl Strategy<Value = Vec<Step>> {
-        let parts =
-            (0..PARTS, 1..20usize).prop_map(|(from, length)| from..(from + length).min(PARTS));
+        let chunks =
+            (0..CHUNKS, 1..20usize).prop_map(|(from, length)| from..(from + length).min(CHUNKS));
         let step = prop_oneof![
-            2 => parts.prop_map(Step::Begin),
+            2 => chunks.prop_map(Step::Begin),
             2 => any::<usize>().prop_map(Step::End),
             3 => (1..40usize).prop_map(Step::Take),
             2 => Just(Step::Confirm),
@@ -158,53 +158,53 @@ mod tests {
         /// Models both replicas as chunk versions. Differing chunks must stay dirty for any interleaving of reads and
         /// writes.
         #[test]
-        fn whatever_differs_is_marked(steps in steps(), at_first in prop::collection::vec(any::<bool>(), PARTS)) {
-            let mut marks = Marks::new((0..PARTS).filter(|&part| at_first[part]).collect());
-            marks.differ.grow(PARTS);
+        fn differing_chunks_stay_dirty(steps in steps(), at_first in prop::collection::vec(any::<bool>(), CHUNKS)) {
+            let mut marks = DirtySet::new((0..CHUNKS).filter(|&chunk| at_first[chunk]).collect());
+            marks.dirty.grow(CHUNKS);
             marks.send();
             let mut ours: Vec<usize> = at_first.iter().map(|differs| usize::from(*differs)).collect();
-            let mut theirs = vec![0; PARTS];
-            let (mut under_way, mut sent) = (Vec::new(), std::collections::VecDeque::new());
+            let mut theirs = vec![0; CHUNKS];
+            let (mut in_flight, mut sent) = (Vec::new(), std::collections::VecDeque::new());
             let mut from = 0;
             for (number, step) in steps.into_iter().enumerate() {
                 match step {
-                    Step::Begin(parts) => {
-                        marks.begin(parts.clone());
-                        under_way.push(parts);
+                    Step::Begin(chunks) => {
+                        marks.begin(chunks.clone());
+                        in_flight.push(chunks);
                     }
-                    Step::End(which) if !under_way.is_empty() => {
-                        let parts: Range<usize> = under_way.swap_remove(which % under_way.len());
-                        ours[parts.clone()].fill(number + 2);
-                        marks.end(&parts);
+                    Step::End(which) if !in_flight.is_empty() => {
+                        let chunks: Range<usize> = in_flight.swap_remove(which % in_flight.len());
+                        ours[chunks.clone()].fill(number + 2);
+                        marks.end(&chunks);
                     }
                     Step::Take(most) => match marks.take(from, most) {
-                        Some(parts) => {
-                            sent.push_back((parts.clone(), ours[parts.clone()].to_vec()));
-                            from = parts.end;
+                        Some(chunks) => {
+                            sent.push_back((chunks.clone(), ours[chunks.clone()].to_vec()));
+                            from = chunks.end;
                         }
                         None => from = 0,
                     },
                     Step::Confirm => {
-                        if let Some((parts, versions)) = sent.pop_front() {
-                            theirs[parts.clone()].copy_from_slice(&versions);
-                            marks.confirm(parts);
+                        if let Some((chunks, versions)) = sent.pop_front() {
+                            theirs[chunks.clone()].copy_from_slice(&versions);
+                            marks.confirm(chunks);
                         }
                     }
                     Step::End(_) => {}
                 }
-                for part in 0..PARTS {
-                    prop_assert!(ours[part] == theirs[part] || marks.differ()[part], "part {}", part);
+                for chunk in 0..CHUNKS {
+                    prop_assert!(ours[chunk] == theirs[chunk] || marks.dirty()[chunk], "part {}", chunk);
                 }
             }
-            for parts in under_way {
-                ours[parts.clone()].fill(1000);
-                marks.end(&parts);
+            for chunks in in_flight {
+                ours[chunks.clone()].fill(1000);
+                marks.end(&chunks);
             }
-            for (parts, versions) in sent {
-                theirs[parts].copy_from_slice(&versions);
+            for (chunks, versions) in sent {
+                theirs[chunks].copy_from_slice(&versions);
             }
-            while let Some(parts) = marks.take(0, PARTS) {
-                theirs[parts.clone()].copy_from_slice(&ours[parts]);
+            while let Some(chunks) = marks.take(0, CHUNKS) {
+                theirs[chunks.clone()].copy_from_slice(&ours[chunks]);
             }
             prop_assert_eq!(ours, theirs);
         }

@@ -9,13 +9,13 @@ use rustix::fs::{AtFlags, CWD, OFlags, StatxFlags, statx};
 
 use super::backing::Backing;
 use super::daemon::{Access, Daemon, Image};
-use super::mark::{device_folder, is_remote};
+use super::mark::{is_remote, sysfs_dir};
 use super::store_error::StoreError;
 
 /// The minimum block size.
 const SECTOR_BYTES: u32 = 512;
 /// The block size assumed if the file system does not report its direct I/O alignment.
-const CAUTIOUS_BLOCK_BYTES: u32 = 4096;
+const FALLBACK_BLOCK_BYTES: u32 = 4096;
 
 /// The location of a storage backend.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,12 +49,12 @@ impl Place {
         match self {
             Self::Raw(path) => size_of_raw(path),
             Self::Image(image) => {
-                let looked = Daemon::start(image, Access::Look);
-                let looked = looked.map_err(|source| StoreError::Find {
+                let daemon = Daemon::start(image, Access::Query);
+                let daemon = daemon.map_err(|source| StoreError::Find {
                     store: self.name(),
                     source,
                 })?;
-                Ok((looked.export().bytes, looked.export().block_bytes))
+                Ok((daemon.export().bytes, daemon.export().block_bytes))
             }
         }
     }
@@ -71,7 +71,7 @@ impl Place {
         if found.is_file() {
             return is_remote(path).is_ok_and(|is_remote| !is_remote);
         }
-        let read = |file: &str| fs::read_to_string(device_folder(found.rdev()).join(file));
+        let read = |file: &str| fs::read_to_string(sysfs_dir(found.rdev()).join(file));
         let most = read("queue/write_zeroes_max_bytes")
             .or_else(|_| read("../queue/write_zeroes_max_bytes"));
         most.is_ok_and(|most| most.trim() != "0")
@@ -128,19 +128,19 @@ fn size_of_raw(path: &Path) -> Result<(u64, u32), StoreError> {
 
 /// The `O_DIRECT` alignment that the file system reports (since Linux 6.1), or a safe default.
 fn block_of_file(path: &Path) -> u32 {
-    let told = statx(CWD, path, AtFlags::empty(), StatxFlags::DIOALIGN).ok();
-    let told = told.filter(|told| told.stx_mask & StatxFlags::DIOALIGN.bits() != 0);
-    match told.map_or(0, |told| {
-        told.stx_dio_offset_align.max(told.stx_dio_mem_align)
+    let stat = statx(CWD, path, AtFlags::empty(), StatxFlags::DIOALIGN).ok();
+    let stat = stat.filter(|stat| stat.stx_mask & StatxFlags::DIOALIGN.bits() != 0);
+    match stat.map_or(0, |stat| {
+        stat.stx_dio_offset_align.max(stat.stx_dio_mem_align)
     }) {
-        0 => CAUTIOUS_BLOCK_BYTES,
+        0 => FALLBACK_BLOCK_BYTES,
         align => align.max(SECTOR_BYTES),
     }
 }
 
 /// Reads the size and block size of a device from sysfs, without opening the device.
 fn size_of_device(device: u64) -> io::Result<(u64, u32)> {
-    let folder = device_folder(device);
+    let folder = sysfs_dir(device);
     let read = |file: &str| fs::read_to_string(folder.join(file));
     // A partition uses the queue limits of its parent disk.
     let block =

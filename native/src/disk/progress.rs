@@ -19,7 +19,7 @@ const PIECE_BYTES: u64 = 1 << 20;
 ///
 /// # Errors
 /// The error from `read`.
-pub fn carried_out(
+pub fn position(
     writes: &Writes,
     disks: &[usize],
     read: impl Fn(usize, u64, &mut Buffer) -> io::Result<()>,
@@ -41,7 +41,7 @@ pub fn carried_out(
         for piece in all.iter().flat_map(|(range, _)| pieces(range)) {
             let mut found = Buffer::new(in_memory(piece.end - piece.start));
             read(disk, piece.start, &mut found)?;
-            tally.look(&by_segment, &piece, &found);
+            tally.compare(&by_segment, &piece, &found);
         }
     }
     Ok(tally.most())
@@ -65,7 +65,7 @@ struct Seen {
     /// The first position that has not been counted.
     from: usize,
     /// Whether the sector matches the latest write scanned. Any contents match before the first write.
-    is_there: bool,
+    is_match: bool,
 }
 
 impl Tally {
@@ -77,11 +77,11 @@ impl Tally {
     }
 
     /// Compares the data `found` at `place` with the writes of each segment.
-    fn look(&mut self, by_segment: &[&Extents], place: &Range<u64>, found: &[u8]) {
+    fn compare(&mut self, by_segment: &[&Extents], place: &Range<u64>, found: &[u8]) {
         let mut sectors = vec![
             Seen {
                 from: 0,
-                is_there: true
+                is_match: true
             };
             found.len() / SECTOR_BYTES
         ];
@@ -92,21 +92,21 @@ impl Tally {
                 for (at, seen) in sectors[first..first + count].iter_mut().enumerate() {
                     let bytes = |at: usize| at * SECTOR_BYTES..(at + 1) * SECTOR_BYTES;
                     let there = &found[bytes(first + at)];
-                    let is_there = match &content {
+                    let is_match = match &content {
                         Content::Data(data) => data[bytes(at)] == *there,
                         Content::Zeroes { .. } => there.iter().all(|byte| *byte == 0),
                     };
                     // A segment may be partly written.
-                    if seen.is_there {
+                    if seen.is_match {
                         self.count(seen.from..before + 1);
                     }
-                    let from = before + usize::from(seen.is_there);
-                    *seen = Seen { from, is_there };
+                    let from = before + usize::from(seen.is_match);
+                    *seen = Seen { from, is_match };
                 }
             }
         }
         self.sectors += sectors.len().cast_signed();
-        for seen in sectors.iter().filter(|seen| seen.is_there) {
+        for seen in sectors.iter().filter(|seen| seen.is_match) {
             self.count(seen.from..by_segment.len() + 1);
         }
     }
@@ -205,7 +205,7 @@ mod tests {
 
         /// A host fails partway through a segment, and another host finds the replay position.
         #[test]
-        fn what_is_there_is_what_some_segments_and_a_part_of_the_next_have(
+        fn replay_position_explains_disk_contents(
             steps in steps(), done in 0..8usize, part in any::<u8>(), original in any::<[[u8; SECTORS]; DISKS]>(),
         ) {
             let writes = log(&steps);
@@ -216,7 +216,7 @@ mod tests {
             if done < count {
                 play(&writes, done, |sector| part & 1 << sector != 0, &mut disks);
             }
-            let found = carried_out(&writes, &[0, 1], |disk, at, into| {
+            let found = position(&writes, &[0, 1], |disk, at, into| {
                 let sectors = into.chunks_mut(SECTOR_BYTES).zip(&disks[disk][in_memory(at) / SECTOR_BYTES..]);
                 sectors.for_each(|(into, byte)| into.fill(*byte));
                 Ok(())

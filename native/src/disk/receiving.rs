@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use super::bitmap::Bitmap;
 use super::bitmap_file::Copy;
-use super::carry_out::{LostWrite, Stores, carry_on, carry_out};
+use super::carry_out::{LostWrite, Stores, carry_out, replay};
 use super::copies::{Identity, Stored};
 use super::lock::Others;
-use super::sending::{Tidied, marked};
+use super::sending::{BitmapCleaner, marked};
 use super::shared::Shared;
 use super::store::Store;
 use super::store_error::StoreError;
@@ -21,7 +21,7 @@ use crate::limits::{COPY_STUCK_AFTER, DISK_PATIENCE};
 #[derive(Debug)]
 enum Item {
     /// Adopts these replica IDs. The replicas are inconsistent until the first epoch arrives.
-    Become(Vec<Identity>),
+    BeginResync(Vec<Identity>),
     Parts(Writes),
     Epoch(u64, Arc<Writes>),
 }
@@ -59,7 +59,7 @@ fn done(stores: &[Store]) -> u64 {
 }
 
 #[derive(Debug)]
-struct Table {
+struct Inner {
     state: Mutex<State>,
     changed: Condvar,
     disks: Arc<Shared>,
@@ -67,37 +67,37 @@ struct Table {
 
 /// The receiver. It may write to the replicas for as long as it exists.
 #[derive(Debug)]
-pub struct Receiving {
-    table: Arc<Table>,
+pub struct Receiver {
+    inner: Arc<Inner>,
     writer: Option<JoinHandle<()>>,
 }
 
-impl Receiving {
+impl Receiver {
     /// Starts the writer thread, which opens the replicas.
     ///
     /// # Errors
     /// If the thread cannot be spawned.
     pub fn start(disks: &Arc<Shared>) -> io::Result<Self> {
-        let table = Arc::new(Table {
+        let inner = Arc::new(Inner {
             state: Mutex::default(),
             changed: Condvar::new(),
             disks: Arc::clone(disks),
         });
-        let writer = Some(write(&table, false)?);
-        Ok(Self { table, writer })
+        let writer = Some(write(&inner, false)?);
+        Ok(Self { inner, writer })
     }
 
     /// Restarts a failed writer to retry the failed item and the rest of the queue.
     ///
     /// # Errors
     /// If the thread cannot be spawned.
-    pub fn go_on(&mut self) -> io::Result<()> {
-        let mut state = self.table.lock();
+    pub fn retry(&mut self) -> io::Result<()> {
+        let mut state = self.inner.lock();
         if !state.has_ended || state.queue.is_empty() {
             return Ok(());
         }
         // The new thread blocks on the state lock until the state has been reset.
-        let writer = write(&self.table, true)?;
+        let writer = write(&self.inner, true)?;
         (state.has_ended, state.lost) = (false, None);
         drop(state);
         if let Some(former) = self.writer.replace(writer) {
@@ -108,7 +108,7 @@ impl Receiving {
 
     /// See [`super::Copies::receive`].
     pub fn receive(&self, copies: Vec<Identity>) {
-        self.put(Item::Become(copies));
+        self.put(Item::BeginResync(copies));
     }
 
     /// See [`super::Copies::take_parts`].
@@ -126,8 +126,8 @@ impl Receiving {
     /// # Errors
     /// A failed write, which is reported only once, or stalled I/O.
     pub fn stored(&self) -> Result<Stored, LostWrite> {
-        let state = &mut *self.table.lock();
-        let stuck = |state| self.table.stuck(state, COPY_STUCK_AFTER);
+        let state = &mut *self.inner.lock();
+        let stuck = |state| self.inner.stuck(state, COPY_STUCK_AFTER);
         match state.lost.take().or_else(|| stuck(state)) {
             Some(lost) => Err(lost),
             None => Ok(std::mem::take(&mut state.stored)),
@@ -135,24 +135,24 @@ impl Receiving {
     }
 
     fn put(&self, item: Item) {
-        self.table.lock().queue.push_back(item);
-        self.table.changed.notify_all();
+        self.inner.lock().queue.push_back(item);
+        self.inner.changed.notify_all();
     }
 
     /// Waits until the queue has been stored. This is safe because each item is either acknowledged or disposable. If I/O
-    /// stalls for `patience`, the call fails and the writer thread keeps running.
+    /// stalls for `timeout`, the call fails and the writer thread keeps running.
     ///
     /// # Errors
     /// The failed or stalled write.
-    pub fn close(&mut self, patience: Duration) -> Result<(), LostWrite> {
-        let mut state = self.table.lock();
+    pub fn close(&mut self, timeout: Duration) -> Result<(), LostWrite> {
+        let mut state = self.inner.lock();
         state.is_closing = true;
-        self.table.changed.notify_all();
+        self.inner.changed.notify_all();
         while !state.has_ended {
-            if let Some(stuck) = self.table.stuck(&mut state, patience) {
+            if let Some(stuck) = self.inner.stuck(&mut state, timeout) {
                 return Err(stuck);
             }
-            let waited = (self.table.changed).wait_timeout(state, Duration::from_millis(100));
+            let waited = (self.inner.changed).wait_timeout(state, Duration::from_millis(100));
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
         let lost = state.lost.take();
@@ -165,27 +165,27 @@ impl Receiving {
 
     /// Whether the writer thread has finished.
     pub fn has_ended(&self) -> bool {
-        self.table.lock().has_ended
+        self.inner.lock().has_ended
     }
 
     /// Whether the receiver has stopped accepting data.
     pub fn is_closed(&self) -> bool {
-        self.table.lock().is_closing
+        self.inner.lock().is_closing
     }
 }
 
-/// Spawns the writer thread. `is_again` means that the first item may be partly written.
-fn write(table: &Arc<Table>, is_again: bool) -> io::Result<JoinHandle<()>> {
-    let table = Arc::clone(table);
+/// Spawns the writer thread. `is_retry` means that the first item may be partly written.
+fn write(inner: &Arc<Inner>, is_retry: bool) -> io::Result<JoinHandle<()>> {
+    let inner = Arc::clone(inner);
     let writer = thread::Builder::new().name("disk-replica".to_owned());
     writer.spawn(move || {
-        table.write_on(is_again);
-        table.lock().has_ended = true;
-        table.changed.notify_all();
+        inner.write_loop(is_retry);
+        inner.lock().has_ended = true;
+        inner.changed.notify_all();
     })
 }
 
-impl Table {
+impl Inner {
     /// Returns an error if I/O has made no progress for `after`.
     fn stuck(&self, state: &mut State, after: Duration) -> Option<LostWrite> {
         let busy = state.busy.as_mut()?;
@@ -202,7 +202,7 @@ impl Table {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn write_on(&self, mut is_again: bool) {
+    fn write_loop(&self, mut is_retry: bool) {
         let stores = &self.disks.stores;
         // Allow extra time, because opening an image starts a storage daemon.
         let opened_by = Instant::now() + DISK_PATIENCE;
@@ -211,10 +211,10 @@ impl Table {
         let mut failure = copies
             .filter(|store| store.marks().is_some())
             .find_map(|store| {
-                let source = store.open_for_copying(Others::Live).err()?;
+                let source = store.open_for_resync(Others::Live).err()?;
                 Some(store.lost(io::Error::other(source)))
             });
-        let mut tidied = Tidied::now();
+        let mut cleaner = BitmapCleaner::now();
         loop {
             if let Some(lost) = failure.take() {
                 let mut state = self.lock();
@@ -232,34 +232,34 @@ impl Table {
             state.busy = next.is_some().then(|| Busy::since(Instant::now(), stores));
             drop(state);
             let Some(item) = next else { return };
-            if let Err(lost) = self.store(&item, std::mem::take(&mut is_again)) {
+            if let Err(lost) = self.store(&item, std::mem::take(&mut is_retry)) {
                 self.lock().queue.push_front(item);
                 failure = Some(lost);
                 continue;
             }
             let mut state = self.lock();
             match item {
-                Item::Become(_) => {}
+                Item::BeginResync(_) => {}
                 Item::Parts(_) => state.stored.batches += 1,
                 Item::Epoch(epoch, _) => state.stored.epoch = Some(epoch),
             }
             drop(state);
             self.disks.wake.ring();
             // The stall timer is still running: the bitmap may be on another device, which can also hang.
-            tidied.look(stores);
+            cleaner.run_if_due(stores);
         }
     }
 
-    fn store(&self, item: &Item, is_again: bool) -> Result<(), LostWrite> {
+    fn store(&self, item: &Item, is_retry: bool) -> Result<(), LostWrite> {
         let stores = &self.disks.stores;
         for store in stores {
             // Ignore a transient lookup failure, because the backend is still open.
-            if let Err(replaced @ StoreError::Replaced { .. }) = store.is_itself() {
+            if let Err(replaced @ StoreError::Replaced { .. }) = store.verify_identity() {
                 return Err(store.lost(io::Error::other(replaced)));
             }
         }
         match item {
-            Item::Become(copies) => {
+            Item::BeginResync(copies) => {
                 for Identity { disk, id } in copies {
                     let store = stores.get(usize::from(*disk));
                     let Some((store, marks)) =
@@ -296,8 +296,8 @@ impl Table {
                 }
                 // The primary takes a checkpoint only after it has stored all earlier epochs.
                 marked(stores).for_each(Bitmap::agree);
-                if is_again {
-                    carry_on(stores, writes, Stores::Copies)
+                if is_retry {
+                    replay(stores, writes, Stores::Copies)
                 } else {
                     carry_out(stores, writes, Stores::Copies)
                 }

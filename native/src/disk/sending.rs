@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::bitmap::{Bitmap, part_bytes};
+use super::bitmap::{Bitmap, chunk_bytes};
 use super::bitmap_file::Copy;
 use super::buffer::Buffer;
 use super::copies::{Identity, Marked, Rest};
@@ -21,11 +21,11 @@ use super::writes::Writes;
 use crate::limits::{COPY_AHEAD, COPY_BATCH_BYTES, COPY_PIECE_BYTES, MARKS_TIDIED_EVERY};
 
 /// A disk number and a range of chunks.
-type Parts = (usize, Range<usize>);
+type Chunks = (usize, Range<usize>);
 
 #[derive(Debug)]
 struct Batch {
-    parts: Vec<Parts>,
+    chunks: Vec<Chunks>,
     writes: Arc<Writes>,
 }
 
@@ -43,10 +43,10 @@ enum Pace {
 
 /// A round-robin cursor, which prevents frequently written chunks from starving the others.
 #[derive(Debug, Default)]
-struct Turn {
+struct Cursor {
     disk: usize,
     /// The next chunk of each disk.
-    parts: Vec<usize>,
+    chunks: Vec<usize>,
 }
 
 #[derive(Debug, Default)]
@@ -56,16 +56,16 @@ struct State {
     /// Whether the bitmaps of both hosts have been merged.
     has_begun: bool,
     is_reading: bool,
-    next: Turn,
+    next: Cursor,
     ready: Option<Batch>,
     /// Batches that await confirmation, oldest first.
-    unconfirmed: VecDeque<Vec<Parts>>,
+    unconfirmed: VecDeque<Vec<Chunks>>,
     failure: Option<io::Error>,
     pace: Pace,
 }
 
 #[derive(Debug)]
-struct Table {
+struct Inner {
     state: Mutex<State>,
     changed: Condvar,
     disks: Arc<Shared>,
@@ -73,12 +73,12 @@ struct Table {
 
 /// A running resync.
 #[derive(Debug)]
-pub struct Sending {
-    table: Arc<Table>,
+pub struct Sender {
+    inner: Arc<Inner>,
     reader: JoinHandle<()>,
 }
 
-impl Sending {
+impl Sender {
     /// Starts a resync against the peer's bitmaps. The new reader first waits for the `former` one to exit.
     ///
     /// # Errors
@@ -88,42 +88,42 @@ impl Sending {
         theirs: Vec<Marked>,
         former: Option<JoinHandle<()>>,
     ) -> io::Result<Self> {
-        let table = Arc::new(Table {
+        let inner = Arc::new(Inner {
             state: Mutex::default(),
             changed: Condvar::new(),
             disks: Arc::clone(disks),
         });
         let reader = thread::Builder::new().name("disk-copy".to_owned());
         let reader = {
-            let table = Arc::clone(&table);
+            let inner = Arc::clone(&inner);
             reader.spawn(move || {
                 if let Some(former) = former {
                     let _ = former.join();
                 }
-                table.read_on(&theirs);
-                marked(&table.disks.stores).for_each(Bitmap::end_sending);
+                inner.read_loop(&theirs);
+                marked(&inner.disks.stores).for_each(Bitmap::end_sending);
             })?
         };
-        Ok(Self { table, reader })
+        Ok(Self { inner, reader })
     }
 
     /// Asks the reader to stop, without waiting for it.
     pub fn end(self) -> JoinHandle<()> {
-        self.table.lock().pace = Pace::Ended;
-        self.table.changed.notify_all();
+        self.inner.lock().pace = Pace::Ended;
+        self.inner.changed.notify_all();
         self.reader
     }
 
     /// Returns the replica IDs once, after the bitmaps have been merged.
     pub fn begun(&self) -> Option<Vec<Identity>> {
-        self.table.lock().begun.take()
+        self.inner.lock().begun.take()
     }
 
     /// Returns the next batch if one is ready.
     pub fn next(&self) -> Option<Arc<Writes>> {
-        let next = self.table.lock().take_ready();
+        let next = self.inner.lock().take_ready();
         // Always wake the reader: the guest may have dirtied more chunks.
-        self.table.changed.notify_all();
+        self.inner.changed.notify_all();
         next
     }
 
@@ -132,21 +132,21 @@ impl Sending {
     /// # Errors
     /// The I/O error of a backend.
     pub fn rest(&self, most: Duration) -> io::Result<Rest> {
-        let mut state = self.table.lock();
+        let mut state = self.inner.lock();
         state.pace = Pace::Rest;
-        self.table.changed.notify_all();
+        self.inner.changed.notify_all();
         let waits = |state: &mut State| {
-            let is_more = state.is_reading || !state.has_begun || self.table.is_lacking();
+            let is_more = state.is_reading || !state.has_begun || self.inner.is_lacking();
             state.failure.is_none() && state.ready.is_none() && is_more
         };
-        let waited = (self.table.changed).wait_timeout_while(state, most, waits);
+        let waited = (self.inner.changed).wait_timeout_while(state, most, waits);
         let (mut state, waited) = waited.unwrap_or_else(PoisonError::into_inner);
         if let Some(failure) = state.failure.take() {
             return Err(failure);
         }
         let batch = state.take_ready();
         drop(state);
-        self.table.changed.notify_all();
+        self.inner.changed.notify_all();
         Ok(match batch {
             Some(batch) => Rest::Batch(batch),
             None if waited.timed_out() => Rest::Awaited,
@@ -156,42 +156,42 @@ impl Sending {
 
     /// The number of bytes left to send, or `None` before the bitmaps are merged.
     pub fn lacking(&self) -> Option<u64> {
-        let is_known = self.table.lock().has_begun;
-        is_known.then(|| marked(&self.table.disks.stores).map(Bitmap::lacking).sum())
+        let is_known = self.inner.lock().has_begun;
+        is_known.then(|| marked(&self.inner.disks.stores).map(Bitmap::lacking).sum())
     }
 
     /// Takes the error that stopped the reader, if any.
     pub fn failure(&self) -> Option<io::Error> {
-        self.table.lock().failure.take()
+        self.inner.lock().failure.take()
     }
 
     /// Records that the peer has durably stored the oldest batch.
     pub fn confirm(&self) {
-        let parts = self.table.lock().unconfirmed.pop_front();
-        for (disk, parts) in parts.into_iter().flatten() {
-            if let Some(marks) = self.table.disks.stores[disk].marks() {
-                marks.confirm(parts);
+        let chunks = self.inner.lock().unconfirmed.pop_front();
+        for (disk, chunks) in chunks.into_iter().flatten() {
+            if let Some(marks) = self.inner.disks.stores[disk].marks() {
+                marks.confirm(chunks);
             }
         }
-        self.table.changed.notify_all();
+        self.inner.changed.notify_all();
     }
 }
 
 impl State {
     fn take_ready(&mut self) -> Option<Arc<Writes>> {
-        let Batch { parts, writes } = self.ready.take()?;
-        self.unconfirmed.push_back(parts);
+        let Batch { chunks, writes } = self.ready.take()?;
+        self.unconfirmed.push_back(chunks);
         Some(writes)
     }
 }
 
-impl Table {
+impl Inner {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn read_on(&self, theirs: &[Marked]) {
-        let begun = unite(&self.disks.stores, theirs);
+    fn read_loop(&self, theirs: &[Marked]) {
+        let begun = merge_bitmaps(&self.disks.stores, theirs);
         let mut state = self.lock();
         match begun {
             Ok(copies) => (state.begun, state.has_begun) = (Some(copies), true),
@@ -239,9 +239,9 @@ pub fn marked(stores: &[Store]) -> impl Iterator<Item = &Bitmap> {
 /// The time at which clean bits were last cleared in the bitmap files. Clearing makes random writes wait for bitmap updates
 /// again, but limits a resync to the chunks written since.
 #[derive(Debug)]
-pub struct Tidied(Instant);
+pub struct BitmapCleaner(Instant);
 
-impl Tidied {
+impl BitmapCleaner {
     /// Starts the interval.
     pub fn now() -> Self {
         Self(Instant::now())
@@ -249,7 +249,7 @@ impl Tidied {
 
     /// Clears the bits if the interval has elapsed. A failure only leaves extra dirty bits. The next write that needs a
     /// bitmap update reports the error.
-    pub fn look(&mut self, stores: &[Store]) {
+    pub fn run_if_due(&mut self, stores: &[Store]) {
         if self.0.elapsed() >= MARKS_TIDIED_EVERY {
             *self = Self::now();
             for marks in marked(stores) {
@@ -261,7 +261,7 @@ impl Tidied {
 
 /// Durably merges the peer's bitmaps into the local ones. Unrelated replicas are marked fully dirty. They get a new common
 /// ID, because a third replica may have the old one.
-fn unite(stores: &[Store], theirs: &[Marked]) -> io::Result<Vec<Identity>> {
+fn merge_bitmaps(stores: &[Store], theirs: &[Marked]) -> io::Result<Vec<Identity>> {
     let mut copies = Vec::new();
     for Marked { copy, marks } in theirs {
         let store = stores.get(usize::from(copy.disk)).and_then(Store::marks);
@@ -287,38 +287,38 @@ fn unite(stores: &[Store], theirs: &[Marked]) -> io::Result<Vec<Identity>> {
 /// The maximum memory charge of a batch on the receiver, for the given disk sizes. A batch exceeds its nominal size by at
 /// most one read, and splitting it into frames adds overhead.
 pub fn batch_charge_max(disks: &[u64]) -> u64 {
-    let part = disks.iter().map(|bytes| part_bytes(*bytes)).max();
+    let part = disks.iter().map(|bytes| chunk_bytes(*bytes)).max();
     2 * (COPY_BATCH_BYTES + COPY_PIECE_BYTES.max(part.unwrap_or(0)))
 }
 
 /// Reads the next batch and flushes the local disks so that its data is durable. Returns `None` if no chunks remain.
-fn read_batch(disks: &Shared, next: &mut Turn) -> io::Result<Option<Batch>> {
+fn read_batch(disks: &Shared, next: &mut Cursor) -> io::Result<Option<Batch>> {
     let stores = &disks.stores;
-    next.parts.resize(stores.len(), 0);
+    next.chunks.resize(stores.len(), 0);
     let mut writes = Writes::new(stores.len());
-    let (mut parts, mut bytes) = (Vec::new(), 0);
+    let (mut chunks, mut bytes) = (Vec::new(), 0);
     let mut last = None;
-    let in_turn = (next.disk..stores.len()).chain(0..next.disk);
-    for disk in in_turn {
+    let round_robin = (next.disk..stores.len()).chain(0..next.disk);
+    for disk in round_robin {
         let store = &stores[disk];
         let Some(marks) = store.marks() else { continue };
-        let most = usize::try_from(COPY_PIECE_BYTES / marks.part_bytes()).unwrap_or(1);
-        let before = parts.len();
+        let most = usize::try_from(COPY_PIECE_BYTES / marks.chunk_bytes()).unwrap_or(1);
+        let before = chunks.len();
         while bytes < COPY_BATCH_BYTES
             && let Some(taken) =
-                (marks.take(next.parts[disk], most.max(1))).or_else(|| marks.take(0, most.max(1)))
+                (marks.take(next.chunks[disk], most.max(1))).or_else(|| marks.take(0, most.max(1)))
         {
-            next.parts[disk] = taken.end;
+            next.chunks[disk] = taken.end;
             let range = marks.range_of(&taken);
             bytes += range.end - range.start;
             read_piece(store, disk, range, &mut writes)?;
-            parts.push((disk, taken));
+            chunks.push((disk, taken));
         }
-        if parts.len() > before {
+        if chunks.len() > before {
             // A backend reports a flush error only once, so record it for the guest's next flush.
             if let Err(error) = store.flush() {
                 if Failure::of_store(&error) == Failure::Io {
-                    disks.lock().unsaid.insert(disk);
+                    disks.lock().pending_flush_errors.insert(disk);
                 }
                 return Err(error);
             }
@@ -331,7 +331,7 @@ fn read_batch(disks: &Shared, next: &mut Turn) -> io::Result<Option<Batch>> {
         next.disk = (last + 1) % stores.len();
     }
     let writes = Arc::new(writes);
-    Ok((!parts.is_empty()).then_some(Batch { parts, writes }))
+    Ok((!chunks.is_empty()).then_some(Batch { chunks, writes }))
 }
 
 /// Reads `range` into `writes`. Zero runs become write-zeroes entries, which carry no data.
@@ -346,7 +346,7 @@ fn read_piece(
     let mut buffer = Buffer::new(length);
     store.read(range.start, &mut buffer)?;
     let is_zero: Vec<bool> = (buffer.chunks(STRETCH_BYTES))
-        .map(|stretch| stretch.iter().all(|byte| *byte == 0))
+        .map(|extent| extent.iter().all(|byte| *byte == 0))
         .collect();
     let data = Bytes::from_owner(buffer);
     let mut from = 0;

@@ -58,7 +58,7 @@ pub fn serve(socket: &UnixStream, medium: &impl Medium) -> Result<(), ProtocolEr
         export,
         medium,
         requests: Mutex::new(Some(BufReader::with_capacity(DISK_RECEIVE_BYTES, socket))),
-        answers: Mutex::new(socket),
+        replies: Mutex::new(socket),
     };
     thread::scope(|scope| {
         let workers: Vec<_> = (0..DISK_WORKERS)
@@ -76,7 +76,7 @@ struct Server<'a, M> {
     medium: &'a M,
     /// The worker that holds this lock receives the next request. `None` after the connection ends.
     requests: Mutex<Option<BufReader<&'a UnixStream>>>,
-    answers: Mutex<&'a UnixStream>,
+    replies: Mutex<&'a UnixStream>,
 }
 
 impl<M: Medium> Server<'_, M> {
@@ -105,14 +105,14 @@ impl<M: Medium> Server<'_, M> {
                     None
                 }
             };
-            self.carry_out(request, data, &mut read)?;
+            self.execute(request, data, &mut read)?;
             if read.len() > DISK_READ_KEPT_BYTES {
                 read = Buffer::new(0);
             }
         }
     }
 
-    fn carry_out(
+    fn execute(
         &self,
         request: Request,
         data: Buffer,
@@ -142,7 +142,7 @@ impl<M: Medium> Server<'_, M> {
         });
         let head = reply(request.cookie, outcome);
         Ok(write_both(
-            *lock(&self.answers),
+            *lock(&self.replies),
             &head,
             if outcome.is_ok() { read } else { &[] },
         )?)

@@ -72,7 +72,7 @@ pub struct State {
     pub refused: Option<Refused>,
     /// Disks with a flush error that the guest has not received yet. QEMU flushes at every pause and ignores the result. A
     /// flush by the resync reader also consumes the error.
-    pub unsaid: BTreeSet<usize>,
+    pub pending_flush_errors: BTreeSet<usize>,
     /// Set when the disks are dropped, to release all waiters.
     pub has_ended: bool,
 }
@@ -87,7 +87,7 @@ impl State {
     }
 
     /// Whether a new write must block.
-    pub fn holds_up(&self) -> bool {
+    pub fn blocks_writes(&self) -> bool {
         match self.mode {
             Mode::Held => self.is_full() && !self.is_drained && !self.is_unbounded,
             Mode::Through => self.is_behind(),
@@ -122,7 +122,7 @@ pub struct Shared {
     pub stores: Vec<Store>,
     state: Mutex<State>,
     /// Whether a probe of the backends is pending.
-    in_doubt: AtomicBool,
+    probe_pending: AtomicBool,
     pub changed: Condvar,
     /// Signalled when writeback completes or fails, or when a checkpoint is needed.
     pub wake: Wake,
@@ -143,28 +143,29 @@ impl Shared {
                 refused_at: None,
                 lost: None,
                 refused: None,
-                unsaid: BTreeSet::new(),
+                pending_flush_errors: BTreeSet::new(),
                 has_ended: false,
             }),
             stores,
-            in_doubt: AtomicBool::new(false),
+            probe_pending: AtomicBool::new(false),
             changed: Condvar::new(),
             wake,
         }
     }
 
     /// Requests a probe of the backends, or marks it complete.
-    pub fn doubt(&self, is_in_doubt: bool) {
+    pub fn set_probe_pending(&self, is_probe_pending: bool) {
         // Hold the lock to prevent a lost wakeup.
         let state = self.lock();
-        self.in_doubt.store(is_in_doubt, Ordering::Relaxed);
+        self.probe_pending
+            .store(is_probe_pending, Ordering::Relaxed);
         drop(state);
         self.changed.notify_all();
     }
 
     /// Whether a probe is pending.
-    pub fn is_in_doubt(&self) -> bool {
-        self.in_doubt.load(Ordering::Relaxed)
+    pub fn is_probe_pending(&self) -> bool {
+        self.probe_pending.load(Ordering::Relaxed)
     }
 
     /// Ignores poisoning, because a panic terminates the engine.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::activity::Activity;
 #[cfg(test)]
 use super::backing::Backing;
-use super::bitmap::{Bitmap, UnderWay};
+use super::bitmap::{Bitmap, InFlightWrite};
 use super::blocks::Blocks;
 use super::buffer::Buffer;
 use super::carry_out::LostWrite;
@@ -85,7 +85,7 @@ impl Store {
     /// Opens the store on a mock backend.
     #[cfg(test)]
     #[must_use]
-    pub fn upon(self, backing: Box<dyn Backing>) -> Self {
+    pub fn with_backing(self, backing: Box<dyn Backing>) -> Self {
         let opened = Opened {
             blocks: Blocks::new(backing, self.block_bytes, self.activity.clone()),
             _lock: None,
@@ -106,7 +106,7 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError::Replaced`], or [`StoreError::Find`] if the identity cannot be read.
-    pub fn is_itself(&self) -> Result<(), StoreError> {
+    pub fn verify_identity(&self) -> Result<(), StoreError> {
         let Some((marks, path)) = self.marks.as_ref().zip(self.place.file()) else {
             return Ok(());
         };
@@ -173,14 +173,14 @@ impl Store {
                 bitmap: marks.path().to_owned(),
             });
         }
-        self.open_for_copying(others)
+        self.open_for_resync(others)
     }
 
     /// Opens the backend as a resync target, even if it is inconsistent.
     ///
     /// # Errors
     /// See [`Store::open`].
-    pub fn open_for_copying(&self, others: Others) -> Result<(), StoreError> {
+    pub fn open_for_resync(&self, others: Others) -> Result<(), StoreError> {
         // Two storage daemons must never write to the same image.
         self.close();
         let store = || self.place.name();
@@ -197,7 +197,7 @@ impl Store {
             user,
         })?;
         let (backing, bytes) = self.place.open(self.read_only).map_err(failed)?;
-        self.is_itself()?;
+        self.verify_identity()?;
         // A backend that has grown still covers the size that the guest sees.
         if bytes < self.bytes {
             return Err(StoreError::Changed {
@@ -294,7 +294,7 @@ impl Store {
     /// # Errors
     /// See [`Store::read`].
     pub fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let _under_way = self.mark(&(offset..offset + data.len() as u64))?;
+        let _in_flight = self.mark(&(offset..offset + data.len() as u64))?;
         if let Some(marks) = &self.marks
             && offset < BEGINNING_BYTES
             && !marks.has_content()
@@ -311,11 +311,11 @@ impl Store {
     /// # Errors
     /// See [`Store::read`].
     pub fn zero(&self, range: Range<u64>, unmap: bool) -> io::Result<()> {
-        let _under_way = self.mark(&range)?;
+        let _in_flight = self.mark(&range)?;
         self.with(|blocks| blocks.zero(range, unmap))
     }
 
-    fn mark(&self, range: &Range<u64>) -> io::Result<Option<UnderWay<'_>>> {
+    fn mark(&self, range: &Range<u64>) -> io::Result<Option<InFlightWrite<'_>>> {
         let marks = self.marks.as_ref();
         // Count bitmap updates as I/O, because they can also stall.
         let marked = marks.map(|marks| self.activity.count(|| marks.write(range)));

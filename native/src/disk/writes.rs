@@ -227,7 +227,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_found_is_the_newest(steps in steps(), cut in 0..30usize) {
+        fn find_returns_latest_data(steps in steps(), cut in 0..30usize) {
             let cut = cut.min(steps.len());
             let mut writes = log(&steps[..cut], 0);
             writes.append(log(&steps[cut..], cut));

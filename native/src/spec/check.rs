@@ -7,21 +7,21 @@ impl Spec {
     pub(super) fn check(&self) -> Result<(), SpecError> {
         let machine = &self.machine;
         if self.version != 1 {
-            return refuse(
+            return reject(
                 "version",
                 self.version.to_string(),
                 "this engine supports only version 1",
             );
         }
         if !(16..=limits::MEMORY_MAX_MIB).contains(&machine.memory_mib) {
-            return refuse(
+            return reject(
                 "machine.memory_mib",
                 machine.memory_mib.to_string(),
                 "must be between 16 and 1048576",
             );
         }
         if !(1..=64).contains(&machine.vcpus) {
-            return refuse(
+            return reject(
                 "machine.vcpus",
                 machine.vcpus.to_string(),
                 "must be between 1 and 64",
@@ -29,7 +29,7 @@ impl Spec {
         }
         let slots = machine.max_vcpus.unwrap_or(machine.vcpus);
         if slots < machine.vcpus {
-            return refuse(
+            return reject(
                 "machine.max_vcpus",
                 slots.to_string(),
                 "must be at least machine.vcpus",
@@ -38,7 +38,7 @@ impl Spec {
         if let Some(topology) = machine.topology
             && topology.vcpus() != u64::from(slots)
         {
-            return refuse(
+            return reject(
                 "machine.topology",
                 format!("{} CPUs", topology.vcpus()),
                 "must match machine.max_vcpus, or machine.vcpus without it",
@@ -59,7 +59,7 @@ impl Spec {
                 || !text.chars().all(plain)
                 || (field == "machine.type" && text.contains(','))
             {
-                return refuse(
+                return reject(
                     field,
                     text.clone(),
                     "must consist of letters, digits and - _ . = +",
@@ -69,7 +69,7 @@ impl Spec {
         let video = machine.video.as_ref().map(|video| &video.firmware);
         for path in [&machine.firmware, &self.preload].into_iter().chain(video) {
             if path.to_string_lossy().contains(',') {
-                return refuse(
+                return reject(
                     "a path",
                     path.display().to_string(),
                     "must not contain a comma, which separates QEMU options",
@@ -83,7 +83,7 @@ impl Spec {
 
     /// Requires at least one peer and no duplicates, because a replica is identified by its node.
     fn check_peers(&self) -> Result<(), SpecError> {
-        let refuse = |value: String, expected| {
+        let reject = |value: String, expected| {
             Err(SpecError::Value {
                 field: "peers",
                 value,
@@ -92,11 +92,11 @@ impl Spec {
         };
         let peers = &self.peers;
         if !(1..=limits::PEERS_MAX).contains(&peers.len()) {
-            return refuse(format!("{} nodes", peers.len()), "must be between 1 and 31");
+            return reject(format!("{} nodes", peers.len()), "must be between 1 and 31");
         }
         for (index, peer) in peers.iter().enumerate() {
             if peer.node == self.node || peers[..index].iter().any(|one| one.node == peer.node) {
-                return refuse(
+                return reject(
                     peer.node.clone(),
                     "must list each peer once and exclude the local node",
                 );
@@ -106,7 +106,7 @@ impl Spec {
                 .iter()
                 .any(|one| one.socket_address() == address)
             {
-                return refuse(address.to_string(), "each peer must have a unique address");
+                return reject(address.to_string(), "each peer must have a unique address");
             }
         }
         Ok(())
@@ -165,7 +165,7 @@ impl UserLimits {
     }
 }
 
-pub(super) fn refuse(
+pub(super) fn reject(
     field: &'static str,
     value: String,
     expected: &'static str,

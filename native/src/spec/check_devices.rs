@@ -1,6 +1,6 @@
 //! Validates the devices of a machine.
 
-use super::check::refuse;
+use super::check::reject;
 use super::hardware::is_qemu_name;
 use super::{DiskBus, Machine, SpecError};
 use crate::limits;
@@ -9,7 +9,7 @@ impl Machine {
     /// Validates the network interfaces.
     pub(super) fn check_interfaces(&self) -> Result<(), SpecError> {
         if !(1..=limits::INTERFACES_MAX).contains(&self.interfaces.len()) {
-            return refuse(
+            return reject(
                 "machine.interfaces",
                 self.interfaces.len().to_string(),
                 "must be between 1 and 8",
@@ -17,7 +17,7 @@ impl Machine {
         }
         for (number, interface) in self.interfaces.iter().enumerate() {
             let Some(address) = parse_mac(&interface.mac) else {
-                return refuse(
+                return reject(
                     "machine.interfaces: mac",
                     interface.mac.clone(),
                     "must be six hexadecimal bytes, such as 52:54:00:6b:00:01",
@@ -29,10 +29,10 @@ impl Machine {
                 .iter()
                 .any(|other| parse_mac(&other.mac) == Some(address))
             {
-                return refuse("machine.interfaces: mac", interface.mac.clone(), unique);
+                return reject("machine.interfaces: mac", interface.mac.clone(), unique);
             }
             if others.iter().any(|other| other.tap == interface.tap) {
-                return refuse("machine.interfaces: tap", interface.tap.clone(), unique);
+                return reject("machine.interfaces: tap", interface.tap.clone(), unique);
             }
         }
         Ok(())
@@ -41,7 +41,7 @@ impl Machine {
     /// Validates the disks.
     pub(super) fn check_disks(&self) -> Result<(), SpecError> {
         if self.disks.len() > limits::DISKS_MAX {
-            return refuse(
+            return reject(
                 "machine.disks",
                 self.disks.len().to_string(),
                 "the limit is 16",
@@ -52,7 +52,7 @@ impl Machine {
                 .iter()
                 .any(|other| other.source == disk.source)
             {
-                return refuse(
+                return reject(
                     "machine.disks: source",
                     disk.source.to_string(),
                     "must be unique per disk",
@@ -63,7 +63,7 @@ impl Machine {
                     .iter()
                     .any(|other| other.boot_order == Some(order))
             {
-                return refuse(
+                return reject(
                     "machine.disks: boot_order",
                     order.to_string(),
                     "must be unique",
@@ -74,11 +74,11 @@ impl Machine {
                 DiskBus::Virtio => limits::SERIAL_MAX_BYTES,
                 _ => limits::SCSI_SERIAL_MAX_BYTES,
             };
-            let is_sound = |serial: &String| {
+            let is_valid = |serial: &String| {
                 (1..=longest).contains(&serial.len()) && serial.chars().all(plain)
             };
-            if let Some(serial) = disk.serial.as_ref().filter(|serial| !is_sound(serial)) {
-                return refuse(
+            if let Some(serial) = disk.serial.as_ref().filter(|serial| !is_valid(serial)) {
+                return reject(
                     "machine.disks: serial",
                     serial.clone(),
                     "must be 1 to 20 (SCSI and IDE: 36) letters, digits, spaces or - _ . +",
@@ -94,14 +94,14 @@ impl Machine {
             return Ok(());
         }
         if let Some(initrd) = &self.initrd {
-            return refuse(
+            return reject(
                 "machine.initrd",
                 initrd.display().to_string(),
                 "requires machine.kernel",
             );
         }
         if !self.cmdline.is_empty() {
-            return refuse(
+            return reject(
                 "machine.cmdline",
                 self.cmdline.clone(),
                 "requires machine.kernel",
@@ -112,7 +112,7 @@ impl Machine {
         if self.disks.iter().all(|disk| disk.boot_order.is_none())
             && others.all(|properties| properties.get("bootindex").is_none())
         {
-            return refuse(
+            return reject(
                 "machine.kernel",
                 "null".to_owned(),
                 "set a kernel or give a disk a boot_order",
@@ -126,7 +126,7 @@ impl Machine {
         if let Some(video) = &self.video
             && !matches!(video.memory_mib, 8 | 16 | 32 | 64)
         {
-            return refuse(
+            return reject(
                 "machine.video.memory_mib",
                 video.memory_mib.to_string(),
                 "must be 8, 16, 32 or 64",
@@ -134,21 +134,21 @@ impl Machine {
         }
         if let Some(vnc) = &self.vnc {
             if !vnc.address.is_loopback() {
-                return refuse(
+                return reject(
                     "machine.vnc.address",
                     vnc.address.to_string(),
                     "must be a loopback address because VNC has no password",
                 );
             }
             if vnc.port.is_some_and(|port| port < 1024) {
-                return refuse(
+                return reject(
                     "machine.vnc.port",
                     vnc.port.unwrap_or_default().to_string(),
                     "must be between 1024 and 65535",
                 );
             }
             if self.video.is_none() {
-                return refuse(
+                return reject(
                     "machine.vnc",
                     vnc.address.to_string(),
                     "requires machine.video",
@@ -158,7 +158,7 @@ impl Machine {
         if let Some(rate) = self.rng.as_ref().and_then(|rng| rng.rate)
             && (rate.bytes == 0 || rate.period_ms == 0)
         {
-            return refuse(
+            return reject(
                 "machine.rng.rate",
                 format!("{} bytes in {} ms", rate.bytes, rate.period_ms),
                 "both values must be at least 1",
@@ -175,11 +175,11 @@ impl Machine {
             ("machine.cdroms", self.cdroms.len()),
         ] {
             if count > limits::LAYOUT_ENTRIES_MAX {
-                return refuse(field, format!("{count} entries"), "the limit is 128");
+                return reject(field, format!("{count} entries"), "the limit is 128");
             }
         }
         if let Some(device) = self.devices.iter().find(|one| !is_qemu_name(&one.driver)) {
-            return refuse(
+            return reject(
                 "machine.devices: driver",
                 device.driver.clone(),
                 "must be the name of a QEMU device",
@@ -188,7 +188,7 @@ impl Machine {
         // QEMU would read a relative path with a colon as a protocol.
         let mut media = self.cdroms.iter().filter_map(|one| one.medium.as_ref());
         match media.find(|path| path.is_relative()) {
-            Some(path) => refuse(
+            Some(path) => reject(
                 "machine.cdroms: medium",
                 path.display().to_string(),
                 "must be an absolute path",
@@ -199,29 +199,29 @@ impl Machine {
 
     /// Validates the extra QEMU arguments.
     pub(super) fn check_qemu_arguments(&self) -> Result<(), SpecError> {
-        let words = &self.qemu_arguments;
-        if words.len() > limits::QEMU_ARGUMENTS_MAX {
-            return refuse(
+        let arguments = &self.qemu_arguments;
+        if arguments.len() > limits::QEMU_ARGUMENTS_MAX {
+            return reject(
                 "machine.qemu_arguments",
-                format!("{} arguments", words.len()),
+                format!("{} arguments", arguments.len()),
                 "the limit is 64",
             );
         }
         // QEMU would treat a leading non-option argument as a disk image.
-        if let Some(first) = words.first().filter(|first| !first.starts_with('-')) {
-            return refuse(
+        if let Some(first) = arguments.first().filter(|first| !first.starts_with('-')) {
+            return reject(
                 "machine.qemu_arguments",
                 first.clone(),
                 "must start with an option",
             );
         }
-        let is_sound = |word: &&String| {
+        let is_valid = |word: &&String| {
             (1..=limits::QEMU_ARGUMENT_MAX_BYTES).contains(&word.len())
                 && !word.chars().any(char::is_control)
         };
-        match words.iter().find(|word| !is_sound(word)) {
+        match arguments.iter().find(|word| !is_valid(word)) {
             None => Ok(()),
-            Some(word) => refuse(
+            Some(word) => reject(
                 "machine.qemu_arguments",
                 format!("{word:?}"),
                 "each argument must be 1 to 1024 bytes without control characters",

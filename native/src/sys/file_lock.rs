@@ -9,7 +9,7 @@ use std::os::fd::AsRawFd;
 /// # Errors
 /// The error from `fcntl(2)`. Not every file system supports locks.
 pub fn share(file: &File, byte: u32) -> io::Result<()> {
-    ask(file, libc::F_OFD_SETLK, libc::F_RDLCK, byte).map(|_| ())
+    lock_command(file, libc::F_OFD_SETLK, libc::F_RDLCK, byte).map(|_| ())
 }
 
 /// Releases the lock on `byte`.
@@ -17,7 +17,7 @@ pub fn share(file: &File, byte: u32) -> io::Result<()> {
 /// # Errors
 /// See [`share`].
 pub fn free(file: &File, byte: u32) -> io::Result<()> {
-    ask(file, libc::F_OFD_SETLK, libc::F_UNLCK, byte).map(|_| ())
+    lock_command(file, libc::F_OFD_SETLK, libc::F_UNLCK, byte).map(|_| ())
 }
 
 /// Whether another open file description holds a lock on `byte`.
@@ -25,12 +25,12 @@ pub fn free(file: &File, byte: u32) -> io::Result<()> {
 /// # Errors
 /// See [`share`].
 pub fn is_locked(file: &File, byte: u32) -> io::Result<bool> {
-    let found = ask(file, libc::F_OFD_GETLK, libc::F_WRLCK, byte)?;
+    let found = lock_command(file, libc::F_OFD_GETLK, libc::F_WRLCK, byte)?;
     Ok(i32::from(found) != libc::F_UNLCK)
 }
 
 /// Runs a lock command and returns the resulting `l_type`.
-fn ask(file: &File, command: i32, kind: i32, byte: u32) -> io::Result<i16> {
+fn lock_command(file: &File, command: i32, kind: i32, byte: u32) -> io::Result<i16> {
     // SAFETY: all fields are integers, for which zero is valid.
     let mut lock: libc::flock = unsafe { std::mem::zeroed() };
     lock.l_type = i16::try_from(kind).expect("the lock type fits in i16");

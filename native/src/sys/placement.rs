@@ -6,14 +6,14 @@ use rustix::process::Pid;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 
 /// With more CPUs than this, the scheduler nearly always finds an idle one without pinning.
-const FEW: u32 = 4;
+const PINNING_MAX_CPUS: u32 = 4;
 
 /// Keeps the calling thread and another process on disjoint CPUs until dropped.
 #[derive(Debug)]
 pub struct Apart {
     process: u32,
     /// The original affinity of both.
-    usual: CpuSet,
+    original: CpuSet,
     /// The temporary affinity of the other process.
     theirs: CpuSet,
 }
@@ -25,23 +25,23 @@ impl Apart {
     /// # Errors
     /// The kernel's error. The original affinities are restored.
     pub fn keep(process: u32, busy: u32) -> io::Result<Option<Self>> {
-        let usual = sched_getaffinity(None)?;
+        let original = sched_getaffinity(None)?;
         let ours = sched_getcpu();
-        let count = usual.count();
-        if count > FEW || busy >= count || !usual.is_set(ours) {
+        let count = original.count();
+        if count > PINNING_MAX_CPUS || busy >= count || !original.is_set(ours) {
             return Ok(None);
         }
         for thread in threads(process)? {
-            if sched_getaffinity(Some(thread))? != usual {
+            if sched_getaffinity(Some(thread))? != original {
                 return Ok(None);
             }
         }
-        let (mut alone, mut theirs) = (CpuSet::new(), usual);
+        let (mut alone, mut theirs) = (CpuSet::new(), original);
         alone.set(ours);
         theirs.unset(ours);
         let apart = Self {
             process,
-            usual,
+            original,
             theirs,
         };
         // If a call fails, `Drop` undoes the earlier ones.
@@ -56,10 +56,10 @@ impl Apart {
 impl Drop for Apart {
     fn drop(&mut self) {
         // Ignore errors: a thread or the process may have exited.
-        let _ = sched_setaffinity(None, &self.usual);
+        let _ = sched_setaffinity(None, &self.original);
         for thread in threads(self.process).unwrap_or_default() {
-            if sched_getaffinity(Some(thread)).is_ok_and(|where_| where_ == self.theirs) {
-                let _ = sched_setaffinity(Some(thread), &self.usual);
+            if sched_getaffinity(Some(thread)).is_ok_and(|affinity| affinity == self.theirs) {
+                let _ = sched_setaffinity(Some(thread), &self.original);
             }
         }
     }
@@ -81,29 +81,29 @@ mod tests {
     use std::process::Command;
     use std::thread;
 
-    fn places(process: u32) -> Vec<CpuSet> {
+    fn affinities(process: u32) -> Vec<CpuSet> {
         let threads = threads(process).expect("list the threads");
-        let place = |thread| sched_getaffinity(Some(thread)).expect("read the affinity");
-        threads.into_iter().map(place).collect()
+        let affinity = |thread| sched_getaffinity(Some(thread)).expect("read the affinity");
+        threads.into_iter().map(affinity).collect()
     }
 
     #[test]
     fn affinities_are_disjoint_until_drop() {
         // Use a separate thread to avoid changing the affinity of other tests.
         thread::spawn(|| {
-            let usual = sched_getaffinity(None).expect("read the affinity");
+            let original = sched_getaffinity(None).expect("read the affinity");
             let mut sleeper = Command::new("sleep").arg("60").spawn().expect("sleep");
             let other = sleeper.id();
             assert!(
-                Apart::keep(other, usual.count())
+                Apart::keep(other, original.count())
                     .expect("check the CPU count")
                     .is_none()
             );
             if let Some(apart) = Apart::keep(other, 1).expect("set the affinities") {
                 let ours = sched_getaffinity(None).expect("read the affinity");
                 assert_eq!(ours.count(), 1);
-                for theirs in places(other) {
-                    assert_eq!(theirs.count(), usual.count() - 1);
+                for theirs in affinities(other) {
+                    assert_eq!(theirs.count(), original.count() - 1);
                     assert!(
                         (0..CpuSet::MAX_CPU).all(|cpu| !(ours.is_set(cpu) && theirs.is_set(cpu)))
                     );
@@ -116,8 +116,11 @@ mod tests {
                 );
                 drop(apart);
             }
-            assert_eq!(sched_getaffinity(None).expect("read the affinity"), usual);
-            assert_eq!(places(other), [usual]);
+            assert_eq!(
+                sched_getaffinity(None).expect("read the affinity"),
+                original
+            );
+            assert_eq!(affinities(other), [original]);
             sleeper.kill().expect("kill the child");
             sleeper.wait().expect("reap the child");
         })

@@ -6,8 +6,8 @@ use super::*;
 use crate::disk::Former;
 use crate::sys::page_cache::unwritten_pages;
 
-const PARTS: usize = 3 * PAGE_BITS - 7;
-const BYTES: u64 = PARTS as u64 * PART_BYTES;
+const CHUNKS: usize = 3 * PAGE_BITS - 7;
+const BYTES: u64 = CHUNKS as u64 * CHUNK_BYTES;
 const SECTOR_BYTES: usize = 512;
 
 fn found(path: &Path) -> Bitmap {
@@ -26,8 +26,8 @@ fn empty(folder: &tempfile::TempDir) -> (PathBuf, Bitmap) {
     (path, bitmap)
 }
 
-fn range(parts: &Range<usize>) -> Range<u64> {
-    parts.start as u64 * PART_BYTES..parts.end as u64 * PART_BYTES
+fn range(chunks: &Range<usize>) -> Range<u64> {
+    chunks.start as u64 * CHUNK_BYTES..chunks.end as u64 * CHUNK_BYTES
 }
 
 #[derive(Debug, Clone)]
@@ -38,10 +38,10 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let parts =
-        (0..PARTS, 1..3000usize).prop_map(|(from, length)| from..(from + length).min(PARTS));
+    let chunks =
+        (0..CHUNKS, 1..3000usize).prop_map(|(from, length)| from..(from + length).min(CHUNKS));
     let step = prop_oneof![
-        4 => parts.prop_map(Step::Write),
+        4 => chunks.prop_map(Step::Write),
         1 => Just(Step::Agree),
         1 => Just(Step::Tidy),
     ];
@@ -53,20 +53,20 @@ proptest! {
 
     /// Simulates a power failure that tears the last page write at a sector boundary.
     #[test]
-    fn what_was_marked_is_there_after_a_power_failure(steps in steps(), cut in 0..=PAGE_BYTES / SECTOR_BYTES) {
+    fn dirty_bits_survive_power_failure(steps in steps(), cut in 0..=PAGE_BYTES / SECTOR_BYTES) {
         let folder = tempfile::tempdir().expect("create or locate the directory");
         let (path, bitmap) = empty(&folder);
-        let mut marked = FixedBitSet::with_capacity(PARTS);
+        let mut marked = FixedBitSet::with_capacity(CHUNKS);
         let mut before = fs::read(&path).expect("read");
         let last = steps.len() - 1;
         for (number, step) in steps.into_iter().enumerate() {
             before = if number == last { fs::read(&path).expect("read") } else { before };
             match step {
-                Step::Write(parts) => {
-                    drop(bitmap.write(&range(&parts)).expect("write"));
+                Step::Write(chunks) => {
+                    drop(bitmap.write(&range(&chunks)).expect("write"));
                     // The torn write never completed, so its bits may be missing.
                     if number < last {
-                        marked.insert_range(parts);
+                        marked.insert_range(chunks);
                     }
                 }
                 Step::Agree => {
@@ -96,10 +96,10 @@ fn concurrent_writes_stay_dirty_while_in_flight() {
                 let (path, bitmap) = (&path, &bitmap);
                 scope.spawn(move || {
                     for number in 0..200 {
-                        let part = (number * 4 + writer) * 97 % PARTS;
-                        let under_way = bitmap.write(&range(&(part..part + 1)));
-                        assert!(found(path).marked().contains(part));
-                        drop(under_way.expect("write"));
+                        let chunk = (number * 4 + writer) * 97 % CHUNKS;
+                        let in_flight = bitmap.write(&range(&(chunk..chunk + 1)));
+                        assert!(found(path).marked().contains(chunk));
+                        drop(in_flight.expect("write"));
                     }
                 })
             })
@@ -156,13 +156,15 @@ fn resync_target_records_no_dirty_bits() {
 fn peer_bitmap_is_merged() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let (path, bitmap) = empty(&folder);
-    drop(bitmap.write(&range(&(PARTS - 3..PARTS))).expect("write"));
-    let told = bitmap.to_bytes();
-    assert!(told.len() <= 1 << 20);
+    drop(bitmap.write(&range(&(CHUNKS - 3..CHUNKS))).expect("write"));
+    let encoded = bitmap.to_bytes();
+    assert!(encoded.len() <= 1 << 20);
     bitmap.agree();
     drop(bitmap.write(&range(&(0..1))).expect("write"));
-    bitmap.add(Some(&told)).expect("write");
-    let wanted: FixedBitSet = [0, PARTS - 3, PARTS - 2, PARTS - 1].into_iter().collect();
+    bitmap.add(Some(&encoded)).expect("write");
+    let wanted: FixedBitSet = [0, CHUNKS - 3, CHUNKS - 2, CHUNKS - 1]
+        .into_iter()
+        .collect();
     assert_eq!(bitmap.marked(), wanted);
     assert!(wanted.is_subset(&found(&path).marked()));
     bitmap.add(None).expect("write");
@@ -173,11 +175,11 @@ fn peer_bitmap_is_merged() {
 fn chunks_cover_the_write_and_scale_with_disk_size() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let (_, bitmap) = empty(&folder);
-    assert_eq!(bitmap.parts_of(&(0..1)), 0..1);
-    assert_eq!(bitmap.parts_of(&(PART_BYTES - 1..PART_BYTES + 1)), 0..2);
-    assert_eq!(bitmap.parts_of(&(PART_BYTES..2 * PART_BYTES)), 1..2);
-    assert!(bitmap.parts_of(&(5..5)).is_empty());
-    assert!(parts(1 << 50) as u64 <= PARTS_MAX);
+    assert_eq!(bitmap.chunks_of(&(0..1)), 0..1);
+    assert_eq!(bitmap.chunks_of(&(CHUNK_BYTES - 1..CHUNK_BYTES + 1)), 0..2);
+    assert_eq!(bitmap.chunks_of(&(CHUNK_BYTES..2 * CHUNK_BYTES)), 1..2);
+    assert!(bitmap.chunks_of(&(5..5)).is_empty());
+    assert!(chunks(1 << 50) as u64 <= CHUNKS_MAX);
 }
 
 #[test]
@@ -251,7 +253,7 @@ fn released_bitmaps_still_load() {
         let file = fs::read(released.join(node).join("vda.marks")).expect("read the fixture");
         let (page, bits) = file.split_first_chunk().expect("header page");
         let header = decode_header(page).expect("valid header");
-        assert_eq!((header.bytes, parts(header.bytes)), (16 << 20, 256));
+        assert_eq!((header.bytes, chunks(header.bytes)), (16 << 20, 256));
         assert_eq!(
             header.copy.id.to_string(),
             "6a21f4a0-34c9-422f-9d51-802db7936089"

@@ -110,7 +110,7 @@ fn until<T>(mut what: impl FnMut() -> Option<T>) -> T {
 }
 
 /// Delivers a batch in frames, as the link does. Returns its memory charge.
-fn give(to: &Host, batch: &Writes) -> u64 {
+fn deliver(to: &Host, batch: &Writes) -> u64 {
     let sizes = to.disks.sizes();
     let mut arrived = Writes::new(sizes.len());
     let mut batches = 0;
@@ -128,11 +128,11 @@ fn give(to: &Host, batch: &Writes) -> u64 {
 }
 
 /// Delivers the remaining batches, as for a paused guest.
-fn give_rest(from: &Host, to: &Host) -> u64 {
+fn deliver_rest(from: &Host, to: &Host) -> u64 {
     let mut sent = 0;
     until(|| {
         match from.disks.rest(Duration::from_secs(1)).expect("read") {
-            Rest::Batch(batch) => sent += give(to, &batch),
+            Rest::Batch(batch) => sent += deliver(to, &batch),
             Rest::Awaited => {}
             Rest::Nothing => return Some(()),
         }
@@ -142,20 +142,20 @@ fn give_rest(from: &Host, to: &Host) -> u64 {
 }
 
 /// Resyncs `to` and commits the first epoch. Returns the number of bytes sent.
-fn bring(from: &Host, to: &Host, epoch: u64) -> u64 {
+fn resync(from: &Host, to: &Host, epoch: u64) -> u64 {
     from.disks.send(to.disks.marks());
     to.disks.receive(until(|| from.disks.begun()));
     let mut sent = 0;
     until(|| {
         if let Some(batch) = from.disks.next() {
-            sent += give(to, &batch);
+            sent += deliver(to, &batch);
         }
         for _ in 0..to.disks.stored().expect("store the received data").batches {
             from.disks.confirm();
         }
         (from.disks.lacking()? < 1 << 20).then_some(())
     });
-    sent += give_rest(from, to);
+    sent += deliver_rest(from, to);
     from.disks.hold();
     from.disks.end_sending();
     commit(from, to, epoch);
@@ -194,7 +194,7 @@ fn replicas_match_after_each_epoch_and_resync_is_incremental() {
     for _ in 0..200 {
         one.write(&mut random, BYTES);
     }
-    let whole = bring(&one, &other, 1);
+    let whole = resync(&one, &other, 1);
     assert_equal(&one, &other);
     for epoch in 2..12 {
         for _ in 0..20 {
@@ -215,7 +215,7 @@ fn replicas_match_after_each_epoch_and_resync_is_incremental() {
     for _ in 0..20 {
         other.write(&mut random, PLACE);
     }
-    let few = bring(&other, &one, 1);
+    let few = resync(&other, &one, 1);
     assert!(few < whole / 2, "{few} of {whole} bytes");
     assert_equal(&one, &other);
     // Fail over in the opposite direction.
@@ -224,7 +224,7 @@ fn replicas_match_after_each_epoch_and_resync_is_incremental() {
         .take_over(&Writes::default(), Others::Gone)
         .expect("take over the disks");
     one.write(&mut random, PLACE);
-    assert!(bring(&one, &other, 1) < whole / 2);
+    assert!(resync(&one, &other, 1) < whole / 2);
     assert_equal(&one, &other);
 }
 
@@ -246,7 +246,7 @@ fn resync_converges_with_concurrent_writes() {
         let began = Instant::now();
         until(|| {
             if let Some(batch) = one.disks.next() {
-                give(&other, &batch);
+                deliver(&other, &batch);
             }
             for _ in 0..other
                 .disks
@@ -261,7 +261,7 @@ fn resync_converges_with_concurrent_writes() {
         is_over.store(true, Ordering::Relaxed);
         guest.join().expect("no panic");
     });
-    give_rest(&one, &other);
+    deliver_rest(&one, &other);
     one.disks.hold();
     commit(&one, &other, 1);
     assert_equal(&one, &other);
@@ -274,7 +274,7 @@ fn failover_stores_queued_data_after_disk_returns() {
     let (one, other) = (Host::new(), Host::new());
     one.disks.open(Others::Live).expect("open");
     one.write(&mut random, BYTES);
-    bring(&one, &other, 1);
+    resync(&one, &other, 1);
     one.disks.let_through(&Solo::cold_start(2));
     for _ in 0..50 {
         one.write(&mut random, BYTES);
@@ -284,7 +284,7 @@ fn failover_stores_queued_data_after_disk_returns() {
     fs::rename(&path, &away).expect("the file exists");
     one.disks.send(marks);
     other.disks.receive(until(|| one.disks.begun()));
-    give_rest(&one, &other);
+    deliver_rest(&one, &other);
     one.disks.hold();
     one.disks.end_sending();
     one.write(&mut random, BYTES);
@@ -327,7 +327,7 @@ fn inconsistent_replica_cannot_be_opened() {
 fn batch_spanning_disks_is_confirmed_once() {
     let (one, other) = (Host::with_disks(3), Host::with_disks(3));
     one.disks.open(Others::Live).expect("open");
-    bring(&one, &other, 1);
+    resync(&one, &other, 1);
     one.disks.let_through(&Solo::cold_start(2));
     for disk in 0..3 {
         let device = one.disks.device(disk);
@@ -338,7 +338,7 @@ fn batch_spanning_disks_is_confirmed_once() {
             written.expect("write");
         }
     }
-    bring(&one, &other, 2);
+    resync(&one, &other, 2);
     assert_equal(&one, &other);
 }
 
@@ -350,7 +350,7 @@ fn replaced_disk_gets_full_resync() {
     for _ in 0..50 {
         one.write(&mut random, BYTES);
     }
-    bring(&one, &other, 1);
+    resync(&one, &other, 1);
     assert_equal(&one, &other);
     let path = other.path();
     let Host { folder, .. } = other;
@@ -359,7 +359,7 @@ fn replaced_disk_gets_full_resync() {
     empty.set_len(BYTES).expect("set the file size");
     let other = Host::begin(folder);
     one.disks.let_through(&Solo::cold_start(2));
-    bring(&one, &other, 2);
+    resync(&one, &other, 2);
     assert_equal(&one, &other);
 }
 
@@ -392,7 +392,7 @@ fn hot_region_does_not_starve_resync() {
 fn hung_bitmap_counts_as_hung_replica() {
     let (one, other) = (Host::new(), Host::new());
     one.disks.open(Others::Live).expect("open");
-    bring(&one, &other, 1);
+    resync(&one, &other, 1);
     for host in [&one, &other] {
         host.marks[0].tidy().expect("write");
     }

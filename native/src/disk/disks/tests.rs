@@ -238,11 +238,11 @@ fn standard_nbd_clients_read_buffered_writes() {
             .expect("set the blocking mode");
         let mut epoch = 0;
         while !tools.is_finished() {
-            if let Ok((caller, _)) = listener.accept() {
-                caller
+            if let Ok((client, _)) = listener.accept() {
+                client
                     .set_nonblocking(false)
                     .expect("set the blocking mode");
-                disks.serve(0, caller).expect("spawn the thread");
+                disks.serve(0, client).expect("spawn the thread");
             }
             epoch += 1;
             disks.seal(epoch);
@@ -345,7 +345,7 @@ fn full_store(path: &Path) -> (Store, Arc<AtomicBool>) {
         is_full: Arc::clone(&is_full),
     };
     let store = Store::find(Place::Raw(path.to_owned()), false).expect("find the backend");
-    (store.upon(Box::new(full)), is_full)
+    (store.with_backing(Box::new(full)), is_full)
 }
 
 #[test]
@@ -393,9 +393,9 @@ fn writeback_keeps_order_after_enospc() {
 
 /// A backend whose flush fails on demand.
 #[derive(Debug)]
-struct Losing(Arc<AtomicUsize>);
+struct FailingFlush(Arc<AtomicUsize>);
 
-impl Backing for Losing {
+impl Backing for FailingFlush {
     fn read(&self, _: u64, _: &mut [u8]) -> io::Result<()> {
         Ok(())
     }
@@ -427,7 +427,7 @@ fn flush_error_during_resync_reaches_guest() {
     let marks = folder.path().join("marks");
     let marks = Bitmap::create(&marks, BLOCK as u64, &known, Contents::Something);
     let store = store.marked_by(Arc::new(marks.expect("create")));
-    let store = store.upon(Box::new(Losing(Arc::new(AtomicUsize::new(1)))));
+    let store = store.with_backing(Box::new(FailingFlush(Arc::new(AtomicUsize::new(1)))));
     let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("create an eventfd"))
         .expect("spawn the thread");
     // An unrelated replica ID forces a full resync.
@@ -450,20 +450,20 @@ fn flush_error_during_drain_reaches_guest() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let path = folder.path().join("store");
     fs::write(&path, vec![0; BLOCK]).expect("write");
-    let loses = Arc::new(AtomicUsize::new(0));
+    let failures = Arc::new(AtomicUsize::new(0));
     let store = Store::find(Place::Raw(path), false).expect("find the backend");
-    let store = store.upon(Box::new(Losing(Arc::clone(&loses))));
+    let store = store.with_backing(Box::new(FailingFlush(Arc::clone(&failures))));
     let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("create an eventfd"))
         .expect("spawn the thread");
     let disk = disks.device(0);
     let flush = || disk.flush().is_ok();
-    loses.store(1, Ordering::Relaxed);
+    failures.store(1, Ordering::Relaxed);
     assert_eq!(
         [flush(), flush()],
         [false, true],
         "a running guest gets the error once"
     );
-    loses.store(1, Ordering::Relaxed);
+    failures.store(1, Ordering::Relaxed);
     disks.drain(true);
     assert_eq!(
         [flush(), flush()],

@@ -47,8 +47,8 @@ impl Client {
         if flags & FIXED_NEWSTYLE == 0 {
             return Err(unexpected("server flags", flags.into()));
         }
-        let mut question = Message::new();
-        question
+        let mut option = Message::new();
+        option
             .u32(u32::from(flags & (FIXED_NEWSTYLE | NO_ZEROES)))
             .u64(OPTION)
             .u32(GO)
@@ -57,8 +57,8 @@ impl Client {
             .u32(0)
             .u16(1)
             .u16(INFO_BLOCK_SIZE);
-        stream.write_all(&question.0)?;
-        let export = told(&mut stream)?;
+        stream.write_all(&option.0)?;
+        let export = read_export_info(&mut stream)?;
         Ok(Self {
             stream,
             export,
@@ -73,7 +73,7 @@ impl Client {
     }
 
     /// Whether the connection is still usable.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_usable(&self) -> bool {
         !self.is_broken
     }
 
@@ -135,9 +135,9 @@ impl Client {
         self.requests += 1;
         let request = request(kind, flags, self.requests, offset, length);
         self.is_broken = true;
-        let answered = self.exchange(&request, data, into);
-        self.is_broken = answered.is_err();
-        answered?
+        let result = self.exchange(&request, data, into);
+        self.is_broken = result.is_err();
+        result?
     }
 
     /// The outer error is a connection failure. The inner error comes from the server's reply.
@@ -197,7 +197,7 @@ fn length(piece: &[u8]) -> u32 {
 }
 
 /// Reads the export information from the replies to `NBD_OPT_GO`.
-fn told(stream: &mut UnixStream) -> Result<Export, ProtocolError> {
+fn read_export_info(stream: &mut UnixStream) -> Result<Export, ProtocolError> {
     let mut size = None;
     let mut block_bytes = SECTOR_BYTES;
     for _ in 0..NBD_OPTIONS_MAX {
@@ -264,11 +264,11 @@ mod tests {
     };
 
     /// Returns the commands that the server receives. The server replies to each with `outcome`.
-    fn heard(outcome: Result<(), Failure>, ask: impl FnOnce(&mut Client)) -> Vec<Command> {
+    fn received(outcome: Result<(), Failure>, ask: impl FnOnce(&mut Client)) -> Vec<Command> {
         let (ours, mut theirs) = UnixStream::pair().expect("create a socket pair");
         let server = thread::spawn(move || {
             negotiate(&mut theirs, &EXPORT).expect("negotiate with the client");
-            let mut heard = Vec::new();
+            let mut received = Vec::new();
             loop {
                 let request = Request::read(&mut theirs, &EXPORT).expect("read a request");
                 let request = request.expect("the client sends a disconnect request");
@@ -276,7 +276,7 @@ mod tests {
                 theirs.read_exact(&mut data).expect("data");
                 let command = request.command.expect("the command is valid");
                 if command == Command::Disconnect {
-                    return heard;
+                    return received;
                 }
                 let answer = reply(request.cookie, outcome);
                 theirs.write_all(&answer).expect("send the reply");
@@ -285,7 +285,7 @@ mod tests {
                         usize::try_from(range.end - range.start).expect("the length fits in usize");
                     theirs.write_all(&vec![7; bytes]).expect("send the reply");
                 }
-                heard.push(command);
+                received.push(command);
             }
         });
         let mut client = Client::negotiate(ours).expect("negotiate with the server");
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn requests_reach_server_unchanged() {
-        let all = heard(Ok(()), |client| {
+        let all = received(Ok(()), |client| {
             let mut read = [0; 1024];
             client.read(512, &mut read).expect("read");
             assert_eq!(read, [7; 1024]);
@@ -326,11 +326,11 @@ mod tests {
 
     #[test]
     fn server_error_keeps_connection_usable() {
-        heard(Err(Failure::NoSpace), |client| {
+        received(Err(Failure::NoSpace), |client| {
             for _ in 0..2 {
                 let refused = client.write(0, &[1; 512]).expect_err("the export is full");
                 assert_eq!(refused.kind(), io::ErrorKind::StorageFull);
-                assert!(client.is_sound());
+                assert!(client.is_usable());
             }
         });
     }
@@ -345,6 +345,6 @@ mod tests {
             .expect("no panic")
             .expect("the server succeeds");
         client.flush().expect_err("the server has disconnected");
-        assert!(!client.is_sound());
+        assert!(!client.is_usable());
     }
 }

@@ -89,17 +89,17 @@ pub fn negotiate(
                 answer(stream, option, REPLY_SERVER, &[0; 4])?;
                 answer(stream, option, REPLY_ACK, &[])?;
             }
-            INFO | GO if is_question(data) => {
-                let mut told = Message::new();
-                told.u16(INFO_EXPORT).u64(export.bytes).u16(export.flags());
-                answer(stream, option, REPLY_INFO, &told.0)?;
-                let mut told = Message::new();
+            INFO | GO if is_valid_info_request(data) => {
+                let mut info = Message::new();
+                info.u16(INFO_EXPORT).u64(export.bytes).u16(export.flags());
+                answer(stream, option, REPLY_INFO, &info.0)?;
+                let mut info = Message::new();
                 let preferred = export.block_bytes.max(4096);
-                told.u16(INFO_BLOCK_SIZE)
+                info.u16(INFO_BLOCK_SIZE)
                     .u32(export.block_bytes)
                     .u32(preferred)
                     .u32(DISK_REQUEST_MAX_BYTES);
-                answer(stream, option, REPLY_INFO, &told.0)?;
+                answer(stream, option, REPLY_INFO, &info.0)?;
                 answer(stream, option, REPLY_ACK, &[])?;
                 if option == GO {
                     return Ok(Outcome::Serve);
@@ -116,17 +116,17 @@ pub fn negotiate(
 }
 
 /// Validates an `INFO` or `GO` payload: a length-prefixed name and a counted list of information requests.
-fn is_question(data: &[u8]) -> bool {
+fn is_valid_info_request(data: &[u8]) -> bool {
     let Some((length, rest)) = data.split_first_chunk() else {
         return false;
     };
     let Some(rest) = rest.get(u32::from_be_bytes(*length) as usize..) else {
         return false;
     };
-    let Some((count, asked)) = rest.split_first_chunk() else {
+    let Some((count, requests)) = rest.split_first_chunk() else {
         return false;
     };
-    asked.len() == 2 * usize::from(u16::from_be_bytes(*count))
+    requests.len() == 2 * usize::from(u16::from_be_bytes(*count))
 }
 
 fn answer(

@@ -146,8 +146,8 @@ fn range_of(offset: u64, length: u32, bytes: u64, block: u32) -> Result<Range<u6
         return Err(Failure::NoSpace);
     }
     let block = u64::from(block);
-    let is_whole = length > 0 && offset.is_multiple_of(block) && end.is_multiple_of(block);
-    is_whole.then_some(offset..end).ok_or(Failure::Invalid)
+    let is_aligned = length > 0 && offset.is_multiple_of(block) && end.is_multiple_of(block);
+    is_aligned.then_some(offset..end).ok_or(Failure::Invalid)
 }
 
 /// Encodes a simple reply header. For a read, the data follows it.
@@ -186,7 +186,7 @@ mod tests {
         bytes
     }
 
-    fn asked(bytes: &[u8], export: &Export) -> Result<Command, Failure> {
+    fn decode(bytes: &[u8], export: &Export) -> Result<Command, Failure> {
         let request = Request::read(&mut &bytes[..], export).expect("read a request");
         let request = request.expect("the client is connected");
         assert_eq!(request.cookie, 7);
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn unaligned_and_out_of_bounds_requests_are_rejected() {
-        let ask = |kind, offset, length| asked(&request(kind, 0, offset, length), &EXPORT);
+        let ask = |kind, offset, length| decode(&request(kind, 0, offset, length), &EXPORT);
         assert_eq!(ask(READ, 512, 7680), Ok(Command::Read(512..8192)));
         assert_eq!(ask(READ, 8192, 512), Err(Failure::NoSpace));
         assert_eq!(ask(WRITE, 7680, 1024), Err(Failure::NoSpace));
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn command_flags_are_decoded() {
-        let ask = |kind, flags| asked(&request(kind, flags, 0, 512), &EXPORT);
+        let ask = |kind, flags| decode(&request(kind, flags, 0, 512), &EXPORT);
         let zeroes = |unmap, flushes| {
             Ok(Command::Zero {
                 range: 0..512,
@@ -230,7 +230,7 @@ mod tests {
             ..EXPORT
         };
         for kind in [WRITE, TRIM, WRITE_ZEROES] {
-            let refused = asked(&request(kind, 0, 0, 512), &export);
+            let refused = decode(&request(kind, 0, 0, 512), &export);
             assert_eq!(refused, Err(Failure::NotPermitted));
         }
     }

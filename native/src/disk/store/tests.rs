@@ -58,7 +58,7 @@ fn replica_replaced_at_runtime_is_rejected() {
     store.open(Others::Live).expect("open the original");
     fs::rename(&other, &path).expect("replaced");
     // A secondary can detect the replacement before a failover.
-    assert_replaced(&store.is_itself());
+    assert_replaced(&store.verify_identity());
     store.close();
     assert_replaced(&store.open(Others::Live));
     // After a switchover, the same engine looks up the disk again.
