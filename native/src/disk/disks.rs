@@ -10,20 +10,20 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use super::bitmap::Bitmap;
-use super::carry_out::{LostWrite, Stores, carry_out, replay};
-use super::copies::{Copies, Identity, Marked, Rest, Stored};
-use super::device::Device;
-use super::flash::{self, Flash, FlashImage};
-use super::lock::Others;
-use super::receiving::Receiver;
-use super::sending::{BitmapCleaner, Sender, marked};
-use super::server::serve;
+use super::backend::lock::Others;
+use super::backend::store::Store;
+use super::backend::store_error::StoreError;
+use super::frontend::device::Device;
+use super::frontend::flash::{self, Flash, FlashImage};
+use super::frontend::server::serve;
+use super::replication::bitmap::Bitmap;
+use super::replication::copies::{Copies, Identity, Marked, Rest, Stored};
+use super::replication::receiving::Receiver;
+use super::replication::sending::{BitmapCleaner, Sender, marked};
 use super::shared::{Mode, Refused, Shared, State};
 use super::storage::{Storage, TakeOverError};
-use super::store::Store;
-use super::store_error::StoreError;
-use super::writes::Writes;
+use super::writeback::apply::{LostWrite, Stores, apply, replay};
+use super::writeback::writes::Writes;
 use crate::limits::{COPY_STUCK_AFTER, DISK_PATIENCE, STORE_AGAIN_AFTER};
 use crate::release::{Acked, Solo};
 use crate::report;
@@ -446,7 +446,7 @@ fn writeback_loop(shared: &Shared) {
         }
         let done = match &next {
             Some(writes) if is_retry => replay(&shared.stores, writes, Stores::All),
-            Some(writes) => carry_out(&shared.stores, writes, Stores::All),
+            Some(writes) => apply(&shared.stores, writes, Stores::All),
             None => shared.stores.iter().try_for_each(Store::probe),
         };
         is_retry = next.is_some() && done.is_err();

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::backlog::Backlog;
-use super::carry_out::LostWrite;
-use super::flash::FlashImage;
-use super::store::Store;
+use super::backend::store::Store;
+use super::frontend::flash::FlashImage;
+use super::writeback::apply::LostWrite;
+use super::writeback::backlog::Backlog;
 use crate::limits::STORE_AGAIN_AFTER;
 use crate::wake::Wake;
 

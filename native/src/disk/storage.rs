@@ -5,12 +5,12 @@
 
 use std::sync::Arc;
 
-use super::carry_out::LostWrite;
-use super::copies::Copies;
-use super::lock::{Others, User};
+use super::backend::lock::{Others, User};
+use super::backend::store_error::StoreError;
+use super::replication::copies::Copies;
 use super::shared::Refused;
-use super::store_error::StoreError;
-use super::writes::Writes;
+use super::writeback::apply::LostWrite;
+use super::writeback::writes::Writes;
 use crate::release::{Acked, Solo};
 
 /// A failure to take over a guest's disks.

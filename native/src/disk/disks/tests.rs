@@ -11,9 +11,9 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::*;
-use crate::disk::backing::Backing;
-use crate::disk::buffer::Buffer;
-use crate::disk::server::Medium;
+use crate::disk::backend::backing::Backing;
+use crate::disk::backend::buffer::Buffer;
+use crate::disk::frontend::server::Medium;
 use crate::disk::{Bitmap, Contents, Place};
 use crate::release::Awaited;
 use crate::wire::Header;

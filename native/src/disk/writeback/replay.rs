@@ -4,9 +4,9 @@
 use std::io;
 use std::ops::Range;
 
-use super::buffer::Buffer;
 use super::extents::{Content, Extents};
 use super::writes::Writes;
+use crate::disk::backend::buffer::Buffer;
 
 /// The smallest unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
@@ -19,7 +19,7 @@ const PIECE_BYTES: u64 = 1 << 20;
 ///
 /// # Errors
 /// The error from `read`.
-pub fn position(
+pub fn replay_position(
     writes: &Writes,
     disks: &[usize],
     read: impl Fn(usize, u64, &mut Buffer) -> io::Result<()>,
@@ -216,7 +216,7 @@ mod tests {
             if done < count {
                 play(&writes, done, |sector| part & 1 << sector != 0, &mut disks);
             }
-            let found = position(&writes, &[0, 1], |disk, at, into| {
+            let found = replay_position(&writes, &[0, 1], |disk, at, into| {
                 let sectors = into.chunks_mut(SECTOR_BYTES).zip(&disks[disk][in_memory(at) / SECTOR_BYTES..]);
                 sectors.for_each(|(into, byte)| into.fill(*byte));
                 Ok(())

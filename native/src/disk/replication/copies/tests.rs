@@ -7,10 +7,10 @@ use std::time::Instant;
 use bytes::Bytes;
 
 use super::*;
-use crate::disk::bitmap::Contents;
-use crate::disk::buffer::Buffer;
-use crate::disk::lock::Others;
-use crate::disk::server::Medium;
+use crate::disk::backend::buffer::Buffer;
+use crate::disk::backend::lock::Others;
+use crate::disk::frontend::server::Medium;
+use crate::disk::replication::bitmap::Contents;
 use crate::disk::{Bitmap, Disks, Place, Storage, Store, batch_charge_max};
 use crate::release::{Acked, Awaited, Solo};
 use crate::wake::Wake;

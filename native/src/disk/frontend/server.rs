@@ -13,8 +13,10 @@ use std::thread;
 
 use bytes::Bytes;
 
-use super::buffer::Buffer;
-use super::nbd::{Command, Export, Failure, Outcome, ProtocolError, Request, negotiate, reply};
+use crate::disk::backend::buffer::Buffer;
+use crate::disk::nbd::{
+    Command, Export, Failure, Outcome, ProtocolError, Request, negotiate, reply,
+};
 use crate::limits::{DISK_READ_KEPT_BYTES, DISK_RECEIVE_BYTES, DISK_WORKERS};
 
 /// The storage behind an export. It must support concurrent requests.

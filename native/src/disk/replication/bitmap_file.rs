@@ -1,4 +1,4 @@
-//! The file format of a [`Bitmap`](super::Bitmap).
+//! The file format of a [`Bitmap`](crate::disk::Bitmap).
 //!
 //! ```text
 //! one page: header (see `encode_header()`)
@@ -16,7 +16,7 @@ use fixedbitset::FixedBitSet;
 use uuid::Uuid;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::mark::Known;
+use crate::disk::backend::identity::Known;
 
 const MAGIC: [u8; 8] = *b"KEMARIbm";
 const VERSION: u32 = 3;

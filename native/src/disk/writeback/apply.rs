@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use super::buffer::Buffer;
 use super::extents::Content;
-use super::progress;
-use super::store::Store;
+use super::replay::replay_position;
 use super::writes::{Segment, Writes};
+use crate::disk::backend::buffer::Buffer;
+use crate::disk::backend::store::Store;
 use crate::limits::DISK_WRITERS;
 
 /// A failure to store a write that has already completed for the guest. The guest must not continue on this host.
@@ -76,7 +76,7 @@ impl Stores {
 ///
 /// # Errors
 /// The [`LostWrite`] that stopped the writeback.
-pub fn carry_out(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), LostWrite> {
+pub fn apply(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), LostWrite> {
     mark(stores, writes)?;
     write_all(stores, writes, which)
 }
@@ -84,7 +84,7 @@ pub fn carry_out(stores: &[Store], writes: &Writes, which: Stores) -> Result<(),
 /// Replays an epoch that may be partly written, either by a failed host or by a failed local attempt.
 ///
 /// # Errors
-/// See [`carry_out`].
+/// See [`apply`].
 pub fn replay(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), LostWrite> {
     mark(stores, writes)?;
     for &which in which.split() {
@@ -93,7 +93,7 @@ pub fn replay(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), Lo
             .collect();
         let read = |disk: usize, at, into: &mut Buffer| stores[disk].read(at, into);
         // If the read fails, replay from the start: writes may still succeed.
-        let done = progress::position(writes, &disks, read).unwrap_or(0);
+        let done = replay_position(writes, &disks, read).unwrap_or(0);
         write_all(stores, &writes.from(done), which)?;
     }
     Ok(())
@@ -192,7 +192,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::disk::bitmap::{Bitmap, Contents};
+    use crate::disk::replication::bitmap::{Bitmap, Contents};
     use crate::disk::{Others, Place};
 
     const BLOCK: usize = 4096;

@@ -20,7 +20,7 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use serde_json::{Value, json};
 
 use super::backing::Backing;
-use super::nbd::{Client, Export};
+use crate::disk::nbd::{Client, Export};
 use crate::limits::{DISK_WORKERS, STORAGE_DAEMON_END};
 use crate::sys::process::spawn_bound;
 

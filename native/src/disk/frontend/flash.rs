@@ -9,13 +9,13 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::backlog::Backlog;
-use super::buffer::Buffer;
 use super::device::Device;
-use super::nbd::{Export, Failure};
 use super::server::Medium;
-use super::shared::{Mode, Shared};
-use super::store_error::StoreError;
+use crate::disk::backend::buffer::Buffer;
+use crate::disk::backend::store_error::StoreError;
+use crate::disk::nbd::{Export, Failure};
+use crate::disk::shared::{Mode, Shared};
+use crate::disk::writeback::backlog::Backlog;
 
 /// Fills the image until the store is opened. Unlike zero, it identifies the chip's memory in QEMU.
 const PLACEHOLDER: u8 = 0xa5;

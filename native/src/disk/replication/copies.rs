@@ -16,15 +16,15 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::carry_out::LostWrite;
-use super::writes::Writes;
+use crate::disk::writeback::apply::LostWrite;
+use crate::disk::writeback::writes::Writes;
 
 /// Identifies a disk replica between hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
     /// The disk's number.
     pub disk: u8,
-    /// See [`super::Copy::id`].
+    /// See [`crate::disk::Copy::id`].
     pub id: Uuid,
 }
 
@@ -33,7 +33,7 @@ pub struct Identity {
 pub struct Marked {
     /// The identity of the replica.
     pub copy: Identity,
-    /// See [`super::Bitmap::to_bytes`].
+    /// See [`crate::disk::Bitmap::to_bytes`].
     pub marks: Vec<u8>,
 }
 

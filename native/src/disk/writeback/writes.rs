@@ -82,7 +82,7 @@ impl Writes {
         &self.segments
     }
 
-    /// Appends a write. The charge includes one page for the alignment of its [`super::Buffer`].
+    /// Appends a write. The charge includes one page for the alignment of its [`crate::disk::Buffer`].
     pub fn write(&mut self, disk: usize, offset: u64, data: Bytes) {
         self.charged += data.len() + PAGE_BYTES + DISK_ENTRY_BYTES;
         let range = offset..offset + data.len() as u64;

@@ -11,16 +11,16 @@ use bytes::Bytes;
 use super::activity::Activity;
 #[cfg(test)]
 use super::backing::Backing;
-use super::bitmap::{Bitmap, InFlightWrite};
 use super::blocks::Blocks;
 use super::buffer::Buffer;
-use super::carry_out::LostWrite;
+use super::identity::{Known, known_by, mark_of};
+use super::location::Place;
 use super::lock::{Lock, Others};
-use super::mark::{Known, known_by, mark_of};
-use super::nbd::{Export, Failure};
-use super::place::Place;
-use super::server::Medium;
 use super::store_error::StoreError;
+use crate::disk::frontend::server::Medium;
+use crate::disk::nbd::{Export, Failure};
+use crate::disk::replication::bitmap::{Bitmap, InFlightWrite};
+use crate::disk::writeback::apply::LostWrite;
 use crate::report;
 
 const BEGINNING_BYTES: u64 = 1 << 20;

@@ -145,7 +145,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::disk::extents::Content;
+    use crate::disk::writeback::extents::Content;
     use crate::release::Awaited;
     use crate::wire::Header;
 

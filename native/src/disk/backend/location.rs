@@ -9,7 +9,7 @@ use rustix::fs::{AtFlags, CWD, OFlags, StatxFlags, statx};
 
 use super::backing::Backing;
 use super::daemon::{Access, Daemon, Image};
-use super::mark::{is_remote, sysfs_dir};
+use super::identity::{is_remote, sysfs_dir};
 use super::store_error::StoreError;
 
 /// The minimum block size.

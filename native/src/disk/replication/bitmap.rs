@@ -20,8 +20,8 @@ use super::bitmap_file::{
     Copy, Header, PAGE_BITS, PAGE_BYTES, decode_bits, decode_header, encode_header, full, open,
     page_of, put_page, replace_file,
 };
-use super::mark::Known;
-use super::marks::DirtySet;
+use super::dirty_set::DirtySet;
+use crate::disk::backend::identity::Known;
 
 /// Minimum chunk size. A large disk uses larger chunks to stay within the maximum chunk count.
 const CHUNK_BYTES: u64 = 64 << 10;

@@ -2,7 +2,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::*;
-use crate::disk::bitmap::Contents;
+use crate::disk::replication::bitmap::Contents;
 
 /// If the host crashes after the reopen, the last modification time is unknown.
 #[test]

@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 
 use super::bitmap::Bitmap;
 use super::bitmap_file::Copy;
-use super::carry_out::{LostWrite, Stores, carry_out, replay};
 use super::copies::{Identity, Stored};
-use super::lock::Others;
 use super::sending::{BitmapCleaner, marked};
-use super::shared::Shared;
-use super::store::Store;
-use super::store_error::StoreError;
-use super::writes::Writes;
+use crate::disk::backend::lock::Others;
+use crate::disk::backend::store::Store;
+use crate::disk::backend::store_error::StoreError;
+use crate::disk::shared::Shared;
+use crate::disk::writeback::apply::{LostWrite, Stores, apply, replay};
+use crate::disk::writeback::writes::Writes;
 use crate::limits::{COPY_STUCK_AFTER, DISK_PATIENCE};
 
 #[derive(Debug)]
@@ -106,17 +106,17 @@ impl Receiver {
         Ok(())
     }
 
-    /// See [`super::Copies::receive`].
+    /// See [`crate::disk::Copies::receive`].
     pub fn receive(&self, copies: Vec<Identity>) {
         self.put(Item::BeginResync(copies));
     }
 
-    /// See [`super::Copies::take_parts`].
+    /// See [`crate::disk::Copies::take_parts`].
     pub fn take_parts(&self, parts: Writes) {
         self.put(Item::Parts(parts));
     }
 
-    /// See [`super::Copies::take_epoch`].
+    /// See [`crate::disk::Copies::take_epoch`].
     pub fn take_epoch(&self, epoch: u64, writes: Arc<Writes>) {
         self.put(Item::Epoch(epoch, writes));
     }
@@ -280,7 +280,7 @@ impl Inner {
                 }
                 Ok(())
             }
-            Item::Parts(parts) => carry_out(stores, parts, Stores::Copies),
+            Item::Parts(parts) => apply(stores, parts, Stores::Copies),
             Item::Epoch(_, writes) => {
                 for store in stores {
                     if let Some(marks) = store.marks()
@@ -299,7 +299,7 @@ impl Inner {
                 if is_retry {
                     replay(stores, writes, Stores::Copies)
                 } else {
-                    carry_out(stores, writes, Stores::Copies)
+                    apply(stores, writes, Stores::Copies)
                 }
             }
         }

@@ -6,12 +6,12 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
-use super::backlog::Backlog;
-use super::buffer::Buffer;
-use super::nbd::{Export, Failure, is_full};
 use super::server::Medium;
-use super::shared::{Mode, Refused, Shared, State};
-use super::store::Store;
+use crate::disk::backend::buffer::Buffer;
+use crate::disk::backend::store::Store;
+use crate::disk::nbd::{Export, Failure, is_full};
+use crate::disk::shared::{Mode, Refused, Shared, State};
+use crate::disk::writeback::backlog::Backlog;
 use crate::limits::STORE_AGAIN_AFTER;
 
 /// Handles QEMU's requests for one disk.

@@ -12,12 +12,12 @@ use uuid::Uuid;
 
 use super::bitmap::{Bitmap, chunk_bytes};
 use super::bitmap_file::Copy;
-use super::buffer::Buffer;
 use super::copies::{Identity, Marked, Rest};
-use super::nbd::Failure;
-use super::shared::Shared;
-use super::store::Store;
-use super::writes::Writes;
+use crate::disk::backend::buffer::Buffer;
+use crate::disk::backend::store::Store;
+use crate::disk::nbd::Failure;
+use crate::disk::shared::Shared;
+use crate::disk::writeback::writes::Writes;
 use crate::limits::{COPY_AHEAD, COPY_BATCH_BYTES, COPY_PIECE_BYTES, MARKS_TIDIED_EVERY};
 
 /// A disk number and a range of chunks.

@@ -1,0 +1,12 @@
+//! Storage backends: raw files, block devices and images served by `qemu-storage-daemon`.
+
+pub mod activity;
+pub mod backing;
+pub mod blocks;
+pub mod buffer;
+pub mod daemon;
+pub mod identity;
+pub mod location;
+pub mod lock;
+pub mod store;
+pub mod store_error;
