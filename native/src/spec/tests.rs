@@ -109,16 +109,16 @@ fn each_bad_device_is_refused_by_name() {
             "machine.interfaces: mac is 52:54:00:6b:00:zz",
         ),
         (
-            r#"{ "mac"#,
-            r#"{ "mac": "52:54:00:6B:00:01", "model": "e1000", "tap": "other", "bridge": null }, { "mac"#,
+            r#"{ "mac""#,
+            r#"{ "mac": "52:54:00:6B:00:01", "model": "e1000", "tap": "other", "bridge": null }, { "mac""#,
             "machine.interfaces: mac is 52:54:00:6b:00:01: must be unique per interface",
         ),
         (
-            r#"{ "mac"#,
-            r#"{ "mac": "52:54:00:6b:00:02", "model": "e1000", "tap": "kvm1", "bridge": null }, { "mac"#,
+            r#"{ "mac""#,
+            r#"{ "mac": "52:54:00:6b:00:02", "model": "e1000", "tap": "kvm1", "bridge": null }, { "mac""#,
             "machine.interfaces: tap is kvm1: must be unique per interface",
         ),
-        ("\"virtio\"", "\"rtl8139\"", "unknown variant `rtl8139`"),
+        ("\"virtio\"", "\"ne2k_pci\"", "unknown variant `ne2k_pci`"),
         (
             "\"rng\": null",
             r#""rng": {"source": "urandom", "rate": {"bytes": 0, "period_ms": 1000}}"#,
