@@ -12,14 +12,14 @@ const MEASURES = {
   cluster: CLUSTER.map(({ name }) => name),
 };
 
-describe('the command line of the benchmark', () => {
-  test('without a word it is the whole benchmark, for a person', () => {
+describe('benchmark arguments', () => {
+  test('defaults to the full engine benchmark with text output', () => {
     expect(parseArguments([], MEASURES)).toEqual({
       ...{ settings: FULL, quick: false, json: false, subject: 'engine', only: [], sync_mode: undefined },
     });
   });
 
-  test('every option is understood, in any order', () => {
+  test('accepts options in any order', () => {
     const words = ['--only', 'echo', '--json', '--sync-mode', 'event', '--only', 'redis', '--quick'];
     expect(parseArguments(words, MEASURES)).toEqual({
       ...{
@@ -38,19 +38,19 @@ describe('the command line of the benchmark', () => {
   });
 
   test.each([
-    [['--fast'], /does not know --fast; usage: npm run bench/],
+    [['--fast'], /unknown argument --fast; usage: npm run bench/],
     [['--only'], /--only needs one of: scan, layout, pause, echo/],
     [['--only', 'ech'], /--only needs one of: scan/],
     [['--only', 'echo', '--cluster'], /--only needs one of: cluster-failover, cluster-move/],
-    [['--agent', '--sync-mode', 'event'], /--agent measures no modes of the engine: leave out --sync-mode/],
+    [['--agent', '--sync-mode', 'event'], /--agent cannot be combined with --sync-mode/],
     [['--sync-mode', 'colo'], /--sync-mode needs one of: event, interval, adaptive/],
-  ])('%j is refused in a sentence', (words, sentence) => {
+  ])('rejects %j with a usage error', (words, sentence) => {
     expect(() => parseArguments(words, MEASURES)).toThrow(sentence);
     expect(() => parseArguments(words, MEASURES)).toThrow(UsageError);
   });
 });
 
-test('every figure is found by a measure that there is, and names are given once', () => {
+test('benchmark names are unique, and every metric refers to one', () => {
   const names = Object.values(MEASURES).flat();
   expect(new Set(names).size).toBe(names.length);
   for (const { name, measure } of FIELDS) expect([name, names.includes(measure)]).toEqual([name, true]);

@@ -4,7 +4,7 @@ import { FULL, QUICK, type Settings } from './settings.js';
 export const SYNC_MODES = ['event', 'interval', 'adaptive'] as const;
 export type SyncMode = (typeof SYNC_MODES)[number];
 
-/** What the run is about: what protection costs, what the agent costs, or how long a failover takes. */
+/** Selects protection overhead, agent overhead or failover time. */
 export type Subject = 'engine' | 'agent' | 'cluster';
 
 export interface Arguments {
@@ -12,17 +12,17 @@ export interface Arguments {
   readonly quick: boolean;
   readonly json: boolean;
   readonly subject: Subject;
-  /** Names of the subject's measures to make; all of them when it is empty. */
+  /** The benchmarks to run. An empty list selects all. */
   readonly only: readonly string[];
-  /** When the protected guest is checkpointed; the engine's default when it is not given. */
+  /** The checkpoint mode, or undefined for the engine's default. */
   readonly sync_mode: SyncMode | undefined;
 }
 
 export class UsageError extends Error {}
 
 /**
- * @param measures names that `--only` takes, by what the run is about
- * @throws UsageError in one sentence that says what would be right
+ * @param measures the valid `--only` names for each subject
+ * @throws UsageError if an argument is invalid
  */
 export function parseArguments(
   words: readonly string[],
@@ -51,18 +51,18 @@ export function parseArguments(
       sync_mode = SYNC_MODES.find((mode) => mode === value);
     } else {
       throw new UsageError(
-        `bench does not know ${word}; usage: npm run bench [-- --quick] [--json] [--only NAME]... [--sync-mode MODE] [--agent|--cluster]`,
+        `unknown argument ${word}; usage: npm run bench [-- --quick] [--json] [--only NAME]... [--sync-mode MODE] [--agent|--cluster]`,
       );
     }
   }
   if (subject !== 'engine' && sync_mode !== undefined) {
-    throw new UsageError(`--${subject} measures no modes of the engine: leave out --sync-mode`);
+    throw new UsageError(`--${subject} cannot be combined with --sync-mode`);
   }
   const names = only.map((name) => oneOf('--only', name, measures[subject]));
   return { settings: quick ? QUICK : FULL, quick, json, subject, only: names, sync_mode };
 }
 
-/** Whether a run makes the measure of this name. */
+/** Returns whether the named benchmark is selected. */
 export function isWanted({ only }: Pick<Arguments, 'only'>, name: string): boolean {
   return only.length === 0 || only.includes(name);
 }

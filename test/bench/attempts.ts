@@ -1,10 +1,10 @@
-// The measures of a run, one after the other: one that fails leaves its figures out, and the others alone.
+// Runs benchmarks and records their failures, so that one failure does not stop the rest.
 import type { Narrator } from '../scenarios/demo/narrator.js';
 import { Findings } from './report/findings.js';
 
 export class Attempts {
   readonly findings = new Findings();
-  /** Measures that have failed, with the reason. */
+  /** The failed benchmarks, each with its reason. */
   readonly failures: string[] = [];
   readonly #narrator: Narrator;
 
@@ -27,7 +27,7 @@ export class Attempts {
   }
 }
 
-/** The whole chain of causes. */
+/** Joins the messages of an error and its causes. */
 export function messagesOf(error: unknown): string {
   const messages: string[] = [];
   for (let cause = error; cause instanceof Error; cause = cause.cause) messages.push(cause.message);

@@ -1,21 +1,21 @@
-// What the load generators and the tools of redis and HTTP say, parsed.
+// Runs the load generators, wrk and redis-benchmark, and parses their output.
 import * as v from 'valibot';
 import type { Settings } from './settings.js';
 import type { Yard } from './yard/yard.js';
 
 export const ECHO_PORT = 7;
 export const SERVICE_PORT = 7000;
-/** Beyond the load's own time: a guest on a busy machine may take long to begin. */
+/** Added to the load duration, because a guest on a busy host may respond late. */
 const TOOL_MARGIN_MS = 60_000;
 
-/** Questions that are on their way at the same time. */
+/** The number of concurrent requests. */
 export interface Breadth {
   readonly connections: number;
-  /** On each connection, where the protocol lets a client ask on without an answer. */
+  /** The pipeline depth per connection, if the protocol supports pipelining. */
   readonly outstanding: number;
 }
 
-/** As many as a few clients have that wait for each answer. */
+/** Models a few synchronous clients. */
 export const NARROW: Breadth = { connections: 16, outstanding: 1 };
 
 const asked = v.object({
@@ -41,7 +41,7 @@ export interface AskOptions {
   readonly question: string;
 }
 
-/** Questions and answers, one outstanding per connection. */
+/** Measures request rate and latency with one outstanding request per connection. */
 export async function ask(yard: Yard, settings: Settings, options: AskOptions): Promise<Asked> {
   const { address, port, connections, question } = options;
   const times = [settings.warm_up_ms, settings.measured_ms];
@@ -50,7 +50,7 @@ export async function ask(yard: Yard, settings: Settings, options: AskOptions): 
   return { per_second: answers / seconds, p50_us, p99_us };
 }
 
-/** MB per second, of all connections together. */
+/** Returns the total throughput in MB/s. */
 export async function bulk(
   yard: Yard,
   settings: Settings,
@@ -64,7 +64,7 @@ export async function bulk(
   return bytes / seconds / 1e6;
 }
 
-/** Says lines to the guest's service; returns the number that each answer ends with, and when it came. */
+/** Sends commands to the guest's service. Returns each reply's trailing number and arrival time. */
 export async function tell(
   yard: Yard,
   address: string,
@@ -73,12 +73,12 @@ export async function tell(
   return v.parse(v.array(told), await yard.load('tell', [address, ...lines]));
 }
 
-/** Rounds per second that a process in the guest computes, by the host's clock. */
+/** Returns the iterations per second of a CPU-bound guest process, timed by the host's clock. */
 export async function compute(yard: Yard, settings: Settings, address: string): Promise<number> {
   const { warm_up_ms, measured_ms } = settings;
   const lines = ['burn 1', `sleep:${warm_up_ms}`, 'burn 1', `sleep:${measured_ms}`, 'burn 1', 'burn 0'];
   const [, from, to] = await tell(yard, address, lines);
-  if (!from || !to) throw new Error('the guest did not say how much it has computed');
+  if (!from || !to) throw new Error('the guest did not report its iteration count');
   return ((to.number - from.number) / (to.at_us - from.at_us)) * 1e6;
 }
 
@@ -87,7 +87,7 @@ export function parseWrk(output: string): number {
   const failed = /Non-2xx or 3xx responses: \d+|Socket errors: .*/.exec(output)?.[0];
   if (failed !== undefined) throw new Error(`wrk: ${failed}`);
   const rate = /^Requests\/sec:\s+([\d.]+)$/m.exec(output)?.[1];
-  if (rate === undefined) throw new Error(`wrk did not say how many requests it made: ${output}`);
+  if (rate === undefined) throw new Error(`no request rate in the wrk output: ${output}`);
   return Number(rate);
 }
 
@@ -99,9 +99,9 @@ export async function http(
 ): Promise<number> {
   const url = `http://${address}/`;
   const run = (ms: number): Promise<string> => {
-    // It counts in whole seconds.
+    // wrk accepts only whole seconds.
     const seconds = Math.max(1, Math.round(ms / 1000));
-    // That many connect at the same time; whoever is not heard asks again after one, three and seven seconds.
+    // Simultaneous connects can lose SYNs, which TCP retransmits after 1, 3 and 7 seconds.
     const patience = ['--timeout=20s', `--duration=${seconds}s`];
     const command = ['wrk', '--threads=1', `--connections=${connections}`, ...patience, url];
     return yard.client.run(command, { timeout_ms: ms + TOOL_MARGIN_MS });
@@ -115,7 +115,8 @@ export function parseRedis(output: string): ReadonlyMap<string, number> {
   const rates = new Map<string, number>();
   for (const match of output.matchAll(/^"(SET|GET)","([\d.]+)"/gm))
     rates.set(match[1] ?? '', Number(match[2]));
-  if (rates.size !== 2) throw new Error(`redis-benchmark did not say how many requests it made: ${output}`);
+  if (rates.size !== 2)
+    throw new Error(`no request rate for SET or GET in the redis-benchmark output: ${output}`);
   return rates;
 }
 

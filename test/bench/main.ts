@@ -1,6 +1,6 @@
-// npm run bench [-- --quick] [--json] [--only NAME] [--sync-mode MODE]: what protection costs, on this machine, now.
-// npm run bench -- --agent [--quick] [--json] [--only NAME]: what the agent costs.
-// npm run bench -- --cluster [--quick] [--json] [--only NAME]: how long nobody is answered when a host dies.
+// npm run bench [-- --quick] [--json] [--only NAME] [--sync-mode MODE]: protection overhead.
+// npm run bench -- --agent [--quick] [--json] [--only NAME]: agent overhead.
+// npm run bench -- --cluster [--quick] [--json] [--only NAME]: failover and switchover downtime.
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ import { Yard } from './yard/yard.js';
 
 const OUTPUT = join(PROJECT, 'cache/bench');
 
-/** By what a run is about. */
+/** The benchmark names for each subject. */
 const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
   engine: NAMES,
   agent: AGENT.map(({ name }) => name),
@@ -55,16 +55,16 @@ async function interrupt(signal: NodeJS.Signals): Promise<void> {
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
   process.on(signal, () => void interrupt(signal));
 
-/** Other programs that want the processors make every figure worse than it is. */
+/** Warns if other CPU load is likely to distort the results. */
 async function warnWhenBusy(): Promise<void> {
   const [minute = '0'] = (await readFile('/proc/loadavg', 'utf8')).split(' ');
   if (Number(minute) <= cpus().length / 2) return;
   narrator.say(
-    `this machine is busy (load ${minute} on ${cpus().length} processors): figures will be worse than they are`,
+    `this machine is busy (load ${minute} on ${cpus().length} CPUs): results will understate performance`,
   );
 }
 
-/** Which run finds it. */
+/** Returns the subject whose benchmarks produce this metric. */
 function subjectOf({ measure }: Field): Subject {
   if (AGENT.some(({ name }) => name === measure)) return 'agent';
   return CLUSTER.some(({ name }) => name === measure) ? 'cluster' : 'engine';
@@ -72,19 +72,21 @@ function subjectOf({ measure }: Field): Subject {
 
 async function report({ findings, failures, accel }: Run): Promise<void> {
   const { rows, pauses, checkpoints, figures, reasons } = findings;
-  // Of the figures that this run was not about, the reasons say so.
+  // Metrics of other subjects appear only in the JSON, as not measured.
   const verdicts = judge(figures).filter(({ field }) => subjectOf(field) === wanted.subject);
   const section = (title: string, some: readonly unknown[], table: () => string): void => {
     if (some.length === 0) return;
     narrator.title(title);
     console.log(table());
   };
-  section('Pause of the guest by part, ms: p50 / p99', pauses, () => pausesTable(pauses));
-  section('Checkpoints, and what both engines use', checkpoints, () => checkpointsTable(checkpoints));
-  section('Loads: median (least - most of the rounds)', rows, () =>
+  section('Checkpoint pause by phase, ms: p50 / p99', pauses, () => pausesTable(pauses));
+  section('Checkpoints and engine resource usage (primary + secondary)', checkpoints, () =>
+    checkpointsTable(checkpoints),
+  );
+  section('Workloads: median (min - max) over all rounds', rows, () =>
     wanted.subject === 'engine' ? detailsTable(rows) : spreadsTable(rows),
   );
-  narrator.title('Figures and what they have to reach');
+  narrator.title('Results and targets');
   console.log(targetsTable(verdicts));
   const run = {
     seconds: Math.round((Date.now() - started_ms) / 1000),
@@ -103,21 +105,21 @@ async function report({ findings, failures, accel }: Run): Promise<void> {
   );
   const result = { ...figures, reasons, failures, run, loads: rows, pauses, checkpoints };
   await writeFile(join(OUTPUT, 'bench.json'), `${JSON.stringify(result, undefined, 2)}\n`);
-  narrator.say(`the picture is ${picture}; ${run.seconds} s in all`);
+  narrator.say(`chart written to ${picture}; total time ${run.seconds} s`);
   for (const failure of failures) narrator.verdict(false, failure);
   process.exitCode = failures.length === 0 ? 0 : 1;
   if (wanted.json) console.log(JSON.stringify(result));
 }
 
-/** Brings up the place where it is measured. */
+/** Starts the test hosts and runs the selected benchmarks. */
 async function measure(): Promise<Run> {
   if (wanted.subject === 'cluster') return await measureCluster(wanted, narrator);
   if (wanted.subject === 'agent') {
-    const lab = await narrator.wait('two hosts with a cluster', Lab.up());
+    const lab = await narrator.wait('start a two-node cluster', Lab.up());
     place = lab;
     return await measureAgent(lab, wanted, narrator);
   }
-  const yard = await narrator.wait('two hosts and a client', Yard.up());
+  const yard = await narrator.wait('start two hosts and a client', Yard.up());
   place = yard;
   return await measureAll(yard, wanted, narrator);
 }
@@ -129,7 +131,7 @@ try {
   if (run.failures.length > 0 && place) narrator.say(`the logs are in ${place.run}`);
   await report(run);
 } catch (error) {
-  // Ctrl-C breaks whatever was under way; that is not news.
+  // Ignore errors caused by the interrupt.
   if (!state.interrupted) {
     narrator.say(messagesOf(error));
     await place?.down({ keepLogs: true });

@@ -1,20 +1,20 @@
-// Rounds that alternate between guests, so that what else the machine does meets all of them alike.
+// Alternates rounds between guests so that background load affects them equally.
 
 export interface Subject {
   readonly name: string;
   readonly address: string;
-  /** Lets it run, if it stood still. */
+  /** Resumes the guest if it is paused. */
   readonly wake: () => Promise<void>;
-  /** Lets it stand still, if it can, while another one is measured. */
+  /** Pauses the guest, if possible, while another is measured. */
   readonly rest: () => Promise<void>;
-  /** After a failure: true if it had gone silent for good, and is another one now. */
+  /** Restarts an unresponsive guest after a failure. Returns whether it did. */
   readonly revive: () => Promise<boolean>;
 }
 
-/** Of one round. */
+/** The maximum number of guest restarts per round. */
 const REVIVALS_MAX = 2;
 
-/** Every second round goes the other way: a machine that gets slower favours nobody. */
+/** Reverses the order in odd rounds to cancel out drift in host performance. */
 export function orderOf<T>(subjects: readonly T[], round: number): T[] {
   return round % 2 === 0 ? [...subjects] : subjects.toReversed();
 }

@@ -1,4 +1,4 @@
-// One run: the measures that are wanted, one after the other, on guests that are booted for them.
+// Boots the required guests and runs the selected engine benchmarks in sequence.
 import type { Narrator } from '../scenarios/demo/narrator.js';
 import type { Arguments } from './arguments.js';
 import { Attempts, messagesOf } from './attempts.js';
@@ -11,7 +11,7 @@ import type { Yard } from './yard/yard.js';
 
 export interface Run {
   readonly findings: Findings;
-  /** Measures that have failed, with the reason. */
+  /** The failed benchmarks, each with its reason. */
   readonly failures: readonly string[];
   readonly accel: string | undefined;
 }
@@ -34,7 +34,7 @@ export async function measureAll(yard: Yard, wanted: Arguments, narrator: Narrat
         narrator.say(text);
       };
       const setting = Stage.set(yard, machine, { sync_mode: wanted.sync_mode, withSolo, say });
-      stage = await narrator.wait('boot it protected and unprotected', setting);
+      stage = await narrator.wait('boot the protected and unprotected guests', setting);
     } catch (error) {
       const reason = messagesOf(error);
       for (const { name } of some) findings.missing(name, reason);

@@ -1,7 +1,7 @@
-// How long a run of the benchmark takes, and what it leaves out.
+// Durations and repetition counts for full and quick runs.
 
 export interface Settings {
-  /** Rounds that count, of each measure. */
+  /** Measured rounds per benchmark. */
   readonly rounds: number;
   /** Load before the measured time of each round. */
   readonly warm_up_ms: number;
@@ -10,21 +10,21 @@ export interface Settings {
   readonly scans: number;
   /** Requests of each kind per round of redis-benchmark. */
   readonly redis_requests: number;
-  /** Failovers and baselines, which take seconds each. */
+  /** Rounds of failover and initial sync, which take seconds each. */
   readonly heavy_rounds: number;
-  /** Of the disks' measures: each has six loads on up to three guests. */
+  /** Rounds of the disk benchmarks. Each runs six workloads on up to three guests. */
   readonly disk_rounds: number;
   /** Calls of each action of the agent, per round. */
   readonly agent_calls: number;
-  /** Questions that a supervisor is asked before its memory is looked at. */
+  /** Status requests sent to a supervisor before its memory is measured. */
   readonly agent_questions: number;
-  /** For how long the supervisors are watched while nothing happens. */
+  /** The sampling period for idle supervisor CPU use. */
   readonly agent_rest_ms: number;
-  /** Hosts that die: some twelve seconds each. */
+  /** The number of failovers, about 12 s each. */
   readonly failovers: number;
-  /** Guests that are moved: the same. */
+  /** The number of switchovers, about 12 s each. */
   readonly moves: number;
-  /** For how long others want both processors. */
+  /** The duration of the CPU contention test. */
   readonly burden_ms: number;
 }
 
@@ -37,16 +37,16 @@ export const FULL: Settings = {
   heavy_rounds: 7,
   disk_rounds: 3,
   agent_calls: 15,
-  // Of a day, with a monitor every five seconds.
+  // One day of monitors at a 5 s interval.
   agent_questions: 17_280,
   agent_rest_ms: 60_000,
-  // What 95 of 100 stay below is not found with less.
+  // Fewer samples do not give a reliable p95.
   failovers: 100,
   moves: 20,
   burden_ms: 600_000,
 };
 
-/** Below three minutes on two idle cores. Many short rounds: a machine that is slow for a second spoils one of them. */
+/** Takes under three minutes on two idle cores. Rounds are short so that a brief slowdown affects only one. */
 export const QUICK: Settings = {
   rounds: 4,
   warm_up_ms: 200,

@@ -1,4 +1,4 @@
-// What a measure works on: a protected guest and, beside it, the same guest without protection.
+// The benchmark fixture: a protected guest and an identical unprotected guest.
 import { join } from 'node:path';
 import type { SyncMode } from './arguments.js';
 import type { Subject } from './rounds.js';
@@ -10,16 +10,16 @@ import { Pair, guestAnswers, guestIsUp } from './yard/pair.js';
 import { PlainGuest } from './yard/plain-guest.js';
 import type { Yard } from './yard/yard.js';
 
-/** Nobody who answers at all takes so long. */
+/** A guest that does not reply within this time is considered stalled. */
 const SILENCE_MS = 20_000;
 
 const nothing = (): Promise<void> => Promise.resolve();
 
 export interface StageOptions {
   readonly sync_mode: SyncMode | undefined;
-  /** A third guest, whose engine is alone for ever. */
+  /** Adds a third guest whose engine never has a replica. */
   readonly withSolo: boolean;
-  /** Told of what an unprotected guest has come to. */
+  /** Reports the restart of an unprotected guest. */
   readonly say: (text: string) => void;
 }
 
@@ -30,7 +30,7 @@ export class Stage {
   readonly #say: (text: string) => void;
   readonly #plain: PlainGuest;
   #solo: BenchEngine | undefined;
-  /** Of a guest with a disk: the same without protection, whose disk QEMU mirrors. */
+  /** An unprotected guest that uses blockdev-mirror, for comparison with replicated disks. */
   #mirrored: PlainGuest | undefined;
 
   private constructor(yard: Yard, machine: Machine, pair: Pair, plain: PlainGuest, options: StageOptions) {
@@ -41,7 +41,7 @@ export class Stage {
     this.#plain = plain;
   }
 
-  /** Boots the guests: the protected one, the same in plain QEMU, and, if asked, the one that is alone. */
+  /** Boots the protected guest and the guests that it is compared with. */
   static async set(yard: Yard, machine: Machine, options: StageOptions): Promise<Stage> {
     await layDisks(yard.run, machine);
     const disk = machine.disk_mode && join(yard.run, `${machine.name}-plain.img`);
@@ -56,7 +56,7 @@ export class Stage {
     const stage = new Stage(yard, machine, pair, plain, options);
     await guestIsUp(yard, plain.address);
     await plain.rest();
-    // Like that one it writes everything twice.
+    // Like a replicated disk, the mirror writes all data twice.
     if (machine.disk_mode === 'replicated') {
       stage.#mirrored = await startMirrored(yard, machine, qemu_pid ?? 0);
       await stage.#mirrored.rest();
@@ -79,9 +79,9 @@ export class Stage {
     };
   }
 
-  /** It cannot stand still: while others are measured it is idle, and checkpointed ten times a second. */
+  /** The protected guest cannot be paused. While idle, it takes ten checkpoints per second. */
   get guarded(): Subject {
-    // One of these that goes silent is what the benchmark has to tell.
+    // Never restart it: a stalled protected guest must fail the benchmark.
     const revive = (): Promise<boolean> => Promise.resolve(false);
     return { name: 'guarded', address: this.pair.address, wake: nothing, rest: nothing, revive };
   }
@@ -89,17 +89,17 @@ export class Stage {
   get #alone(): Subject {
     const address = addressOf(aloneLike(this.#machine).number);
     const revive = (): Promise<boolean> =>
-      this.#revived('guest whose engine is alone', address, async () => {
+      this.#revived('solo guest', address, async () => {
         await this.#solo?.kill();
         this.#solo = await bootSolo(this.yard, this.#machine);
       });
     return { name: 'solo', address, wake: nothing, rest: nothing, revive };
   }
 
-  /** The unprotected and the protected guest, and the one that is alone or mirrored if there is one. */
+  /** The unprotected and protected guests, plus the solo and mirrored guests if present. */
   get subjects(): Subject[] {
     const solo = this.#solo ? [this.#alone] : [];
-    // Booted again it would have no mirror.
+    // A restart would lose the mirror job.
     const revive = (): Promise<boolean> => Promise.resolve(false);
     const mirrored = this.#mirrored ? [{ ...this.#unprotected('mirrored', this.#mirrored), revive }] : [];
     return [this.plain, ...solo, ...mirrored, this.guarded];
@@ -111,7 +111,7 @@ export class Stage {
    */
   async #revived(what: string, address: string, reboot: () => Promise<void>): Promise<boolean> {
     if (await guestAnswers(this.yard, address, SILENCE_MS)) return false;
-    this.#say(`the ${what} answers nobody any more: it is booted again, and its round repeated`);
+    this.#say(`the ${what} is unresponsive; rebooting it and repeating the round`);
     await reboot();
     await guestIsUp(this.yard, address);
     return true;

@@ -3,7 +3,7 @@ import { alternate, orderOf, type Subject } from './rounds.js';
 import { ratios, shown, summarize } from './statistics.js';
 
 describe('a summary of rounds', () => {
-  test('is their median and their spread, in whatever order they came', () => {
+  test('has the median and range regardless of input order', () => {
     expect(summarize([5, 1, 3])).toEqual({ median: 3, least: 1, most: 5, rounds: 3 });
     expect(summarize([4, 2]).median).toBe(3);
     expect(summarize([7])).toEqual({ median: 7, least: 7, most: 7, rounds: 1 });
@@ -19,11 +19,11 @@ describe('a summary of rounds', () => {
 });
 
 describe('a ratio', () => {
-  test('compares round with round: what disturbs both of a round does not show', () => {
+  test('is computed per round, which cancels common noise', () => {
     expect(ratios([50, 5, 500], [100, 10, 1000])).toMatchObject({ median: 0.5, least: 0.5, most: 0.5 });
   });
 
-  test('of rounds that do not belong together, or of nothing, is refused', () => {
+  test('rejects mismatched round counts and a zero base', () => {
     expect(() => ratios([1, 2], [1])).toThrow(/2 rounds against 1/);
     expect(() => ratios([1], [0])).toThrow(/Infinity/);
   });
@@ -51,11 +51,11 @@ describe('alternating rounds', () => {
     return { name, address: name, wake: note('wakes'), rest: note('rests'), revive };
   };
 
-  test('every second round goes the other way', () => {
+  test('reverses the order in odd rounds', () => {
     expect([0, 1, 2].map((round) => orderOf(['a', 'b', 'c'], round).join(''))).toEqual(['abc', 'cba', 'abc']);
   });
 
-  test('only the one that is measured is awake, and values stay with their rounds', async () => {
+  test('resumes only the measured guest and keeps values in round order', async () => {
     const journal: string[] = [];
     let count = 0;
     const found = await alternate(2, [subject('a', journal), subject('b', journal)], ({ name }) => {
@@ -72,14 +72,14 @@ describe('alternating rounds', () => {
     expect(journal).toEqual([...turn('a'), ...turn('b'), ...turn('b'), ...turn('a')]);
   });
 
-  test('one whose measure fails rests all the same', async () => {
+  test('pauses the guest after a failed measurement', async () => {
     const journal: string[] = [];
     const failing = alternate(1, [subject('a', journal)], () => Promise.reject(new Error('no')));
     await expect(failing).rejects.toThrow('no');
     expect(journal).toEqual(['a wakes', 'a rests']);
   });
 
-  test('the round of one that had gone silent is made again, a few times at most', async () => {
+  test('retries the round of an unresponsive guest a limited number of times', async () => {
     const journal: string[] = [];
     const one = { ...subject('a', journal), revive: () => Promise.resolve(true) };
     const measure = vi

@@ -1,4 +1,4 @@
-// Pure statistics of rounds: medians and spreads, and the ratio of what was measured one after the other.
+// Medians, ranges and ratios of benchmark rounds.
 import { max, median, min } from 'simple-statistics';
 
 export interface Summary {
@@ -8,12 +8,12 @@ export interface Summary {
   readonly rounds: number;
 }
 
-/** @throws when there is nothing to sum up, or something that is not a number */
+/** @throws if `values` is empty or contains a non-finite number */
 export function summarize(values: readonly number[]): Summary {
   const list = [...values];
-  if (list.length === 0) throw new Error('there is no round to sum up');
+  if (list.length === 0) throw new Error('no rounds to summarize');
   const bad = list.find((value) => !Number.isFinite(value));
-  if (bad !== undefined) throw new Error(`a round gave ${bad}, which is no measure`);
+  if (bad !== undefined) throw new Error(`a round gave ${bad}, which is not a finite number`);
   return {
     median: median(list),
     least: min(list),
@@ -23,15 +23,16 @@ export function summarize(values: readonly number[]): Summary {
 }
 
 /**
- * Value over base, round by round: both of a round had the same machine, and what it did beside them.
- * @throws when the rounds do not belong together
+ * Divides each value by the base from the same round, which had similar background load.
+ * @throws if the round counts differ
  */
 export function ratios(values: readonly number[], bases: readonly number[]): Summary {
-  if (values.length !== bases.length) throw new Error(`${values.length} rounds against ${bases.length}`);
+  if (values.length !== bases.length)
+    throw new Error(`cannot compare ${values.length} rounds against ${bases.length}`);
   return summarize(values.map((value, round) => value / (bases[round] ?? NaN)));
 }
 
-/** Three digits that mean something. */
+/** Formats a value with about three significant digits. */
 export function shown(value: number): string {
   if (!Number.isFinite(value)) return String(value);
   const digits = value === 0 ? 0 : Math.max(0, 2 - Math.floor(Math.log10(Math.abs(value))));

@@ -4,14 +4,14 @@ import { faultsNamed } from './plan.js';
 
 export interface Arguments {
   readonly seed: number;
-  /** undefined: as long as the steps take. */
+  /** The time limit, if any. */
   readonly minutes: number | undefined;
   readonly steps: number | undefined;
-  /** Number of the first step: what failed is seen again without all that went before. */
+  /** The first step to run, for reproducing a failure without the earlier steps. */
   readonly from: number;
-  /** The guest has databases, whose disk both hosts reach, or have a copy of. */
+  /** Selects the database guest with this disk mode. */
   readonly disk: 'shared' | 'replicated' | undefined;
-  /** Only what has this in its name. */
+  /** Selects faults whose name contains this text. */
   readonly fault: string;
   readonly json: boolean;
 }
@@ -20,43 +20,44 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
   const given = await yargs([...words])
     .scriptName('npm run chaos --')
     .usage(
-      '$0 [OPTION...]\n\nLets one thing after another go wrong under a protected guest that is talked to.',
+      '$0 [OPTION...]\n\nInjects random faults into a cluster that runs a protected guest under traffic.',
     )
     .options({
       seed: {
         type: 'number',
-        describe: 'what happens follows from it',
+        describe: 'seed for the fault sequence',
         default: Date.now() % 100_000,
-        defaultDescription: 'another one each time',
+        defaultDescription: 'derived from the current time',
       },
       minutes: {
         type: 'number',
-        describe: 'how long; a step that has begun is finished',
-        defaultDescription: '10, or as long as --steps takes',
+        describe: 'time limit; the current step always completes',
+        defaultDescription: '10, or unlimited with --steps',
       },
-      steps: { type: 'number', describe: 'how many things go wrong' },
-      from: { type: 'number', describe: 'the first step, as it was printed', default: 1 },
+      steps: { type: 'number', describe: 'number of faults to inject' },
+      from: { type: 'number', describe: 'number of the first step to run', default: 1 },
       disk: {
         choices: ['shared', 'replicated'] as const,
-        describe: 'a guest with databases, which write all the time, and how the hosts have its disk',
+        describe: 'run a database workload with this disk mode',
       },
-      fault: { type: 'string', describe: 'only what has these words in its name', default: '' },
-      json: { type: 'boolean', describe: 'the result as JSON, on the last line', default: false },
+      fault: { type: 'string', describe: 'inject only faults whose name contains this text', default: '' },
+      json: { type: 'boolean', describe: 'print the result as JSON on the last line', default: false },
     })
     .check(({ seed, minutes, steps, from, fault }) => {
-      if (faultsNamed(fault).length === 0) throw new Error(`nothing that can happen is called "${fault}"`);
-      if (!Number.isSafeInteger(seed) || seed < 0 || seed > 100_000) throw new Error('--seed is 0 to 100000');
-      if (minutes !== undefined && !(minutes > 0)) throw new Error('--minutes is more than 0');
+      if (faultsNamed(fault).length === 0) throw new Error(`--fault: no fault name contains "${fault}"`);
+      if (!Number.isSafeInteger(seed) || seed < 0 || seed > 100_000)
+        throw new Error('--seed must be an integer from 0 to 100000');
+      if (minutes !== undefined && !(minutes > 0)) throw new Error('--minutes must be greater than 0');
       if (steps !== undefined && (!Number.isSafeInteger(steps) || steps < 1))
-        throw new Error('--steps is 1 or more');
-      if (!Number.isSafeInteger(from) || from < 1) throw new Error('--from is 1 or more');
+        throw new Error('--steps must be a positive integer');
+      if (!Number.isSafeInteger(from) || from < 1) throw new Error('--from must be a positive integer');
       return true;
     })
-    .example('$0 --seed 17 --minutes 30', 'half an hour of what seed 17 has in store')
-    .example('$0 --seed 17 --from 12 --minutes 1', 'its twelfth step again')
+    .example('$0 --seed 17 --minutes 30', 'run seed 17 for 30 minutes')
+    .example('$0 --seed 17 --from 12 --minutes 1', 'repeat seed 17 from step 12')
     .example(
       '$0 --disk shared --fault "power of the primary" --steps 100',
-      'whether a database loses anything with its host',
+      'check database durability across 100 power failures',
     )
     .strict()
     .version(false)

@@ -1,4 +1,4 @@
-// One fault under a protected guest that is talked to, and what must hold after it, whatever it was.
+// Injects one fault under traffic and checks the guarantees after recovery.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Traffic } from '../lab/traffic/traffic.js';
 import { judgeConnection, type Answers } from '../lab/traffic/answers.js';
@@ -9,14 +9,14 @@ import type { Fault, Scene } from './fault.js';
 export interface Outcome {
   readonly fault: string;
   readonly holds_ms: number;
-  /** Longest time without an answer; of a guest that was booted anew, until it answered again. */
+  /** The longest gap between replies, including the boot time if the guest restarted. */
   readonly gap_ms: number;
   /** From the fault until the guest was protected again. */
   readonly protected_after_ms: number;
   readonly moved: boolean;
 }
 
-/** How long a fault lasts, and how long the guest is left in peace before it. */
+/** The duration of a fault and the delay before it. */
 export interface Pace {
   readonly holds_ms: number;
   readonly rest_ms?: number;
@@ -25,8 +25,8 @@ export interface Pace {
 const PATIENCE_MS = 180_000;
 
 /**
- * Lets it happen for a while, and waits until the guest is protected again. Throws when its one connection has missed anything or
- * has seen anything twice, when two hosts have been heard in its name, or when it is not where it belongs.
+ * Injects a fault and waits until the guest is protected again. Throws on a lost or repeated reply, on split brain,
+ * or if the guest ends up on the wrong node.
  */
 export async function endure(guest: ProtectedGuest, fault: Fault, pace: Pace): Promise<Outcome> {
   const primary = await guest.protected();
@@ -34,7 +34,7 @@ export async function endure(guest: ProtectedGuest, fault: Fault, pace: Pace): P
   try {
     return await undergo({ guest, primary, secondary: guest.other(primary), traffic }, fault, pace);
   } finally {
-    // The guest counts all requests: those of a story that has failed would be missing in the next one.
+    // The guest has one counter, so leftover traffic would look like lost replies in the next test.
     void traffic.stop().catch(() => undefined);
   }
 }
@@ -49,7 +49,7 @@ async function undergo(scene: Scene, fault: Fault, { holds_ms, rest_ms = 0 }: Pa
     await fault.begin(scene);
     await sleep(holds_ms);
   } catch (error) {
-    // What comes next begins with whole cables.
+    // Undo the fault so that it does not affect the next test.
     await fault.end?.(scene).catch(() => undefined);
     throw error;
   }
@@ -63,7 +63,7 @@ async function undergo(scene: Scene, fault: Fault, { holds_ms, rest_ms = 0 }: Pa
   const up_ms = Date.now();
   const verdict = await traffic.stop();
   const hasEnded = fault.mayReboot === true && verdict.broken !== undefined;
-  // The end of a guest is the end of its connections, and then one request has no answer.
+  // A reboot breaks the connection and loses the outstanding request.
   judgeConnection(
     hasEnded ? { ...verdict, broken: undefined, answers_lost: verdict.answers_lost - 1 } : verdict,
   );
@@ -71,24 +71,22 @@ async function undergo(scene: Scene, fault: Fault, { holds_ms, rest_ms = 0 }: Pa
   await voices.judge();
   const moved = now !== primary;
   if (fault.then !== undefined && fault.then !== 'either' && moved !== (fault.then === 'moves'))
-    throw new Error(`the guest has ${moved ? 'moved' : 'stayed'}, and should not have`);
+    throw new Error(`the guest has ${moved ? 'moved' : 'stayed'} unexpectedly`);
   const gap_ms = Math.round(gapOf(traffic.answers, began_ms, hasEnded ? up_ms : undefined));
   return { fault: fault.name, holds_ms, gap_ms, protected_after_ms, moved };
 }
 
-/** A guest that was booted anew counts from 1. One that was not has lost a connection, and must know all that was seen on it. */
+/** After a broken connection, checks that the counter restarted at 1 (reboot) or continued without a rollback. */
 async function judgeNextLife({ lab, address }: ProtectedGuest, before: Answers): Promise<void> {
   const traffic = await Traffic.start(lab, { address });
   await traffic.stop();
   const first = traffic.answers.list[0]?.counter ?? NaN;
   const last = before.list.at(-1)?.counter ?? NaN;
   if (first !== 1 && !(first > last))
-    throw new Error(
-      `the guest had counted to ${last}, and goes on with ${first}: that is no boot, and answers are taken back`,
-    );
+    throw new Error(`the guest counter rolled back from ${last} to ${first} without a reboot`);
 }
 
-/** `up_ms`: when a guest whose connection had ended was heard again. */
+/** `up_ms` is the time at which the guest responded again after a broken connection. */
 function gapOf(answers: Answers, since_ms: number, up_ms: number | undefined): number {
   const longest = answers.longestGap_ms(since_ms, Date.now());
   const last = answers.list.at(-1)?.arrived_ms;

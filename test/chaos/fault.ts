@@ -1,8 +1,8 @@
-// What may happen to a protected guest, and the hands that do it.
+// Fault types and injection helpers.
 import type { Traffic } from '../lab/traffic/traffic.js';
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
 
-/** Where the guest was when it began, and who talks to it. */
+/** The node roles at the start of a fault, and the client traffic. */
 export interface Scene {
   readonly guest: ProtectedGuest;
   readonly primary: string;
@@ -10,15 +10,15 @@ export interface Scene {
   readonly traffic: Traffic;
 }
 
-/** Ends by itself or is ended, and after it the guest must be protected again. */
+/** A temporary failure, after which the guest must become protected again. */
 export interface Fault {
   readonly name: string;
   begin(scene: Scene): Promise<unknown>;
-  /** After some seconds. Left out: there is nothing to be ended. */
+  /** Undoes the fault, if that is necessary. */
   end?(scene: Scene): Promise<unknown>;
-  /** Where the guest must be afterwards; left out: either may be right. */
+  /** The expected placement of the guest after recovery. Defaults to `either`. */
   readonly then?: 'stays' | 'moves' | 'either';
-  /** Both copies may be lost by it, or the guest is shut down: then it boots anew, and its connections end. */
+  /** The fault may destroy both copies or shut the guest down, so a reboot and broken connections are allowed. */
   readonly mayReboot?: true;
 }
 
@@ -26,7 +26,7 @@ export type Side = 'primary' | 'secondary';
 export const SIDES: readonly Side[] = ['primary', 'secondary'];
 export const otherSide = (side: Side): Side => (side === 'primary' ? 'secondary' : 'primary');
 
-/** By how their command lines begin: that of the shell that asks has the same words in it. */
+/** The patterns are anchored so that they do not match the shell that runs pgrep. */
 const PROCESSES = {
   engine: 'pidof kemari-engine',
   QEMU: 'pgrep -f "^/usr/bin/qemu-system"',
@@ -34,14 +34,14 @@ const PROCESSES = {
 } as const;
 export type Process = keyof typeof PROCESSES;
 
-/** A command on the host that was the primary's or the secondary's when it began, told in the lab's events; throws if it fails. */
+/** Logs and runs a command on the node that had role `side` at the start. Throws on failure. */
 export async function command(scene: Scene, side: Side, ...words: readonly string[]): Promise<string> {
   const { lab } = scene.guest;
   await lab.note(scene[side], words.join(' '));
   return lab.node(scene[side]).run(words);
 }
 
-/** The same for a shell's command line. */
+/** Like `command`, for a shell command line. */
 export function onHost(scene: Scene, side: Side, line: string): Promise<string> {
   return command(scene, side, 'bash', '-c', line);
 }
@@ -56,7 +56,7 @@ export function signal(
   return onHost(scene, side, `kill -${name} $(${PROCESSES[what]})`);
 }
 
-/** What is to end on a host: one that was fenced meanwhile has nothing of it left. */
+/** Ignores errors from a cleanup step, because its host may have been fenced. */
 export async function ifOn(what: Promise<unknown>): Promise<void> {
   await what.catch(() => undefined);
 }

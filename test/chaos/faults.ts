@@ -1,4 +1,4 @@
-// One thing that goes wrong at a time. No other knowledge of the cluster is in here.
+// Single faults. `npm run chaos -- --fault` matches their names.
 import type { Network } from '../lab/networks.js';
 import { moveCommand } from '../lab/kemari/resource.js';
 import { COUNTER_PORT } from '../lab/traffic/traffic.js';
@@ -26,7 +26,7 @@ function cables(side: Side, ...networks: readonly Network[]): Fault {
   };
 }
 
-/** What happens to the replica's host is no reason for the guest to leave its own, nor is what it does not need. */
+/** Only the loss of the primary's engine or QEMU causes a failover. */
 const afterLossOf = (side: Side, what: Process) =>
   side === 'primary' && what !== 'supervisor' ? 'moves' : 'stays';
 
@@ -36,14 +36,14 @@ const killed = (side: Side, what: Process): Fault => ({
   begin: (scene) => signal(scene, side, what, 'KILL'),
 });
 
-/** Nobody continues it: Kemari has to find out. */
+/** The process is never continued, so Kemari must detect the hang. */
 const hungForGood = (side: Side, what: Process): Fault => ({
   name: `${what} of the ${side} hangs for good`,
   then: afterLossOf(side, what),
   begin: (scene) => signal(scene, side, what, 'STOP'),
 });
 
-/** For as long as somebody may be patient with it, or not. */
+/** The hang may be shorter or longer than the detection timeout. */
 const hungForAWhile = (side: Side, what: Process): Fault => ({
   name: `${what} of the ${side} hangs for a while`,
   then: afterLossOf(side, what) === 'moves' ? 'either' : 'stays',
@@ -52,8 +52,8 @@ const hungForAWhile = (side: Side, what: Process): Fault => ({
 });
 
 /**
- * With attrd the scores of its node are gone at once, and with the controller the DC takes them out of the CIB. The replica has one,
- * so Pacemaker moves the guest before anybody could repeat them.
+ * A node loses its promotion scores when attrd dies. The DC also removes them when its controller dies. The secondary
+ * still has a score, so Pacemaker moves the guest before the supervisor can restore them.
  */
 const daemonKilled = (side: Side, daemon: 'pacemaker-attrd' | 'pacemakerd'): Fault => ({
   name: `${daemon} on the ${side} host killed`,
@@ -65,7 +65,7 @@ const daemonKilled = (side: Side, daemon: 'pacemaker-attrd' | 'pacemakerd'): Fau
 const CONTROLLERS: readonly Fault[] = [
   {
     name: 'pacemaker-controld on the primary host killed, which is the DC',
-    // The new DC forgets the scores of the old one, and may decide before or after they are back.
+    // The new DC clears the old DC's scores and may run the scheduler before they are restored.
     then: 'either',
     begin: async (scene) => {
       await primaryIsDc(scene);
@@ -104,7 +104,7 @@ const hosts = (side: Side): readonly Fault[] => [
 
 const PROCESSES: readonly Process[] = ['engine', 'QEMU', 'supervisor'];
 
-/** It does nothing before its promotion, which would fail: who has the replica must find out before that. */
+/** The secondary's QEMU is idle until promotion. The engine must detect the hang earlier, or promotion fails. */
 const REPLICA_HANGS: Fault = {
   name: 'QEMU of the secondary hangs for good, and later the host of the guest dies',
   then: 'moves',
@@ -113,18 +113,18 @@ const REPLICA_HANGS: Fault = {
     const { qemu_pid } = await guest.engine(secondary);
     await signal(scene, 'secondary', 'QEMU', 'STOP');
     await waitFor(
-      'another QEMU under the replica',
+      'a new QEMU on the secondary',
       async () => (await guest.engine(secondary)).qemu_pid !== qemu_pid,
       { timeout_ms: 120_000 },
     );
     await guest.protected();
     await guest.lab.power.crash(primary);
   },
-  // Of one that nobody has found.
+  // Continue QEMU in case the hang was not detected.
   end: (scene) => ifOn(signal(scene, 'secondary', 'QEMU', 'CONT')),
 };
 
-/** Pacemaker boots it anew: its replica has ended with it. */
+/** The replica is discarded too, so Pacemaker cold-boots the guest. */
 const POWERED_OFF: Fault = {
   name: 'the guest powers itself off',
   mayReboot: true,
@@ -134,7 +134,7 @@ const POWERED_OFF: Fault = {
   },
 };
 
-/** Of which no other story tells. */
+/** Faults that have no dedicated scenario. */
 export const HANGS_AND_DAEMONS: readonly Fault[] = [
   POWERED_OFF,
   ...SIDES.flatMap((side) => [
@@ -151,7 +151,7 @@ export const HANGS_AND_DAEMONS: readonly Fault[] = [
 
 const AN_HOUR_S = 3600;
 
-/** A person sets it, or a time server that the host has not heard for long. */
+/** Wall clock steps, as made by an administrator or NTP. */
 export const CLOCKS: readonly Fault[] = [
   ...SIDES.flatMap((side) =>
     (

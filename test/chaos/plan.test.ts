@@ -5,7 +5,7 @@ import type { Lab } from '../lab/lab.js';
 import { planOf } from './plan.js';
 import { writeStory } from './timeline.js';
 
-test('what happens follows from the seed, and another seed has something else in store', () => {
+test('the seed determines the fault sequence', () => {
   const steps = (seed: number) =>
     Array.from({ length: 30 }, (_, number) => {
       const { fault, ...times } = planOf(seed, number + 1);
@@ -19,7 +19,7 @@ test('what happens follows from the seed, and another seed has something else in
 });
 
 const BEGAN = new Date(2026, 11, 18, 5, 52, 29, 0).getTime();
-/** Two hosts' logs, in the words of who writes them. */
+/** Sample lines in each log format. */
 const LOGS = {
   'n1/var/log/kemari/vm1.log': `{"level":30,"time":${BEGAN + 300},"msg":"promoted","generation":4}\n`,
   'n2/var/log/kemari/vm1.engine.log': `{"timestamp":"${new Date(BEGAN + 100).toISOString()}","level":"WARN","message":"the link from n1 was lost"}\n`,
@@ -27,7 +27,7 @@ const LOGS = {
   'n2/var/log/corosync/corosync.log': `Dec 18 05:52:29.050 [99] n2 corosync notice  [TOTEM ] A processor failed\n`,
 };
 
-test('the story of what went wrong is told in order of time, whoever has logged it', async () => {
+test('the timeline merges all logs in chronological order', async () => {
   const folder = await mkdtemp('/tmp/kemari-story-');
   onTestFinished(() => rm(folder, { recursive: true }));
   for (const [file, content] of Object.entries(LOGS)) {
@@ -40,10 +40,10 @@ test('the story of what went wrong is told in order of time, whoever has logged 
     events: () => Promise.resolve([{ time_ms: BEGAN + 10, node: 'n1', event: 'cut sync' }]),
     onDisk: (node: string, path: string) => join(folder, node, path),
   };
-  const story = await writeStory(lab as unknown as Lab, 'a story of a test', BEGAN, new Error('it failed'));
+  const story = await writeStory(lab as unknown as Lab, 'timeline test', BEGAN, new Error('it failed'));
   onTestFinished(() => rm(story));
   const [title, why, , , ...told] = (await readFile(story, 'utf8')).trimEnd().split('\n');
-  expect([title, why]).toEqual(['a story of a test', 'it failed']);
+  expect([title, why]).toEqual(['timeline test', 'it failed']);
   expect(told.map((line) => line.slice(line.indexOf(' ') + 1))).toEqual([
     'n1 === cut sync',
     'n2 corosync: notice  [TOTEM ] A processor failed',

@@ -1,5 +1,5 @@
-// Two things that go wrong together, or one at the worst moment of another: the rows of the failure matrix that take more
-// than one step. Each waits for its moment, and so is the same every time.
+// The multi-step rows of the failure matrix. Each waits for a specific state before its next fault, which makes it
+// reproducible.
 import { ALONE } from './sequences/alone.js';
 import { DISKS } from './sequences/disks.js';
 import { HOSTS } from './sequences/hosts.js';

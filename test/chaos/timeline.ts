@@ -1,4 +1,4 @@
-// What was done to the hosts and what all of them have logged, in order of time: the story of what went wrong.
+// Merges the injected events and all node logs into a timeline for failure analysis.
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { CLOCK_SET, type Lab } from '../lab/lab.js';
@@ -13,12 +13,12 @@ interface Entry {
 const KEMARI_LOGS = '/var/log/kemari';
 const CLUSTER_LOGS = ['/var/log/pacemaker/pacemaker.log', '/var/log/corosync/corosync.log'];
 
-/** Writes the story since a moment, beginning with its title and how it ended; returns the file. */
+/** Writes the title, the error and the timeline from `since_ms` to a file, and returns its path. */
 export async function writeStory(lab: Lab, title: string, since_ms: number, error: unknown): Promise<string> {
   const folder = join(PROJECT, 'cache', 'chaos');
   const file = join(folder, `${title.replaceAll(/\W+/g, '-')}.log`);
   await mkdir(folder, { recursive: true });
-  const all = `all that the hosts have logged: ${join(lab.run, 'logs')}`;
+  const all = `full node logs: ${join(lab.run, 'logs')}`;
   await writeFile(
     file,
     `${[title, ...messagesOf(error), all, '', ...(await timeline(lab, since_ms))].join('\n')}\n`,
@@ -26,13 +26,13 @@ export async function writeStory(lab: Lab, title: string, since_ms: number, erro
   return file;
 }
 
-/** Of an error and its causes; a test's own are plain objects. */
+/** Returns the messages of an error and its causes. Vitest passes errors as plain objects. */
 function messagesOf(error: unknown): readonly string[] {
   if (typeof error !== 'object' || error === null || !('message' in error)) return [];
   return [String(error.message), ...messagesOf('cause' in error ? error.cause : undefined)];
 }
 
-/** Lines since a moment, also of a node that is off. */
+/** Returns the entries from `since_ms`, including those of powered-off nodes. */
 async function timeline(lab: Lab, since_ms: number): Promise<readonly string[]> {
   const events = await lab.events();
   const entries = await Promise.all(
@@ -66,16 +66,16 @@ async function logged(
   return (await Promise.all(entries)).flat();
 }
 
-/** Several processes write to one log. */
+/** The tolerance for out-of-order lines, because several processes write to one log. */
 const DISORDER_MS = 1000;
 
-/** By how much a host's clock is off from a moment on. */
+/** A host's clock offset, effective from `from_ms`. */
 interface Clock {
   readonly from_ms: number;
   readonly off_by_ms: number;
 }
 
-/** One that boots has the right time. */
+/** Returns a node's clock offsets. A boot resets the offset to 0. */
 function clocksOf(node: string, events: readonly PowerEvent[]): readonly Clock[] {
   const set = events.filter(
     (one) => one.node === node && (one.event === 'on' || one.event.startsWith(CLOCK_SET)),
@@ -87,7 +87,7 @@ function clocksOf(node: string, events: readonly PowerEvent[]): readonly Clock[]
   return [{ from_ms: 0, off_by_ms: 0 }, ...clocks];
 }
 
-/** What the time was when a host's clock said `told_ms`, in the line of a log after one of `latest_ms`. */
+/** Converts a node's log timestamp to real time. `latest_ms` is the real time of the preceding line. */
 function timeOf(told_ms: number, clocks: readonly Clock[], latest_ms: number): number {
   const clock = clocks.find(({ from_ms, off_by_ms }, index) => {
     const at_ms = told_ms - off_by_ms;
@@ -97,10 +97,10 @@ function timeOf(told_ms: number, clocks: readonly Clock[], latest_ms: number): n
   return told_ms - (clock?.off_by_ms ?? 0);
 }
 
-/** Fields that say nothing more here. */
+/** Fields omitted from the details of an entry. */
 const KNOWN = ['time', 'timestamp', 'level', 'msg', 'message', 'resource', 'pid'];
 
-/** One line of Kemari's, whose file says who wrote it. */
+/** Parses a Kemari log line. The file name identifies the component. */
 function jsonEntry(path: string, line: string): readonly [number, string] {
   try {
     const fields = JSON.parse(line) as Readonly<Record<string, unknown>>;
@@ -120,7 +120,7 @@ const CLUSTER_LINES = [
   /^(\w+ +\d+ [\d:.]+) \[\d+\] \S+ (corosync) +((?:notice|warning|error|alert|crit)\b.*)$/,
 ];
 
-/** A line of Pacemaker or Corosync, in local time without a year; of Pacemaker only what is at least a notice. */
+/** Parses a Pacemaker or Corosync line of severity notice or higher. Timestamps are local time without a year. */
 function clusterEntry(line: string, since_ms: number): readonly [number, string] {
   const [, at = '', daemon = '', text = ''] =
     CLUSTER_LINES.map((pattern) => pattern.exec(line)).find((found) => found !== null) ?? [];

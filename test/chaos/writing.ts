@@ -1,4 +1,4 @@
-// What the guest with databases writes while something happens to it.
+// Runs and verifies the database workload during a fault.
 import { ask } from '../lab/kemari/guest-shell.js';
 import type { Lab } from '../lab/lab.js';
 import { CLERK_NAMES, Ledger } from '../lab/traffic/ledger.js';
@@ -14,13 +14,13 @@ const PATIENCE = { timeout_ms: 120_000 };
 export const openLedgers = (lab: Lab): Promise<readonly Ledger[]> =>
   Promise.all(CLERK_NAMES.map((name) => Ledger.open(lab, name)));
 
-/** Throws if the guest's file system has found anything wrong with itself. */
+/** Throws if ext4 in the guest has recorded an error. */
 export async function fileSystemIsWhole(lab: Lab): Promise<void> {
   const errors = await ask(lab, SHELL_PORT, 'cat /sys/fs/ext4/vda/errors_count');
   if (errors !== '0') throw new Error(`the guest's file system has ${errors} errors`);
 }
 
-/** Throws if the hosts of a guest that is at rest do not have the same, or its file system is not whole once it is shut down. */
+/** Checks that the idle guest's disk is identical on both hosts, then shuts it down and runs fsck. */
 export async function leavesItWhole(guest: ProtectedGuest, disk_mode: DiskMode): Promise<void> {
   const { lab, resource } = guest;
   const image = DATABASES[disk_mode];
@@ -30,13 +30,13 @@ export async function leavesItWhole(guest: ProtectedGuest, disk_mode: DiskMode):
   await waitFor('equal copies', async () => new Set(await sums()).size === 1, PATIENCE);
   await lab.node(node).run(['pcs', 'resource', 'disable', `${resource}-clone`]);
   await lab.settled(PATIENCE.timeout_ms);
-  // The guest has gone on there until its replica was stopped, and then for a moment.
+  // Stopping the resource switches the guest over, so the other node has its last writes.
   await lab.node(guest.other(node)).run(['e2fsck', '-fn', image]);
 }
 
 /**
- * As `endure` for the guest with databases, which write all the time. Throws, too, if anything is missing that was called durable, or is
- * there that nobody has asked for.
+ * Injects a fault under the database workload. Also throws if an acknowledged write is missing or an unrequested one
+ * exists.
  */
 export async function endureWriting(guest: ProtectedGuest, fault: Fault, pace: Pace): Promise<Outcome> {
   const { lab } = guest;

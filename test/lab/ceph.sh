@@ -1,6 +1,6 @@
 #!/bin/bash
-# A Ceph for a test: one monitor, and one OSD that keeps all in memory. What its clients need is in FOLDER, which all hosts reach:
-# ceph.conf, and the key of client.kemari. An IMAGE of SIZE is in the pool "rbd".
+# Starts a Ceph cluster with one monitor and one in-memory OSD, and creates IMAGE of SIZE in the pool "rbd". Writes
+# ceph.conf and the key of client.kemari to FOLDER, which must be on shared storage.
 # usage: ceph.sh FOLDER ADDRESS IMAGE SIZE
 set -euo pipefail
 folder=$1 address=$2 image=$3 size=$4
@@ -35,6 +35,6 @@ ceph-osd --id 0 --mkfs --osd-uuid "$uuid"
 ceph-osd --id 0
 ceph osd pool create rbd 8
 rbd pool init rbd
-# With exclusive-lock, whoever takes it over would wait for 30 s until a dead host has lost its lock.
+# Omit exclusive-lock: the new primary would wait 30 s for the failed host's lock to expire.
 rbd create "$image" --size "$size" --image-feature layering
 ceph auth get-or-create client.kemari mon 'profile rbd' osd 'profile rbd pool=rbd' >>"$folder/keyring"

@@ -1,4 +1,4 @@
-// Who has which role, in the words of the stories.
+// Looks up resource roles in the cluster status.
 import type { ClusterStatus } from '../../src/pacemaker/cluster-status.js';
 
 /** Node on which `resource` is Promoted. */

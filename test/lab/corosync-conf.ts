@@ -1,4 +1,4 @@
-// corosync.conf of a lab: knet with encryption, two_node, which implies wait_for_all.
+// Generates corosync.conf: encrypted knet and, for two nodes, two_node (which implies wait_for_all).
 import { nodeAddress } from './networks.js';
 import { nodeNames, type LabSettings } from './settings.js';
 
@@ -10,7 +10,7 @@ export function corosyncConf(settings: LabSettings): string {
     ring0_addr: ${nodeAddress('ring', index + 1)}
   }`,
   );
-  // knet's own link time-outs, derived from a short token, take a busy host for a dead link.
+  // With a short token, knet's default link timeouts mistake a busy host for a failed link.
   return `totem {
   version: 2
   cluster_name: lab

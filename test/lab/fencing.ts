@@ -1,5 +1,5 @@
-// The lab's fencing: a device per node, and the properties that make Pacemaker use them. Written with cibadmin, in one
-// step, because a cluster must not be without fencing for as long as pcs would take.
+// Configures one fence device per node. A single cibadmin call avoids the long period without fencing that a series of
+// pcs commands would cause.
 import type { Lab } from './lab.js';
 
 function device(node: string): string {
@@ -19,7 +19,6 @@ const PROPERTIES: Readonly<Record<string, string>> = {
   'cluster-recheck-interval': '60s',
 };
 
-/** Gives every node of the lab its fencing device. */
 export async function configureFencing(lab: Lab): Promise<void> {
   const properties = Object.entries(PROPERTIES).map(
     ([name, value]) => `<nvpair id="lab-${name}" name="${name}" value="${value}"/>`,

@@ -1,20 +1,20 @@
 #!/bin/bash
-# PID 1 of a lab, in mount, network and PID namespaces of its own. When it ends, for whatever reason, the kernel ends
-# every process of the lab and takes its mounts and networks away: nothing needs to be cleaned up by name.
-# usage: hub.sh RUN-FOLDER POWER-PROGRAM; the owner's pipe is standard input, its end is the end of the lab
+# PID 1 of the test cluster, in private mount, network and PID namespaces. When it exits, the kernel removes all
+# processes, mounts and networks of the cluster.
+# usage: hub.sh RUN-FOLDER POWER-PROGRAM (exits at EOF on stdin)
 set -eu
 run=$1 power=$2
-# Named network namespaces live in /run/netns: the lab's own one, so that two labs can use the same names.
+# A private /run/netns lets concurrent test clusters use the same namespace names.
 mkdir -p /run/netns
 mount -t tmpfs -o mode=755 tmpfs /run/netns
-# Disks of the nodes: they survive a node's reboot and end with the lab.
+# Node disks persist across node reboots.
 mkdir -p "$run/disks"
 mount -t tmpfs -o mode=755 tmpfs "$run/disks"
-# This shell stays, and does not exec: PID 1 must reap the lab's orphans, which node does not do.
+# Do not exec: PID 1 must reap orphans, and Node.js does not.
 if ! node "$power" "$run"; then
 	echo "the power controller failed"
 	touch "$run/keep"
 fi
 umount --lazy "$run/disks"
-# The owner asks for the logs of a story that failed by leaving this file.
+# The parent creates this file to keep the logs of a failed test.
 [ -e "$run/keep" ] || rm -rf "$run"

@@ -1,5 +1,5 @@
-// The process whose end is the end of a lab: its script, PID 1 of the lab's own PID namespace. It lives as long as this
-// process holds the other end of its standard input; when this process dies, however, the pipe's end is seen there.
+// Runs PID 1 of the test cluster's PID namespace. It exits at EOF on stdin, so the cluster stops even if this process
+// is killed.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { open } from 'node:fs/promises';
@@ -9,9 +9,9 @@ import { childOf } from './power/processes.js';
 const SHUTDOWN_TIMEOUT_MS = 20_000;
 
 export class Hub {
-  /** The hub's PID 1 as this process's namespace counts. */
+  /** The PID of the hub's init process in the caller's PID namespace. */
   readonly pid: number;
-  /** Settles when the lab is gone. */
+  /** Resolves when the hub exits. */
   readonly ended: Promise<void>;
   readonly #process: ChildProcess;
 
@@ -21,7 +21,7 @@ export class Hub {
     this.ended = ended;
   }
 
-  /** Starts a lab's hub, which logs into the run folder; `script` (with its arguments) ends when its standard input does. */
+  /** Starts `script`, which must exit at EOF on stdin. Its output goes to the run directory. */
   static async start(run: string, script: readonly string[]): Promise<Hub> {
     const log = await open(join(run, 'hub.log'), 'a');
     const process = spawn(
@@ -30,16 +30,16 @@ export class Hub {
         ...['--mount', '--propagation', 'private', '--net', '--pid', '--fork', '--kill-child=SIGKILL'],
         ...['--mount-proc', ...script],
       ],
-      // A session of its own: Ctrl-C is for the owner, who ends the lab in good order.
+      // Detach so that Ctrl-C reaches only the parent, which then shuts the cluster down.
       { stdio: ['pipe', log.fd, log.fd], detached: true },
     );
     const ended = once(process, 'exit').then(() => undefined);
     await log.close();
-    if (process.pid === undefined) throw new Error('unshare could not be started: install util-linux');
+    if (process.pid === undefined) throw new Error('failed to start unshare: install util-linux');
     return new Hub(process, await childOf(process.pid), ended);
   }
 
-  /** Ends the lab and returns when nothing of it is left. */
+  /** Stops the hub and waits for it to exit. */
   async stop(): Promise<void> {
     this.#process.stdin?.end();
     const timer = setTimeout(() => this.#process.kill('SIGKILL'), SHUTDOWN_TIMEOUT_MS);

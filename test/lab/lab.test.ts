@@ -1,4 +1,4 @@
-// The lab itself: it comes up as a real cluster and goes away without a trace, whatever happens to its owner.
+// Tests startup, isolation and cleanup of the test cluster.
 import { existsSync } from 'node:fs';
 import { execa } from 'execa';
 import { build } from 'esbuild';
@@ -12,7 +12,7 @@ import { waitFor } from './wait-for.js';
 let lab: Lab | undefined;
 afterEach(async () => lab?.down());
 
-test('a lab comes up as one cluster with quorum, changes nothing of the machine and leaves nothing', async () => {
+test('the test cluster reaches quorum, is isolated from the host and cleans up', async () => {
   const before = (await execa('ip', ['-brief', 'link'])).stdout;
   lab = await Lab.up();
   const status = await lab.status('n2');
@@ -23,7 +23,7 @@ test('a lab comes up as one cluster with quorum, changes nothing of the machine 
   for (const folder of ['/usr/bin', '/etc', '/var']) expect(existsSync(`${folder}/only-here`)).toBe(false);
   expect((await lab.exec('n2', ['test', '-e', '/etc/only-here'])).exit_code).toBe(1);
   expect(existsSync('/usr/sbin/fence_lab')).toBe(false);
-  // What a person has the shell do at a login could take a minute, and is no part of the lab.
+  // Commands must not source ~/.bashrc, which may be slow.
   await lab.node('n1').run(['tee', '/run/.bashrc'], { input: 'echo somebody logged in' });
   expect(await lab.node('n1').run(['env', 'HOME=/run', 'bash', '-c', 'true'])).toBe('');
   expect((await execa('ip', ['-brief', 'link'])).stdout).toBe(before);
@@ -31,7 +31,7 @@ test('a lab comes up as one cluster with quorum, changes nothing of the machine 
   await expectNothingLeft(lab.run);
 });
 
-test('who is powered off and on changes nothing for those who talk to the power controller', async () => {
+test('the power controller keeps its MAC address when a node is power-cycled', async () => {
   lab = await Lab.up();
   const { node, power } = { node: lab.node('n2'), power: lab.power };
   const ask = `exec 3<>/dev/tcp/${POWER_ADDRESS}/${POWER_PORT}; ip -o neigh show ${POWER_ADDRESS}`;
@@ -45,7 +45,7 @@ test('who is powered off and on changes nothing for those who talk to the power 
   expect(await known()).toBe(switchAddress('mgmt'));
 });
 
-test('a lab ends with its owner, also when that is killed', async () => {
+test('the test cluster stops when its parent process is killed', async () => {
   const owner = `${PROJECT}/cache/lab-owner.mjs`;
   const program = `import { Lab } from '${PROJECT}/test/lab/lab.ts';
     const lab = await Lab.up(); console.log(lab.run); setInterval(() => {}, 1000);`;
@@ -61,13 +61,13 @@ test('a lab ends with its owner, also when that is killed', async () => {
   const child = execa(process.execPath, [owner], { reject: false });
   let run = '';
   child.stdout.on('data', (text: Buffer) => (run += text.toString()));
-  await waitFor('the lab of another process', () => run.endsWith('\n'), { timeout_ms: 60_000 });
+  await waitFor('the child process to start a cluster', () => run.endsWith('\n'), { timeout_ms: 60_000 });
   run = run.trim();
   expect(await processesOf(run)).not.toEqual([]);
   child.kill('SIGKILL');
   await child;
-  await waitFor('its end', () => !existsSync(run), { timeout_ms: 20_000 });
-  await waitFor('the end of its processes', async () => (await processesOf(run)).length === 0, {
+  await waitFor('removal of the run directory', () => !existsSync(run), { timeout_ms: 20_000 });
+  await waitFor('the cluster processes to exit', async () => (await processesOf(run)).length === 0, {
     timeout_ms: 5000,
   });
   await expectNothingLeft(run);

@@ -1,5 +1,5 @@
-// A cluster of real hosts, as far as Corosync, Pacemaker, QEMU and Kemari can tell: namespaces on this machine.
-// Nothing of the machine is changed, and two labs do not see each other. hub.sh says how all of it goes away.
+// A test cluster that runs Corosync, Pacemaker, QEMU and Kemari in Linux namespaces. It is isolated from the host and
+// from other test clusters. See hub.sh for cleanup.
 import { randomBytes } from 'node:crypto';
 import { appendFile, chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -18,31 +18,31 @@ import { labSettings, nodeNames, type LabOptions, type LabSettings } from './set
 import { waitFor } from './wait-for.js';
 
 const UP_TIMEOUT_MS = 30_000;
-/** By this name boot.sh knows it. */
+/** Must match the name in boot.sh. */
 const WALL_CLOCK = 'wall-clock.so';
 const CLOCK_TOLERANCE_S = 60;
-/** How the event begins that says by how many seconds a host's clock is off from then on. */
+/** The prefix of a clock change event. The new offset in seconds follows it. */
 export const CLOCK_SET = 'clock ';
-/** In the run folder; the power controller writes there too. */
+/** The event log in the run directory, shared with the power controller. */
 const EVENTS = 'events.jsonl';
 
 /**
- * Pacemaker's controller waits for an operation's time-out and its `cluster-delay` (60 s) when it has missed that a monitor was
- * cancelled, which it does now and then when a node goes into maintenance.
+ * When a node enters maintenance, Pacemaker's controller sometimes misses a monitor cancellation. It then waits for
+ * the operation timeout plus `cluster-delay` (60 s).
  */
 const IDLE_TIMEOUT_MS = 240_000;
 
-/** What the CIB says of an operation that has begun. */
+/** Marks a pending operation in the CIB. */
 const PENDING = ' rc-code="193"';
 
 export class Lab {
   readonly settings: LabSettings;
   /** Names of the hosts: n1, n2, … */
   readonly nodes: readonly string[];
-  /** Run folder: consoles of the nodes, events, and the nodes' logs if the lab was told to keep them. */
+  /** The run directory: node consoles, events and, with `keepLogs`, node logs. */
   readonly run: string;
   readonly power: Power;
-  /** The machine that talks to the guest. */
+  /** The client host that connects to the guest. */
   readonly client: Place;
   readonly #hub: Hub;
   readonly #places: ReadonlyMap<string, Place>;
@@ -58,7 +58,7 @@ export class Lab {
     this.#places = new Map(this.nodes.map((name) => [name, Place.node(run, hub.pid, name)]));
   }
 
-  /** Brings a lab up; returns when all its nodes are online in one cluster that has quorum. */
+  /** Starts a cluster and waits until it has quorum and all nodes are online. */
   static async up(options: LabOptions = {}): Promise<Lab> {
     const settings = labSettings(options);
     const run = await mkdtemp(join(tmpdir(), 'kemari-lab-'));
@@ -75,18 +75,17 @@ export class Lab {
       return lab;
     } catch (error) {
       await lab.down({ keepLogs: true });
-      throw new Error(`the lab did not come up; its logs are in ${run}`, { cause: error });
+      throw new Error(`failed to start the test cluster; see the logs in ${run}`, { cause: error });
     }
   }
 
-  /** A node of the lab. */
   node(name: string): Place {
     const place = this.#places.get(name);
-    if (!place) throw new Error(`the lab has no node ${name}`);
+    if (!place) throw new Error(`the test cluster has no node ${name}`);
     return place;
   }
 
-  /** Runs a command on a node and waits for its end, which the caller judges. */
+  /** Runs a command on a node. The caller checks the exit code. */
   exec(node: string, command: readonly string[], options?: ExecOptions): Promise<ExecResult> {
     return this.node(node).exec(command, options);
   }
@@ -97,22 +96,22 @@ export class Lab {
     return readClusterStatus(parseXml(output));
   }
 
-  /** Waits until every node is online and no operation is due anywhere, nor on record as one that has not ended. */
+  /** Waits until every node is online and no operation is scheduled or pending. */
   async settled(timeout_ms: number): Promise<void> {
     await this.#waitUntilOnline(timeout_ms);
     for (const node of this.nodes) {
       if (!(await this.power.isOn(node))) continue;
       await this.node(node).run(['crm_resource', '--wait'], { timeout_ms });
-      // The command waits for this too from Pacemaker 2.1.7 on.
+      // crm_resource --wait covers pending operations only since Pacemaker 2.1.7.
       const hasEnded = async () => !(await this.node(node).run(['cibadmin', '--query'])).includes(PENDING);
-      await waitFor('the end of what is on record as begun', hasEnded, { timeout_ms });
+      await waitFor('pending operations to finish', hasEnded, { timeout_ms });
     }
   }
 
-  /** Waits until the cluster's controller has nothing to do; in maintenance too, where more may be due than is done. */
+  /** Waits until the DC is idle. Also works in maintenance mode, where actions may be blocked. */
   async idle(node: string): Promise<void> {
     await waitFor(
-      'a cluster at rest',
+      'the DC to become idle',
       async () => {
         const { dc } = await this.status(node);
         return (await this.node(node).run(['crmadmin', '--status', dc ?? ''])).includes('S_IDLE');
@@ -121,36 +120,36 @@ export class Lab {
     );
   }
 
-  /** Sets the wall clock of a host that has its own; it goes on from there. */
+  /** Sets the wall clock offset of a node. Requires `own_clocks`. */
   async setClock(node: string, off_by_s: number): Promise<void> {
-    // In place: everything that runs there has the file mapped.
+    // Overwrite in place, because every process on the node maps this file.
     await this.node(node).run(['bash', '-c', `printf '%+012d' ${off_by_s} 1<>/run/clock`]);
     const told_s = Number(await this.node(node).run(['date', '+%s']));
     if (Math.abs(told_s - off_by_s - Date.now() / 1000) > CLOCK_TOLERANCE_S)
-      throw new Error(`the clock of ${node} was not set: its time is ${told_s}`);
+      throw new Error(`failed to set the clock of ${node}: it reports ${told_s}`);
     await this.note(node, `${CLOCK_SET}${off_by_s}`);
   }
 
-  /** Where a file of a node's disk is for this process, whether the node is on or off. */
+  /** Translates a path on a node's disk to a local path. Also works while the node is off. */
   onDisk(node: string, path: string): string {
     const disks = join(`/proc/${this.#hub.pid}/root`, this.run, 'disks');
-    // All have the same there.
+    // /srv is shared storage.
     if (path.startsWith('/srv/')) return join(disks, 'store', path.slice('/srv'.length));
     return join(disks, node, 'upper', path);
   }
 
-  /** All that has happened to the hosts, and from which of them a guest was heard. */
+  /** Returns all node events, including changes of the node that sends a guest's packets. */
   async events(): Promise<readonly PowerEvent[]> {
     const lines = (await readFile(join(this.run, EVENTS), 'utf8')).split('\n');
     return lines.filter(Boolean).map((line) => JSON.parse(line) as PowerEvent);
   }
 
-  /** Adds to the events what is done to a host by other hands than the power controller's. */
+  /** Records an event that does not come from the power controller. */
   async note(node: string, event: string): Promise<void> {
     await appendFile(join(this.run, EVENTS), `${JSON.stringify({ time_ms: Date.now(), event, node })}\n`);
   }
 
-  /** Ends the lab: every process, mount and network of it. Can be called more than once. */
+  /** Removes all processes, mounts and networks of the cluster. Idempotent. */
   down({ keepLogs = false } = {}): Promise<void> {
     this.#down ??= (async () => {
       if (keepLogs) await writeFile(join(this.run, 'keep'), '').catch(() => undefined);
@@ -174,11 +173,13 @@ export class Lab {
 
   async #endedEarly(): Promise<never> {
     await this.#hub.ended;
-    throw new Error(`the lab ended while it came up:\n${await readFile(join(this.run, 'hub.log'), 'utf8')}`);
+    throw new Error(
+      `the test cluster exited during startup:\n${await readFile(join(this.run, 'hub.log'), 'utf8')}`,
+    );
   }
 }
 
-/** What has the command that follows it run in another Debian, if the hosts have one. */
+/** Returns the command prefix that enters the selected Debian release, if any. */
 function inDebian({ debian }: LabSettings, run: string): string[] {
   if (debian === undefined) return [];
   const root = join(PROJECT, `cache/debian-${debian}/root`);

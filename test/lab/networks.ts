@@ -1,5 +1,5 @@
-// The networks of a lab. Each is a bridge in the lab's own switch namespace; node N has address .N on each of them
-// except on the lan, where only the guest and the client have one.
+// The test networks. Each is a bridge in the switch namespace. Node N has address .N on every network except `lan`,
+// where only the guests and the client have addresses.
 
 export const NETWORKS = ['ring', 'mgmt', 'sync', 'lan'] as const;
 export type Network = (typeof NETWORKS)[number];
@@ -15,7 +15,7 @@ export const SUBNETS: Record<Network, string> = {
 /** The node's interface on each network. */
 export const INTERFACES: Record<Network, string> = { ring: 'eth0', mgmt: 'eth1', sync: 'eth2', lan: 'eth3' };
 
-/** Ethernet address of whatever has that number on a network. */
+/** Returns the MAC address of host `number` on a network. */
 function ethernetAddress(network: Network, number: number): string {
   return `02:6b:00:00:0${NETWORKS.indexOf(network)}:${number.toString(16).padStart(2, '0')}`;
 }
@@ -25,7 +25,7 @@ export function nodeInterfaceAddress(network: Network, number: number): string {
   return ethernetAddress(network, number);
 }
 
-/** Ethernet address of the network's switch, which has the power controller on it. */
+/** Returns the MAC address of the bridge, which the power controller also uses. */
 export function switchAddress(network: Network): string {
   return ethernetAddress(network, 254);
 }
@@ -57,7 +57,7 @@ export function nodeNumber(node: string): number {
   return Number(match[1]);
 }
 
-/** Name of the switch's port that node's cable on `network` is plugged into. */
+/** Returns the switch port that connects `node` to `network`. */
 export function switchPort(node: string, network: Network): string {
   return `${node}-${network}`;
 }

@@ -1,4 +1,4 @@
-// Somewhere in the lab where commands can run: a node, or the client's network namespace.
+// Runs commands on a test node or in a network namespace.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
@@ -8,11 +8,11 @@ const ENVIRONMENT = {
   PATH: '/usr/sbin:/usr/bin:/sbin:/bin',
   HOME: '/root',
   LANG: 'C.UTF-8',
-  // The input of what is started here is a socket: a first shell would take that for a login over the network, and read ~/.bashrc.
+  // stdin is a socket, so a top-level bash would assume a remote login and read ~/.bashrc.
   SHLVL: '1',
 };
 
-/** How a command ended. The caller judges it: a non-zero exit is not thrown. */
+/** The result of a command, which may have a non-zero exit code. */
 export interface ExecResult {
   readonly exit_code: number | undefined;
   readonly stdout: string;
@@ -26,7 +26,7 @@ export interface ExecOptions {
 
 export class Place {
   readonly name: string;
-  /** Arguments of nsenter that lead here. */
+  /** Returns the nsenter arguments for this host. */
   readonly #enter: () => Promise<string[]>;
 
   private constructor(name: string, enter: () => Promise<string[]>) {
@@ -47,7 +47,7 @@ export class Place {
     });
   }
 
-  /** A named network namespace of the hub's. */
+  /** Returns a named network namespace inside the hub. */
   static namespace(hubPid: number, name: string): Place {
     const enter = [
       '--target',
@@ -64,10 +64,10 @@ export class Place {
     return new Place(name, () => Promise.resolve(enter));
   }
 
-  /** Runs a command and waits for its end, at most `timeout_ms`. */
+  /** Runs a command and waits up to `timeout_ms` for it to exit. */
   async exec(command: readonly string[], options: ExecOptions = {}): Promise<ExecResult> {
     const seconds = (options.timeout_ms ?? EXEC_TIMEOUT_MS) / 1000;
-    // The limit is kept inside: a signal to nsenter would not reach what it has started there.
+    // Apply the timeout inside the namespace: nsenter does not forward signals to its child.
     const limited = ['timeout', '--kill-after=1', String(seconds), ...command];
     const result = await execa('nsenter', [...(await this.#enter()), ...limited], {
       env: ENVIRONMENT,
@@ -78,7 +78,7 @@ export class Place {
     return { exit_code: result.exitCode, stdout: result.stdout, stderr: result.stderr };
   }
 
-  /** As exec, but throws what the command printed when it fails. */
+  /** Like `exec`, but returns stdout and throws if the command fails. */
   async run(command: readonly string[], options: ExecOptions = {}): Promise<string> {
     const { exit_code, stdout, stderr } = await this.exec(command, options);
     if (exit_code === 0) return stdout;
@@ -88,8 +88,7 @@ export class Place {
   }
 
   /**
-   * Starts a command that runs on. Its standard input ends when this process does; what is started here must take
-   * that as its own end.
+   * Starts a background command. The command must exit at EOF on stdin, which occurs when this process exits.
    */
   async start(command: readonly string[]) {
     const child = execa('nsenter', [...(await this.#enter()), ...command], {
@@ -100,7 +99,7 @@ export class Place {
       stdin: 'pipe',
       stderr: 'inherit',
     });
-    // In an object: a child is a promise of its end, which returning it from here would wait for.
+    // Wrap the child: it is a promise, so returning it directly would wait for its exit.
     return { child };
   }
 }

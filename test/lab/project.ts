@@ -1,4 +1,4 @@
-// Where the checkout is. The tests run from test/, the demo bundled from cache/: package.json is above both.
+// Finds the repository root by searching upwards, because tests run from test/ and bundles from cache/.
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 function findProject(folder: string): string {
   if (existsSync(join(folder, 'package.json'))) return folder;
   const parent = dirname(folder);
-  if (parent === folder) throw new Error('the lab does not run from a checkout of Kemari');
+  if (parent === folder) throw new Error('package.json not found: run the tests from a Kemari checkout');
   return findProject(parent);
 }
 
-/** The checkout's top folder. */
+/** The repository root. */
 export const PROJECT = findProject(dirname(fileURLToPath(import.meta.url)));

@@ -1,4 +1,4 @@
-// What a lab can be asked for, and what everything else in it is derived from.
+// Test cluster settings and their defaults.
 
 export interface LabSettings {
   /** Hosts in the cluster; named n1, n2, … */
@@ -8,13 +8,13 @@ export interface LabSettings {
   /** Corosync's consensus time-out, in ms. */
   readonly consensus_ms: number;
   /**
-   * Time between the power-off and the power-on of a reboot. Longer than token + consensus: a node
-   * that is back earlier hears of its own fencing, and its Pacemaker stays down.
+   * The delay between power-off and power-on in a reboot. It must exceed token + consensus: a node that rejoins
+   * earlier is notified of its own fencing, and its Pacemaker stays down.
    */
   readonly boot_delay_ms: number;
-  /** Each host has a wall clock of its own, which can be set. */
+  /** Gives each host an adjustable wall clock. */
   readonly own_clocks: boolean;
-  /** The release of Debian that the hosts run, made by debian/build.sh; undefined: this machine's system. */
+  /** The Debian release of the nodes, built by debian/build.sh. Defaults to the host system. */
   readonly debian: string | undefined;
 }
 
@@ -22,7 +22,7 @@ export interface LabOptions {
   nodes?: number;
   token_ms?: number;
   /**
-   * Unless given: 150 ms for two nodes, 1.2 times the token for more. corosync.conf(5): "For two node clusters, a
+   * Default: 150 ms for two nodes, 1.2 times the token for more. corosync.conf(5): "For two node clusters, a
    * consensus larger than the join timeout but less than token is safe"; join is 50 ms.
    */
   consensus_ms?: number;
@@ -30,7 +30,7 @@ export interface LabOptions {
   debian?: string | undefined;
 }
 
-/** Fills in what was not asked for. */
+/** Applies the defaults. */
 export function labSettings(options: LabOptions = {}): LabSettings {
   const token_ms = options.token_ms ?? 1000;
   const nodes = options.nodes ?? 2;

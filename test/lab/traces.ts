@@ -1,9 +1,9 @@
-// What a lab must not leave behind.
+// Detects processes, mounts and files that a test cluster has leaked.
 import { existsSync } from 'node:fs';
 import { readFile, readdir } from 'node:fs/promises';
 import { expect } from 'vitest';
 
-/** Command lines of every process that has to do with a run folder: names it, or has its disks below it. */
+/** Returns the command lines of all processes that have `run` in their arguments or mounts. */
 export async function processesOf(run: string): Promise<string[]> {
   const found: string[] = [];
   for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {

@@ -1,4 +1,4 @@
-// Waiting for a condition, never for a time.
+// Polls for a condition with a timeout.
 import { setTimeout as sleep } from 'node:timers/promises';
 
 export interface WaitOptions {
@@ -7,8 +7,8 @@ export interface WaitOptions {
 }
 
 /**
- * Asks `probe` until it gives something other than undefined or false. What it throws counts as "not yet"; when the
- * time is over the last such error becomes the cause of the one thrown.
+ * Polls `probe` until it returns a value other than undefined or false. Errors are retried. An error from the last
+ * attempt becomes the cause of the timeout error.
  */
 export async function waitFor<T>(
   what: string,
@@ -25,7 +25,8 @@ export async function waitFor<T>(
     } catch (error) {
       cause = error;
     }
-    if (Date.now() >= deadline_ms) throw new Error(`waited ${timeout_ms} ms in vain: ${what}`, { cause });
+    if (Date.now() >= deadline_ms)
+      throw new Error(`timed out after ${timeout_ms} ms waiting for ${what}`, { cause });
     await sleep(interval_ms);
   }
 }

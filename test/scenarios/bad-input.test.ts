@@ -1,4 +1,4 @@
-// What people get wrong: each ends in a sentence that Pacemaker shows, never in a hang or a fenced node.
+// Invalid configuration must produce an exit reason, never a hang or a fenced node.
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { domainPath, domainXml, writeDomain } from '../lab/kemari/domain.js';
 import { createCommand, type Parameters } from '../lab/kemari/resource.js';
@@ -6,7 +6,7 @@ import type { FailedOperation } from '../../src/pacemaker/cluster-status.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest } from './protected-guest.js';
 
-/** Longer than the cluster's recheck interval, after which Pacemaker looks again at what it had overlooked. */
+/** Exceeds cluster-recheck-interval, after which Pacemaker schedules any action that it missed. */
 const PATIENCE_MS = 180_000;
 
 let hosts: ProtectedGuest;
@@ -16,8 +16,8 @@ beforeAll(async () => {
 afterAll(() => hosts.lab.down());
 
 /**
- * Creates a resource that cannot start, returns what Pacemaker says about it, and deletes it again. No two have the same name: Pacemaker 2.1
- * may keep the failures of one that was deleted, and then does not start the next.
+ * Creates a resource that cannot start, deletes it and returns its failure. Use a unique name: Pacemaker 2.1 may keep
+ * the failures of a deleted resource and refuse to start a new one with that name.
  */
 async function failureOf(resource: string, parameters: Parameters = {}): Promise<FailedOperation> {
   const { lab } = hosts;
@@ -27,8 +27,8 @@ async function failureOf(resource: string, parameters: Parameters = {}): Promise
     async () => (await lab.status('n1')).failures.find((one) => one.operation.startsWith(resource)),
     { timeout_ms: PATIENCE_MS },
   );
-  // Only once the other node has tried too: after a deletion in the middle of that, Pacemaker has been seen with an
-  // action left over for more than a minute.
+  // Wait for the other node's start attempt. Deleting the resource during it can leave an action pending for more than
+  // a minute.
   await lab.settled(PATIENCE_MS);
   await lab.node('n1').run(['pcs', 'resource', 'delete', resource]);
   await lab.settled(PATIENCE_MS);
@@ -36,23 +36,23 @@ async function failureOf(resource: string, parameters: Parameters = {}): Promise
   return failure;
 }
 
-test('a description that does not exist', async () => {
+test('reports a missing domain XML file', async () => {
   const { exit_reason } = await failureOf('missing');
   expect(exit_reason).toContain(domainPath('missing'));
   expect(exit_reason).toMatch(/does not exist/);
 });
 
-test('a description that is cut off', async () => {
+test('reports truncated domain XML', async () => {
   await writeDomain(hosts.lab, 'garbled', domainXml().slice(0, 200));
   expect((await failureOf('garbled')).exit_reason).toMatch(/garbled\.xml:\d+: not a libvirt domain/);
 });
 
-test('a misspelt element', async () => {
+test('reports a misspelt element', async () => {
   await writeDomain(hosts.lab, 'misspelt', domainXml().replaceAll('vcpu', 'vpcu'));
   expect((await failureOf('misspelt')).exit_reason).toMatch(/misspelt\.xml:\d+: .*vcpu/);
 });
 
-test('a disk that is not there', async () => {
+test('reports a missing disk', async () => {
   const disk = "<disk type='file' device='disk'><source file='/d.img'/><target dev='vda'/></disk>";
   await writeDomain(hosts.lab, 'diskful', domainXml().replace('<devices>', `<devices>${disk}`));
   expect((await failureOf('diskful')).exit_reason).toMatch(
@@ -60,25 +60,25 @@ test('a disk that is not there', async () => {
   );
 });
 
-test('a disk of which nothing tells whether the other host has the same', async () => {
+test('reports a disk that is not known to be shared', async () => {
   await writeDomain(hosts.lab, 'unproven', domainXml({ disk: { source: 10_809 } }));
   expect((await failureOf('unproven')).exit_reason).toMatch(
     /nothing tells whether nbd:\/\/127\.0\.0\.1:10809\/ is the same disk on both nodes: set disk_mode to shared/,
   );
 });
 
-test('a kernel that is not there', async () => {
+test('reports a missing kernel', async () => {
   await writeDomain(hosts.lab, 'kernelless', domainXml({ kernel: '/nowhere/vmlinuz' }));
   expect((await failureOf('kernelless')).exit_reason).toMatch(/\/nowhere\/vmlinuz/);
 });
 
-test('addresses that do not name the nodes', async () => {
+test('reports a sync_address that omits the local node', async () => {
   await writeDomain(hosts.lab, 'placeless', domainXml());
   const { exit_reason } = await failureOf('placeless', { sync_address: 'a:10.0.0.1;b:10.0.0.2' });
   expect(exit_reason).toMatch(/sync_address names a and b, but this node is n\d/);
 });
 
-test('a sync address attribute on only one node', async () => {
+test('reports a sync address attribute on only one node', async () => {
   await writeDomain(hosts.lab, 'lonely', domainXml());
   const set = (value: string): Promise<string> =>
     hosts.lab.node('n1').run(['pcs', 'node', 'attribute', 'n1', `kemari-sync-address=${value}`]);
@@ -91,7 +91,7 @@ test('a sync address attribute on only one node', async () => {
   }
 });
 
-test('a cluster that has fencing turned off', async () => {
+test('reports disabled fencing', async () => {
   await writeDomain(hosts.lab, 'unfenced', domainXml());
   const set = (value: string): Promise<string> =>
     hosts.lab.node('n1').run(['pcs', 'property', 'set', `stonith-enabled=${value}`]);
@@ -103,7 +103,7 @@ test('a cluster that has fencing turned off', async () => {
   }
 });
 
-test('a sync port that something else has', async () => {
+test('reports a sync port that is in use', async () => {
   await writeDomain(hosts.lab, 'portless', domainXml());
   const listen =
     'use IO::Socket::INET; my $s = IO::Socket::INET->new(LocalPort => 7901, Listen => 1, ReuseAddr => 1) or die; sleep';
@@ -113,7 +113,7 @@ test('a sync port that something else has', async () => {
   for (const node of hosts.lab.nodes) await hosts.lab.node(node).run(['bash', '-c', 'kill $(pidof perl)']);
 });
 
-test('a state folder on a full disk', async () => {
+test('reports a state directory on a full disk', async () => {
   await writeDomain(hosts.lab, 'diskless', domainXml());
   for (const node of hosts.lab.nodes) {
     const fill =

@@ -1,4 +1,4 @@
-// Who boots a guest of which nobody has a copy in memory. What it keeps is on disks that both hosts reach.
+// Tests which node cold-boots a guest on shared storage when no replica exists.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../lab/wait-for.js';
@@ -17,11 +17,11 @@ eachBeginsProtected(() => guest);
 
 const type = (node: string, command: readonly string[]) => guest.lab.node(node).run(command);
 
-test('the host of a guest that runs alone dies: the guest is booted on the other one, while the first is off', async () => {
+test('boot_elsewhere boots an unprotected guest on the peer while the failed host is off', async () => {
   const { lab } = guest;
   const primary = await guest.primary();
   const secondary = guest.other(primary);
-  // Who is fenced stays off.
+  // Keep fenced nodes powered off.
   await type(primary, ['pcs', 'property', 'set', 'stonith-action=off']);
   await lab.power.cut(secondary, 'sync');
   await guest.state(primary, ['solo']);
@@ -36,12 +36,12 @@ test('the host of a guest that runs alone dies: the guest is booted on the other
   await startTraffic(guest);
 });
 
-test('a replica of which nothing is heard is waited for, and not lost to a boot where the guest was', async () => {
+test('a cold boot does not replace a replica whose node attributes are missing', async () => {
   const { lab } = guest;
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const traffic = await startTraffic(guest);
-  // With the attributes of its node go its score and its word, and nobody says them again.
+  // Killing attrd deletes the promotion score and state attribute. The stopped supervisor cannot restore them.
   const supervisor = 'pgrep -f "^/[^ ]*kemari supervise"';
   await type(secondary, ['bash', '-c', `kill -STOP $(${supervisor}); kill -KILL $(pidof pacemaker-attrd)`]);
   await guest.killQemu(primary);
@@ -52,7 +52,7 @@ test('a replica of which nothing is heard is waited for, and not lost to a boot 
   await lab.settled(PATIENCE.timeout_ms);
 });
 
-test('of two hosts that are told at once to boot a guest that has never run one does', async () => {
+test('only one of two concurrent promotions boots a new guest', async () => {
   const { lab } = guest;
   const [one = '', other = ''] = lab.nodes;
   await type(one, ['pcs', 'resource', 'disable', CLONE, '--wait=150']);

@@ -1,4 +1,4 @@
-// A disk in Ceph: before the same RBD image each host has a server of QEMU's own. The Ceph is on a third one, where no guest runs.
+// Two nodes access one RBD image, each through a local qemu-nbd. Ceph runs on a third node in standby.
 import { beforeAll, expect, test } from 'vitest';
 import { nodeAddress } from '../lab/networks.js';
 import { Ledger, LEDGER_SIZE } from '../lab/traffic/ledger.js';
@@ -32,7 +32,7 @@ beforeAll(async () => {
 });
 eachBeginsProtected(() => guest);
 
-test('a guest whose disk is an RBD image goes on when its host dies and when it is moved, and nothing is missing', async () => {
+test('a guest on RBD loses no writes in a failover and a switchover', async () => {
   const former = await guest.primary();
   const ledger = await Ledger.open(guest.lab);
   await ledger.grows(100);
@@ -40,7 +40,7 @@ test('a guest whose disk is an RBD image goes on when its host dies and when it 
   await ledger.grows(100);
   await waitFor(`power on ${former}`, () => guest.lab.power.isOn(former), PATIENCE);
   await serve(former);
-  // Without its disk the VM may not have started there.
+  // The start may have failed before qemu-nbd was running.
   await type(guest.other(former), `pcs resource cleanup ${guest.resource}`);
   expect(await guest.protected()).not.toBe(former);
   await type(former, `pcs resource move ${guest.resource}-clone ${former} --promoted`);

@@ -1,7 +1,6 @@
-// A host's clock is set, by a person or by a time server that it has not heard for long. Time-outs, scores, fencing and the link
-// between the hosts go by another clock.
+// Wall clock steps must not affect timeouts, promotion scores, fencing or replication.
 import { CLOCKS } from '../chaos/faults.js';
 import { tell } from './matrix/rows.js';
 
-/** Some monitors, and more than any time-out between the hosts. */
+/** Covers several monitor intervals and exceeds every replication timeout. */
 tell(CLOCKS, { holds_ms: 12_000, lab: { own_clocks: true } });

@@ -1,4 +1,4 @@
-// What the cluster has done with the resource since a moment, as the log of whoever decides says.
+// Reads the resource actions that the DC initiated from the Pacemaker logs.
 import type { Lab } from '../lab/lab.js';
 import { RESOURCE } from './protected-guest.js';
 
@@ -13,7 +13,7 @@ export class ClusterActions {
     this.#ends = ends;
   }
 
-  /** From here on. */
+  /** Starts at the current end of each log. */
   static async since(lab: Lab): Promise<ClusterActions> {
     const ends = new Map<string, number>();
     for (const node of lab.nodes) {
@@ -23,7 +23,7 @@ export class ClusterActions {
     return new ClusterActions(lab, ends);
   }
 
-  /** `start n1`, `promote n2`, …: what changes an instance, in order. */
+  /** Returns start, stop, promote and demote actions in order, such as `promote n2`. */
   async list(): Promise<string[]> {
     const actions: { at: string; action: string }[] = [];
     const initiated = new RegExp(
@@ -39,7 +39,7 @@ export class ClusterActions {
     return actions.sort((one, other) => one.at.localeCompare(other.at)).map(({ action }) => action);
   }
 
-  /** The replica was promoted before anything was started or promoted elsewhere. */
+  /** Returns the actions before the promotion on `node`. Throws if there was no promotion. */
   async beforePromotionOf(node: string): Promise<string[]> {
     const actions = await this.list();
     const promoted = actions.indexOf(`promote ${node}`);

@@ -1,4 +1,4 @@
-// The agent as the cluster's own tools see it, installed on a node.
+// Tests the installed agent with the standard cluster tools.
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parameterList } from '../../src/pacemaker/parameters.js';
 import { domainPath, domainXml, writeDomain } from '../lab/kemari/domain.js';
@@ -22,14 +22,14 @@ test.each([
   ['pcs', ['pcs', 'resource', 'describe', 'ocf:kemari:vm', '--full']],
   ['crmsh', ['crm', 'ra', 'info', 'ocf:kemari:vm']],
   ['crm_resource', ['crm_resource', '--show-metadata', 'ocf:kemari:vm']],
-])('%s knows every parameter', async (_, command) => {
+])('%s lists every parameter', async (_, command) => {
   const { exit_code, stdout, stderr } = await type(...command);
   expect(exit_code, stderr).toBe(0);
   for (const [name] of parameterList) expect(stdout).toContain(name);
   expect(stdout).toMatch(/reload-agent|reloadable/);
 });
 
-test('pcs creates a resource with the monitors that the agent advises, of each level', async () => {
+test('pcs creates all monitors that the metadata recommends', async () => {
   const script = `cibadmin --query > /tmp/cib.xml && pcs -f /tmp/cib.xml resource create plain ocf:kemari:vm config=${domainPath('vm1')} promotable && pcs -f /tmp/cib.xml resource config plain`;
   const { exit_code, stdout, stderr } = await type('bash', '-c', script);
   expect(exit_code, stderr).toBe(0);
@@ -40,7 +40,7 @@ test('pcs creates a resource with the monitors that the agent advises, of each l
   );
 });
 
-test('metadata needs no rights, no environment and no program', async () => {
+test('meta-data needs no privileges, environment or external programs', async () => {
   const nobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', 'env', '-i', 'PATH=/bin'];
   const { exit_code, stdout, stderr } = await type(...nobody, AGENT, 'meta-data', 'and', 'more');
   expect([exit_code, stderr]).toEqual([0, '']);
@@ -48,19 +48,13 @@ test('metadata needs no rights, no environment and no program', async () => {
 });
 
 test.each([
-  ['what is needed', [`config=${domainPath('vm1')}`], '0', 0, ''],
-  ['nothing', [], '0', 0, ''],
-  ['a wrong parameter', [`config=${domainPath('vm1')}`, 'sync_mode=never'], '0', 6, 'must be one of'],
-  ['a description that is not there', ['config=/etc/kemari/none.xml'], '0', 0, ''],
+  ['valid parameters', [`config=${domainPath('vm1')}`], '0', 0, ''],
+  ['no parameters', [], '0', 0, ''],
+  ['an invalid parameter', [`config=${domainPath('vm1')}`, 'sync_mode=never'], '0', 6, 'must be one of'],
+  ['missing domain XML at level 0', ['config=/etc/kemari/none.xml'], '0', 0, ''],
+  ['missing domain XML at level 10', ['config=/etc/kemari/none.xml'], '10', 2, 'does not exist'],
   [
-    'a description that is not there, on this host',
-    ['config=/etc/kemari/none.xml'],
-    '10',
-    2,
-    'does not exist',
-  ],
-  [
-    'a key that is not there, on this host',
+    'a missing key at level 10',
     [`config=${domainPath('vm1')}`, 'sync_address=n1:10.77.2.1;n2:10.77.2.2', 'key=/etc/kemari/none.key'],
     '10',
     5,
@@ -79,7 +73,7 @@ test.each([
   expect(exit_code, `${stdout}${stderr}`).toBe(code);
 });
 
-test('an action that does not exist, and arguments that nobody asked for', async () => {
+test('the agent rejects an unknown action and ignores extra arguments', async () => {
   const env = [
     'env',
     'OCF_ROOT=/usr/lib/ocf',
@@ -91,11 +85,11 @@ test('an action that does not exist, and arguments that nobody asked for', async
   expect(await type(...env, AGENT, 'stop')).toMatchObject({ exit_code: 0 });
 });
 
-test('ocf-tester finds nothing, on a real cluster with the real engine and QEMU', async () => {
+test('ocf-tester passes on a cluster with the real engine and QEMU', async () => {
   const { lab } = hosts;
   await writeDomain(lab, 'vm', domainXml());
   const parameters = Object.entries(neededParameters(lab, 'vm'));
-  // As Pacemaker does before a first start: only a node whose probe was answered has had nothing.
+  // Probe the peer, as Pacemaker does before the first start, so that it publishes its empty state.
   const env = parameters.map(([name, value]) => `OCF_RESKEY_${name}=${value}`);
   const probe = ['env', 'OCF_ROOT=/usr/lib/ocf', 'OCF_RESOURCE_INSTANCE=vm', ...env, AGENT, 'monitor'];
   expect(await lab.exec('n2', probe)).toMatchObject({ exit_code: 7 });
@@ -104,13 +98,13 @@ test('ocf-tester finds nothing, on a real cluster with the real engine and QEMU'
   const { exit_code, stdout, stderr } = await lab.exec('n1', tester, { timeout_ms: 400_000 });
   expect(`${stdout}${stderr}`).toContain(`${AGENT} passed all tests`);
   expect(exit_code).toBe(0);
-  // It was a guest that was promoted: booted first, and from where it was after a demote. Nothing of it is left.
+  // The first promotion booted the guest, and a later one resumed it after a demote.
   const log = await lab.node('n1').run(['cat', '/var/log/kemari/vm.log']);
   for (const mode of ['cold', 'hot']) expect(log).toContain(`"mode":"${mode}"`);
   expect((await lab.exec('n1', ['pidof', 'kemari', 'kemari-engine', 'qemu-system-x86_64'])).stdout).toBe('');
 });
 
-test('kemari doctor finds what is weak in this cluster, and does not once it is mended', async () => {
+test('kemari doctor reports a warning until its cause is fixed', async () => {
   const weak = async () => {
     const { exit_code, stdout, stderr } = await type('kemari', 'doctor', '--json');
     expect([exit_code, stderr]).toEqual([1, '']);

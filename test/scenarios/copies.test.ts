@@ -1,5 +1,4 @@
-// A guest with a disk of which each host has a copy. It keeps a ledger there: whatever happens to the hosts, each entry that it has
-// called durable is there, and the copies are equal in the end.
+// Tests replicated disks. Every acknowledged write must survive host failures, and the disk replicas must converge.
 import { rm, truncate } from 'node:fs/promises';
 import { beforeAll, expect, test } from 'vitest';
 import { moveCommand } from '../lab/kemari/resource.js';
@@ -19,7 +18,7 @@ beforeAll(async () => {
 });
 eachBeginsProtected(() => guest);
 
-/** Crashes a host, has more written meanwhile, and returns when it has the newest copy again. */
+/** Crashes a host, writes during the outage and waits until the host has resynchronized. */
 async function outage(node: string, ledger: Ledger): Promise<void> {
   const { lab } = guest;
   await lab.power.crash(node);
@@ -32,7 +31,7 @@ async function outage(node: string, ledger: Ledger): Promise<void> {
   await ledger.grows(100);
 }
 
-test('each host dies in turn, with all that was written while the other one was away', async () => {
+test('alternating host failures lose no writes', async () => {
   const first = await guest.primary();
   const ledger = await Ledger.open(guest.lab);
   await ledger.grows(100);
@@ -42,7 +41,7 @@ test('each host dies in turn, with all that was written while the other one was 
   await ledger.close();
 });
 
-test('a planned move takes the newest copy along', async () => {
+test('a switchover loses no writes', async () => {
   const primary = await guest.primary();
   const ledger = await Ledger.open(guest.lab);
   await ledger.grows(100);
@@ -52,7 +51,7 @@ test('a planned move takes the newest copy along', async () => {
   await ledger.close();
 });
 
-test('a guest that is shut down leaves equal copies, and boots from one of them', async () => {
+test('a shutdown leaves identical disk replicas, and the guest boots again', async () => {
   const { lab } = guest;
   const node = await guest.primary();
   const ledger = await Ledger.open(lab);
@@ -69,7 +68,7 @@ test('a guest that is shut down leaves equal copies, and boots from one of them'
   await next.close();
 });
 
-test('a host that does not know any more how new its copy is keeps an older one from the guest until it is emptied', async () => {
+test('a node that lost its state blocks a boot from an older disk replica until its own disk is wiped', async () => {
   const { lab } = guest;
   const last = await guest.primary();
   const ledger = await Ledger.open(lab);

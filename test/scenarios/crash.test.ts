@@ -1,6 +1,5 @@
-// What dies under the guest reaches the cluster at once: the monitors of this lab come every ten minutes, so that no
-// story can end because of one. The replica is promoted before anything is started where the guest was, and what dies of the
-// replica is started again where it was.
+// Process crashes must reach Pacemaker immediately. Monitors run only every ten minutes here, so they cannot trigger
+// recovery. The replica must be promoted before a failed primary restarts. A failed secondary must restart in place.
 import { beforeAll, expect, test } from 'vitest';
 import { domainXml, writeDomain } from '../lab/kemari/domain.js';
 import { createCommand, moveCommand } from '../lab/kemari/resource.js';
@@ -33,16 +32,16 @@ const DEATHS: readonly [string, Kill][] = [
     },
   ],
 ];
-/** Its engine ends it, and itself. */
+/** The engine detects the hang, kills QEMU and exits. */
 const HANG: [string, Kill] = [
-  'QEMU, which hangs,',
+  'a hung QEMU',
   async (node) => {
     await guest.lab.node(node).run(['kill', '-STOP', String((await guest.engine(node)).qemu_pid)]);
   },
 ];
 
 test.each([...DEATHS, HANG])(
-  '%s dies: the replica is promoted at once, and nothing is started before it',
+  '%s dies on the primary: the replica is promoted before any restart',
   async (_, kill) => {
     const primary = await guest.primary();
     const secondary = guest.other(primary);
@@ -54,17 +53,15 @@ test.each([...DEATHS, HANG])(
     await guest.promotedOn(secondary);
     await traffic.answered(50);
     const first = traffic.answers.firstAfter(killed_ms);
-    console.log(
-      `from the kill to the first answer to a request of after it: ${Date.now() - killed_ms} ms at most, ${JSON.stringify(first)}`,
-    );
+    console.log(`kill to first reply: ${Date.now() - killed_ms} ms at most, ${JSON.stringify(first)}`);
     expect(await guest.protected()).toBe(secondary);
-    // One generation more: nobody has booted it in between.
+    // A cold boot in between would have added another generation.
     expect((await guest.engine(secondary)).generation).toBe(generation + 1);
     expect(await actions.beforePromotionOf(secondary)).toEqual([`demote ${primary}`]);
   },
 );
 
-test.each(DEATHS)('%s dies under the replica: a new one is made at once, where it was', async (_, kill) => {
+test.each(DEATHS)('%s dies on the secondary: the instance restarts in place', async (_, kill) => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const { engine_id } = await guest.engine(primary);
@@ -86,12 +83,12 @@ test.each(DEATHS)('%s dies under the replica: a new one is made at once, where i
   expect(await actions.list()).toEqual([`stop ${secondary}`, `start ${secondary}`]);
 });
 
-test('an engine that hangs under a supervisor that was brought back is ended by a demote', async () => {
+test('demote kills a hung engine after a supervisor respawn', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const traffic = await startTraffic(guest);
   await killSupervisor(primary);
-  await waitFor('a supervisor that answers', () => guest.engine(primary), { timeout_ms: 60_000 });
+  await waitFor('the supervisor to respond', () => guest.engine(primary), { timeout_ms: 60_000 });
   await guest.lab.node(primary).run(['bash', '-c', 'kill -STOP $(pidof kemari-engine)']);
   await guest.lab.node(primary).run(moveCommand(RESOURCE, secondary));
   await guest.promotedOn(secondary);
@@ -106,13 +103,13 @@ async function killSupervisor(node: string): Promise<void> {
   await guest.lab.node(node).run(['bash', '-c', kill]);
 }
 
-test('the supervisor dies: another one is there before any monitor, and the guest has not noticed', async () => {
+test('a killed supervisor respawns before the next monitor without affecting the guest', async () => {
   const primary = await guest.primary();
   const { engine_id, generation } = await guest.engine(primary);
   const traffic = await startTraffic(guest);
   const actions = await ClusterActions.since(guest.lab);
   for (const node of guest.lab.nodes) await killSupervisor(node);
-  await waitFor('supervisors that answer', () => guest.protected(), { timeout_ms: 60_000 });
+  await waitFor('both supervisors to respond', () => guest.protected(), { timeout_ms: 60_000 });
   await traffic.answered(50);
   expect(await guest.engine(primary)).toMatchObject({ engine_id, generation });
   expect(await actions.list()).toEqual([]);

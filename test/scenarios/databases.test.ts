@@ -1,5 +1,5 @@
-// A Debian on ext4 with PostgreSQL, SQLite and a file that it appends to. Whatever happens to the hosts, all that each of them has
-// called durable is there, once, and the file system is whole.
+// A Debian guest writes to PostgreSQL, SQLite and a file on ext4. After host failures, each acknowledged write must
+// exist exactly once and the file system must be consistent.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,14 +14,14 @@ import { eachBeginsProtected } from './story.js';
 
 const PATIENCE = { timeout_ms: 120_000 };
 
-/** As before a mount: nothing is wrong that the journal, and the end of who had a file open, do not explain. */
+/** Checks that a copy of the image is clean after journal replay and orphan inode cleanup. */
 async function isWholeAfterItsJournal(image: string): Promise<void> {
   const folder = await mkdtemp('/tmp/kemari-fsck-');
   try {
     const copy = join(folder, 'disk');
     await execa('cp', ['--sparse=always', image, copy]);
     const { exitCode, stdout } = await execa('e2fsck', ['-fp', copy], { reject: false });
-    // 1: it has mended what may always be.
+    // Exit code 1 means that e2fsck made only safe automatic repairs.
     expect([0, 1], stdout).toContain(exitCode);
     await execa('e2fsck', ['-fn', copy]);
   } finally {
@@ -41,9 +41,9 @@ describe.each(['shared', 'replicated'] as const)('disk_mode=%s', (disk_mode) => 
   const allGrow = (ledgers: readonly Ledger[], count: number) =>
     Promise.all(ledgers.map((ledger) => ledger.grows(count)));
 
-  test('the host dies, again and again, while all of them write', async () => {
+  test('repeated primary host failures lose no writes', async () => {
     const ledgers = await openLedgers(guest.lab);
-    // A hundred others: npm run chaos -- --disk shared --fault "power of the primary" --steps 100
+    // For more timings: npm run chaos -- --disk shared --fault "power of the primary" --steps 100
     for (const moment_ms of [40, 190, 430]) {
       const primary = await guest.protected();
       await allGrow(ledgers, 10);
@@ -57,7 +57,7 @@ describe.each(['shared', 'replicated'] as const)('disk_mode=%s', (disk_mode) => 
     await fileSystemIsWhole(guest.lab);
   });
 
-  test('the host of the replica dies while all of them write, and lacks what was written when it is back', async () => {
+  test('the secondary host fails during writes and resynchronizes', async () => {
     const ledgers = await openLedgers(guest.lab);
     for (let round = 0; round < 2; round += 1) {
       const secondary = guest.other(await guest.protected());
@@ -70,7 +70,7 @@ describe.each(['shared', 'replicated'] as const)('disk_mode=%s', (disk_mode) => 
     for (const ledger of ledgers) await ledger.close();
   });
 
-  test('both hosts lose their power at once', async () => {
+  test('simultaneous power loss on both hosts loses no writes', async () => {
     const { lab } = guest;
     const ledgers = await openLedgers(guest.lab);
     await allGrow(ledgers, 10);
@@ -86,7 +86,7 @@ describe.each(['shared', 'replicated'] as const)('disk_mode=%s', (disk_mode) => 
     for (const ledger of next) await ledger.close();
   });
 
-  test('a guest that is at rest has equal copies, and is whole when it is shut down', async () => {
+  test('the disks of an idle guest match and pass fsck after shutdown', async () => {
     await leavesItWhole(guest, disk_mode);
   });
 });

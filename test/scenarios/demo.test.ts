@@ -1,4 +1,4 @@
-// The demo cleans up after itself when a person has seen enough, or when it fails.
+// The demo must clean up after an interrupt or a failure.
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { PROJECT } from '../lab/project.js';
 import { expectNothingLeft, processesOf } from '../lab/traces.js';
 import { waitFor } from '../lab/wait-for.js';
 
-const GUEST_RUNS = 'every answer held until the other host has it';
+const GUEST_RUNS = 'send requests to the protected guest';
 let folder: string;
 
 beforeEach(async () => {
@@ -32,7 +32,7 @@ async function startDemo() {
   return { child, run: join(folder, name) };
 }
 
-test('Ctrl-C in the middle of it leaves nothing behind', async () => {
+test('the demo cleans up after Ctrl-C', async () => {
   const links = (await execa('ip', ['-brief', 'link'])).stdout;
   const { child, run } = await startDemo();
   expect((await processesOf(run)).join('\n')).toMatch(
@@ -46,9 +46,9 @@ test('Ctrl-C in the middle of it leaves nothing behind', async () => {
   expect((await execa('ip', ['-brief', 'link'])).stdout).toBe(links);
 });
 
-test('a demo that fails says so, ends and leaves logs, but no process', async () => {
+test('a failed demo reports the error and leaves no process running', async () => {
   const { child, run } = await startDemo();
-  // Both hosts are gone at once: nothing that it waits for can come.
+  // Kill both hosts so that the demo cannot continue.
   const hub = (await execa('ps', ['-eo', 'pid=,args='])).stdout
     .split('\n')
     .filter((line) => line.includes(`hub.sh ${run}`))

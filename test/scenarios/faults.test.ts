@@ -1,5 +1,4 @@
-// One part after another dies under a protected guest. Whatever it is: nothing that the client saw is taken back, and
-// nothing that it was owed is lost. The stories share a lab and begin, each, with a protected guest.
+// Fails one component at a time. The client must see no rollback and lose no reply. The tests share one cluster.
 import { beforeAll, expect, test } from 'vitest';
 import { GUEST_ADDRESS } from '../lab/networks.js';
 import { COUNTER_PORT } from '../lab/traffic/traffic.js';
@@ -21,7 +20,7 @@ test('without KVM the guest runs under TCG, and the status says why', async () =
   else expect(accel_reason).toMatch(/KVM/);
 });
 
-test('the secondary engine is killed: outputs wait, then go on, and a new replica is made', async () => {
+test('a secondary engine crash suspends output temporarily, and a new replica is built', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const { engine_id } = await guest.engine(secondary);
@@ -35,7 +34,7 @@ test('the secondary engine is killed: outputs wait, then go on, and a new replic
   await traffic.answered(100);
 });
 
-test('the QEMU of the primary is killed: the replica goes on without fencing', async () => {
+test('a primary QEMU crash causes a failover without fencing', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const traffic = await startTraffic(guest);
@@ -47,16 +46,16 @@ test('the QEMU of the primary is killed: the replica goes on without fencing', a
   expect(await guest.lab.power.isOn(primary)).toBe(true);
 });
 
-/** Has the guest leave: `reboot` or `poweroff`. */
+/** Asks the guest to reboot or power off. */
 async function leave(how: 'reboot' | 'poweroff'): Promise<void> {
   const tell = `exec 3<>/dev/tcp/${GUEST_ADDRESS}/${COUNTER_PORT}; echo ${how} >&3; sleep 1`;
   expect((await guest.lab.client.exec(['bash', '-c', tell])).exit_code).toBe(0);
 }
 
-/** The first answer of a guest that boots: a new life counts from 1. */
+/** Waits for the first reply after a boot, which resets the counter to 1. */
 async function firstAnswer(): Promise<string> {
   return waitFor(
-    'the guest that boots',
+    'the guest to boot',
     async () => {
       const ask = `exec 3<>/dev/tcp/${GUEST_ADDRESS}/${COUNTER_PORT}; echo 1 >&3; read -r -t 3 line <&3; echo "$line"`;
       const { stdout } = await guest.lab.client.exec(['bash', '-c', ask], { timeout_ms: 5000 });
@@ -75,7 +74,7 @@ test('a promoted guest can reboot under the same engine, and is protected after 
   expect(await guest.engine(primary)).toMatchObject({ engine_id, generation });
 });
 
-test('a guest that powers itself off is booted by Pacemaker; its replica is not woken up', async () => {
+test('a guest that powers off is cold-booted, not resumed from its replica', async () => {
   const { generation } = await guest.engine(await guest.primary());
   const before = await guest.hotPromotions();
   await leave('poweroff');
@@ -85,7 +84,7 @@ test('a guest that powers itself off is booted by Pacemaker; its replica is not 
   expect(await guest.hotPromotions()).toBe(before);
 });
 
-test('the engine of the primary hangs: its monitor finds it, and nothing is started before the replica is promoted', async () => {
+test('the monitor detects a hung primary engine, and the replica is promoted before any restart', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const { generation } = await guest.engine(primary);
@@ -99,7 +98,7 @@ test('the engine of the primary hangs: its monitor finds it, and nothing is star
   expect(await actions.beforePromotionOf(secondary)).toEqual([`demote ${primary}`]);
 });
 
-test('the engine of the primary is killed: its QEMU dies with it, the replica goes on', async () => {
+test('a primary engine crash kills its QEMU and causes a failover', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const traffic = await startTraffic(guest);
@@ -112,7 +111,7 @@ test('the engine of the primary is killed: its QEMU dies with it, the replica go
   expect(await guest.protected()).toBe(secondary);
 });
 
-test('the host of the secondary loses its power: the guest goes on, and gets a new replica', async () => {
+test('the guest survives power loss on the secondary and gets a new replica', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const traffic = await startTraffic(guest);
@@ -124,11 +123,11 @@ test('the host of the secondary loses its power: the guest goes on, and gets a n
   await traffic.answered(100);
 });
 
-test('a replica that is not complete is not promoted, and Pacemaker shows why', async () => {
+test('promotion of an incomplete replica fails with an exit reason', async () => {
   const { lab } = guest;
   const primary = await guest.primary();
   const secondary = guest.other(primary);
-  // Its claim would bar the other node from being promoted at all.
+  // The primary's fencing constraint would prevent the promotion attempt.
   await guest.forbidSolo(primary);
   await lab.power.cut(secondary, 'sync');
   await guest.killEngine(secondary);
@@ -137,11 +136,11 @@ test('a replica that is not complete is not promoted, and Pacemaker shows why', 
     async () => ['empty', 'receiving'].includes((await guest.engine(secondary)).state),
     { timeout_ms: 60_000 },
   );
-  // Fenced, it stays off: it would be back before everything here has happened.
+  // Keep the fenced node off, or it would rejoin too early.
   await lab.node(secondary).run(['pcs', 'property', 'set', 'stonith-action=off']);
   await lab.power.off(primary);
   await guest.allowSolo(secondary);
-  // No score of the agent's own would ever let Pacemaker try.
+  // Force a promotion score, because the agent sets none for an incomplete replica.
   const score = ['crm_attribute', '--promotion', RESOURCE, '--lifetime', 'reboot', '--node', secondary];
   await waitFor(
     `${primary} out of the cluster`,
@@ -151,7 +150,7 @@ test('a replica that is not complete is not promoted, and Pacemaker shows why', 
     },
     { timeout_ms: 30_000 },
   );
-  // Pacemaker 2.1.5 stands still over the cancellation of a monitor that another controller began, if nothing else is due.
+  // With no other action due, Pacemaker 2.1.5 stalls when it cancels a monitor that another controller started.
   await lab.node(secondary).run(['crm_resource', '--refresh', '--resource', RESOURCE, '--node', secondary]);
   await lab.idle(secondary);
   await lab.node(secondary).run([...score, '--update', '20000']);
@@ -162,10 +161,10 @@ test('a replica that is not complete is not promoted, and Pacemaker shows why', 
   );
   expect(failure.exit_code).not.toBe(0);
   expect(failure.exit_reason).toMatch(/replica|runs the guest|newer guest/);
-  // Whoever forces a promotion takes that back: with it this node would boot the guest as soon as the other one is there.
+  // Remove the forced score, or this node would boot the guest as soon as its peer rejoins.
   await lab.node(secondary).run([...score, '--delete']);
   await lab.power.uncut(secondary, 'sync');
-  // The owner of the newest state comes back, and only there the guest may start again.
+  // The guest may boot only on the node with the newest state.
   await lab.node(secondary).run(['pcs', 'property', 'set', 'stonith-action=']);
   await lab.power.on(primary);
   await guest.promotedOn(primary, 90_000);

@@ -1,5 +1,5 @@
-// Who goes on alone, and who does not: whatever is lost between the hosts, one guest at most is heard, and it knows all that
-// anybody has seen of it. The stories share a lab and begin, each, with a protected guest.
+// Tests when a primary may run unprotected. At most one copy of the guest may release output, and that output must
+// never be rolled back. The tests share one cluster.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';
 import type { Network } from '../lab/networks.js';
@@ -22,13 +22,13 @@ const uncut = async (node: string, ...networks: readonly Network[]) => {
   await Promise.all(networks.map((network) => guest.lab.power.uncut(node, network)));
 };
 
-/** How often a guest on this node has gone on alone, and with which proof. */
+/** Counts how often `node` entered `solo` with the given kind of fencing confirmation. */
 async function solos(node: string, proof: string): Promise<number> {
   const log = await guest.lab.node(node).run(['cat', `/var/log/kemari/${RESOURCE}.log`]);
   return log.split(`"proof":"${proof}"`).length - 1;
 }
 
-test('the host of the replica dies: once it is fenced the guest goes on without it', async () => {
+test('the guest runs unprotected after a failed secondary is fenced', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const { generation } = await guest.engine(primary);
@@ -36,17 +36,21 @@ test('the host of the replica dies: once it is fenced the guest goes on without 
   const traffic = await startTraffic(guest);
   await guest.lab.power.crash(secondary);
   await guest.state(primary, ['frozen', 'solo']);
-  await waitFor('going on', async () => (await solos(primary, 'fenced')) > before, { timeout_ms: 60_000 });
+  await waitFor('the primary to run unprotected', async () => (await solos(primary, 'fenced')) > before, {
+    timeout_ms: 60_000,
+  });
   await traffic.answered(100);
   const { stdout } = await guest.lab.exec(primary, ['kemari', 'fence-peer', RESOURCE, '--dry-run']);
   expect(stdout).toMatch(/; its last fencing, reboot, succeeded at \d{4}-/);
   expect(await guest.protected()).toBe(primary);
   expect((await guest.engine(primary)).generation).toBe(generation + 1);
   await traffic.answered(100);
-  await waitFor('no claim', async () => (await guest.claim(primary)) === undefined, { timeout_ms: 30_000 });
+  await waitFor('constraint removal', async () => (await guest.claim(primary)) === undefined, {
+    timeout_ms: 30_000,
+  });
 });
 
-test('the sync cable is pulled: the replica says that it is outdated, and the guest goes on', async () => {
+test('after a replication link failure, the guest runs unprotected once the replica is outdated', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const traffic = await startTraffic(guest);
@@ -61,10 +65,12 @@ test('the sync cable is pulled: the replica says that it is outdated, and the gu
   await uncut(secondary, 'sync');
   expect(await guest.protected()).toBe(primary);
   await traffic.answered(100);
-  await waitFor('no claim', async () => (await guest.claim(primary)) === undefined, { timeout_ms: 30_000 });
+  await waitFor('constraint removal', async () => (await guest.claim(primary)) === undefined, {
+    timeout_ms: 30_000,
+  });
 });
 
-test('the hosts lose each other: who is not fenced goes on, and nothing that was seen is taken back', async () => {
+test('after a partition, the surviving node runs the guest without a rollback', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const traffic = await startTraffic(guest);
@@ -79,13 +85,13 @@ test('the hosts lose each other: who is not fenced goes on, and nothing that was
   );
   await traffic.answered(100);
   expect(await guest.primary()).toBe(winner);
-  console.log(`${winner} goes on, the guest ran on ${primary}`);
+  console.log(`${winner} survived; the primary was ${primary}`);
   await uncut(secondary, 'ring', 'sync');
   expect(await guest.protected()).toBe(winner);
   await traffic.answered(100);
 });
 
-test('fencing fails: the guest stays frozen and its replica is not promoted until it works again', async () => {
+test('while fencing fails, output stays suspended and the replica is not promoted', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const traffic = await startTraffic(guest);
@@ -112,7 +118,7 @@ test('fencing fails: the guest stays frozen and its replica is not promoted unti
   await traffic.answered(100);
 });
 
-test('the host of a guest that went on alone dies: its old replica is not brought back', async () => {
+test('an outdated replica is not resumed when the unprotected primary fails', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const traffic = await Traffic.start(guest.lab);
@@ -123,7 +129,7 @@ test('the host of a guest that went on alone dies: its old replica is not brough
   await traffic.answered(100);
   await guest.lab.power.crash(primary);
   await uncut(secondary, 'sync');
-  // Its memory is gone with it; its disk is the newest, and only there the guest may boot.
+  // Guest memory is lost. The guest may boot only on the former primary, which has the newest state.
   await guest.promotedOn(primary, 120_000);
   expect(await guest.protected()).toBe(primary);
   expect((await guest.engine(primary)).generation).toBeGreaterThan(generation);

@@ -1,5 +1,5 @@
-// A guest that is sick is ended and booted anew, and its copy, which is as sick, is not promoted; one that is only cut off is
-// well, and at most paused.
+// An unhealthy guest must be restarted, because its replica has the same fault. A guest with suspended output counts
+// as healthy and may only be paused.
 import { beforeAll, expect, test } from 'vitest';
 import { domainPath } from '../lab/kemari/domain.js';
 import { AGENT } from '../lab/kemari/install.js';
@@ -11,11 +11,11 @@ import { eachBeginsProtected, startTraffic } from './story.js';
 
 const SCRIPT = '/etc/kemari/is-well';
 const HOST_SCRIPT = '/etc/kemari/host-is-well';
-/** While it is there, the host is about to fail. */
+/** The host health script fails while this file exists. */
 const HOST_MARK = '/run/failing';
-/** While it is there, whoever asks the guest finds it sick. */
+/** The guest health script fails while this file exists. */
 const MARK = '/run/sick';
-/** Whoever asks the guest leaves it. */
+/** The guest health script creates this file on each run. */
 const ASKED = '/run/asked';
 
 let guest: ProtectedGuest;
@@ -47,7 +47,7 @@ beforeAll(async () => {
 });
 eachBeginsProtected(() => guest);
 
-test('a guest that is cut off for long is paused, shown as degraded, and goes on when the cable is back', async () => {
+test('freeze_timeout pauses the guest and reports it as degraded until the link recovers', async () => {
   const { lab } = guest;
   await lab.node('n1').run(['pcs', 'resource', 'update', RESOURCE, 'freeze_timeout=2s']);
   const primary = await guest.protected();
@@ -81,11 +81,15 @@ test('a guest that is cut off for long is paused, shown as degraded, and goes on
     'OCF_CHECK_LEVEL=20',
   ];
   const monitor = () => lab.exec(primary, ['env', ...level20, AGENT, 'monitor']);
-  // Each monitor passes over what it finds for the first time.
-  await waitFor('the deeper monitor to say it too', async () => (await monitor()).exit_code === 191, {
-    timeout_ms: 60_000,
-  });
-  // The scripts ask nobody now: they would find it sick. As the cluster's own monitor of that level, which may note it.
+  // A monitor does not report a degraded state the first time it sees it.
+  await waitFor(
+    'the level 20 monitor to report the degraded state',
+    async () => (await monitor()).exit_code === 191,
+    {
+      timeout_ms: 60_000,
+    },
+  );
+  // No level 20 monitor may run the scripts now, because they would report the paused guest as unhealthy.
   await lab.node(primary).run(['touch', MARK]);
   await lab.node(primary).run(['rm', '--force', ASKED]);
   const monitored = await monitor();
@@ -100,7 +104,7 @@ test('a guest that is cut off for long is paused, shown as degraded, and goes on
   await guest.allowSolo(primary);
   expect(await guest.protected()).toBe(primary);
   await waitFor(
-    'scripts that ask again',
+    'the health script to run again',
     async () => (await lab.exec(primary, ['test', '-e', ASKED])).exit_code === 0,
     {
       timeout_ms: 60_000,
@@ -109,7 +113,7 @@ test('a guest that is cut off for long is paused, shown as degraded, and goes on
   expect((await guest.engine(primary)).engine_id).toBe(engine_id);
 });
 
-test('a sick guest is shut down and booted anew; its copy is not promoted', async () => {
+test('an unhealthy guest is restarted, and its replica is not promoted', async () => {
   await Traffic.guestIsUp(guest.lab);
   const before = await guest.hotPromotions();
   const primary = await guest.primary();
@@ -118,13 +122,13 @@ test('a sick guest is shut down and booted anew; its copy is not promoted', asyn
     Promise.all(guest.lab.nodes.map((node) => guest.lab.node(node).run(command)));
   await everywhere('touch', MARK);
   const failure = await waitFor(
-    'the finding in crm_mon',
+    'the monitor failure in crm_mon',
     async () => (await guest.lab.status(primary)).failures.find(({ exit_code }) => exit_code === 9),
     { timeout_ms: 60_000 },
   );
   expect(failure.exit_reason).toBe(`monitor script ${SCRIPT} failed (exit 1): no answer`);
   await waitFor(
-    'another life of the guest',
+    'the guest to restart',
     async () => {
       const engines = await Promise.all(guest.lab.nodes.map((node) => guest.engine(node)));
       return engines.some((engine) => engine.role === 'primary' && engine.generation > generation);
@@ -141,7 +145,7 @@ test('a sick guest is shut down and booted anew; its copy is not promoted', asyn
   await guest.lab.node('n1').run(['pcs', 'resource', 'cleanup', RESOURCE]);
 });
 
-test('a guest leaves a host that may be about to fail, and does not come back to it', async () => {
+test('a host health warning causes a switchover without a failback', async () => {
   const primary = await guest.protected();
   const secondary = guest.other(primary);
   const traffic = await startTraffic(guest);

@@ -1,4 +1,4 @@
-// A disk in an image that only QEMU can read: one that both hosts reach, or one on each.
+// Tests shared and replicated qcow2 images.
 import { execa } from 'execa';
 import { beforeAll, describe, test } from 'vitest';
 import { Ledger, LEDGER_SIZE } from '../lab/traffic/ledger.js';
@@ -22,7 +22,7 @@ describe.each([
   });
   eachBeginsProtected(() => guest);
 
-  test('each host dies in turn, and the same is in the image in the end wherever it is read', async () => {
+  test('both hosts see the same image contents after each has failed', async () => {
     const { lab } = guest;
     const ledger = await Ledger.open(lab);
     for (const primary of [await guest.primary(), guest.other(await guest.primary())]) {

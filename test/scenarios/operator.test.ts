@@ -1,5 +1,5 @@
-// What an operator types, on a cluster with a protected guest under traffic: the guest runs on through all of it, on the same
-// connection, and ends where it was asked to. Each shell has a lab of its own.
+// Runs administrative commands under traffic and checks the connection and the guest's placement. pcs and crmsh each
+// get their own cluster.
 import { beforeAll, describe, expect, test } from 'vitest';
 import { domainXml, writeDomain } from '../lab/kemari/domain.js';
 import { Traffic } from '../lab/traffic/traffic.js';
@@ -47,9 +47,9 @@ describe.each(SHELLS)('with $name', (shell) => {
     });
   });
 
-  test('crm_mon shows at a glance how the guest is protected', async () => {
+  test('crm_mon shows the protection status', async () => {
     await waitFor(
-      'words in crm_mon',
+      'the status attributes in crm_mon',
       async () => {
         const text = await type(['crm_mon', '-1A']);
         const words = [...text.matchAll(new RegExp(`\\* kemari-${RESOURCE}\\s*: (.*)$`, 'gm'))].map(
@@ -62,7 +62,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     );
   });
 
-  test('the cluster knows what the guest takes of a host', async () => {
+  test('the agent publishes CPU and memory utilization', async () => {
     for (const [name, value] of [
       ['cpu', '1'],
       ['hv_memory', '256'],
@@ -74,7 +74,7 @@ describe.each(SHELLS)('with $name', (shell) => {
       ).toBe(value);
   });
 
-  /** The guest is moved to `node`, and stays there when the cluster is to forget why. */
+  /** Checks that the guest moves to `node` and stays there after the constraint is cleared. */
   async function arrives(node: string, traffic: Traffic): Promise<void> {
     await guest.promotedOn(node);
     await traffic.answered(20);
@@ -84,7 +84,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     await traffic.answered(20);
   }
 
-  test('a move takes the guest where it is asked to, and it stays there when that is forgotten', async () => {
+  test('a move relocates the guest, and clearing the constraint does not move it back', async () => {
     const traffic = await startTraffic(guest);
     const other = guest.other(await guest.primary());
     await type(shell.move(other));
@@ -99,7 +99,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     await arrives(other, traffic);
   });
 
-  test('a node in standby gives its guest away, and takes a replica when it is back', async () => {
+  test('standby moves the guest away, and the node returns as the secondary', async () => {
     const traffic = await startTraffic(guest);
     const primary = await guest.primary();
     const other = guest.other(primary);
@@ -111,7 +111,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     await traffic.answered(20);
   });
 
-  test('in maintenance what dies is left as it is, and mended after it', async () => {
+  test('a failure in maintenance mode is recovered only after maintenance ends', async () => {
     const traffic = await startTraffic(guest);
     const primary = await guest.primary();
     const secondary = guest.other(primary);
@@ -143,7 +143,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     await traffic.answered(20);
   });
 
-  test('cleanup, refresh and a monitor by hand find the guest as it is', async () => {
+  test('cleanup, refresh and a manual monitor do not disturb the guest', async () => {
     const traffic = await startTraffic(guest);
     const primary = await guest.primary();
     const { engine_id } = await guest.engine(primary);
@@ -158,7 +158,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     expect((await guest.engine(primary)).engine_id).toBe(engine_id);
   });
 
-  /** How often a guest was asked to power itself off, as the consoles of both hosts say. */
+  /** Counts the power button events in the console logs of both hosts. */
   async function powerButtons(): Promise<number> {
     const consoles = await Promise.all(
       guest.lab.nodes.map((node) => guest.lab.node(node).run(['cat', `/var/log/kemari/${RESOURCE}.console`])),
@@ -166,7 +166,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     return consoles.join('').split('POWER BUTTON').length - 1;
   }
 
-  /** Nothing of the VM runs, and one of the hosts knows that its guest has ended in order. */
+  /** Checks that no Kemari process remains and that a host has recorded a clean shutdown. */
   async function hasEnded(): Promise<void> {
     await guest.lab.settled(MOVE_TIMEOUT_MS);
     for (const node of guest.lab.nodes) {
@@ -184,7 +184,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     expect(logs.split('"the guest has powered itself off"').length - 1).toBe(await powerButtons());
   }
 
-  test('disabled, the guest is shut down and not cut off; enabled, it boots again', async () => {
+  test('disable shuts the guest down gracefully, and enable boots it', async () => {
     await Traffic.guestIsUp(guest.lab);
     const before = await powerButtons();
     await type(shell.disable());
@@ -195,7 +195,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     await Traffic.guestIsUp(guest.lab);
   });
 
-  test('deleted, the guest is shut down too, and nothing of it is left', async () => {
+  test('delete shuts the guest down gracefully and removes the resource', async () => {
     await Traffic.guestIsUp(guest.lab);
     const before = await powerButtons();
     for (const command of shell.remove()) await type(command);

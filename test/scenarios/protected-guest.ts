@@ -1,4 +1,4 @@
-// Where most stories begin: two hosts, and a guest that runs on one and is protected by the other.
+// The common scenario fixture: a test cluster with a protected guest.
 import { readFile } from 'node:fs/promises';
 import { promotedNode, unpromotedNodes } from '../lab/cluster-status.js';
 import { configureFencing } from '../lab/fencing.js';
@@ -13,9 +13,9 @@ import { waitFor } from '../lab/wait-for.js';
 
 export const RESOURCE = 'vm1';
 const PROTECT_TIMEOUT_MS = 90_000;
-/** Of the guest with databases: see its build. */
+/** The disk size of the database guest. Must match its build script. */
 const SYSTEM_SIZE = '1G';
-/** Where its disk is: on a store that all hosts reach, or a copy on each. */
+/** The image path of the database guest for each disk mode. */
 export const DATABASES = { shared: '/srv/vm1.img', replicated: '/var/lib/vm1.img' } as const;
 export type DiskMode = keyof typeof DATABASES;
 /** CRM_EX_NOSUCH of Pacemaker's tools. */
@@ -27,7 +27,7 @@ export class ProtectedGuest {
   readonly address: string;
   readonly ethernet_address: string;
 
-  /** One of a lab that is up: VM 1, 2, … */
+  /** Refers to VM `number` (from 1) in a running cluster. */
   constructor(lab: Lab, number = 1) {
     this.lab = lab;
     this.resource = `vm${number}`;
@@ -35,7 +35,7 @@ export class ProtectedGuest {
     this.ethernet_address = guestEthernetAddress(number);
   }
 
-  /** A lab with Kemari installed and fencing configured, and no resource yet. */
+  /** Starts a cluster with Kemari installed and fencing configured, but no resource. */
   static async hosts(options: LabOptions = {}): Promise<ProtectedGuest> {
     const lab = await Lab.up(options);
     try {
@@ -54,7 +54,7 @@ export class ProtectedGuest {
     await this.protected();
   }
 
-  /** The same of the guest with databases. Of two copies of its disk the first has its system, and the other is empty. */
+  /** Like `create`, for the database guest. A replicated disk starts empty on all nodes but the first. */
   async createWithDatabases(disk_mode: DiskMode): Promise<void> {
     const source = DATABASES[disk_mode];
     const [first = '', ...others] = this.lab.nodes;
@@ -66,7 +66,7 @@ export class ProtectedGuest {
     await this.create({ disk: { source, has_system: true }, memory_mib: 512 }, { disk_mode });
   }
 
-  /** Waits until the guest runs on one host and is protected by the other; returns the first one's name. */
+  /** Waits until the guest is protected and returns the name of the primary. */
   async protected(): Promise<string> {
     return waitFor(
       `${this.resource} to be protected`,
@@ -79,7 +79,7 @@ export class ProtectedGuest {
     );
   }
 
-  /** The node on which the resource is promoted, as any node that is on says. */
+  /** Returns the promoted node, as reported by any running node. */
   async primary(): Promise<string> {
     for (const node of this.lab.nodes) {
       if (!(await this.lab.power.isOn(node))) continue;
@@ -92,7 +92,7 @@ export class ProtectedGuest {
   /** The other node in a cluster of two. */
   other(node: string): string {
     const other = this.lab.nodes.find((name) => name !== node);
-    if (other === undefined) throw new Error('there is one node only');
+    if (other === undefined) throw new Error('the cluster has only one node');
     return other;
   }
 
@@ -113,52 +113,50 @@ export class ProtectedGuest {
     return waitForState(this.lab, node, this.resource, states, timeout_ms);
   }
 
-  /** The claim of a node in the CIB, as it stands there. */
+  /** Returns the XML of the fencing constraint in the CIB of `node`, if there is one. */
   async claim(node: string): Promise<string | undefined> {
     const path = `//rsc_location[@id='kemari-claim-${this.resource}']`;
     const query = ['cibadmin', '--query', '--xpath', path];
     const { exit_code, stdout, stderr } = await this.lab.exec(node, query);
     if (exit_code === NO_SUCH_OBJECT) return undefined;
-    if (exit_code !== 0) throw new Error(`the CIB does not say whether there is a claim: ${stderr}`);
+    if (exit_code !== 0) throw new Error(`failed to query the fencing constraint: ${stderr}`);
     return stdout;
   }
 
-  /** Keeps a guest that loses its replica frozen: nobody knows what to make of a claim like this one. */
+  /** Creates a malformed fencing constraint, so that a primary that loses its replica stays `frozen`. */
   async forbidSolo(node: string): Promise<void> {
     const claim = `<rsc_location id="kemari-claim-${this.resource}" rsc="${this.resource}-clone" node="${node}" score="0"/>`;
     await this.lab.node(node).run(['cibadmin', '--create', '--scope', 'constraints', '--xml-text', claim]);
   }
 
-  /** Lets it go on alone again. */
+  /** Reverts `forbidSolo`. */
   async allowSolo(node: string): Promise<void> {
     const claim = `//rsc_location[@id='kemari-claim-${this.resource}']`;
     await this.lab.node(node).run(['cibadmin', '--delete', '--xpath', claim]);
   }
 
-  /** SIGKILL to the engine of a node. */
   async killEngine(node: string): Promise<void> {
     await this.lab.node(node).run(['bash', '-c', 'kill -KILL $(pidof kemari-engine)']);
   }
 
-  /** SIGKILL to the QEMU of a node. */
   async killQemu(node: string): Promise<void> {
     await this.lab.node(node).run(['kill', '-KILL', String((await this.engine(node)).qemu_pid)]);
   }
 
-  /** What the supervisors of all nodes have logged, also of those that are off. */
+  /** Returns the supervisor logs of all nodes, including powered-off ones. */
   async supervisorLogs(): Promise<string> {
     const path = `/var/log/kemari/${this.resource}.log`;
-    // A node that has never had the VM has none.
+    // A node that never ran the resource has no log.
     const read = (name: string) => readFile(this.lab.onDisk(name, path), 'utf8').catch(() => '');
     return (await Promise.all(this.lab.nodes.map(read))).join('');
   }
 
-  /** How often a guest went on with a replica, on any node. */
+  /** Counts the promotions that resumed a replica, on all nodes. */
   async hotPromotions(): Promise<number> {
     return (await this.supervisorLogs()).split('"mode":"hot"').length - 1;
   }
 
-  /** How often a guest was promoted, with a replica or by booting it. */
+  /** Counts all promotions, including cold boots. */
   async promotions(): Promise<number> {
     return (await this.supervisorLogs()).split(/"mode":"(?:hot|cold)"/).length - 1;
   }

@@ -1,5 +1,5 @@
-// What Pacemaker's scheduler makes of our scores and failures: crm_simulate on the CIB of a protected guest, and on
-// copies of it in which something has happened. The guest is created as proposed; what on-fail=demote is for shows without it.
+// Checks how Pacemaker schedules our scores and failures, using crm_simulate on modified copies of a live CIB. The
+// resource has the recommended settings. Some tests remove on-fail=demote to show why it is needed.
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { formatClaim, generationAttribute } from '../../src/pacemaker/claim.js';
 import { waitFor } from '../lab/wait-for.js';
@@ -15,7 +15,7 @@ beforeAll(async () => {
   await guest.lab.settled(60_000);
   primary = await guest.protected();
   secondary = guest.other(primary);
-  // One in which the promoted instance has been monitored as such: what is injected comes after that.
+  // Injected operations must follow a recorded monitor of the promoted instance.
   const monitored = async () => {
     await guest.lab.idle(primary);
     const xml = await guest.lab.node(primary).run(['cibadmin', '--query']);
@@ -30,7 +30,7 @@ const MONITORED = new RegExp(`<lrm_rsc_op id="${RESOURCE}_monitor_\\d+"[^>]* rc-
 const SAVED = '/tmp/saved.xml';
 const AFTERWARDS = '/tmp/afterwards.xml';
 
-/** The actions that the scheduler orders, as crm_simulate prints them: without those of no effect. */
+/** Returns the actions that crm_simulate schedules, except monitors, cancellations and fence device actions. */
 async function simulate(xml: string, ...injected: readonly string[]): Promise<string[]> {
   const node = guest.lab.node(primary);
   await node.run(['tee', SAVED], { input: xml });
@@ -53,7 +53,7 @@ function afterwards(): Promise<string> {
   return guest.lab.node(primary).run(['cat', AFTERWARDS]);
 }
 
-/** With what Pacemaker does by itself when an operation fails. */
+/** Restores Pacemaker's default failure handling. */
 function withoutOnFail(xml: string): string {
   const less = xml.replaceAll(' on-fail="demote"', '');
   expect(less).not.toBe(xml);
@@ -70,29 +70,29 @@ function withoutScore(node: string): string {
 
 const failure = () => ['--op-inject', `${RESOURCE}_monitor_5000@${primary}=9`];
 
-test('a protected guest is left alone', async () => {
+test('a protected guest needs no actions', async () => {
   expect(await simulate(cib)).toEqual([]);
 });
 
-test('without the score of the primary its guest is demoted and the replica promoted; nothing is started before', async () => {
+test('removing the score of the primary promotes the replica without a restart', async () => {
   expect(await simulate(withoutScore(primary))).toEqual([`demote ${primary}`, `promote ${secondary}`]);
 });
 
-test('a failed monitor alone would start what failed before anything is promoted, and promote it there', async () => {
+test('without on-fail, a monitor failure restarts and promotes the failed instance', async () => {
   const actions = await simulate(withoutOnFail(cib), ...failure());
   expect(actions.slice(0, 3)).toEqual([`demote ${primary}`, `stop ${primary}`, `start ${primary}`]);
   expect(actions.at(-1)).toBe(`promote ${primary}`);
 });
 
-test('with the score gone a failed monitor leads to the replica, after another start of what failed', async () => {
+test('without on-fail or a score, the failed instance restarts before the replica is promoted', async () => {
   const actions = await simulate(withoutOnFail(withoutScore(primary)), ...failure());
   expect(actions[0]).toBe(`demote ${primary}`);
   expect(actions.indexOf(`promote ${secondary}`)).toBeGreaterThan(actions.indexOf(`start ${primary}`));
   expect(actions).not.toContain(`promote ${primary}`);
 });
 
-test('on-fail=demote starts nothing before the replica is promoted, if the demote takes the score away', async () => {
-  // The same transition would promote what hangs again: that the score goes ends it.
+test('on-fail=demote promotes the replica without a restart if demote removes the score', async () => {
+  // This transition would promote the hung instance again. Removing the score aborts it.
   expect(await simulate(cib, ...failure())).toEqual([`demote ${primary}`, `promote ${primary}`]);
   expect(await simulate(withoutScore(primary), ...failure())).toEqual([
     `demote ${primary}`,
@@ -100,7 +100,7 @@ test('on-fail=demote starts nothing before the replica is promoted, if the demot
   ]);
 });
 
-test('a promote that fails costs the last copy, unless its failure is to demote', async () => {
+test('a failed promotion destroys the last replica unless on-fail=demote is set', async () => {
   const lost = ['--node-fail', primary, '--op-fail', `${RESOURCE}_promote_0@${secondary}=1`];
   await simulate(withoutOnFail(cib), ...lost);
   expect((await simulate(await afterwards())).slice(0, 3)).toEqual([
@@ -110,32 +110,32 @@ test('a promote that fails costs the last copy, unless its failure is to demote'
   ]);
   await simulate(cib, ...lost);
   expect(await simulate(await afterwards())).toEqual([`demote ${secondary}`]);
-  // When something changes, as the score does.
+  // The next transition, triggered for example by a score change, retries the promotion.
   expect(await simulate(await afterwards())).toEqual([`promote ${secondary}`]);
 });
 
 test.each([
-  ['a replica that is refused a start', 'start_0', () => secondary],
-  ['other values of parameters that are wrong', 'reload-agent_0', () => primary],
-])('%s must not be called wrong on every node (6): the guest would be stopped', async (_, action, where) => {
+  ['a failed start of the secondary', 'start_0', () => secondary],
+  ['a reload with invalid parameters', 'reload-agent_0', () => primary],
+])('%s must not return OCF_ERR_CONFIGURED, which stops the guest', async (_, action, where) => {
   const injected = (code: number) => ['--op-inject', `${RESOURCE}_${action}@${where()}=${code}`];
   const everywhere = [`demote ${primary}`, `stop ${primary}`, `stop ${secondary}`];
   expect((await simulate(cib, ...injected(6))).toSorted()).toEqual(everywhere.toSorted());
-  // Any failure of a reload has the guest stopped, so it never fails.
+  // Any reload failure stops the guest, so reload-agent always reports success.
   expect(await simulate(cib, ...injected(5))).toEqual(
     where() === secondary ? [`stop ${secondary}`] : expect.arrayContaining([`stop ${primary}`]),
   );
 });
 
-/** What crm_resource --fail records. */
+/** Injects the operation that crm_resource --fail records. */
 const reported = (node: string) => ['--op-inject', `${RESOURCE}_asyncmon_0@${node}=1`];
 
-test('a replica that is reported as lost is started again, and the guest is left alone', async () => {
+test('crm_resource --fail on the secondary restarts only the secondary', async () => {
   const actions = await simulate(withoutScore(secondary), ...reported(secondary));
   expect(actions).toEqual([`stop ${secondary}`, `start ${secondary}`]);
 });
 
-test('a primary that was reported would be started before the replica is promoted: it never is', async () => {
+test('crm_resource --fail on the primary would delay the promotion with a restart', async () => {
   const actions = await simulate(withoutScore(primary), ...reported(primary));
   expect(actions).toEqual([
     `demote ${primary}`,
@@ -151,7 +151,7 @@ test('a lost node is fenced before its guest is promoted elsewhere', async () =>
   expect(actions.indexOf(`promote ${secondary}`)).toBeGreaterThan(actions.indexOf(`fence ${primary}`));
 });
 
-test("a claim keeps what is older from being promoted, and is in nobody else's way", async () => {
+test('the fencing constraint blocks promotion only for older generations', async () => {
   const attribute = new RegExp(`name="${generationAttribute(RESOURCE)}" value="(\\d+)"`);
   const generation = Number(attribute.exec(cib)?.[1]);
   const claimed = (by: number) => {
@@ -166,11 +166,11 @@ test("a claim keeps what is older from being promoted, and is in nobody else's w
   expect(await simulate(claimed(generation + 1), '--node-fail', primary)).not.toContain(
     `promote ${secondary}`,
   );
-  // Its owner is in nobody's way, least of all in its own.
+  // The constraint does not affect its owner.
   expect(await simulate(claimed(generation + 1))).toEqual([]);
 });
 
-test('a replica that is not complete has no score, and a lost node is not replaced by it', async () => {
+test('a replica without a score is not promoted after a node failure', async () => {
   const actions = await simulate(withoutScore(secondary), '--node-fail', primary);
   expect(actions).toContain(`fence ${primary}`);
   expect(actions).not.toContain(`promote ${secondary}`);

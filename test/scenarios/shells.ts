@@ -1,4 +1,4 @@
-// The commands of the two cluster shells, word by word.
+// Equivalent pcs and crmsh commands.
 import { createCommand, moveCommand, neededParameters } from '../lab/kemari/resource.js';
 import type { Lab } from '../lab/lab.js';
 import { RESOURCE } from './protected-guest.js';
@@ -9,21 +9,20 @@ export interface Shell {
   readonly name: string;
   create(lab: Lab): Command;
   set(parameter: string, value: string): Command;
-  /** The planned move: the guest is to run on `node`. */
+  /** Switches the guest over to `node`. */
   move(node: string): Command;
-  /** The Promoted role may not be on `node`. */
+  /** Bans the Promoted role from `node`. */
   ban(node: string): readonly Command[];
   clear(): readonly Command[];
   standby(node: string): Command;
   online(node: string): Command;
   maintenance(on: boolean): Command;
-  /** What is known of the resource is forgotten and found again. */
+  /** Clears the operation history and probes the resource again. */
   forget(): readonly Command[];
-  /** The VM is to run nowhere, or again. */
   disable(): Command;
   enable(): Command;
   remove(): readonly Command[];
-  /** One monitor, by hand, on the node where it is typed; its exit code is the monitor's. */
+  /** Runs one local monitor action and exits with its code. */
   monitor(): Command;
 }
 
@@ -51,12 +50,12 @@ const pcs: Shell = {
 
 const crmsh: Shell = {
   name: 'crmsh',
-  // All at once: a primitive without its clone would be started.
+  // Load both together, or Pacemaker would start the primitive without its clone.
   create: (lab) => ['bash', '-c', 'crm --force configure load update - <<<"$0"', configurationOf(lab)],
   set: (parameter, value) => ['crm', 'resource', 'param', RESOURCE, 'set', parameter, value],
-  // That it prefers the node is enough: there is an instance on both.
+  // A location preference is enough, because both nodes run an instance.
   move: (node) => ['crm', 'resource', 'move', CLONE, node],
-  // It knows no role here: the replica leaves the node too, until the ban is cleared.
+  // crmsh cannot ban one role, so the node also has no replica until the ban is cleared.
   ban: (node) => [['crm', 'resource', 'ban', CLONE, node]],
   clear: () => [['crm', 'resource', 'clear', CLONE]],
   standby: (node) => ['crm', 'node', 'standby', node],
@@ -74,7 +73,7 @@ const crmsh: Shell = {
     ['crm', '--force', 'configure', 'delete', CLONE],
     ['crm', '--force', 'configure', 'delete', RESOURCE],
   ],
-  // It has no word for it.
+  // crmsh has no equivalent of debug-monitor.
   monitor: () => ['crm_resource', '--force-check', '--resource', RESOURCE],
 };
 

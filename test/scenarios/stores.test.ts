@@ -1,5 +1,5 @@
-// A disk behind a server that each host has for itself, before one store: nbdkit, which keeps what it has read, and fails when it is
-// told to.
+// Tests shared storage failures. Each host accesses the image through a local nbdkit with a read cache and error
+// injection.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, test } from 'vitest';
 import { Ledger, LEDGER_SIZE } from '../lab/traffic/ledger.js';
@@ -10,20 +10,20 @@ import { eachBeginsProtected } from './story.js';
 const PATIENCE = { timeout_ms: 90_000 };
 const PORT = 10_809;
 const STORE = '/srv/vm1.img';
-/** While they are there, reads or writes fail. */
+/** Reads or writes fail while the corresponding file exists. */
 const [READS_FAIL, WRITES_FAIL] = ['/run/reads-fail', '/run/writes-fail'];
 
-/** Longer than the cluster waits for a monitor. */
+/** Exceeds the monitor timeout. */
 const HANGS_MS = 30_000;
-/** Longer than the cluster waits for a promotion. */
+/** Covers the promote timeout. */
 const PROMOTION_MS = 60_000;
-/** Longer than a guest waits for its disks if a replica reaches them. */
+/** Exceeds the disk I/O timeout of a protected guest. */
 const GIVEN_UP_MS = 70_000;
 
 let guest: ProtectedGuest;
 const type = (node: string, line: string) => guest.lab.node(node).run(['bash', '-c', line]);
 
-/** What it has kept of the store is gone then. */
+/** Starts or restarts nbdkit, which empties its cache. */
 async function serve(node: string, port = PORT): Promise<void> {
   const filters = '--filter=error --filter=cache';
   const failures = `error-pread-rate=100% error-pread-file=${READS_FAIL} error-pwrite=ENOSPC error-pwrite-rate=100% error-pwrite-file=${WRITES_FAIL}`;
@@ -42,23 +42,23 @@ beforeAll(async () => {
 });
 eachBeginsProtected(() => guest);
 
-/** The guest goes on where its disk still works, and nothing is missing there. */
+/** Checks that the guest fails over without losing a write. */
 async function movesWithAll(ledger: Ledger, from: string): Promise<void> {
   await guest.promotedOn(guest.other(from), PATIENCE.timeout_ms);
   await ledger.grows(20);
   await ledger.close();
 }
 
-test('who has had the replica has never read the store before', async () => {
+test('the secondary does not read shared storage before promotion', async () => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
-  // Another like the one that the guest will have there.
+  // A second nbdkit with the same settings serves as a control.
   await serve(secondary, PORT + 1);
   const readsZeroes = `qemu-io -r -f raw -c 'read -P 0 0 4k' nbd://127.0.0.1:${PORT + 1}`;
   await type(secondary, readsZeroes);
   const ledger = await Ledger.open(guest.lab);
   await ledger.grows(200);
-  // So would the guest, if anybody had read what it reads.
+  // The control returns stale data. The guest would see the same if the secondary had read these blocks.
   await type(secondary, readsZeroes);
   await guest.lab.power.crash(primary);
   await movesWithAll(ledger, primary);
@@ -66,7 +66,7 @@ test('who has had the replica has never read the store before', async () => {
   await serve(primary);
 });
 
-test('a disk that takes no more after the guest was told that it has it costs no entry', async () => {
+test('a write-back error causes a failover and loses no writes', async () => {
   const primary = await guest.primary();
   await serve(guest.other(primary));
   const ledger = await Ledger.open(guest.lab);
@@ -76,7 +76,7 @@ test('a disk that takes no more after the guest was told that it has it costs no
   await type(primary, `rm -f ${WRITES_FAIL}`);
 });
 
-test('a disk that vanishes does not either', async () => {
+test('an NBD server crash causes a failover and loses no writes', async () => {
   const primary = await guest.primary();
   await serve(guest.other(primary));
   const ledger = await Ledger.open(guest.lab);
@@ -86,7 +86,7 @@ test('a disk that vanishes does not either', async () => {
   await serve(primary);
 });
 
-test('a host that loses its disk and the link at once gives the guest up to the other one', async () => {
+test('simultaneous loss of storage and the replication link causes a failover', async () => {
   const primary = await guest.primary();
   await serve(guest.other(primary));
   const ledger = await Ledger.open(guest.lab);
@@ -98,7 +98,7 @@ test('a host that loses its disk and the link at once gives the guest up to the 
   await guest.lab.power.uncut(primary, 'sync');
 });
 
-test('a store that is full for both hosts costs time, and no entry', async () => {
+test('ENOSPC on both hosts delays the guest but loses no writes', async () => {
   await serve(guest.other(await guest.primary()));
   const ledger = await Ledger.open(guest.lab);
   await ledger.grows(20);
@@ -112,16 +112,16 @@ test('a store that is full for both hosts costs time, and no entry', async () =>
   await next.close();
 });
 
-test('a guest that nobody else has waits for room on its disk, and nothing is missing then', async () => {
+test('a guest that has just lost its replica waits on ENOSPC and loses no writes', async () => {
   const primary = await guest.primary();
   const other = guest.other(primary);
   const ledger = await Ledger.open(guest.lab);
   await ledger.grows(20);
   await guest.lab.power.crash(other);
   await type(primary, `touch ${WRITES_FAIL}`);
-  // By then it has been allowed to go on alone.
+  // By then, fencing has allowed the primary to run unprotected.
   await waitFor(`power on ${other}`, () => guest.lab.power.isOn(other), PATIENCE);
-  await waitFor('a disk that refuses', async () => (await guest.engine(primary)).disks_refuse, PATIENCE);
+  await waitFor('a disk I/O error', async () => (await guest.engine(primary)).disks_refuse, PATIENCE);
   await serve(other);
   await type(primary, `rm -f ${WRITES_FAIL}`);
   await ledger.grows(20);
@@ -129,7 +129,7 @@ test('a guest that nobody else has waits for room on its disk, and nothing is mi
   expect(await guest.protected()).toBe(primary);
 });
 
-test('so does one that has run alone for long', async () => {
+test('a guest that is already unprotected waits on ENOSPC and loses no writes', async () => {
   const primary = await guest.primary();
   const other = guest.other(primary);
   await guest.lab.power.off(other);
@@ -138,7 +138,7 @@ test('so does one that has run alone for long', async () => {
   await ledger.grows(20);
   await type(primary, `touch ${WRITES_FAIL}`);
   await waitFor(
-    'the status to say it',
+    'the error in the status',
     async () => (await guest.engine(primary)).last_error?.startsWith('the guest waits for room on nbd://'),
     PATIENCE,
   );
@@ -150,7 +150,7 @@ test('so does one that has run alone for long', async () => {
   expect(await guest.protected()).toBe(primary);
 });
 
-test('a disk that takes its time holds the guest up, and no more', async () => {
+test('a temporary storage hang only delays the guest', async () => {
   const primary = await guest.primary();
   const ledger = await Ledger.open(guest.lab);
   await ledger.grows(20);
@@ -162,25 +162,25 @@ test('a disk that takes its time holds the guest up, and no more', async () => {
   expect(await guest.primary()).toBe(primary);
 });
 
-test('a disk that hangs for good costs the host its guest, and nobody an entry', async () => {
+test('a permanent storage hang causes a failover and loses no writes', async () => {
   const primary = await guest.primary();
   await serve(guest.other(primary));
   const ledger = await Ledger.open(guest.lab);
   await ledger.grows(20);
   await type(primary, `kill -STOP $(cat /run/nbdkit-${PORT}.pid)`);
   await guest.promotedOn(guest.other(primary), 240_000);
-  // After a minute of silence TCP tries again in the next one, and nobody waits for that.
+  // After a one-minute outage, TCP backoff can exceed the writer's timeout, so reconnect.
   await ledger.leave();
   const next = await Ledger.open(guest.lab);
   await next.grows(20);
   await next.close();
-  // What the server was given by the one guest would come after what the other one has written.
+  // The old host must be fenced, or its queued writes could overwrite those of the new primary.
   await waitFor(`power on ${primary}`, () => guest.lab.power.isOn(primary), PATIENCE);
   expect(await type(primary, `ls /run`)).not.toContain('nbdkit');
   await serve(primary);
 });
 
-test('the only copy of a guest outlives disks that hang, also while it gets a replica', async () => {
+test('an unprotected guest survives a storage hang during the initial sync', async () => {
   const primary = await guest.primary();
   const other = guest.other(primary);
   await type(primary, `pcs node standby ${other}`);
@@ -189,7 +189,7 @@ test('the only copy of a guest outlives disks that hang, also while it gets a re
   await ledger.grows(20);
   await type(primary, `kill -STOP $(cat /run/nbdkit-${PORT}.pid); pcs node unstandby ${other}`);
   await waitFor(
-    'disks that have hung for long',
+    'the hang to exceed the disk I/O timeout',
     async () => (await guest.engine(primary)).disks_wait_ms > GIVEN_UP_MS,
     { timeout_ms: 4 * GIVEN_UP_MS },
   );
@@ -202,15 +202,15 @@ test('the only copy of a guest outlives disks that hang, also while it gets a re
   expect(await guest.primary()).toBe(primary);
 });
 
-test('what cannot be read the guest is told, and so is whoever asks for the status', async () => {
+test('a read error is reported to the guest and in the status', async () => {
   const primary = await guest.primary();
   const ledger = await Ledger.open(guest.lab);
   await ledger.grows(20);
   await ledger.close();
   await type(primary, `touch ${READS_FAIL}`);
-  await expect(Ledger.open(guest.lab)).rejects.toThrow(/is not whole: noted -1/);
+  await expect(Ledger.open(guest.lab)).rejects.toThrow(/incomplete or unreadable: noted -1/);
   await waitFor(
-    'the status to say it',
+    'the error in the status',
     async () =>
       (await guest.engine(primary)).last_error?.startsWith(
         'the guest was told that nbd://127.0.0.1:10809/ cannot be read',

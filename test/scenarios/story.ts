@@ -1,5 +1,4 @@
-// What stories that share a lab have in common: the lab ends with the last of them and keeps its logs if one failed, each
-// begins with a protected guest, no answer of its traffic may be lost or repeated, and no two hosts may speak for it.
+// Vitest hooks for scenarios that share a cluster.
 import { afterAll, beforeEach, onTestFailed, onTestFinished } from 'vitest';
 import { writeStory } from '../chaos/timeline.js';
 import { judgeConnection } from '../lab/traffic/answers.js';
@@ -7,7 +6,10 @@ import { Traffic } from '../lab/traffic/traffic.js';
 import type { ProtectedGuest } from './protected-guest.js';
 import { Voices } from './voices.js';
 
-/** To be called where the stories of a file are told; `guest` is there once its lab is up. */
+/**
+ * Waits for a protected guest before each test and stops the cluster after the last. Keeps the logs if a test failed.
+ * `guest` is called only after the cluster has started.
+ */
 export function eachBeginsProtected(guest: () => ProtectedGuest): void {
   let failed = false;
   afterAll(async () => {
@@ -20,15 +22,15 @@ export function eachBeginsProtected(guest: () => ProtectedGuest): void {
     onTestFailed(async ({ task }) => {
       failed = true;
       const file = await writeStory(guest().lab, task.fullTestName, began_ms, task.result?.errors?.[0]);
-      console.error(`what happened, in order of time, is in ${file}`);
+      console.error(`the event timeline is in ${file}`);
     });
     await guest().protected();
   });
 }
 
 /**
- * Traffic that flows, ends with its story and says then how long nobody was answered, that nothing was lost, as the guest's counter
- * is one for all, and that no two hosts have answered at a time.
+ * Sends traffic until the test ends, then prints the downtime and checks for lost replies, repeated replies and split
+ * brain. The guest has one counter for all connections, so use only one at a time.
  */
 export async function startTraffic(guest: ProtectedGuest): Promise<Traffic> {
   const traffic = await Traffic.start(guest.lab, { address: guest.address });
@@ -37,7 +39,7 @@ export async function startTraffic(guest: ProtectedGuest): Promise<Traffic> {
   onTestFinished(async () => {
     const verdict = await traffic.stop();
     const gap_ms = Math.round(traffic.answers.longestGap_ms(began_ms, Date.now()));
-    console.log(`${guest.resource}: longest time without an answer: ${gap_ms} ms`);
+    console.log(`${guest.resource}: downtime: ${gap_ms} ms`);
     judgeConnection(verdict);
     await voices.judge();
   });

@@ -1,5 +1,5 @@
-// A cluster of three, of which two have the VM (clone-max=2): the replica goes to whichever node is left, and a boot
-// waits for the word of all. The stories share a lab and begin, each, with a protected guest.
+// Tests three nodes with clone-max=2. The replica can move to the spare node, and a cold boot requires the state
+// attribute of every node. The tests share one cluster.
 import { beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 eachBeginsProtected(() => guest);
 
-/** Where the guest runs, where its replica is, and the node that has neither. */
+/** Returns the primary, the secondary and the spare node. */
 async function places(): Promise<{ primary: string; secondary: string; third: string }> {
   const primary = await guest.primary();
   const secondary = await guest.secondary();
@@ -33,7 +33,7 @@ async function allOn(): Promise<void> {
 
 const type = (node: string, command: readonly string[]) => guest.lab.node(node).run(command);
 
-test('the replica moves to the third node when its own leaves, and the guest is where it was', async () => {
+test('the replica moves to the spare node when the secondary enters standby', async () => {
   const { primary, secondary, third } = await places();
   const traffic = await startTraffic(guest);
   await type(primary, ['pcs', 'node', 'standby', secondary]);
@@ -45,7 +45,7 @@ test('the replica moves to the third node when its own leaves, and the guest is 
   expect(await guest.protected()).toBe(primary);
 });
 
-test('the host of the guest dies: it goes on at its replica, and takes a new one at the third node', async () => {
+test('after a failover, the spare node gets the new replica', async () => {
   const { primary, secondary, third } = await places();
   const traffic = await startTraffic(guest);
   await traffic.answered(50);
@@ -59,17 +59,17 @@ test('the host of the guest dies: it goes on at its replica, and takes a new one
   await allOn();
 });
 
-test('a guest whose outputs wait for one node looks for no replica elsewhere', async () => {
+test('a primary with suspended output does not connect to the spare node', async () => {
   const { primary, secondary, third } = await places();
   const traffic = await startTraffic(guest);
   await traffic.answered(50);
   await guest.forbidSolo(primary);
   await guest.lab.power.cut(secondary, 'sync');
   await guest.state(primary, ['frozen']);
-  // Somebody listens where it must not call: nobody may.
+  // Listen on the spare node to detect connection attempts.
   const { generation } = await guest.engine(primary);
   const listen = 'timeout 3 busybox nc -l -p 7900 </dev/null | wc -c; echo "${PIPESTATUS[0]}"';
-  // Nothing came, and it was the time that ended it.
+  // Expect no data and the exit code of a timeout.
   expect((await type(third, ['bash', '-c', listen])).split(/\s+/).slice(0, 2)).toEqual(['0', '124']);
   expect(await guest.engine(primary)).toMatchObject({ state: 'frozen', generation });
   await guest.lab.power.uncut(secondary, 'sync');
@@ -78,7 +78,7 @@ test('a guest whose outputs wait for one node looks for no replica elsewhere', a
   expect(await guest.protected()).toBe(primary);
 });
 
-test('the host of the replica dies: the guest goes on alone once it is fenced, and gets another replica', async () => {
+test('the guest runs unprotected after the secondary is fenced, then gets a new replica', async () => {
   const { primary, secondary } = await places();
   const traffic = await startTraffic(guest);
   await traffic.answered(50);
@@ -106,7 +106,7 @@ async function disable(node: string): Promise<void> {
   );
 }
 
-test('stopped everywhere and started again, the guest boots where its newest state is', async () => {
+test('the guest boots after the resource is disabled and enabled', async () => {
   const { primary } = await places();
   await disable(primary);
   await type(primary, ['pcs', 'resource', 'enable', CLONE]);
@@ -114,36 +114,32 @@ test('stopped everywhere and started again, the guest boots where its newest sta
   await startTraffic(guest);
 });
 
-test('without the word of one node nothing boots; with it the guest does', async () => {
+test('a cold boot waits for the state attribute of every node', async () => {
   const { primary, secondary, third } = await places();
   await disable(primary);
-  // The guest was shut down where its replica was.
+  // The guest was shut down on the former secondary.
   const others = [primary, third];
   for (const node of others)
     await type(primary, ['attrd_updater', '-n', `kemari-${RESOURCE}-disk`, '-N', node, '-D']);
   await type(primary, ['pcs', 'resource', 'enable', CLONE]);
-  await waitFor(
-    'an engine that waits',
-    async () => (await guest.engine(secondary)).state === 'empty',
-    PATIENCE,
-  );
+  await waitFor('an empty engine', async () => (await guest.engine(secondary)).state === 'empty', PATIENCE);
   await guest.lab.settled(60_000);
   await expect(guest.primary()).rejects.toThrow('not promoted');
-  // As an operator does who reads that a node is away.
+  // A refresh makes the nodes publish their state again.
   for (const node of others)
     await type(primary, ['crm_resource', '--refresh', '--resource', RESOURCE, '--node', node]);
   await guest.protected();
 });
 
-test('after an outage the guest does not boot while the host that had it is off, although there is quorum', async () => {
+test('after a full outage, a quorate cluster does not boot the guest while the last primary is off', async () => {
   const { lab } = guest;
   const { primary, secondary, third } = await places();
-  // Who is fenced stays off.
+  // Keep fenced nodes powered off.
   await type(primary, ['pcs', 'property', 'set', 'stonith-action=off']);
   await Promise.all(lab.nodes.map((node) => lab.power.crash(node)));
   await Promise.all([secondary, third].map((node) => lab.power.on(node)));
   await waitFor(
-    'engines that wait',
+    'two empty engines',
     async () => {
       const engines = await Promise.all([secondary, third].map((node) => guest.engine(node)));
       return engines.every(({ state }) => state === 'empty');

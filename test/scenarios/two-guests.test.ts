@@ -19,7 +19,7 @@ beforeAll(async () => {
 });
 eachBeginsProtected(() => first);
 
-/** The two guests, the first on `left` and the second on `right`, both protected. */
+/** Places the first guest on `left` and the second on `right`, and waits until both are protected. */
 async function opposite(left: string, right: string): Promise<void> {
   for (const [guest, node] of [
     [first, left],
@@ -30,7 +30,7 @@ async function opposite(left: string, right: string): Promise<void> {
   expect(await second.protected()).toBe(right);
 }
 
-test('each goes on when the host of the other dies with it, and both are protected again', async () => {
+test('both guests survive a host failure and are protected again', async () => {
   const { lab } = first;
   await opposite('n1', 'n2');
   const traffics = [await startTraffic(first), await startTraffic(second)];
@@ -42,14 +42,14 @@ test('each goes on when the host of the other dies with it, and both are protect
   expect(await first.protected()).toBe('n2');
   expect(await second.protected()).toBe('n2');
   await answered(50);
-  // Home again, and the other way round.
+  // Restore the placement, then reverse it.
   await opposite('n1', 'n2');
   await answered(50);
   await opposite('n2', 'n1');
   await answered(50);
 });
 
-/** What the guests' consoles have shown, and what their supervisors have logged. */
+/** Returns the number of power button events and the supervisor logs. */
 async function told(guest: ProtectedGuest): Promise<{ buttons: number; log: string }> {
   const console = `/var/log/kemari/${guest.resource}.console`;
   const { lab } = guest;
@@ -57,16 +57,16 @@ async function told(guest: ProtectedGuest): Promise<{ buttons: number; log: stri
   return { buttons: consoles.join('').split('POWER BUTTON').length - 1, log: await guest.supervisorLogs() };
 }
 
-test('a cluster that is shut down on both hosts at once lets both guests power themselves off', async () => {
+test('stopping the cluster on both hosts shuts both guests down gracefully', async () => {
   const { lab } = first;
   expect((await told(first)).buttons + (await told(second)).buttons).toBe(0);
-  // What systemd does when the host, or an operator, stops the service.
+  // systemd stops the service with SIGTERM.
   await Promise.all(
     lab.nodes.map((name) => lab.node(name).run(['bash', '-c', 'kill -TERM $(pidof pacemakerd)'])),
   );
   for (const name of lab.nodes)
     await waitFor(
-      `the end of Pacemaker on ${name}`,
+      `Pacemaker to exit on ${name}`,
       async () => (await lab.exec(name, ['pidof', 'pacemakerd', 'kemari', 'kemari-engine'])).stdout === '',
       { timeout_ms: 180_000 },
     );

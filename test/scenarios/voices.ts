@@ -1,14 +1,14 @@
-// From which hosts a guest is heard while a story is told, as the switch of the lan learns it: one at a time, and another one only
-// after it was promoted there.
+// Detects split brain from MAC learning on the LAN bridge. The node that sends a guest's packets may change only once
+// per promotion.
 import { waitFor } from '../lab/wait-for.js';
 import type { ProtectedGuest } from './protected-guest.js';
 
-/** From the guest's first packet to the line about it. */
+/** The maximum delay between a guest's first packet and its entry in the event log. */
 const HEARD = { timeout_ms: 30_000 };
 
 export class Voices {
   readonly #guest: ProtectedGuest;
-  /** How often it had been heard from another host before, and promoted. */
+  /** The counts of sender changes and promotions when detection started. */
   readonly #changes: number;
   readonly #promotions: number;
 
@@ -18,29 +18,29 @@ export class Voices {
     this.#promotions = promotions;
   }
 
-  /** From here on; the guest runs, and is talked to. */
+  /** Starts detection. The guest must be sending traffic. */
   static async since(guest: ProtectedGuest): Promise<Voices> {
     const voices = await currentVoices(guest);
     return new Voices(guest, voices.length, await guest.promotions());
   }
 
-  /** Throws when more hosts have spoken for the guest than were promoted, or another one than has it now. */
+  /** Throws if there were more sender changes than promotions, or if the last sender is not the primary. */
   async judge(): Promise<void> {
     const voices = await currentVoices(this.#guest);
     const promotions = (await this.#guest.promotions()) - this.#promotions;
     if (voices.length - this.#changes > promotions) {
       const heard = voices.slice(this.#changes - 1).join(', ');
       throw new Error(
-        `${heard} have spoken for the guest, one after another: it was promoted ${promotions} times`,
+        `split brain: guest packets came from ${heard} in turn, but the guest was promoted ${promotions} times`,
       );
     }
   }
 }
 
-/** The hosts from which it was heard, in order, the last of them the one on which it runs. */
+/** Waits until the primary sends the guest's packets, then returns all senders in order. */
 function currentVoices(guest: ProtectedGuest): Promise<readonly string[]> {
   return waitFor(
-    `${guest.resource} to be heard from where it runs`,
+    `packets of ${guest.resource} from its primary`,
     async () => {
       const heard = (await guest.lab.events()).filter(
         ({ event }) => event === `hears ${guest.ethernet_address}`,
@@ -48,7 +48,7 @@ function currentVoices(guest: ProtectedGuest): Promise<readonly string[]> {
       const voices = heard.map(({ node }) => node).filter((node, index, all) => node !== all[index - 1]);
       const primary = await guest.primary();
       if (voices.at(-1) === primary) return voices;
-      throw new Error(`it runs on ${primary}, and was heard from ${voices.join(', ') || 'nowhere'}`);
+      throw new Error(`the primary is ${primary}, but packets came from ${voices.join(', ') || 'nowhere'}`);
     },
     HEARD,
   );

@@ -1,4 +1,4 @@
-// Disks with a cache that a power failure empties: only what was flushed survives it.
+// Tests disks with a volatile write cache. Only flushed data survives a power failure.
 import { beforeAll, describe, expect, test } from 'vitest';
 import { Ledger } from '../lab/traffic/ledger.js';
 import { Traffic } from '../lab/traffic/traffic.js';
@@ -8,7 +8,7 @@ const PORT = 10_809;
 const URI = `nbd://127.0.0.1:${PORT}`;
 const IMAGE = '/run/vm1.img';
 
-// A server is told to flush by us, an image or a device by the kernel.
+// Cover both flush paths: the NBD flush command, and the kernel's sync of an image or device.
 describe.each([
   { disk_mode: 'replicated', store: '/var/lib/vm1.img', source: PORT },
   { disk_mode: 'shared', store: '/srv/vm1.img', source: IMAGE },
@@ -20,7 +20,7 @@ describe.each([
       node,
       `until nbdkit --ipaddr 127.0.0.1 --port ${PORT} --pidfile /run/nbdkit.pid --filter=delay --filter=cache file ${store} cache=writeback wdelay=200ms; do sleep 0.1; done`,
     );
-    // The same as a file.
+    // Expose the export as a file.
     if (source === IMAGE)
       await type(
         node,
@@ -36,7 +36,7 @@ describe.each([
     }
   });
 
-  test('what is not flushed is lost there', async () => {
+  test('the test backend loses unflushed writes', async () => {
     const [node = ''] = guest.lab.nodes;
     const read = `head -c 4 ${store}`;
     const put = `yes | head -c 1M >/run/written; ${source === IMAGE ? `dd if=/run/written of=${IMAGE} bs=64k oflag=direct conv=notrunc status=none` : `nbdcopy /run/written ${URI}`}`;
@@ -52,7 +52,7 @@ describe.each([
   });
 
   if (disk_mode === 'replicated') {
-    test('a copy that hangs costs the guest its replica, and nothing else', async () => {
+    test('a disk hang on the secondary leaves the guest running unprotected', async () => {
       await guest.create({ disk: { source } }, { disk_mode });
       const primary = await guest.protected();
       const ledger = await Ledger.open(guest.lab);
@@ -66,7 +66,7 @@ describe.each([
       await ledger.close();
     });
 
-    test('a copy that vanishes under the guest costs the host its guest, and nobody an entry', async () => {
+    test('disk loss on the primary causes a failover and loses no writes', async () => {
       const primary = await guest.protected();
       const ledger = await Ledger.open(guest.lab);
       await ledger.grows(10);
@@ -79,7 +79,7 @@ describe.each([
     });
   }
 
-  test('both hosts lose their power at once, and every entry that the guest has told of is there', async () => {
+  test('every acknowledged write survives simultaneous power loss on both hosts', async () => {
     const { lab } = guest;
     if (disk_mode === 'shared') await guest.create({ disk: { source } }, { disk_mode });
     for (let round = 0; round < 3; round += 1) {

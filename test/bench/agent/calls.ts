@@ -1,19 +1,19 @@
-// Calls of the agents' actions, as Pacemaker's executor makes them.
+// Invokes agent actions as Pacemaker's executor does.
 import * as v from 'valibot';
 import type { Place } from '../../lab/place.js';
 import { insideLab, KEMARI } from './stage.js';
 import { VIRTUAL_DOMAIN } from './libvirt.js';
 
-/** A command that is run again and again, alternating with the others. */
+/** A command to time. The commands run in alternating rounds. */
 export interface Caller {
   readonly name: 'monitor' | 'meta-data' | 'VirtualDomain' | 'node';
   readonly environment: readonly string[];
   readonly command: readonly string[];
-  /** What it has to end with: anything else was not what is to be measured. */
+  /** The expected exit code. Any other code invalidates the measurement. */
   readonly code: number;
 }
 
-/** The agent as it was built: what is installed on a host of the lab lies in memory, and is slower to map than a disk's file. */
+/** Use the build output. The installed copy is on tmpfs, which is slower to map than a file on disk. */
 const KEMARI_PROGRAM = insideLab('dist/kemari');
 const VIRTUAL_DOMAIN_PROGRAM = '/usr/lib/ocf/resource.d/heartbeat/VirtualDomain';
 const PROMOTED = 8;
@@ -25,7 +25,7 @@ export const CALLERS: readonly Caller[] = [
     ...{ name: 'VirtualDomain', environment: VIRTUAL_DOMAIN, code: 0 },
     command: [VIRTUAL_DOMAIN_PROGRAM, 'monitor'],
   },
-  // What the language costs before the first line of a program: no action can be below it.
+  // Node.js startup time is the lower bound for every action.
   { name: 'node', environment: [], command: [process.execPath, '-e', '0'], code: 0 },
 ];
 
@@ -51,7 +51,7 @@ export async function callsOf(host: Place, caller: Caller, count: number): Promi
     .split('\n')
     .map((line) => {
       const { wall_us, cpu_us, code } = v.parse(call, line);
-      if (code !== wanted) throw new Error(`${name} ended with ${code}, not ${wanted}`);
+      if (code !== wanted) throw new Error(`${name} exited with code ${code}, expected ${wanted}`);
       return { wall_ms: wall_us / 1000, cpu_ms: cpu_us / 1000 };
     });
 }

@@ -24,7 +24,7 @@ const DOMAIN_XML = `<domain type='qemu'>
 </domain>
 `;
 
-/** What Pacemaker would hand to the agent. Its utilization attributes, three more programs a call, are turned off. */
+/** The agent's OCF environment. Utilization updates are disabled because they add three processes per call. */
 export const VIRTUAL_DOMAIN: readonly string[] = [
   ...['OCF_ROOT=/usr/lib/ocf', 'OCF_RA_VERSION_MAJOR=1', 'OCF_RA_VERSION_MINOR=1'],
   ...[

@@ -1,4 +1,4 @@
-// npm run bench -- --agent: what the agent itself costs, beside the agent that people have today.
+// npm run bench -- --agent: measures the agent's overhead and compares it with VirtualDomain.
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,10 +13,10 @@ import { CALLERS, callsOf, type Call, type Caller } from './calls.js';
 import type { AgentStage } from './stage.js';
 import { askSupervisor, lookAtSupervisor } from './supervisor.js';
 
-/** Calls that warm up what every later one finds in memory. */
+/** Unmeasured calls that warm the page cache. */
 const WARM_UP_CALLS = 3;
 
-/** Times of the actions and of the same of VirtualDomain, in rounds that alternate. */
+/** Times the Kemari and VirtualDomain actions in alternating rounds. */
 async function measureCalls(stage: AgentStage, settings: Settings, findings: Findings): Promise<void> {
   await mkdir(join(PROJECT, 'cache/bench'), { recursive: true });
   await compile('times', join(PROJECT, 'cache/bench'));
@@ -36,14 +36,14 @@ async function measureCalls(stage: AgentStage, settings: Settings, findings: Fin
     );
   const row = (what: string, name: Caller['name']): readonly [wall: number, cpu: number] => {
     const wall = findings.alone(`${what}: p50`, 'ms', of(name, 'wall_ms', 0.5)).median;
-    const cpu = findings.alone(`${what}: processor, p50`, 'ms', of(name, 'cpu_ms', 0.5)).median;
+    const cpu = findings.alone(`${what}: CPU time, p50`, 'ms', of(name, 'cpu_ms', 0.5)).median;
     findings.alone(`${what}: p99`, 'ms', of(name, 'wall_ms', 0.99));
     return [wall, cpu];
   };
   const [monitor, monitorCpu] = row('ocf:kemari:vm monitor', 'monitor');
   const [virtualDomain] = row('ocf:heartbeat:VirtualDomain monitor', 'VirtualDomain');
   const [metaData] = row('ocf:kemari:vm meta-data', 'meta-data');
-  const [node] = row('node, of nothing', 'node');
+  const [node] = row('Node.js startup', 'node');
   findings.figure('monitor_ms', monitor);
   findings.figure('monitor_cpu_ms', monitorCpu);
   findings.figure(
@@ -55,7 +55,7 @@ async function measureCalls(stage: AgentStage, settings: Settings, findings: Fin
   findings.figure('node_ms', node);
 }
 
-/** Memory of both supervisors when they have lived, and their processor while the guest is idle; the worse of the two counts. */
+/** Measures supervisor memory after many requests, and CPU use with an idle guest. Reports the worse node. */
 async function measureSupervisors(stage: AgentStage, settings: Settings, findings: Findings): Promise<void> {
   const hosts = [stage.primary, stage.secondary].map((name) => stage.lab.node(name));
   for (const host of hosts) await askSupervisor(host, settings.agent_questions);
@@ -68,13 +68,13 @@ async function measureSupervisors(stage: AgentStage, settings: Settings, finding
     ({ cpu_seconds }, index) => ((cpu_seconds - (before[index]?.cpu_seconds ?? NaN)) / seconds) * 100,
   );
   const resident = after.map(({ resident_mib }) => resident_mib);
-  findings.alone('supervisors: memory, resident', 'MiB', resident);
+  findings.alone('supervisors: RSS', 'MiB', resident);
   findings.alone(
-    'supervisors: memory, their share',
+    'supervisors: PSS',
     'MiB',
     after.map((one) => one.proportional_mib),
   );
-  findings.alone('supervisors: processor at rest', '%', percents);
+  findings.alone('supervisors: idle CPU', '%', percents);
   findings.figure('supervisor_mib', Math.max(...resident));
   findings.figure('supervisor_cpu_percent', Math.max(...percents));
 }
@@ -88,12 +88,12 @@ export interface AgentMeasure {
 export const AGENT: readonly AgentMeasure[] = [
   {
     name: 'agent-calls',
-    title: 'monitor and meta-data, and the monitor of VirtualDomain',
+    title: 'monitor and meta-data, compared with VirtualDomain',
     run: measureCalls,
   },
   {
     name: 'agent-supervisor',
-    title: 'the supervisors, asked as often as in a day, and while nothing happens',
+    title: 'supervisor memory and idle CPU after repeated status requests',
     run: measureSupervisors,
   },
 ];

@@ -1,4 +1,4 @@
-// One run of the benchmark of the agent.
+// Runs the agent benchmark.
 import type { Lab } from '../../lab/lab.js';
 import type { Narrator } from '../../scenarios/demo/narrator.js';
 import { isWanted, type Arguments } from '../arguments.js';
@@ -7,10 +7,13 @@ import type { Run } from '../run.js';
 import { AGENT } from './measure.js';
 import { setStage } from './stage.js';
 
-/** Measures on a lab that is up. */
+/** Requires a running cluster. */
 export async function measureAgent(lab: Lab, wanted: Arguments, narrator: Narrator): Promise<Run> {
   const attempts = new Attempts(narrator);
-  const stage = await narrator.wait('a protected guest, and one of libvirt on the same host', setStage(lab));
+  const stage = await narrator.wait(
+    'start a protected guest and a libvirt guest on the same host',
+    setStage(lab),
+  );
   for (const measure of AGENT.filter(({ name }) => isWanted(wanted, name)))
     await attempts.make(measure, (findings) => measure.run(stage, wanted.settings, findings));
   const { findings, failures } = attempts;

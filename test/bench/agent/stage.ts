@@ -1,4 +1,4 @@
-// Two hosts with a cluster, a protected guest on them, and on the host that runs it another guest under libvirt.
+// The agent benchmark fixture: a two-node cluster with a protected guest, and a libvirt guest on the primary.
 import { join } from 'node:path';
 import { configureFencing } from '../../lab/fencing.js';
 import { domainPath, domainXml, writeDomain } from '../../lab/kemari/domain.js';
@@ -13,13 +13,13 @@ export const RESOURCE = 'vm1';
 
 export interface AgentStage {
   readonly lab: Lab;
-  /** The host that runs both guests, and the one with the replica. */
+  /** The host that runs both guests. */
   readonly primary: string;
   readonly secondary: string;
   readonly accel: string;
 }
 
-/** What Pacemaker hands to `monitor`, as a recurring operation. */
+/** The OCF environment of a recurring monitor. */
 export const KEMARI: readonly string[] = [
   ...['OCF_ROOT=/usr/lib/ocf', 'OCF_RA_VERSION_MAJOR=1', 'OCF_RA_VERSION_MINOR=1'],
   ...[`OCF_RESOURCE_INSTANCE=${RESOURCE}`, 'OCF_RESOURCE_TYPE=vm', 'OCF_RESOURCE_PROVIDER=kemari'],
@@ -27,7 +27,7 @@ export const KEMARI: readonly string[] = [
   ...['OCF_RESKEY_CRM_meta_interval=5000', 'OCF_RESKEY_CRM_meta_notify=false'],
 ];
 
-/** Sets the stage on a lab that is up. */
+/** Starts both guests on a running cluster. */
 export async function setStage(lab: Lab): Promise<AgentStage> {
   await Promise.all([configureFencing(lab), installKemari(lab)]);
   await writeDomain(lab, RESOURCE, domainXml());
@@ -39,7 +39,7 @@ export async function setStage(lab: Lab): Promise<AgentStage> {
   return { lab, primary, secondary, accel };
 }
 
-/** The project, as every host of a lab sees it, and what is compiled in its cache. */
+/** Translates a repository-relative path to its path on a test node. */
 export function insideLab(...parts: readonly string[]): string {
   return join('/run/project', ...parts);
 }

@@ -6,7 +6,7 @@ const STATUS = 'Name:\tkemari\nVmHWM:\t   61520 kB\nVmRSS:\t   51200 kB\n';
 const ROLLUP =
   '00400000-7ffd [rollup]\nRss:               51200 kB\nPss:               48128 kB\nPss_Anon: 1 kB\n';
 
-test('what a supervisor uses is its own time and that of the programs it has waited for', () => {
+test('supervisor CPU time includes reaped children', () => {
   expect(parseSupervisorUsage(`${STAT}\n${STATUS}${ROLLUP}`)).toEqual({
     cpu_seconds: 2.25,
     resident_mib: 50,
@@ -14,6 +14,6 @@ test('what a supervisor uses is its own time and that of the programs it has wai
   });
 });
 
-test('what is no process is refused', () => {
-  expect(() => parseSupervisorUsage('')).toThrow('this is no process');
+test('rejects malformed process statistics', () => {
+  expect(() => parseSupervisorUsage('')).toThrow('failed to parse /proc/PID');
 });

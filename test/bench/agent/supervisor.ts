@@ -1,4 +1,4 @@
-// What a supervisor takes while nothing happens: Pacemaker's monitors come, and nothing else.
+// Measures the resource usage of a supervisor that serves only monitor requests.
 import * as v from 'valibot';
 import type { Place } from '../../lab/place.js';
 import { RESOURCE } from './stage.js';
@@ -7,23 +7,22 @@ import { RESOURCE } from './stage.js';
 const TICKS_PER_SECOND = 100;
 const record = v.pipe(v.string(), v.parseJson(), v.object({ supervisor: v.object({ pid: v.number() }) }));
 
-/** What a process has used so far, and holds. */
+/** Cumulative CPU time and current memory use. */
 export interface SupervisorUsage {
-  /** Its own, and that of the programs which it has waited for. */
+  /** Includes reaped children. */
   readonly cpu_seconds: number;
   readonly resident_mib: number;
-  /** Its share of what it has in common with others. */
+  /** The proportional set size (PSS). */
   readonly proportional_mib: number;
 }
 
-/** Looks at the supervisor of a host. */
 export async function lookAtSupervisor(host: Place): Promise<SupervisorUsage> {
   const { supervisor } = v.parse(record, await host.run(['cat', `/run/kemari/${RESOURCE}/processes.json`]));
   const files = ['stat', 'status', 'smaps_rollup'].map((name) => `/proc/${supervisor.pid}/${name}`);
   return parseSupervisorUsage(await host.run(['cat', ...files]));
 }
 
-/** Asks the supervisor of a host what monitors ask it, as often as many of them would. */
+/** Sends status requests to the supervisor to simulate many monitor actions. */
 export async function askSupervisor(host: Place, questions: number): Promise<void> {
   const program = `
     use IO::Socket::UNIX;
@@ -39,7 +38,7 @@ export async function askSupervisor(host: Place, questions: number): Promise<voi
 /** Reads /proc/PID/stat, followed by status and smaps_rollup: proc(5). */
 export function parseSupervisorUsage(text: string): SupervisorUsage {
   const stat = text.split('\n')[0] ?? '';
-  // The command's name, in parentheses, may hold anything; what follows the last one is fixed.
+  // The command name may contain any character, so parse from the last parenthesis.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const ticks = [11, 12, 13, 14].reduce((sum, index) => sum + Number(fields[index]), 0);
   const kib = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, 'm').exec(text)?.[1]);
@@ -48,6 +47,7 @@ export function parseSupervisorUsage(text: string): SupervisorUsage {
     resident_mib: kib('VmRSS') / 1024,
     proportional_mib: kib('Pss') / 1024,
   };
-  if (!Object.values(usage).every(Number.isFinite)) throw new Error(`this is no process: ${stat}`);
+  if (!Object.values(usage).every(Number.isFinite))
+    throw new Error(`failed to parse /proc/PID statistics: ${stat}`);
   return usage;
 }

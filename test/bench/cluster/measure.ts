@@ -1,5 +1,4 @@
-// npm run bench -- --cluster: how long nobody is answered when a host dies or the guest is moved, and whether the cluster takes a
-// busy host for a dead one.
+// npm run bench -- --cluster: measures failover and switchover downtime, and counts false failovers under CPU load.
 import { quantile } from 'simple-statistics';
 import type { Lab } from '../../lab/lab.js';
 import type { LabOptions } from '../../lab/settings.js';
@@ -10,11 +9,11 @@ import { ProtectedGuest } from '../../scenarios/protected-guest.js';
 import type { Findings } from '../report/findings.js';
 import type { Settings } from '../settings.js';
 
-/** Corosync as fast as it can be trusted to be on an idle network. */
+/** The shortest Corosync timeouts that are reliable on an idle network. */
 const FAST: LabOptions = { token_ms: 300, consensus_ms: 150 };
 const SETTLED_MS = 120_000;
 
-/** A protected guest on a cluster of its own, for as long as `work` lasts. */
+/** Runs `work` with a protected guest on a new cluster. */
 async function withGuest(options: LabOptions, work: (guest: ProtectedGuest) => Promise<void>): Promise<void> {
   const guest = await ProtectedGuest.hosts(options);
   try {
@@ -25,7 +24,7 @@ async function withGuest(options: LabOptions, work: (guest: ProtectedGuest) => P
   }
 }
 
-/** The longest time without an answer while `happen` does, on one connection that must not be harmed. */
+/** Returns the downtime that `happen` causes. Throws if the connection check fails. */
 async function gapOf(guest: ProtectedGuest, happen: (primary: string) => Promise<unknown>): Promise<number> {
   const primary = await guest.protected();
   await guest.lab.settled(SETTLED_MS);
@@ -44,7 +43,7 @@ async function measureFailovers(settings: Settings, findings: Findings): Promise
     const gaps: number[] = [];
     for (let round = 0; round < settings.failovers; round += 1)
       gaps.push(await gapOf(guest, (primary) => guest.lab.power.crash(primary)));
-    findings.alone('power failure to the first answer', 'ms', gaps);
+    findings.alone('power failure to first reply', 'ms', gaps);
     findings.figure('failover_p50_ms', quantile(gaps, 0.5));
     findings.figure('failover_p95_ms', quantile(gaps, 0.95));
   });
@@ -58,24 +57,24 @@ async function measureMoves(settings: Settings, findings: Findings): Promise<voi
         guest.lab.node(primary).run(moveCommand(guest.resource, guest.other(primary)));
       gaps.push(await gapOf(guest, move));
     }
-    findings.alone('planned move, longest time without an answer', 'ms', gaps);
-    findings.alone('the same, 95 of 100', 'ms', [quantile(gaps, 0.95)]);
+    findings.alone('switchover downtime', 'ms', gaps);
+    findings.alone('switchover downtime, p95', 'ms', [quantile(gaps, 0.95)]);
     findings.figure('move_p50_ms', quantile(gaps, 0.5));
   });
 }
 
-/** Two programs that want all there is. Throws unless they have had half a processor between them. */
+/** Runs two busy loops. Throws unless they use more than half a CPU in total. */
 async function spin(lab: Lab, span_ms: number): Promise<void> {
   const line = `while :; do :; done & while :; do :; done & sleep ${span_ms / 1000}; kill %1 %2; wait; times`;
   const times = await lab.client.run(['bash', '-c', line], { timeout_ms: span_ms + 30_000 });
-  // The second line is about what the shell has started.
+  // The second line reports the CPU time of the shell's children.
   const [, minutes = NaN, seconds = NaN] = (/\n(\d+)m([\d.]+)s/.exec(times) ?? []).map(Number);
   const had_ms = (minutes * 60 + seconds) * 1000;
   if (!(had_ms > span_ms / 2))
-    throw new Error(`the host was not busy: of ${span_ms} ms the load has had ${had_ms} ms of a processor`);
+    throw new Error(`insufficient load: the busy loops used ${had_ms} ms of CPU in ${span_ms} ms`);
 }
 
-/** The cluster and its guest beside such a load. */
+/** Counts fencing actions and promotions under CPU load. */
 async function measureBurden(settings: Settings, findings: Findings): Promise<void> {
   await withGuest({ token_ms: 1000 }, async (guest) => {
     const { lab } = guest;
@@ -101,13 +100,13 @@ export interface ClusterMeasure {
 export const CLUSTER: readonly ClusterMeasure[] = [
   {
     name: 'cluster-failover',
-    title: 'the power of the host fails (token 300 ms, consensus 150 ms)',
+    title: 'failover after power loss (token 300 ms, consensus 150 ms)',
     run: measureFailovers,
   },
-  { name: 'cluster-move', title: 'the guest is moved', run: measureMoves },
+  { name: 'cluster-move', title: 'switchover', run: measureMoves },
   {
     name: 'cluster-burden',
-    title: 'both processors are wanted by others (token 1000 ms)',
+    title: 'false failovers under CPU load (token 1000 ms)',
     run: measureBurden,
   },
 ];

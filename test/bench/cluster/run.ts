@@ -1,4 +1,4 @@
-// One run of the benchmark of failovers. Each measure has a cluster of its own.
+// Runs the cluster benchmarks, each on a new cluster.
 import type { Narrator } from '../../scenarios/demo/narrator.js';
 import { isWanted, type Arguments } from '../arguments.js';
 import { Attempts } from '../attempts.js';

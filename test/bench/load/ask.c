@@ -1,6 +1,6 @@
 /*
- * ask: connections that each have one question outstanding; the answer is as long as the question.
- * Prints one JSON object: answers and seconds of the measured time, and the quantiles of all its round trips.
+ * ask: keeps one request outstanding on each connection. A reply must be as long as its request.
+ * Prints one JSON object with the reply count, the measured duration and the round-trip time quantiles.
  * usage: ask ADDRESS PORT CONNECTIONS WARM-UP-MS MEASURED-MS QUESTION
  */
 #define _GNU_SOURCE
@@ -27,17 +27,17 @@ static void ask(int number, const char *question, size_t bytes)
 {
 	askers[number] = (struct asker){ .asked_us = clock_us(), .wanted_bytes = bytes };
 	if (write(polled[number].fd, question, bytes) != (ssize_t)bytes)
-		die("asking");
+		die("failed to send a request");
 }
 
-/* Takes what has come; 1 when the answer is whole. */
+/* Reads the available data. Returns 1 when the reply is complete. */
 static int answered(int number)
 {
 	char buffer[QUESTION_BYTES_MAX];
 	ssize_t got = read(polled[number].fd, buffer, askers[number].wanted_bytes);
 
 	if (got < 0)
-		die("reading an answer");
+		die("failed to read a reply");
 	if (got == 0)
 		give_up("the guest closed the connection");
 	askers[number].wanted_bytes -= (size_t)got;
@@ -68,7 +68,7 @@ int main(int argc, char **argv)
 		fprintf(stderr, "usage: ask ADDRESS PORT CONNECTIONS WARM-UP-MS MEASURED-MS QUESTION\n");
 		return 2;
 	}
-	/* the one who has started it in its namespace does not outlive its owner, and neither do we */
+	/* Exit with the parent process that entered the namespace. */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	memcpy(question, argv[6], bytes);
 	question[bytes++] = '\n';
@@ -83,7 +83,7 @@ int main(int argc, char **argv)
 		if (ready < 0 && errno != EINTR)
 			die("poll");
 		if (ready == 0)
-			give_up("the guest does not answer");
+			give_up("timed out waiting for a reply from the guest");
 		for (int i = 0; i < connections; i++) {
 			if (!polled[i].revents || !answered(i))
 				continue;
@@ -94,7 +94,7 @@ int main(int argc, char **argv)
 		}
 	}
 	if (!round_trips)
-		give_up("not one answer came in the measured time");
+		give_up("no reply arrived during the measurement");
 	qsort(round_trips_us, round_trips, sizeof *round_trips_us, by_size);
 	printf("{\"answers\":%zu,\"seconds\":%.6f,\"p50_us\":%u,\"p99_us\":%u,\"max_us\":%u}\n", round_trips,
 	       (double)(end_us - begin_us) / 1e6, quantile(0.5), quantile(0.99), round_trips_us[round_trips - 1]);

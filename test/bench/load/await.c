@@ -1,8 +1,7 @@
 /*
- * await: watches an interface for what a guest sends after it was told to (a line on standard input), and pings the guest
- * every millisecond meanwhile. Frames that QEMU sends in its name to announce it (RARP) do not count. Prints one JSON object
- * per line of input: when the guest's frames were there, up to its first answer to a ping, and when that was (monotonic
- * clock). The first ones may have waited to be released, or be repeated; that answer it has made by itself since.
+ * await: for each line on stdin, pings the guest every millisecond until it replies. Prints one JSON object with the
+ * monotonic arrival times of the guest's frames and of the ping reply. QEMU's RARP announcements are ignored. Early
+ * frames may be buffered or replayed output, but the ping reply shows that the guest is running.
  * usage: await INTERFACE MAC ADDRESS
  */
 #define _GNU_SOURCE
@@ -20,7 +19,7 @@ enum { FRAME_MAX_BYTES = 65536, FRAMES_MAX = 256, SILENCE_MAX_US = 60000000, RAR
 
 static unsigned char frame[FRAME_MAX_BYTES];
 
-/* Asks the guest for a sign of life. That there is nobody yet to take it is no error. */
+/* Sends an ICMP echo request. Ignores errors, because the guest may not be running yet. */
 static void ping(int descriptor, const struct sockaddr_in *guest)
 {
 	static struct icmphdr request = { .type = ICMP_ECHO };
@@ -35,7 +34,7 @@ static void ping(int descriptor, const struct sockaddr_in *guest)
 	(void)!sendto(descriptor, &request, sizeof request, MSG_DONTWAIT, (const void *)guest, sizeof *guest);
 }
 
-/* 1 if what has come is the guest's own, 2 if it is the answer to a ping. */
+/* Reads one frame. Returns 2 for a ping reply, 1 for any other guest frame and 0 otherwise. */
 static int guests_own(int descriptor, const unsigned char *mac)
 {
 	ssize_t bytes = recv(descriptor, frame, sizeof frame, MSG_DONTWAIT);
@@ -47,7 +46,7 @@ static int guests_own(int descriptor, const unsigned char *mac)
 	return type == ETH_P_IP && bytes >= ETH_HLEN + (ssize_t)sizeof *ip && ip->protocol == IPPROTO_ICMP ? 2 : 1;
 }
 
-/* Until the guest has answered a ping. Whatever else comes, a ping leaves every millisecond. */
+/* Records frames and sends a ping every millisecond until the guest replies. */
 static void watch(int packets, int pings, const struct sockaddr_in *guest, const unsigned char *mac)
 {
 	struct pollfd waiting = { .fd = packets, .events = POLLIN };
@@ -59,7 +58,7 @@ static void watch(int packets, int pings, const struct sockaddr_in *guest, const
 	while (kind != 2) {
 		now_us = clock_us();
 		if (now_us - begin_us > SILENCE_MAX_US)
-			give_up("the guest answers nobody");
+			give_up("timed out waiting for a ping reply from the guest");
 		if (now_us - pinged_us >= PING_EVERY_US) {
 			ping(pings, guest);
 			pinged_us = now_us;
@@ -93,9 +92,9 @@ int main(int argc, char **argv)
 	packets = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, htons(ETH_P_ALL));
 	pings = socket(AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_ICMP);
 	if (!place.sll_ifindex || packets < 0 || pings < 0 || bind(packets, (struct sockaddr *)&place, sizeof place))
-		die("watching the interface");
+		die("failed to capture on the interface");
 	while (read(STDIN_FILENO, told, sizeof told) > 0) {
-		/* what is from before the word does not count */
+		/* Discard frames that arrived before the trigger. */
 		while (recv(packets, frame, sizeof frame, MSG_DONTWAIT) >= 0)
 			;
 		puts("{\"watching\":true}");

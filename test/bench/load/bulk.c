@@ -1,6 +1,6 @@
 /*
- * bulk: connections that carry as much as they can, one way.
- * Prints one JSON object: bytes and seconds of the measured time. What is sent counts when the guest's TCP has taken it.
+ * bulk: measures one-way TCP throughput.
+ * Prints one JSON object with the byte count and the measured duration. Sent bytes count once they are acknowledged.
  * usage: bulk ADDRESS send|receive WARM-UP-MS MEASURED-MS CONNECTIONS
  */
 #define _GNU_SOURCE
@@ -17,13 +17,13 @@ static char chunk[CHUNK_BYTES];
 static struct pollfd connections[CONNECTIONS_MAX];
 static int count;
 
-/* Moves a chunk on each connection that can; returns how much. */
+/* Transfers one chunk on each ready connection and returns the byte count. */
 static long move(int sending)
 {
 	long bytes = 0;
 
 	if (poll(connections, count, SILENCE_MAX_MS) == 0)
-		give_up("the guest moves nothing");
+		give_up("timed out waiting for the guest to transfer data");
 	for (int number = 0; number < count; number++) {
 		int descriptor = connections[number].fd;
 		ssize_t moved;
@@ -33,7 +33,7 @@ static long move(int sending)
 		moved = sending ? send(descriptor, chunk, sizeof chunk, MSG_DONTWAIT | MSG_NOSIGNAL) :
 				  recv(descriptor, chunk, sizeof chunk, MSG_DONTWAIT);
 		if (moved < 0 && errno != EAGAIN && errno != EINTR)
-			die("moving bytes");
+			die("failed to transfer data");
 		if (moved == 0)
 			give_up("the guest closed the connection");
 		bytes += moved > 0 ? moved : 0;
@@ -41,7 +41,7 @@ static long move(int sending)
 	return bytes;
 }
 
-/* What has been written and not been taken yet. */
+/* Returns the number of bytes written but not yet acknowledged. */
 static long unsent(void)
 {
 	long bytes = 0;

@@ -1,4 +1,4 @@
-/* Time and sockets, as all load generators want them. */
+/* Clock and socket helpers for the load generators. */
 #ifndef CLOCK_H
 #define CLOCK_H
 
@@ -32,9 +32,8 @@ static inline void give_up(const char *why)
 }
 
 /*
- * A connection that sends at once, with the congestion control that Linux has as default. BBR, which a machine may have instead,
- * takes the shortest answer that it has seen for the length of the path: where answers are held it sends a tenth or all of what
- * it could, as chance has it.
+ * Connects with TCP_NODELAY and CUBIC, the Linux default. The host may default to BBR, which models the path by its
+ * minimum RTT. With buffered output, BBR's throughput varies randomly by a factor of ten.
  */
 static inline int connection(const char *address, const char *port)
 {
@@ -44,7 +43,7 @@ static inline int connection(const char *address, const char *port)
 	if (descriptor < 0)
 		die("socket");
 	if (inet_pton(AF_INET, address, &guest.sin_addr) != 1)
-		give_up("that is no IPv4 address");
+		give_up("invalid IPv4 address");
 	setsockopt(descriptor, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
 	if (setsockopt(descriptor, IPPROTO_TCP, TCP_CONGESTION, "cubic", strlen("cubic")))
 		die("TCP_CONGESTION");

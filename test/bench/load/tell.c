@@ -1,6 +1,6 @@
 /*
- * tell: one connection to the guest's service, on which lines are said one after the other.
- * Prints for each line one JSON object: when its answer was there (monotonic clock), and the number that it ends with.
+ * tell: sends commands to the guest's service in sequence, on one connection.
+ * Prints one JSON object per reply with its monotonic arrival time and its trailing number.
  * usage: tell ADDRESS LINE|sleep:MS...
  */
 #define _GNU_SOURCE
@@ -17,9 +17,9 @@ static void line_read(int descriptor, char *line)
 	for (;;) {
 		ssize_t got = read(descriptor, line + bytes, 1);
 		if (got < 0)
-			die("reading an answer");
+			die("failed to read a reply");
 		if (got == 0 || bytes + 1 >= ANSWER_BYTES_MAX)
-			give_up("the guest closed the connection, or never ends its line");
+			give_up("the guest closed the connection or sent an overlong line");
 		if (line[bytes] == '\n')
 			break;
 		bytes++;
@@ -43,7 +43,7 @@ int main(int argc, char **argv)
 			continue;
 		}
 		if (dprintf(descriptor, "%s\n", argv[i]) < 0)
-			die("telling");
+			die("failed to send a command");
 		line_read(descriptor, line);
 		number = strrchr(line, ' ');
 		printf("{\"at_us\":%ld,\"number\":%ld}\n", clock_us(), number ? atol(number) : -1L);

@@ -1,6 +1,6 @@
 /*
- * times: runs a command again and again, as Pacemaker's executor does: without a shell, and with its output thrown away.
- * Prints for each run one JSON object: its time, the processors' time of it and of all that it waited for, its exit code.
+ * times: runs a command repeatedly without a shell, as Pacemaker's executor does, and discards its output.
+ * Prints one JSON object per run with the wall time, the CPU time including reaped children, and the exit code.
  * usage: times COUNT COMMAND [ARGUMENT...]
  */
 #define _GNU_SOURCE
@@ -40,7 +40,7 @@ int main(int argc, char **argv)
 		if (errno)
 			die(argv[2]);
 		if (wait4(child, &status, 0, &usage) < 0)
-			die("waiting for it");
+			die("wait4");
 		printf("{\"wall_us\":%ld,\"cpu_us\":%ld,\"code\":%d}\n", clock_us() - start,
 		       us(usage.ru_utime) + us(usage.ru_stime),
 		       WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status));

@@ -1,4 +1,4 @@
-// Every measure, in the order in which a run makes them: those on the same guests together.
+// All engine benchmarks in execution order, grouped by guest.
 import { baseline } from './baseline.js';
 import { cpu } from './cpu.js';
 import { dirty } from './dirty.js';

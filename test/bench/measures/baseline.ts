@@ -1,18 +1,18 @@
-// How fast a replica is built: the guest's memory is full of bytes that no page has twice, its secondary is lost and comes
-// back, and what its network has received from the first page to the complete replica is counted.
+// Measures initial sync throughput. Fills guest memory with unique pages, restarts the secondary and counts the bytes
+// that it receives until the replica is complete.
 import { tell } from '../loads.js';
 import { repeated, type GuestMeasure } from './measure.js';
 
-/** Of 1 GiB; the rest is the guest's own programs and its reserve. */
+/** Leaves the rest of the guest's 1 GiB for its own programs. */
 const FILL_MIB = 640;
 
 export const baseline: GuestMeasure = {
   name: 'baseline',
-  title: 'the copy of a guest of 1 GiB to a new secondary',
+  title: 'initial sync of a 1 GiB guest',
   on: 'debian',
   async run({ yard, pair }, settings, findings) {
     const [filled] = await tell(yard, pair.address, [`fill ${FILL_MIB}`]);
-    if (filled?.number !== FILL_MIB) throw new Error(`the guest has no ${FILL_MIB} MiB to fill`);
+    if (filled?.number !== FILL_MIB) throw new Error(`the guest failed to fill ${FILL_MIB} MiB of memory`);
     const rates = await repeated(settings.heavy_rounds, async () => {
       await pair.killSecondary();
       const host = yard.host(pair.primary.host === 'n1' ? 'n2' : 'n1');
@@ -26,6 +26,6 @@ export const baseline: GuestMeasure = {
       const elapsed_ms = (times_ms.get('InSync') ?? NaN) - (times_ms.get('Receiving') ?? NaN);
       return bytes / elapsed_ms / 1e6;
     });
-    findings.figure('baseline_gbps', findings.alone('baseline copy', 'GB/s', rates).median);
+    findings.figure('baseline_gbps', findings.alone('initial sync', 'GB/s', rates).median);
   },
 };

@@ -1,4 +1,4 @@
-// What a guest does with its disk: fio and pgbench, in the guest with databases.
+// Measures disk performance with fio and pgbench in the database guest.
 import { join } from 'node:path';
 import { execa } from 'execa';
 import * as v from 'valibot';
@@ -23,18 +23,18 @@ export function inGuest(yard: Yard, address: string, line: string, timeout_ms: n
 const way = v.object({ iops: v.number(), bw_bytes: v.number() });
 const report = v.object({ jobs: v.tuple([v.object({ read: way, write: way })]) });
 
-/** As fio calls them. Past the guest's own cache, with as many requests at once as a database would have. */
+/** The fio jobs. They use direct I/O with queue depths typical of a database. */
 const JOBS = {
   'random reads, 4 KiB': ['read', 'iops', '--rw=randread --bs=4k --iodepth=16'],
   'random writes, 4 KiB': ['write', 'iops', '--rw=randwrite --bs=4k --iodepth=16'],
-  'the same, each with fsync': ['write', 'iops', '--rw=randwrite --bs=4k --iodepth=1 --fsync=1'],
-  'reads in a row, 1 MiB': ['read', 'MB/s', '--rw=read --bs=1M --iodepth=4'],
-  'writes in a row, 1 MiB': ['write', 'MB/s', '--rw=write --bs=1M --iodepth=4'],
+  'random writes with fsync, 4 KiB': ['write', 'iops', '--rw=randwrite --bs=4k --iodepth=1 --fsync=1'],
+  'sequential reads, 1 MiB': ['read', 'MB/s', '--rw=read --bs=1M --iodepth=4'],
+  'sequential writes, 1 MiB': ['write', 'MB/s', '--rw=write --bs=1M --iodepth=4'],
 } as const;
 type Job = keyof typeof JOBS;
 
 export function parseFio(output: string, side: 'read' | 'write', unit: 'iops' | 'MB/s'): number {
-  // Warnings may come before.
+  // Warnings may precede the JSON.
   const found = v.parse(report, JSON.parse(output.slice(output.indexOf('{'))));
   const { iops, bw_bytes } = found.jobs[0][side];
   return unit === 'iops' ? iops : bw_bytes / 1e6;
@@ -51,18 +51,18 @@ async function fio(yard: Yard, settings: Settings, address: string, job: Job): P
 /** Transactions per second, as pgbench counts them. */
 export function parsePgbench(output: string): number {
   const rate = /^tps = ([\d.]+)/m.exec(output)?.[1];
-  if (rate === undefined) throw new Error(`pgbench did not say how many transactions it made: ${output}`);
+  if (rate === undefined) throw new Error(`no transaction rate in the pgbench output: ${output}`);
   return Number(rate);
 }
 
 async function pgbench(yard: Yard, settings: Settings, address: string): Promise<number> {
-  // A guest that is emulated makes some ten of them in a second.
+  // An emulated guest completes only tens of transactions per second.
   const seconds = Math.max(3, Math.round(settings.measured_ms / 1000));
   const line = `pgbench -U postgres -n -c 4 -T ${seconds} postgres 2>&1`;
   return parsePgbench(await inGuest(yard, address, line, settings.measured_ms));
 }
 
-/** With a line for the guest whose disk QEMU mirrors, if there is one; returns the ratio to the one without any second copy. */
+/** Returns the protected/unprotected ratio. Also records a comparison with blockdev-mirror, if measured. */
 function compared(
   findings: Findings,
   what: string,
@@ -71,7 +71,7 @@ function compared(
 ): number {
   const { median } = findings.compared(what, unit, found);
   const mirrored = found.get('mirrored');
-  if (mirrored) findings.over(`… of a guest that QEMU mirrors`, unit, found.get('guarded') ?? [], mirrored);
+  if (mirrored) findings.over('… relative to blockdev-mirror', unit, found.get('guarded') ?? [], mirrored);
   return median;
 }
 
@@ -99,7 +99,7 @@ async function measureDisks(
 
 type Wanted = Partial<Record<FieldName, Job | 'pgbench'>>;
 
-/** The same load on a guest of each kind: its medians are these figures. */
+/** Defines a disk benchmark. `wanted` maps each metric to the workload that provides its median ratio. */
 function diskMeasure(measure: Pick<GuestMeasure, 'name' | 'title' | 'on'>, wanted: Wanted): GuestMeasure {
   return {
     ...measure,
@@ -113,7 +113,7 @@ function diskMeasure(measure: Pick<GuestMeasure, 'name' | 'title' | 'on'>, wante
 }
 
 export const sharedDisk = diskMeasure(
-  { name: 'disk', title: 'fio and pgbench, on a disk that both hosts reach', on: 'disk' },
+  { name: 'disk', title: 'fio and pgbench on a shared disk', on: 'disk' },
   {
     disk_read_ratio: 'random reads, 4 KiB',
     disk_write_ratio: 'random writes, 4 KiB',
@@ -122,7 +122,7 @@ export const sharedDisk = diskMeasure(
 );
 
 export const copiedDisk = diskMeasure(
-  { name: 'disk-copies', title: 'fio and pgbench, with a copy of the disk on each host', on: 'copies' },
+  { name: 'disk-copies', title: 'fio and pgbench on a replicated disk', on: 'copies' },
   {
     copied_read_ratio: 'random reads, 4 KiB',
     copied_write_ratio: 'random writes, 4 KiB',
@@ -131,10 +131,10 @@ export const copiedDisk = diskMeasure(
 );
 
 const WRITTEN_MIB = 512;
-/** What the disk has to give for a resync to be as fast as is asked for. */
+/** The target resync rate, unless the disk itself is slower. */
 const WANTED_MBPS = 500;
 
-/** How long it takes until the guest has a second copy again, after it wrote so much without one. */
+/** Returns the time to restore protection after the guest has written `written_MiB` without a replica. */
 async function resyncTime_ms({ yard, pair }: Stage, written_MiB: number): Promise<number> {
   await pair.killSecondary();
   await pair.goAlone();
@@ -145,12 +145,12 @@ async function resyncTime_ms({ yard, pair }: Stage, written_MiB: number): Promis
   return (times.get('Protected') ?? NaN) - (times.get('Syncing') ?? NaN);
 }
 
-/** As much as a resync brings, from one file to another on the disk that has both copies here. */
+/** Measures a dd copy of the same size as the resync, on the disk that holds both replicas. */
 async function copiedByDd_mbps(run: string): Promise<number> {
   const [from, to] = [join(run, 'dd-from'), join(run, 'dd-to')];
   const how = ['bs=8M', 'oflag=direct', 'conv=fsync,notrunc'];
   await execa('dd', ['if=/dev/urandom', `of=${from}`, `count=${WRITTEN_MIB / 8}`, ...how]);
-  // Both have their room, as the copies have.
+  // Preallocate the target, like the disk replicas.
   await execa('cp', [from, to]);
   const began = process.hrtime.bigint();
   await execa('dd', [`if=${from}`, `of=${to}`, 'iflag=direct', ...how]);
@@ -159,21 +159,21 @@ async function copiedByDd_mbps(run: string): Promise<number> {
 
 export const resync: GuestMeasure = {
   name: 'resync',
-  title: 'what the guest wrote while it had no second copy is brought there',
+  title: 'disk resync after unprotected writes',
   on: 'copies',
   isLong: true,
   async run(stage, settings, findings) {
     const speeds: number[] = [];
     const disk: number[] = [];
     for (let round = 0; round < settings.heavy_rounds; round += 1) {
-      // The guest's RAM is brought, too: that has a figure of its own.
+      // Subtract the RAM transfer, which has its own metric.
       const ram_ms = await resyncTime_ms(stage, 0);
       const all_ms = await resyncTime_ms(stage, WRITTEN_MIB);
       speeds.push((WRITTEN_MIB * 2 ** 20) / 1000 / (all_ms - ram_ms));
       disk.push(await copiedByDd_mbps(stage.yard.run));
     }
-    findings.figure('resync_mbps', findings.alone('resync of a copy', 'MB/s', speeds).median);
-    const { median } = findings.alone('the same bytes, copied by dd', 'MB/s', disk);
+    findings.figure('resync_mbps', findings.alone('disk resync', 'MB/s', speeds).median);
+    const { median } = findings.alone('dd copy of the same size', 'MB/s', disk);
     findings.figure('disk_mbps', Math.min(median, WANTED_MBPS));
   },
 };

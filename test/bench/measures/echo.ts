@@ -1,4 +1,4 @@
-// Echo: how many answers, and after what time, with 1, 16 and 64 connections that have one question outstanding each.
+// Measures echo rate and latency on 1, 16 and 64 connections, each with one outstanding request.
 import { ECHO_PORT, ask, type Asked } from '../loads.js';
 import { alternate } from '../rounds.js';
 import type { Window } from '../yard/pair.js';
@@ -7,7 +7,7 @@ import type { GuestMeasure } from './measure.js';
 export const ECHO_QUESTION = 'x'.repeat(63);
 export const ECHO_CONNECTIONS = [1, 16, 64] as const;
 
-/** How a line of the results names them. */
+/** Returns the label of a result row. */
 export function connectionsOf(connections: number): string {
   return `echo, ${connections} connection${connections === 1 ? '' : 's'}`;
 }
@@ -30,7 +30,7 @@ export const echo: GuestMeasure = {
       const values = (key: keyof Asked): ReadonlyMap<string, number[]> =>
         new Map([...found].map(([name, rounds]) => [name, rounds.map((one) => one[key])]));
       const what = connectionsOf(connections);
-      const ratio = findings.compared(what, 'answers/s', values('per_second'));
+      const ratio = findings.compared(what, 'replies/s', values('per_second'));
       findings.compared(`${what}: p50`, 'us', values('p50_us'));
       findings.compared(`${what}: p99`, 'us', values('p99_us'));
       findings.load(what, windows);

@@ -1,5 +1,5 @@
-// The guest is kept in step every 20 ms, whatever it sends: outputs wait for so long by intention. What that costs beside
-// the time of an answer shows with as many questions on their way as make up for it.
+// Measures throughput with a fixed 20 ms checkpoint interval. This mode delays output by design, so the workloads use
+// enough concurrency to hide the latency.
 import { bulk, compute, http, redis, type Breadth } from '../loads.js';
 import { alternate } from '../rounds.js';
 import type { Findings } from '../report/findings.js';
@@ -10,15 +10,15 @@ import type { GuestMeasure } from './measure.js';
 
 const INTERVAL_MS = 20;
 const WHAT = `every ${INTERVAL_MS} ms`;
-/** More than the unprotected guest answers within an epoch and the way to its release and back. */
+/** More requests than the unprotected guest serves in one epoch plus the release round trip. */
 const WIDE_HTTP: Breadth = { connections: 256, outstanding: 1 };
 const WIDE_REDIS: Breadth = { connections: 64, outstanding: 32 };
-/** One alone begins anew with little on its way, and doubles that with each answer: with a held one for seconds. */
+/** With buffered output, a single connection would spend seconds in TCP slow start. */
 const WIDE_BULK = 16;
-/** Of as many outstanding requests each, redis-benchmark has to make more of them to last as long. */
+/** With pipelining, redis-benchmark needs more requests to run for the same time. */
 const MORE_REQUESTS = 4;
 
-/** Has the protected guest checkpointed at that interval while `work` is done; it is left as it was. */
+/** Runs `work` in interval mode, then restores the previous tuning. */
 async function atInterval({ pair }: Stage, work: () => Promise<void>): Promise<void> {
   const { control } = pair.primary;
   const before = (await control.status()).tuning;
@@ -32,19 +32,19 @@ async function atInterval({ pair }: Stage, work: () => Promise<void>): Promise<v
 
 export const interval: GuestMeasure = {
   name: 'interval',
-  title: `computing, a checkpoint ${WHAT}`,
+  title: `CPU load, a checkpoint ${WHAT}`,
   on: 'small',
   run: (stage, settings, findings) =>
     atInterval(stage, async () => {
       const found = await alternate(settings.rounds, [stage.plain, stage.guarded], ({ address }) =>
         compute(stage.yard, settings, address),
       );
-      const { median } = findings.compared(`${WHAT}: computing`, 'rounds/s', found);
+      const { median } = findings.compared(`${WHAT}: CPU load`, 'rounds/s', found);
       findings.figure('interval20_cpu_ratio', median);
     }),
 };
 
-/** One load on the unprotected and the protected guest; returns the ratio of each of its rates. */
+/** Runs a workload on both guests and returns the protected/unprotected ratio of each rate. */
 async function ratiosOf(
   { yard, plain, guarded }: Stage,
   settings: Settings,
@@ -80,7 +80,7 @@ export const intervalServices: GuestMeasure = {
       const more = { ...settings, redis_requests: settings.redis_requests * MORE_REQUESTS };
       const commands = async (yard: Stage['yard'], address: string): Promise<ReadonlyMap<string, number>> => {
         const rates = await redis(yard, more, address, WIDE_REDIS);
-        const breadth = `${WIDE_REDIS.connections} connections of ${WIDE_REDIS.outstanding}`;
+        const breadth = `${WIDE_REDIS.connections} connections, pipeline ${WIDE_REDIS.outstanding}`;
         return new Map([...rates].map(([kind, rate]) => [`redis ${kind}, ${breadth}`, rate]));
       };
       worst('interval20_redis_ratio', await ratiosOf(stage, settings, findings, 'requests/s', commands));

@@ -1,4 +1,4 @@
-// What a measure is.
+// Benchmark types.
 import type { Findings } from '../report/findings.js';
 import type { Settings } from '../settings.js';
 import type { Stage } from '../stage.js';
@@ -8,19 +8,19 @@ interface Named {
   /** For --only. */
   readonly name: string;
   readonly title: string;
-  /** It compares settings and takes minutes: made only if it is asked for. */
+  /** Runs only if named with --only, because it compares settings and takes minutes. */
   readonly onlyByName?: boolean;
-  /** A quick run has no time for it. */
+  /** Skipped by --quick. */
   readonly isLong?: boolean;
 }
 
-/** Works on the guests of a stage. */
+/** A benchmark that uses the guests of a shared fixture. */
 export interface GuestMeasure extends Named {
   readonly on: 'small' | 'debian' | 'disk' | 'copies';
   readonly run: (stage: Stage, settings: Settings, findings: Findings) => Promise<void>;
 }
 
-/** Needs no guest of a stage. */
+/** A benchmark that needs no shared fixture. */
 export interface OwnMeasure extends Named {
   readonly on: 'nothing';
   readonly run: (yard: Yard, settings: Settings, findings: Findings) => Promise<void>;
@@ -28,7 +28,7 @@ export interface OwnMeasure extends Named {
 
 export type Measure = GuestMeasure | OwnMeasure;
 
-/** Runs `step` one time after the other and collects what it gives. */
+/** Runs `step` sequentially `times` times and returns the results. */
 export async function repeated<T>(times: number, step: (round: number) => Promise<T>): Promise<T[]> {
   const results: T[] = [];
   for (let round = 0; round < times; round += 1) results.push(await step(round));

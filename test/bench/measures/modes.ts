@@ -1,5 +1,4 @@
-// Whether waiting for more outputs is worth it: the protected guest with a checkpoint for each output, and with the engine's
-// own choice, in turn.
+// Compares the `adaptive` sync mode, which batches output, with `event`, which checkpoints on each output.
 import { ECHO_PORT, ask, bulk, http, redis } from '../loads.js';
 import { alternate, type Subject } from '../rounds.js';
 import type { Settings } from '../settings.js';
@@ -10,7 +9,7 @@ import type { GuestMeasure } from './measure.js';
 
 const MODES = ['event', 'adaptive'] as const;
 
-/** Makes one load in each mode, round by round; the guest is left as it was. */
+/** Runs a workload in each mode in alternating rounds, then restores the previous tuning. */
 async function inModes<T>(
   { pair }: Stage,
   settings: Settings,
@@ -62,7 +61,7 @@ export const modes: GuestMeasure = {
       note(
         findings,
         what,
-        'answers/s',
+        'replies/s',
         pick(found, (one) => one.per_second),
       );
     }

@@ -1,6 +1,5 @@
-// What a checkpoint costs the guest, and the least that it can cost: the same guest under the same load, whose outputs wait
-// for a stop, a save and a cont by the same monitor, and for nothing else. Each question has the guest write a number of
-// pages and then answer: one checkpoint.
+// Compares the checkpoint pause with its floor: only stop, save and cont, with the same guest, load and QEMU monitor.
+// Each request dirties a given number of pages, and its reply triggers one checkpoint.
 import { SERVICE_PORT, ask } from '../loads.js';
 import { pauseRow, type Pauses } from '../report/checkpoints.js';
 import type { Window } from '../yard/pair.js';
@@ -8,20 +7,20 @@ import { SMALL } from '../yard/machine.js';
 import { floorOf } from '../yard/native.js';
 import type { GuestMeasure } from './measure.js';
 
-/** Dirty pages of a checkpoint; a few below 64, because an answer costs some more or less by itself. */
+/** Dirty pages per checkpoint. Leaves a margin below 64, because the reply itself dirties a varying number. */
 const FEW = 52;
 const MANY = 2500;
 
 export const pause: GuestMeasure = {
   name: 'pause',
-  title: 'pause by part, and its floor',
+  title: 'checkpoint pause by phase, and its floor',
   on: 'small',
   async run({ yard, pair }, settings, findings) {
     const asking = (address: string, pages: number) => () =>
       ask(yard, settings, { address, port: SERVICE_PORT, connections: 1, question: `pages ${pages}` });
     const answering = async (pages: number): Promise<Window> =>
       (await pair.during(asking(pair.address, pages))).window;
-    // Pages that an answer costs by itself.
+    // The pages that a reply alone dirties.
     const own = (await answering(0)).status.dirty_pages?.p50 ?? 0;
     const more = (pages: number): number => Math.max(0, pages - own);
     const floors: Pauses[] = [];
@@ -40,10 +39,10 @@ export const pause: GuestMeasure = {
     const least = pauseRow('floor: stop, save, cont', floors);
     findings.pauses.push(least);
     findings.figure('floor_p50_ms', least.whole.p50_ms);
-    const small = findings.load('answers, 64 pages', few);
+    const small = findings.load('replies, 64 pages', few);
     findings.figure('pause_64_p50_ms', small.pause.whole.p50_ms);
     findings.figure('encode_ratio', small.checkpoint.encode_ratio);
-    const large = findings.load('answers, 2,500 pages', many);
+    const large = findings.load('replies, 2,500 pages', many);
     findings.figure('pause_2500_p50_ms', large.pause.whole.p50_ms);
   },
 };

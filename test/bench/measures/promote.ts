@@ -1,5 +1,5 @@
-// The host that runs a busy guest dies; from the order to promote the replica to the first packet on the network that the
-// promoted guest has made itself, and to its first answer to a ping.
+// Kills the primary of a busy guest. Measures the time from the promote command to the guest's first new packet and to
+// its first ping reply.
 import type { Writable } from 'node:stream';
 import * as v from 'valibot';
 import { waitFor } from '../../lab/wait-for.js';
@@ -11,9 +11,9 @@ import { repeated, type GuestMeasure } from './measure.js';
 
 const seen = v.object({ frames_us: v.array(v.number()), answered_at_us: v.number() });
 type Seen = v.InferOutput<typeof seen>;
-/** The load outlives every wait of a round. */
+/** Exceeds every timeout in a round. */
 const LOAD_MS = 600_000;
-/** Many more than an idle guest has while the load begins. */
+/** Far more checkpoints than an idle guest takes while the load starts. */
 const FLOWING_CHECKPOINTS = 200;
 
 /** Watches for the guest's packets on the client's interface. */
@@ -28,10 +28,13 @@ class Watcher {
 
   static async start(yard: Yard, { mac, address }: Pair): Promise<Watcher> {
     const { child } = await yard.client.start([yard.program('await'), 'eth0', mac, address]);
-    return new Watcher(new LineReader(child.stdout, 'the guest sends nothing'), child.stdin);
+    return new Watcher(
+      new LineReader(child.stdout, 'the packet watcher exited without a result'),
+      child.stdin,
+    );
   }
 
-  /** From now on; resolves when it watches, with what is to come (us, monotonic clock). */
+  /** Resolves once the capture has started. `seen` then yields the monotonic arrival times. */
   async watch(): Promise<{ readonly seen: Promise<Seen> }> {
     this.#input.write('\n');
     await this.#lines.next();
@@ -43,20 +46,20 @@ class Watcher {
   }
 }
 
-/** When the promoted guest's own first packet was there: what its engine repeats for the former primary comes before it. */
+/** Returns the arrival time of the first new packet, skipping those that the engine replayed. */
 export function firstOwn_us({ frames_us, answered_at_us }: Seen, replayed: number): number {
   return frames_us[replayed] ?? answered_at_us;
 }
 
 export const promote: GuestMeasure = {
   name: 'promote',
-  title: "failover: from the order to the guest's first packet",
+  title: 'failover: promote command to first packet',
   on: 'small',
   async run({ yard, pair }, settings, findings) {
     const watcher = await Watcher.start(yard, pair);
     try {
       const rounds = await repeated(settings.heavy_rounds, async () => {
-        // One connection always asks: the last answers wait for their release when the host dies.
+        // Keep a request outstanding so that output is buffered when the primary dies.
         const arguments_ = [pair.address, ECHO_PORT, 1, 0, LOAD_MS, 'are you there?'].map(String);
         const { child } = await yard.client.start([yard.program('ask'), ...arguments_]);
         try {
@@ -91,10 +94,10 @@ export const promote: GuestMeasure = {
           'ms',
           rounds.map((round) => round[key]),
         ).median;
-      noted('promotion, as the engine says', 'load');
-      noted('promote order to the first packet, which may be a repeated one', 'any');
-      findings.figure('promote_to_packet_ms', noted("promote order to the guest's own first packet", 'own'));
-      findings.figure('promote_to_answer_ms', noted('promote order to the first answer to a ping', 'answer'));
+      noted('promotion time reported by the engine', 'load');
+      noted('promote to first packet, including replayed packets', 'any');
+      findings.figure('promote_to_packet_ms', noted('promote to first new packet', 'own'));
+      findings.figure('promote_to_answer_ms', noted('promote to first ping reply', 'answer'));
     } finally {
       watcher.end();
     }

@@ -1,10 +1,10 @@
-// The search for written pages in 16 GiB of which little is written.
+// Measures the dirty-page scan of 16 GiB of mostly unmodified memory.
 import { scanOf } from '../yard/native.js';
 import { repeated, type OwnMeasure } from './measure.js';
 
 export const scan: OwnMeasure = {
   name: 'scan',
-  title: 'the scan of 16 GiB, mostly cold',
+  title: 'dirty-page scan of 16 GiB, mostly cold',
   on: 'nothing',
   async run(yard, settings, findings) {
     const program = await scanOf(yard, settings);

@@ -1,4 +1,4 @@
-// What real services do: a web server, a key-value store, and plain transfers.
+// Measures nginx, Redis and bulk TCP throughput.
 import { bulk, http as requests, redis as commands } from '../loads.js';
 import { alternate } from '../rounds.js';
 import type { GuestMeasure } from './measure.js';

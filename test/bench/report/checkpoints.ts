@@ -1,8 +1,8 @@
-// What the checkpoints of one load were like: pauses by part, sizes, and who worked.
+// Summarizes the checkpoints of a workload: pause phases, sizes and engine resource usage.
 import type { Window } from '../yard/pair.js';
 import { summarize, type Summary } from '../statistics.js';
 
-/** What a pause is spent on, in order; status.pause_parts_us of an engine. */
+/** The phases of a pause in order, as in the engine's status.pause_parts_us. */
 export const PARTS = ['stop', 'save', 'drain', 'scan', 'copy', 'cont'] as const;
 export type Part = (typeof PARTS)[number];
 
@@ -18,14 +18,14 @@ export interface Pauses {
   readonly parts: Readonly<Partial<Record<Part, Pause>>>;
 }
 
-/** One line: the pauses under one load, each the median of its rounds. */
+/** The pauses of one workload, as medians over the rounds. */
 export interface PauseRow extends Pauses {
   readonly load: string;
   /** Medians of the rounds. */
   readonly rounds: Summary;
 }
 
-/** One line: what the checkpoints of one load carried, and what the engines used; medians of the rounds. */
+/** The checkpoint sizes and engine resource usage of one workload, as medians over the rounds. */
 export interface CheckpointRow {
   readonly load: string;
   readonly per_second: number;
@@ -33,7 +33,7 @@ export interface CheckpointRow {
   readonly bytes_each: number;
   /** Bytes on the wire per byte of dirty pages. */
   readonly encode_ratio: number;
-  /** Shares of one processor. */
+  /** CPU use as a fraction of one CPU. */
   readonly primary_cpu: number;
   readonly secondary_cpu: number;
   readonly primary_mib: number;
@@ -46,10 +46,10 @@ const inMs = (us: Microseconds): Pause => ({
   p99_ms: (us?.p99 ?? NaN) / 1000,
 });
 
-/** The pauses of a window, as the engine has counted them. @throws when there were none */
+/** Returns the engine's pause statistics for a window. Throws if it has no checkpoint. */
 export function pausesOf({ status }: Window): Pauses {
   const { pause_us, pause_parts_us } = status;
-  if (!pause_us || !pause_parts_us) throw new Error('there was not one checkpoint in the measured time');
+  if (!pause_us || !pause_parts_us) throw new Error('no checkpoint occurred during the measurement');
   const parts = PARTS.map((part) => [part, inMs(pause_parts_us[part])] as const);
   return { whole: inMs(pause_us), parts: Object.fromEntries(parts) };
 }

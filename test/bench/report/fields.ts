@@ -1,19 +1,19 @@
-// The figures that the benchmark is about, and what each has to reach.
+// The benchmark metrics and their targets.
 
 export interface Field {
   readonly name: FieldName;
   readonly title: string;
   readonly unit: string;
-  /** What to reach; a figure without it is only reported. May depend on others of the same run. */
+  /** A metric without a target is only reported. */
   readonly target?: Target;
-  /** Which measure finds it. */
+  /** The name of the benchmark that produces this metric. */
   readonly measure: string;
 }
 
 export interface Target {
   readonly most?: number;
   readonly least?: number;
-  /** The bound is that many times another figure of this run. */
+  /** Makes the bound a multiple of another metric of the same run. */
   readonly times?: FieldName;
 }
 
@@ -60,12 +60,12 @@ export const FIELD_NAMES = [
 ] as const;
 export type FieldName = (typeof FIELD_NAMES)[number];
 
-const times = 'times the unprotected';
+const times = '× unprotected';
 const AGENT_CALLS = 'agent-calls';
 const AGENT_SUPERVISOR = 'agent-supervisor';
 const CLUSTER_FAILOVER = 'cluster-failover';
 export const FIELDS: readonly Field[] = [
-  { name: 'floor_p50_ms', title: 'stop, save and cont alone', unit: 'ms', measure: 'pause' },
+  { name: 'floor_p50_ms', title: 'pause floor (stop, save, cont)', unit: 'ms', measure: 'pause' },
   {
     ...{ name: 'pause_64_p50_ms', title: 'pause, at most 64 dirty pages', unit: 'ms', measure: 'pause' },
     target: { most: 1.25, times: 'floor_p50_ms' },
@@ -77,7 +77,7 @@ export const FIELDS: readonly Field[] = [
   {
     name: 'layout_pause_ratio',
     title: "pause with virt-install's devices",
-    unit: 'times a minimal q35',
+    unit: '× minimal q35',
     measure: 'layout',
     target: { most: 1.5 },
   },
@@ -90,7 +90,7 @@ export const FIELDS: readonly Field[] = [
     target: { least: 0.6 },
   },
   {
-    ...{ name: 'cpu_ratio', title: 'computing, idle network', unit: times, measure: 'cpu' },
+    ...{ name: 'cpu_ratio', title: 'CPU load, idle network', unit: times, measure: 'cpu' },
     target: { least: 0.9 },
   },
   {
@@ -103,9 +103,9 @@ export const FIELDS: readonly Field[] = [
     target: { least: 0.4 },
   },
   { name: 'http_ratio', title: 'HTTP requests', unit: times, measure: 'http' },
-  { name: 'bulk_ratio', title: 'bulk transfer, the worse way', unit: times, measure: 'bulk' },
+  { name: 'bulk_ratio', title: 'bulk transfer, worse direction', unit: times, measure: 'bulk' },
   {
-    ...{ name: 'interval20_cpu_ratio', title: 'computing, a checkpoint every 20 ms', unit: times },
+    ...{ name: 'interval20_cpu_ratio', title: 'CPU load, a checkpoint every 20 ms', unit: times },
     measure: 'interval',
     target: { least: 0.9 },
   },
@@ -125,7 +125,7 @@ export const FIELDS: readonly Field[] = [
     target: { least: 0.9 },
   },
   {
-    ...{ name: 'baseline_gbps', title: 'baseline copy', unit: 'GB/s', measure: 'baseline' },
+    ...{ name: 'baseline_gbps', title: 'initial sync', unit: 'GB/s', measure: 'baseline' },
     target: { least: 1 },
   },
   {
@@ -133,18 +133,18 @@ export const FIELDS: readonly Field[] = [
     target: { most: 2 },
   },
   {
-    ...{ name: 'promote_to_packet_ms', title: "promote order to the guest's own first packet", unit: 'ms' },
+    ...{ name: 'promote_to_packet_ms', title: 'promote to first new packet', unit: 'ms' },
     measure: 'promote',
     target: { most: 25 },
   },
   {
-    ...{ name: 'promote_to_answer_ms', title: 'promote order to an answer to a ping', unit: 'ms' },
+    ...{ name: 'promote_to_answer_ms', title: 'promote to first ping reply', unit: 'ms' },
     measure: 'promote',
     target: { most: 25 },
   },
   { name: 'encode_ratio', title: 'bytes on the wire per byte of dirty pages', unit: '', measure: 'pause' },
   {
-    ...{ name: 'disk_read_ratio', title: 'random reads of a disk', unit: times, measure: 'disk' },
+    ...{ name: 'disk_read_ratio', title: 'random reads, shared disk', unit: times, measure: 'disk' },
     target: { least: 0.9 },
   },
   {
@@ -156,28 +156,28 @@ export const FIELDS: readonly Field[] = [
     target: { least: 0.35 },
   },
   {
-    ...{ name: 'copied_read_ratio', title: 'random reads, a copy on each host', unit: times },
+    ...{ name: 'copied_read_ratio', title: 'random reads, replicated disk', unit: times },
     measure: 'disk-copies',
     target: { least: 0.9 },
   },
   {
-    ...{ name: 'copied_write_ratio', title: 'random writes, a copy on each host', unit: times },
+    ...{ name: 'copied_write_ratio', title: 'random writes, replicated disk', unit: times },
     measure: 'disk-copies',
     target: { least: 0.6 },
   },
   {
-    ...{ name: 'copied_pgbench_ratio', title: 'pgbench, a copy on each host', unit: times },
+    ...{ name: 'copied_pgbench_ratio', title: 'pgbench, replicated disk', unit: times },
     measure: 'disk-copies',
     target: { least: 0.35 },
   },
   {
     name: 'disk_mbps',
-    title: 'what the disk copies by itself, at most 500',
+    title: 'dd copy rate, capped at 500',
     unit: 'MB/s',
     measure: 'resync',
   },
   {
-    ...{ name: 'resync_mbps', title: 'resync of a copy', unit: 'MB/s', measure: 'resync' },
+    ...{ name: 'resync_mbps', title: 'disk resync', unit: 'MB/s', measure: 'resync' },
     target: { least: 1, times: 'disk_mbps' },
   },
   {
@@ -185,41 +185,51 @@ export const FIELDS: readonly Field[] = [
     target: { most: 25 },
   },
   {
-    ...{ name: 'monitor_cpu_ms', title: 'monitor, processor', unit: 'ms', measure: AGENT_CALLS },
+    ...{ name: 'monitor_cpu_ms', title: 'monitor CPU time', unit: 'ms', measure: AGENT_CALLS },
     target: { most: 25 },
   },
   {
-    ...{ name: 'monitor_of_virtualdomain', title: 'monitor, of that of VirtualDomain', unit: 'times' },
+    ...{ name: 'monitor_of_virtualdomain', title: 'monitor relative to VirtualDomain', unit: 'times' },
     measure: AGENT_CALLS,
     target: { most: 1 },
   },
-  { name: 'virtualdomain_ms', title: 'monitor of VirtualDomain', unit: 'ms', measure: AGENT_CALLS },
+  { name: 'virtualdomain_ms', title: 'VirtualDomain monitor', unit: 'ms', measure: AGENT_CALLS },
   { name: 'metadata_ms', title: 'meta-data', unit: 'ms', measure: AGENT_CALLS, target: { most: 30 } },
-  { name: 'node_ms', title: 'node, of nothing', unit: 'ms', measure: AGENT_CALLS },
+  { name: 'node_ms', title: 'Node.js startup', unit: 'ms', measure: AGENT_CALLS },
   {
-    ...{ name: 'supervisor_mib', title: "a supervisor's memory", unit: 'MiB', measure: AGENT_SUPERVISOR },
+    ...{ name: 'supervisor_mib', title: 'supervisor RSS', unit: 'MiB', measure: AGENT_SUPERVISOR },
     target: { most: 70 },
   },
   {
-    ...{ name: 'supervisor_cpu_percent', title: 'a supervisor at rest, processor', unit: '%' },
+    ...{ name: 'supervisor_cpu_percent', title: 'supervisor idle CPU', unit: '%' },
     measure: AGENT_SUPERVISOR,
     target: { most: 0.3 },
   },
   {
-    ...{ name: 'failover_p50_ms', title: 'power failure to the first answer', unit: 'ms' },
+    ...{ name: 'failover_p50_ms', title: 'power failure to first reply, p50', unit: 'ms' },
     measure: CLUSTER_FAILOVER,
     target: { most: 900 },
   },
   {
-    ...{ name: 'failover_p95_ms', title: 'the same, 95 of 100', unit: 'ms', measure: CLUSTER_FAILOVER },
+    ...{
+      name: 'failover_p95_ms',
+      title: 'power failure to first reply, p95',
+      unit: 'ms',
+      measure: CLUSTER_FAILOVER,
+    },
     target: { most: 2000 },
   },
   {
-    ...{ name: 'move_p50_ms', title: 'planned move, without an answer', unit: 'ms', measure: 'cluster-move' },
+    ...{ name: 'move_p50_ms', title: 'switchover downtime, p50', unit: 'ms', measure: 'cluster-move' },
     target: { most: 150 },
   },
   {
-    ...{ name: 'false_failovers', title: 'busy hosts taken for dead', unit: '', measure: 'cluster-burden' },
+    ...{
+      name: 'false_failovers',
+      title: 'false failovers under CPU load',
+      unit: '',
+      measure: 'cluster-burden',
+    },
     target: { most: 0 },
   },
 ];
@@ -229,12 +239,12 @@ export type Figures = Readonly<Record<FieldName, number | null>>;
 export interface Verdict {
   readonly field: Field;
   readonly value: number | null;
-  /** What was to be reached, as text; empty when nothing was. */
+  /** The formatted target, or an empty string if there is none. */
   readonly wanted: string;
   readonly outcome: 'met' | 'missed' | 'reported' | 'not measured';
 }
 
-/** Judges figures by their targets. */
+/** Compares each metric with its target. */
 export function judge(figures: Figures): Verdict[] {
   return FIELDS.map((field) => judgeOne(field, figures));
 }
@@ -251,7 +261,7 @@ function judgeOne(field: Field, figures: Figures): Verdict {
   const wanted = text('≤', most) || text('≥', least);
   if (value === null) return { field, value, wanted, outcome: 'not measured' };
   if (atMost === undefined && atLeast === undefined) {
-    // Its base was not measured: nothing can be said of it.
+    // There is no target, or its reference metric was not measured.
     return { field, value, wanted, outcome: 'reported' };
   }
   const met = value <= (atMost ?? Infinity) && value >= (atLeast ?? -Infinity);

@@ -1,18 +1,18 @@
-// What the measures have found: figures, and lines of detail beside them.
+// Collects the benchmark metrics and detail rows.
 import { ratios, summarize, type Summary } from '../statistics.js';
 import { checkpointRow, pauseRow, pausesOf, type CheckpointRow, type PauseRow } from './checkpoints.js';
 import type { Window } from '../yard/pair.js';
 import { FIELDS, FIELD_NAMES, type FieldName, type Figures } from './fields.js';
 
-/** One line of detail. */
+/** One row of the details table. */
 export interface Row {
   readonly what: string;
   readonly unit: string;
   readonly plain?: Summary;
-  /** Kemari's engine without a replica: everything passes through it, nothing waits. */
+  /** The engine without a replica: it forwards all output without buffering. */
   readonly solo?: Summary;
   readonly guarded: Summary;
-  /** Protected over unprotected, round by round, or what the line names. */
+  /** The per-round protected/unprotected ratio, unless the label names another comparison. */
   readonly ratio?: Summary;
 }
 
@@ -25,17 +25,17 @@ export class Findings {
 
   figure(name: FieldName, value: number): void {
     if (Number.isFinite(value)) this.#figures.set(name, value);
-    else this.#reasons.set(name, `the measure gave ${value}`);
+    else this.#reasons.set(name, `the benchmark returned ${value}`);
   }
 
-  /** Says why the figures of a measure are missing. */
+  /** Records why a benchmark's metrics are missing. */
   missing(measure: string, reason: string): void {
     for (const field of FIELDS) {
       if (field.measure === measure && !this.#figures.has(field.name)) this.#reasons.set(field.name, reason);
     }
   }
 
-  /** What the checkpoints of a load were like, one window per round. */
+  /** Records a workload's checkpoint statistics from one window per round. */
   load(
     what: string,
     windows: readonly Window[],
@@ -47,19 +47,19 @@ export class Findings {
     return { pause, checkpoint };
   }
 
-  /** A measure of the protected guest alone. */
+  /** Records values that have no reference. */
   alone(what: string, unit: string, values: readonly number[]): Summary {
     const guarded = summarize(values);
     this.rows.push({ what, unit, guarded });
     return guarded;
   }
 
-  /** A measure of the protected guest alone, in two ways. */
+  /** Records `values` and their ratio to `others`. */
   over(what: string, unit: string, values: readonly number[], others: readonly number[]): void {
     this.rows.push({ what, unit, guarded: summarize(values), ratio: ratios(values, others) });
   }
 
-  /** A measure of the same load on several guests; returns the ratio of the protected one to the unprotected one. */
+  /** Records one workload on several guests and returns the protected/unprotected ratio. */
   compared(what: string, unit: string, values: ReadonlyMap<string, readonly number[]>): Summary {
     const [plain = [], guarded = [], solo] = [values.get('plain'), values.get('guarded'), values.get('solo')];
     const ratio = ratios(guarded, plain);
@@ -70,7 +70,7 @@ export class Findings {
     return ratio;
   }
 
-  /** All figures; null for what was not found. */
+  /** All metrics, with null for those not measured. */
   get figures(): Figures {
     return Object.fromEntries(
       FIELD_NAMES.map((name) => [name, rounded(this.#figures.get(name) ?? null)]),

@@ -1,4 +1,4 @@
-// One picture of a run: how far each figure is from its target. A bar that stays within the line is good.
+// Draws each metric relative to its target. A bar that ends before the line meets the target.
 import { shown } from '../statistics.js';
 import type { Verdict } from './fields.js';
 
@@ -11,7 +11,7 @@ const TOP = 48;
 const LONGEST = 2;
 const COLOURS = { met: '#2a7f4f', missed: '#b3392f' } as const;
 
-/** What a bar shows: the share of its bound that a figure takes, 1 at the bound and above it when the bound is broken. */
+/** Returns the relative bar length: 1 at the target, and more than 1 if the target is missed. */
 export function shareOf({ field, value, outcome }: Verdict, floor: number | null): number | undefined {
   if (value === null || !field.target || (outcome !== 'met' && outcome !== 'missed')) return undefined;
   const { most, least, times } = field.target;
@@ -47,7 +47,7 @@ export function plot(verdicts: readonly Verdict[], title: string): string {
     `<text x="16" y="24" font-size="15">${escaped(title)}</text>`,
     ...lines,
     `<line x1="${bound}" x2="${bound}" y1="${TOP - 6}" y2="${height - 10}" stroke="black" stroke-dasharray="4 3"/>`,
-    `<text x="${bound}" y="${TOP - 10}" text-anchor="middle">to reach</text>`,
+    `<text x="${bound}" y="${TOP - 10}" text-anchor="middle">target</text>`,
     '</svg>\n',
   ].join('\n');
 }

@@ -16,7 +16,7 @@ function outcomeOf(name: FieldName, some: Partial<Record<FieldName, number>>): s
   return judge(figures(some)).find(({ field }) => field.name === name)?.outcome;
 }
 
-describe('a figure', () => {
+describe('target evaluation', () => {
   test.each([
     ['echo1_ratio', { echo1_ratio: 0.3 }, 'met'],
     ['echo1_ratio', { echo1_ratio: 0.299 }, 'missed'],
@@ -32,8 +32,8 @@ describe('a figure', () => {
   });
 });
 
-describe('findings', () => {
-  test('have every figure, and a reason for each that is missing', () => {
+describe('results', () => {
+  test('include every metric and a reason for each missing value', () => {
     const findings = new Findings();
     findings.figure('echo1_ratio', 0.123456);
     findings.figure('cpu_ratio', NaN);
@@ -42,7 +42,7 @@ describe('findings', () => {
     expect(findings.figures).toMatchObject({ echo1_ratio: 0.1235, echo16_ratio: null, cpu_ratio: null });
     expect(findings.reasons).toMatchObject({
       echo16_ratio: 'the guest did not answer',
-      cpu_ratio: 'the measure gave NaN',
+      cpu_ratio: 'the benchmark returned NaN',
       redis_ratio: 'not measured in this run',
     });
     expect(findings.reasons).not.toHaveProperty('echo1_ratio');
@@ -56,11 +56,11 @@ describe('findings', () => {
   });
 });
 
-test('the tables say what was measured, with its spread, and what was missed', () => {
+test('the tables show values, ranges and missed targets', () => {
   const targets = targetsTable(judge(figures({ echo1_ratio: 0.1, cpu_ratio: 0.95 })));
   expect(targets).toMatch(/echo rate, 1 connection .* 0\.100 .* ≥ 0\.3 .* MISSED/);
-  expect(targets).toMatch(/computing, idle network .* 0\.950 .* ≥ 0\.9 .* met/);
-  expect(targets).toMatch(/baseline copy .* - .* ≥ 1 .* not measured/);
+  expect(targets).toMatch(/CPU load, idle network .* 0\.950 .* ≥ 0\.9 .* met/);
+  expect(targets).toMatch(/initial sync .* - .* ≥ 1 .* not measured/);
   expect(targets).toMatch(/pause, at most 64 dirty pages .* ≤ 1\.25 × floor/);
   const rows = [{ what: 'echo', unit: '/s', plain: summarize([9]), guarded: summarize([1, 2, 6]) }];
   expect(detailsTable(rows)).toMatch(/echo .* 9\.00 .* 2\.00 \(1\.00 - 6\.00\)/);
@@ -71,7 +71,7 @@ test('the tables say what was measured, with its spread, and what was missed', (
   expect(pauses).toMatch(/floor .* 0\.50 \/ 1\.25 .* 0\.50 \/ 1\.25/);
 });
 
-describe('the picture', () => {
+describe('the chart', () => {
   const verdicts = judge(
     figures({ floor_p50_ms: 0.4, pause_64_p50_ms: 0.6, echo1_ratio: 0.6, scan_16gib_ms: 20 }),
   );
@@ -80,7 +80,7 @@ describe('the picture', () => {
     return verdict && shareOf(verdict, 0.4);
   };
 
-  test('a bar is the share of the bound that a figure takes', () => {
+  test('scales each bar to its target', () => {
     expect(share('pause_64_p50_ms')).toBeCloseTo(1.2);
     expect(share('echo1_ratio')).toBeCloseTo(0.5);
     expect(share('scan_16gib_ms')).toBeCloseTo(10);
@@ -88,7 +88,7 @@ describe('the picture', () => {
     expect(share('baseline_gbps')).toBeUndefined();
   });
 
-  test('has one bar for each figure with a target, and no mark-up of a title', () => {
+  test('has one bar per metric with a target and escapes the title', () => {
     const picture = plot(verdicts, 'a < b & c');
     expect(picture.match(/<rect x=/g)).toHaveLength(3);
     expect(picture).toContain('a &lt; b &amp; c');

@@ -1,4 +1,4 @@
-// The results for a person.
+// Formats the results as text tables.
 import Table from 'cli-table3';
 import { shown, type Summary } from '../statistics.js';
 import { PARTS, type CheckpointRow, type Pause, type PauseRow } from './checkpoints.js';
@@ -15,17 +15,17 @@ const WORDS: Readonly<Record<Verdict['outcome'], string>> = {
 
 /** Each figure with its target, and whether it was met. */
 export function targetsTable(verdicts: readonly Verdict[]): string {
-  const table = new Table({ head: ['figure', 'value', 'unit', 'to reach', ''], style: PLAIN_STYLE });
+  const table = new Table({ head: ['metric', 'value', 'unit', 'target', ''], style: PLAIN_STYLE });
   for (const { field, value, wanted, outcome } of verdicts) {
     table.push([field.title, value === null ? '-' : shown(value), field.unit, wanted, WORDS[outcome]]);
   }
   return table.toString();
 }
 
-/** Every measure with its spread over the rounds. */
+/** Formats each measurement with its range over the rounds. */
 export function detailsTable(rows: readonly Row[]): string {
   const table = new Table({
-    head: ['measure', 'unit', 'unprotected', 'solo', 'protected', 'ratio (least - most)'],
+    head: ['measurement', 'unit', 'unprotected', 'solo', 'protected', 'ratio (min - max)'],
     style: PLAIN_STYLE,
   });
   for (const { what, unit, plain, solo, guarded, ratio } of rows) {
@@ -34,14 +34,14 @@ export function detailsTable(rows: readonly Row[]): string {
   return table.toString();
 }
 
-/** The same of measures that have nothing beside them. */
+/** Like `detailsTable`, without the comparison columns. */
 export function spreadsTable(rows: readonly Row[]): string {
-  const table = new Table({ head: ['measure', 'unit', 'median (least - most)'], style: PLAIN_STYLE });
+  const table = new Table({ head: ['measurement', 'unit', 'median (min - max)'], style: PLAIN_STYLE });
   for (const { what, unit, guarded } of rows) table.push([what, unit, spread(guarded)]);
   return table.toString();
 }
 
-/** Pauses by part: p50 / p99 in ms. */
+/** Pauses by phase: p50 / p99 in ms. */
 export function pausesTable(rows: readonly PauseRow[]): string {
   const table = new Table({ head: ['load', 'pause', ...PARTS], style: PLAIN_STYLE });
   const cell = (pause: Pause | undefined): string =>
@@ -52,17 +52,9 @@ export function pausesTable(rows: readonly PauseRow[]): string {
   return table.toString();
 }
 
-/** What checkpoints carry, and what the engines use: primary + secondary. */
+/** Formats checkpoint sizes and engine resource usage (primary + secondary). */
 export function checkpointsTable(rows: readonly CheckpointRow[]): string {
-  const head = [
-    'load',
-    'checkpoints/s',
-    'pages',
-    'bytes each',
-    'sent per dirty byte',
-    'processor',
-    'memory, MiB',
-  ];
+  const head = ['load', 'checkpoints/s', 'pages', 'bytes each', 'sent per dirty byte', 'CPU', 'memory, MiB'];
   const table = new Table({ head, style: PLAIN_STYLE });
   for (const row of rows) {
     const percent = (share: number): string => `${Math.round(share * 100)}%`;

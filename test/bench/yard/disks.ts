@@ -1,4 +1,4 @@
-// Disk images of the benchmark's guests: each begins with the system that the guest with databases has.
+// Creates benchmark disks from the database guest's image.
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
@@ -12,7 +12,7 @@ export async function copySystem(path: string): Promise<void> {
   await execa('cp', ['--sparse=always', SYSTEM, path]);
 }
 
-/** The disk of a protected guest: one that both hosts reach, or a copy on each, of which the second is still empty. */
+/** Creates a protected guest's shared disk, or its two disk replicas. The second replica starts empty. */
 export async function layDisks(run: string, machine: Machine): Promise<void> {
   if (machine.disk_mode === undefined) return;
   await copySystem(diskOf(run, machine, 'n1'));

@@ -1,4 +1,4 @@
-// One engine on a host of the yard, without a supervisor: the benchmark gives the orders.
+// Runs an engine on a testbed host. The benchmark controls it directly, without a supervisor.
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
@@ -15,24 +15,24 @@ const PROMOTE_TIMEOUT_MS = 60_000;
 /** Clock ticks of /proc/PID/stat per second (USER_HZ of x86). */
 const TICKS_PER_SECOND = 100;
 
-/** A line of the log that says which state was entered. */
+/** The log entry for a state transition. */
 const stateEntry = v.pipe(
   v.string(),
   v.parseJson(),
   v.object({ timestamp: v.string(), message: v.literal('state'), state: v.string() }),
 );
 
-/** A line of the log that says from what a replica has been promoted. */
+/** The log entry for a promotion. */
 const promotionEntry = v.pipe(
   v.string(),
   v.parseJson(),
   v.object({ message: v.literal('promoted'), replayed: v.number() }),
 );
 
-/** What a process has used so far, and holds. */
+/** Cumulative CPU time and current memory use. */
 export interface Usage {
   readonly cpu_seconds: number;
-  /** Memory that is its own: guest RAM is shared with QEMU. */
+  /** Anonymous memory, which excludes the guest RAM shared with QEMU. */
   readonly own_mib: number;
 }
 
@@ -51,7 +51,7 @@ export class BenchEngine {
     this.#client = client;
   }
 
-  /** Starts it; returns when it answers. */
+  /** Starts the engine and connects to its control socket. */
   static async start(yard: Yard, host: string, spec: EngineSpec): Promise<BenchEngine> {
     const folder = spec.runtime_dir;
     const [file, log, pidFile] = ['spec.json', 'engine.log', 'pid'].map((name) => join(folder, name)) as [
@@ -70,7 +70,8 @@ export class BenchEngine {
     try {
       const client = await waitFor(
         `the engine on ${host}`,
-        () => (ended ? Promise.reject(new Error('it has ended')) : EngineClient.open(spec.control_socket)),
+        () =>
+          ended ? Promise.reject(new Error('the engine exited')) : EngineClient.open(spec.control_socket),
         { timeout_ms: START_TIMEOUT_MS, interval_ms: 20 },
       );
       return new BenchEngine(host, yard, Number(await readFile(pidFile, 'utf8')), log, client);
@@ -92,7 +93,7 @@ export class BenchEngine {
     await this.#client.promote(mode, generation, PROMOTE_TIMEOUT_MS);
   }
 
-  /** Waits for a state, and returns the status that has it. */
+  /** Waits for `state` and returns the matching status. */
   async reached(state: EngineState): Promise<EngineStatus> {
     let last = '';
     try {
@@ -106,16 +107,18 @@ export class BenchEngine {
         { timeout_ms: STATE_TIMEOUT_MS, interval_ms: 10 },
       );
     } catch (error) {
-      throw new Error(`the engine on ${this.host} was last ${last}`, { cause: error });
+      throw new Error(`the engine on ${this.host} did not reach ${state}; last status: ${last}`, {
+        cause: error,
+      });
     }
   }
 
-  /** When it has entered each of its states for the last time (ms since 1970), as its log says. */
+  /** Returns the Unix time at which the engine last entered each state. */
   async stateTimes_ms(): Promise<ReadonlyMap<string, number>> {
     return parseStateTimes(await readFile(this.#log, 'utf8'));
   }
 
-  /** How many packets of the former primary's it has sent again when it was promoted, before the guest ran. */
+  /** Returns the number of packets that the engine replayed at promotion, before the guest resumed. */
   async replayed(): Promise<number> {
     return parseReplayed(await readFile(this.#log, 'utf8'));
   }
@@ -126,19 +129,19 @@ export class BenchEngine {
     return parseUsage(text);
   }
 
-  /** As when its host dies: no farewell, and its QEMU dies with it. */
+  /** Simulates a host failure: the engine sends no outdate notice, and its QEMU dies with it. */
   async kill(): Promise<void> {
     this.#client.close();
     await this.#yard.host(this.host).run(['kill', '-KILL', String(this.#pid)]);
     await waitFor(
-      `the end of the engine on ${this.host}`,
+      `the engine on ${this.host} to exit`,
       async () => (await this.#yard.host(this.host).exec(['kill', '-0', String(this.#pid)])).exit_code !== 0,
       { timeout_ms: 20_000, interval_ms: 10 },
     );
   }
 }
 
-/** When each state was entered for the last time, from an engine's log. */
+/** Parses the last entry time of each state from an engine log. */
 export function parseStateTimes(log: string): ReadonlyMap<string, number> {
   const times = new Map<string, number>();
   for (const line of log.split('\n')) {
@@ -148,24 +151,25 @@ export function parseStateTimes(log: string): ReadonlyMap<string, number> {
   return times;
 }
 
-/** Packets that were sent again at the last promotion, from an engine's log. */
+/** Parses the number of packets replayed at the last promotion from an engine log. */
 export function parseReplayed(log: string): number {
   const entries = log.split('\n').flatMap((line) => {
     const entry = v.safeParse(promotionEntry, line);
     return entry.success ? [entry.output.replayed] : [];
   });
   const last = entries.at(-1);
-  if (last === undefined) throw new Error('the log does not tell of a promotion');
+  if (last === undefined) throw new Error('the engine log has no promotion entry');
   return last;
 }
 
 /** Reads /proc/PID/stat followed by /proc/PID/status. */
 export function parseUsage(text: string): Usage {
-  // The command's name, in parentheses, may hold anything; what follows the last one is fixed: proc(5).
+  // The command name may contain any character, so parse from the last parenthesis; see proc(5).
   const stat = text.split('\n')[0] ?? '';
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const own_kib = /^RssAnon:\s+(\d+) kB$/m.exec(text)?.[1];
   const ticks = Number(fields[11]) + Number(fields[12]);
-  if (own_kib === undefined || Number.isNaN(ticks)) throw new Error(`this is no process: ${stat}`);
+  if (own_kib === undefined || Number.isNaN(ticks))
+    throw new Error(`failed to parse /proc/PID statistics: ${stat}`);
   return { cpu_seconds: ticks / TICKS_PER_SECOND, own_mib: Number(own_kib) / 1024 };
 }

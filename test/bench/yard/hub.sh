@@ -1,8 +1,8 @@
 #!/bin/bash
-# PID 1 of the place where the benchmark runs, in mount, network and PID namespaces of its own: two hosts and a client,
-# each a network namespace, and in the middle a switch for the guests' network and one for the hosts' own. When it ends,
-# the kernel ends everything in it.
-# usage: hub.sh; the owner's pipe is standard input, its end is the end of the yard
+# PID 1 of the benchmark testbed, in private mount, network and PID namespaces. Creates network namespaces for two
+# hosts and a client, with one bridge for guest traffic and one for replication. When it exits, the kernel removes all
+# of them.
+# usage: hub.sh (exits at EOF on stdin)
 set -eu
 mkdir -p /run/netns
 mount -t tmpfs -o mode=755 tmpfs /run/netns
@@ -39,5 +39,5 @@ link set lo up
 addr add 10.77.3.254/24 dev eth0
 link set eth0 up
 IP
-# This shell stays, and does not exec: PID 1 must reap orphans.
+# Do not exec: PID 1 must reap orphans.
 cat >/dev/null

@@ -1,4 +1,4 @@
-// Lines of a child or a socket, one after the other; those that nobody waits for yet are kept.
+// Reads lines from a stream on demand and buffers unread lines.
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 
@@ -6,13 +6,13 @@ export class LineReader {
   readonly #lines: AsyncIterator<string, unknown>;
   readonly #ended: string;
 
-  /** @param ended what it means when there are no more lines */
+  /** @param ended the error message for EOF */
   constructor(stream: Readable, ended: string) {
     this.#lines = createInterface({ input: stream })[Symbol.asyncIterator]();
     this.#ended = ended;
   }
 
-  /** @throws when there are no more */
+  /** @throws at EOF */
   async next(): Promise<string> {
     const result = await this.#lines.next();
     if (result.done === true) throw new Error(this.#ended);

@@ -1,5 +1,5 @@
-// The guests of the benchmark, as an engine is told of them. The golden specification is the pattern: what it gains, the
-// benchmark has too.
+// Builds engine specifications for the benchmark guests. They extend the golden specification, so they inherit its new
+// fields.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
@@ -15,36 +15,36 @@ export interface Machine {
   readonly image: string;
   readonly memory_mib: number;
   readonly vcpus: number;
-  /** Last part of the guests' addresses: this one's, and the next ones for those that it is compared with. */
+  /** The last octet of the guest's address. Its comparison guests use the following numbers. */
   readonly number: number;
-  /** Its system is on a disk, which both hosts reach or have a copy of. */
+  /** Set if the root file system is on a disk. */
   readonly disk_mode?: 'shared' | 'replicated';
   /** The file in test/bench/layouts that defines its devices. */
   readonly layout?: string;
 }
 
-/** The same guest, whose engine has no peer. */
+/** Returns the variant that runs under an engine without a peer. */
 export function aloneLike(machine: Machine): Machine {
   return { ...machine, name: `s${machine.name}`, number: machine.number + 2 };
 }
 
-/** The same guest, for the program that finds the floor. */
+/** Returns the variant that measures the pause floor. */
 export function floorLike(machine: Machine): Machine {
   return { ...machine, name: 'floor', number: machine.number + 3 };
 }
 
-/** The small guest, where a checkpoint costs little beside Kemari's own work. */
+/** A minimal guest, in which Kemari's own overhead dominates the checkpoint cost. */
 export const SMALL: Machine = { name: 'small', image: 'guest', memory_mib: 256, vcpus: 1, number: 10 };
-/** The one with real services. */
+/** The guest with nginx and Redis. */
 export const DEBIAN: Machine = {
   ...{ name: 'debian', image: 'guest-debian', memory_mib: 1024, vcpus: 2, number: 20 },
 };
 
-/** The one with databases. */
+/** The database guest on a shared disk. */
 export const DISK: Machine = {
   ...{ name: 'disk', image: 'guest', memory_mib: 512, vcpus: 1, number: 30, disk_mode: 'shared' },
 };
-/** The same with a copy of its disk on each host. */
+/** The database guest on a replicated disk. */
 export const COPIES: Machine = { ...DISK, name: 'copies', number: 40, disk_mode: 'replicated' };
 
 const PORT = 7900;

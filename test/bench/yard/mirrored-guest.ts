@@ -1,5 +1,4 @@
-// The unprotected guest whose disk QEMU itself keeps a second copy of on the other host: a `mirror` job that answers a write when
-// both have it, to an NBD server.
+// An unprotected comparison guest. QEMU mirrors its disk synchronously to an NBD server on the other host.
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -49,7 +48,7 @@ export async function startMirrored(yard: Yard, machine: Machine, like: number):
   return guest;
 }
 
-/** One command of QMP, on a connection of its own. */
+/** Runs one QMP command on a new connection. */
 async function command(socket: string, execute: string, words?: object): Promise<unknown> {
   const connection = createConnection(socket);
   const commands = [{ execute: 'qmp_capabilities' }, { execute, arguments: words, id: 1 }];
@@ -60,7 +59,7 @@ async function command(socket: string, execute: string, words?: object): Promise
       if (answer.error) throw new Error(`${execute}: ${answer.error.desc}`);
       if (answer.id === 1) return answer.return;
     }
-    throw new Error(`${execute}: QEMU has gone`);
+    throw new Error(`${execute}: QEMU closed the QMP connection`);
   } finally {
     connection.destroy();
   }

@@ -1,4 +1,4 @@
-// The measures that are native programs (native/examples/measure): one line in, one JSON object out.
+// Drives the native benchmarks (native/examples/measure). Each input line produces one JSON object.
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
@@ -19,7 +19,7 @@ const found = v.object({ whole: times, parts: v.record(v.picklist(PARTS), times)
 const SCAN = ['scan', '--gib', '16', '--hot', '200'];
 
 export interface NativeMeasure {
-  /** Measures once; between rounds it measures nothing. */
+  /** Measures one round. */
   readonly round: () => Promise<Pauses>;
   readonly end: () => Promise<void>;
 }
@@ -31,7 +31,7 @@ export interface Floor {
   readonly end: () => Promise<void>;
 }
 
-/** A guest that is stopped, saved and continued for each of its outputs, and nothing else. */
+/** Starts a guest whose output triggers only stop, save and cont, without replication. */
 export async function floorOf(yard: Yard, like: Machine): Promise<Floor> {
   const machine = floorLike(like);
   const spec = await specOf({ machine, host: 'n1', run: yard.run });
@@ -44,7 +44,7 @@ export async function floorOf(yard: Yard, like: Machine): Promise<Floor> {
   return {
     address,
     during: async (load) => {
-      // What was before does not count.
+      // Discard the earlier samples.
       await ask();
       await load();
       return v.parse(found, await ask());
@@ -61,9 +61,12 @@ export async function scanOf(yard: Yard, settings: Settings): Promise<NativeMeas
 
 async function start(yard: Yard, words: readonly string[]) {
   const { child } = await yard.host('n1').start([PROGRAM, ...words]);
-  const lines = new LineReader(child.stdout, `${PROGRAM} ${words[0] ?? ''} has failed: its message is above`);
+  const lines = new LineReader(
+    child.stdout,
+    `${PROGRAM} ${words[0] ?? ''} failed; see its error output above`,
+  );
   return {
-    /** One line in, one answer out. */
+    /** Requests the next result. */
     ask: async (): Promise<unknown> => {
       child.stdin.write('\n');
       return JSON.parse(await lines.next());

@@ -1,4 +1,4 @@
-// A protected guest: two engines, of which one runs it and the other has its replica.
+// A protected guest with its primary and secondary engines.
 import type { EngineStatus } from '../../../src/engine/messages.js';
 import { waitFor } from '../../lab/wait-for.js';
 import type { SyncMode } from '../arguments.js';
@@ -28,7 +28,7 @@ export class Pair {
     this.mac = macOf(machine.number);
   }
 
-  /** Boots the guest on n1, without a replica so far: nothing waits for anything. */
+  /** Boots the guest unprotected on n1. */
   static async boot(yard: Yard, machine: Machine, sync_mode?: SyncMode): Promise<Pair> {
     const spec = await specOf({ machine, host: 'n1', run: yard.run, sync_mode });
     const pair = new Pair(yard, machine, sync_mode, await BenchEngine.start(yard, 'n1', spec));
@@ -46,7 +46,7 @@ export class Pair {
     return this.#secondary;
   }
 
-  /** Starts the other host's engine, which asks for nothing and gets a replica. */
+  /** Starts the engine on the other host. The primary begins the initial sync automatically. */
   async startSecondary(): Promise<BenchEngine> {
     const host = this.#primary.host === 'n1' ? 'n2' : 'n1';
     const { run } = this.#yard;
@@ -65,22 +65,22 @@ export class Pair {
     this.#secondary = undefined;
   }
 
-  /** After [`killSecondary`]: the guest goes on without a replica. */
+  /** Lets the guest run unprotected after `killSecondary`. */
   async goAlone(): Promise<void> {
     const { peer } = await this.#primary.reached('frozen');
     this.#generation += 1;
-    // Whoever had the replica has been killed: that is the proof.
+    // No fencing is needed, because the secondary has been killed.
     await this.#primary.control.enterSolo(this.#generation, peer.connections);
     await this.#primary.reached('solo');
   }
 
-  /** The host that runs the guest dies. Returns the engine with the replica, which may be promoted now. */
+  /** Kills the primary and returns the secondary, which may now be promoted. */
   async loseHost(): Promise<BenchEngine> {
     await this.#primary.kill();
     return this.secondary;
   }
 
-  /** After [`loseHost`]: the replica becomes the guest. Returns when the order was given, on the monotonic clock. */
+  /** Promotes the secondary after `loseHost`. Returns the monotonic time of the promote command. */
   async failOver(): Promise<bigint> {
     const promoted = this.secondary;
     this.#generation += 1;
@@ -91,7 +91,7 @@ export class Pair {
     return ordered_at;
   }
 
-  /** Statistics of a load: what the engine has counted while `load` ran. */
+  /** Runs `load` and returns the engine statistics for that period. */
   async during<T>(load: () => Promise<T>): Promise<{ result: T; window: Window }> {
     const before = await this.#look();
     const result = await load();
@@ -107,7 +107,7 @@ export class Pair {
       this.#primary.usage(),
       this.secondary.usage(),
     ]);
-    // What is counted is brought up to date by it.
+    // Restarting the statistics also updates the counters.
     await control.restartStatistics();
     return { at_s, quantiles, counts: await control.status(), primary, secondary };
   }
@@ -126,15 +126,15 @@ interface Look {
   readonly secondary: Usage;
 }
 
-/** What happened between two looks. */
+/** The statistics between two samples. */
 export interface Window {
   readonly seconds: number;
   readonly checkpoints: number;
   readonly pages: number;
   readonly bytes: number;
-  /** Quantiles of what was in between. */
+  /** Holds the quantiles for this window. */
   readonly status: EngineStatus;
-  /** Share of one processor. */
+  /** CPU use as a fraction of one CPU. */
   readonly primary_cpu: number;
   readonly secondary_cpu: number;
   readonly primary_mib: number;
@@ -164,7 +164,7 @@ export async function guestAnswers(yard: Yard, address: string, timeout_ms: numb
   return exit_code === 0;
 }
 
-/** Waits until it does. */
+/** Waits until the guest's service responds. */
 export async function guestIsUp(yard: Yard, address: string): Promise<void> {
   await waitFor(`the guest at ${address} to boot`, () => guestAnswers(yard, address, LOOK_TIMEOUT_MS), {
     timeout_ms: BOOT_TIMEOUT_MS,

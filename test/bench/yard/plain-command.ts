@@ -1,21 +1,21 @@
-// The command line of the unprotected guest: the protected guest's, as QEMU was really started with it, on a TAP device
-// of its own and without anything of Kemari's.
+// Derives the unprotected guest's QEMU command line from that of the running protected guest. Uses a separate TAP
+// device and removes Kemari's options.
 
 export interface PlainMachine {
   readonly tap: string;
   readonly mac: string;
   readonly address: string;
   readonly console_log: string;
-  /** Of a guest with one: an image of its own, used as libvirt would. */
+  /** A separate disk image, attached as libvirt would attach it. */
   readonly disk?: string | undefined;
 }
 
 type Change = (value: string, machine: PlainMachine) => string;
 
-/** As a guest has them whom nobody stops hundreds of times a second. */
+/** Enables ioeventfd, which is normal for a guest without frequent checkpoint pauses. */
 const withEventfds = (device: string): string => device.replace('ioeventfd=off', 'ioeventfd=on');
 
-/** Options whose value changes, each by the start of its value. All of them must be there. */
+/** The options to rewrite, matched by value prefix. All must be present. */
 const CHANGES: readonly (readonly [option: string, start: string, change: Change])[] = [
   ['-netdev', 'tap,', (_, { tap }) => `tap,id=net0,ifname=${tap},script=no,downscript=no,vhost=off`],
   ['-device', 'virtio-net-pci,', (value, { mac }) => withEventfds(value).replace(/mac=[^,]*/, `mac=${mac}`)],
@@ -38,10 +38,10 @@ const DISK_CHANGES: typeof CHANGES = [
   ['-device', 'virtio-blk-pci,', withEventfds],
 ];
 
-/** Options that go, with their values. The engine's control connections, and what makes a QEMU wait. */
+/** The options to remove: the engine's monitor connections and -incoming. */
 const DROPPED = /^-chardev \w+,id=(talk|orders),|^-mon |^-incoming /;
 
-/** @throws when the command line is not as the engine makes it today: then the comparison would not be fair. */
+/** @throws if the command line has an unexpected form, which would invalidate the comparison */
 export function plainCommand(command: readonly string[], machine: PlainMachine): string[] {
   const result: string[] = [];
   const changes = machine.disk === undefined ? CHANGES : [...CHANGES, ...DISK_CHANGES];

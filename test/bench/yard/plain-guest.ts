@@ -8,8 +8,8 @@ import type { Yard } from './yard.js';
 
 const START_TIMEOUT_MS = 20_000;
 /**
- * With a parent that is not stopped with it, and that has nothing to say of its end: the end of this process is the end of
- * the yard, and that its end.
+ * Runs QEMU under a shell that keeps running during SIGSTOP and suppresses the "Killed" message. QEMU exits with the
+ * testbed when this process exits.
  */
 const START = '"${@:2}" & echo $! >"$1"; wait $! 2>/dev/null';
 
@@ -20,7 +20,7 @@ export interface PlainOptions {
   readonly address: string;
   /** Its disk, if it has one. */
   readonly disk?: string | undefined;
-  /** Arguments of its own. */
+  /** Additional QEMU arguments. */
   readonly more?: readonly string[];
   /** Process id of the protected guest's QEMU, on the same host. */
   readonly like: number;
@@ -32,7 +32,7 @@ export class PlainGuest {
   readonly #command: readonly string[];
   readonly #pidFile: string;
   #pid = 0;
-  /** When it has ended. */
+  /** Resolves when QEMU exits. */
   #ended: Promise<unknown> = Promise.resolve();
 
   private constructor(host: Place, address: string, command: readonly string[], pidFile: string) {
@@ -69,15 +69,14 @@ export class PlainGuest {
     );
   }
 
-  /** Ends it, and starts it anew. */
+  /** Kills and restarts QEMU. */
   async reboot(): Promise<void> {
     await this.end();
     await this.#boot();
   }
 
   /**
-   * Lets it stand still, while another guest is measured. Not by QMP: a QEMU that is told to stop while packets arrive
-   * sometimes takes none from its TAP device any more.
+   * Pauses QEMU with SIGSTOP. After a QMP stop during incoming traffic, QEMU sometimes stops reading its TAP device.
    */
   rest(): Promise<void> {
     return this.#signal('STOP');

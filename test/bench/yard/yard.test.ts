@@ -5,7 +5,7 @@ import { specOf, SMALL } from './machine.js';
 import { plainCommand } from './plain-command.js';
 
 describe('the unprotected guest', () => {
-  // As native/src/guest/command.rs makes it.
+  // Matches the output of native/src/guest/command.rs.
   const guarded = [
     ...['/usr/bin/qemu-system-x86_64', '-name', 'guest=small,debug-threads=on', '-smp', '2', '-m', '256M'],
     ...['-object', 'memory-backend-file,id=ram,size=256M,share=on,mem-path=/proc/self/fd/12'],
@@ -22,7 +22,7 @@ describe('the unprotected guest', () => {
     ...{ console_log: '/tmp/console' },
   };
 
-  test('is the protected one on a TAP device, with an address of its own', () => {
+  test('uses the protected command line with its own TAP device and address', () => {
     expect(plainCommand(guarded, machine)).toEqual([
       ...['/usr/bin/qemu-system-x86_64', '-name', 'guest=small,debug-threads=on', '-smp', '2', '-m', '256M'],
       ...['-object', 'memory-backend-memfd,id=ram,size=256M,share=on'],
@@ -34,7 +34,7 @@ describe('the unprotected guest', () => {
     ]);
   });
 
-  test('is refused when the protected one is not as it was thought to be', () => {
+  test('rejects an unexpected command line', () => {
     const other = guarded.map((word) => word.replace('tap,', 'socket,'));
     expect(() => plainCommand(other, machine)).toThrow(/not started with: -netdev tap,/);
     const more = [...guarded, '-chardev', 'socket,id=agent,fd=20'];
@@ -42,7 +42,7 @@ describe('the unprotected guest', () => {
   });
 });
 
-test('the engines of a pair are told of each other, and of the same machine', async () => {
+test('both engine specifications name the peer and describe the same machine', async () => {
   const specs = await Promise.all(
     (['n1', 'n2'] as const).map((host) =>
       specOf({ machine: SMALL, host, run: '/tmp/run', sync_mode: 'event' }),
@@ -55,15 +55,15 @@ test('the engines of a pair are told of each other, and of the same machine', as
   expect({ ...first?.machine, console_log: '' }).toEqual({ ...second?.machine, console_log: '' });
 });
 
-test('what a process has used is read from its own files', () => {
+test('parses CPU and memory use from /proc', () => {
   const stat = `7 (a ) b) S 1 7 7 0 -1 4194304 ${'0 '.repeat(4)}150 50 0 0 20 0 3 0`;
   expect(parseUsage(`${stat}\nName:\ta\nRssAnon:\t   2048 kB\nThreads:\t3\n`)).toEqual({
     ...{ cpu_seconds: 2, own_mib: 2 },
   });
-  expect(() => parseUsage('')).toThrow(/no process/);
+  expect(() => parseUsage('')).toThrow(/failed to parse/);
 });
 
-test('the times of states are those of the log, the last of each', () => {
+test('parses the last entry time of each state', () => {
   const line = (second: number, state: string): string =>
     JSON.stringify({ timestamp: `2026-01-01T00:00:0${second}.5Z`, level: 'INFO', message: 'state', state });
   const log = [line(1, 'Receiving'), 'not JSON', line(2, 'InSync'), line(3, 'Receiving'), '{}', ''].join(
@@ -73,15 +73,15 @@ test('the times of states are those of the log, the last of each', () => {
   expect((times.get('Receiving') ?? 0) - (times.get('InSync') ?? 0)).toBe(1000);
 });
 
-test('what a promotion has sent again is what the log says of the last one', () => {
+test('parses the replayed packet count of the last promotion', () => {
   const line = (replayed: number): string =>
     JSON.stringify({ level: 'INFO', message: 'promoted', generation: 2, replayed });
   expect(parseReplayed([line(3), 'not JSON', line(1), '{}', ''].join('\n'))).toBe(1);
-  expect(() => parseReplayed('{"message":"state"}\n')).toThrow(/does not tell/);
+  expect(() => parseReplayed('{"message":"state"}\n')).toThrow(/no promotion entry/);
 });
 
-describe('what the tools say', () => {
-  test('is their rate', () => {
+describe('wrk and redis-benchmark parsers', () => {
+  test('return the request rate', () => {
     expect(parseWrk('Running 1s test\nRequests/sec:   1532.41\nTransfer/sec: 1.8MB\n')).toBe(1532.41);
     const csv = '"test","rps","avg_latency_ms"\n"SET","2952.1","5.3"\n"GET","4672.5","3.1"\n';
     expect([...parseRedis(csv)]).toEqual([
@@ -90,11 +90,11 @@ describe('what the tools say', () => {
     ]);
   });
 
-  test('is an error when something went wrong', () => {
+  test('throw on errors or missing rates', () => {
     const errors = 'Socket errors: connect 16, read 0, write 0, timeout 0';
     expect(() => parseWrk(`  ${errors}\nRequests/sec: 0.00\n`)).toThrow(errors);
     expect(() => parseWrk('Non-2xx or 3xx responses: 7\nRequests/sec: 7.00\n')).toThrow(/Non-2xx/);
-    expect(() => parseWrk('unable to connect')).toThrow(/did not say/);
-    expect(() => parseRedis('"SET","1.0"')).toThrow(/did not say/);
+    expect(() => parseWrk('unable to connect')).toThrow(/no request rate/);
+    expect(() => parseRedis('"SET","1.0"')).toThrow(/no request rate/);
   });
 });

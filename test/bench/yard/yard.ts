@@ -1,5 +1,5 @@
-// The place where the benchmark runs: two hosts and a client, network namespaces on this machine, without a cluster.
-// Nothing of the machine is changed; hub.sh says how all of it goes away.
+// The benchmark testbed: two hosts and a client in isolated network namespaces, without a cluster stack. See hub.sh
+// for cleanup.
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ export type Program = (typeof PROGRAMS)[number];
 export class Yard {
   /** Run folder: sockets, logs and consoles. */
   readonly run: string;
-  /** The machine that talks to the guests. */
+  /** The client host that connects to the guests. */
   readonly client: Place;
   readonly #hub: Hub;
   readonly #hosts: ReadonlyMap<string, Place>;
@@ -30,10 +30,10 @@ export class Yard {
     this.#hosts = new Map(['n1', 'n2'].map((name) => [name, Place.namespace(hub.pid, name)]));
   }
 
-  /** Brings it up, with the load generators built. */
+  /** Builds the load generators and starts the testbed. */
   static async up(): Promise<Yard> {
     const run = await mkdtemp(join(tmpdir(), 'kemari-bench-'));
-    // As both hosts of a VM share one.
+    // Both hosts use the same replication key.
     await Promise.all([makeSyncKey(syncKeyOf(run), false), ...PROGRAMS.map((name) => compile(name, run))]);
     const yard = new Yard(run, await Hub.start(run, [join(PROJECT, 'test/bench/yard/hub.sh')]));
     try {
@@ -47,7 +47,7 @@ export class Yard {
     } catch (error) {
       const log = await readFile(join(run, 'hub.log'), 'utf8').catch(() => '');
       await yard.down();
-      throw new Error(`the namespaces could not be made: ${log}`, { cause: error });
+      throw new Error(`failed to create the testbed namespaces: ${log}`, { cause: error });
     }
   }
 
@@ -68,7 +68,7 @@ export class Yard {
     return output.split('\n').map((line): unknown => JSON.parse(line));
   }
 
-  /** Ends it: every process and network of it. Can be called more than once. */
+  /** Removes all processes and networks of the testbed. Idempotent. */
   down({ keepLogs = false } = {}): Promise<void> {
     this.#down ??= (async () => {
       await this.#hub.stop();

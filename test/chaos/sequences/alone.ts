@@ -1,4 +1,4 @@
-// Who may go on alone, and who may not: claims, words and fencing at the worst moment.
+// Failures while the primary creates its fencing constraint, outdates the replica or waits for fencing.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { waitFor } from '../../lab/wait-for.js';
 import { command, ifOn, onHost, otherSide, signal, type Scene, type Side } from '../fault.js';
@@ -15,33 +15,37 @@ import {
   type Sequence,
 } from './steps.js';
 
-/** The primary has claimed the next generation and asks for the replica's word. */
+/** Waits until the primary has created its fencing constraint and published the outdate request. */
 async function asked(scene: Scene): Promise<void> {
   const { guest, primary } = scene;
   const ask = ['attrd_updater', '--query', '--name', `kemari-ask-${guest.resource}`, '--node', primary];
   await waitFor(
-    'the question to the replica',
+    'the outdate request',
     async () => (await guest.lab.node(primary).run(ask)).includes('value='),
     PATIENCE,
   );
 }
 
-const claimed = ({ guest, primary }: Scene) => waitFor('a claim', () => guest.claim(primary), PATIENCE);
+const claimed = ({ guest, primary }: Scene) =>
+  waitFor('the fencing constraint', () => guest.claim(primary), PATIENCE);
 
-/** A host dies and the other one cannot fence it: nobody is answered. */
+/** Crashes a host while fencing is unavailable and checks that the guest releases no output. */
 async function unfenced(scene: Scene, dead: Side, survivor: Side): Promise<void> {
   const { lab } = scene.guest;
   await cut(scene, survivor, 'mgmt');
   await lab.power.crash(scene[dead]);
   await waitFor(
-    'fencing that is due',
+    'an unclean node',
     async () => (await lab.status(scene[survivor])).nodes.some(({ unclean }) => unclean),
     PATIENCE,
   );
   await silent(scene);
 }
 
-/** The same until a person says that it is off, who may have taken it out of the cluster before: no record of it could say so then. */
+/**
+ * Crashes a host and confirms the fencing manually. With `isRemoved`, the node is first removed from the cluster, so
+ * no node record can show the confirmation.
+ */
 const confirmed = (dead: Side, isRemoved = false): Pick<Sequence, 'begin' | 'end'> => {
   const survivor = otherSide(dead);
   return {
@@ -66,7 +70,7 @@ const confirmed = (dead: Side, isRemoved = false): Pick<Sequence, 'begin' | 'end
 /** OCF_DEGRADED_PROMOTED */
 const DEGRADED_PROMOTED = 191;
 
-/** When a frozen guest is to stand still; '': as by default. The guest runs on over it. */
+/** Reloads `freeze_timeout` without restarting the guest. An empty value restores the default. */
 async function setFreezeTimeout(scene: Scene, value: string): Promise<void> {
   const { guest, primary } = scene;
   const before = (await guest.engine(primary)).tuning.freeze_timeout_ms;
@@ -78,7 +82,7 @@ async function setFreezeTimeout(scene: Scene, value: string): Promise<void> {
   );
 }
 
-/** The hosts have lost each other, nobody can be fenced, and one of them reboots. */
+/** Reboots one host during a partition while fencing is unavailable. */
 const reboots = (side: Side): Pick<Sequence, 'begin' | 'end'> => ({
   begin: async (scene) => {
     const { guest, primary } = scene;
@@ -96,8 +100,8 @@ const reboots = (side: Side): Pick<Sequence, 'begin' | 'end'> => ({
 });
 
 /**
- * The primary cannot fence, and the CIB of the secondary is as it was before the claim. Who runs what its new CIB manager does not
- * know, so Pacemaker there may promote without any fencing.
+ * Partitions the cluster so that the primary cannot fence and the secondary's CIB lacks the fencing constraint. The
+ * secondary's restarted CIB manager has no resource status, so Pacemaker may promote there without fencing.
  */
 async function unheardClaim(scene: Scene): Promise<void> {
   await primaryIsDc(scene);
@@ -111,13 +115,13 @@ async function unheardClaim(scene: Scene): Promise<void> {
   await signal(scene, 'secondary', 'supervisor', 'CONT');
 }
 
-/** The fencer may not come back either, while all else does. */
+/** Restarts the cluster stack on the secondary, including a fencer that failed to respawn. */
 async function revived(scene: Scene): Promise<void> {
   await clusterStarted(scene, 'secondary');
   const isThere = async (daemon: string) =>
     (await scene.guest.lab.exec(scene.secondary, ['pidof', daemon])).exit_code === 0;
   if (await isThere('pacemaker-fenced')) return;
-  // Most times it is on its way.
+  // The fencer is usually still starting.
   await sleep(3000);
   if (!(await isThere('pacemaker-fenced')))
     await ifOn(onHost(scene, 'secondary', 'kill -KILL $(pidof pacemakerd)'));
@@ -136,7 +140,7 @@ export const ALONE: readonly Sequence[] = [
     begin: async (scene) => {
       await signal(scene, 'primary', 'supervisor', 'STOP');
       await cut(scene, 'secondary', 'sync');
-      // Only a supervisor may let the guest go on alone. The next monitor would bring another one, but not so soon.
+      // Only the supervisor can allow unprotected operation. No monitor replaces it within this time.
       await silent(scene);
     },
     end: async (scene) => {
@@ -180,7 +184,7 @@ export const ALONE: readonly Sequence[] = [
       const claim = await claimed(scene);
       await uncut(scene, 'secondary', 'sync');
       await guest.protected();
-      await waitFor('no claim', async () => (await guest.claim(primary)) === undefined, PATIENCE);
+      await waitFor('constraint removal', async () => (await guest.claim(primary)) === undefined, PATIENCE);
       await command(scene, 'primary', 'cibadmin', '--create', '--scope', 'constraints', '--xml-text', claim);
       await guest.lab.power.crash(primary);
     },
@@ -206,9 +210,9 @@ export const ALONE: readonly Sequence[] = [
     then: 'moves',
     begin: async (scene) => {
       await unheardClaim(scene);
-      // The fencer has begun anew, too, and knows its devices in a moment.
+      // The fencer has also restarted and needs time to register its devices.
       await waitFor(
-        'a fencing by hand',
+        'manual fencing',
         async () => {
           await revived(scene);
           await command(scene, 'secondary', 'pcs', 'stonith', 'fence', scene.primary);
@@ -228,7 +232,7 @@ export const ALONE: readonly Sequence[] = [
     end: reunited,
   },
   {
-    // Without the delay whoever asks first wins, and that is often the node that has just become the DC.
+    // Without the delay, the first fencing request wins. It often comes from the newly elected DC.
     name: 'the hosts lose each other, and the one with the guest is the last to be fenced',
     then: 'stays',
     begin: async (scene) => {
@@ -265,15 +269,15 @@ export const ALONE: readonly Sequence[] = [
       const pacemaker = async () =>
         (await lab.power.isOn(lost)) &&
         (await lab.exec(lost, ['pidof', 'pacemaker-controld'])).exit_code === 0;
-      await waitFor('the cluster software there', pacemaker, PATIENCE);
+      await waitFor('Pacemaker to start on the fenced node', pacemaker, PATIENCE);
     },
     end: async (scene) => {
-      // The one that is back has no quorum yet, and boots nothing.
+      // The rebooted node has no quorum and must not start the resource.
       const { lab } = scene.guest;
       const engines = await Promise.all(lab.nodes.map((node) => lab.exec(node, ['pidof', 'kemari-engine'])));
       await uncut(scene, 'secondary', 'ring', 'sync');
       if (engines.filter(({ exit_code }) => exit_code === 0).length !== 1)
-        throw new Error('something has run on both hosts, or on none');
+        throw new Error('expected an engine on exactly one host');
     },
   },
   {
@@ -292,11 +296,12 @@ export const ALONE: readonly Sequence[] = [
     begin: async (scene) => {
       const { guest, primary } = scene;
       await setFreezeTimeout(scene, '2s');
-      // A reload ends the monitors; if the host dies before they are back, Pacemaker begins them after its fencing only.
+      // A reload cancels the monitors. If the host fails before they restart, Pacemaker defers them until after
+      // fencing.
       await guest.lab.settled(PATIENCE.timeout_ms);
       await unfenced(scene, 'secondary', 'primary');
       await waitFor(
-        'a guest that stands still, and a monitor that says so',
+        'a paused guest and a degraded monitor result',
         async () => {
           const { failures } = await guest.lab.status(primary);
           const isShown = failures.some(({ exit_code }) => exit_code === DEGRADED_PROMOTED);

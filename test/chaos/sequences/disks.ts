@@ -1,4 +1,4 @@
-// The folder in which a host keeps what it knows of the guest, on a disk that is in trouble when something else happens.
+// Combines a storage failure in the state directory with a second fault.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { waitFor } from '../../lab/wait-for.js';
 import { command, onHost, signal, type Scene, type Side } from '../fault.js';
@@ -12,15 +12,15 @@ interface Trouble {
   end(scene: Scene, side: Side): Promise<unknown>;
 }
 
-/** It takes no more writes; what is on it stays. */
+/** Rejects writes and keeps the existing contents. */
 const READ_ONLY: Trouble = {
   name: 'read-only',
   begin: async (scene, side) => {
     const state = stateOf(scene);
     await command(scene, side, 'mount', '--bind', state, state);
-    // Not while anybody writes there.
+    // The remount fails while a file is open for writing.
     await waitFor(
-      'a moment without a write',
+      'the read-only remount',
       async () => {
         await command(scene, side, 'mount', '-o', 'remount,bind,ro', state);
         return true;
@@ -31,7 +31,7 @@ const READ_ONLY: Trouble = {
   end: (scene, side) => command(scene, side, 'umount', stateOf(scene)),
 };
 
-/** Small, and full to its last byte. */
+/** Replaces the directory with a small, full tmpfs. */
 const FULL: Trouble = {
   name: 'full',
   begin: (scene, side) => {
@@ -40,7 +40,7 @@ const FULL: Trouble = {
     return command(scene, side, 'bash', '-ec', `${fill}; ! dd if=/dev/zero of=${state}/rest bs=4k`);
   },
   end: async (scene, side) => {
-    // What was written meanwhile is on the disk that is there afterwards.
+    // Preserve the changes made during the fault.
     const state = stateOf(scene);
     const restore = `rm -r ${state}/rest /run/state; cp -a ${state} /run/state; umount ${state}; cp -a /run/state/. ${state}`;
     await signal(scene, side, 'supervisor', 'STOP');
@@ -49,7 +49,7 @@ const FULL: Trouble = {
   },
 };
 
-/** Whoever reads or writes there waits: a file system whose server never answers. */
+/** Blocks all I/O with a FUSE mount whose server never responds. */
 const HANGING: Trouble = {
   name: 'on a disk that hangs',
   begin: (scene, side) => {
@@ -60,7 +60,6 @@ const HANGING: Trouble = {
   end: (scene, side) => onHost(scene, side, `kill $(cat /run/hangs.pid); umount --lazy ${stateOf(scene)}`),
 };
 
-/** How long Pacemaker is given to look twice. */
 const TWO_MONITORS_MS = 12_000;
 
 type Event = Pick<Sequence, 'name' | 'then' | 'begin' | 'end'>;
@@ -88,8 +87,8 @@ const SUPERVISOR: Event = {
 };
 
 /**
- * A promotion that has begun waits for the disk, and Pacemaker does not look what has become of the guest on a host that is back before
- * the promotion has ended.
+ * The promotion blocks on the state directory while the former primary rejoins. Pacemaker does not probe that node
+ * until the promotion has finished.
  */
 const BACK_FIRST: Sequence = {
   name: "the host of the guest is back before the replica's host can write to its state folder",
@@ -101,14 +100,14 @@ const BACK_FIRST: Sequence = {
     await READ_ONLY.begin(scene, 'secondary');
     const isBack = async () =>
       (await lab.status(scene.secondary)).nodes.some(({ name, online }) => name === scene.primary && online);
-    await waitFor(`the return of ${scene.primary}`, isBack, PATIENCE);
+    await waitFor(`${scene.primary} to rejoin`, isBack, PATIENCE);
   },
   end: async (scene) => {
     await READ_ONLY.end(scene, 'secondary');
     await scene.guest.state(scene.secondary, ['solo', 'syncing', 'protected'], 2 * PATIENCE.timeout_ms);
     const { failures } = await scene.guest.lab.status(scene.secondary);
     const failed = failures.find(({ operation }) => operation.includes('_promote_'));
-    if (failed) throw new Error(`a promotion had to fail before the guest went on: ${failed.exit_reason}`);
+    if (failed) throw new Error(`a promotion failed before the guest resumed: ${failed.exit_reason}`);
   },
 };
 

@@ -1,4 +1,4 @@
-// Hosts that lose power or are looked after.
+// Host power loss and maintenance mode.
 import { waitFor } from '../../lab/wait-for.js';
 import { command, onHost, otherSide, signal, type Scene, type Side } from '../fault.js';
 import { alone, clusterStarted, cut, PATIENCE, powered, silent, uncut, type Sequence } from './steps.js';
@@ -10,12 +10,12 @@ async function maintained(scene: Scene, side: Side): Promise<void> {
 const unmaintained = (scene: Scene, side: Side) =>
   command(scene, otherSide(side), 'pcs', 'node', 'unmaintenance', scene[side]);
 
-/** Pacemaker has ended on a host in maintenance: nobody stops what runs there, and nobody watches it. */
+/** Stops Pacemaker on a node in maintenance. Its resources keep running unmonitored. */
 async function unwatched(scene: Scene, side: Side): Promise<void> {
   await maintained(scene, side);
   await onHost(scene, side, 'kill -TERM $(pidof pacemakerd)');
   await waitFor(
-    'the end of Pacemaker there',
+    'Pacemaker to exit',
     async () => (await scene.guest.lab.exec(scene[side], ['pidof', 'pacemakerd'])).exit_code !== 0,
     PATIENCE,
   );
@@ -46,7 +46,7 @@ export const HOSTS: readonly Sequence[] = [
     end: (scene) => watched(scene, 'primary'),
   },
   {
-    // That it has left proves nothing: the replica is still there.
+    // Leaving the cluster is no fencing confirmation: the replica still exists.
     name: "Pacemaker ends on the replica's host while that is in maintenance, and the sync cable is pulled",
     then: 'stays',
     begin: async (scene) => {
@@ -103,11 +103,11 @@ export const HOSTS: readonly Sequence[] = [
       await alone(scene);
       await Promise.all(guest.lab.nodes.map((node) => guest.lab.power.crash(node)));
       await guest.lab.power.on(primary);
-      // It waits for the other one until a person says that it need not: what `pcs quorum unblock` does.
+      // Cancel wait_for_all, as `pcs quorum unblock` does.
       const unblocked = async () =>
         (await guest.lab.exec(primary, ['corosync-cmapctl', '-s', 'quorum.cancel_wait_for_all', 'u8', '1']))
           .exit_code === 0;
-      await waitFor('the cluster software there', unblocked, PATIENCE);
+      await waitFor('Corosync to start', unblocked, PATIENCE);
       await guest.promotedOn(primary);
     },
     end: async (scene) => {
@@ -116,7 +116,7 @@ export const HOSTS: readonly Sequence[] = [
     },
   },
   {
-    // Its start is refused then, and the guest has nothing to do with that.
+    // The secondary refuses to start, which must not affect the guest.
     name: 'fencing is turned off, and the replica has to be started anew',
     then: 'stays',
     begin: async (scene) => {

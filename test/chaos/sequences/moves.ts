@@ -1,4 +1,4 @@
-// A planned move, a promotion or a replica in the making, and something else with it.
+// Failures during switchover, promotion and initial sync.
 import { resourceStatus } from '../../lab/kemari/status.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { ClusterActions } from '../../scenarios/cluster-actions.js';
@@ -17,18 +17,18 @@ const move = (scene: Scene) =>
 const forgetMove = (scene: Scene, side: Side) =>
   command(scene, side, 'crm_resource', '--clear', '--resource', `${scene.guest.resource}-clone`);
 
-/** The guest is where the replica was, and waits for that host's supervisor to go on with it. */
+/** Starts a switchover and stalls it before the target's supervisor resumes the guest. */
 async function handedOver(scene: Scene): Promise<void> {
   await signal(scene, 'secondary', 'supervisor', 'STOP');
   await move(scene);
   await waitFor(
-    'a guest that was given away',
+    'the primary to become the secondary',
     async () => (await scene.guest.engine(scene.primary)).role === 'secondary',
     PATIENCE,
   );
 }
 
-/** A guest that ends meanwhile has powered itself off, whoever had it. */
+/** Runs `stop` and checks that the guest shut down gracefully on either node. */
 async function shutDown({ guest }: Scene, stop: () => Promise<unknown>): Promise<void> {
   const look = async () => {
     const log = await guest.supervisorLogs();
@@ -39,7 +39,7 @@ async function shutDown({ guest }: Scene, stop: () => Promise<unknown>): Promise
   await stop();
   const { inOrder, cutOff } = await look();
   if (inOrder !== before.inOrder + 1 || cutOff !== before.cutOff)
-    throw new Error('the guest was not shut down in order');
+    throw new Error('the guest did not shut down gracefully');
 }
 
 export const MOVES: readonly Sequence[] = [
@@ -59,7 +59,7 @@ export const MOVES: readonly Sequence[] = [
       const { guest, secondary } = scene;
       await move(scene);
       await waitFor(
-        'a guest that has arrived',
+        'the target to become the primary',
         async () => (await guest.engine(secondary)).role === 'primary',
         PATIENCE,
       );
@@ -99,7 +99,7 @@ export const MOVES: readonly Sequence[] = [
         );
         for (const node of lab.nodes)
           await waitFor(
-            `the end of Pacemaker on ${node}`,
+            `Pacemaker to exit on ${node}`,
             async () => (await lab.exec(node, ['pidof', 'pacemakerd', 'kemari-engine'])).stdout === '',
             { timeout_ms: 180_000 },
           );
@@ -139,7 +139,7 @@ export const MOVES: readonly Sequence[] = [
     begin: async (scene) => {
       await signal(scene, 'primary', 'QEMU', 'KILL');
       await waitFor(
-        'the dead guest to be found',
+        'detection of the QEMU crash',
         async () => {
           const { guest, primary } = scene;
           return (await resourceStatus(guest.lab, primary, guest.resource)).engine?.role !== 'primary';
@@ -161,8 +161,7 @@ export const MOVES: readonly Sequence[] = [
       const isDue = async () => (await actions.list()).includes(`demote ${primary}`);
       await waitFor('the demote', isDue, { ...PATIENCE, interval_ms: 100 });
       const { state } = await guest.engine(primary);
-      if (state !== 'syncing')
-        throw new Error(`the guest was ${state} when it was to leave, and not syncing`);
+      if (state !== 'syncing') throw new Error(`expected state syncing at the demote, found ${state}`);
     },
     end: async (scene) => {
       await unslowed(scene);

@@ -4,7 +4,7 @@ import type { Lab } from '../lab.js';
 import { GUEST_INITRD, GUEST_KERNEL } from './install.js';
 
 export interface DomainOptions {
-  /** Which VM of the lab it is: 1, 2, … */
+  /** The VM number, starting at 1. */
   readonly number?: number;
   /** Pages that the guest's service writes each second. */
   readonly dirty_pages_per_second?: number;
@@ -14,10 +14,10 @@ export interface DomainOptions {
 }
 
 export interface DiskOptions {
-  /** A file, or the port of a server on each host. */
+  /** An image path, or the port of an NBD server on each host. */
   readonly source: string | number;
   readonly format?: 'raw' | 'qcow2';
-  /** The guest's system is on it, and not in its initrd: a Debian with databases. Else the guest keeps its ledger there. */
+  /** If true, the disk is a Debian root file system with databases. Otherwise the write verifier uses it raw. */
   readonly has_system?: boolean;
 }
 
@@ -38,7 +38,7 @@ function diskXml({ source, format = 'raw' }: DiskOptions): string {
     </disk>`;
 }
 
-/** The lab's guest, as virsh dumpxml would write it. */
+/** Returns the test guest's domain XML in the format of virsh dumpxml. */
 export function domainXml(options: DomainOptions = {}): string {
   const { number = 1, dirty_pages_per_second = 0, memory_mib = 256, kernel = GUEST_KERNEL, disk } = options;
   return `<domain type='kvm'>
@@ -68,7 +68,7 @@ export function domainXml(options: DomainOptions = {}): string {
 `;
 }
 
-/** Writes a description to all nodes. */
+/** Writes the domain XML to all nodes. */
 export async function writeDomain(lab: Lab, resource: string, xml: string): Promise<void> {
   for (const node of lab.nodes) {
     await lab.node(node).run(['mkdir', '-p', '/etc/kemari']);

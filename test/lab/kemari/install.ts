@@ -1,10 +1,10 @@
-// Puts what `npm run build` made on every node of a lab, as on a real host, and the guest's image with it.
+// Installs the output of `npm run build` and the guest image on every test node.
 import type { Lab } from '../lab.js';
 
-/** Where the key lies that both hosts share. */
+/** The path of the pre-shared replication key. */
 export const SYNC_KEY = '/etc/kemari/sync.key';
 
-/** The agent, where Pacemaker looks for it. */
+/** The installed OCF agent. */
 export const AGENT = '/usr/lib/ocf/resource.d/kemari/vm';
 
 const IMAGES = '/var/lib/kemari/images';
@@ -24,7 +24,7 @@ export async function installKemari(lab: Lab): Promise<void> {
   await shareKey(lab);
 }
 
-/** `kemari keygen` on the first host, and the file copied to the others, as the manual says. */
+/** Runs `kemari keygen` on the first host and copies the key to the others. */
 export async function shareKey(lab: Lab): Promise<void> {
   const [first, ...others] = lab.nodes;
   if (first === undefined) return;
@@ -33,7 +33,7 @@ export async function shareKey(lab: Lab): Promise<void> {
   await Promise.all(
     others.map(async (name) => {
       const node = lab.node(name);
-      // Nobody else can read it at any moment.
+      // Restrict the permissions before writing the key.
       await node.run(['install', '-D', '-m', '600', '/dev/null', SYNC_KEY]);
       await node.run(['tee', SYNC_KEY], { input: key });
     }),

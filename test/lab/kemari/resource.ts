@@ -1,20 +1,20 @@
-// The resource in Pacemaker: the commands that an operator types.
+// Builds the pcs commands that manage the resource.
 import type { Lab } from '../lab.js';
 import { promotedNode, unpromotedNodes } from '../cluster-status.js';
 import { waitFor } from '../wait-for.js';
 import { nodeAddress, nodeNumber } from '../networks.js';
 import { domainPath } from './domain.js';
 
-/** Parameters of the agent, beside those that it must have. */
+/** OCF parameters by name. */
 export type Parameters = Readonly<Record<string, string>>;
 
-/** Where the description and the addresses of this lab are. */
+/** Returns the domain XML path and the replication addresses for this cluster. */
 export function neededParameters(lab: Lab, resource: string): Parameters {
   const addresses = lab.nodes.map((node) => `${node}:${nodeAddress('sync', nodeNumber(node))}`);
   return { config: domainPath(resource), sync_address: addresses.join(';') };
 }
 
-/** `pcs resource create`, word by word, with what ocf/examples/create.sh proposes for failures. */
+/** Returns `pcs resource create` with the on-fail settings of ocf/examples/create.sh. */
 export function createCommand(
   lab: Lab,
   resource: string,
@@ -43,7 +43,7 @@ export function createCommand(
   ];
 }
 
-/** The planned move. pcs takes its constraint away again when the resource is there. */
+/** Returns the switchover command. pcs removes its constraint when the move completes. */
 export function moveCommand(resource: string, node: string): string[] {
   return ['pcs', 'resource', 'move', `${resource}-clone`, node, '--promoted'];
 }

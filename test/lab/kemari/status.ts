@@ -1,10 +1,10 @@
-// What `kemari status --json` says on a node, as far as the stories ask.
+// The subset of `kemari status --json` that the scenarios use.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Lab } from '../lab.js';
 import { waitFor } from '../wait-for.js';
 
 export interface EngineStatus {
-  /** New with every start of an engine. */
+  /** Changes each time the engine starts. */
   readonly engine_id: string;
   readonly role: string;
   readonly state: string;
@@ -31,7 +31,7 @@ export interface ResourceStatus {
   readonly engine: EngineStatus | null;
 }
 
-/** Status of a resource on a node. Throws when nobody answers there. */
+/** Returns the resource status on a node. Throws if the supervisor does not respond. */
 export async function resourceStatus(lab: Lab, node: string, resource: string): Promise<ResourceStatus> {
   const text = await lab.node(node).run(['kemari', 'status', '--json', resource], { timeout_ms: 10_000 });
   return JSON.parse(text) as ResourceStatus;
@@ -56,7 +56,7 @@ export async function waitForState(
   );
 }
 
-/** Waits until the guest on `node` has a complete replica whose acks its outputs wait for. */
+/** Waits until the engine on `node` reports `protected`. */
 export function waitUntilProtected(
   lab: Lab,
   node: string,
@@ -66,7 +66,7 @@ export function waitUntilProtected(
   return waitForState(lab, node, resource, ['protected'], timeout_ms);
 }
 
-/** Stays protected for a moment: what is protected and solo again at once has a link that flaps. */
+/** Checks that the guest is protected before and after `span_ms`, to detect a flapping link. */
 export async function expectSteady(lab: Lab, node: string, resource: string, span_ms: number): Promise<void> {
   await waitUntilProtected(lab, node, resource);
   await sleep(span_ms);

@@ -1,29 +1,28 @@
 #!/bin/bash
-# PID 1 of a lab node, in mount, uts, ipc and PID namespaces of its own and in its network namespace. SIGKILL of it is
-# the node's power failure.
+# PID 1 of a test node, in private mount, UTS, IPC, PID and network namespaces. SIGKILL simulates a power failure.
 # usage: boot.sh NODE DISK NODE-NUMBER
 set -eu
 node=$1 disk=$2 number=$3
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 
 hostname "$node"
-# Durable over a reboot, private to the node: changes to these folders go to its disk.
+# Changes to these directories go to the node's disk and persist across reboots.
 mkdir -p "$disk/share"
 cp "$here/fence_lab" "$disk/share/fence_lab"
 for folder in usr etc var; do
 	mkdir -p "$disk/upper/$folder" "$disk/work/$folder"
 	mount -t overlay overlay -o "lowerdir=/$folder,upperdir=$disk/upper/$folder,workdir=$disk/work/$folder" "/$folder"
 done
-# A store that all nodes reach, and that outlives them.
+# Shared storage.
 mkdir -p "$disk/../store"
 mount --bind "$disk/../store" /srv
-# Gone with the power: everything in memory.
+# Volatile file systems.
 mount -t tmpfs -o mode=755 tmpfs /run
 mount -t tmpfs -o mode=1777 tmpfs /dev/shm
-# A wall clock that can be set, for everything that runs here.
+# Give all processes on the node an adjustable wall clock.
 if [ -e "$disk/../wall-clock.so" ]; then
 	echo 0 >/run/clock
-	# Once: after that `cp` itself runs with it.
+	# Copy only on the first boot: later, `cp` itself has the library mapped.
 	if [ ! -e /etc/ld.so.preload ]; then
 		cp "$disk/../wall-clock.so" /usr/lib/wall-clock.so
 		echo /usr/lib/wall-clock.so >/etc/ld.so.preload
@@ -37,7 +36,7 @@ install -d -m 755 /run/resource-agents
 install -d -m 750 -o hacluster -g haclient /run/crm
 install -d -m 1777 /run/lock
 
-# The guest's network: a bridge with the cable in it; whoever runs the guest adds its TAP device.
+# The guest bridge. The engine adds its TAP device.
 ip -batch - <<IP
 link add br0 type bridge stp_state 0 forward_delay 0 mcast_snooping 0
 link set eth3 master br0 up
@@ -68,11 +67,11 @@ if [ ! -e /etc/lab-installed ]; then
 	touch /etc/lab-installed
 fi
 
-# The checkout, to install from, under a name that does not depend on where it lies.
+# Mount the source tree at a fixed path.
 mkdir /run/project
 mount --bind "$here/../../.." /run/project
 mount -o remount,bind,ro /run/project
-# Not before: disk and checkout may be below /tmp. Their mounts stay.
+# Mount /tmp last, because the disk and the source tree may be under it.
 mount -t tmpfs -o mode=1777 tmpfs /tmp
 
 corosync -f >>/var/log/corosync/console.log 2>&1 &
@@ -84,13 +83,13 @@ done
 /run/project/test/lab/node/pacemaker.sh &
 pacemaker=$!
 echo "node $number: corosync $corosync, pacemaker $pacemaker"
-# As PID 1 this shell reaps the orphans and stays, whatever ends: the power goes off from outside only.
+# Keep reaping orphans after the cluster stack exits. Only the power controller stops PID 1.
 trap ':' TERM INT HUP
 while :; do
 	wait -n || :
 	kill -0 "$corosync" 2>/dev/null || kill -0 "$pacemaker" 2>/dev/null || break
 done
-echo "node $number: the cluster has stopped here"
+echo "node $number: the cluster stack has stopped"
 while :; do
 	sleep 3600 &
 	wait $! || :

@@ -1,7 +1,7 @@
 /*
- * wall-clock: the time of day that the processes of one lab host are told is off by the seconds in /run/clock (digits, with a
- * sign). All other clocks are the machine's, as on a host whose clock was set. Preloaded into everything by /etc/ld.so.preload.
- * Who waits until a time of day waits as long as it meant to, also if the clock is set meanwhile: the kernel's is not.
+ * Offsets a test node's wall clock by the signed number of seconds in /run/clock. Other clocks are unaffected.
+ * /etc/ld.so.preload loads this library into every process. A timed wait keeps its original duration if the offset
+ * changes, because the kernel clock does not change.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -21,13 +21,13 @@ static int (*wait_until)(pthread_cond_t *, pthread_mutex_t *, const struct times
 __attribute__((constructor)) static void find(void)
 {
 	machine = (int (*)(clockid_t, struct timespec *))dlsym(RTLD_NEXT, "clock_gettime");
-	/* Without the version it is one for programs of 2002. */
+	/* An unversioned lookup returns the ABI from before glibc 2.3.2. */
 	wait_until = (int (*)(pthread_cond_t *, pthread_mutex_t *, const struct timespec *))dlvsym(
 		RTLD_NEXT, "pthread_cond_timedwait", "GLIBC_2.3.2");
 	int file = open("/run/clock", O_RDONLY | O_CLOEXEC);
 	if (file < 0)
 		return;
-	/* One page: what follows the digits in it is zeros. */
+	/* The rest of the page is zero-filled, which terminates the string. */
 	void *page = mmap(NULL, 4096, PROT_READ, MAP_SHARED, file, 0);
 	if (page != MAP_FAILED)
 		off_by = page;
@@ -36,7 +36,7 @@ __attribute__((constructor)) static void find(void)
 
 int clock_gettime(clockid_t clock, struct timespec *now)
 {
-	/* Others' constructors come earlier, and ask too. */
+	/* Other libraries may call this before our constructor has run. */
 	int failed = machine ? machine(clock, now) : (int)syscall(SYS_clock_gettime, clock, now);
 	if (!failed && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE || clock == CLOCK_TAI))
 		now->tv_sec += atol(off_by);
@@ -68,7 +68,7 @@ int pthread_cond_timedwait(pthread_cond_t *restrict condition, pthread_mutex_t *
 			   const struct timespec *restrict deadline)
 {
 	struct timespec until = *deadline;
-	/* Others wait by the time since the boot. */
+	/* Smaller deadlines refer to the monotonic clock. */
 	if (until.tv_sec > 1000000000)
 		until.tv_sec -= atol(off_by);
 	return wait_until(condition, mutex, &until);

@@ -1,4 +1,4 @@
-// The owner's hand on the power switches.
+// The client of the power controller.
 import { createConnection } from 'node:net';
 import { createInterface } from 'node:readline';
 import type { Network } from '../networks.js';
@@ -20,7 +20,7 @@ export class Power {
     return this.#ask(`on ${node}`);
   }
 
-  /** An orderly controller's off: returns when nothing of the node runs. */
+  /** Powers the node off and waits until all its processes have exited. */
   off(node: string): Promise<string> {
     return this.#ask(`off ${node}`);
   }
@@ -38,7 +38,7 @@ export class Power {
     return this.#ask(`unhang ${node}`);
   }
 
-  /** Pulls a cable of the node. */
+  /** Disconnects the node from a network. */
   cut(node: string, network: Network): Promise<string> {
     return this.#ask(`cut ${node} ${network}`);
   }
@@ -51,7 +51,7 @@ export class Power {
     return (await this.#ask(`status ${node}`)) === 'OK on';
   }
 
-  /** Calls `listener` for everything that happens to any node's power from now on, until the lab ends. */
+  /** Calls `listener` for each new event until the cluster stops. */
   watch(listener: (event: PowerEvent) => void): void {
     const socket = createConnection(this.#path);
     socket.on('error', () => socket.destroy());

@@ -1,18 +1,18 @@
-// Runs the small programs of which the lab is made and says, when one fails, which and why.
+// Runs external commands for the power controller.
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
 
-/** Runs `file` to its end. Throws with its standard error when it fails. */
+/** Runs `file` and returns its stdout. On failure, the error includes its stderr. */
 export async function command(file: string, args: readonly string[], input?: string): Promise<string> {
   const child = run(file, [...args], { encoding: 'utf8' });
-  // One that has ended before it was given all of it says why itself; without a listener this process would end of that.
+  // Ignore EPIPE if the child exits early. Its exit status reports the failure.
   child.child.stdin?.on('error', () => undefined).end(input);
   return (await child).stdout;
 }
 
-/** Several commands of ip(8) in one process. */
+/** Runs a batch of ip(8) commands. */
 export async function ip(lines: readonly string[]): Promise<void> {
   await command('ip', ['-batch', '-'], `${lines.join('\n')}\n`);
 }

@@ -1,9 +1,9 @@
-// What a switched power outlet or a BMC is in a real cluster. One line in ("off n1"), one line out ("OK …", "ERR why").
+// Simulates a PDU or BMC. Each request ("off n1") and reply ("OK …", "ERR reason") is one line.
 //
-//   on|off|reboot|status NODE   what the fence agent asks; "OK" to off or reboot means that nothing of the node runs
-//   crash NODE                  a power failure that nobody asked for
-//   hang|unhang NODE            every process of the node stops / continues
-//   cut|uncut NODE NETWORK      pulls a cable / plugs it in again
+//   on|off|reboot|status NODE   fence actions; off and reboot reply after all processes have exited
+//   crash NODE                  simulates a power failure
+//   hang|unhang NODE            stops or continues every process of the node
+//   cut|uncut NODE NETWORK      disconnects or reconnects a link
 //   list, monitor
 import { parseNetwork } from '../networks.js';
 import type { LabNode } from './node.js';
@@ -14,7 +14,7 @@ export class PowerController {
   readonly #nodes: ReadonlyMap<string, LabNode>;
   readonly #bootDelay_ms: number;
   readonly #listener: PowerListener;
-  /** Last command of each node: commands to one node wait for each other. */
+  /** The last command for each node, used to serialize its commands. */
   readonly #turns = new Map<string, Promise<unknown>>();
   readonly #boots = new Map<string, NodeJS.Timeout>();
 
@@ -24,7 +24,7 @@ export class PowerController {
     this.#listener = listener;
   }
 
-  /** Answers one line. Never throws. */
+  /** Handles one request and returns the reply. Never throws. */
   async answer(line: string): Promise<string> {
     const [verb = '', name = '', argument = ''] = line.trim().split(/\s+/);
     if (verb === 'monitor') return 'OK';
@@ -75,7 +75,7 @@ export class PowerController {
     }
   }
 
-  /** A reboot is answered when the node is off; its boot is not waited for. */
+  /** Schedules the power-on, so that a reboot can be acknowledged as soon as the node is off. */
   #bootLater(node: LabNode): void {
     const timer = setTimeout(() => void this.answer(`on ${node.name}`), this.#bootDelay_ms);
     this.#boots.set(node.name, timer);

@@ -1,11 +1,11 @@
-// From which host a guest is heard, as the switch of the lan learns it.
+// Watches the LAN bridge's forwarding database to find which node sends each guest's packets.
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 
-/** How libvirt, and so the lab, begins the addresses of guests. */
+/** Guest MAC addresses use libvirt's prefix. */
 const LEARNED = /^(52:54:00:[0-9a-f:]+) dev (\w+)-lan /;
 
-/** Calls `heard` whenever a guest's packets begin to come from another host, until this process ends. */
+/** Invokes the callback whenever a guest's MAC address moves to another node. */
 export function listen(heard: (guest: string, node: string) => void): void {
   const monitor = spawn('bridge', ['monitor', 'fdb'], { stdio: ['ignore', 'pipe', 'inherit'] });
   createInterface({ input: monitor.stdout }).on('line', (line) => {

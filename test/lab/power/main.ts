@@ -1,5 +1,5 @@
-// The power controller's process: builds the lab's network, serves the fence agents over the management network and
-// the owner over a unix socket. The end of standard input is the end of the lab.
+// The power controller process. It builds the network, serves fence agents on the management network and serves the
+// test on a Unix socket. EOF on stdin shuts the cluster down.
 import { once } from 'node:events';
 import { appendFileSync, existsSync } from 'node:fs';
 import { cp, mkdir, readFile } from 'node:fs/promises';
@@ -58,7 +58,7 @@ await listening(createServer(serve), { host: POWER_ADDRESS, port: POWER_PORT });
 await Promise.all(nodes.map((node) => node.on()));
 await listening(createServer(serve), { path: join(run, 'power.sock') });
 
-/** What a failed story leaves to read: the nodes' logs, out of the memory file system that ends with the lab. */
+/** Copies the node logs out of tmpfs before it is unmounted. */
 async function keepLogs(folder: string): Promise<void> {
   for (const node of nodes) {
     const to = join(folder, 'logs', node.name);

@@ -1,5 +1,5 @@
-// The lab's wiring: one bridge per network in the switch's namespace (this process's own), a namespace per node and
-// one for the client of the guest.
+// Builds the test network: one bridge per network in this process's namespace, one namespace per node and one for the
+// client.
 import {
   CLIENT_ADDRESS,
   INTERFACES,
@@ -14,12 +14,12 @@ import {
 } from '../networks.js';
 import { command, ip } from './command.js';
 
-/** Builds what stays for the lab's life: the switch and the client. */
+/** Creates the bridges and the client namespace. */
 export async function buildSwitch(): Promise<void> {
   await ip([
     'link set lo up',
-    // An address of its own: else a bridge has the lowest of its ports', which change when a host is powered on, and for as long
-    // as the others' caches have the one before no fence agent reaches the power controller.
+    // Fix the MAC address. By default a bridge uses its lowest port address, which can change when a node boots. Stale
+    // ARP entries would then keep fence agents from reaching the power controller.
     ...NETWORKS.map(
       (network) =>
         `link add ${network} address ${switchAddress(network)} ` +
@@ -39,8 +39,8 @@ export async function buildSwitch(): Promise<void> {
 }
 
 /**
- * Gives a node that is being powered on its network interfaces, all cables out. A new namespace for each boot: in the
- * old one the sockets of the dead host would go on with their retransmissions, which those of a real one do not.
+ * Creates a node's interfaces with all links down. Each boot gets a new namespace, because sockets from the previous
+ * boot would otherwise keep retransmitting.
  */
 export async function wireNode(node: string, isFirstBoot: boolean): Promise<void> {
   const number = nodeNumber(node);
@@ -50,7 +50,7 @@ export async function wireNode(node: string, isFirstBoot: boolean): Promise<void
   await ip([
     `netns add ${node}`,
     ...NETWORKS.flatMap((network) => [
-      // A real card keeps its address over a reboot, and so do its neighbours' caches.
+      // Keep the MAC address across reboots so that ARP entries stay valid.
       `link add ${switchPort(node, network)} type veth peer name ${INTERFACES[network]} netns ${node} ` +
         `address ${nodeInterfaceAddress(network, number)}`,
       `link set ${switchPort(node, network)} master ${network}`,
@@ -68,7 +68,7 @@ async function inNamespace(namespace: string, lines: readonly string[]): Promise
   await command('ip', ['-netns', namespace, '-batch', '-'], `${lines.join('\n')}\n`);
 }
 
-/** Plugs a node's cables in or pulls them, at the switch: the node sees its carrier come or go. */
+/** Sets the state of a node's switch ports. The node sees a carrier change. */
 export async function setCables(
   node: string,
   networks: readonly Network[],

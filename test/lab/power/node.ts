@@ -1,4 +1,4 @@
-// One host of the lab, from its power supply's point of view.
+// Controls the power and links of one test node.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { NETWORKS, nodeNumber, type Network } from '../networks.js';
 import { setCables, wireNode } from './network.js';
 import { childOf, inNamespaceOf } from './processes.js';
 
-/** What makes fencing safe is the kill: it does not wait longer than this for the cables. */
+/** The maximum wait for links to go down. Fencing depends only on the kill that follows. */
 const CABLES_TIMEOUT_MS = 1000;
 
 export interface NodePaths {
@@ -40,7 +40,7 @@ export class LabNode {
     return this.#running !== undefined;
   }
 
-  /** Powers the host on and returns when its PID 1 exists; it boots on. Nothing happens when it is on. */
+  /** Powers the host on, if it is off. Returns as soon as its PID 1 exists. */
   async on(): Promise<void> {
     if (this.#running) return;
     await wireNode(this.name, !this.#wasOn);
@@ -60,7 +60,7 @@ export class LabNode {
       { stdio: ['ignore', console.fd, console.fd] },
     );
     await console.close();
-    if (process.pid === undefined) throw new Error(`${this.name} could not be started`);
+    if (process.pid === undefined) throw new Error(`failed to start node ${this.name}`);
     const init = await childOf(process.pid);
     await writeFile(this.#pidFile, `${init}\n`);
     const running = { process, init };
@@ -72,13 +72,13 @@ export class LabNode {
   }
 
   /**
-   * Cuts the power: SIGKILL of PID 1. Returns when the kernel has ended every process of the host, which is when it
-   * lets the namespace's PID 1 be reaped.
+   * Simulates power loss by killing PID 1. The kernel lets PID 1 be reaped only after all other processes in the
+   * namespace have exited, so none is left on return.
    */
   async off(): Promise<void> {
     const running = this.#running;
     if (!running) return;
-    // Cables first: the kernel would say good-bye on the dead processes' connections, a host without power does not.
+    // Disconnect first: the kernel sends FIN or RST for killed processes, but a host without power does not.
     const cables = this.#cables('down').catch(() => undefined);
     await Promise.race([cables, sleep(CABLES_TIMEOUT_MS)]);
     const ended = once(running.process, 'exit');
@@ -87,19 +87,19 @@ export class LabNode {
     this.#running = undefined;
   }
 
-  /** Stops or continues every process of the host: one that hangs, its cables still in. */
+  /** Stops or continues every process of the host. Its links stay up. */
   async signal(signal: 'SIGSTOP' | 'SIGCONT'): Promise<void> {
     if (!this.#running) throw new Error(`${this.name} is off`);
     for (const pid of await inNamespaceOf(this.#running.init)) {
       try {
         process.kill(pid, signal);
       } catch {
-        // It ended meanwhile.
+        // The process has already exited.
       }
     }
   }
 
-  /** Pulls one cable; power cycles do not mend it. */
+  /** Disconnects one link. It stays down across power cycles. */
   async cut(network: Network): Promise<void> {
     this.#pulled.add(network);
     await setCables(this.name, [network], 'down');

@@ -1,4 +1,4 @@
-// Finds processes by what /proc says about them: PID 1 of a node, and everything that runs in a node.
+// Finds a node's processes in /proc.
 import { readdir, readFile, readlink } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -11,13 +11,13 @@ async function processIds(): Promise<number[]> {
 }
 
 async function parentOf(pid: number): Promise<number | undefined> {
-  // The command's name, in parentheses, may hold anything; what follows the last one is fixed.
+  // The command name may contain any character, so parse from the last parenthesis.
   const stat = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '');
   const parent = stat.slice(stat.lastIndexOf(')') + 2).split(' ')[1];
   return parent === undefined ? undefined : Number(parent);
 }
 
-/** The child of `parent`: what `unshare --fork` started. Waits for it to appear. */
+/** Waits for `parent` (`unshare --fork`) to fork and returns the child's PID. */
 export async function childOf(parent: number): Promise<number> {
   for (let attempt = 0; attempt < FIND_ATTEMPTS_MAX; attempt += 1) {
     for (const pid of await processIds()) if ((await parentOf(pid)) === parent) return pid;

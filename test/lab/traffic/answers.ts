@@ -1,6 +1,6 @@
-// Judges the answers of the guest's counter service on one connection: every line answered once and in order, and a
-// counter that goes up by exactly one. A counter that repeats or goes back is a guest resumed from a moment that
-// somebody outside had already seen the end of; one that jumps has answered a line that never arrived.
+// Verifies the replies of the guest's counter service on one connection. Each request must get one reply, in order,
+// and the counter must increase by one. A repeated or lower value means that the guest rolled back past released
+// output. A skipped value means that a reply was lost.
 
 export interface Answer {
   /** Wall clock when the request was sent, in ms. */
@@ -8,7 +8,7 @@ export interface Answer {
   /** Wall clock when the answer arrived, in ms. */
   readonly arrived_ms: number;
   readonly rtt_ms: number;
-  /** What the guest has counted to. */
+  /** The guest's counter value. */
   readonly counter: number;
 }
 
@@ -16,17 +16,17 @@ export interface Verdict {
   readonly answered: number;
   readonly answers_lost: number;
   readonly answers_repeated: number;
-  /** Lines that were no answer at all. */
+  /** Malformed lines. */
   readonly garbage: readonly string[];
   /** Why the connection broke, if it did. */
   readonly broken: string | undefined;
 }
 
-/** Throws if anything went wrong on a connection. */
+/** Throws if the connection broke or a reply was lost, repeated or malformed. */
 export function judgeConnection(verdict: Verdict): void {
   const { answers_lost, answers_repeated, garbage, broken } = verdict;
   if (answers_lost + answers_repeated + garbage.length > 0 || broken !== undefined)
-    throw new Error(`the connection was harmed: ${JSON.stringify(verdict)}`);
+    throw new Error(`connection check failed: ${JSON.stringify(verdict)}`);
 }
 
 export interface Percentiles {
@@ -47,12 +47,12 @@ export class Answers {
   #broken: string | undefined;
   readonly #garbage: string[] = [];
 
-  /** Takes one line of the traffic program's output. */
+  /** Parses one output line of traffic.c. */
   take(line: string): void {
     if (line === 'end') return;
     if (line.startsWith('broken ')) {
       this.#broken = line.slice('broken '.length);
-      // The request that was under way has no answer.
+      // Count the outstanding request as lost.
       this.#lost += 1;
       return;
     }
@@ -77,7 +77,7 @@ export class Answers {
     };
   }
 
-  /** Round trips of the answers that arrived in a span of wall clock time. */
+  /** Returns round-trip time percentiles for a wall clock interval. */
   percentiles(from_ms: number, to_ms: number): Percentiles {
     const rtts = this.list
       .filter((one) => one.sent_ms >= from_ms && one.arrived_ms < to_ms)
@@ -85,17 +85,17 @@ export class Answers {
     return percentilesOf(rtts);
   }
 
-  /** First answer that arrived after a moment. */
+  /** Returns the first reply that arrived after `from_ms`. */
   firstAfter(from_ms: number): Answer | undefined {
     return this.list.find((answer) => answer.arrived_ms > from_ms);
   }
 
-  /** Longest time without an answer in a span, in ms: from one arrival to the next. */
+  /** Returns the longest time between consecutive replies in an interval. */
   longestGap_ms(from_ms: number, to_ms: number): number {
     const arrivals = this.list.map((answer) => answer.arrived_ms);
     return arrivals.reduce((longest, arrival, index) => {
       const next = arrivals[index + 1];
-      // A gap counts where any of it lies in the span.
+      // Count every gap that overlaps the interval.
       if (next === undefined || next < from_ms || arrival > to_ms) return longest;
       return Math.max(longest, next - arrival);
     }, 0);

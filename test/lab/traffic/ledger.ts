@@ -1,4 +1,4 @@
-// Keeps a guest busy writing to its disk, and remembers what it has called durable.
+// Generates guest disk writes and verifies that every acknowledged write is durable.
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { GUEST_ADDRESS } from '../networks.js';
@@ -10,15 +10,15 @@ import { COUNTER_PORT, Traffic } from './traffic.js';
 
 const ENTRY_TIMEOUT_MS = 60_000;
 
-/** Of a disk for the entries of a whole story: of some minutes, at a thousand a second. */
+/** Holds several minutes of entries at 1,000 per second. */
 export const LEDGER_SIZE = '512M';
 
-/** Who keeps it in the guest. In questions and answers %d is the number of the entry. */
+/** The guest service that stores the entries. In requests and replies, %d is the entry number. */
 interface Clerk {
   readonly port: number;
   readonly question: string;
   readonly answer: string;
-  /** How many entries there are, if they are all from the first on. */
+  /** The request for the entry count. The reply is -1 if the sequence has gaps. */
   readonly count: string;
 }
 
@@ -31,7 +31,7 @@ const CLERKS = {
   /** The test guest's service: a block for each entry, on the first disk or in a file. */
   file: { port: COUNTER_PORT, question: 'note %d', answer: 'note %d', count: 'noted' },
   PostgreSQL: { ...SQL, port: 7023, question: 'INSERT INTO ledger VALUES (%d) RETURNING entry;' },
-  // It returns an entry before it has committed it, and ends after an error.
+  // SQLite emits RETURNING rows before the commit, so use a separate SELECT. It exits on an error.
   SQLite: { ...SQL, port: 7024, question: 'INSERT INTO ledger VALUES (%d); SELECT %d;' },
 } as const satisfies Record<string, Clerk>;
 
@@ -39,7 +39,7 @@ export type ClerkName = keyof typeof CLERKS;
 export const CLERK_NAMES = Object.keys(CLERKS) as readonly ClerkName[];
 
 export class Ledger {
-  /** Entries that the guest has said to be on its disk for good: all from the first on. */
+  /** The number of consecutive entries that the guest has acknowledged as durable. */
   entries: number;
   readonly #lab: Lab;
   readonly #clerk: ClerkName;
@@ -61,7 +61,7 @@ export class Ledger {
     this.#ended = ended;
   }
 
-  /** Goes on behind the entries that the guest finds on its disk. */
+  /** Starts appending after the entries that are already on disk. */
   static async open(lab: Lab, clerk: ClerkName = 'file'): Promise<Ledger> {
     await Traffic.guestIsUp(lab);
     const entries = await countOf(lab, clerk);
@@ -82,28 +82,26 @@ export class Ledger {
     return ledger;
   }
 
-  /** Waits for `count` more entries. Throws if the guest cannot write one: its disk may be full, too. */
+  /** Waits for `count` more entries. Throws if a write fails, for example on a full disk. */
   async grows(count: number): Promise<void> {
     const wanted = this.entries + count;
     const isThere = (): boolean => this.entries >= wanted;
-    await waitFor(
-      `${count} more entries in the ledger of ${this.#clerk}`,
-      () => isThere() || this.#hasEnded,
-      { timeout_ms: ENTRY_TIMEOUT_MS, interval_ms: 10 },
-    );
-    if (!isThere()) throw new Error(`the ledger of ${this.#clerk} has ended after ${this.entries} entries`);
+    await waitFor(`${count} more ${this.#clerk} entries`, () => isThere() || this.#hasEnded, {
+      timeout_ms: ENTRY_TIMEOUT_MS,
+      interval_ms: 10,
+    });
+    if (!isThere()) throw new Error(`the ${this.#clerk} writer exited after ${this.entries} entries`);
   }
 
-  /** Ends with the last entry that was asked for. Throws if the guest does not find all that it has told of, and nothing else. */
+  /** Stops writing. Throws unless the disk holds exactly the acknowledged entries. */
   async close(): Promise<void> {
     this.#end();
     const { exitCode } = await this.#ended;
-    if (exitCode !== 0)
-      throw new Error(`the ledger of ${this.#clerk} has failed after ${this.entries} entries`);
+    if (exitCode !== 0) throw new Error(`the ${this.#clerk} writer failed after ${this.entries} entries`);
     await this.#check(0);
   }
 
-  /** The same of a guest that may have died meanwhile: the entry that was under way may be there, and may not. */
+  /** Like `close`, but tolerates a lost connection and one unacknowledged entry on disk. */
   async leave(): Promise<void> {
     this.#end();
     await this.#ended;
@@ -113,7 +111,7 @@ export class Ledger {
   async #check(unheard: number): Promise<void> {
     const found = await countOf(this.#lab, this.#clerk);
     if (found < this.entries || found > this.entries + unheard)
-      throw new Error(`${this.#clerk} finds ${found} entries, and has told of ${this.entries}`);
+      throw new Error(`${this.#clerk} holds ${found} entries but acknowledged ${this.entries}`);
   }
 }
 
@@ -121,6 +119,6 @@ async function countOf(lab: Lab, clerk: ClerkName): Promise<number> {
   const { port, count } = CLERKS[clerk];
   const answer = await ask(lab, port, count);
   const entries = Number(/(-?\d+)$/.exec(answer)?.[1]);
-  if (!(entries >= 0)) throw new Error(`the ledger of ${clerk} is not whole: ${answer}`);
+  if (!(entries >= 0)) throw new Error(`the ${clerk} entries are incomplete or unreadable: ${answer}`);
   return entries;
 }

@@ -1,10 +1,10 @@
 /*
  * traffic: one connection to the guest's counter service, one request outstanding.
- * In C, because what it measures is near what a JavaScript timer is off by.
+ * Written in C because the round-trip times are close to the jitter of JavaScript timers.
  *
  * Prints for each line that arrives, whether it was expected or not:
  *     SENT_US RTT_US LINE          SENT_US: wall clock at which the request in question was sent
- * and at last one of
+ * The last line is one of:
  *     end                          standard input ended, and the last request was answered
  *     broken WHY                   the connection is gone
  * usage: traffic ADDRESS PORT INTERVAL_US
@@ -22,12 +22,12 @@
 #include <time.h>
 #include <unistd.h>
 
-/* Linux 6.15; older ones say no. */
+/* Available since Linux 6.15. Older kernels reject the option. */
 #ifndef TCP_RTO_MAX_MS
 #define TCP_RTO_MAX_MS 44
 #endif
 
-/* A request that got lost is repeated after twice the time each time: who was silent for long would be asked long after. */
+/* Cap the retransmission backoff, which would otherwise inflate the measured length of a long outage. */
 enum { REPEAT_INTERVAL_MS_MAX = 5000 };
 enum { LINE_BYTES_MAX = 256, FLUSH_INTERVAL_US = 20000, LAST_ANSWER_TIMEOUT_US = 15000000 };
 
@@ -54,7 +54,7 @@ static void flush_sometimes(void)
 	}
 }
 
-/* When standard input ended, on the monotonic clock; 0 while it has not. */
+/* Returns the monotonic time of EOF on stdin, or 0 before EOF. */
 static long input_ended_us(void)
 {
 	static long ended_us;
@@ -66,7 +66,7 @@ static long input_ended_us(void)
 	return ended_us;
 }
 
-/* The next line from the guest, without its end. */
+/* Reads the next line from the guest and strips the newline. */
 static void line_read(int descriptor, char *line)
 {
 	static char buffer[4096];
@@ -77,9 +77,9 @@ static void line_read(int descriptor, char *line)
 		struct pollfd waiting = { .fd = descriptor, .events = POLLIN };
 		ssize_t got;
 		if (bytes >= LINE_BYTES_MAX)
-			broken("the guest sent a line without an end");
+			broken("the guest sent an unterminated line");
 		flush_sometimes();
-		/* Wakes up to write out what is known: whoever watches wants to see a silence begin. */
+		/* Wake up periodically to flush stdout, so that the reader sees when an outage starts. */
 		if (poll(&waiting, 1, FLUSH_INTERVAL_US / 1000) == 0) {
 			if (input_ended_us() && clock_us(CLOCK_MONOTONIC) - input_ended_us() > LAST_ANSWER_TIMEOUT_US)
 				broken("the guest did not answer the last request");
@@ -123,7 +123,7 @@ int main(int argc, char **argv)
 
 		if (write(descriptor, request, (size_t)request_bytes) != request_bytes)
 			broken(strerror(errno));
-		/* What does not begin with the request's own number is reported, and waited past. */
+		/* Print every line until the reply to this request arrives. */
 		do {
 			line_read(descriptor, line);
 			printf("%ld %ld %s\n", sent_us, clock_us(CLOCK_MONOTONIC) - start_us, line);

@@ -1,4 +1,4 @@
-// Keeps one connection to the guest busy for as long as a story lasts.
+// Sends continuous requests to the guest on one TCP connection.
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { execa } from 'execa';
@@ -10,11 +10,11 @@ import { Answers, type Verdict } from './answers.js';
 
 export const COUNTER_PORT = 7000;
 const ANSWER_TIMEOUT_MS = 60_000;
-/** A Debian takes its time where hosts and tests share two processors. */
+/** Allows for a Debian guest that shares two CPUs with the nodes and the tests. */
 const BOOT_TIMEOUT_MS = 180_000;
 
 export interface TrafficOptions {
-  /** Pause between an answer and the next request; 0 keeps the guest as busy as one request at a time can. */
+  /** The delay between a reply and the next request. Defaults to 0. */
   readonly interval_us?: number;
   readonly address?: string;
 }
@@ -29,7 +29,7 @@ export class Traffic {
     this.#ended = ended;
   }
 
-  /** Waits until a guest that is booting answers connections. */
+  /** Waits until the guest accepts connections. */
   static async guestIsUp(lab: Lab, address = GUEST_ADDRESS): Promise<void> {
     const knock = ['bash', '-c', `exec 3<>/dev/tcp/${address}/${COUNTER_PORT}`];
     await waitFor(
@@ -39,7 +39,7 @@ export class Traffic {
     );
   }
 
-  /** Opens the connection; returns when the first answer is there. */
+  /** Connects and waits for the first reply. */
   static async start(lab: Lab, options: TrafficOptions = {}): Promise<Traffic> {
     const program = join(lab.run, 'traffic');
     await execa('gcc', ['-std=gnu11', '-O2', '-o', program, join(PROJECT, 'test/lab/traffic/traffic.c')]);
@@ -72,7 +72,7 @@ export class Traffic {
     }
   }
 
-  /** Lets the last request be answered, closes the connection and says how it went. */
+  /** Waits for the last reply, closes the connection and returns the result. */
   async stop(): Promise<Verdict> {
     this.#end();
     await this.#ended;

@@ -1,4 +1,4 @@
-// What Kemari itself costs on a host: the engine's memory beyond the guest's, and the time of a monitor.
+// Measures the engine's memory overhead and the duration of the monitor action.
 import type { Lab } from '../../lab/lab.js';
 import { domainPath } from '../../lab/kemari/domain.js';
 import { percentilesOf } from '../../lab/traffic/answers.js';
@@ -14,7 +14,7 @@ export async function engineExtraMemory_mib(lab: Lab, node: string, guest_mib: n
   for (const line of smaps.split('\n')) {
     const match = /^(Size|Pss): +(\d+) kB/.exec(line);
     if (match?.[1] === 'Size') size_kib = Number(match[2]);
-    // The guest's RAM is there once, shared with QEMU; anything else of that size would be a second copy of it.
+    // Exclude the guest RAM mapping, which is shared with QEMU and identified by its size.
     else if (match && size_kib !== guest_mib * 1024) sum_kib += Number(match[2]);
   }
   return Math.round((sum_kib / 1024) * 10) / 10;
@@ -22,7 +22,7 @@ export async function engineExtraMemory_mib(lab: Lab, node: string, guest_mib: n
 
 /** Median time of `monitor` as Pacemaker calls it, in ms. */
 export async function monitorTime_ms(lab: Lab, node: string, resource: string): Promise<number> {
-  // Without a shell between, as Pacemaker's executor does.
+  // Run the agent without a shell, as Pacemaker's executor does.
   const program = `
     use Time::HiRes qw(time);
     open(my $report, '>&', STDOUT);

@@ -1,4 +1,4 @@
-// npm run demo [-- --json]: a guest survives the death of its host, before your eyes.
+// npm run demo [-- --json]: shows a guest surviving the failure of its host.
 import { Lab } from '../../lab/lab.js';
 import { Narrator } from './narrator.js';
 import { summarize } from './result.js';
@@ -7,7 +7,7 @@ import { DemoStory } from './story.js';
 const json = process.argv.includes('--json');
 const unknown = process.argv.slice(2).find((argument) => argument !== '--json');
 if (unknown !== undefined) {
-  console.error(`demo does not know ${unknown}; usage: npm run demo [-- --json]`);
+  console.error(`unknown argument ${unknown}; usage: npm run demo [-- --json]`);
   process.exit(2);
 }
 
@@ -15,7 +15,7 @@ const narrator = new Narrator();
 let lab: Lab | undefined;
 const run = { interrupted: false };
 
-// A lab that is still coming up is not ours to take down yet: it ends with this process, see hub.sh.
+// A cluster that is still starting stops when this process exits; see hub.sh.
 async function interrupt(signal: NodeJS.Signals): Promise<void> {
   if (run.interrupted) return;
   run.interrupted = true;
@@ -34,7 +34,7 @@ try {
   process.exitCode = kept ? 0 : 1;
   if (json) console.log(JSON.stringify(result));
 } catch (error) {
-  // Ctrl-C breaks whatever was under way; that is not news.
+  // Ignore errors caused by the interrupt.
   if (!run.interrupted) {
     for (let cause = error; cause instanceof Error; cause = cause.cause) narrator.say(cause.message);
     if (lab) {

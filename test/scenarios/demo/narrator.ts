@@ -1,4 +1,4 @@
-// Tells a person what is going on: every line with the time since the start, colours on a terminal only.
+// Prints progress with the elapsed time. Uses colour only on a terminal.
 import { styleText } from 'node:util';
 
 const TICK_MS = 250;
@@ -19,17 +19,17 @@ export class Narrator {
     console.log(`${this.#clock()}  ${text}`);
   }
 
-  /** Something good or bad that the story was about. */
+  /** Prints the result of a check. */
   verdict(good: boolean, text: string): void {
     console.log(`${this.#style(good ? 'green' : 'red', good ? '  yes ' : '  NO  ')} ${text}`);
   }
 
-  /** A command as an operator would type it. */
+  /** Prints a command with a shell prompt. */
   command(node: string, command: readonly string[]): void {
     console.log(this.#style('cyan', `${node}# ${command.map(quoted).join(' ')}`));
   }
 
-  /** What a command printed. */
+  /** Prints indented command output. */
   output(text: string): void {
     console.log(
       text
@@ -39,7 +39,7 @@ export class Narrator {
     );
   }
 
-  /** Waits with the person: says what for, how long already and, if `detail` knows, how far it is. */
+  /** Awaits `work` while printing the elapsed time and the progress from `detail`. */
   async wait<T>(what: string, work: Promise<T>, detail: () => string = () => ''): Promise<T> {
     const start_ms = Date.now();
     let reminded_ms = start_ms;
@@ -84,7 +84,7 @@ export function seconds(span_ms: number): string {
   return `${(span_ms / 1000).toFixed(1)} s`;
 }
 
-/** As a shell takes it for one word. */
+/** Quotes a shell argument. */
 function quoted(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }

@@ -28,10 +28,7 @@ export interface DemoResult {
 export function promises(result: DemoResult, survivor: string): [boolean, string][] {
   return [
     [result.connection_survived, 'one TCP connection survived the power failure and the switchover'],
-    [
-      result.answers_lost === 0,
-      `no answer was lost (${result.answers} answers, ${result.answers_lost} lost)`,
-    ],
+    [result.answers_lost === 0, `no reply was lost (${result.answers} replies, ${result.answers_lost} lost)`],
     [
       result.answers_repeated === 0,
       `the guest's memory was never rolled back (${result.answers_repeated} repeated)`,

@@ -1,5 +1,5 @@
-// The demo's story, on a lab that is up: protect a guest, cut the power under it, let the dead host come back, move the
-// guest home. All of it on one TCP connection.
+// The demo scenario: protect a guest, cut its host's power, let the host rejoin and switch back. One TCP connection
+// stays open throughout.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promotedNode } from '../../lab/cluster-status.js';
 import { configureFencing } from '../../lab/fencing.js';
@@ -41,7 +41,7 @@ export class DemoStory {
     const survivor = lab.nodes.find((node) => node !== first) ?? '';
 
     narrator.title('Traffic: one TCP connection to a counter in the guest');
-    await narrator.wait('the guest boots', Traffic.guestIsUp(lab));
+    await narrator.wait('boot the guest', Traffic.guestIsUp(lab));
     const monitor_p50_ms = await monitorTime_ms(lab, first, RESOURCE);
     const traffic = await Traffic.start(lab);
     const phase = await this.#protectedPhase(traffic, first);
@@ -76,7 +76,7 @@ export class DemoStory {
     const lab = this.#lab;
     this.#narrator.title('Two hosts with Corosync, Pacemaker and fencing');
     await this.#narrator.wait(
-      'install Kemari and the guest image on both, make a key (kemari keygen) and copy it',
+      'install Kemari, the guest image and a shared key (kemari keygen) on both hosts',
       Promise.all([configureFencing(lab), installKemari(lab)]),
     );
     await writeDomain(lab, RESOURCE, domainXml());
@@ -94,7 +94,7 @@ export class DemoStory {
     await lab.node('n1').run(create);
     const promoted = await narrator.wait('start and promote', waitUntilPlaced(lab, 'n1', RESOURCE, 120_000));
     await narrator.wait(
-      `copy the guest to the other host (${promoted} runs it)`,
+      `initial sync from ${promoted} to the secondary`,
       waitUntilProtected(lab, promoted, RESOURCE, 120_000),
     );
     narrator.command('n1', ['crm_mon', '-1']);
@@ -105,17 +105,13 @@ export class DemoStory {
   async #protectedPhase(traffic: Traffic, node: string) {
     const narrator = this.#narrator;
     const from_ms = Date.now();
-    await narrator.wait(
-      'traffic, every answer held until the other host has it',
-      sleep(PROTECTED_SPAN_MS),
-      () => {
-        return `${traffic.answers.list.length} answers`;
-      },
-    );
+    await narrator.wait('send requests to the protected guest', sleep(PROTECTED_SPAN_MS), () => {
+      return `${traffic.answers.list.length} replies`;
+    });
     const echo = traffic.answers.percentiles(from_ms, Date.now());
     const engine = await this.#engine(node);
     narrator.say(
-      `${echo.count} answers, round trip ${echo.p50.toFixed(2)} ms; ${engine.checkpoints} checkpoints`,
+      `${echo.count} replies, round trip ${echo.p50.toFixed(2)} ms; ${engine.checkpoints} checkpoints`,
     );
     return {
       pause_p50_ms: (engine.pause_us?.p50 ?? NaN) / 1000,
@@ -138,8 +134,8 @@ export class DemoStory {
     const stopWatching = await watchCluster(lab, survivor, call);
     cut_ms = Date.now();
     await lab.power.crash(victim);
-    call(`the power of ${victim} is cut: every process on it is dead`, cut_ms);
-    // Answers that were on their way are not the guest's new life.
+    call(`power cut on ${victim}`, cut_ms);
+    // Ignore replies that were in flight when the host failed.
     const first = await waitFor(
       'an answer from the promoted guest',
       async () => {
@@ -154,7 +150,7 @@ export class DemoStory {
       { timeout_ms: 60_000, interval_ms: 50 },
     );
     const crash_to_first_reply_ms = first.arrived_ms - cut_ms;
-    call('the guest answers again, on the same connection', first.arrived_ms);
+    call('the guest replies again on the same connection', first.arrived_ms);
     stopWatching();
     narrator.command(survivor, ['crm_mon', '-1']);
     narrator.output(await lab.node(survivor).run(['crm_mon', '-1']));
@@ -162,13 +158,13 @@ export class DemoStory {
 
     const solo_ms = Date.now();
     const back_ms = await narrator.wait(
-      'traffic without a replica, until the dead host has power again',
+      'run unprotected until the failed host powers on',
       waitFor('power', () => this.#timeOf('on', victim, cut_ms), { timeout_ms: 60_000 }),
-      () => `${traffic.answers.list.length} answers`,
+      () => `${traffic.answers.list.length} replies`,
     );
     const unprotected = traffic.answers.percentiles(solo_ms, back_ms);
     return {
-      // The power controller says "off" when nothing of the host runs any more.
+      // The power controller reports "off" after all processes of the host have exited.
       fenced: this.#offTime_ms(victim) <= first.arrived_ms,
       promoted_node,
       crash_to_first_reply_ms: Math.round(crash_to_first_reply_ms),
@@ -179,7 +175,7 @@ export class DemoStory {
   async #comeBack(traffic: Traffic, returned: string, survivor: string): Promise<number> {
     const lab = this.#lab;
     const narrator = this.#narrator;
-    narrator.title(`${returned} comes back`);
+    narrator.title(`${returned} rejoins the cluster`);
     const on_ms =
       this.#power.findLast((one) => one.event === 'on' && one.node === returned)?.time_ms ?? Date.now();
     let progress = '';
@@ -191,7 +187,7 @@ export class DemoStory {
     }, 500);
     await narrator
       .wait(
-        'it boots, joins the cluster and gets a new replica, while the guest runs',
+        'boot the host and build a new replica while the guest runs',
         waitUntilProtected(lab, survivor, RESOURCE, 90_000),
         () => progress,
       )
@@ -208,7 +204,7 @@ export class DemoStory {
   async #move(traffic: Traffic, from: string, to: string): Promise<number> {
     const lab = this.#lab;
     const narrator = this.#narrator;
-    narrator.title(`Planned move back to ${to}`);
+    narrator.title(`Switchover back to ${to}`);
     await sleep(AFTER_SPAN_MS);
     this.#checkpoints += (await this.#engine(from)).checkpoints;
     narrator.command(from, moveCommand(RESOURCE, to));
@@ -221,7 +217,7 @@ export class DemoStory {
     await narrator.wait(`protected on ${to}`, waitUntilProtected(lab, to, RESOURCE));
     await traffic.answered(100);
     this.#checkpoints += (await this.#engine(to)).checkpoints;
-    narrator.say(`moved; the longest time without an answer was ${Math.round(gap_ms)} ms`);
+    narrator.say(`switchover complete; the downtime was ${Math.round(gap_ms)} ms`);
     return gap_ms;
   }
 
@@ -236,7 +232,7 @@ export class DemoStory {
       ?.time_ms;
   }
 
-  /** When the fence agent had the answer that nothing of `node` runs: infinite when it never had. */
+  /** Returns the time at which `node` was last fenced, or Infinity if it never was. */
   #offTime_ms(node: string): number {
     return this.#power.findLast((one) => one.event === 'off' && one.node === node)?.time_ms ?? Infinity;
   }

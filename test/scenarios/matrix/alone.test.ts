@@ -1,4 +1,4 @@
-// Who may go on alone.
+// Failures during fencing and the transition to unprotected operation.
 import { ALONE } from '../../chaos/sequences/alone.js';
 import { tell } from './rows.js';
 

@@ -1,4 +1,4 @@
-// What hangs, and the cluster's own daemons. What dies, one thing at a time, the other stories tell in detail.
+// Process hangs and Pacemaker daemon crashes. Other scenarios cover crashes of Kemari processes.
 import { HANGS_AND_DAEMONS } from '../../chaos/faults.js';
 import { tell } from './rows.js';
 

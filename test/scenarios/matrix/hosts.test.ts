@@ -1,4 +1,4 @@
-// Hosts without power, or in maintenance.
+// Host power loss and maintenance mode.
 import { HOSTS } from '../../chaos/sequences/hosts.js';
 import { tell } from './rows.js';
 

@@ -1,4 +1,4 @@
-// Planned moves, promotions and replicas in the making.
+// Failures during switchover, promotion and initial sync.
 import { MOVES } from '../../chaos/sequences/moves.js';
 import { tell } from './rows.js';
 

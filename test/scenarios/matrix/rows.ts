@@ -1,4 +1,4 @@
-// Rows of the failure matrix as stories that share a lab; each begins with a protected guest.
+// Defines one test per row of the failure matrix. The tests share a cluster.
 import { appendFile, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, test } from 'vitest';
@@ -15,16 +15,16 @@ export interface TellOptions {
   readonly lab?: LabOptions;
 }
 
-/** Longer than fencing, a reboot and the patience that the engines have with each other; a monitor may wait for longer than that. */
+/** Exceeds the time for fencing, a reboot and the peer timeout. A monitor timeout may be longer. */
 const HOLDS_MS = 6000;
 
-/** With KEMARI_DISK=shared or replicated each row meets the guest with databases: three times as long, so not by default. */
+/** KEMARI_DISK=shared or replicated selects the database guest, which takes three times as long. */
 const disk = (Object.keys(DATABASES) as DiskMode[]).find((mode) => mode === process.env['KEMARI_DISK']);
 
 /** With KEMARI_DEBIAN=trixie the hosts run Debian 13 (`test/runner/build.sh debian-13` makes it). */
 const debian = process.env['KEMARI_DEBIAN'];
 
-/** Every row leaves its figures behind. */
+/** Appends the measurements of one row to the report. */
 async function record(figures: object): Promise<void> {
   const folder = join(PROJECT, 'cache/reports');
   await mkdir(folder, { recursive: true });
@@ -48,7 +48,7 @@ export function tell(rows: readonly Fault[], { holds_ms = HOLDS_MS, lab }: TellO
     );
     await record({ row: fault.name, disk, debian, gap_ms, protected_after_ms, moved });
     console.log(
-      `longest time without an answer: ${gap_ms} ms; protected after ${protected_after_ms} ms; ${moved ? 'moved' : 'stayed'}`,
+      `downtime: ${gap_ms} ms; protected after ${protected_after_ms} ms; ${moved ? 'moved' : 'stayed'}`,
     );
   });
 }
