@@ -20,8 +20,8 @@ describe('benchmark arguments', () => {
   });
 
   test('accepts options in any order', () => {
-    const words = ['--only', 'echo', '--json', '--sync-mode', 'event', '--only', 'redis', '--quick'];
-    expect(parseArguments(words, MEASURES)).toEqual({
+    const args = ['--only', 'echo', '--json', '--sync-mode', 'event', '--only', 'redis', '--quick'];
+    expect(parseArguments(args, MEASURES)).toEqual({
       ...{
         settings: QUICK,
         quick: true,
@@ -44,9 +44,9 @@ describe('benchmark arguments', () => {
     [['--only', 'echo', '--cluster'], /--only needs one of: cluster-failover, cluster-move/],
     [['--agent', '--sync-mode', 'event'], /--agent cannot be combined with --sync-mode/],
     [['--sync-mode', 'colo'], /--sync-mode needs one of: event, interval, adaptive/],
-  ])('rejects %j with a usage error', (words, sentence) => {
-    expect(() => parseArguments(words, MEASURES)).toThrow(sentence);
-    expect(() => parseArguments(words, MEASURES)).toThrow(UsageError);
+  ])('rejects %j with a usage error', (args, sentence) => {
+    expect(() => parseArguments(args, MEASURES)).toThrow(sentence);
+    expect(() => parseArguments(args, MEASURES)).toThrow(UsageError);
   });
 });
 

@@ -25,7 +25,7 @@ export class UsageError extends Error {}
  * @throws UsageError if an argument is invalid
  */
 export function parseArguments(
-  words: readonly string[],
+  args: readonly string[],
   measures: Readonly<Record<Subject, readonly string[]>>,
 ): Arguments {
   const only: (string | undefined)[] = [];
@@ -33,7 +33,7 @@ export function parseArguments(
   let json = false;
   let subject: Subject = 'engine';
   let sync_mode: SyncMode | undefined;
-  const left = [...words];
+  const left = [...args];
   const oneOf = (option: string, value: string | undefined, values: readonly string[]): string => {
     if (value === undefined || !values.includes(value)) {
       throw new UsageError(`${option} needs one of: ${values.join(', ')}`);

@@ -1,7 +1,7 @@
 // Runs the load generators, wrk and redis-benchmark, and parses their output.
 import * as v from 'valibot';
 import type { Settings } from './settings.js';
-import type { Yard } from './yard/yard.js';
+import type { Testbed } from './testbed/testbed.js';
 
 export const ECHO_PORT = 7;
 export const SERVICE_PORT = 7000;
@@ -9,16 +9,16 @@ export const SERVICE_PORT = 7000;
 const TOOL_MARGIN_MS = 60_000;
 
 /** The number of concurrent requests. */
-export interface Breadth {
+export interface Concurrency {
   readonly connections: number;
   /** The pipeline depth per connection, if the protocol supports pipelining. */
   readonly outstanding: number;
 }
 
 /** Models a few synchronous clients. */
-export const NARROW: Breadth = { connections: 16, outstanding: 1 };
+export const NARROW: Concurrency = { connections: 16, outstanding: 1 };
 
-const asked = v.object({
+const requestReport = v.object({
   answers: v.number(),
   seconds: v.number(),
   p50_us: v.number(),
@@ -26,58 +26,62 @@ const asked = v.object({
   max_us: v.number(),
 });
 const moved = v.object({ bytes: v.number(), seconds: v.number() });
-const told = v.object({ at_us: v.number(), number: v.number() });
+const commandReply = v.object({ at_us: v.number(), number: v.number() });
 
-export interface Asked {
+export interface RequestStats {
   readonly per_second: number;
   readonly p50_us: number;
   readonly p99_us: number;
 }
 
-export interface AskOptions {
+export interface RequestOptions {
   readonly address: string;
   readonly port: number;
   readonly connections: number;
-  readonly question: string;
+  readonly request: string;
 }
 
 /** Measures request rate and latency with one outstanding request per connection. */
-export async function ask(yard: Yard, settings: Settings, options: AskOptions): Promise<Asked> {
-  const { address, port, connections, question } = options;
+export async function measureRequests(
+  testbed: Testbed,
+  settings: Settings,
+  options: RequestOptions,
+): Promise<RequestStats> {
+  const { address, port, connections, request } = options;
   const times = [settings.warm_up_ms, settings.measured_ms];
-  const [found] = await yard.load('ask', [address, port, connections, ...times, question]);
-  const { answers, seconds, p50_us, p99_us } = v.parse(asked, found);
+  const [found] = await testbed.load('ask', [address, port, connections, ...times, request]);
+  const { answers, seconds, p50_us, p99_us } = v.parse(requestReport, found);
   return { per_second: answers / seconds, p50_us, p99_us };
 }
 
 /** Returns the total throughput in MB/s. */
 export async function bulk(
-  yard: Yard,
+  testbed: Testbed,
   settings: Settings,
   address: string,
   way: 'send' | 'receive',
   connections = 1,
 ): Promise<number> {
   const times = [settings.warm_up_ms, settings.measured_ms];
-  const [found] = await yard.load('bulk', [address, way, ...times, connections]);
+  const [found] = await testbed.load('bulk', [address, way, ...times, connections]);
   const { bytes, seconds } = v.parse(moved, found);
   return bytes / seconds / 1e6;
 }
 
 /** Sends commands to the guest's service. Returns each reply's trailing number and arrival time. */
-export async function tell(
-  yard: Yard,
+export async function sendCommands(
+  testbed: Testbed,
   address: string,
   lines: readonly string[],
 ): Promise<readonly { readonly at_us: number; readonly number: number }[]> {
-  return v.parse(v.array(told), await yard.load('tell', [address, ...lines]));
+  return v.parse(v.array(commandReply), await testbed.load('tell', [address, ...lines]));
 }
 
 /** Returns the iterations per second of a CPU-bound guest process, timed by the host's clock. */
-export async function compute(yard: Yard, settings: Settings, address: string): Promise<number> {
+export async function compute(testbed: Testbed, settings: Settings, address: string): Promise<number> {
   const { warm_up_ms, measured_ms } = settings;
   const lines = ['burn 1', `sleep:${warm_up_ms}`, 'burn 1', `sleep:${measured_ms}`, 'burn 1', 'burn 0'];
-  const [, from, to] = await tell(yard, address, lines);
+  const [, from, to] = await sendCommands(testbed, address, lines);
   if (!from || !to) throw new Error('the guest did not report its iteration count');
   return ((to.number - from.number) / (to.at_us - from.at_us)) * 1e6;
 }
@@ -92,19 +96,19 @@ export function parseWrk(output: string): number {
 }
 
 export async function http(
-  yard: Yard,
+  testbed: Testbed,
   settings: Settings,
   address: string,
-  { connections }: Breadth = NARROW,
+  { connections }: Concurrency = NARROW,
 ): Promise<number> {
   const url = `http://${address}/`;
   const run = (ms: number): Promise<string> => {
     // wrk accepts only whole seconds.
     const seconds = Math.max(1, Math.round(ms / 1000));
     // Simultaneous connects can lose SYNs, which TCP retransmits after 1, 3 and 7 seconds.
-    const patience = ['--timeout=20s', `--duration=${seconds}s`];
-    const command = ['wrk', '--threads=1', `--connections=${connections}`, ...patience, url];
-    return yard.client.run(command, { timeout_ms: ms + TOOL_MARGIN_MS });
+    const timing = ['--timeout=20s', `--duration=${seconds}s`];
+    const command = ['wrk', '--threads=1', `--connections=${connections}`, ...timing, url];
+    return testbed.client.run(command, { timeout_ms: ms + TOOL_MARGIN_MS });
   };
   await run(settings.warm_up_ms);
   return parseWrk(await run(settings.measured_ms));
@@ -121,15 +125,15 @@ export function parseRedis(output: string): ReadonlyMap<string, number> {
 }
 
 export async function redis(
-  yard: Yard,
+  testbed: Testbed,
   settings: Settings,
   address: string,
-  { connections, outstanding }: Breadth = NARROW,
+  { connections, outstanding }: Concurrency = NARROW,
 ): Promise<ReadonlyMap<string, number>> {
   const run = (requests: number): Promise<string> => {
-    const breadth = ['-c', connections, '-P', outstanding, '-n', requests].map(String);
-    const command = ['redis-benchmark', '-h', address, '-t', 'set,get', '-d', '64', ...breadth, '--csv'];
-    return yard.client.run(command, { timeout_ms: 4 * TOOL_MARGIN_MS });
+    const concurrency = ['-c', connections, '-P', outstanding, '-n', requests].map(String);
+    const command = ['redis-benchmark', '-h', address, '-t', 'set,get', '-d', '64', ...concurrency, '--csv'];
+    return testbed.client.run(command, { timeout_ms: 4 * TOOL_MARGIN_MS });
   };
   await run(Math.ceil(settings.redis_requests / 10));
   return parseRedis(await run(settings.redis_requests));

@@ -6,19 +6,19 @@ import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { Lab } from '../lab/lab.js';
 import { PROJECT } from '../lab/project.js';
-import { Narrator } from '../scenarios/demo/narrator.js';
+import { Reporter } from '../scenarios/demo/reporter.js';
 import { AGENT } from './agent/measure.js';
 import { measureAgent } from './agent/run.js';
 import { UsageError, parseArguments, type Arguments, type Subject } from './arguments.js';
-import { messagesOf } from './attempts.js';
+import { messagesOf } from './runner.js';
 import { CLUSTER } from './cluster/measure.js';
 import { measureCluster } from './cluster/run.js';
 import { NAMES } from './measures/all.js';
-import { judge, type Field } from './report/fields.js';
+import { evaluate, type Field } from './report/fields.js';
 import { plot } from './report/plot.js';
 import { checkpointsTable, detailsTable, pausesTable, spreadsTable, targetsTable } from './report/table.js';
 import { measureAll, type Run } from './run.js';
-import { Yard } from './yard/yard.js';
+import { Testbed } from './testbed/testbed.js';
 
 const OUTPUT = join(PROJECT, 'cache/bench');
 
@@ -29,7 +29,7 @@ const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
   cluster: CLUSTER.map(({ name }) => name),
 };
 
-function argumentsOrEnd(): Arguments {
+function parseArgumentsOrExit(): Arguments {
   try {
     return parseArguments(process.argv.slice(2), MEASURES);
   } catch (error) {
@@ -39,16 +39,16 @@ function argumentsOrEnd(): Arguments {
   }
 }
 
-const wanted = argumentsOrEnd();
-const narrator = new Narrator();
+const wanted = parseArgumentsOrExit();
+const reporter = new Reporter();
 const started_ms = Date.now();
-let place: Lab | Yard | undefined;
+let place: Lab | Testbed | undefined;
 const state = { interrupted: false };
 
 async function interrupt(signal: NodeJS.Signals): Promise<void> {
   if (state.interrupted) return;
   state.interrupted = true;
-  narrator.say(`${signal}: cleaning up`);
+  reporter.say(`${signal}: cleaning up`);
   await place?.down();
   process.exit(130);
 }
@@ -59,7 +59,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
 async function warnWhenBusy(): Promise<void> {
   const [minute = '0'] = (await readFile('/proc/loadavg', 'utf8')).split(' ');
   if (Number(minute) <= cpus().length / 2) return;
-  narrator.say(
+  reporter.say(
     `this machine is busy (load ${minute} on ${cpus().length} CPUs): results will understate performance`,
   );
 }
@@ -70,13 +70,13 @@ function subjectOf({ measure }: Field): Subject {
   return CLUSTER.some(({ name }) => name === measure) ? 'cluster' : 'engine';
 }
 
-async function report({ findings, failures, accel }: Run): Promise<void> {
-  const { rows, pauses, checkpoints, figures, reasons } = findings;
+async function report({ results, failures, accel }: Run): Promise<void> {
+  const { rows, pauses, checkpoints, figures, reasons } = results;
   // Metrics of other subjects appear only in the JSON, as not measured.
-  const verdicts = judge(figures).filter(({ field }) => subjectOf(field) === wanted.subject);
+  const verdicts = evaluate(figures).filter(({ field }) => subjectOf(field) === wanted.subject);
   const section = (title: string, some: readonly unknown[], table: () => string): void => {
     if (some.length === 0) return;
-    narrator.title(title);
+    reporter.title(title);
     console.log(table());
   };
   section('Checkpoint pause by phase, ms: p50 / p99', pauses, () => pausesTable(pauses));
@@ -86,7 +86,7 @@ async function report({ findings, failures, accel }: Run): Promise<void> {
   section('Workloads: median (min - max) over all rounds', rows, () =>
     wanted.subject === 'engine' ? detailsTable(rows) : spreadsTable(rows),
   );
-  narrator.title('Results and targets');
+  reporter.title('Results and targets');
   console.log(targetsTable(verdicts));
   const run = {
     seconds: Math.round((Date.now() - started_ms) / 1000),
@@ -105,35 +105,35 @@ async function report({ findings, failures, accel }: Run): Promise<void> {
   );
   const result = { ...figures, reasons, failures, run, loads: rows, pauses, checkpoints };
   await writeFile(join(OUTPUT, 'bench.json'), `${JSON.stringify(result, undefined, 2)}\n`);
-  narrator.say(`chart written to ${picture}; total time ${run.seconds} s`);
-  for (const failure of failures) narrator.verdict(false, failure);
+  reporter.say(`chart written to ${picture}; total time ${run.seconds} s`);
+  for (const failure of failures) reporter.verdict(false, failure);
   process.exitCode = failures.length === 0 ? 0 : 1;
   if (wanted.json) console.log(JSON.stringify(result));
 }
 
 /** Starts the test hosts and runs the selected benchmarks. */
 async function measure(): Promise<Run> {
-  if (wanted.subject === 'cluster') return await measureCluster(wanted, narrator);
+  if (wanted.subject === 'cluster') return await measureCluster(wanted, reporter);
   if (wanted.subject === 'agent') {
-    const lab = await narrator.wait('start a two-node cluster', Lab.up());
+    const lab = await reporter.wait('start a two-node cluster', Lab.up());
     place = lab;
-    return await measureAgent(lab, wanted, narrator);
+    return await measureAgent(lab, wanted, reporter);
   }
-  const yard = await narrator.wait('start two hosts and a client', Yard.up());
-  place = yard;
-  return await measureAll(yard, wanted, narrator);
+  const testbed = await reporter.wait('start two hosts and a client', Testbed.up());
+  place = testbed;
+  return await measureAll(testbed, wanted, reporter);
 }
 
 try {
   await warnWhenBusy();
   const run = await measure();
   await place?.down({ keepLogs: run.failures.length > 0 });
-  if (run.failures.length > 0 && place) narrator.say(`the logs are in ${place.run}`);
+  if (run.failures.length > 0 && place) reporter.say(`the logs are in ${place.run}`);
   await report(run);
 } catch (error) {
   // Ignore errors caused by the interrupt.
   if (!state.interrupted) {
-    narrator.say(messagesOf(error));
+    reporter.say(messagesOf(error));
     await place?.down({ keepLogs: true });
     if (wanted.json) console.log(JSON.stringify({ failed: messagesOf(error) }));
     process.exitCode = 1;

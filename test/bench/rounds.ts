@@ -4,15 +4,15 @@ export interface Subject {
   readonly name: string;
   readonly address: string;
   /** Resumes the guest if it is paused. */
-  readonly wake: () => Promise<void>;
+  readonly resume: () => Promise<void>;
   /** Pauses the guest, if possible, while another is measured. */
-  readonly rest: () => Promise<void>;
+  readonly pause: () => Promise<void>;
   /** Restarts an unresponsive guest after a failure. Returns whether it did. */
-  readonly revive: () => Promise<boolean>;
+  readonly restartIfStalled: () => Promise<boolean>;
 }
 
 /** The maximum number of guest restarts per round. */
-const REVIVALS_MAX = 2;
+const RESTARTS_MAX = 2;
 
 /** Reverses the order in odd rounds to cancel out drift in host performance. */
 export function orderOf<T>(subjects: readonly T[], round: number): T[] {
@@ -35,14 +35,14 @@ export async function alternate<T>(
 }
 
 async function measured<T>(subject: Subject, measure: (subject: Subject) => Promise<T>): Promise<T> {
-  for (let revivals = 0; ; revivals += 1) {
-    await subject.wake();
+  for (let restarts = 0; ; restarts += 1) {
+    await subject.resume();
     try {
       return await measure(subject);
     } catch (error) {
-      if (revivals === REVIVALS_MAX || !(await subject.revive())) throw error;
+      if (restarts === RESTARTS_MAX || !(await subject.restartIfStalled())) throw error;
     } finally {
-      await subject.rest();
+      await subject.pause();
     }
   }
 }

@@ -1,59 +1,59 @@
 // Boots the required guests and runs the selected engine benchmarks in sequence.
-import type { Narrator } from '../scenarios/demo/narrator.js';
+import type { Reporter } from '../scenarios/demo/reporter.js';
 import type { Arguments } from './arguments.js';
-import { Attempts, messagesOf } from './attempts.js';
-import { ON_COPIES, ON_DEBIAN, ON_DISK, ON_SMALL, OWN } from './measures/all.js';
-import type { GuestMeasure, Measure } from './measures/measure.js';
-import type { Findings } from './report/findings.js';
-import { Stage } from './stage.js';
-import { COPIES, DEBIAN, DISK, SMALL, type Machine } from './yard/machine.js';
-import type { Yard } from './yard/yard.js';
+import { BenchmarkRunner, messagesOf } from './runner.js';
+import { ON_COPIES, ON_DEBIAN, ON_DISK, ON_SMALL, STANDALONE } from './measures/all.js';
+import type { GuestBenchmark, Benchmark } from './measures/benchmark.js';
+import type { Results } from './report/results.js';
+import { Fixture } from './fixture.js';
+import { COPIES, DEBIAN, DISK, SMALL, type Machine } from './testbed/machine.js';
+import type { Testbed } from './testbed/testbed.js';
 
 export interface Run {
-  readonly findings: Findings;
+  readonly results: Results;
   /** The failed benchmarks, each with its reason. */
   readonly failures: readonly string[];
   readonly accel: string | undefined;
 }
 
-export async function measureAll(yard: Yard, wanted: Arguments, narrator: Narrator): Promise<Run> {
-  const attempts = new Attempts(narrator);
-  const { findings, failures } = attempts;
+export async function measureAll(testbed: Testbed, wanted: Arguments, reporter: Reporter): Promise<Run> {
+  const runner = new BenchmarkRunner(reporter);
+  const { results, failures } = runner;
   let accel: string | undefined;
-  const isWanted = ({ name, onlyByName = false, isLong = false }: Measure): boolean =>
+  const isWanted = ({ name, onlyByName = false, isLong = false }: Benchmark): boolean =>
     wanted.only.length === 0 ? !onlyByName && !(isLong && wanted.quick) : wanted.only.includes(name);
 
-  const onGuests = async (machine: Machine, measures: readonly GuestMeasure[]): Promise<void> => {
+  const onGuests = async (machine: Machine, measures: readonly GuestBenchmark[]): Promise<void> => {
     const some = measures.filter(isWanted);
     if (some.length === 0) return;
-    narrator.title(`${machine.name} guest: ${machine.memory_mib} MiB, ${machine.vcpus} vCPU`);
+    reporter.title(`${machine.name} guest: ${machine.memory_mib} MiB, ${machine.vcpus} vCPU`);
     const withSolo = some.some(({ name }) => name === 'echo' || name === 'cpu');
-    let stage: Stage;
+    let fixture: Fixture;
     try {
       const say = (text: string): void => {
-        narrator.say(text);
+        reporter.say(text);
       };
-      const setting = Stage.set(yard, machine, { sync_mode: wanted.sync_mode, withSolo, say });
-      stage = await narrator.wait('boot the protected and unprotected guests', setting);
+      const setting = Fixture.set(testbed, machine, { sync_mode: wanted.sync_mode, withSolo, say });
+      fixture = await reporter.wait('boot the protected and unprotected guests', setting);
     } catch (error) {
       const reason = messagesOf(error);
-      for (const { name } of some) findings.missing(name, reason);
+      for (const { name } of some) results.missing(name, reason);
       failures.push(`${machine.name} guest: ${reason}`);
       return;
     }
-    accel = (await stage.pair.primary.status()).accel;
+    accel = (await fixture.pair.primary.status()).accel;
     for (const measure of some) {
-      await attempts.make(measure, () => measure.run(stage, wanted.settings, findings));
+      await runner.make(measure, () => measure.run(fixture, wanted.settings, results));
     }
-    await stage.clear();
+    await fixture.clear();
   };
 
-  for (const measure of OWN.filter(isWanted)) {
-    await attempts.make(measure, () => measure.run(yard, wanted.settings, findings));
+  for (const measure of STANDALONE.filter(isWanted)) {
+    await runner.make(measure, () => measure.run(testbed, wanted.settings, results));
   }
   await onGuests(SMALL, ON_SMALL);
   await onGuests(DEBIAN, ON_DEBIAN);
   await onGuests(DISK, ON_DISK);
   await onGuests(COPIES, ON_COPIES);
-  return { findings, failures, accel };
+  return { results, failures, accel };
 }

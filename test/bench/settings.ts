@@ -17,15 +17,15 @@ export interface Settings {
   /** Calls of each action of the agent, per round. */
   readonly agent_calls: number;
   /** Status requests sent to a supervisor before its memory is measured. */
-  readonly agent_questions: number;
+  readonly agent_requests: number;
   /** The sampling period for idle supervisor CPU use. */
-  readonly agent_rest_ms: number;
+  readonly agent_idle_ms: number;
   /** The number of failovers, about 12 s each. */
   readonly failovers: number;
   /** The number of switchovers, about 12 s each. */
   readonly moves: number;
   /** The duration of the CPU contention test. */
-  readonly burden_ms: number;
+  readonly contention_ms: number;
 }
 
 export const FULL: Settings = {
@@ -38,12 +38,12 @@ export const FULL: Settings = {
   disk_rounds: 3,
   agent_calls: 15,
   // One day of monitors at a 5 s interval.
-  agent_questions: 17_280,
-  agent_rest_ms: 60_000,
+  agent_requests: 17_280,
+  agent_idle_ms: 60_000,
   // Fewer samples do not give a reliable p95.
   failovers: 100,
   moves: 20,
-  burden_ms: 600_000,
+  contention_ms: 600_000,
 };
 
 /** Takes under three minutes on two idle cores. Rounds are short so that a brief slowdown affects only one. */
@@ -56,9 +56,9 @@ export const QUICK: Settings = {
   heavy_rounds: 3,
   disk_rounds: 3,
   agent_calls: 8,
-  agent_questions: 3000,
-  agent_rest_ms: 15_000,
+  agent_requests: 3000,
+  agent_idle_ms: 15_000,
   failovers: 4,
   moves: 4,
-  burden_ms: 30_000,
+  contention_ms: 30_000,
 };

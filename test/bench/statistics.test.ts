@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { alternate, orderOf, type Subject } from './rounds.js';
-import { ratios, shown, summarize } from './statistics.js';
+import { ratios, formatNumber, summarize } from './statistics.js';
 
 describe('a summary of rounds', () => {
   test('has the median and range regardless of input order', () => {
@@ -38,7 +38,7 @@ test.each([
   [1234.5, '1235'],
   [NaN, 'NaN'],
 ])('%d is shown as %s', (value, text) => {
-  expect(shown(value)).toBe(text);
+  expect(formatNumber(value)).toBe(text);
 });
 
 describe('alternating rounds', () => {
@@ -47,8 +47,8 @@ describe('alternating rounds', () => {
       journal.push(`${name} ${what}`);
       return Promise.resolve();
     };
-    const revive = (): Promise<boolean> => Promise.resolve(false);
-    return { name, address: name, wake: note('wakes'), rest: note('rests'), revive };
+    const restartIfStalled = (): Promise<boolean> => Promise.resolve(false);
+    return { name, address: name, resume: note('wakes'), pause: note('rests'), restartIfStalled };
   };
 
   test('reverses the order in odd rounds', () => {
@@ -81,7 +81,7 @@ describe('alternating rounds', () => {
 
   test('retries the round of an unresponsive guest a limited number of times', async () => {
     const journal: string[] = [];
-    const one = { ...subject('a', journal), revive: () => Promise.resolve(true) };
+    const one = { ...subject('a', journal), restartIfStalled: () => Promise.resolve(true) };
     const measure = vi
       .fn<() => Promise<number>>()
       .mockRejectedValueOnce(new Error('silent'))

@@ -33,7 +33,7 @@ export function ratios(values: readonly number[], bases: readonly number[]): Sum
 }
 
 /** Formats a value with about three significant digits. */
-export function shown(value: number): string {
+export function formatNumber(value: number): string {
   if (!Number.isFinite(value)) return String(value);
   const digits = value === 0 ? 0 : Math.max(0, 2 - Math.floor(Math.log10(Math.abs(value))));
   return value.toFixed(Math.min(digits, 4));

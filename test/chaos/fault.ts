@@ -3,7 +3,7 @@ import type { Traffic } from '../lab/traffic/traffic.js';
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
 
 /** The node roles at the start of a fault, and the client traffic. */
-export interface Scene {
+export interface FaultContext {
   readonly guest: ProtectedGuest;
   readonly primary: string;
   readonly secondary: string;
@@ -13,9 +13,9 @@ export interface Scene {
 /** A temporary failure, after which the guest must become protected again. */
 export interface Fault {
   readonly name: string;
-  begin(scene: Scene): Promise<unknown>;
+  begin(context: FaultContext): Promise<unknown>;
   /** Undoes the fault, if that is necessary. */
-  end?(scene: Scene): Promise<unknown>;
+  end?(context: FaultContext): Promise<unknown>;
   /** The expected placement of the guest after recovery. Defaults to `either`. */
   readonly then?: 'stays' | 'moves' | 'either';
   /** The fault may destroy both copies or shut the guest down, so a reboot and broken connections are allowed. */
@@ -35,28 +35,32 @@ const PROCESSES = {
 export type Process = keyof typeof PROCESSES;
 
 /** Logs and runs a command on the node that had role `side` at the start. Throws on failure. */
-export async function command(scene: Scene, side: Side, ...words: readonly string[]): Promise<string> {
-  const { lab } = scene.guest;
-  await lab.note(scene[side], words.join(' '));
-  return lab.node(scene[side]).run(words);
+export async function command(
+  context: FaultContext,
+  side: Side,
+  ...words: readonly string[]
+): Promise<string> {
+  const { lab } = context.guest;
+  await lab.note(context[side], words.join(' '));
+  return lab.node(context[side]).run(words);
 }
 
 /** Like `command`, for a shell command line. */
-export function onHost(scene: Scene, side: Side, line: string): Promise<string> {
-  return command(scene, side, 'bash', '-c', line);
+export function onHost(context: FaultContext, side: Side, line: string): Promise<string> {
+  return command(context, side, 'bash', '-c', line);
 }
 
 /** Throws if there is no such process. */
 export function signal(
-  scene: Scene,
+  context: FaultContext,
   side: Side,
   what: Process,
   name: 'KILL' | 'STOP' | 'CONT',
 ): Promise<unknown> {
-  return onHost(scene, side, `kill -${name} $(${PROCESSES[what]})`);
+  return onHost(context, side, `kill -${name} $(${PROCESSES[what]})`);
 }
 
 /** Ignores errors from a cleanup step, because its host may have been fenced. */
-export async function ifOn(what: Promise<unknown>): Promise<void> {
+export async function ignoreErrors(what: Promise<unknown>): Promise<void> {
   await what.catch(() => undefined);
 }

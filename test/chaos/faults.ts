@@ -5,7 +5,7 @@ import { COUNTER_PORT } from '../lab/traffic/traffic.js';
 import { waitFor } from '../lab/wait-for.js';
 import {
   command,
-  ifOn,
+  ignoreErrors,
   onHost,
   otherSide,
   SIDES,
@@ -14,15 +14,15 @@ import {
   type Process,
   type Side,
 } from './fault.js';
-import { clusterStarted, cut, dcLost, primaryIsDc, uncut } from './sequences/steps.js';
+import { startCluster, cut, dcLost, primaryIsDc, uncut } from './sequences/steps.js';
 
 function cables(side: Side, ...networks: readonly Network[]): Fault {
   const { length } = networks;
   return {
     name: `${networks.join(' and ')} cable${length > 1 ? 's' : ''} of the ${side} host pulled`,
     then: networks.includes('ring') ? 'either' : 'stays',
-    begin: (scene) => cut(scene, side, ...networks),
-    end: (scene) => uncut(scene, side, ...networks),
+    begin: (context) => cut(context, side, ...networks),
+    end: (context) => uncut(context, side, ...networks),
   };
 }
 
@@ -33,22 +33,22 @@ const afterLossOf = (side: Side, what: Process) =>
 const killed = (side: Side, what: Process): Fault => ({
   name: `${what} of the ${side} killed`,
   then: afterLossOf(side, what),
-  begin: (scene) => signal(scene, side, what, 'KILL'),
+  begin: (context) => signal(context, side, what, 'KILL'),
 });
 
 /** The process is never continued, so Kemari must detect the hang. */
-const hungForGood = (side: Side, what: Process): Fault => ({
+const permanentHang = (side: Side, what: Process): Fault => ({
   name: `${what} of the ${side} hangs for good`,
   then: afterLossOf(side, what),
-  begin: (scene) => signal(scene, side, what, 'STOP'),
+  begin: (context) => signal(context, side, what, 'STOP'),
 });
 
 /** The hang may be shorter or longer than the detection timeout. */
-const hungForAWhile = (side: Side, what: Process): Fault => ({
+const temporaryHang = (side: Side, what: Process): Fault => ({
   name: `${what} of the ${side} hangs for a while`,
   then: afterLossOf(side, what) === 'moves' ? 'either' : 'stays',
-  begin: (scene) => signal(scene, side, what, 'STOP'),
-  end: (scene) => ifOn(signal(scene, side, what, 'CONT')),
+  begin: (context) => signal(context, side, what, 'STOP'),
+  end: (context) => ignoreErrors(signal(context, side, what, 'CONT')),
 });
 
 /**
@@ -58,8 +58,8 @@ const hungForAWhile = (side: Side, what: Process): Fault => ({
 const daemonKilled = (side: Side, daemon: 'pacemaker-attrd' | 'pacemakerd'): Fault => ({
   name: `${daemon} on the ${side} host killed`,
   then: side === 'primary' && daemon === 'pacemaker-attrd' ? 'moves' : 'stays',
-  begin: (scene) => onHost(scene, side, `kill -KILL $(pidof ${daemon})`),
-  end: (scene) => clusterStarted(scene, side),
+  begin: (context) => onHost(context, side, `kill -KILL $(pidof ${daemon})`),
+  end: (context) => startCluster(context, side),
 });
 
 const CONTROLLERS: readonly Fault[] = [
@@ -67,17 +67,17 @@ const CONTROLLERS: readonly Fault[] = [
     name: 'pacemaker-controld on the primary host killed, which is the DC',
     // The new DC clears the old DC's scores and may run the scheduler before they are restored.
     then: 'either',
-    begin: async (scene) => {
-      await primaryIsDc(scene);
-      await dcLost(scene, 'primary');
+    begin: async (context) => {
+      await primaryIsDc(context);
+      await dcLost(context, 'primary');
     },
-    end: (scene) => clusterStarted(scene, 'primary'),
+    end: (context) => startCluster(context, 'primary'),
   },
   {
     name: 'pacemaker-controld on the secondary host killed',
     then: 'stays',
-    begin: (scene) => onHost(scene, 'secondary', 'kill -KILL $(pidof pacemaker-controld)'),
-    end: (scene) => clusterStarted(scene, 'secondary'),
+    begin: (context) => onHost(context, 'secondary', 'kill -KILL $(pidof pacemaker-controld)'),
+    end: (context) => startCluster(context, 'secondary'),
   },
 ];
 
@@ -85,7 +85,7 @@ const hostHangs = (side: Side): Fault => ({
   name: `the ${side} host hangs`,
   then: side === 'primary' ? 'either' : 'stays',
   begin: ({ guest, [side]: node }) => guest.lab.power.hang(node),
-  end: ({ guest, [side]: node }) => ifOn(guest.lab.power.unhang(node)),
+  end: ({ guest, [side]: node }) => ignoreErrors(guest.lab.power.unhang(node)),
 });
 
 const hosts = (side: Side): readonly Fault[] => [
@@ -97,8 +97,8 @@ const hosts = (side: Side): readonly Fault[] => [
   {
     name: `the ${side} host in standby`,
     then: side === 'primary' ? 'moves' : 'stays',
-    begin: (scene) => command(scene, otherSide(side), 'pcs', 'node', 'standby', scene[side]),
-    end: (scene) => command(scene, otherSide(side), 'pcs', 'node', 'unstandby', scene[side]),
+    begin: (context) => command(context, otherSide(side), 'pcs', 'node', 'standby', context[side]),
+    end: (context) => command(context, otherSide(side), 'pcs', 'node', 'unstandby', context[side]),
   },
 ];
 
@@ -108,10 +108,10 @@ const PROCESSES: readonly Process[] = ['engine', 'QEMU', 'supervisor'];
 const REPLICA_HANGS: Fault = {
   name: 'QEMU of the secondary hangs for good, and later the host of the guest dies',
   then: 'moves',
-  begin: async (scene) => {
-    const { guest, primary, secondary } = scene;
+  begin: async (context) => {
+    const { guest, primary, secondary } = context;
     const { qemu_pid } = await guest.engine(secondary);
-    await signal(scene, 'secondary', 'QEMU', 'STOP');
+    await signal(context, 'secondary', 'QEMU', 'STOP');
     await waitFor(
       'a new QEMU on the secondary',
       async () => (await guest.engine(secondary)).qemu_pid !== qemu_pid,
@@ -121,7 +121,7 @@ const REPLICA_HANGS: Fault = {
     await guest.lab.power.crash(primary);
   },
   // Continue QEMU in case the hang was not detected.
-  end: (scene) => ifOn(signal(scene, 'secondary', 'QEMU', 'CONT')),
+  end: (context) => ignoreErrors(signal(context, 'secondary', 'QEMU', 'CONT')),
 };
 
 /** The replica is discarded too, so Pacemaker cold-boots the guest. */
@@ -129,8 +129,8 @@ const POWERED_OFF: Fault = {
   name: 'the guest powers itself off',
   mayReboot: true,
   begin: async ({ guest }) => {
-    const tell = `exec 3<>/dev/tcp/${guest.address}/${COUNTER_PORT}; echo poweroff >&3; sleep 1`;
-    await guest.lab.client.run(['bash', '-c', tell]);
+    const script = `exec 3<>/dev/tcp/${guest.address}/${COUNTER_PORT}; echo poweroff >&3; sleep 1`;
+    await guest.lab.client.run(['bash', '-c', script]);
   },
 };
 
@@ -139,13 +139,13 @@ export const HANGS_AND_DAEMONS: readonly Fault[] = [
   POWERED_OFF,
   ...SIDES.flatMap((side) => [
     hostHangs(side),
-    ...PROCESSES.map((what) => hungForAWhile(side, what)),
-    hungForGood(side, 'supervisor'),
+    ...PROCESSES.map((what) => temporaryHang(side, what)),
+    permanentHang(side, 'supervisor'),
     daemonKilled(side, 'pacemaker-attrd'),
     daemonKilled(side, 'pacemakerd'),
   ]),
   ...CONTROLLERS,
-  hungForGood('secondary', 'engine'),
+  permanentHang('secondary', 'engine'),
   REPLICA_HANGS,
 ];
 
@@ -159,10 +159,10 @@ export const CLOCKS: readonly Fault[] = [
         ['forward', AN_HOUR_S],
         ['back', -AN_HOUR_S],
       ] as const
-    ).map(([where, off_by_s]): Fault => ({
+    ).map(([where, offset_s]): Fault => ({
       name: `the clock of the ${side} host is set an hour ${where}`,
       then: 'stays',
-      begin: ({ guest: { lab }, [side]: node }) => lab.setClock(node, off_by_s),
+      begin: ({ guest: { lab }, [side]: node }) => lab.setClock(node, offset_s),
     })),
   ),
   {
@@ -188,24 +188,24 @@ const ofSide = (side: Side): readonly Fault[] => [
 export const FAULTS: readonly Fault[] = [
   ...SIDES.flatMap(ofSide),
   ...HANGS_AND_DAEMONS,
-  hungForGood('primary', 'engine'),
-  hungForGood('primary', 'QEMU'),
+  permanentHang('primary', 'engine'),
+  permanentHang('primary', 'QEMU'),
   ...CLOCKS,
   {
     name: 'the hosts lose each other while fencing does not work',
-    begin: async (scene) => {
-      await Promise.all(SIDES.map((side) => cut(scene, side, 'mgmt')));
-      await cut(scene, 'secondary', 'ring', 'sync');
+    begin: async (context) => {
+      await Promise.all(SIDES.map((side) => cut(context, side, 'mgmt')));
+      await cut(context, 'secondary', 'ring', 'sync');
     },
-    end: async (scene) => {
-      await Promise.all(SIDES.map((side) => uncut(scene, side, 'mgmt')));
-      await uncut(scene, 'secondary', 'ring', 'sync');
+    end: async (context) => {
+      await Promise.all(SIDES.map((side) => uncut(context, side, 'mgmt')));
+      await uncut(context, 'secondary', 'ring', 'sync');
     },
   },
   {
     name: 'the guest is moved',
     then: 'moves',
-    begin: (scene) =>
-      command(scene, 'primary', ...moveCommand(scene.guest.resource, scene.secondary), '--wait=60'),
+    begin: (context) =>
+      command(context, 'primary', ...moveCommand(context.guest.resource, context.secondary), '--wait=60'),
   },
 ];

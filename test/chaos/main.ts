@@ -3,10 +3,10 @@
 import { percentilesOf } from '../lab/traffic/answers.js';
 import { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { parseArguments } from './arguments.js';
-import { endure, type Outcome } from './endure.js';
+import { injectFault, type Outcome } from './inject.js';
 import { planOf } from './plan.js';
 import { writeStory } from './timeline.js';
-import { endureWriting, leavesItWhole } from './writing.js';
+import { injectFaultWithWrites, shutDownAndCheckDisk } from './databases.js';
 
 /** More steps than can run in a day. */
 const STEPS_MAX = 9999;
@@ -39,7 +39,11 @@ try {
     const began_ms = Date.now();
     const title = `${String(number).padStart(4)}  ${step.fault.name}, for ${(step.holds_ms / 1000).toFixed(1)} s`;
     try {
-      const outcome = await (disk === undefined ? endure : endureWriting)(guest, step.fault, step);
+      const outcome = await (disk === undefined ? injectFault : injectFaultWithWrites)(
+        guest,
+        step.fault,
+        step,
+      );
       outcomes.push(outcome);
       console.log(
         `${title}: ${outcome.gap_ms} ms downtime, protected after ${(outcome.protected_after_ms / 1000).toFixed(1)} s`,
@@ -53,7 +57,7 @@ try {
     }
   }
   if (disk !== undefined && !failure && !run.interrupted) {
-    await leavesItWhole(guest, disk);
+    await shutDownAndCheckDisk(guest, disk);
     console.log('guest shut down: the disks match and the file system is clean');
   }
 } finally {

@@ -28,7 +28,7 @@ const LOGS = {
 };
 
 test('the timeline merges all logs in chronological order', async () => {
-  const folder = await mkdtemp('/tmp/kemari-story-');
+  const folder = await mkdtemp('/tmp/kemari-timeline-');
   onTestFinished(() => rm(folder, { recursive: true }));
   for (const [file, content] of Object.entries(LOGS)) {
     await mkdir(dirname(join(folder, file)), { recursive: true });
@@ -40,11 +40,11 @@ test('the timeline merges all logs in chronological order', async () => {
     events: () => Promise.resolve([{ time_ms: BEGAN + 10, node: 'n1', event: 'cut sync' }]),
     onDisk: (node: string, path: string) => join(folder, node, path),
   };
-  const story = await writeStory(lab as unknown as Lab, 'timeline test', BEGAN, new Error('it failed'));
-  onTestFinished(() => rm(story));
-  const [title, why, , , ...told] = (await readFile(story, 'utf8')).trimEnd().split('\n');
+  const timeline = await writeStory(lab as unknown as Lab, 'timeline test', BEGAN, new Error('it failed'));
+  onTestFinished(() => rm(timeline));
+  const [title, why, , , ...entries] = (await readFile(timeline, 'utf8')).trimEnd().split('\n');
   expect([title, why]).toEqual(['timeline test', 'it failed']);
-  expect(told.map((line) => line.slice(line.indexOf(' ') + 1))).toEqual([
+  expect(entries.map((line) => line.slice(line.indexOf(' ') + 1))).toEqual([
     'n1 === cut sync',
     'n2 corosync: notice  [TOTEM ] A processor failed',
     'n2 vm1.engine: the link from n1 was lost {}',

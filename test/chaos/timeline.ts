@@ -57,8 +57,8 @@ async function logged(
     const text = await readFile(lab.onDisk(node, path), 'utf8').catch(() => '');
     let latest_ms = 0;
     return text.split('\n').map((line) => {
-      const [told_ms, words] = line.startsWith('{') ? jsonEntry(path, line) : clusterEntry(line, since_ms);
-      const at_ms = timeOf(told_ms, clocks, latest_ms);
+      const [logged_ms, words] = line.startsWith('{') ? jsonEntry(path, line) : clusterEntry(line, since_ms);
+      const at_ms = timeOf(logged_ms, clocks, latest_ms);
       latest_ms = Math.max(latest_ms, at_ms);
       return { at_ms, line: `${node} ${words}` };
     });
@@ -72,7 +72,7 @@ const DISORDER_MS = 1000;
 /** A host's clock offset, effective from `from_ms`. */
 interface Clock {
   readonly from_ms: number;
-  readonly off_by_ms: number;
+  readonly offset_ms: number;
 }
 
 /** Returns a node's clock offsets. A boot resets the offset to 0. */
@@ -82,19 +82,19 @@ function clocksOf(node: string, events: readonly PowerEvent[]): readonly Clock[]
   );
   const clocks = set.map(({ time_ms, event }) => ({
     from_ms: time_ms,
-    off_by_ms: event === 'on' ? 0 : Number(event.slice(CLOCK_SET.length)) * 1000,
+    offset_ms: event === 'on' ? 0 : Number(event.slice(CLOCK_SET.length)) * 1000,
   }));
-  return [{ from_ms: 0, off_by_ms: 0 }, ...clocks];
+  return [{ from_ms: 0, offset_ms: 0 }, ...clocks];
 }
 
 /** Converts a node's log timestamp to real time. `latest_ms` is the real time of the preceding line. */
-function timeOf(told_ms: number, clocks: readonly Clock[], latest_ms: number): number {
-  const clock = clocks.find(({ from_ms, off_by_ms }, index) => {
-    const at_ms = told_ms - off_by_ms;
+function timeOf(logged_ms: number, clocks: readonly Clock[], latest_ms: number): number {
+  const clock = clocks.find(({ from_ms, offset_ms }, index) => {
+    const at_ms = logged_ms - offset_ms;
     const isLater = at_ms >= Math.max(from_ms, latest_ms - DISORDER_MS);
     return isLater && at_ms < (clocks[index + 1]?.from_ms ?? Infinity);
   });
-  return told_ms - (clock?.off_by_ms ?? 0);
+  return logged_ms - (clock?.offset_ms ?? 0);
 }
 
 /** Fields omitted from the details of an entry. */

@@ -6,7 +6,7 @@ import { afterEach, expect, test } from 'vitest';
 import { Lab } from './lab.js';
 import { POWER_ADDRESS, POWER_PORT, switchAddress } from './networks.js';
 import { PROJECT } from './project.js';
-import { expectNothingLeft, processesOf } from './traces.js';
+import { expectNoLeaks, processesOf } from './leaks.js';
 import { waitFor } from './wait-for.js';
 
 let lab: Lab | undefined;
@@ -28,7 +28,7 @@ test('the test cluster reaches quorum, is isolated from the host and cleans up',
   expect(await lab.node('n1').run(['env', 'HOME=/run', 'bash', '-c', 'true'])).toBe('');
   expect((await execa('ip', ['-brief', 'link'])).stdout).toBe(before);
   await lab.down();
-  await expectNothingLeft(lab.run);
+  await expectNoLeaks(lab.run);
 });
 
 test('the power controller keeps its MAC address when a node is power-cycled', async () => {
@@ -70,5 +70,5 @@ test('the test cluster stops when its parent process is killed', async () => {
   await waitFor('the cluster processes to exit', async () => (await processesOf(run)).length === 0, {
     timeout_ms: 5000,
   });
-  await expectNothingLeft(run);
+  await expectNoLeaks(run);
 });

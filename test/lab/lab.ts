@@ -121,13 +121,13 @@ export class Lab {
   }
 
   /** Sets the wall clock offset of a node. Requires `own_clocks`. */
-  async setClock(node: string, off_by_s: number): Promise<void> {
+  async setClock(node: string, offset_s: number): Promise<void> {
     // Overwrite in place, because every process on the node maps this file.
-    await this.node(node).run(['bash', '-c', `printf '%+012d' ${off_by_s} 1<>/run/clock`]);
-    const told_s = Number(await this.node(node).run(['date', '+%s']));
-    if (Math.abs(told_s - off_by_s - Date.now() / 1000) > CLOCK_TOLERANCE_S)
-      throw new Error(`failed to set the clock of ${node}: it reports ${told_s}`);
-    await this.note(node, `${CLOCK_SET}${off_by_s}`);
+    await this.node(node).run(['bash', '-c', `printf '%+012d' ${offset_s} 1<>/run/clock`]);
+    const reported_s = Number(await this.node(node).run(['date', '+%s']));
+    if (Math.abs(reported_s - offset_s - Date.now() / 1000) > CLOCK_TOLERANCE_S)
+      throw new Error(`failed to set the clock of ${node}: it reports ${reported_s}`);
+    await this.note(node, `${CLOCK_SET}${offset_s}`);
   }
 
   /** Translates a path on a node's disk to a local path. Also works while the node is off. */

@@ -7,7 +7,7 @@ import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest } from './protected-guest.js';
 
 /** Exceeds cluster-recheck-interval, after which Pacemaker schedules any action that it missed. */
-const PATIENCE_MS = 180_000;
+const TIMEOUT_MS = 180_000;
 
 let hosts: ProtectedGuest;
 beforeAll(async () => {
@@ -25,13 +25,13 @@ async function failureOf(resource: string, parameters: Parameters = {}): Promise
   const failure = await waitFor(
     `a failure of ${resource} in crm_mon`,
     async () => (await lab.status('n1')).failures.find((one) => one.operation.startsWith(resource)),
-    { timeout_ms: PATIENCE_MS },
+    { timeout_ms: TIMEOUT_MS },
   );
   // Wait for the other node's start attempt. Deleting the resource during it can leave an action pending for more than
   // a minute.
-  await lab.settled(PATIENCE_MS);
+  await lab.settled(TIMEOUT_MS);
   await lab.node('n1').run(['pcs', 'resource', 'delete', resource]);
-  await lab.settled(PATIENCE_MS);
+  await lab.settled(TIMEOUT_MS);
   for (const node of lab.nodes) expect(await lab.power.isOn(node)).toBe(true);
   return failure;
 }

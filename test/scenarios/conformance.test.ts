@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => hosts.lab.down());
 
-function type(...command: readonly string[]): Promise<ExecResult> {
+function runCommand(...command: readonly string[]): Promise<ExecResult> {
   return hosts.lab.node('n1').exec(command);
 }
 
@@ -23,7 +23,7 @@ test.each([
   ['crmsh', ['crm', 'ra', 'info', 'ocf:kemari:vm']],
   ['crm_resource', ['crm_resource', '--show-metadata', 'ocf:kemari:vm']],
 ])('%s lists every parameter', async (_, command) => {
-  const { exit_code, stdout, stderr } = await type(...command);
+  const { exit_code, stdout, stderr } = await runCommand(...command);
   expect(exit_code, stderr).toBe(0);
   for (const [name] of parameterList) expect(stdout).toContain(name);
   expect(stdout).toMatch(/reload-agent|reloadable/);
@@ -31,7 +31,7 @@ test.each([
 
 test('pcs creates all monitors that the metadata recommends', async () => {
   const script = `cibadmin --query > /tmp/cib.xml && pcs -f /tmp/cib.xml resource create plain ocf:kemari:vm config=${domainPath('vm1')} promotable && pcs -f /tmp/cib.xml resource config plain`;
-  const { exit_code, stdout, stderr } = await type('bash', '-c', script);
+  const { exit_code, stdout, stderr } = await runCommand('bash', '-c', script);
   expect(exit_code, stderr).toBe(0);
   const monitors = stdout.split(/monitor: plain-monitor/).slice(1);
   expect(monitors).toHaveLength(3);
@@ -42,7 +42,7 @@ test('pcs creates all monitors that the metadata recommends', async () => {
 
 test('meta-data needs no privileges, environment or external programs', async () => {
   const nobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', 'env', '-i', 'PATH=/bin'];
-  const { exit_code, stdout, stderr } = await type(...nobody, AGENT, 'meta-data', 'and', 'more');
+  const { exit_code, stdout, stderr } = await runCommand(...nobody, AGENT, 'meta-data', 'and', 'more');
   expect([exit_code, stderr]).toEqual([0, '']);
   expect(stdout).toContain('<resource-agent name="vm"');
 });
@@ -63,7 +63,7 @@ test.each([
 ])('crm_resource --validate with %s', async (_, parameters, level, code, reason) => {
   const options = parameters.flatMap((one) => ['--option', one]);
   const validate = ['crm_resource', '--validate', '--class', 'ocf', '--provider', 'kemari', '--agent', 'vm'];
-  const { exit_code, stdout, stderr } = await type(
+  const { exit_code, stdout, stderr } = await runCommand(
     'env',
     `OCF_CHECK_LEVEL=${level}`,
     ...validate,
@@ -80,9 +80,9 @@ test('the agent rejects an unknown action and ignores extra arguments', async ()
     'OCF_RESOURCE_INSTANCE=vm1',
     `OCF_RESKEY_config=${domainPath('vm1')}`,
   ];
-  expect(await type(...env, AGENT, 'migrate_to')).toMatchObject({ exit_code: 3 });
-  expect(await type(...env, AGENT, 'monitor', 'and', 'more')).toMatchObject({ exit_code: 7 });
-  expect(await type(...env, AGENT, 'stop')).toMatchObject({ exit_code: 0 });
+  expect(await runCommand(...env, AGENT, 'migrate_to')).toMatchObject({ exit_code: 3 });
+  expect(await runCommand(...env, AGENT, 'monitor', 'and', 'more')).toMatchObject({ exit_code: 7 });
+  expect(await runCommand(...env, AGENT, 'stop')).toMatchObject({ exit_code: 0 });
 });
 
 test('ocf-tester passes on a cluster with the real engine and QEMU', async () => {
@@ -106,7 +106,7 @@ test('ocf-tester passes on a cluster with the real engine and QEMU', async () =>
 
 test('kemari doctor reports a warning until its cause is fixed', async () => {
   const weak = async () => {
-    const { exit_code, stdout, stderr } = await type('kemari', 'doctor', '--json');
+    const { exit_code, stdout, stderr } = await runCommand('kemari', 'doctor', '--json');
     expect([exit_code, stderr]).toEqual([1, '']);
     const findings = JSON.parse(stdout) as { about: string; verdict: string }[];
     return findings.filter(({ verdict }) => verdict !== 'good').map(({ about }) => about);
@@ -115,7 +115,7 @@ test('kemari doctor reports a warning until its cause is fixed', async () => {
   const delay = ['--set-parameter', 'pcmk_delay_base', '--parameter-value', '2s'];
   await hosts.lab.node('n1').run(['crm_resource', '--resource', 'fence-n1', ...delay]);
   expect(await weak()).toEqual(['links']);
-  const { stdout } = await type('kemari', 'doctor');
+  const { stdout } = await runCommand('kemari', 'doctor');
   expect(stdout).toMatch(/^ok {4}fencing of n1: fence-n1 can fence n1$/m);
   expect(stdout).toMatch(/^WEAK {2}links: Corosync has one link: .+\n {6}do: add a link/m);
 });

@@ -2,95 +2,96 @@
 import { rm, truncate } from 'node:fs/promises';
 import { beforeAll, expect, test } from 'vitest';
 import { moveCommand } from '../lab/kemari/resource.js';
-import { Ledger, LEDGER_SIZE } from '../lab/traffic/ledger.js';
+import { WriteVerifier, VERIFIER_DISK_SIZE } from '../lab/traffic/write-verifier.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
-import { eachBeginsProtected } from './story.js';
+import { useProtectedGuest } from './hooks.js';
 
-const PATIENCE = { timeout_ms: 90_000 };
+const WAIT = { timeout_ms: 90_000 };
 const IMAGE = '/var/lib/vm1.img';
 
 let guest: ProtectedGuest;
 beforeAll(async () => {
   guest = await ProtectedGuest.hosts();
-  for (const node of guest.lab.nodes) await guest.lab.node(node).run(['truncate', '-s', LEDGER_SIZE, IMAGE]);
+  for (const node of guest.lab.nodes)
+    await guest.lab.node(node).run(['truncate', '-s', VERIFIER_DISK_SIZE, IMAGE]);
   await guest.create({ disk: { source: IMAGE } }, { disk_mode: 'replicated' });
 });
-eachBeginsProtected(() => guest);
+useProtectedGuest(() => guest);
 
 /** Crashes a host, writes during the outage and waits until the host has resynchronized. */
-async function outage(node: string, ledger: Ledger): Promise<void> {
+async function outage(node: string, verifier: WriteVerifier): Promise<void> {
   const { lab } = guest;
   await lab.power.crash(node);
   const survivor = guest.other(node);
   await guest.promotedOn(survivor);
   await guest.state(survivor, ['solo', 'syncing']);
-  await ledger.grows(100);
-  await waitFor(`power on ${node}`, () => lab.power.isOn(node), PATIENCE);
+  await verifier.waitForEntries(100);
+  await waitFor(`power on ${node}`, () => lab.power.isOn(node), WAIT);
   await guest.protected();
-  await ledger.grows(100);
+  await verifier.waitForEntries(100);
 }
 
 test('alternating host failures lose no writes', async () => {
   const first = await guest.primary();
-  const ledger = await Ledger.open(guest.lab);
-  await ledger.grows(100);
-  await outage(first, ledger);
-  await outage(guest.other(first), ledger);
-  await outage(first, ledger);
-  await ledger.close();
+  const verifier = await WriteVerifier.open(guest.lab);
+  await verifier.waitForEntries(100);
+  await outage(first, verifier);
+  await outage(guest.other(first), verifier);
+  await outage(first, verifier);
+  await verifier.close();
 });
 
 test('a switchover loses no writes', async () => {
   const primary = await guest.primary();
-  const ledger = await Ledger.open(guest.lab);
-  await ledger.grows(100);
+  const verifier = await WriteVerifier.open(guest.lab);
+  await verifier.waitForEntries(100);
   await guest.lab.node(primary).run(moveCommand(RESOURCE, guest.other(primary)));
   expect(await guest.protected()).toBe(guest.other(primary));
-  await ledger.grows(100);
-  await ledger.close();
+  await verifier.waitForEntries(100);
+  await verifier.close();
 });
 
 test('a shutdown leaves identical disk replicas, and the guest boots again', async () => {
   const { lab } = guest;
   const node = await guest.primary();
-  const ledger = await Ledger.open(lab);
-  await ledger.grows(100);
-  await ledger.close();
+  const verifier = await WriteVerifier.open(lab);
+  await verifier.waitForEntries(100);
+  await verifier.close();
   await lab.node(node).run(['pcs', 'resource', 'disable', `${RESOURCE}-clone`]);
-  await lab.settled(PATIENCE.timeout_ms);
+  await lab.settled(WAIT.timeout_ms);
   const sums = await Promise.all(lab.nodes.map((name) => lab.node(name).run(['sha256sum', IMAGE])));
   expect(new Set(sums).size).toBe(1);
   await lab.node(node).run(['pcs', 'resource', 'enable', `${RESOURCE}-clone`]);
   await guest.protected();
-  const next = await Ledger.open(lab);
-  expect(next.entries).toBe(ledger.entries);
+  const next = await WriteVerifier.open(lab);
+  expect(next.entries).toBe(verifier.entries);
   await next.close();
 });
 
 test('a node that lost its state blocks a boot from an older disk replica until its own disk is wiped', async () => {
   const { lab } = guest;
   const last = await guest.primary();
-  const ledger = await Ledger.open(lab);
-  await ledger.grows(100);
-  const old = ledger.entries;
+  const verifier = await WriteVerifier.open(lab);
+  await verifier.waitForEntries(100);
+  const old = verifier.entries;
   await lab.power.off(guest.other(last));
   await guest.state(last, ['solo', 'syncing']);
-  await ledger.grows(1000);
-  await ledger.close();
+  await verifier.waitForEntries(1000);
+  await verifier.close();
   await lab.power.off(last);
   await rm(lab.onDisk(last, `/var/lib/kemari/${RESOURCE}`), { recursive: true });
   await Promise.all(lab.nodes.map((node) => lab.power.on(node)));
   const why = `nothing tells whether the disks of ${RESOURCE} on ${last} are newer`;
   const asked = ['kemari', 'fence-peer', RESOURCE, '--dry-run'];
-  await waitFor(why, async () => (await lab.exec(guest.other(last), asked)).stdout.includes(why), PATIENCE);
+  await waitFor(why, async () => (await lab.exec(guest.other(last), asked)).stdout.includes(why), WAIT);
   await lab.power.off(last);
   await truncate(lab.onDisk(last, IMAGE), 0);
   await truncate(lab.onDisk(last, IMAGE), 512 << 20);
   await lab.power.on(last);
   await guest.protected();
-  const next = await Ledger.open(lab);
+  const next = await WriteVerifier.open(lab);
   expect(next.entries).toBeGreaterThanOrEqual(old);
-  expect(next.entries).toBeLessThan(ledger.entries);
+  expect(next.entries).toBeLessThan(verifier.entries);
   await next.close();
 });

@@ -6,7 +6,7 @@ import { createCommand, moveCommand } from '../lab/kemari/resource.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ClusterActions } from './cluster-actions.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
-import { eachBeginsProtected, startTraffic } from './story.js';
+import { useProtectedGuest, startTraffic } from './hooks.js';
 
 const NEVER_S = [600, 601] as const;
 
@@ -17,10 +17,10 @@ beforeAll(async () => {
   await writeDomain(lab, RESOURCE, domainXml());
   await lab.node('n1').run(createCommand(lab, RESOURCE, {}, NEVER_S));
 });
-eachBeginsProtected(() => guest);
+useProtectedGuest(() => guest);
 
 type Kill = (node: string) => Promise<void>;
-const DEATHS: readonly [string, Kill][] = [
+const CRASHES: readonly [string, Kill][] = [
   ['QEMU', (node) => guest.killQemu(node)],
   ['the engine', (node) => guest.killEngine(node)],
   [
@@ -40,7 +40,7 @@ const HANG: [string, Kill] = [
   },
 ];
 
-test.each([...DEATHS, HANG])(
+test.each([...CRASHES, HANG])(
   '%s dies on the primary: the replica is promoted before any restart',
   async (_, kill) => {
     const primary = await guest.primary();
@@ -61,7 +61,7 @@ test.each([...DEATHS, HANG])(
   },
 );
 
-test.each(DEATHS)('%s dies on the secondary: the instance restarts in place', async (_, kill) => {
+test.each(CRASHES)('%s dies on the secondary: the instance restarts in place', async (_, kill) => {
   const primary = await guest.primary();
   const secondary = guest.other(primary);
   const { engine_id } = await guest.engine(primary);

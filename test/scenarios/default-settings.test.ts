@@ -4,7 +4,7 @@ import type { Finding } from '../../src/doctor/finding.js';
 import { domainXml, writeDomain } from '../lab/kemari/domain.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest } from './protected-guest.js';
-import { startTraffic } from './story.js';
+import { startTraffic } from './hooks.js';
 
 const WAIT = { timeout_ms: 120_000, interval_ms: 500 };
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { PROJECT } from '../lab/project.js';
-import { expectNothingLeft, processesOf } from '../lab/traces.js';
+import { expectNoLeaks, processesOf } from '../lab/leaks.js';
 import { waitFor } from '../lab/wait-for.js';
 
 const GUEST_RUNS = 'send requests to the protected guest';
@@ -42,7 +42,7 @@ test('the demo cleans up after Ctrl-C', async () => {
   const { exitCode, all } = await child;
   expect(exitCode, all).toBe(130);
   expect(all).toContain('SIGINT: cleaning up');
-  await expectNothingLeft(run);
+  await expectNoLeaks(run);
   expect((await execa('ip', ['-brief', 'link'])).stdout).toBe(links);
 });
 

@@ -5,14 +5,14 @@ import { COUNTER_PORT } from '../lab/traffic/traffic.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ClusterActions } from './cluster-actions.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
-import { eachBeginsProtected, startTraffic } from './story.js';
+import { useProtectedGuest, startTraffic } from './hooks.js';
 
 let guest: ProtectedGuest;
 beforeAll(async () => {
   guest = await ProtectedGuest.hosts();
   await guest.create();
 });
-eachBeginsProtected(() => guest);
+useProtectedGuest(() => guest);
 
 test('without KVM the guest runs under TCG, and the status says why', async () => {
   const { accel, accel_reason } = await guest.engine(await guest.primary());
@@ -47,9 +47,9 @@ test('a primary QEMU crash causes a failover without fencing', async () => {
 });
 
 /** Asks the guest to reboot or power off. */
-async function leave(how: 'reboot' | 'poweroff'): Promise<void> {
-  const tell = `exec 3<>/dev/tcp/${GUEST_ADDRESS}/${COUNTER_PORT}; echo ${how} >&3; sleep 1`;
-  expect((await guest.lab.client.exec(['bash', '-c', tell])).exit_code).toBe(0);
+async function sendPowerCommand(how: 'reboot' | 'poweroff'): Promise<void> {
+  const script = `exec 3<>/dev/tcp/${GUEST_ADDRESS}/${COUNTER_PORT}; echo ${how} >&3; sleep 1`;
+  expect((await guest.lab.client.exec(['bash', '-c', script])).exit_code).toBe(0);
 }
 
 /** Waits for the first reply after a boot, which resets the counter to 1. */
@@ -57,8 +57,8 @@ async function firstAnswer(): Promise<string> {
   return waitFor(
     'the guest to boot',
     async () => {
-      const ask = `exec 3<>/dev/tcp/${GUEST_ADDRESS}/${COUNTER_PORT}; echo 1 >&3; read -r -t 3 line <&3; echo "$line"`;
-      const { stdout } = await guest.lab.client.exec(['bash', '-c', ask], { timeout_ms: 5000 });
+      const script = `exec 3<>/dev/tcp/${GUEST_ADDRESS}/${COUNTER_PORT}; echo 1 >&3; read -r -t 3 line <&3; echo "$line"`;
+      const { stdout } = await guest.lab.client.exec(['bash', '-c', script], { timeout_ms: 5000 });
       return stdout === '' ? undefined : stdout;
     },
     { timeout_ms: 120_000 },
@@ -68,7 +68,7 @@ async function firstAnswer(): Promise<string> {
 test('a promoted guest can reboot under the same engine, and is protected after it', async () => {
   const primary = await guest.primary();
   const { engine_id, generation } = await guest.engine(primary);
-  await leave('reboot');
+  await sendPowerCommand('reboot');
   expect(await firstAnswer()).toMatch(/^1 [1-9]$/);
   expect(await guest.protected()).toBe(primary);
   expect(await guest.engine(primary)).toMatchObject({ engine_id, generation });
@@ -77,7 +77,7 @@ test('a promoted guest can reboot under the same engine, and is protected after 
 test('a guest that powers off is cold-booted, not resumed from its replica', async () => {
   const { generation } = await guest.engine(await guest.primary());
   const before = await guest.hotPromotions();
-  await leave('poweroff');
+  await sendPowerCommand('poweroff');
   expect(await firstAnswer()).toMatch(/^1 [1-9]$/);
   const primary = await guest.protected();
   expect((await guest.engine(primary)).generation).toBeGreaterThan(generation);

@@ -6,14 +6,14 @@ import type { Network } from '../lab/networks.js';
 import { Traffic } from '../lab/traffic/traffic.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
-import { eachBeginsProtected, startTraffic } from './story.js';
+import { useProtectedGuest, startTraffic } from './hooks.js';
 
 let guest: ProtectedGuest;
 beforeAll(async () => {
   guest = await ProtectedGuest.hosts();
   await guest.create();
 });
-eachBeginsProtected(() => guest);
+useProtectedGuest(() => guest);
 
 const cut = async (node: string, ...networks: readonly Network[]) => {
   await Promise.all(networks.map((network) => guest.lab.power.cut(node, network)));

@@ -7,21 +7,21 @@ import { nodeAddress, nodeNumber } from '../lab/networks.js';
 import { Traffic } from '../lab/traffic/traffic.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
-import { eachBeginsProtected, startTraffic } from './story.js';
+import { useProtectedGuest, startTraffic } from './hooks.js';
 
 const SCRIPT = '/etc/kemari/is-well';
 const HOST_SCRIPT = '/etc/kemari/host-is-well';
 /** The host health script fails while this file exists. */
-const HOST_MARK = '/run/failing';
+const HOST_WARNING_FLAG = '/run/failing';
 /** The guest health script fails while this file exists. */
-const MARK = '/run/sick';
+const UNHEALTHY_FLAG = '/run/sick';
 /** The guest health script creates this file on each run. */
-const ASKED = '/run/asked';
+const RAN_FLAG = '/run/asked';
 
 let guest: ProtectedGuest;
 beforeAll(async () => {
   guest = await ProtectedGuest.hosts();
-  const script = `#!/bin/sh\n[ -n "$OCF_RESKEY_config" ] || exit 4\ntouch ${ASKED}\n! test -e ${MARK} || { echo no answer; exit 1; }\n`;
+  const script = `#!/bin/sh\n[ -n "$OCF_RESKEY_config" ] || exit 4\ntouch ${RAN_FLAG}\n! test -e ${UNHEALTHY_FLAG} || { echo no answer; exit 1; }\n`;
   const names = guest.lab.nodes
     .map((name) => `${nodeAddress('sync', nodeNumber(name))} ${name}-checkpoints\n`)
     .join('');
@@ -30,7 +30,7 @@ beforeAll(async () => {
     await node.run(['install', '-D', '-m', '755', '/dev/null', SCRIPT]);
     await node.run(['tee', SCRIPT], { input: script });
     await node.run(['install', '-D', '-m', '755', '/dev/null', HOST_SCRIPT]);
-    await node.run(['tee', HOST_SCRIPT], { input: `#!/bin/sh\n! test -e ${HOST_MARK}\n` });
+    await node.run(['tee', HOST_SCRIPT], { input: `#!/bin/sh\n! test -e ${HOST_WARNING_FLAG}\n` });
     await node.run(['tee', '-a', '/etc/hosts'], { input: names });
   }
   await guest.create(
@@ -42,10 +42,10 @@ beforeAll(async () => {
       migration_network_suffix: '-checkpoints',
     },
   );
-  const deeper = ['monitor', 'interval=7s', 'timeout=20s', 'role=Promoted', 'OCF_CHECK_LEVEL=20'];
-  await guest.lab.node('n1').run(['pcs', 'resource', 'op', 'add', RESOURCE, ...deeper]);
+  const deepMonitor = ['monitor', 'interval=7s', 'timeout=20s', 'role=Promoted', 'OCF_CHECK_LEVEL=20'];
+  await guest.lab.node('n1').run(['pcs', 'resource', 'op', 'add', RESOURCE, ...deepMonitor]);
 });
-eachBeginsProtected(() => guest);
+useProtectedGuest(() => guest);
 
 test('freeze_timeout pauses the guest and reports it as degraded until the link recovers', async () => {
   const { lab } = guest;
@@ -90,14 +90,14 @@ test('freeze_timeout pauses the guest and reports it as degraded until the link 
     },
   );
   // No level 20 monitor may run the scripts now, because they would report the paused guest as unhealthy.
-  await lab.node(primary).run(['touch', MARK]);
-  await lab.node(primary).run(['rm', '--force', ASKED]);
+  await lab.node(primary).run(['touch', UNHEALTHY_FLAG]);
+  await lab.node(primary).run(['rm', '--force', RAN_FLAG]);
   const monitored = await monitor();
   expect(monitored).toMatchObject({ exit_code: 191 });
   expect(monitored.stderr).toContain('the guest is paused');
-  expect(await lab.exec(primary, ['test', '-e', ASKED])).toMatchObject({ exit_code: 1 });
+  expect(await lab.exec(primary, ['test', '-e', RAN_FLAG])).toMatchObject({ exit_code: 1 });
   expect(await guest.supervisorLogs()).not.toContain('the guest is sick');
-  await lab.node(primary).run(['rm', MARK]);
+  await lab.node(primary).run(['rm', UNHEALTHY_FLAG]);
   expect(await guest.primary()).toBe(primary);
   await lab.power.uncut(guest.other(primary), 'sync');
   await traffic.answered(50);
@@ -105,7 +105,7 @@ test('freeze_timeout pauses the guest and reports it as degraded until the link 
   expect(await guest.protected()).toBe(primary);
   await waitFor(
     'the health script to run again',
-    async () => (await lab.exec(primary, ['test', '-e', ASKED])).exit_code === 0,
+    async () => (await lab.exec(primary, ['test', '-e', RAN_FLAG])).exit_code === 0,
     {
       timeout_ms: 60_000,
     },
@@ -120,7 +120,7 @@ test('an unhealthy guest is restarted, and its replica is not promoted', async (
   const { generation } = await guest.engine(primary);
   const everywhere = (...command: readonly string[]) =>
     Promise.all(guest.lab.nodes.map((node) => guest.lab.node(node).run(command)));
-  await everywhere('touch', MARK);
+  await everywhere('touch', UNHEALTHY_FLAG);
   const failure = await waitFor(
     'the monitor failure in crm_mon',
     async () => (await guest.lab.status(primary)).failures.find(({ exit_code }) => exit_code === 9),
@@ -135,7 +135,7 @@ test('an unhealthy guest is restarted, and its replica is not promoted', async (
     },
     { timeout_ms: 120_000 },
   );
-  await everywhere('rm', MARK);
+  await everywhere('rm', UNHEALTHY_FLAG);
   await guest.protected();
   await Traffic.guestIsUp(guest.lab);
   expect(await guest.hotPromotions()).toBe(before);
@@ -149,11 +149,11 @@ test('a host health warning causes a switchover without a failback', async () =>
   const primary = await guest.protected();
   const secondary = guest.other(primary);
   const traffic = await startTraffic(guest);
-  await guest.lab.node(primary).run(['touch', HOST_MARK]);
+  await guest.lab.node(primary).run(['touch', HOST_WARNING_FLAG]);
   await guest.promotedOn(secondary);
   await traffic.answered(100);
   expect(await guest.protected()).toBe(secondary);
   await guest.lab.settled(60_000);
   expect(await guest.primary()).toBe(secondary);
-  await guest.lab.node(primary).run(['rm', HOST_MARK]);
+  await guest.lab.node(primary).run(['rm', HOST_WARNING_FLAG]);
 });

@@ -6,7 +6,7 @@ import { Traffic } from '../lab/traffic/traffic.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ClusterActions } from './cluster-actions.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
-import { eachBeginsProtected, startTraffic } from './story.js';
+import { useProtectedGuest, startTraffic } from './hooks.js';
 import { SHELLS } from './shells.js';
 
 const MOVE_TIMEOUT_MS = 120_000;
@@ -16,12 +16,12 @@ describe.each(SHELLS)('with $name', (shell) => {
   beforeAll(async () => {
     guest = await ProtectedGuest.hosts();
     await writeDomain(guest.lab, RESOURCE, domainXml());
-    await type(shell.create(guest.lab));
+    await runCommand(shell.create(guest.lab));
     await guest.protected();
   });
-  eachBeginsProtected(() => guest);
+  useProtectedGuest(() => guest);
 
-  async function type(command: readonly string[], node = 'n1'): Promise<string> {
+  async function runCommand(command: readonly string[], node = 'n1'): Promise<string> {
     return guest.lab.node(node).run(command, { timeout_ms: MOVE_TIMEOUT_MS });
   }
 
@@ -29,7 +29,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     const traffic = await startTraffic(guest);
     const primary = await guest.primary();
     const { engine_id, generation } = await guest.engine(primary);
-    await type(shell.set('sync_mode', 'interval'));
+    await runCommand(shell.set('sync_mode', 'interval'));
     await waitFor(
       'interval on both',
       async () => {
@@ -41,7 +41,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     await traffic.answered(20);
     expect(await guest.protected()).toBe(primary);
     expect(await guest.engine(primary)).toMatchObject({ engine_id, generation });
-    await type(shell.set('sync_mode', 'adaptive'));
+    await runCommand(shell.set('sync_mode', 'adaptive'));
     await waitFor('adaptive', async () => (await guest.engine(primary)).tuning.sync_mode === 'adaptive', {
       timeout_ms: 60_000,
     });
@@ -51,7 +51,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     await waitFor(
       'the status attributes in crm_mon',
       async () => {
-        const text = await type(['crm_mon', '-1A']);
+        const text = await runCommand(['crm_mon', '-1A']);
         const words = [...text.matchAll(new RegExp(`\\* kemari-${RESOURCE}\\s*: (.*)$`, 'gm'))].map(
           ([, word]) => word?.trim(),
         );
@@ -69,7 +69,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     ] as const)
       expect(
         (
-          await type(['crm_resource', '--resource', RESOURCE, '--utilization', '--get-parameter', name])
+          await runCommand(['crm_resource', '--resource', RESOURCE, '--utilization', '--get-parameter', name])
         ).trim(),
       ).toBe(value);
   });
@@ -78,7 +78,7 @@ describe.each(SHELLS)('with $name', (shell) => {
   async function arrives(node: string, traffic: Traffic): Promise<void> {
     await guest.promotedOn(node);
     await traffic.answered(20);
-    for (const command of shell.clear()) await type(command);
+    for (const command of shell.clear()) await runCommand(command);
     await guest.lab.settled(60_000);
     expect(await guest.protected()).toBe(node);
     await traffic.answered(20);
@@ -87,7 +87,7 @@ describe.each(SHELLS)('with $name', (shell) => {
   test('a move relocates the guest, and clearing the constraint does not move it back', async () => {
     const traffic = await startTraffic(guest);
     const other = guest.other(await guest.primary());
-    await type(shell.move(other));
+    await runCommand(shell.move(other));
     await arrives(other, traffic);
   });
 
@@ -95,7 +95,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     const traffic = await startTraffic(guest);
     const primary = await guest.primary();
     const other = guest.other(primary);
-    for (const command of shell.ban(primary)) await type(command);
+    for (const command of shell.ban(primary)) await runCommand(command);
     await arrives(other, traffic);
   });
 
@@ -103,10 +103,10 @@ describe.each(SHELLS)('with $name', (shell) => {
     const traffic = await startTraffic(guest);
     const primary = await guest.primary();
     const other = guest.other(primary);
-    await type(shell.standby(primary));
+    await runCommand(shell.standby(primary));
     await guest.promotedOn(other);
     await traffic.answered(20);
-    await type(shell.online(primary));
+    await runCommand(shell.online(primary));
     expect(await guest.protected()).toBe(other);
     await traffic.answered(20);
   });
@@ -116,7 +116,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     const primary = await guest.primary();
     const secondary = guest.other(primary);
     const { engine_id } = await guest.engine(primary);
-    await type(shell.maintenance(true));
+    await runCommand(shell.maintenance(true));
     await waitFor(
       'two unmanaged instances',
       async () => {
@@ -136,7 +136,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     );
     await guest.lab.idle(primary);
     expect(await actions.list()).toEqual([]);
-    await type(shell.maintenance(false));
+    await runCommand(shell.maintenance(false));
     expect(await guest.protected()).toBe(primary);
     expect((await guest.engine(primary)).engine_id).toBe(engine_id);
     expect(await actions.list()).toEqual([`stop ${secondary}`, `start ${secondary}`]);
@@ -147,8 +147,8 @@ describe.each(SHELLS)('with $name', (shell) => {
     const traffic = await startTraffic(guest);
     const primary = await guest.primary();
     const { engine_id } = await guest.engine(primary);
-    for (const command of shell.forget()) {
-      await type(command);
+    for (const command of shell.reprobe()) {
+      await runCommand(command);
       await guest.lab.settled(60_000);
       await traffic.answered(20);
     }
@@ -187,10 +187,10 @@ describe.each(SHELLS)('with $name', (shell) => {
   test('disable shuts the guest down gracefully, and enable boots it', async () => {
     await Traffic.guestIsUp(guest.lab);
     const before = await powerButtons();
-    await type(shell.disable());
+    await runCommand(shell.disable());
     await hasEnded();
     expect(await powerButtons()).toBe(before + 1);
-    await type(shell.enable());
+    await runCommand(shell.enable());
     await guest.protected();
     await Traffic.guestIsUp(guest.lab);
   });
@@ -198,7 +198,7 @@ describe.each(SHELLS)('with $name', (shell) => {
   test('delete shuts the guest down gracefully and removes the resource', async () => {
     await Traffic.guestIsUp(guest.lab);
     const before = await powerButtons();
-    for (const command of shell.remove()) await type(command);
+    for (const command of shell.remove()) await runCommand(command);
     await hasEnded();
     expect(await powerButtons()).toBe(before + 1);
     expect((await guest.lab.status('n1')).instances.some(({ resource }) => resource === RESOURCE)).toBe(

@@ -18,7 +18,7 @@ export interface Shell {
   online(node: string): Command;
   maintenance(on: boolean): Command;
   /** Clears the operation history and probes the resource again. */
-  forget(): readonly Command[];
+  reprobe(): readonly Command[];
   disable(): Command;
   enable(): Command;
   remove(): readonly Command[];
@@ -38,7 +38,7 @@ const pcs: Shell = {
   standby: (node) => ['pcs', 'node', 'standby', node],
   online: (node) => ['pcs', 'node', 'unstandby', node],
   maintenance: (on) => ['pcs', 'property', 'set', `maintenance-mode=${String(on)}`],
-  forget: () => [
+  reprobe: () => [
     ['pcs', 'resource', 'cleanup', RESOURCE],
     ['pcs', 'resource', 'refresh', RESOURCE],
   ],
@@ -61,7 +61,7 @@ const crmsh: Shell = {
   standby: (node) => ['crm', 'node', 'standby', node],
   online: (node) => ['crm', 'node', 'online', node],
   maintenance: (on) => ['crm', '--force', 'configure', 'property', `maintenance-mode=${String(on)}`],
-  forget: () => [
+  reprobe: () => [
     ['crm', 'resource', 'cleanup', RESOURCE],
     ['crm', 'resource', 'refresh', RESOURCE],
   ],

@@ -6,7 +6,7 @@ import { domainXml, writeDomain } from '../lab/kemari/domain.js';
 import { nodeAddress, nodeNumber } from '../lab/networks.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest } from './protected-guest.js';
-import { startTraffic } from './story.js';
+import { startTraffic } from './hooks.js';
 
 const WAIT = { timeout_ms: 120_000, interval_ms: 500 };
 const readme = await readFile(new URL('../../README.md', import.meta.url), 'utf8');

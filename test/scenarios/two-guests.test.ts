@@ -4,7 +4,7 @@ import { domainXml, writeDomain } from '../lab/kemari/domain.js';
 import { createCommand, moveCommand } from '../lab/kemari/resource.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest } from './protected-guest.js';
-import { eachBeginsProtected, startTraffic } from './story.js';
+import { useProtectedGuest, startTraffic } from './hooks.js';
 
 let first: ProtectedGuest;
 let second: ProtectedGuest;
@@ -17,7 +17,7 @@ beforeAll(async () => {
   await lab.node('n1').run(createCommand(lab, 'vm2', { sync_port: '7901' }));
   await second.protected();
 });
-eachBeginsProtected(() => first);
+useProtectedGuest(() => first);
 
 /** Places the first guest on `left` and the second on `right`, and waits until both are protected. */
 async function opposite(left: string, right: string): Promise<void> {
@@ -50,7 +50,7 @@ test('both guests survive a host failure and are protected again', async () => {
 });
 
 /** Returns the number of power button events and the supervisor logs. */
-async function told(guest: ProtectedGuest): Promise<{ buttons: number; log: string }> {
+async function shutdownEvidence(guest: ProtectedGuest): Promise<{ buttons: number; log: string }> {
   const console = `/var/log/kemari/${guest.resource}.console`;
   const { lab } = guest;
   const consoles = await Promise.all(lab.nodes.map((name) => lab.node(name).run(['cat', console])));
@@ -59,7 +59,7 @@ async function told(guest: ProtectedGuest): Promise<{ buttons: number; log: stri
 
 test('stopping the cluster on both hosts shuts both guests down gracefully', async () => {
   const { lab } = first;
-  expect((await told(first)).buttons + (await told(second)).buttons).toBe(0);
+  expect((await shutdownEvidence(first)).buttons + (await shutdownEvidence(second)).buttons).toBe(0);
   // systemd stops the service with SIGTERM.
   await Promise.all(
     lab.nodes.map((name) => lab.node(name).run(['bash', '-c', 'kill -TERM $(pidof pacemakerd)'])),
@@ -71,7 +71,7 @@ test('stopping the cluster on both hosts shuts both guests down gracefully', asy
       { timeout_ms: 180_000 },
     );
   for (const guest of [first, second]) {
-    const { buttons, log } = await told(guest);
+    const { buttons, log } = await shutdownEvidence(guest);
     expect(buttons).toBe(1);
     expect(log).toContain('"the guest has powered itself off"');
     expect(log).not.toContain('like by a power cut');

@@ -1,6 +1,6 @@
 // Tests disks with a volatile write cache. Only flushed data survives a power failure.
 import { beforeAll, describe, expect, test } from 'vitest';
-import { Ledger } from '../lab/traffic/ledger.js';
+import { WriteVerifier } from '../lab/traffic/write-verifier.js';
 import { Traffic } from '../lab/traffic/traffic.js';
 import { ProtectedGuest } from './protected-guest.js';
 
@@ -14,15 +14,15 @@ describe.each([
   { disk_mode: 'shared', store: '/srv/vm1.img', source: IMAGE },
 ])('disk_mode=$disk_mode on $source', ({ disk_mode, store, source }) => {
   let guest: ProtectedGuest;
-  const type = (node: string, line: string) => guest.lab.node(node).run(['bash', '-c', line]);
+  const runCommand = (node: string, line: string) => guest.lab.node(node).run(['bash', '-c', line]);
   const serve = async (node: string): Promise<void> => {
-    await type(
+    await runCommand(
       node,
       `until nbdkit --ipaddr 127.0.0.1 --port ${PORT} --pidfile /run/nbdkit.pid --filter=delay --filter=cache file ${store} cache=writeback wdelay=200ms; do sleep 0.1; done`,
     );
     // Expose the export as a file.
     if (source === IMAGE)
-      await type(
+      await runCommand(
         node,
         `umount --lazy ${IMAGE} 2>/dev/null; touch ${IMAGE}; setsid nbdfuse ${IMAGE} --tcp 127.0.0.1 ${PORT} </dev/null >/dev/null 2>&1 & until mountpoint --quiet ${IMAGE}; do sleep 0.1; done`,
       );
@@ -31,7 +31,7 @@ describe.each([
   beforeAll(async () => {
     guest = await ProtectedGuest.hosts();
     for (const node of guest.lab.nodes) {
-      await type(node, `truncate -s 64M ${store}`);
+      await runCommand(node, `truncate -s 64M ${store}`);
       await serve(node);
     }
   });
@@ -42,12 +42,12 @@ describe.each([
     const put = `yes | head -c 1M >/run/written; ${source === IMAGE ? `dd if=/run/written of=${IMAGE} bs=64k oflag=direct conv=notrunc status=none` : `nbdcopy /run/written ${URI}`}`;
     const flush = source === IMAGE ? `sync --data ${IMAGE}` : `nbdcopy --flush /run/written ${URI}`;
     const fail = 'kill -KILL $(cat /run/nbdkit.pid)';
-    await type(node, `${put}; ${fail}`);
-    expect(await type(node, read)).toBe('\0\0\0\0');
+    await runCommand(node, `${put}; ${fail}`);
+    expect(await runCommand(node, read)).toBe('\0\0\0\0');
     await serve(node);
-    await type(node, `${put}; ${flush}; ${fail}`);
-    expect(await type(node, read)).toBe('y\ny');
-    await type(node, `truncate -s 0 ${store}; truncate -s 64M ${store}`);
+    await runCommand(node, `${put}; ${flush}; ${fail}`);
+    expect(await runCommand(node, read)).toBe('y\ny');
+    await runCommand(node, `truncate -s 0 ${store}; truncate -s 64M ${store}`);
     await serve(node);
   });
 
@@ -55,27 +55,28 @@ describe.each([
     test('a disk hang on the secondary leaves the guest running unprotected', async () => {
       await guest.create({ disk: { source } }, { disk_mode });
       const primary = await guest.protected();
-      const ledger = await Ledger.open(guest.lab);
-      await ledger.grows(10);
-      const signal = (name: string) => type(guest.other(primary), `kill -${name} $(cat /run/nbdkit.pid)`);
+      const verifier = await WriteVerifier.open(guest.lab);
+      await verifier.waitForEntries(10);
+      const signal = (name: string) =>
+        runCommand(guest.other(primary), `kill -${name} $(cat /run/nbdkit.pid)`);
       await signal('STOP');
       await guest.state(primary, ['solo', 'syncing']);
-      await ledger.grows(10);
+      await verifier.waitForEntries(10);
       await signal('CONT');
       expect(await guest.protected()).toBe(primary);
-      await ledger.close();
+      await verifier.close();
     });
 
     test('disk loss on the primary causes a failover and loses no writes', async () => {
       const primary = await guest.protected();
-      const ledger = await Ledger.open(guest.lab);
-      await ledger.grows(10);
-      await type(primary, 'kill -KILL $(cat /run/nbdkit.pid)');
+      const verifier = await WriteVerifier.open(guest.lab);
+      await verifier.waitForEntries(10);
+      await runCommand(primary, 'kill -KILL $(cat /run/nbdkit.pid)');
       await serve(primary);
       await guest.promotedOn(guest.other(primary));
-      await ledger.grows(10);
+      await verifier.waitForEntries(10);
       expect(await guest.protected()).toBe(guest.other(primary));
-      await ledger.close();
+      await verifier.close();
     });
   }
 
@@ -84,14 +85,14 @@ describe.each([
     if (disk_mode === 'shared') await guest.create({ disk: { source } }, { disk_mode });
     for (let round = 0; round < 3; round += 1) {
       await guest.protected();
-      const ledger = await Ledger.open(lab);
-      await ledger.grows(10);
+      const verifier = await WriteVerifier.open(lab);
+      await verifier.waitForEntries(10);
       await Promise.all(lab.nodes.map((node) => lab.power.off(node)));
       await Promise.all(lab.nodes.map((node) => lab.power.on(node)));
       await Promise.all(lab.nodes.map(serve));
       await guest.protected();
       await Traffic.guestIsUp(lab);
-      await ledger.leave();
+      await verifier.closeAfterOutage();
     }
   });
 });

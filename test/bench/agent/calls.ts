@@ -1,7 +1,7 @@
 // Invokes agent actions as Pacemaker's executor does.
 import * as v from 'valibot';
 import type { Place } from '../../lab/place.js';
-import { insideLab, KEMARI } from './stage.js';
+import { insideLab, KEMARI } from './fixture.js';
 import { VIRTUAL_DOMAIN } from './libvirt.js';
 
 /** A command to time. The commands run in alternating rounds. */

@@ -5,22 +5,22 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { quantile } from 'simple-statistics';
 import { PROJECT } from '../../lab/project.js';
 import { compile } from '../load/compile.js';
-import type { Findings } from '../report/findings.js';
+import type { Results } from '../report/results.js';
 import { orderOf } from '../rounds.js';
 import type { Settings } from '../settings.js';
 import { ratios } from '../statistics.js';
 import { CALLERS, callsOf, type Call, type Caller } from './calls.js';
-import type { AgentStage } from './stage.js';
-import { askSupervisor, lookAtSupervisor } from './supervisor.js';
+import type { AgentFixture } from './fixture.js';
+import { sendStatusRequests, sampleSupervisor } from './supervisor.js';
 
 /** Unmeasured calls that warm the page cache. */
 const WARM_UP_CALLS = 3;
 
 /** Times the Kemari and VirtualDomain actions in alternating rounds. */
-async function measureCalls(stage: AgentStage, settings: Settings, findings: Findings): Promise<void> {
+async function measureCalls(fixture: AgentFixture, settings: Settings, results: Results): Promise<void> {
   await mkdir(join(PROJECT, 'cache/bench'), { recursive: true });
   await compile('times', join(PROJECT, 'cache/bench'));
-  const host = stage.lab.node(stage.primary);
+  const host = fixture.lab.node(fixture.primary);
   for (const caller of CALLERS) await callsOf(host, caller, WARM_UP_CALLS);
   const rounds = new Map<Caller['name'], Call[][]>(CALLERS.map(({ name }) => [name, []]));
   for (let round = 0; round < settings.rounds; round += 1) {
@@ -35,57 +35,61 @@ async function measureCalls(stage: AgentStage, settings: Settings, findings: Fin
       ),
     );
   const row = (what: string, name: Caller['name']): readonly [wall: number, cpu: number] => {
-    const wall = findings.alone(`${what}: p50`, 'ms', of(name, 'wall_ms', 0.5)).median;
-    const cpu = findings.alone(`${what}: CPU time, p50`, 'ms', of(name, 'cpu_ms', 0.5)).median;
-    findings.alone(`${what}: p99`, 'ms', of(name, 'wall_ms', 0.99));
+    const wall = results.record(`${what}: p50`, 'ms', of(name, 'wall_ms', 0.5)).median;
+    const cpu = results.record(`${what}: CPU time, p50`, 'ms', of(name, 'cpu_ms', 0.5)).median;
+    results.record(`${what}: p99`, 'ms', of(name, 'wall_ms', 0.99));
     return [wall, cpu];
   };
   const [monitor, monitorCpu] = row('ocf:kemari:vm monitor', 'monitor');
   const [virtualDomain] = row('ocf:heartbeat:VirtualDomain monitor', 'VirtualDomain');
   const [metaData] = row('ocf:kemari:vm meta-data', 'meta-data');
   const [node] = row('Node.js startup', 'node');
-  findings.figure('monitor_ms', monitor);
-  findings.figure('monitor_cpu_ms', monitorCpu);
-  findings.figure(
+  results.figure('monitor_ms', monitor);
+  results.figure('monitor_cpu_ms', monitorCpu);
+  results.figure(
     'monitor_of_virtualdomain',
     ratios(of('monitor', 'wall_ms', 0.5), of('VirtualDomain', 'wall_ms', 0.5)).median,
   );
-  findings.figure('virtualdomain_ms', virtualDomain);
-  findings.figure('metadata_ms', metaData);
-  findings.figure('node_ms', node);
+  results.figure('virtualdomain_ms', virtualDomain);
+  results.figure('metadata_ms', metaData);
+  results.figure('node_ms', node);
 }
 
 /** Measures supervisor memory after many requests, and CPU use with an idle guest. Reports the worse node. */
-async function measureSupervisors(stage: AgentStage, settings: Settings, findings: Findings): Promise<void> {
-  const hosts = [stage.primary, stage.secondary].map((name) => stage.lab.node(name));
-  for (const host of hosts) await askSupervisor(host, settings.agent_questions);
+async function measureSupervisors(
+  fixture: AgentFixture,
+  settings: Settings,
+  results: Results,
+): Promise<void> {
+  const hosts = [fixture.primary, fixture.secondary].map((name) => fixture.lab.node(name));
+  for (const host of hosts) await sendStatusRequests(host, settings.agent_requests);
   const started = process.hrtime.bigint();
-  const before = await Promise.all(hosts.map(lookAtSupervisor));
-  await sleep(settings.agent_rest_ms);
-  const after = await Promise.all(hosts.map(lookAtSupervisor));
+  const before = await Promise.all(hosts.map(sampleSupervisor));
+  await sleep(settings.agent_idle_ms);
+  const after = await Promise.all(hosts.map(sampleSupervisor));
   const seconds = Number(process.hrtime.bigint() - started) / 1e9;
   const percents = after.map(
     ({ cpu_seconds }, index) => ((cpu_seconds - (before[index]?.cpu_seconds ?? NaN)) / seconds) * 100,
   );
   const resident = after.map(({ resident_mib }) => resident_mib);
-  findings.alone('supervisors: RSS', 'MiB', resident);
-  findings.alone(
+  results.record('supervisors: RSS', 'MiB', resident);
+  results.record(
     'supervisors: PSS',
     'MiB',
     after.map((one) => one.proportional_mib),
   );
-  findings.alone('supervisors: idle CPU', '%', percents);
-  findings.figure('supervisor_mib', Math.max(...resident));
-  findings.figure('supervisor_cpu_percent', Math.max(...percents));
+  results.record('supervisors: idle CPU', '%', percents);
+  results.figure('supervisor_mib', Math.max(...resident));
+  results.figure('supervisor_cpu_percent', Math.max(...percents));
 }
 
-export interface AgentMeasure {
+export interface AgentBenchmark {
   readonly name: string;
   readonly title: string;
-  readonly run: (stage: AgentStage, settings: Settings, findings: Findings) => Promise<void>;
+  readonly run: (fixture: AgentFixture, settings: Settings, results: Results) => Promise<void>;
 }
 
-export const AGENT: readonly AgentMeasure[] = [
+export const AGENT: readonly AgentBenchmark[] = [
   {
     name: 'agent-calls',
     title: 'monitor and meta-data, compared with VirtualDomain',

@@ -1,7 +1,7 @@
 // Measures the resource usage of a supervisor that serves only monitor requests.
 import * as v from 'valibot';
 import type { Place } from '../../lab/place.js';
-import { RESOURCE } from './stage.js';
+import { RESOURCE } from './fixture.js';
 
 /** Clock ticks of /proc/PID/stat per second (USER_HZ of x86). */
 const TICKS_PER_SECOND = 100;
@@ -16,18 +16,18 @@ export interface SupervisorUsage {
   readonly proportional_mib: number;
 }
 
-export async function lookAtSupervisor(host: Place): Promise<SupervisorUsage> {
+export async function sampleSupervisor(host: Place): Promise<SupervisorUsage> {
   const { supervisor } = v.parse(record, await host.run(['cat', `/run/kemari/${RESOURCE}/processes.json`]));
   const files = ['stat', 'status', 'smaps_rollup'].map((name) => `/proc/${supervisor.pid}/${name}`);
   return parseSupervisorUsage(await host.run(['cat', ...files]));
 }
 
 /** Sends status requests to the supervisor to simulate many monitor actions. */
-export async function askSupervisor(host: Place, questions: number): Promise<void> {
+export async function sendStatusRequests(host: Place, requests: number): Promise<void> {
   const program = `
     use IO::Socket::UNIX;
     my $socket = IO::Socket::UNIX->new(Peer => '/run/kemari/${RESOURCE}/supervisor.sock') or die;
-    for (1..${questions}) {
+    for (1..${requests}) {
       print $socket '{"v":1,"id":1,"command":"status"}' . "\\n";
       my $answer = <$socket>;
       die $answer unless $answer =~ /"ok":/;

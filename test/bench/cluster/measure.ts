@@ -3,10 +3,10 @@ import { quantile } from 'simple-statistics';
 import type { Lab } from '../../lab/lab.js';
 import type { LabOptions } from '../../lab/settings.js';
 import { moveCommand } from '../../lab/kemari/resource.js';
-import { judgeConnection } from '../../lab/traffic/answers.js';
+import { assertConnectionIntact } from '../../lab/traffic/answers.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { ProtectedGuest } from '../../scenarios/protected-guest.js';
-import type { Findings } from '../report/findings.js';
+import type { Results } from '../report/results.js';
 import type { Settings } from '../settings.js';
 
 /** The shortest Corosync timeouts that are reliable on an idle network. */
@@ -34,22 +34,22 @@ async function gapOf(guest: ProtectedGuest, happen: (primary: string) => Promise
   await guest.promotedOn(guest.other(primary));
   await traffic.answered(50);
   const gap_ms = traffic.answers.longestGap_ms(began_ms, Date.now());
-  judgeConnection(await traffic.stop());
+  assertConnectionIntact(await traffic.stop());
   return gap_ms;
 }
 
-async function measureFailovers(settings: Settings, findings: Findings): Promise<void> {
+async function measureFailovers(settings: Settings, results: Results): Promise<void> {
   await withGuest(FAST, async (guest) => {
     const gaps: number[] = [];
     for (let round = 0; round < settings.failovers; round += 1)
       gaps.push(await gapOf(guest, (primary) => guest.lab.power.crash(primary)));
-    findings.alone('power failure to first reply', 'ms', gaps);
-    findings.figure('failover_p50_ms', quantile(gaps, 0.5));
-    findings.figure('failover_p95_ms', quantile(gaps, 0.95));
+    results.record('power failure to first reply', 'ms', gaps);
+    results.figure('failover_p50_ms', quantile(gaps, 0.5));
+    results.figure('failover_p95_ms', quantile(gaps, 0.95));
   });
 }
 
-async function measureMoves(settings: Settings, findings: Findings): Promise<void> {
+async function measureMoves(settings: Settings, results: Results): Promise<void> {
   await withGuest(FAST, async (guest) => {
     const gaps: number[] = [];
     for (let round = 0; round < settings.moves; round += 1) {
@@ -57,9 +57,9 @@ async function measureMoves(settings: Settings, findings: Findings): Promise<voi
         guest.lab.node(primary).run(moveCommand(guest.resource, guest.other(primary)));
       gaps.push(await gapOf(guest, move));
     }
-    findings.alone('switchover downtime', 'ms', gaps);
-    findings.alone('switchover downtime, p95', 'ms', [quantile(gaps, 0.95)]);
-    findings.figure('move_p50_ms', quantile(gaps, 0.5));
+    results.record('switchover downtime', 'ms', gaps);
+    results.record('switchover downtime, p95', 'ms', [quantile(gaps, 0.95)]);
+    results.figure('move_p50_ms', quantile(gaps, 0.5));
   });
 }
 
@@ -75,7 +75,7 @@ async function spin(lab: Lab, span_ms: number): Promise<void> {
 }
 
 /** Counts fencing actions and promotions under CPU load. */
-async function measureBurden(settings: Settings, findings: Findings): Promise<void> {
+async function measureContention(settings: Settings, results: Results): Promise<void> {
   await withGuest({ token_ms: 1000 }, async (guest) => {
     const { lab } = guest;
     const fenced: string[] = [];
@@ -84,20 +84,20 @@ async function measureBurden(settings: Settings, findings: Findings): Promise<vo
     });
     const promotions = await guest.promotions();
     const traffic = await Traffic.start(lab);
-    await spin(lab, settings.burden_ms);
+    await spin(lab, settings.contention_ms);
     await traffic.answered(50);
-    judgeConnection(await traffic.stop());
-    findings.figure('false_failovers', fenced.length + (await guest.promotions()) - promotions);
+    assertConnectionIntact(await traffic.stop());
+    results.figure('false_failovers', fenced.length + (await guest.promotions()) - promotions);
   });
 }
 
-export interface ClusterMeasure {
+export interface ClusterBenchmark {
   readonly name: string;
   readonly title: string;
-  readonly run: (settings: Settings, findings: Findings) => Promise<void>;
+  readonly run: (settings: Settings, results: Results) => Promise<void>;
 }
 
-export const CLUSTER: readonly ClusterMeasure[] = [
+export const CLUSTER: readonly ClusterBenchmark[] = [
   {
     name: 'cluster-failover',
     title: 'failover after power loss (token 300 ms, consensus 150 ms)',
@@ -107,6 +107,6 @@ export const CLUSTER: readonly ClusterMeasure[] = [
   {
     name: 'cluster-burden',
     title: 'false failovers under CPU load (token 1000 ms)',
-    run: measureBurden,
+    run: measureContention,
   },
 ];

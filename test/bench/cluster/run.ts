@@ -1,14 +1,14 @@
 // Runs the cluster benchmarks, each on a new cluster.
-import type { Narrator } from '../../scenarios/demo/narrator.js';
+import type { Reporter } from '../../scenarios/demo/reporter.js';
 import { isWanted, type Arguments } from '../arguments.js';
-import { Attempts } from '../attempts.js';
+import { BenchmarkRunner } from '../runner.js';
 import type { Run } from '../run.js';
 import { CLUSTER } from './measure.js';
 
-export async function measureCluster(wanted: Arguments, narrator: Narrator): Promise<Run> {
-  const attempts = new Attempts(narrator);
+export async function measureCluster(wanted: Arguments, reporter: Reporter): Promise<Run> {
+  const runner = new BenchmarkRunner(reporter);
   for (const measure of CLUSTER.filter(({ name }) => isWanted(wanted, name)))
-    await attempts.make(measure, (findings) => measure.run(wanted.settings, findings));
-  const { findings, failures } = attempts;
-  return { findings, failures, accel: undefined };
+    await runner.make(measure, (results) => measure.run(wanted.settings, results));
+  const { results, failures } = runner;
+  return { results, failures, accel: undefined };
 }

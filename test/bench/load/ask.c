@@ -1,7 +1,7 @@
 /*
  * ask: keeps one request outstanding on each connection. A reply must be as long as its request.
  * Prints one JSON object with the reply count, the measured duration and the round-trip time quantiles.
- * usage: ask ADDRESS PORT CONNECTIONS WARM-UP-MS MEASURED-MS QUESTION
+ * usage: ask ADDRESS PORT CONNECTIONS WARM-UP-MS MEASURED-MS REQUEST
  */
 #define _GNU_SOURCE
 #include <poll.h>
@@ -11,37 +11,37 @@
 
 #include "clock.h"
 
-enum { CONNECTIONS_MAX = 256, QUESTION_BYTES_MAX = 4096, ROUND_TRIPS_MAX = 1 << 22, SILENCE_MAX_MS = 30000 };
+enum { CONNECTIONS_MAX = 256, REQUEST_BYTES_MAX = 4096, ROUND_TRIPS_MAX = 1 << 22, SILENCE_MAX_MS = 30000 };
 
-struct asker {
-	long asked_us;
+struct client {
+	long sent_us;
 	size_t wanted_bytes;
 };
 
-static struct asker askers[CONNECTIONS_MAX];
+static struct client clients[CONNECTIONS_MAX];
 static struct pollfd polled[CONNECTIONS_MAX];
 static unsigned round_trips_us[ROUND_TRIPS_MAX];
 static size_t round_trips;
 
-static void ask(int number, const char *question, size_t bytes)
+static void ask(int number, const char *request, size_t bytes)
 {
-	askers[number] = (struct asker){ .asked_us = clock_us(), .wanted_bytes = bytes };
-	if (write(polled[number].fd, question, bytes) != (ssize_t)bytes)
+	clients[number] = (struct client){ .sent_us = clock_us(), .wanted_bytes = bytes };
+	if (write(polled[number].fd, request, bytes) != (ssize_t)bytes)
 		die("failed to send a request");
 }
 
 /* Reads the available data. Returns 1 when the reply is complete. */
 static int answered(int number)
 {
-	char buffer[QUESTION_BYTES_MAX];
-	ssize_t got = read(polled[number].fd, buffer, askers[number].wanted_bytes);
+	char buffer[REQUEST_BYTES_MAX];
+	ssize_t got = read(polled[number].fd, buffer, clients[number].wanted_bytes);
 
 	if (got < 0)
 		die("failed to read a reply");
 	if (got == 0)
 		give_up("the guest closed the connection");
-	askers[number].wanted_bytes -= (size_t)got;
-	return askers[number].wanted_bytes == 0;
+	clients[number].wanted_bytes -= (size_t)got;
+	return clients[number].wanted_bytes == 0;
 }
 
 static int by_size(const void *left, const void *right)
@@ -58,26 +58,26 @@ static unsigned quantile(double share)
 
 int main(int argc, char **argv)
 {
-	static char question[QUESTION_BYTES_MAX];
+	static char request[REQUEST_BYTES_MAX];
 	int connections;
 	size_t bytes;
 	long begin_us, end_us, now_us;
 
 	if (argc != 7 || (connections = atoi(argv[3])) < 1 || connections > CONNECTIONS_MAX ||
-	    (bytes = strlen(argv[6])) < 1 || bytes + 1 > sizeof question) {
-		fprintf(stderr, "usage: ask ADDRESS PORT CONNECTIONS WARM-UP-MS MEASURED-MS QUESTION\n");
+	    (bytes = strlen(argv[6])) < 1 || bytes + 1 > sizeof request) {
+		fprintf(stderr, "usage: ask ADDRESS PORT CONNECTIONS WARM-UP-MS MEASURED-MS REQUEST\n");
 		return 2;
 	}
 	/* Exit with the parent process that entered the namespace. */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
-	memcpy(question, argv[6], bytes);
-	question[bytes++] = '\n';
+	memcpy(request, argv[6], bytes);
+	request[bytes++] = '\n';
 	for (int i = 0; i < connections; i++)
 		polled[i] = (struct pollfd){ .fd = connection(argv[1], argv[2]), .events = POLLIN };
 	begin_us = clock_us() + atol(argv[4]) * 1000;
 	end_us = begin_us + atol(argv[5]) * 1000;
 	for (int i = 0; i < connections; i++)
-		ask(i, question, bytes);
+		ask(i, request, bytes);
 	while ((now_us = clock_us()) < end_us) {
 		int ready = poll(polled, (nfds_t)connections, SILENCE_MAX_MS);
 		if (ready < 0 && errno != EINTR)
@@ -89,8 +89,8 @@ int main(int argc, char **argv)
 				continue;
 			now_us = clock_us();
 			if (now_us >= begin_us && now_us < end_us && round_trips < ROUND_TRIPS_MAX)
-				round_trips_us[round_trips++] = (unsigned)(now_us - askers[i].asked_us);
-			ask(i, question, bytes);
+				round_trips_us[round_trips++] = (unsigned)(now_us - clients[i].sent_us);
+			ask(i, request, bytes);
 		}
 	}
 	if (!round_trips)

@@ -35,7 +35,7 @@ static void ping(int descriptor, const struct sockaddr_in *guest)
 }
 
 /* Reads one frame. Returns 2 for a ping reply, 1 for any other guest frame and 0 otherwise. */
-static int guests_own(int descriptor, const unsigned char *mac)
+static int classify_frame(int descriptor, const unsigned char *mac)
 {
 	ssize_t bytes = recv(descriptor, frame, sizeof frame, MSG_DONTWAIT);
 	unsigned type = (unsigned)frame[12] << 8 | frame[13];
@@ -50,7 +50,7 @@ static int guests_own(int descriptor, const unsigned char *mac)
 static void watch(int packets, int pings, const struct sockaddr_in *guest, const unsigned char *mac)
 {
 	struct pollfd waiting = { .fd = packets, .events = POLLIN };
-	struct timespec patience = { 0 };
+	struct timespec timeout = { 0 };
 	long begin_us = clock_us(), pinged_us = 0, now_us;
 	int kind = 0, frames = 0;
 
@@ -63,10 +63,10 @@ static void watch(int packets, int pings, const struct sockaddr_in *guest, const
 			ping(pings, guest);
 			pinged_us = now_us;
 		}
-		patience.tv_nsec = (pinged_us + PING_EVERY_US - now_us) * 1000;
-		if (ppoll(&waiting, 1, &patience, NULL) <= 0)
+		timeout.tv_nsec = (pinged_us + PING_EVERY_US - now_us) * 1000;
+		if (ppoll(&waiting, 1, &timeout, NULL) <= 0)
 			continue;
-		kind = guests_own(packets, mac);
+		kind = classify_frame(packets, mac);
 		now_us = clock_us();
 		if (kind && frames < FRAMES_MAX)
 			printf("%s%ld", frames++ ? "," : "", now_us);
@@ -77,9 +77,9 @@ static void watch(int packets, int pings, const struct sockaddr_in *guest, const
 int main(int argc, char **argv)
 {
 	unsigned char mac[ETH_ALEN];
-	struct sockaddr_ll place = { .sll_family = AF_PACKET, .sll_protocol = htons(ETH_P_ALL) };
+	struct sockaddr_ll interface = { .sll_family = AF_PACKET, .sll_protocol = htons(ETH_P_ALL) };
 	struct sockaddr_in guest = { .sin_family = AF_INET };
-	char told[16];
+	char trigger[16];
 	int packets, pings;
 
 	if (argc != 4 || inet_pton(AF_INET, argv[3], &guest.sin_addr) != 1 ||
@@ -88,12 +88,12 @@ int main(int argc, char **argv)
 		fprintf(stderr, "usage: await INTERFACE MAC ADDRESS\n");
 		return 2;
 	}
-	place.sll_ifindex = (int)if_nametoindex(argv[1]);
+	interface.sll_ifindex = (int)if_nametoindex(argv[1]);
 	packets = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, htons(ETH_P_ALL));
 	pings = socket(AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_ICMP);
-	if (!place.sll_ifindex || packets < 0 || pings < 0 || bind(packets, (struct sockaddr *)&place, sizeof place))
+	if (!interface.sll_ifindex || packets < 0 || pings < 0 || bind(packets, (struct sockaddr *)&interface, sizeof interface))
 		die("failed to capture on the interface");
-	while (read(STDIN_FILENO, told, sizeof told) > 0) {
+	while (read(STDIN_FILENO, trigger, sizeof trigger) > 0) {
 		/* Discard frames that arrived before the trigger. */
 		while (recv(packets, frame, sizeof frame, MSG_DONTWAIT) >= 0)
 			;

@@ -7,15 +7,15 @@ import { echo } from './echo.js';
 import { interval, intervalServices } from './interval.js';
 import { layout } from './layout.js';
 import { modes, servicesInModes } from './modes.js';
-import type { GuestMeasure, OwnMeasure } from './measure.js';
+import type { GuestBenchmark, StandaloneBenchmark } from './benchmark.js';
 import { pause } from './pause.js';
 import { promote } from './promote.js';
 import { scan } from './scan.js';
 import { bulkTransfer, http, redis } from './services.js';
 
-export const OWN: readonly OwnMeasure[] = [scan, layout];
-export const ON_SMALL: readonly GuestMeasure[] = [pause, echo, cpu, interval, dirty, modes, promote];
-export const ON_DEBIAN: readonly GuestMeasure[] = [
+export const STANDALONE: readonly StandaloneBenchmark[] = [scan, layout];
+export const ON_SMALL: readonly GuestBenchmark[] = [pause, echo, cpu, interval, dirty, modes, promote];
+export const ON_DEBIAN: readonly GuestBenchmark[] = [
   bulkTransfer,
   http,
   redis,
@@ -23,8 +23,12 @@ export const ON_DEBIAN: readonly GuestMeasure[] = [
   servicesInModes,
   baseline,
 ];
-export const ON_DISK: readonly GuestMeasure[] = [sharedDisk];
-export const ON_COPIES: readonly GuestMeasure[] = [copiedDisk, resync];
-export const NAMES: readonly string[] = [...OWN, ...ON_SMALL, ...ON_DEBIAN, ...ON_DISK, ...ON_COPIES].map(
-  ({ name }) => name,
-);
+export const ON_DISK: readonly GuestBenchmark[] = [sharedDisk];
+export const ON_COPIES: readonly GuestBenchmark[] = [copiedDisk, resync];
+export const NAMES: readonly string[] = [
+  ...STANDALONE,
+  ...ON_SMALL,
+  ...ON_DEBIAN,
+  ...ON_DISK,
+  ...ON_COPIES,
+].map(({ name }) => name);

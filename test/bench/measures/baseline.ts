@@ -1,21 +1,21 @@
 // Measures initial sync throughput. Fills guest memory with unique pages, restarts the secondary and counts the bytes
 // that it receives until the replica is complete.
-import { tell } from '../loads.js';
-import { repeated, type GuestMeasure } from './measure.js';
+import { sendCommands } from '../loads.js';
+import { repeated, type GuestBenchmark } from './benchmark.js';
 
 /** Leaves the rest of the guest's 1 GiB for its own programs. */
 const FILL_MIB = 640;
 
-export const baseline: GuestMeasure = {
+export const baseline: GuestBenchmark = {
   name: 'baseline',
   title: 'initial sync of a 1 GiB guest',
   on: 'debian',
-  async run({ yard, pair }, settings, findings) {
-    const [filled] = await tell(yard, pair.address, [`fill ${FILL_MIB}`]);
+  async run({ testbed, pair }, settings, results) {
+    const [filled] = await sendCommands(testbed, pair.address, [`fill ${FILL_MIB}`]);
     if (filled?.number !== FILL_MIB) throw new Error(`the guest failed to fill ${FILL_MIB} MiB of memory`);
     const rates = await repeated(settings.heavy_rounds, async () => {
       await pair.killSecondary();
-      const host = yard.host(pair.primary.host === 'n1' ? 'n2' : 'n1');
+      const host = testbed.host(pair.primary.host === 'n1' ? 'n2' : 'n1');
       const received = async (): Promise<number> =>
         Number(await host.run(['cat', '/sys/class/net/sync/statistics/rx_bytes']));
       const before = await received();
@@ -26,6 +26,6 @@ export const baseline: GuestMeasure = {
       const elapsed_ms = (times_ms.get('InSync') ?? NaN) - (times_ms.get('Receiving') ?? NaN);
       return bytes / elapsed_ms / 1e6;
     });
-    findings.figure('baseline_gbps', findings.alone('initial sync', 'GB/s', rates).median);
+    results.figure('baseline_gbps', results.record('initial sync', 'GB/s', rates).median);
   },
 };

@@ -4,20 +4,25 @@ import { execa } from 'execa';
 import * as v from 'valibot';
 import { alternate } from '../rounds.js';
 import type { Settings } from '../settings.js';
-import type { Stage } from '../stage.js';
-import type { Yard } from '../yard/yard.js';
+import type { Fixture } from '../fixture.js';
+import type { Testbed } from '../testbed/testbed.js';
 import type { FieldName } from '../report/fields.js';
-import type { Findings } from '../report/findings.js';
-import type { GuestMeasure } from './measure.js';
+import type { Results } from '../report/results.js';
+import type { GuestBenchmark } from './benchmark.js';
 
 const SHELL_PORT = 7022;
 const TOOL_MARGIN_MS = 60_000;
 
 /** Runs a line in the guest's shell and returns all that it prints. */
-export function inGuest(yard: Yard, address: string, line: string, timeout_ms: number): Promise<string> {
+export function inGuest(
+  testbed: Testbed,
+  address: string,
+  line: string,
+  timeout_ms: number,
+): Promise<string> {
   const script = 'exec 3<>"/dev/tcp/$0/$1"; echo "$2; exit" >&3; cat <&3';
   const command = ['bash', '-c', script, address, String(SHELL_PORT), line];
-  return yard.client.run(command, { timeout_ms: timeout_ms + TOOL_MARGIN_MS });
+  return testbed.client.run(command, { timeout_ms: timeout_ms + TOOL_MARGIN_MS });
 }
 
 const way = v.object({ iops: v.number(), bw_bytes: v.number() });
@@ -40,12 +45,12 @@ export function parseFio(output: string, side: 'read' | 'write', unit: 'iops' | 
   return unit === 'iops' ? iops : bw_bytes / 1e6;
 }
 
-async function fio(yard: Yard, settings: Settings, address: string, job: Job): Promise<number> {
+async function fio(testbed: Testbed, settings: Settings, address: string, job: Job): Promise<number> {
   const [side, unit, how] = JOBS[job];
   const times = `--ramp_time=${settings.warm_up_ms}ms --runtime=${settings.measured_ms}ms --time_based`;
   const file = '--filename=/var/lib/fio --size=64M --ioengine=libaio --direct=1';
   const line = `fio --name=bench ${file} ${how} ${times} --output-format=json`;
-  return parseFio(await inGuest(yard, address, line, settings.measured_ms), side, unit);
+  return parseFio(await inGuest(testbed, address, line, settings.measured_ms), side, unit);
 }
 
 /** Transactions per second, as pgbench counts them. */
@@ -55,59 +60,58 @@ export function parsePgbench(output: string): number {
   return Number(rate);
 }
 
-async function pgbench(yard: Yard, settings: Settings, address: string): Promise<number> {
+async function pgbench(testbed: Testbed, settings: Settings, address: string): Promise<number> {
   // An emulated guest completes only tens of transactions per second.
   const seconds = Math.max(3, Math.round(settings.measured_ms / 1000));
   const line = `pgbench -U postgres -n -c 4 -T ${seconds} postgres 2>&1`;
-  return parsePgbench(await inGuest(yard, address, line, settings.measured_ms));
+  return parsePgbench(await inGuest(testbed, address, line, settings.measured_ms));
 }
 
 /** Returns the protected/unprotected ratio. Also records a comparison with blockdev-mirror, if measured. */
 function compared(
-  findings: Findings,
+  results: Results,
   what: string,
   unit: string,
   found: ReadonlyMap<string, readonly number[]>,
 ): number {
-  const { median } = findings.compared(what, unit, found);
+  const { median } = results.compared(what, unit, found);
   const mirrored = found.get('mirrored');
-  if (mirrored) findings.over('… relative to blockdev-mirror', unit, found.get('guarded') ?? [], mirrored);
+  if (mirrored) results.over('… relative to blockdev-mirror', unit, found.get('guarded') ?? [], mirrored);
   return median;
 }
 
 async function measureDisks(
-  { yard, subjects }: Stage,
+  { testbed, subjects }: Fixture,
   settings: Settings,
-  findings: Findings,
+  results: Results,
 ): Promise<Readonly<Record<Job | 'pgbench', number>>> {
   const medians: Partial<Record<Job | 'pgbench', number>> = {};
   for (const job of Object.keys(JOBS) as Job[]) {
     const found = await alternate(settings.disk_rounds, subjects, ({ address }) =>
-      fio(yard, settings, address, job),
+      fio(testbed, settings, address, job),
     );
-    medians[job] = compared(findings, job, JOBS[job][1], found);
+    medians[job] = compared(results, job, JOBS[job][1], found);
   }
   await alternate(1, subjects, ({ address }) =>
-    inGuest(yard, address, 'pgbench -U postgres -i -q postgres 2>&1', TOOL_MARGIN_MS),
+    inGuest(testbed, address, 'pgbench -U postgres -i -q postgres 2>&1', TOOL_MARGIN_MS),
   );
   const found = await alternate(settings.disk_rounds, subjects, ({ address }) =>
-    pgbench(yard, settings, address),
+    pgbench(testbed, settings, address),
   );
-  medians.pgbench = compared(findings, 'pgbench, 4 clients', 'transactions/s', found);
+  medians.pgbench = compared(results, 'pgbench, 4 clients', 'transactions/s', found);
   return medians as Readonly<Record<Job | 'pgbench', number>>;
 }
 
 type Wanted = Partial<Record<FieldName, Job | 'pgbench'>>;
 
 /** Defines a disk benchmark. `wanted` maps each metric to the workload that provides its median ratio. */
-function diskMeasure(measure: Pick<GuestMeasure, 'name' | 'title' | 'on'>, wanted: Wanted): GuestMeasure {
+function diskMeasure(measure: Pick<GuestBenchmark, 'name' | 'title' | 'on'>, wanted: Wanted): GuestBenchmark {
   return {
     ...measure,
     isLong: true,
-    async run(stage, settings, findings) {
-      const medians = await measureDisks(stage, settings, findings);
-      for (const [figure, load] of Object.entries(wanted))
-        findings.figure(figure as FieldName, medians[load]);
+    async run(fixture, settings, results) {
+      const medians = await measureDisks(fixture, settings, results);
+      for (const [figure, load] of Object.entries(wanted)) results.figure(figure as FieldName, medians[load]);
     },
   };
 }
@@ -135,11 +139,11 @@ const WRITTEN_MIB = 512;
 const WANTED_MBPS = 500;
 
 /** Returns the time to restore protection after the guest has written `written_MiB` without a replica. */
-async function resyncTime_ms({ yard, pair }: Stage, written_MiB: number): Promise<number> {
+async function resyncTime_ms({ testbed, pair }: Fixture, written_MiB: number): Promise<number> {
   await pair.killSecondary();
-  await pair.goAlone();
+  await pair.runUnprotected();
   const write = `dd if=/dev/urandom of=/var/lib/written bs=1M count=${written_MiB} oflag=direct conv=notrunc 2>/dev/null`;
-  await inGuest(yard, pair.address, write, TOOL_MARGIN_MS);
+  await inGuest(testbed, pair.address, write, TOOL_MARGIN_MS);
   await pair.protect();
   const times = await pair.primary.stateTimes_ms();
   return (times.get('Protected') ?? NaN) - (times.get('Syncing') ?? NaN);
@@ -157,23 +161,23 @@ async function copiedByDd_mbps(run: string): Promise<number> {
   return (WRITTEN_MIB * 2 ** 20 * 1000) / Number(process.hrtime.bigint() - began);
 }
 
-export const resync: GuestMeasure = {
+export const resync: GuestBenchmark = {
   name: 'resync',
   title: 'disk resync after unprotected writes',
   on: 'copies',
   isLong: true,
-  async run(stage, settings, findings) {
+  async run(fixture, settings, results) {
     const speeds: number[] = [];
     const disk: number[] = [];
     for (let round = 0; round < settings.heavy_rounds; round += 1) {
       // Subtract the RAM transfer, which has its own metric.
-      const ram_ms = await resyncTime_ms(stage, 0);
-      const all_ms = await resyncTime_ms(stage, WRITTEN_MIB);
+      const ram_ms = await resyncTime_ms(fixture, 0);
+      const all_ms = await resyncTime_ms(fixture, WRITTEN_MIB);
       speeds.push((WRITTEN_MIB * 2 ** 20) / 1000 / (all_ms - ram_ms));
-      disk.push(await copiedByDd_mbps(stage.yard.run));
+      disk.push(await copiedByDd_mbps(fixture.testbed.run));
     }
-    findings.figure('resync_mbps', findings.alone('disk resync', 'MB/s', speeds).median);
-    const { median } = findings.alone('dd copy of the same size', 'MB/s', disk);
-    findings.figure('disk_mbps', Math.min(median, WANTED_MBPS));
+    results.figure('resync_mbps', results.record('disk resync', 'MB/s', speeds).median);
+    const { median } = results.record('dd copy of the same size', 'MB/s', disk);
+    results.figure('disk_mbps', Math.min(median, WANTED_MBPS));
   },
 };

@@ -1,17 +1,17 @@
 // Compares the `adaptive` sync mode, which batches output, with `event`, which checkpoints on each output.
-import { ECHO_PORT, ask, bulk, http, redis } from '../loads.js';
+import { ECHO_PORT, measureRequests, bulk, http, redis } from '../loads.js';
 import { alternate, type Subject } from '../rounds.js';
 import type { Settings } from '../settings.js';
-import type { Stage } from '../stage.js';
-import type { Findings } from '../report/findings.js';
-import { ECHO_CONNECTIONS, ECHO_QUESTION, connectionsOf } from './echo.js';
-import type { GuestMeasure } from './measure.js';
+import type { Fixture } from '../fixture.js';
+import type { Results } from '../report/results.js';
+import { ECHO_CONNECTIONS, ECHO_REQUEST, connectionsOf } from './echo.js';
+import type { GuestBenchmark } from './benchmark.js';
 
 const MODES = ['event', 'adaptive'] as const;
 
 /** Runs a workload in each mode in alternating rounds, then restores the previous tuning. */
 async function inModes<T>(
-  { pair }: Stage,
+  { pair }: Fixture,
   settings: Settings,
   load: (address: string) => Promise<T>,
 ): Promise<ReadonlyMap<string, T[]>> {
@@ -20,11 +20,11 @@ async function inModes<T>(
   const subjects: Subject[] = MODES.map((sync_mode) => ({
     name: sync_mode,
     address: pair.address,
-    wake: async () => {
+    resume: async () => {
       await control.configure({ sync_mode });
     },
-    rest: () => Promise.resolve(),
-    revive: () => Promise.resolve(false),
+    pause: () => Promise.resolve(),
+    restartIfStalled: () => Promise.resolve(false),
   }));
   try {
     return await alternate(settings.rounds, subjects, ({ address }) => load(address));
@@ -38,28 +38,33 @@ function pick<T>(found: ReadonlyMap<string, T[]>, value: (one: T) => number): Re
 }
 
 function note(
-  findings: Findings,
+  results: Results,
   what: string,
   unit: string,
   found: ReadonlyMap<string, readonly number[]>,
 ): void {
   const [event = [], adaptive = []] = MODES.map((mode) => found.get(mode));
-  findings.over(`adaptive over event: ${what}`, unit, adaptive, event);
+  results.over(`adaptive over event: ${what}`, unit, adaptive, event);
 }
 
-export const modes: GuestMeasure = {
+export const modes: GuestBenchmark = {
   name: 'modes',
   title: 'adaptive and event, echo',
   on: 'small',
   onlyByName: true,
-  async run(stage, settings, findings) {
+  async run(fixture, settings, results) {
     for (const connections of ECHO_CONNECTIONS) {
-      const found = await inModes(stage, settings, (address) =>
-        ask(stage.yard, settings, { address, port: ECHO_PORT, connections, question: ECHO_QUESTION }),
+      const found = await inModes(fixture, settings, (address) =>
+        measureRequests(fixture.testbed, settings, {
+          address,
+          port: ECHO_PORT,
+          connections,
+          request: ECHO_REQUEST,
+        }),
       );
       const what = connectionsOf(connections);
       note(
-        findings,
+        results,
         what,
         'replies/s',
         pick(found, (one) => one.per_second),
@@ -68,23 +73,23 @@ export const modes: GuestMeasure = {
   },
 };
 
-export const servicesInModes: GuestMeasure = {
+export const servicesInModes: GuestBenchmark = {
   name: 'modes-services',
   title: 'adaptive and event, services',
   on: 'debian',
   onlyByName: true,
-  async run(stage, settings, findings) {
-    const { yard } = stage;
+  async run(fixture, settings, results) {
+    const { testbed } = fixture;
     for (const way of ['send', 'receive'] as const) {
-      const found = await inModes(stage, settings, (address) => bulk(yard, settings, address, way));
-      note(findings, `bulk, client ${way}s`, 'MB/s', found);
+      const found = await inModes(fixture, settings, (address) => bulk(testbed, settings, address, way));
+      note(results, `bulk, client ${way}s`, 'MB/s', found);
     }
-    const requests = await inModes(stage, settings, (address) => http(yard, settings, address));
-    note(findings, 'HTTP, 16 connections', 'requests/s', requests);
-    const commands = await inModes(stage, settings, (address) => redis(yard, settings, address));
+    const requests = await inModes(fixture, settings, (address) => http(testbed, settings, address));
+    note(results, 'HTTP, 16 connections', 'requests/s', requests);
+    const commands = await inModes(fixture, settings, (address) => redis(testbed, settings, address));
     for (const kind of ['SET', 'GET']) {
       const rates = pick(commands, (one) => one.get(kind) ?? NaN);
-      note(findings, `redis ${kind}, 16 connections`, 'requests/s', rates);
+      note(results, `redis ${kind}, 16 connections`, 'requests/s', rates);
     }
   },
 };

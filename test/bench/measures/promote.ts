@@ -4,10 +4,10 @@ import type { Writable } from 'node:stream';
 import * as v from 'valibot';
 import { waitFor } from '../../lab/wait-for.js';
 import { ECHO_PORT } from '../loads.js';
-import type { Pair } from '../yard/pair.js';
-import { LineReader } from '../yard/line-reader.js';
-import type { Yard } from '../yard/yard.js';
-import { repeated, type GuestMeasure } from './measure.js';
+import type { Pair } from '../testbed/pair.js';
+import { LineReader } from '../testbed/line-reader.js';
+import type { Testbed } from '../testbed/testbed.js';
+import { repeated, type GuestBenchmark } from './benchmark.js';
 
 const seen = v.object({ frames_us: v.array(v.number()), answered_at_us: v.number() });
 type Seen = v.InferOutput<typeof seen>;
@@ -26,8 +26,8 @@ class Watcher {
     this.#input = input;
   }
 
-  static async start(yard: Yard, { mac, address }: Pair): Promise<Watcher> {
-    const { child } = await yard.client.start([yard.program('await'), 'eth0', mac, address]);
+  static async start(testbed: Testbed, { mac, address }: Pair): Promise<Watcher> {
+    const { child } = await testbed.client.start([testbed.program('await'), 'eth0', mac, address]);
     return new Watcher(
       new LineReader(child.stdout, 'the packet watcher exited without a result'),
       child.stdin,
@@ -51,17 +51,17 @@ export function firstOwn_us({ frames_us, answered_at_us }: Seen, replayed: numbe
   return frames_us[replayed] ?? answered_at_us;
 }
 
-export const promote: GuestMeasure = {
+export const promote: GuestBenchmark = {
   name: 'promote',
   title: 'failover: promote command to first packet',
   on: 'small',
-  async run({ yard, pair }, settings, findings) {
-    const watcher = await Watcher.start(yard, pair);
+  async run({ testbed, pair }, settings, results) {
+    const watcher = await Watcher.start(testbed, pair);
     try {
       const rounds = await repeated(settings.heavy_rounds, async () => {
         // Keep a request outstanding so that output is buffered when the primary dies.
         const arguments_ = [pair.address, ECHO_PORT, 1, 0, LOAD_MS, 'are you there?'].map(String);
-        const { child } = await yard.client.start([yard.program('ask'), ...arguments_]);
+        const { child } = await testbed.client.start([testbed.program('ask'), ...arguments_]);
         try {
           const { checkpoints } = await pair.primary.reached('protected');
           await waitFor(
@@ -89,15 +89,15 @@ export const promote: GuestMeasure = {
         }
       });
       const noted = (what: string, key: keyof (typeof rounds)[number]): number =>
-        findings.alone(
+        results.record(
           what,
           'ms',
           rounds.map((round) => round[key]),
         ).median;
       noted('promotion time reported by the engine', 'load');
       noted('promote to first packet, including replayed packets', 'any');
-      findings.figure('promote_to_packet_ms', noted('promote to first new packet', 'own'));
-      findings.figure('promote_to_answer_ms', noted('promote to first ping reply', 'answer'));
+      results.figure('promote_to_packet_ms', noted('promote to first new packet', 'own'));
+      results.figure('promote_to_answer_ms', noted('promote to first ping reply', 'answer'));
     } finally {
       watcher.end();
     }

@@ -1,26 +1,26 @@
 // Measures the dirty-page scan of 16 GiB of mostly unmodified memory.
-import { scanOf } from '../yard/native.js';
-import { repeated, type OwnMeasure } from './measure.js';
+import { scanOf } from '../testbed/native.js';
+import { repeated, type StandaloneBenchmark } from './benchmark.js';
 
-export const scan: OwnMeasure = {
+export const scan: StandaloneBenchmark = {
   name: 'scan',
   title: 'dirty-page scan of 16 GiB, mostly cold',
   on: 'nothing',
-  async run(yard, settings, findings) {
-    const program = await scanOf(yard, settings);
+  async run(testbed, settings, results) {
+    const program = await scanOf(testbed, settings);
     try {
       const rounds = await repeated(settings.rounds, () => program.round());
-      findings.alone(
+      results.record(
         'scan of 16 GiB, 200 pages written: p99',
         'ms',
         rounds.map(({ whole }) => whole.p99_ms),
       );
-      const found = findings.alone(
+      const found = results.record(
         'scan of 16 GiB, 200 pages written: p50',
         'ms',
         rounds.map(({ whole }) => whole.p50_ms),
       );
-      findings.figure('scan_16gib_ms', found.median);
+      results.figure('scan_16gib_ms', found.median);
     } finally {
       await program.end();
     }

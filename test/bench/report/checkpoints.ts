@@ -1,5 +1,5 @@
 // Summarizes the checkpoints of a workload: pause phases, sizes and engine resource usage.
-import type { Window } from '../yard/pair.js';
+import type { Window } from '../testbed/pair.js';
 import { summarize, type Summary } from '../statistics.js';
 
 /** The phases of a pause in order, as in the engine's status.pause_parts_us. */

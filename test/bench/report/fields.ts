@@ -245,11 +245,11 @@ export interface Verdict {
 }
 
 /** Compares each metric with its target. */
-export function judge(figures: Figures): Verdict[] {
-  return FIELDS.map((field) => judgeOne(field, figures));
+export function evaluate(figures: Figures): Verdict[] {
+  return FIELDS.map((field) => evaluateOne(field, figures));
 }
 
-function judgeOne(field: Field, figures: Figures): Verdict {
+function evaluateOne(field: Field, figures: Figures): Verdict {
   const value = figures[field.name];
   const { most, least, times: of } = field.target ?? {};
   const base = of === undefined ? 1 : figures[of];

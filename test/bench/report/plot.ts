@@ -1,5 +1,5 @@
 // Draws each metric relative to its target. A bar that ends before the line meets the target.
-import { shown } from '../statistics.js';
+import { formatNumber } from '../statistics.js';
 import type { Verdict } from './fields.js';
 
 const WIDTH = 860;
@@ -33,7 +33,7 @@ export function plot(verdicts: readonly Verdict[], title: string): string {
     const y = TOP + index * ROW;
     const colour = verdict.outcome === 'met' ? COLOURS.met : COLOURS.missed;
     const { field, value, wanted } = verdict;
-    const number = `${shown(value ?? NaN)} (${wanted})`;
+    const number = `${formatNumber(value ?? NaN)} (${wanted})`;
     return [
       `<text x="${LABEL - 8}" y="${y + 15}" text-anchor="end">${escaped(field.title)}</text>`,
       `<rect x="${LABEL}" y="${y + 3}" width="${(Math.min(share, LONGEST) * scale).toFixed(1)}" height="16" fill="${colour}"/>`,

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { summarize } from '../statistics.js';
-import { FIELD_NAMES, judge, type FieldName, type Figures } from './fields.js';
-import { Findings } from './findings.js';
+import { FIELD_NAMES, evaluate, type FieldName, type Figures } from './fields.js';
+import { Results } from './results.js';
 import { plot, shareOf } from './plot.js';
 import { detailsTable, pausesTable, targetsTable } from './table.js';
 
@@ -13,7 +13,7 @@ function figures(some: Partial<Record<FieldName, number>>): Figures {
 }
 
 function outcomeOf(name: FieldName, some: Partial<Record<FieldName, number>>): string | undefined {
-  return judge(figures(some)).find(({ field }) => field.name === name)?.outcome;
+  return evaluate(figures(some)).find(({ field }) => field.name === name)?.outcome;
 }
 
 describe('target evaluation', () => {
@@ -34,30 +34,30 @@ describe('target evaluation', () => {
 
 describe('results', () => {
   test('include every metric and a reason for each missing value', () => {
-    const findings = new Findings();
-    findings.figure('echo1_ratio', 0.123456);
-    findings.figure('cpu_ratio', NaN);
-    findings.missing('echo', 'the guest did not answer');
-    expect(Object.keys(findings.figures)).toEqual([...FIELD_NAMES]);
-    expect(findings.figures).toMatchObject({ echo1_ratio: 0.1235, echo16_ratio: null, cpu_ratio: null });
-    expect(findings.reasons).toMatchObject({
+    const results = new Results();
+    results.figure('echo1_ratio', 0.123456);
+    results.figure('cpu_ratio', NaN);
+    results.missing('echo', 'the guest did not answer');
+    expect(Object.keys(results.figures)).toEqual([...FIELD_NAMES]);
+    expect(results.figures).toMatchObject({ echo1_ratio: 0.1235, echo16_ratio: null, cpu_ratio: null });
+    expect(results.reasons).toMatchObject({
       echo16_ratio: 'the guest did not answer',
       cpu_ratio: 'the benchmark returned NaN',
       redis_ratio: 'not measured in this run',
     });
-    expect(findings.reasons).not.toHaveProperty('echo1_ratio');
+    expect(results.reasons).not.toHaveProperty('echo1_ratio');
   });
 
   test('compare guests round by round', () => {
-    const findings = new Findings();
+    const results = new Results();
     const rounds = { plain: [10, 20], solo: [9, 18], guarded: [5, 10] };
-    expect(findings.compared('echo', '/s', new Map(Object.entries(rounds))).median).toBe(0.5);
-    expect(findings.rows).toMatchObject([{ what: 'echo', plain: { median: 15 }, solo: { median: 13.5 } }]);
+    expect(results.compared('echo', '/s', new Map(Object.entries(rounds))).median).toBe(0.5);
+    expect(results.rows).toMatchObject([{ what: 'echo', plain: { median: 15 }, solo: { median: 13.5 } }]);
   });
 });
 
 test('the tables show values, ranges and missed targets', () => {
-  const targets = targetsTable(judge(figures({ echo1_ratio: 0.1, cpu_ratio: 0.95 })));
+  const targets = targetsTable(evaluate(figures({ echo1_ratio: 0.1, cpu_ratio: 0.95 })));
   expect(targets).toMatch(/echo rate, 1 connection .* 0\.100 .* ≥ 0\.3 .* MISSED/);
   expect(targets).toMatch(/CPU load, idle network .* 0\.950 .* ≥ 0\.9 .* met/);
   expect(targets).toMatch(/initial sync .* - .* ≥ 1 .* not measured/);
@@ -72,7 +72,7 @@ test('the tables show values, ranges and missed targets', () => {
 });
 
 describe('the chart', () => {
-  const verdicts = judge(
+  const verdicts = evaluate(
     figures({ floor_p50_ms: 0.4, pause_64_p50_ms: 0.6, echo1_ratio: 0.6, scan_16gib_ms: 20 }),
   );
   const share = (name: FieldName): number | undefined => {

@@ -1,8 +1,8 @@
 // Formats the results as text tables.
 import Table from 'cli-table3';
-import { shown, type Summary } from '../statistics.js';
+import { formatNumber, type Summary } from '../statistics.js';
 import { PARTS, type CheckpointRow, type Pause, type PauseRow } from './checkpoints.js';
-import type { Row } from './findings.js';
+import type { Row } from './results.js';
 import type { Verdict } from './fields.js';
 
 const PLAIN_STYLE = { head: [], border: [], compact: true };
@@ -17,7 +17,7 @@ const WORDS: Readonly<Record<Verdict['outcome'], string>> = {
 export function targetsTable(verdicts: readonly Verdict[]): string {
   const table = new Table({ head: ['metric', 'value', 'unit', 'target', ''], style: PLAIN_STYLE });
   for (const { field, value, wanted, outcome } of verdicts) {
-    table.push([field.title, value === null ? '-' : shown(value), field.unit, wanted, WORDS[outcome]]);
+    table.push([field.title, value === null ? '-' : formatNumber(value), field.unit, wanted, WORDS[outcome]]);
   }
   return table.toString();
 }
@@ -60,22 +60,24 @@ export function checkpointsTable(rows: readonly CheckpointRow[]): string {
     const percent = (share: number): string => `${Math.round(share * 100)}%`;
     table.push([
       row.load,
-      shown(row.per_second),
-      shown(row.pages_p50),
+      formatNumber(row.per_second),
+      formatNumber(row.pages_p50),
       Math.round(row.bytes_each).toString(),
-      shown(row.encode_ratio),
+      formatNumber(row.encode_ratio),
       `${percent(row.primary_cpu)} + ${percent(row.secondary_cpu)}`,
-      `${shown(row.primary_mib)} + ${shown(row.secondary_mib)}`,
+      `${formatNumber(row.primary_mib)} + ${formatNumber(row.secondary_mib)}`,
     ]);
   }
   return table.toString();
 }
 
 function median(summary: Summary | undefined): string {
-  return summary ? shown(summary.median) : '';
+  return summary ? formatNumber(summary.median) : '';
 }
 
 function spread(summary: Summary): string {
   const { median: middle, least, most, rounds } = summary;
-  return rounds === 1 ? shown(middle) : `${shown(middle)} (${shown(least)} - ${shown(most)})`;
+  return rounds === 1
+    ? formatNumber(middle)
+    : `${formatNumber(middle)} (${formatNumber(least)} - ${formatNumber(most)})`;
 }

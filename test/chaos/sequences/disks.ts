@@ -1,63 +1,64 @@
 // Combines a storage failure in the state directory with a second fault.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { waitFor } from '../../lab/wait-for.js';
-import { command, onHost, signal, type Scene, type Side } from '../fault.js';
-import { cut, fenced, PATIENCE, uncut, type Sequence } from './steps.js';
+import { command, onHost, signal, type FaultContext, type Side } from '../fault.js';
+import { cut, fenced, WAIT, uncut, type Sequence } from './steps.js';
 
-const stateOf = ({ guest }: Scene) => `/var/lib/kemari/${guest.resource}`;
+const stateOf = ({ guest }: FaultContext) => `/var/lib/kemari/${guest.resource}`;
 
-interface Trouble {
+interface StorageFault {
   readonly name: string;
-  begin(scene: Scene, side: Side): Promise<unknown>;
-  end(scene: Scene, side: Side): Promise<unknown>;
+  begin(context: FaultContext, side: Side): Promise<unknown>;
+  end(context: FaultContext, side: Side): Promise<unknown>;
 }
 
 /** Rejects writes and keeps the existing contents. */
-const READ_ONLY: Trouble = {
+const READ_ONLY: StorageFault = {
   name: 'read-only',
-  begin: async (scene, side) => {
-    const state = stateOf(scene);
-    await command(scene, side, 'mount', '--bind', state, state);
+  begin: async (context, side) => {
+    const state = stateOf(context);
+    await command(context, side, 'mount', '--bind', state, state);
     // The remount fails while a file is open for writing.
     await waitFor(
       'the read-only remount',
       async () => {
-        await command(scene, side, 'mount', '-o', 'remount,bind,ro', state);
+        await command(context, side, 'mount', '-o', 'remount,bind,ro', state);
         return true;
       },
-      PATIENCE,
+      WAIT,
     );
   },
-  end: (scene, side) => command(scene, side, 'umount', stateOf(scene)),
+  end: (context, side) => command(context, side, 'umount', stateOf(context)),
 };
 
 /** Replaces the directory with a small, full tmpfs. */
-const FULL: Trouble = {
+const FULL: StorageFault = {
   name: 'full',
-  begin: (scene, side) => {
-    const state = stateOf(scene);
+  begin: (context, side) => {
+    const state = stateOf(context);
     const fill = `cp -a ${state} /run/state && mount -t tmpfs -o size=64k tmpfs ${state} && cp -a /run/state/. ${state}`;
-    return command(scene, side, 'bash', '-ec', `${fill}; ! dd if=/dev/zero of=${state}/rest bs=4k`);
+    return command(context, side, 'bash', '-ec', `${fill}; ! dd if=/dev/zero of=${state}/rest bs=4k`);
   },
-  end: async (scene, side) => {
+  end: async (context, side) => {
     // Preserve the changes made during the fault.
-    const state = stateOf(scene);
+    const state = stateOf(context);
     const restore = `rm -r ${state}/rest /run/state; cp -a ${state} /run/state; umount ${state}; cp -a /run/state/. ${state}`;
-    await signal(scene, side, 'supervisor', 'STOP');
-    await command(scene, side, 'bash', '-ec', restore);
-    await signal(scene, side, 'supervisor', 'CONT');
+    await signal(context, side, 'supervisor', 'STOP');
+    await command(context, side, 'bash', '-ec', restore);
+    await signal(context, side, 'supervisor', 'CONT');
   },
 };
 
 /** Blocks all I/O with a FUSE mount whose server never responds. */
-const HANGING: Trouble = {
+const HANGING: StorageFault = {
   name: 'on a disk that hangs',
-  begin: (scene, side) => {
-    const mount = `mount -i -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 hangs ${stateOf(scene)}`;
+  begin: (context, side) => {
+    const mount = `mount -i -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 hangs ${stateOf(context)}`;
     const serve = 'setsid sleep infinity </dev/null >/dev/null 2>&1 & echo $! >/run/hangs.pid';
-    return command(scene, side, 'bash', '-ec', `exec 3<>/dev/fuse; ${mount}; ${serve}`);
+    return command(context, side, 'bash', '-ec', `exec 3<>/dev/fuse; ${mount}; ${serve}`);
   },
-  end: (scene, side) => onHost(scene, side, `kill $(cat /run/hangs.pid); umount --lazy ${stateOf(scene)}`),
+  end: (context, side) =>
+    onHost(context, side, `kill $(cat /run/hangs.pid); umount --lazy ${stateOf(context)}`),
 };
 
 const TWO_MONITORS_MS = 12_000;
@@ -67,21 +68,21 @@ type Event = Pick<Sequence, 'name' | 'then' | 'begin' | 'end'>;
 const CABLE: Event = {
   name: 'the sync cable is pulled',
   then: 'stays',
-  begin: (scene) => cut(scene, 'secondary', 'sync'),
-  end: (scene) => uncut(scene, 'secondary', 'sync'),
+  begin: (context) => cut(context, 'secondary', 'sync'),
+  end: (context) => uncut(context, 'secondary', 'sync'),
 };
 
 const QEMU: Event = {
   name: 'QEMU dies there',
   then: 'moves',
-  begin: (scene) => signal(scene, 'primary', 'QEMU', 'KILL'),
+  begin: (context) => signal(context, 'primary', 'QEMU', 'KILL'),
 };
 
 const SUPERVISOR: Event = {
   name: 'the supervisor dies there',
   then: 'stays',
-  begin: async (scene) => {
-    await signal(scene, 'primary', 'supervisor', 'KILL');
+  begin: async (context) => {
+    await signal(context, 'primary', 'supervisor', 'KILL');
     await sleep(TWO_MONITORS_MS);
   },
 };
@@ -93,34 +94,36 @@ const SUPERVISOR: Event = {
 const BACK_FIRST: Sequence = {
   name: "the host of the guest is back before the replica's host can write to its state folder",
   then: 'moves',
-  begin: async (scene) => {
-    const { lab } = scene.guest;
-    await lab.power.crash(scene.primary);
-    await fenced(scene);
-    await READ_ONLY.begin(scene, 'secondary');
+  begin: async (context) => {
+    const { lab } = context.guest;
+    await lab.power.crash(context.primary);
+    await fenced(context);
+    await READ_ONLY.begin(context, 'secondary');
     const isBack = async () =>
-      (await lab.status(scene.secondary)).nodes.some(({ name, online }) => name === scene.primary && online);
-    await waitFor(`${scene.primary} to rejoin`, isBack, PATIENCE);
+      (await lab.status(context.secondary)).nodes.some(
+        ({ name, online }) => name === context.primary && online,
+      );
+    await waitFor(`${context.primary} to rejoin`, isBack, WAIT);
   },
-  end: async (scene) => {
-    await READ_ONLY.end(scene, 'secondary');
-    await scene.guest.state(scene.secondary, ['solo', 'syncing', 'protected'], 2 * PATIENCE.timeout_ms);
-    const { failures } = await scene.guest.lab.status(scene.secondary);
+  end: async (context) => {
+    await READ_ONLY.end(context, 'secondary');
+    await context.guest.state(context.secondary, ['solo', 'syncing', 'protected'], 2 * WAIT.timeout_ms);
+    const { failures } = await context.guest.lab.status(context.secondary);
     const failed = failures.find(({ operation }) => operation.includes('_promote_'));
     if (failed) throw new Error(`a promotion failed before the guest resumed: ${failed.exit_reason}`);
   },
 };
 
-const during = (trouble: Trouble, side: Side, event: Event): Sequence => ({
-  name: `the ${side}'s state folder is ${trouble.name} when ${event.name}`,
+const during = (storageFault: StorageFault, side: Side, event: Event): Sequence => ({
+  name: `the ${side}'s state folder is ${storageFault.name} when ${event.name}`,
   then: event.then,
-  begin: async (scene) => {
-    await trouble.begin(scene, side);
-    await event.begin(scene);
+  begin: async (context) => {
+    await storageFault.begin(context, side);
+    await event.begin(context);
   },
-  end: async (scene) => {
-    await trouble.end(scene, side);
-    await event.end?.(scene);
+  end: async (context) => {
+    await storageFault.end(context, side);
+    await event.end?.(context);
   },
 });
 

@@ -1,63 +1,72 @@
 // Host power loss and maintenance mode.
 import { waitFor } from '../../lab/wait-for.js';
-import { command, onHost, otherSide, signal, type Scene, type Side } from '../fault.js';
-import { alone, clusterStarted, cut, PATIENCE, powered, silent, uncut, type Sequence } from './steps.js';
+import { command, onHost, otherSide, signal, type FaultContext, type Side } from '../fault.js';
+import {
+  runUnprotected,
+  startCluster,
+  cut,
+  WAIT,
+  powerOnAll,
+  assertNoOutput,
+  uncut,
+  type Sequence,
+} from './steps.js';
 
-async function maintained(scene: Scene, side: Side): Promise<void> {
-  await command(scene, otherSide(side), 'pcs', 'node', 'maintenance', scene[side]);
-  await scene.guest.lab.idle(scene[otherSide(side)]);
+async function enterMaintenance(context: FaultContext, side: Side): Promise<void> {
+  await command(context, otherSide(side), 'pcs', 'node', 'maintenance', context[side]);
+  await context.guest.lab.idle(context[otherSide(side)]);
 }
-const unmaintained = (scene: Scene, side: Side) =>
-  command(scene, otherSide(side), 'pcs', 'node', 'unmaintenance', scene[side]);
+const leaveMaintenance = (context: FaultContext, side: Side) =>
+  command(context, otherSide(side), 'pcs', 'node', 'unmaintenance', context[side]);
 
 /** Stops Pacemaker on a node in maintenance. Its resources keep running unmonitored. */
-async function unwatched(scene: Scene, side: Side): Promise<void> {
-  await maintained(scene, side);
-  await onHost(scene, side, 'kill -TERM $(pidof pacemakerd)');
+async function stopPacemakerInMaintenance(context: FaultContext, side: Side): Promise<void> {
+  await enterMaintenance(context, side);
+  await onHost(context, side, 'kill -TERM $(pidof pacemakerd)');
   await waitFor(
     'Pacemaker to exit',
-    async () => (await scene.guest.lab.exec(scene[side], ['pidof', 'pacemakerd'])).exit_code !== 0,
-    PATIENCE,
+    async () => (await context.guest.lab.exec(context[side], ['pidof', 'pacemakerd'])).exit_code !== 0,
+    WAIT,
   );
 }
 
-async function watched(scene: Scene, side: Side): Promise<void> {
-  await clusterStarted(scene, side);
-  await unmaintained(scene, side);
+async function resumeManagement(context: FaultContext, side: Side): Promise<void> {
+  await startCluster(context, side);
+  await leaveMaintenance(context, side);
 }
 
 export const HOSTS: readonly Sequence[] = [
   {
     name: "the replica's host is lost while it is in maintenance",
     then: 'stays',
-    begin: async (scene) => {
-      await maintained(scene, 'secondary');
-      await scene.guest.lab.power.crash(scene.secondary);
+    begin: async (context) => {
+      await enterMaintenance(context, 'secondary');
+      await context.guest.lab.power.crash(context.secondary);
     },
-    end: async (scene) => {
-      await powered(scene);
-      await unmaintained(scene, 'secondary');
+    end: async (context) => {
+      await powerOnAll(context);
+      await leaveMaintenance(context, 'secondary');
     },
   },
   {
     name: "Pacemaker ends on the guest's host while that is in maintenance",
     then: 'stays',
-    begin: (scene) => unwatched(scene, 'primary'),
-    end: (scene) => watched(scene, 'primary'),
+    begin: (context) => stopPacemakerInMaintenance(context, 'primary'),
+    end: (context) => resumeManagement(context, 'primary'),
   },
   {
     // Leaving the cluster is no fencing confirmation: the replica still exists.
     name: "Pacemaker ends on the replica's host while that is in maintenance, and the sync cable is pulled",
     then: 'stays',
-    begin: async (scene) => {
-      await unwatched(scene, 'secondary');
-      await cut(scene, 'secondary', 'sync');
-      await scene.guest.state(scene.primary, ['frozen']);
-      await silent(scene);
+    begin: async (context) => {
+      await stopPacemakerInMaintenance(context, 'secondary');
+      await cut(context, 'secondary', 'sync');
+      await context.guest.state(context.primary, ['frozen']);
+      await assertNoOutput(context);
     },
-    end: async (scene) => {
-      await uncut(scene, 'secondary', 'sync');
-      await watched(scene, 'secondary');
+    end: async (context) => {
+      await uncut(context, 'secondary', 'sync');
+      await resumeManagement(context, 'secondary');
     },
   },
   {
@@ -67,7 +76,7 @@ export const HOSTS: readonly Sequence[] = [
     begin: async ({ guest: { lab } }) => {
       await Promise.all(lab.nodes.map((node) => lab.power.crash(node)));
     },
-    end: powered,
+    end: powerOnAll,
   },
   {
     name: 'both hosts lose their power, and that of the replica comes back first',
@@ -77,56 +86,56 @@ export const HOSTS: readonly Sequence[] = [
       await Promise.all(lab.nodes.map((node) => lab.power.crash(node)));
       await lab.power.on(secondary);
     },
-    end: powered,
+    end: powerOnAll,
   },
   {
     name: 'both hosts lose their power after the guest went on alone, and the one that was left behind comes back first',
     then: 'stays',
     mayReboot: true,
-    begin: async (scene) => {
-      const { lab } = scene.guest;
-      await alone(scene);
+    begin: async (context) => {
+      const { lab } = context.guest;
+      await runUnprotected(context);
       await Promise.all(lab.nodes.map((node) => lab.power.crash(node)));
-      await lab.power.on(scene.secondary);
+      await lab.power.on(context.secondary);
     },
-    end: async (scene) => {
-      await uncut(scene, 'secondary', 'sync');
-      await powered(scene);
+    end: async (context) => {
+      await uncut(context, 'secondary', 'sync');
+      await powerOnAll(context);
     },
   },
   {
     name: 'both hosts lose their power after the guest went on alone, and only its own comes back',
     then: 'stays',
     mayReboot: true,
-    begin: async (scene) => {
-      const { guest, primary } = scene;
-      await alone(scene);
+    begin: async (context) => {
+      const { guest, primary } = context;
+      await runUnprotected(context);
       await Promise.all(guest.lab.nodes.map((node) => guest.lab.power.crash(node)));
       await guest.lab.power.on(primary);
       // Cancel wait_for_all, as `pcs quorum unblock` does.
       const unblocked = async () =>
         (await guest.lab.exec(primary, ['corosync-cmapctl', '-s', 'quorum.cancel_wait_for_all', 'u8', '1']))
           .exit_code === 0;
-      await waitFor('Corosync to start', unblocked, PATIENCE);
+      await waitFor('Corosync to start', unblocked, WAIT);
       await guest.promotedOn(primary);
     },
-    end: async (scene) => {
-      await uncut(scene, 'secondary', 'sync');
-      await powered(scene);
+    end: async (context) => {
+      await uncut(context, 'secondary', 'sync');
+      await powerOnAll(context);
     },
   },
   {
     // The secondary refuses to start, which must not affect the guest.
     name: 'fencing is turned off, and the replica has to be started anew',
     then: 'stays',
-    begin: async (scene) => {
-      await command(scene, 'primary', 'pcs', 'property', 'set', 'stonith-enabled=false');
-      await signal(scene, 'secondary', 'engine', 'KILL');
-      await scene.guest.state(scene.primary, ['solo']);
+    begin: async (context) => {
+      await command(context, 'primary', 'pcs', 'property', 'set', 'stonith-enabled=false');
+      await signal(context, 'secondary', 'engine', 'KILL');
+      await context.guest.state(context.primary, ['solo']);
     },
-    end: async (scene) => {
-      await command(scene, 'primary', 'pcs', 'property', 'set', 'stonith-enabled=true');
-      await command(scene, 'primary', 'pcs', 'resource', 'cleanup', scene.guest.resource);
+    end: async (context) => {
+      await command(context, 'primary', 'pcs', 'property', 'set', 'stonith-enabled=true');
+      await command(context, 'primary', 'pcs', 'resource', 'cleanup', context.guest.resource);
     },
   },
 ];

@@ -2,20 +2,29 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { INTERFACES, type Network } from '../../lab/networks.js';
 import { waitFor } from '../../lab/wait-for.js';
-import { command, ifOn, onHost, otherSide, signal, type Fault, type Scene, type Side } from '../fault.js';
+import {
+  command,
+  ignoreErrors,
+  onHost,
+  otherSide,
+  signal,
+  type Fault,
+  type FaultContext,
+  type Side,
+} from '../fault.js';
 
 /** A fault with an explicit expected placement. */
 export type Sequence = Fault & Required<Pick<Fault, 'then'>>;
 
-export const PATIENCE = { timeout_ms: 60_000, interval_ms: 20 };
+export const WAIT = { timeout_ms: 60_000, interval_ms: 20 };
 
-export const cut = (scene: Scene, side: Side, ...networks: readonly Network[]) =>
-  Promise.all(networks.map((network) => scene.guest.lab.power.cut(scene[side], network)));
-export const uncut = (scene: Scene, side: Side, ...networks: readonly Network[]) =>
-  Promise.all(networks.map((network) => scene.guest.lab.power.uncut(scene[side], network)));
+export const cut = (context: FaultContext, side: Side, ...networks: readonly Network[]) =>
+  Promise.all(networks.map((network) => context.guest.lab.power.cut(context[side], network)));
+export const uncut = (context: FaultContext, side: Side, ...networks: readonly Network[]) =>
+  Promise.all(networks.map((network) => context.guest.lab.power.uncut(context[side], network)));
 
 /** Powers on every host that is off. */
-export async function powered({ guest: { lab } }: Scene): Promise<void> {
+export async function powerOnAll({ guest: { lab } }: FaultContext): Promise<void> {
   for (const node of lab.nodes) if (!(await lab.power.isOn(node))) await lab.power.on(node);
 }
 
@@ -23,28 +32,28 @@ export async function powered({ guest: { lab } }: Scene): Promise<void> {
  * Restarts the cluster stack unless the host is off. A badly timed daemon respawn can shut down both Pacemaker and
  * Corosync permanently.
  */
-export const clusterStarted = (scene: Scene, side: Side) =>
-  ifOn(onHost(scene, side, '/run/project/test/lab/node/start-cluster.sh'));
+export const startCluster = (context: FaultContext, side: Side) =>
+  ignoreErrors(onHost(context, side, '/run/project/test/lab/node/start-cluster.sh'));
 
 /** Waits until a host is fenced and returns its name. */
-export const fenced = ({ guest: { lab } }: Scene) =>
+export const fenced = ({ guest: { lab } }: FaultContext) =>
   waitFor(
     'a host to be fenced',
     async () => {
       const on = await Promise.all(lab.nodes.map((node) => lab.power.isOn(node)));
       return lab.nodes.find((_, index) => !on[index]);
     },
-    { ...PATIENCE, interval_ms: 100 },
+    { ...WAIT, interval_ms: 100 },
   );
 
 /** Cuts the replication link and waits until the guest runs unprotected. */
-export async function alone(scene: Scene): Promise<void> {
-  await cut(scene, 'secondary', 'sync');
-  await scene.guest.state(scene.primary, ['solo']);
+export async function runUnprotected(context: FaultContext): Promise<void> {
+  await cut(context, 'secondary', 'sync');
+  await context.guest.state(context.primary, ['solo']);
 }
 
 /** Throws if the guest releases output. A timeout must never substitute for fencing confirmation. */
-export async function silent({ traffic: { answers } }: Scene): Promise<void> {
+export async function assertNoOutput({ traffic: { answers } }: FaultContext): Promise<void> {
   // Let in-flight replies arrive.
   await sleep(1000);
   const { length } = answers.list;
@@ -52,33 +61,33 @@ export async function silent({ traffic: { answers } }: Scene): Promise<void> {
   if (answers.list.length > length) throw new Error('the guest released output without fencing confirmation');
 }
 
-const shaped = (scene: Scene, change: 'add' | 'del', ...words: readonly string[]) =>
-  command(scene, 'primary', 'tc', 'qdisc', change, 'dev', INTERFACES.sync, 'root', ...words);
+const shapeLink = (context: FaultContext, change: 'add' | 'del', ...words: readonly string[]) =>
+  command(context, 'primary', 'tc', 'qdisc', change, 'dev', INTERFACES.sync, 'root', ...words);
 
 /** Throttles the link and kills the secondary engine, which keeps the primary in `syncing` for several seconds. */
-export async function slowlySynced(scene: Scene): Promise<void> {
-  await shaped(scene, 'add', 'tbf', 'rate', '80mbit', 'burst', '64kb', 'latency', '400ms');
-  await signal(scene, 'secondary', 'engine', 'KILL');
-  await scene.guest.state(scene.primary, ['syncing']);
+export async function startThrottledSync(context: FaultContext): Promise<void> {
+  await shapeLink(context, 'add', 'tbf', 'rate', '80mbit', 'burst', '64kb', 'latency', '400ms');
+  await signal(context, 'secondary', 'engine', 'KILL');
+  await context.guest.state(context.primary, ['syncing']);
 }
 
-export const unslowed = (scene: Scene) => ifOn(shaped(scene, 'del'));
+export const removeThrottle = (context: FaultContext) => ignoreErrors(shapeLink(context, 'del'));
 
-const isDc = async (scene: Scene, side: Side) =>
-  (await scene.guest.lab.status(scene[side])).dc === scene[side];
+const isDc = async (context: FaultContext, side: Side) =>
+  (await context.guest.lab.status(context[side])).dc === context[side];
 
 /** Kills the DC's controller and waits until the other node is the DC. */
-export async function dcLost(scene: Scene, side: Side): Promise<void> {
+export async function dcLost(context: FaultContext, side: Side): Promise<void> {
   const other = otherSide(side);
-  await onHost(scene, side, 'kill -KILL $(pidof pacemaker-controld)');
-  await waitFor(`the DC on ${scene[other]}`, () => isDc(scene, other), PATIENCE);
+  await onHost(context, side, 'kill -KILL $(pidof pacemaker-controld)');
+  await waitFor(`the DC on ${context[other]}`, () => isDc(context, other), WAIT);
 }
 
 /** Makes the primary the DC. The reverse is not possible without moving the guest. */
-export async function primaryIsDc(scene: Scene): Promise<void> {
-  if (await isDc(scene, 'primary')) return;
-  await dcLost(scene, 'secondary');
-  await scene.guest.lab.settled(PATIENCE.timeout_ms);
+export async function primaryIsDc(context: FaultContext): Promise<void> {
+  if (await isDc(context, 'primary')) return;
+  await dcLost(context, 'secondary');
+  await context.guest.lab.settled(WAIT.timeout_ms);
   // The new DC may have fenced the host of the old one.
-  await scene.guest.protected();
+  await context.guest.protected();
 }

@@ -17,38 +17,38 @@ export class Power {
   }
 
   on(node: string): Promise<string> {
-    return this.#ask(`on ${node}`);
+    return this.#request(`on ${node}`);
   }
 
   /** Powers the node off and waits until all its processes have exited. */
   off(node: string): Promise<string> {
-    return this.#ask(`off ${node}`);
+    return this.#request(`off ${node}`);
   }
 
   /** A power failure: SIGKILL of everything on the node. */
   crash(node: string): Promise<string> {
-    return this.#ask(`crash ${node}`);
+    return this.#request(`crash ${node}`);
   }
 
   hang(node: string): Promise<string> {
-    return this.#ask(`hang ${node}`);
+    return this.#request(`hang ${node}`);
   }
 
   unhang(node: string): Promise<string> {
-    return this.#ask(`unhang ${node}`);
+    return this.#request(`unhang ${node}`);
   }
 
   /** Disconnects the node from a network. */
   cut(node: string, network: Network): Promise<string> {
-    return this.#ask(`cut ${node} ${network}`);
+    return this.#request(`cut ${node} ${network}`);
   }
 
   uncut(node: string, network: Network): Promise<string> {
-    return this.#ask(`uncut ${node} ${network}`);
+    return this.#request(`uncut ${node} ${network}`);
   }
 
   async isOn(node: string): Promise<boolean> {
-    return (await this.#ask(`status ${node}`)) === 'OK on';
+    return (await this.#request(`status ${node}`)) === 'OK on';
   }
 
   /** Calls `listener` for each new event until the cluster stops. */
@@ -61,7 +61,7 @@ export class Power {
     });
   }
 
-  #ask(line: string): Promise<string> {
+  #request(line: string): Promise<string> {
     return new Promise((resolve, reject) => {
       const socket = createConnection(this.#path);
       socket.once('error', reject);

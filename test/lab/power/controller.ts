@@ -15,7 +15,7 @@ export class PowerController {
   readonly #bootDelay_ms: number;
   readonly #listener: PowerListener;
   /** The last command for each node, used to serialize its commands. */
-  readonly #turns = new Map<string, Promise<unknown>>();
+  readonly #queues = new Map<string, Promise<unknown>>();
   readonly #boots = new Map<string, NodeJS.Timeout>();
 
   constructor(nodes: readonly LabNode[], bootDelay_ms: number, listener: PowerListener) {
@@ -32,13 +32,13 @@ export class PowerController {
     const node = this.#nodes.get(name);
     if (!node) return `ERR no such node: ${name}`;
     if (verb === 'status') return node.isOn ? 'OK on' : 'OK off';
-    const turn = (this.#turns.get(name) ?? Promise.resolve()).then(() => this.#act(verb, node, argument));
-    this.#turns.set(
+    const task = (this.#queues.get(name) ?? Promise.resolve()).then(() => this.#act(verb, node, argument));
+    this.#queues.set(
       name,
-      turn.catch(() => undefined),
+      task.catch(() => undefined),
     );
     try {
-      await turn;
+      await task;
       return 'OK';
     } catch (error) {
       return `ERR ${error instanceof Error ? error.message : String(error)}`.replaceAll('\n', ' ');

@@ -69,7 +69,7 @@ async function inNamespace(namespace: string, lines: readonly string[]): Promise
 }
 
 /** Sets the state of a node's switch ports. The node sees a carrier change. */
-export async function setCables(
+export async function setLinks(
   node: string,
   networks: readonly Network[],
   state: 'up' | 'down',

@@ -6,11 +6,11 @@ import { mkdir, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NETWORKS, nodeNumber, type Network } from '../networks.js';
-import { setCables, wireNode } from './network.js';
+import { setLinks, wireNode } from './network.js';
 import { childOf, inNamespaceOf } from './processes.js';
 
 /** The maximum wait for links to go down. Fencing depends only on the kill that follows. */
-const CABLES_TIMEOUT_MS = 1000;
+const LINKS_TIMEOUT_MS = 1000;
 
 export interface NodePaths {
   /** The lab's run folder. */
@@ -27,7 +27,7 @@ interface Running {
 export class LabNode {
   readonly name: string;
   readonly #paths: NodePaths;
-  readonly #pulled = new Set<Network>();
+  readonly #disconnected = new Set<Network>();
   #running: Running | undefined;
   #wasOn = false;
 
@@ -45,7 +45,7 @@ export class LabNode {
     if (this.#running) return;
     await wireNode(this.name, !this.#wasOn);
     this.#wasOn = true;
-    await this.#cables('up');
+    await this.#links('up');
     const disk = join(this.#paths.run, 'disks', this.name);
     await mkdir(disk, { recursive: true });
     const console = await open(join(this.#paths.run, `${this.name}.console`), 'a');
@@ -79,8 +79,8 @@ export class LabNode {
     const running = this.#running;
     if (!running) return;
     // Disconnect first: the kernel sends FIN or RST for killed processes, but a host without power does not.
-    const cables = this.#cables('down').catch(() => undefined);
-    await Promise.race([cables, sleep(CABLES_TIMEOUT_MS)]);
+    const links = this.#links('down').catch(() => undefined);
+    await Promise.race([links, sleep(LINKS_TIMEOUT_MS)]);
     const ended = once(running.process, 'exit');
     process.kill(running.init, 'SIGKILL');
     await ended;
@@ -101,21 +101,21 @@ export class LabNode {
 
   /** Disconnects one link. It stays down across power cycles. */
   async cut(network: Network): Promise<void> {
-    this.#pulled.add(network);
-    await setCables(this.name, [network], 'down');
+    this.#disconnected.add(network);
+    await setLinks(this.name, [network], 'down');
   }
 
   async uncut(network: Network): Promise<void> {
-    this.#pulled.delete(network);
-    if (this.#running) await setCables(this.name, [network], 'up');
+    this.#disconnected.delete(network);
+    if (this.#running) await setLinks(this.name, [network], 'up');
   }
 
   get #pidFile(): string {
     return join(this.#paths.run, `${this.name}.pid`);
   }
 
-  async #cables(state: 'up' | 'down'): Promise<void> {
-    const cables = NETWORKS.filter((network) => state === 'down' || !this.#pulled.has(network));
-    await setCables(this.name, cables, state);
+  async #links(state: 'up' | 'down'): Promise<void> {
+    const links = NETWORKS.filter((network) => state === 'down' || !this.#disconnected.has(network));
+    await setLinks(this.name, links, state);
   }
 }

@@ -23,7 +23,7 @@ export interface Verdict {
 }
 
 /** Throws if the connection broke or a reply was lost, repeated or malformed. */
-export function judgeConnection(verdict: Verdict): void {
+export function assertConnectionIntact(verdict: Verdict): void {
   const { answers_lost, answers_repeated, garbage, broken } = verdict;
   if (answers_lost + answers_repeated + garbage.length > 0 || broken !== undefined)
     throw new Error(`connection check failed: ${JSON.stringify(verdict)}`);
@@ -62,7 +62,7 @@ export class Answers {
       return;
     }
     const [sent_us = 0, rtt_us = 0, number = 0, counter = 0] = match.slice(1).map(Number);
-    this.#judge(number, counter);
+    this.#checkSequence(number, counter);
     const [sent_ms, rtt_ms] = [sent_us / 1000, rtt_us / 1000];
     this.list.push({ sent_ms, arrived_ms: sent_ms + rtt_ms, rtt_ms, counter });
   }
@@ -101,7 +101,7 @@ export class Answers {
     }, 0);
   }
 
-  #judge(number: number, counter: number): void {
+  #checkSequence(number: number, counter: number): void {
     if (number <= this.#number) this.#repeated += 1;
     else if (this.#counter !== undefined && counter <= this.#counter) this.#repeated += 1;
     else

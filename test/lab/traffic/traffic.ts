@@ -31,10 +31,10 @@ export class Traffic {
 
   /** Waits until the guest accepts connections. */
   static async guestIsUp(lab: Lab, address = GUEST_ADDRESS): Promise<void> {
-    const knock = ['bash', '-c', `exec 3<>/dev/tcp/${address}/${COUNTER_PORT}`];
+    const probe = ['bash', '-c', `exec 3<>/dev/tcp/${address}/${COUNTER_PORT}`];
     await waitFor(
       'the guest to boot',
-      async () => (await lab.client.exec(knock, { timeout_ms: 2000 })).exit_code === 0,
+      async () => (await lab.client.exec(probe, { timeout_ms: 2000 })).exit_code === 0,
       { timeout_ms: BOOT_TIMEOUT_MS },
     );
   }

@@ -4,7 +4,7 @@ import type { Lab } from '../../lab/lab.js';
 
 const LOGS = ['/var/log/corosync/corosync.log', '/var/log/pacemaker/pacemaker.log'];
 
-const SIGNS: readonly (readonly [RegExp, string])[] = [
+const MILESTONES: readonly (readonly [RegExp, string])[] = [
   [/A processor failed, forming/, 'Corosync: token lost'],
   [/A new membership/, 'Corosync: new membership'],
   [/Requesting fencing \(\w+\)/, 'Pacemaker: fencing requested'],
@@ -31,8 +31,8 @@ export async function watchCluster(
   const seen = new Set<string>();
   let stopped = false;
   createInterface({ input: child.stdout }).on('line', (line) => {
-    for (const [sign, text] of SIGNS) {
-      if (stopped || seen.has(text) || !sign.test(line)) continue;
+    for (const [pattern, text] of MILESTONES) {
+      if (stopped || seen.has(text) || !pattern.test(line)) continue;
       seen.add(text);
       report(text, stamp_ms(line));
     }

@@ -1,8 +1,8 @@
 // npm run demo [-- --json]: shows a guest surviving the failure of its host.
 import { Lab } from '../../lab/lab.js';
-import { Narrator } from './narrator.js';
+import { Reporter } from './reporter.js';
 import { summarize } from './result.js';
-import { DemoStory } from './story.js';
+import { DemoScenario } from './scenario.js';
 
 const json = process.argv.includes('--json');
 const unknown = process.argv.slice(2).find((argument) => argument !== '--json');
@@ -11,7 +11,7 @@ if (unknown !== undefined) {
   process.exit(2);
 }
 
-const narrator = new Narrator();
+const reporter = new Reporter();
 let lab: Lab | undefined;
 const run = { interrupted: false };
 
@@ -19,7 +19,7 @@ const run = { interrupted: false };
 async function interrupt(signal: NodeJS.Signals): Promise<void> {
   if (run.interrupted) return;
   run.interrupted = true;
-  narrator.say(`${signal}: cleaning up`);
+  reporter.say(`${signal}: cleaning up`);
   await lab?.down();
   process.exit(130);
 }
@@ -27,19 +27,19 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
   process.on(signal, () => void interrupt(signal));
 
 try {
-  lab = await narrator.wait('bring up two hosts', Lab.up());
-  const { result, survivor } = await new DemoStory(lab, narrator).tell();
-  await narrator.wait('clean up', lab.down());
-  const kept = summarize(narrator, result, survivor);
+  lab = await reporter.wait('bring up two hosts', Lab.up());
+  const { result, survivor } = await new DemoScenario(lab, reporter).run();
+  await reporter.wait('clean up', lab.down());
+  const kept = summarize(reporter, result, survivor);
   process.exitCode = kept ? 0 : 1;
   if (json) console.log(JSON.stringify(result));
 } catch (error) {
   // Ignore errors caused by the interrupt.
   if (!run.interrupted) {
-    for (let cause = error; cause instanceof Error; cause = cause.cause) narrator.say(cause.message);
+    for (let cause = error; cause instanceof Error; cause = cause.cause) reporter.say(cause.message);
     if (lab) {
       await lab.down({ keepLogs: true });
-      narrator.say(`the demo failed; the hosts' logs are in ${lab.run}`);
+      reporter.say(`the demo failed; the hosts' logs are in ${lab.run}`);
     }
     if (json) console.log(JSON.stringify({ failed: error instanceof Error ? error.message : String(error) }));
     process.exitCode = 1;

@@ -1,5 +1,5 @@
 // The demo's result: its JSON object, guarantees and measurements.
-import type { Narrator } from './narrator.js';
+import type { Reporter } from './reporter.js';
 
 export interface DemoResult {
   connection_survived: boolean;
@@ -25,7 +25,7 @@ export interface DemoResult {
 }
 
 /** The guarantees. They hold on any host, and the demo fails if one is violated. */
-export function promises(result: DemoResult, survivor: string): [boolean, string][] {
+export function checkGuarantees(result: DemoResult, survivor: string): [boolean, string][] {
   return [
     [result.connection_survived, 'one TCP connection survived the power failure and the switchover'],
     [result.answers_lost === 0, `no reply was lost (${result.answers} replies, ${result.answers_lost} lost)`],
@@ -40,13 +40,13 @@ export function promises(result: DemoResult, survivor: string): [boolean, string
 }
 
 /** Prints the result and returns whether every guarantee held. Measurements depend on the host and are not judged. */
-export function summarize(narrator: Narrator, result: DemoResult, survivor: string): boolean {
-  narrator.title('Guarantees');
-  const guarantees = promises(result, survivor);
-  for (const [held, text] of guarantees) narrator.verdict(held, text);
-  narrator.title('Measurements');
+export function summarize(reporter: Reporter, result: DemoResult, survivor: string): boolean {
+  reporter.title('Guarantees');
+  const guarantees = checkGuarantees(result, survivor);
+  for (const [held, text] of guarantees) reporter.verdict(held, text);
+  reporter.title('Measurements');
   const shown = (value: number) => Math.round(value * 100) / 100;
-  narrator.output(
+  reporter.output(
     [
       `power cut to first reply     ${Math.round(result.crash_to_first_reply_ms)} ms`,
       `power-on to protected        ${Math.round(result.reprotect_ms)} ms`,

@@ -3,9 +3,9 @@ import { expect, onTestFinished } from 'vitest';
 import { lostFields, released } from '../../fixtures/released.js';
 import { resourceStatus } from '../../lab/kemari/status.js';
 import { Lab } from '../../lab/lab.js';
-import { Narrator } from './narrator.js';
-import { promises } from './result.js';
-import { DemoStory } from './story.js';
+import { Reporter } from './reporter.js';
+import { checkGuarantees } from './result.js';
+import { DemoScenario } from './scenario.js';
 
 /** `pacemaker` is part of the version string that the hosts must report. */
 export async function verifyDemo(debian: string | undefined, pacemaker: string): Promise<void> {
@@ -15,8 +15,8 @@ export async function verifyDemo(debian: string | undefined, pacemaker: string):
     await lab.down({ keepLogs: failed });
     if (failed) console.error(`the hosts' logs are in ${lab.run}`);
   });
-  const { result, survivor } = await new DemoStory(lab, new Narrator()).tell();
-  for (const [kept, text] of promises(result, survivor)) expect(kept, text).toBe(true);
+  const { result, survivor } = await new DemoScenario(lab, new Reporter()).run();
+  for (const [kept, text] of checkGuarantees(result, survivor)) expect(kept, text).toBe(true);
   expect(result.checkpoints).toBeGreaterThan(100);
   expect(result.answers).toBeGreaterThan(100);
   expect(await lab.node(survivor).run(['pacemakerd', '--version'])).toContain(pacemaker);

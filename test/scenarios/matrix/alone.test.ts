@@ -1,5 +1,5 @@
 // Failures during fencing and the transition to unprotected operation.
-import { ALONE } from '../../chaos/sequences/alone.js';
-import { tell } from './rows.js';
+import { FENCING } from '../../chaos/sequences/fencing.js';
+import { testFaults } from './rows.js';
 
-tell(ALONE);
+testFaults(FENCING);

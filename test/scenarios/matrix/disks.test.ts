@@ -1,5 +1,5 @@
 // Storage failures in the state directory.
 import { DISKS } from '../../chaos/sequences/disks.js';
-import { tell } from './rows.js';
+import { testFaults } from './rows.js';
 
-tell(DISKS);
+testFaults(DISKS);

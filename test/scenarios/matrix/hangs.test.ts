@@ -1,5 +1,5 @@
 // Process hangs and Pacemaker daemon crashes. Other scenarios cover crashes of Kemari processes.
 import { HANGS_AND_DAEMONS } from '../../chaos/faults.js';
-import { tell } from './rows.js';
+import { testFaults } from './rows.js';
 
-tell(HANGS_AND_DAEMONS);
+testFaults(HANGS_AND_DAEMONS);

@@ -1,5 +1,5 @@
 // Host power loss and maintenance mode.
 import { HOSTS } from '../../chaos/sequences/hosts.js';
-import { tell } from './rows.js';
+import { testFaults } from './rows.js';
 
-tell(HOSTS);
+testFaults(HOSTS);

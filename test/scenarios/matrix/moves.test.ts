@@ -1,5 +1,5 @@
 // Failures during switchover, promotion and initial sync.
 import { MOVES } from '../../chaos/sequences/moves.js';
-import { tell } from './rows.js';
+import { testFaults } from './rows.js';
 
-tell(MOVES);
+testFaults(MOVES);

@@ -2,15 +2,15 @@
 import { appendFile, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, test } from 'vitest';
-import { endure } from '../../chaos/endure.js';
+import { injectFault } from '../../chaos/inject.js';
 import type { Fault } from '../../chaos/fault.js';
 import { PROJECT } from '../../lab/project.js';
 import type { LabOptions } from '../../lab/settings.js';
-import { endureWriting } from '../../chaos/writing.js';
+import { injectFaultWithWrites } from '../../chaos/databases.js';
 import { DATABASES, ProtectedGuest, type DiskMode } from '../protected-guest.js';
-import { eachBeginsProtected } from '../story.js';
+import { useProtectedGuest } from '../hooks.js';
 
-export interface TellOptions {
+export interface MatrixOptions {
   readonly holds_ms?: number;
   readonly lab?: LabOptions;
 }
@@ -32,20 +32,18 @@ async function record(figures: object): Promise<void> {
   await appendFile(join(folder, 'matrix.jsonl'), `${line}\n`);
 }
 
-export function tell(rows: readonly Fault[], { holds_ms = HOLDS_MS, lab }: TellOptions = {}): void {
+export function testFaults(rows: readonly Fault[], { holds_ms = HOLDS_MS, lab }: MatrixOptions = {}): void {
   let guest: ProtectedGuest;
   beforeAll(async () => {
     guest = await ProtectedGuest.hosts({ ...lab, debian });
     await (disk === undefined ? guest.create() : guest.createWithDatabases(disk));
   });
-  eachBeginsProtected(() => guest);
+  useProtectedGuest(() => guest);
 
   test.each(rows.map((row) => [row.name, row] as const))('%s', async (_, fault) => {
-    const { gap_ms, moved, protected_after_ms } = await (disk === undefined ? endure : endureWriting)(
-      guest,
-      fault,
-      { holds_ms },
-    );
+    const { gap_ms, moved, protected_after_ms } = await (
+      disk === undefined ? injectFault : injectFaultWithWrites
+    )(guest, fault, { holds_ms });
     await record({ row: fault.name, disk, debian, gap_ms, protected_after_ms, moved });
     console.log(
       `downtime: ${gap_ms} ms; protected after ${protected_after_ms} ms; ${moved ? 'moved' : 'stayed'}`,

@@ -13,7 +13,7 @@ import { Traffic } from '../../lab/traffic/traffic.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { watchCluster } from './cluster-watch.js';
 import { engineExtraMemory_mib, monitorTime_ms } from './footprint.js';
-import { seconds, type Narrator } from './narrator.js';
+import { seconds, type Reporter } from './reporter.js';
 import type { DemoResult } from './result.js';
 
 const RESOURCE = 'vm1';
@@ -21,34 +21,34 @@ const GUEST_MIB = 256;
 const PROTECTED_SPAN_MS = 8000;
 const AFTER_SPAN_MS = 2000;
 
-export class DemoStory {
+export class DemoScenario {
   readonly #lab: Lab;
-  readonly #narrator: Narrator;
+  readonly #reporter: Reporter;
   readonly #power: PowerEvent[] = [];
   #checkpoints = 0;
 
-  constructor(lab: Lab, narrator: Narrator) {
+  constructor(lab: Lab, reporter: Reporter) {
     this.#lab = lab;
-    this.#narrator = narrator;
+    this.#reporter = reporter;
     lab.power.watch((event) => this.#power.push(event));
   }
 
-  async tell(): Promise<{ result: DemoResult; survivor: string }> {
+  async run(): Promise<{ result: DemoResult; survivor: string }> {
     const lab = this.#lab;
-    const narrator = this.#narrator;
+    const reporter = this.#reporter;
     await this.#prepare();
     const first = await this.#create();
     const survivor = lab.nodes.find((node) => node !== first) ?? '';
 
-    narrator.title('Traffic: one TCP connection to a counter in the guest');
-    await narrator.wait('boot the guest', Traffic.guestIsUp(lab));
+    reporter.title('Traffic: one TCP connection to a counter in the guest');
+    await reporter.wait('boot the guest', Traffic.guestIsUp(lab));
     const monitor_p50_ms = await monitorTime_ms(lab, first, RESOURCE);
     const traffic = await Traffic.start(lab);
     const phase = await this.#protectedPhase(traffic, first);
     const extra_mib = await Promise.all(lab.nodes.map((node) => engineExtraMemory_mib(lab, node, GUEST_MIB)));
 
     const failover = await this.#failover(traffic, first, survivor);
-    const reprotect_ms = await this.#comeBack(traffic, first, survivor);
+    const reprotect_ms = await this.#rejoin(traffic, first, survivor);
     const reprotected = (await resourceStatus(lab, survivor, RESOURCE)).engine?.state === 'protected';
     const planned_move_gap_ms = await this.#move(traffic, survivor, first);
 
@@ -74,43 +74,43 @@ export class DemoStory {
 
   async #prepare(): Promise<void> {
     const lab = this.#lab;
-    this.#narrator.title('Two hosts with Corosync, Pacemaker and fencing');
-    await this.#narrator.wait(
+    this.#reporter.title('Two hosts with Corosync, Pacemaker and fencing');
+    await this.#reporter.wait(
       'install Kemari, the guest image and a shared key (kemari keygen) on both hosts',
       Promise.all([configureFencing(lab), installKemari(lab)]),
     );
     await writeDomain(lab, RESOURCE, domainXml());
-    this.#narrator.say(
+    this.#reporter.say(
       `the guest's libvirt domain XML is ${domainPath(RESOURCE)}, the same file on both hosts`,
     );
   }
 
   async #create(): Promise<string> {
     const lab = this.#lab;
-    const narrator = this.#narrator;
-    narrator.title('A protected virtual machine');
+    const reporter = this.#reporter;
+    reporter.title('A protected virtual machine');
     const create = createCommand(lab, RESOURCE);
-    narrator.command('n1', create);
+    reporter.command('n1', create);
     await lab.node('n1').run(create);
-    const promoted = await narrator.wait('start and promote', waitUntilPlaced(lab, 'n1', RESOURCE, 120_000));
-    await narrator.wait(
+    const promoted = await reporter.wait('start and promote', waitUntilPlaced(lab, 'n1', RESOURCE, 120_000));
+    await reporter.wait(
       `initial sync from ${promoted} to the secondary`,
       waitUntilProtected(lab, promoted, RESOURCE, 120_000),
     );
-    narrator.command('n1', ['crm_mon', '-1']);
-    narrator.output(await lab.node('n1').run(['crm_mon', '-1']));
+    reporter.command('n1', ['crm_mon', '-1']);
+    reporter.output(await lab.node('n1').run(['crm_mon', '-1']));
     return promoted;
   }
 
   async #protectedPhase(traffic: Traffic, node: string) {
-    const narrator = this.#narrator;
+    const reporter = this.#reporter;
     const from_ms = Date.now();
-    await narrator.wait('send requests to the protected guest', sleep(PROTECTED_SPAN_MS), () => {
+    await reporter.wait('send requests to the protected guest', sleep(PROTECTED_SPAN_MS), () => {
       return `${traffic.answers.list.length} replies`;
     });
     const echo = traffic.answers.percentiles(from_ms, Date.now());
     const engine = await this.#engine(node);
-    narrator.say(
+    reporter.say(
       `${echo.count} replies, round trip ${echo.p50.toFixed(2)} ms; ${engine.checkpoints} checkpoints`,
     );
     return {
@@ -124,12 +124,12 @@ export class DemoStory {
 
   async #failover(traffic: Traffic, victim: string, survivor: string) {
     const lab = this.#lab;
-    const narrator = this.#narrator;
-    narrator.title(`Power failure of ${victim}, which runs the guest`);
+    const reporter = this.#reporter;
+    reporter.title(`Power failure of ${victim}, which runs the guest`);
     this.#checkpoints += (await this.#engine(victim)).checkpoints;
     let cut_ms = Date.now();
     const call = (text: string, time_ms = Date.now()): void => {
-      narrator.say(`+${((time_ms - cut_ms) / 1000).toFixed(2)} s  ${text}`);
+      reporter.say(`+${((time_ms - cut_ms) / 1000).toFixed(2)} s  ${text}`);
     };
     const stopWatching = await watchCluster(lab, survivor, call);
     cut_ms = Date.now();
@@ -152,12 +152,12 @@ export class DemoStory {
     const crash_to_first_reply_ms = first.arrived_ms - cut_ms;
     call('the guest replies again on the same connection', first.arrived_ms);
     stopWatching();
-    narrator.command(survivor, ['crm_mon', '-1']);
-    narrator.output(await lab.node(survivor).run(['crm_mon', '-1']));
+    reporter.command(survivor, ['crm_mon', '-1']);
+    reporter.output(await lab.node(survivor).run(['crm_mon', '-1']));
     const promoted_node = promotedNode(await lab.status(survivor), RESOURCE) ?? '';
 
     const solo_ms = Date.now();
-    const back_ms = await narrator.wait(
+    const back_ms = await reporter.wait(
       'run unprotected until the failed host powers on',
       waitFor('power', () => this.#timeOf('on', victim, cut_ms), { timeout_ms: 60_000 }),
       () => `${traffic.answers.list.length} replies`,
@@ -172,10 +172,10 @@ export class DemoStory {
     };
   }
 
-  async #comeBack(traffic: Traffic, returned: string, survivor: string): Promise<number> {
+  async #rejoin(traffic: Traffic, returned: string, survivor: string): Promise<number> {
     const lab = this.#lab;
-    const narrator = this.#narrator;
-    narrator.title(`${returned} rejoins the cluster`);
+    const reporter = this.#reporter;
+    reporter.title(`${returned} rejoins the cluster`);
     const on_ms =
       this.#power.findLast((one) => one.event === 'on' && one.node === returned)?.time_ms ?? Date.now();
     let progress = '';
@@ -185,7 +185,7 @@ export class DemoStory {
         () => undefined,
       );
     }, 500);
-    await narrator
+    await reporter
       .wait(
         'boot the host and build a new replica while the guest runs',
         waitUntilProtected(lab, survivor, RESOURCE, 90_000),
@@ -197,27 +197,27 @@ export class DemoStory {
     const protected_ms = Date.now();
     await waitUntilPlaced(lab, survivor, RESOURCE);
     await traffic.answered(1);
-    narrator.say(`protected again, ${seconds(protected_ms - on_ms)} after power-on`);
+    reporter.say(`protected again, ${seconds(protected_ms - on_ms)} after power-on`);
     return protected_ms - on_ms;
   }
 
   async #move(traffic: Traffic, from: string, to: string): Promise<number> {
     const lab = this.#lab;
-    const narrator = this.#narrator;
-    narrator.title(`Switchover back to ${to}`);
+    const reporter = this.#reporter;
+    reporter.title(`Switchover back to ${to}`);
     await sleep(AFTER_SPAN_MS);
     this.#checkpoints += (await this.#engine(from)).checkpoints;
-    narrator.command(from, moveCommand(RESOURCE, to));
+    reporter.command(from, moveCommand(RESOURCE, to));
     const from_ms = Date.now();
-    await narrator.wait('move', lab.node(from).run(moveCommand(RESOURCE, to)));
+    await reporter.wait('move', lab.node(from).run(moveCommand(RESOURCE, to)));
     const promoted = await waitUntilPlaced(lab, from, RESOURCE);
     if (promoted !== to) throw new Error(`the move left ${RESOURCE} on ${promoted}`);
     await traffic.answered(1);
     const gap_ms = traffic.answers.longestGap_ms(from_ms, Date.now());
-    await narrator.wait(`protected on ${to}`, waitUntilProtected(lab, to, RESOURCE));
+    await reporter.wait(`protected on ${to}`, waitUntilProtected(lab, to, RESOURCE));
     await traffic.answered(100);
     this.#checkpoints += (await this.#engine(to)).checkpoints;
-    narrator.say(`switchover complete; the downtime was ${Math.round(gap_ms)} ms`);
+    reporter.say(`switchover complete; the downtime was ${Math.round(gap_ms)} ms`);
     return gap_ms;
   }
 

@@ -1,10 +1,10 @@
 // Injects one fault under traffic and checks the guarantees after recovery.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Traffic } from '../lab/traffic/traffic.js';
-import { judgeConnection, type Answers } from '../lab/traffic/answers.js';
+import { assertConnectionIntact, type Answers } from '../lab/traffic/answers.js';
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { Voices } from '../scenarios/voices.js';
-import type { Fault, Scene } from './fault.js';
+import type { Fault, FaultContext } from './fault.js';
 
 export interface Outcome {
   readonly fault: string;
@@ -17,45 +17,53 @@ export interface Outcome {
 }
 
 /** The duration of a fault and the delay before it. */
-export interface Pace {
+export interface FaultTiming {
   readonly holds_ms: number;
   readonly rest_ms?: number;
 }
 
-const PATIENCE_MS = 180_000;
+const TIMEOUT_MS = 180_000;
 
 /**
  * Injects a fault and waits until the guest is protected again. Throws on a lost or repeated reply, on split brain,
  * or if the guest ends up on the wrong node.
  */
-export async function endure(guest: ProtectedGuest, fault: Fault, pace: Pace): Promise<Outcome> {
+export async function injectFault(
+  guest: ProtectedGuest,
+  fault: Fault,
+  timing: FaultTiming,
+): Promise<Outcome> {
   const primary = await guest.protected();
   const traffic = await Traffic.start(guest.lab, { address: guest.address });
   try {
-    return await undergo({ guest, primary, secondary: guest.other(primary), traffic }, fault, pace);
+    return await injectAndVerify({ guest, primary, secondary: guest.other(primary), traffic }, fault, timing);
   } finally {
     // The guest has one counter, so leftover traffic would look like lost replies in the next test.
     void traffic.stop().catch(() => undefined);
   }
 }
 
-async function undergo(scene: Scene, fault: Fault, { holds_ms, rest_ms = 0 }: Pace): Promise<Outcome> {
-  const { guest, primary, traffic } = scene;
+async function injectAndVerify(
+  context: FaultContext,
+  fault: Fault,
+  { holds_ms, rest_ms = 0 }: FaultTiming,
+): Promise<Outcome> {
+  const { guest, primary, traffic } = context;
   const { lab } = guest;
-  const voices = await Voices.since(guest);
+  const detector = await Voices.since(guest);
   await sleep(rest_ms);
   const began_ms = Date.now();
   try {
-    await fault.begin(scene);
+    await fault.begin(context);
     await sleep(holds_ms);
   } catch (error) {
     // Undo the fault so that it does not affect the next test.
-    await fault.end?.(scene).catch(() => undefined);
+    await fault.end?.(context).catch(() => undefined);
     throw error;
   }
-  await fault.end?.(scene);
-  if (!fault.mayReboot) await traffic.answered(50, PATIENCE_MS);
-  await lab.settled(PATIENCE_MS);
+  await fault.end?.(context);
+  if (!fault.mayReboot) await traffic.answered(50, TIMEOUT_MS);
+  await lab.settled(TIMEOUT_MS);
   const now = await guest.protected();
   const protected_after_ms = Date.now() - began_ms;
   if (fault.mayReboot) await Traffic.guestIsUp(lab, guest.address);
@@ -64,11 +72,11 @@ async function undergo(scene: Scene, fault: Fault, { holds_ms, rest_ms = 0 }: Pa
   const verdict = await traffic.stop();
   const hasEnded = fault.mayReboot === true && verdict.broken !== undefined;
   // A reboot breaks the connection and loses the outstanding request.
-  judgeConnection(
+  assertConnectionIntact(
     hasEnded ? { ...verdict, broken: undefined, answers_lost: verdict.answers_lost - 1 } : verdict,
   );
-  if (hasEnded) await judgeNextLife(guest, traffic.answers);
-  await voices.judge();
+  if (hasEnded) await assertNoRollback(guest, traffic.answers);
+  await detector.judge();
   const moved = now !== primary;
   if (fault.then !== undefined && fault.then !== 'either' && moved !== (fault.then === 'moves'))
     throw new Error(`the guest has ${moved ? 'moved' : 'stayed'} unexpectedly`);
@@ -77,7 +85,7 @@ async function undergo(scene: Scene, fault: Fault, { holds_ms, rest_ms = 0 }: Pa
 }
 
 /** After a broken connection, checks that the counter restarted at 1 (reboot) or continued without a rollback. */
-async function judgeNextLife({ lab, address }: ProtectedGuest, before: Answers): Promise<void> {
+async function assertNoRollback({ lab, address }: ProtectedGuest, before: Answers): Promise<void> {
   const traffic = await Traffic.start(lab, { address });
   await traffic.stop();
   const first = traffic.answers.list[0]?.counter ?? NaN;

@@ -11,12 +11,12 @@ import { COUNTER_PORT, Traffic } from './traffic.js';
 const ENTRY_TIMEOUT_MS = 60_000;
 
 /** Holds several minutes of entries at 1,000 per second. */
-export const LEDGER_SIZE = '512M';
+export const VERIFIER_DISK_SIZE = '512M';
 
 /** The guest service that stores the entries. In requests and replies, %d is the entry number. */
-interface Clerk {
+interface Backend {
   readonly port: number;
-  readonly question: string;
+  readonly request: string;
   readonly answer: string;
   /** The request for the entry count. The reply is -1 if the sequence has gaps. */
   readonly count: string;
@@ -27,98 +27,98 @@ const SQL = {
   count: 'SELECT CASE WHEN count(*) = coalesce(max(entry) + 1, 0) THEN count(*) ELSE -1 END FROM ledger;',
 } as const;
 
-const CLERKS = {
+const BACKENDS = {
   /** The test guest's service: a block for each entry, on the first disk or in a file. */
-  file: { port: COUNTER_PORT, question: 'note %d', answer: 'note %d', count: 'noted' },
-  PostgreSQL: { ...SQL, port: 7023, question: 'INSERT INTO ledger VALUES (%d) RETURNING entry;' },
+  file: { port: COUNTER_PORT, request: 'note %d', answer: 'note %d', count: 'noted' },
+  PostgreSQL: { ...SQL, port: 7023, request: 'INSERT INTO ledger VALUES (%d) RETURNING entry;' },
   // SQLite emits RETURNING rows before the commit, so use a separate SELECT. It exits on an error.
-  SQLite: { ...SQL, port: 7024, question: 'INSERT INTO ledger VALUES (%d); SELECT %d;' },
-} as const satisfies Record<string, Clerk>;
+  SQLite: { ...SQL, port: 7024, request: 'INSERT INTO ledger VALUES (%d); SELECT %d;' },
+} as const satisfies Record<string, Backend>;
 
-export type ClerkName = keyof typeof CLERKS;
-export const CLERK_NAMES = Object.keys(CLERKS) as readonly ClerkName[];
+export type BackendName = keyof typeof BACKENDS;
+export const BACKEND_NAMES = Object.keys(BACKENDS) as readonly BackendName[];
 
-export class Ledger {
+export class WriteVerifier {
   /** The number of consecutive entries that the guest has acknowledged as durable. */
   entries: number;
   readonly #lab: Lab;
-  readonly #clerk: ClerkName;
+  readonly #backend: BackendName;
   readonly #end: () => void;
   readonly #ended: Promise<{ readonly exitCode?: number }>;
   #hasEnded = false;
 
   private constructor(
     lab: Lab,
-    clerk: ClerkName,
+    backend: BackendName,
     entries: number,
     end: () => void,
     ended: Promise<{ readonly exitCode?: number }>,
   ) {
     this.#lab = lab;
-    this.#clerk = clerk;
+    this.#backend = backend;
     this.entries = entries;
     this.#end = end;
     this.#ended = ended;
   }
 
   /** Starts appending after the entries that are already on disk. */
-  static async open(lab: Lab, clerk: ClerkName = 'file'): Promise<Ledger> {
+  static async open(lab: Lab, backend: BackendName = 'file'): Promise<WriteVerifier> {
     await Traffic.guestIsUp(lab);
-    const entries = await countOf(lab, clerk);
-    const { port, question, answer } = CLERKS[clerk];
-    const program = join(PROJECT, 'test/lab/traffic/ledger.sh');
+    const entries = await countOf(lab, backend);
+    const { port, request, answer } = BACKENDS[backend];
+    const program = join(PROJECT, 'test/lab/traffic/write-verifier.sh');
     const { child } = await lab.client.start([
       ...['bash', program, GUEST_ADDRESS, String(port)],
-      ...[String(entries), question, answer],
+      ...[String(entries), request, answer],
     ]);
-    const ledger = new Ledger(lab, clerk, entries, () => child.stdin.end(), child);
+    const verifier = new WriteVerifier(lab, backend, entries, () => child.stdin.end(), child);
     createInterface({ input: child.stdout })
       .on('line', (line) => {
-        ledger.entries = Number(line) + 1;
+        verifier.entries = Number(line) + 1;
       })
       .once('close', () => {
-        ledger.#hasEnded = true;
+        verifier.#hasEnded = true;
       });
-    return ledger;
+    return verifier;
   }
 
   /** Waits for `count` more entries. Throws if a write fails, for example on a full disk. */
-  async grows(count: number): Promise<void> {
+  async waitForEntries(count: number): Promise<void> {
     const wanted = this.entries + count;
     const isThere = (): boolean => this.entries >= wanted;
-    await waitFor(`${count} more ${this.#clerk} entries`, () => isThere() || this.#hasEnded, {
+    await waitFor(`${count} more ${this.#backend} entries`, () => isThere() || this.#hasEnded, {
       timeout_ms: ENTRY_TIMEOUT_MS,
       interval_ms: 10,
     });
-    if (!isThere()) throw new Error(`the ${this.#clerk} writer exited after ${this.entries} entries`);
+    if (!isThere()) throw new Error(`the ${this.#backend} writer exited after ${this.entries} entries`);
   }
 
   /** Stops writing. Throws unless the disk holds exactly the acknowledged entries. */
   async close(): Promise<void> {
     this.#end();
     const { exitCode } = await this.#ended;
-    if (exitCode !== 0) throw new Error(`the ${this.#clerk} writer failed after ${this.entries} entries`);
+    if (exitCode !== 0) throw new Error(`the ${this.#backend} writer failed after ${this.entries} entries`);
     await this.#check(0);
   }
 
   /** Like `close`, but tolerates a lost connection and one unacknowledged entry on disk. */
-  async leave(): Promise<void> {
+  async closeAfterOutage(): Promise<void> {
     this.#end();
     await this.#ended;
     await this.#check(1);
   }
 
-  async #check(unheard: number): Promise<void> {
-    const found = await countOf(this.#lab, this.#clerk);
-    if (found < this.entries || found > this.entries + unheard)
-      throw new Error(`${this.#clerk} holds ${found} entries but acknowledged ${this.entries}`);
+  async #check(unacknowledged: number): Promise<void> {
+    const found = await countOf(this.#lab, this.#backend);
+    if (found < this.entries || found > this.entries + unacknowledged)
+      throw new Error(`${this.#backend} holds ${found} entries but acknowledged ${this.entries}`);
   }
 }
 
-async function countOf(lab: Lab, clerk: ClerkName): Promise<number> {
-  const { port, count } = CLERKS[clerk];
+async function countOf(lab: Lab, backend: BackendName): Promise<number> {
+  const { port, count } = BACKENDS[backend];
   const answer = await ask(lab, port, count);
   const entries = Number(/(-?\d+)$/.exec(answer)?.[1]);
-  if (!(entries >= 0)) throw new Error(`the ${clerk} entries are incomplete or unreadable: ${answer}`);
+  if (!(entries >= 0)) throw new Error(`the ${backend} entries are incomplete or unreadable: ${answer}`);
   return entries;
 }

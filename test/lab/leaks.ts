@@ -15,7 +15,7 @@ export async function processesOf(run: string): Promise<string[]> {
   return found;
 }
 
-export async function expectNothingLeft(run: string): Promise<void> {
+export async function expectNoLeaks(run: string): Promise<void> {
   expect(existsSync(run)).toBe(false);
   expect(await readFile('/proc/self/mountinfo', 'utf8')).not.toContain(run);
   expect(await processesOf(run)).toEqual([]);

@@ -1,8 +1,8 @@
 // Benchmark types.
-import type { Findings } from '../report/findings.js';
+import type { Results } from '../report/results.js';
 import type { Settings } from '../settings.js';
-import type { Stage } from '../stage.js';
-import type { Yard } from '../yard/yard.js';
+import type { Fixture } from '../fixture.js';
+import type { Testbed } from '../testbed/testbed.js';
 
 interface Named {
   /** For --only. */
@@ -15,18 +15,18 @@ interface Named {
 }
 
 /** A benchmark that uses the guests of a shared fixture. */
-export interface GuestMeasure extends Named {
+export interface GuestBenchmark extends Named {
   readonly on: 'small' | 'debian' | 'disk' | 'copies';
-  readonly run: (stage: Stage, settings: Settings, findings: Findings) => Promise<void>;
+  readonly run: (fixture: Fixture, settings: Settings, results: Results) => Promise<void>;
 }
 
 /** A benchmark that needs no shared fixture. */
-export interface OwnMeasure extends Named {
+export interface StandaloneBenchmark extends Named {
   readonly on: 'nothing';
-  readonly run: (yard: Yard, settings: Settings, findings: Findings) => Promise<void>;
+  readonly run: (testbed: Testbed, settings: Settings, results: Results) => Promise<void>;
 }
 
-export type Measure = GuestMeasure | OwnMeasure;
+export type Benchmark = GuestBenchmark | StandaloneBenchmark;
 
 /** Runs `step` sequentially `times` times and returns the results. */
 export async function repeated<T>(times: number, step: (round: number) => Promise<T>): Promise<T[]> {

@@ -7,7 +7,7 @@ import { EngineClient } from '../../../src/engine/client.js';
 import type { EngineState, EngineStatus } from '../../../src/engine/messages.js';
 import { PROJECT } from '../../lab/project.js';
 import { waitFor } from '../../lab/wait-for.js';
-import type { Yard } from './yard.js';
+import type { Testbed } from './testbed.js';
 
 const START_TIMEOUT_MS = 60_000;
 const STATE_TIMEOUT_MS = 120_000;
@@ -38,21 +38,21 @@ export interface Usage {
 
 export class BenchEngine {
   readonly host: string;
-  readonly #yard: Yard;
+  readonly #testbed: Testbed;
   readonly #pid: number;
   readonly #log: string;
   readonly #client: EngineClient;
 
-  private constructor(host: string, yard: Yard, pid: number, log: string, client: EngineClient) {
+  private constructor(host: string, testbed: Testbed, pid: number, log: string, client: EngineClient) {
     this.host = host;
-    this.#yard = yard;
+    this.#testbed = testbed;
     this.#pid = pid;
     this.#log = log;
     this.#client = client;
   }
 
   /** Starts the engine and connects to its control socket. */
-  static async start(yard: Yard, host: string, spec: EngineSpec): Promise<BenchEngine> {
+  static async start(testbed: Testbed, host: string, spec: EngineSpec): Promise<BenchEngine> {
     const folder = spec.runtime_dir;
     const [file, log, pidFile] = ['spec.json', 'engine.log', 'pid'].map((name) => join(folder, name)) as [
       string,
@@ -64,7 +64,9 @@ export class BenchEngine {
     await writeFile(file, JSON.stringify(spec));
     const script = 'echo $$ >"$1"; exec 2>>"$2" >/dev/null </dev/null; exec "${@:3}"';
     const command = [join(PROJECT, 'dist/kemari-engine'), '--spec', file];
-    const { child } = await yard.host(host).start(['bash', '-c', script, 'engine', pidFile, log, ...command]);
+    const { child } = await testbed
+      .host(host)
+      .start(['bash', '-c', script, 'engine', pidFile, log, ...command]);
     let ended = false;
     void child.then(() => (ended = true));
     try {
@@ -74,10 +76,10 @@ export class BenchEngine {
           ended ? Promise.reject(new Error('the engine exited')) : EngineClient.open(spec.control_socket),
         { timeout_ms: START_TIMEOUT_MS, interval_ms: 20 },
       );
-      return new BenchEngine(host, yard, Number(await readFile(pidFile, 'utf8')), log, client);
+      return new BenchEngine(host, testbed, Number(await readFile(pidFile, 'utf8')), log, client);
     } catch (error) {
-      const said = (await readFile(log, 'utf8').catch(() => '')).trim().split('\n').at(-1);
-      throw new Error(`the engine on ${host} did not start: ${said ?? ''}`, { cause: error });
+      const lastLine = (await readFile(log, 'utf8').catch(() => '')).trim().split('\n').at(-1);
+      throw new Error(`the engine on ${host} did not start: ${lastLine ?? ''}`, { cause: error });
     }
   }
 
@@ -124,7 +126,7 @@ export class BenchEngine {
   }
 
   async usage(): Promise<Usage> {
-    const place = this.#yard.host(this.host);
+    const place = this.#testbed.host(this.host);
     const text = await place.run(['cat', `/proc/${this.#pid}/stat`, `/proc/${this.#pid}/status`]);
     return parseUsage(text);
   }
@@ -132,10 +134,11 @@ export class BenchEngine {
   /** Simulates a host failure: the engine sends no outdate notice, and its QEMU dies with it. */
   async kill(): Promise<void> {
     this.#client.close();
-    await this.#yard.host(this.host).run(['kill', '-KILL', String(this.#pid)]);
+    await this.#testbed.host(this.host).run(['kill', '-KILL', String(this.#pid)]);
     await waitFor(
       `the engine on ${this.host} to exit`,
-      async () => (await this.#yard.host(this.host).exec(['kill', '-0', String(this.#pid)])).exit_code !== 0,
+      async () =>
+        (await this.#testbed.host(this.host).exec(['kill', '-0', String(this.#pid)])).exit_code !== 0,
       { timeout_ms: 20_000, interval_ms: 10 },
     );
   }

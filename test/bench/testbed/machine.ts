@@ -24,12 +24,12 @@ export interface Machine {
 }
 
 /** Returns the variant that runs under an engine without a peer. */
-export function aloneLike(machine: Machine): Machine {
+export function soloVariant(machine: Machine): Machine {
   return { ...machine, name: `s${machine.name}`, number: machine.number + 2 };
 }
 
 /** Returns the variant that measures the pause floor. */
-export function floorLike(machine: Machine): Machine {
+export function floorVariant(machine: Machine): Machine {
   return { ...machine, name: 'floor', number: machine.number + 3 };
 }
 
@@ -54,7 +54,7 @@ export function diskOf(run: string, { name, disk_mode }: Machine, host: 'n1' | '
   return join(run, disk_mode === 'replicated' ? `${name}-${host}.img` : `${name}.img`);
 }
 
-/** Path of the key that the engines of a yard share. */
+/** Path of the key that the engines of a testbed share. */
 export function syncKeyOf(run: string): string {
   return join(run, 'sync.key');
 }
@@ -70,7 +70,7 @@ export function macOf(number: number): string {
 export interface SpecOptions {
   readonly machine: Machine;
   readonly host: 'n1' | 'n2';
-  /** Run folder of the yard. */
+  /** Run folder of the testbed. */
   readonly run: string;
   readonly sync_mode?: SyncMode | undefined;
 }

@@ -7,22 +7,22 @@ import { copySystem } from './disks.js';
 import { addressOf, macOf, type Machine } from './machine.js';
 import { guestIsUp } from './pair.js';
 import { PlainGuest } from './plain-guest.js';
-import type { Yard } from './yard.js';
+import type { Testbed } from './testbed.js';
 
 const SERVER = { address: '10.77.2.2', port: 10_811 };
 const MIRROR_TIMEOUT_MS = 120_000;
 
 /** `like`: process id of the protected guest's QEMU. */
-export async function startMirrored(yard: Yard, machine: Machine, like: number): Promise<PlainGuest> {
+export async function startMirrored(testbed: Testbed, machine: Machine, like: number): Promise<PlainGuest> {
   const name = `m${machine.name}`;
-  const [disk, copy, socket] = ['img', 'copy', 'qmp'].map((kind) => join(yard.run, `${name}.${kind}`)) as [
+  const [disk, copy, socket] = ['img', 'copy', 'qmp'].map((kind) => join(testbed.run, `${name}.${kind}`)) as [
     string,
     string,
     string,
   ];
   await copySystem(disk);
   await copySystem(copy);
-  await yard
+  await testbed
     .host('n2')
     .start([
       'qemu-storage-daemon',
@@ -31,11 +31,11 @@ export async function startMirrored(yard: Yard, machine: Machine, like: number):
       ...['--export', 'type=nbd,id=copy,node-name=copy,name=copy,writable=on'],
     ]);
   const number = machine.number + 4;
-  const guest = await PlainGuest.start(yard, {
+  const guest = await PlainGuest.start(testbed, {
     ...{ name, host: 'n1', like, disk, mac: macOf(number), address: addressOf(number) },
     more: ['-qmp', `unix:${socket},server=on,wait=off`],
   });
-  await guestIsUp(yard, guest.address);
+  await guestIsUp(testbed, guest.address);
   const server = { type: 'inet', host: SERVER.address, port: String(SERVER.port) };
   await command(socket, 'blockdev-add', { driver: 'nbd', 'node-name': 'mirror', server, export: 'copy' });
   const job = { device: 'disk0', target: 'mirror', sync: 'full', 'copy-mode': 'write-blocking' };
@@ -49,9 +49,9 @@ export async function startMirrored(yard: Yard, machine: Machine, like: number):
 }
 
 /** Runs one QMP command on a new connection. */
-async function command(socket: string, execute: string, words?: object): Promise<unknown> {
+async function command(socket: string, execute: string, args?: object): Promise<unknown> {
   const connection = createConnection(socket);
-  const commands = [{ execute: 'qmp_capabilities' }, { execute, arguments: words, id: 1 }];
+  const commands = [{ execute: 'qmp_capabilities' }, { execute, arguments: args, id: 1 }];
   connection.write(commands.map((one) => `${JSON.stringify(one)}\n`).join(''));
   try {
     for await (const line of createInterface({ input: connection })) {

@@ -1,6 +1,6 @@
 // Verifies that the scenario checks detect violations.
 import { expect, test } from 'vitest';
-import { Answers, judgeConnection } from '../lab/traffic/answers.js';
+import { Answers, assertConnectionIntact } from '../lab/traffic/answers.js';
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
 import { Voices } from '../scenarios/voices.js';
 
@@ -9,7 +9,7 @@ const judge = (lines: readonly string[]) => {
   const answers = new Answers();
   for (const line of [...lines, 'end']) answers.take(line);
   return () => {
-    judgeConnection(answers.verdict);
+    assertConnectionIntact(answers.verdict);
   };
 };
 const line = (number: number, counter = number + 6) => `${number}000000 900 ${number} ${counter}`;
@@ -30,7 +30,7 @@ test.each([
 });
 
 /** Mocks a guest with the given sender history and promotion count. */
-const heard = (nodes: readonly string[], promotions: () => number) =>
+const mockGuest = (nodes: readonly string[], promotions: () => number) =>
   ({
     resource: 'vm1',
     ethernet_address: '52:54:00:6b:00:01',
@@ -44,13 +44,13 @@ const heard = (nodes: readonly string[], promotions: () => number) =>
 test('the split-brain detector allows one sender change per promotion', async () => {
   const nodes = ['n1'];
   let promotions = 1;
-  const voices = await Voices.since(heard(nodes, () => promotions));
-  await voices.judge();
+  const detector = await Voices.since(mockGuest(nodes, () => promotions));
+  await detector.judge();
   nodes.push('n2');
-  await expect(voices.judge()).rejects.toThrow('guest packets came from n1, n2 in turn');
+  await expect(detector.judge()).rejects.toThrow('guest packets came from n1, n2 in turn');
   promotions += 1;
-  await voices.judge();
+  await detector.judge();
   // Both the old and the new primary send packets.
   nodes.push('n1', 'n2');
-  await expect(voices.judge()).rejects.toThrow('promoted 1 times');
+  await expect(detector.judge()).rejects.toThrow('promoted 1 times');
 });

@@ -11,7 +11,7 @@ import { startLibvirtGuest } from './libvirt.js';
 const PLACED_TIMEOUT_MS = 120_000;
 export const RESOURCE = 'vm1';
 
-export interface AgentStage {
+export interface AgentFixture {
   readonly lab: Lab;
   /** The host that runs both guests. */
   readonly primary: string;
@@ -28,7 +28,7 @@ export const KEMARI: readonly string[] = [
 ];
 
 /** Starts both guests on a running cluster. */
-export async function setStage(lab: Lab): Promise<AgentStage> {
+export async function createFixture(lab: Lab): Promise<AgentFixture> {
   await Promise.all([configureFencing(lab), installKemari(lab)]);
   await writeDomain(lab, RESOURCE, domainXml());
   await lab.node('n1').run(createCommand(lab, RESOURCE));

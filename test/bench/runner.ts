@@ -1,28 +1,28 @@
 // Runs benchmarks and records their failures, so that one failure does not stop the rest.
-import type { Narrator } from '../scenarios/demo/narrator.js';
-import { Findings } from './report/findings.js';
+import type { Reporter } from '../scenarios/demo/reporter.js';
+import { Results } from './report/results.js';
 
-export class Attempts {
-  readonly findings = new Findings();
+export class BenchmarkRunner {
+  readonly results = new Results();
   /** The failed benchmarks, each with its reason. */
   readonly failures: string[] = [];
-  readonly #narrator: Narrator;
+  readonly #reporter: Reporter;
 
-  constructor(narrator: Narrator) {
-    this.#narrator = narrator;
+  constructor(reporter: Reporter) {
+    this.#reporter = reporter;
   }
 
   async make(
     { name, title }: { readonly name: string; readonly title: string },
-    measure: (findings: Findings) => Promise<void>,
+    measure: (results: Results) => Promise<void>,
   ): Promise<void> {
     try {
-      await this.#narrator.wait(title, measure(this.findings));
+      await this.#reporter.wait(title, measure(this.results));
     } catch (error) {
       const reason = messagesOf(error);
-      this.#narrator.say(reason);
+      this.#reporter.say(reason);
       this.failures.push(`${name}: ${reason}`);
-      this.findings.missing(name, reason);
+      this.results.missing(name, reason);
     }
   }
 }

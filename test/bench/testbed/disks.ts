@@ -13,7 +13,7 @@ export async function copySystem(path: string): Promise<void> {
 }
 
 /** Creates a protected guest's shared disk, or its two disk replicas. The second replica starts empty. */
-export async function layDisks(run: string, machine: Machine): Promise<void> {
+export async function createDisks(run: string, machine: Machine): Promise<void> {
   if (machine.disk_mode === undefined) return;
   await copySystem(diskOf(run, machine, 'n1'));
   if (machine.disk_mode === 'shared') return;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Place } from '../../lab/place.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { plainCommand } from './plain-command.js';
-import type { Yard } from './yard.js';
+import type { Testbed } from './testbed.js';
 
 const START_TIMEOUT_MS = 20_000;
 /**
@@ -42,18 +42,18 @@ export class PlainGuest {
     this.#pidFile = pidFile;
   }
 
-  static async start(yard: Yard, options: PlainOptions): Promise<PlainGuest> {
+  static async start(testbed: Testbed, options: PlainOptions): Promise<PlainGuest> {
     const { name, mac, address } = options;
-    const host = yard.host(options.host);
-    const words = (await host.run(['cat', `/proc/${options.like}/cmdline`])).split('\0');
-    const command = plainCommand(words.slice(0, -1), {
+    const host = testbed.host(options.host);
+    const args = (await host.run(['cat', `/proc/${options.like}/cmdline`])).split('\0');
+    const command = plainCommand(args.slice(0, -1), {
       ...{ tap: name, mac, address, disk: options.disk },
-      console_log: join(yard.run, `${name}.console`),
+      console_log: join(testbed.run, `${name}.console`),
     });
     await host.run(['ip', 'tuntap', 'add', 'dev', name, 'mode', 'tap']);
     await host.run(['ip', 'link', 'set', 'dev', name, 'master', 'br0', 'up']);
     command.push(...(options.more ?? []));
-    const guest = new PlainGuest(host, address, command, join(yard.run, `${name}.pid`));
+    const guest = new PlainGuest(host, address, command, join(testbed.run, `${name}.pid`));
     await guest.#boot();
     return guest;
   }
@@ -78,11 +78,11 @@ export class PlainGuest {
   /**
    * Pauses QEMU with SIGSTOP. After a QMP stop during incoming traffic, QEMU sometimes stops reading its TAP device.
    */
-  rest(): Promise<void> {
+  pause(): Promise<void> {
     return this.#signal('STOP');
   }
 
-  wake(): Promise<void> {
+  resume(): Promise<void> {
     return this.#signal('CONT');
   }
 

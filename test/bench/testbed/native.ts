@@ -6,9 +6,9 @@ import { PROJECT } from '../../lab/project.js';
 import { PARTS, type Pauses } from '../report/checkpoints.js';
 import type { Settings } from '../settings.js';
 import { LineReader } from './line-reader.js';
-import { addressOf, floorLike, specOf, type Machine } from './machine.js';
+import { addressOf, floorVariant, specOf, type Machine } from './machine.js';
 import { guestIsUp } from './pair.js';
-import type { Yard } from './yard.js';
+import type { Testbed } from './testbed.js';
 
 const PROGRAM = join(PROJECT, 'native/target/release/examples/measure');
 const times = v.pipe(
@@ -18,7 +18,7 @@ const times = v.pipe(
 const found = v.object({ whole: times, parts: v.record(v.picklist(PARTS), times) });
 const SCAN = ['scan', '--gib', '16', '--hot', '200'];
 
-export interface NativeMeasure {
+export interface NativeBenchmark {
   /** Measures one round. */
   readonly round: () => Promise<Pauses>;
   readonly end: () => Promise<void>;
@@ -32,15 +32,15 @@ export interface Floor {
 }
 
 /** Starts a guest whose output triggers only stop, save and cont, without replication. */
-export async function floorOf(yard: Yard, like: Machine): Promise<Floor> {
-  const machine = floorLike(like);
-  const spec = await specOf({ machine, host: 'n1', run: yard.run });
+export async function floorOf(testbed: Testbed, like: Machine): Promise<Floor> {
+  const machine = floorVariant(like);
+  const spec = await specOf({ machine, host: 'n1', run: testbed.run });
   await mkdir(spec.runtime_dir, { recursive: true });
   const file = join(spec.runtime_dir, 'spec.json');
   await writeFile(file, JSON.stringify(spec));
-  const { ask, end } = await start(yard, ['floor', '--spec', file]);
+  const { ask, end } = await start(testbed, ['floor', '--spec', file]);
   const address = addressOf(machine.number);
-  await guestIsUp(yard, address);
+  await guestIsUp(testbed, address);
   return {
     address,
     during: async (load) => {
@@ -54,16 +54,16 @@ export async function floorOf(yard: Yard, like: Machine): Promise<Floor> {
 }
 
 /** Scans of 16 GiB, most of it cold. */
-export async function scanOf(yard: Yard, settings: Settings): Promise<NativeMeasure> {
-  const { ask, end } = await start(yard, [...SCAN, '--scans', String(settings.scans)]);
+export async function scanOf(testbed: Testbed, settings: Settings): Promise<NativeBenchmark> {
+  const { ask, end } = await start(testbed, [...SCAN, '--scans', String(settings.scans)]);
   return { round: async () => v.parse(found, await ask()), end };
 }
 
-async function start(yard: Yard, words: readonly string[]) {
-  const { child } = await yard.host('n1').start([PROGRAM, ...words]);
+async function start(testbed: Testbed, args: readonly string[]) {
+  const { child } = await testbed.host('n1').start([PROGRAM, ...args]);
   const lines = new LineReader(
     child.stdout,
-    `${PROGRAM} ${words[0] ?? ''} failed; see its error output above`,
+    `${PROGRAM} ${args[0] ?? ''} failed; see its error output above`,
   );
   return {
     /** Requests the next result. */

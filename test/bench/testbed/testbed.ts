@@ -14,7 +14,7 @@ import { syncKeyOf } from './machine.js';
 const PROGRAMS = ['ask', 'await', 'bulk', 'tell'] as const;
 export type Program = (typeof PROGRAMS)[number];
 
-export class Yard {
+export class Testbed {
   /** Run folder: sockets, logs and consoles. */
   readonly run: string;
   /** The client host that connects to the guests. */
@@ -31,22 +31,22 @@ export class Yard {
   }
 
   /** Builds the load generators and starts the testbed. */
-  static async up(): Promise<Yard> {
+  static async up(): Promise<Testbed> {
     const run = await mkdtemp(join(tmpdir(), 'kemari-bench-'));
     // Both hosts use the same replication key.
     await Promise.all([makeSyncKey(syncKeyOf(run), false), ...PROGRAMS.map((name) => compile(name, run))]);
-    const yard = new Yard(run, await Hub.start(run, [join(PROJECT, 'test/bench/yard/hub.sh')]));
+    const testbed = new Testbed(run, await Hub.start(run, [join(PROJECT, 'test/bench/testbed/hub.sh')]));
     try {
       await waitFor(
         'the namespaces of the benchmark',
         async () =>
-          (await yard.client.exec(['ip', 'addr', 'show', 'dev', 'eth0', 'up'])).stdout.includes('10.77.3'),
+          (await testbed.client.exec(['ip', 'addr', 'show', 'dev', 'eth0', 'up'])).stdout.includes('10.77.3'),
         { timeout_ms: 20_000 },
       );
-      return yard;
+      return testbed;
     } catch (error) {
       const log = await readFile(join(run, 'hub.log'), 'utf8').catch(() => '');
-      await yard.down();
+      await testbed.down();
       throw new Error(`failed to create the testbed namespaces: ${log}`, { cause: error });
     }
   }

@@ -1,7 +1,7 @@
 // Collects the benchmark metrics and detail rows.
 import { ratios, summarize, type Summary } from '../statistics.js';
 import { checkpointRow, pauseRow, pausesOf, type CheckpointRow, type PauseRow } from './checkpoints.js';
-import type { Window } from '../yard/pair.js';
+import type { Window } from '../testbed/pair.js';
 import { FIELDS, FIELD_NAMES, type FieldName, type Figures } from './fields.js';
 
 /** One row of the details table. */
@@ -16,7 +16,7 @@ export interface Row {
   readonly ratio?: Summary;
 }
 
-export class Findings {
+export class Results {
   readonly rows: Row[] = [];
   readonly pauses: PauseRow[] = [];
   readonly checkpoints: CheckpointRow[] = [];
@@ -48,7 +48,7 @@ export class Findings {
   }
 
   /** Records values that have no reference. */
-  alone(what: string, unit: string, values: readonly number[]): Summary {
+  record(what: string, unit: string, values: readonly number[]): Summary {
     const guarded = summarize(values);
     this.rows.push({ what, unit, guarded });
     return guarded;

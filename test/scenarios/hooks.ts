@@ -1,7 +1,7 @@
 // Vitest hooks for scenarios that share a cluster.
 import { afterAll, beforeEach, onTestFailed, onTestFinished } from 'vitest';
 import { writeStory } from '../chaos/timeline.js';
-import { judgeConnection } from '../lab/traffic/answers.js';
+import { assertConnectionIntact } from '../lab/traffic/answers.js';
 import { Traffic } from '../lab/traffic/traffic.js';
 import type { ProtectedGuest } from './protected-guest.js';
 import { Voices } from './voices.js';
@@ -10,7 +10,7 @@ import { Voices } from './voices.js';
  * Waits for a protected guest before each test and stops the cluster after the last. Keeps the logs if a test failed.
  * `guest` is called only after the cluster has started.
  */
-export function eachBeginsProtected(guest: () => ProtectedGuest): void {
+export function useProtectedGuest(guest: () => ProtectedGuest): void {
   let failed = false;
   afterAll(async () => {
     const { lab } = guest();
@@ -40,7 +40,7 @@ export async function startTraffic(guest: ProtectedGuest): Promise<Traffic> {
     const verdict = await traffic.stop();
     const gap_ms = Math.round(traffic.answers.longestGap_ms(began_ms, Date.now()));
     console.log(`${guest.resource}: downtime: ${gap_ms} ms`);
-    judgeConnection(verdict);
+    assertConnectionIntact(verdict);
     await voices.judge();
   });
   await traffic.answered(50);

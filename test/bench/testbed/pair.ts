@@ -4,23 +4,28 @@ import { waitFor } from '../../lab/wait-for.js';
 import type { SyncMode } from '../arguments.js';
 import { BenchEngine, type Usage } from './engine.js';
 import { addressOf, macOf, specOf, type Machine } from './machine.js';
-import type { Yard } from './yard.js';
+import type { Testbed } from './testbed.js';
 
 const BOOT_TIMEOUT_MS = 180_000;
-const LOOK_TIMEOUT_MS = 3000;
+const PROBE_TIMEOUT_MS = 3000;
 
 export class Pair {
   readonly address: string;
   readonly mac: string;
-  readonly #yard: Yard;
+  readonly #testbed: Testbed;
   readonly #machine: Machine;
   readonly #sync_mode: SyncMode | undefined;
   #primary: BenchEngine;
   #secondary: BenchEngine | undefined;
   #generation = 1;
 
-  private constructor(yard: Yard, machine: Machine, sync_mode: SyncMode | undefined, primary: BenchEngine) {
-    this.#yard = yard;
+  private constructor(
+    testbed: Testbed,
+    machine: Machine,
+    sync_mode: SyncMode | undefined,
+    primary: BenchEngine,
+  ) {
+    this.#testbed = testbed;
     this.#machine = machine;
     this.#sync_mode = sync_mode;
     this.#primary = primary;
@@ -29,11 +34,11 @@ export class Pair {
   }
 
   /** Boots the guest unprotected on n1. */
-  static async boot(yard: Yard, machine: Machine, sync_mode?: SyncMode): Promise<Pair> {
-    const spec = await specOf({ machine, host: 'n1', run: yard.run, sync_mode });
-    const pair = new Pair(yard, machine, sync_mode, await BenchEngine.start(yard, 'n1', spec));
+  static async boot(testbed: Testbed, machine: Machine, sync_mode?: SyncMode): Promise<Pair> {
+    const spec = await specOf({ machine, host: 'n1', run: testbed.run, sync_mode });
+    const pair = new Pair(testbed, machine, sync_mode, await BenchEngine.start(testbed, 'n1', spec));
     await pair.primary.promote('cold', 1);
-    await guestIsUp(yard, pair.address);
+    await guestIsUp(testbed, pair.address);
     return pair;
   }
 
@@ -49,9 +54,9 @@ export class Pair {
   /** Starts the engine on the other host. The primary begins the initial sync automatically. */
   async startSecondary(): Promise<BenchEngine> {
     const host = this.#primary.host === 'n1' ? 'n2' : 'n1';
-    const { run } = this.#yard;
+    const { run } = this.#testbed;
     const spec = await specOf({ machine: this.#machine, host, run, sync_mode: this.#sync_mode });
-    return (this.#secondary = await BenchEngine.start(this.#yard, host, spec));
+    return (this.#secondary = await BenchEngine.start(this.#testbed, host, spec));
   }
 
   /** Gives the guest a replica, and waits until it is complete. */
@@ -66,7 +71,7 @@ export class Pair {
   }
 
   /** Lets the guest run unprotected after `killSecondary`. */
-  async goAlone(): Promise<void> {
+  async runUnprotected(): Promise<void> {
     const { peer } = await this.#primary.reached('frozen');
     this.#generation += 1;
     // No fencing is needed, because the secondary has been killed.
@@ -93,13 +98,13 @@ export class Pair {
 
   /** Runs `load` and returns the engine statistics for that period. */
   async during<T>(load: () => Promise<T>): Promise<{ result: T; window: Window }> {
-    const before = await this.#look();
+    const before = await this.#sample();
     const result = await load();
-    const after = await this.#look();
+    const after = await this.#sample();
     return { result, window: windowOf(before, after) };
   }
 
-  async #look(): Promise<Look> {
+  async #sample(): Promise<Sample> {
     const at_s = Number(process.hrtime.bigint()) / 1e9;
     const { control } = this.#primary;
     const [quantiles, primary, secondary] = await Promise.all([
@@ -118,7 +123,7 @@ export class Pair {
   }
 }
 
-interface Look {
+interface Sample {
   readonly at_s: number;
   readonly quantiles: EngineStatus;
   readonly counts: EngineStatus;
@@ -141,7 +146,7 @@ export interface Window {
   readonly secondary_mib: number;
 }
 
-export function windowOf(before: Look, after: Look): Window {
+export function windowOf(before: Sample, after: Sample): Window {
   const seconds = after.at_s - before.at_s;
   const [from, to] = [before.counts, after.counts];
   const share = (early: Usage, late: Usage): number => (late.cpu_seconds - early.cpu_seconds) / seconds;
@@ -159,14 +164,16 @@ export function windowOf(before: Look, after: Look): Window {
 }
 
 /** Whether the guest's service answers. */
-export async function guestAnswers(yard: Yard, address: string, timeout_ms: number): Promise<boolean> {
-  const { exit_code } = await yard.client.exec([yard.program('tell'), address, 'pages 0'], { timeout_ms });
+export async function guestAnswers(testbed: Testbed, address: string, timeout_ms: number): Promise<boolean> {
+  const { exit_code } = await testbed.client.exec([testbed.program('tell'), address, 'pages 0'], {
+    timeout_ms,
+  });
   return exit_code === 0;
 }
 
 /** Waits until the guest's service responds. */
-export async function guestIsUp(yard: Yard, address: string): Promise<void> {
-  await waitFor(`the guest at ${address} to boot`, () => guestAnswers(yard, address, LOOK_TIMEOUT_MS), {
+export async function guestIsUp(testbed: Testbed, address: string): Promise<void> {
+  await waitFor(`the guest at ${address} to boot`, () => guestAnswers(testbed, address, PROBE_TIMEOUT_MS), {
     timeout_ms: BOOT_TIMEOUT_MS,
   });
 }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Asks the guest to write consecutive entries and prints the number of each entry that it acknowledges as durable.
 # Exits at EOF on stdin or on a reply timeout. In REQUEST and REPLY, %d is the entry number.
-# usage: ledger.sh ADDRESS PORT FIRST-ENTRY REQUEST REPLY
+# usage: write-verifier.sh ADDRESS PORT FIRST-ENTRY REQUEST REPLY
 set -euo pipefail
 exec 3<>"/dev/tcp/$1/$2"
 for ((number = $3; ; number++)); do

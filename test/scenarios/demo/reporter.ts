@@ -7,7 +7,7 @@ const REMINDER_MS = 5000;
 
 type Style = Parameters<typeof styleText>[0];
 
-export class Narrator {
+export class Reporter {
   readonly #start_ms = Date.now();
   readonly #isTerminal = process.stdout.isTTY;
 

@@ -1,0 +1,147 @@
+// The benchmark fixture: a protected guest and an identical unprotected guest.
+import { join } from 'node:path';
+import type { SyncMode } from './arguments.js';
+import type { Subject } from './rounds.js';
+import { copySystem, createDisks } from './testbed/disks.js';
+import { BenchEngine } from './testbed/engine.js';
+import { startMirrored } from './testbed/mirrored-guest.js';
+import { addressOf, soloVariant, macOf, specOf, type Machine } from './testbed/machine.js';
+import { Pair, guestAnswers, guestIsUp } from './testbed/pair.js';
+import { PlainGuest } from './testbed/plain-guest.js';
+import type { Testbed } from './testbed/testbed.js';
+
+/** A guest that does not reply within this time is considered stalled. */
+const SILENCE_MS = 20_000;
+
+const nothing = (): Promise<void> => Promise.resolve();
+
+export interface FixtureOptions {
+  readonly sync_mode: SyncMode | undefined;
+  /** Adds a third guest whose engine never has a replica. */
+  readonly withSolo: boolean;
+  /** Reports the restart of an unprotected guest. */
+  readonly say: (text: string) => void;
+}
+
+export class Fixture {
+  readonly testbed: Testbed;
+  readonly pair: Pair;
+  readonly #machine: Machine;
+  readonly #say: (text: string) => void;
+  readonly #plain: PlainGuest;
+  #solo: BenchEngine | undefined;
+  /** An unprotected guest that uses blockdev-mirror, for comparison with replicated disks. */
+  #mirrored: PlainGuest | undefined;
+
+  private constructor(
+    testbed: Testbed,
+    machine: Machine,
+    pair: Pair,
+    plain: PlainGuest,
+    options: FixtureOptions,
+  ) {
+    this.testbed = testbed;
+    this.pair = pair;
+    this.#machine = machine;
+    this.#say = options.say;
+    this.#plain = plain;
+  }
+
+  /** Boots the protected guest and the guests that it is compared with. */
+  static async set(testbed: Testbed, machine: Machine, options: FixtureOptions): Promise<Fixture> {
+    await createDisks(testbed.run, machine);
+    const disk = machine.disk_mode && join(testbed.run, `${machine.name}-plain.img`);
+    if (disk !== undefined) await copySystem(disk);
+    const pair = await Pair.boot(testbed, machine, options.sync_mode);
+    const { qemu_pid } = await pair.primary.status();
+    const plain = await PlainGuest.start(testbed, {
+      ...{ name: `p${machine.name}`, host: 'n1', like: qemu_pid ?? 0, disk },
+      mac: macOf(machine.number + 1),
+      address: addressOf(machine.number + 1),
+    });
+    const fixture = new Fixture(testbed, machine, pair, plain, options);
+    await guestIsUp(testbed, plain.address);
+    await plain.pause();
+    // Like a replicated disk, the mirror writes all data twice.
+    if (machine.disk_mode === 'replicated') {
+      fixture.#mirrored = await startMirrored(testbed, machine, qemu_pid ?? 0);
+      await fixture.#mirrored.pause();
+    }
+    if (options.withSolo) fixture.#solo = await bootSolo(testbed, machine);
+    await pair.protect();
+    return fixture;
+  }
+
+  get plain(): Subject {
+    return this.#unprotected('plain', this.#plain);
+  }
+
+  #unprotected(name: string, guest: PlainGuest): Subject {
+    return {
+      ...{ name, address: guest.address },
+      resume: () => guest.resume(),
+      pause: () => guest.pause(),
+      restartIfStalled: () =>
+        this.#rebootIfStalled(`unprotected guest (${name})`, guest.address, () => guest.reboot()),
+    };
+  }
+
+  /** The protected guest cannot be paused. While idle, it takes ten checkpoints per second. */
+  get guarded(): Subject {
+    // Never restart it: a stalled protected guest must fail the benchmark.
+    const restartIfStalled = (): Promise<boolean> => Promise.resolve(false);
+    return { name: 'guarded', address: this.pair.address, resume: nothing, pause: nothing, restartIfStalled };
+  }
+
+  get #alone(): Subject {
+    const address = addressOf(soloVariant(this.#machine).number);
+    const restartIfStalled = (): Promise<boolean> =>
+      this.#rebootIfStalled('solo guest', address, async () => {
+        await this.#solo?.kill();
+        this.#solo = await bootSolo(this.testbed, this.#machine);
+      });
+    return { name: 'solo', address, resume: nothing, pause: nothing, restartIfStalled };
+  }
+
+  /** The unprotected and protected guests, plus the solo and mirrored guests if present. */
+  get subjects(): Subject[] {
+    const solo = this.#solo ? [this.#alone] : [];
+    // A restart would lose the mirror job.
+    const restartIfStalled = (): Promise<boolean> => Promise.resolve(false);
+    const mirrored = this.#mirrored
+      ? [{ ...this.#unprotected('mirrored', this.#mirrored), restartIfStalled }]
+      : [];
+    return [this.plain, ...solo, ...mirrored, this.guarded];
+  }
+
+  /**
+   * Reboots the guest if its network has stalled. Under TCG this can happen to an unprotected guest with one vCPU
+   * (docs/limitations.md).
+   */
+  async #rebootIfStalled(what: string, address: string, reboot: () => Promise<void>): Promise<boolean> {
+    if (await guestAnswers(this.testbed, address, SILENCE_MS)) return false;
+    this.#say(`the ${what} is unresponsive; rebooting it and repeating the round`);
+    await reboot();
+    await guestIsUp(this.testbed, address);
+    return true;
+  }
+
+  async clear(): Promise<void> {
+    await this.#solo?.kill();
+    await this.#plain.end();
+    await this.#mirrored?.end();
+    await this.pair.end();
+  }
+}
+
+async function bootSolo(testbed: Testbed, machine: Machine): Promise<BenchEngine> {
+  const alone = soloVariant(machine);
+  const solo = await BenchEngine.start(
+    testbed,
+    'n1',
+    await specOf({ machine: alone, host: 'n1', run: testbed.run }),
+  );
+  await solo.promote('cold', 1);
+  await guestIsUp(testbed, addressOf(alone.number));
+  return solo;
+}
