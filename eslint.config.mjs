@@ -9,7 +9,7 @@ export default tseslint.config(
     extends: [...tseslint.configs.strictTypeChecked],
     languageOptions: { parserOptions: { projectService: true, tsconfigRootDir: import.meta.dirname } },
     rules: {
-      // Numbers in sentences are what these messages are made of.
+      // Messages often interpolate numbers.
       '@typescript-eslint/restrict-template-expressions': [
         'error',
         { allowNumber: true, allowBoolean: true },
@@ -25,7 +25,7 @@ export default tseslint.config(
         {
           object: 'Date',
           property: 'now',
-          message: 'A clock that is set breaks time-outs: see src/common/clock.ts.',
+          message: 'Wall clock steps break timeouts. Use src/common/clock.ts.',
         },
       ],
     },

@@ -13,7 +13,7 @@ import {
   statusReply,
 } from '../../src/engine/messages.js';
 
-/** Every answer to every command: the envelope, and in it what the command's own schema or the closed set of codes takes. */
+/** The body of any reply: a command result or an error with a known code. */
 const body = v.union([
   v.object({ ok: v.union([statusReply, promoteReply, demoteReply, configureReply, emptyReply]) }),
   v.object({ error: v.object({ code: v.picklist(engineErrorCodes), message: v.string() }) }),
@@ -36,7 +36,7 @@ describe.each(files)('golden samples of control/%s', async (name, schema) => {
   >[];
 
   test.each(samples.map((sample) => [JSON.stringify(sample).slice(0, 60), sample]))(
-    '%s is read, and written again as it was',
+    '%s round-trips',
     (_, sample) => {
       expect(v.parse(schema, sample)).toEqual(sample);
     },
@@ -51,11 +51,11 @@ describe.each(files)('golden samples of control/%s', async (name, schema) => {
   );
 });
 
-test('a request with a field that the version does not know is refused', () => {
+test('a request with an unknown field is refused', () => {
   expect(v.safeParse(engineRequest, { v: 1, id: 1, command: 'status', verbose: true }).success).toBe(false);
 });
 
-test('a generation below one is never ordered', () => {
+test('the generation must be a positive integer', () => {
   const order = { v: 1, id: 1, command: 'promote', mode: 'hot' };
   for (const generation of [0, -1, 1.5, '2', null]) {
     expect(v.safeParse(engineRequest, { ...order, generation }).success).toBe(false);

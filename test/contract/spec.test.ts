@@ -13,11 +13,11 @@ describe.each([
 ])('the golden spec of %s', async (name, sample, disk_mode) => {
   const golden = JSON.parse(await readFile(new URL(`spec/${sample}`, import.meta.url), 'utf8')) as unknown;
 
-  test('is read, and written again as it was', () => {
+  test('round-trips', () => {
     expect(v.parse(engineSpec, golden)).toEqual(golden);
   });
 
-  test('is what the example and its parameters are translated to', async () => {
+  test('matches the translated example domain and parameters', async () => {
     const file = new URL(`../../ocf/examples/${name}.xml`, import.meta.url);
     const vm = readDomain(await readFile(file, 'utf8'), `${name}.xml`);
     const values = readParameters({

@@ -1,5 +1,5 @@
 #!/bin/bash
-# For the build of a guest with Debian's packages in it.
+# Shared functions for building Debian images.
 release=bookworm
 
 # The mirror and the proxy that apt uses on this machine.
@@ -8,7 +8,7 @@ mirror() {
 	apt-get indextargets --format '$(REPO_URI)' "Codename: $release" 'Component: main' 'Created-By: Packages' | sed -n 1p
 }
 
-# Everything that no program in a guest reads: documentation, translations, what apt and dpkg know, and apt itself.
+# Removes files that a guest does not need: documentation, translations, package databases and apt.
 strip() {
 	local root=${1:?}
 	rm -rf "$root"/usr/share/{doc,man,info,locale,zoneinfo,lintian,bash-completion,perl5,bug,common-licenses,pixmaps} \
@@ -17,7 +17,7 @@ strip() {
 		"${root:?}"/boot "${root:?}"/dev/*
 }
 
-# Installs a release of Debian with these packages, separated by commas, into a folder, which is made. Needs `say`.
+# Installs Debian and the comma-separated packages into a new directory. The caller must define `say`.
 # usage: install_debian SUITE PACKAGES FOLDER
 install_debian() {
 	local suite=$1 packages=$2 folder=$3 proxy='' mirror log
@@ -26,7 +26,7 @@ install_debian() {
 	[ -z "$proxy" ] || export http_proxy=$proxy https_proxy=$proxy
 	mirror=$(mirror)
 	log=$folder.log
-	# Where it is killed, what it has mounted goes with it.
+	# The private namespace removes debootstrap's mounts even if it is killed.
 	if ! unshare --mount --propagation private debootstrap --variant=minbase --include="$packages" "$suite" "$folder" "${mirror:-http://deb.debian.org/debian}" \
 		>"$log" 2>&1; then
 		tail -n 20 "$log" "$folder/debootstrap/debootstrap.log" >&2 2>/dev/null
@@ -36,7 +36,7 @@ install_debian() {
 	rm -f "$log"
 }
 
-# The same for a guest, in a tar archive, whose name becomes `debian_base`. It is made again only when the list of packages changes.
+# Builds a stripped root archive and sets `debian_base` to its path. Rebuilds only if the package list changes.
 # usage: debian_base OUTPUT-FOLDER TEMPORARY-FOLDER PACKAGES
 debian_base() {
 	local output=$1 work=$2 packages=$3

@@ -1,7 +1,6 @@
 #!/bin/bash
-# Builds the Debian guest: cache/guest-debian/vmlinuz and initrd.gz, a Debian with redis and nginx that lives in its RAM
-# (debootstrap; kernel and modules are the test guest's). Does nothing when the inputs have not changed; the packages are
-# downloaded again only when their list changes.
+# Builds cache/guest-debian/vmlinuz and initrd.gz: Debian with Redis and nginx, running from RAM on the test guest's
+# kernel. Does nothing if the inputs are unchanged. Downloads packages only if their list changes.
 # usage: build.sh [OUTPUT-FOLDER [TEST-GUEST-FOLDER]]
 set -euo pipefail
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
@@ -28,7 +27,7 @@ root=$work/root test=$work/test
 mkdir -p "$root" "$test"
 tar -C "$root" --numeric-owner -xf "$debian_base"
 (cd "$test" && gunzip -c "$guest/initrd.gz" | cpio --extract --quiet --make-directories)
-# Nothing here compares words of other languages.
+# The guest needs no ICU collation.
 rm -f "$root"/usr/lib/x86_64-linux-gnu/libicu*
 mkdir -p "$root/kemari/modules" "$root/kemari/www" "$root/var/log/nginx"
 cp "$test"/lib/* "$root/kemari/modules/"

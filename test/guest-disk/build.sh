@@ -1,6 +1,6 @@
 #!/bin/bash
-# Builds the guest with a disk: cache/guest-disk/disk.img, an ext4 with a Debian that has PostgreSQL, SQLite and fio. The test guest's
-# kernel and initrd boot it (kemari.root=/dev/vda). Does nothing when the inputs have not changed.
+# Builds cache/guest-disk/disk.img: Debian on ext4 with PostgreSQL, SQLite and fio. The test guest's kernel and initrd
+# boot it with kemari.root=/dev/vda. Does nothing if the inputs are unchanged.
 # usage: build.sh [OUTPUT-FOLDER [TEST-GUEST-FOLDER]]
 set -euo pipefail
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
@@ -27,7 +27,7 @@ root=$work/root test=$work/test
 mkdir -p "$root" "$test"
 tar -C "$root" --numeric-owner -xf "$debian_base"
 (cd "$test" && gunzip -c "$guest/initrd.gz" | cpio --extract --quiet --make-directories)
-# Half of PostgreSQL is a compiler for queries that run for minutes.
+# Remove the JIT compiler. It is half of PostgreSQL's size and helps only long queries.
 rm -rf "$root"/usr/lib/x86_64-linux-gnu/libLLVM* "$root"/usr/lib/postgresql/15/lib/{llvmjit.so,bitcode} "$root"/var/lib/postgresql/15
 mkdir -p "$root/kemari" "$root/dev/shm"
 chmod 1777 "$root/dev/shm"

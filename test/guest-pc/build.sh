@@ -1,6 +1,6 @@
 #!/bin/bash
-# Builds the test guest with Debian's kernel for real machines, which has the drivers of the devices that QEMU imitates:
-# cache/guest-pc/vmlinuz and initrd.gz, the latter with the same programs as the test guest's.
+# Builds cache/guest-pc/vmlinuz and initrd.gz: the test guest with Debian's generic kernel, which has drivers for QEMU's
+# emulated devices.
 # usage: build.sh [OUTPUT-FOLDER]
 set -euo pipefail
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")

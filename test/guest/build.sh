@@ -7,7 +7,7 @@ set -euo pipefail
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 output=${1:-$here/../../cache/guest}
 metapackage=${2:-linux-image-cloud-amd64}
-# In the order in which they can be inserted.
+# In load order.
 modules=(
 	virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci failover net_failover virtio_net e1000
 	rng-core virtio-rng button evdev virtio_blk
@@ -38,7 +38,7 @@ fi
 [ -n "$package" ] || { say "apt does not know $metapackage: check /etc/apt/sources.list"; exit 1; }
 
 say "downloading $package"
-# apt's own download user cannot write into a folder of root's; the warning about it is noise here.
+# Download as root: apt's sandbox user cannot write to this directory and would print a warning.
 download() { (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$package"); }
 if ! download 2>"$work/apt.log"; then
 	say "the package lists are old: updating them"
@@ -57,7 +57,7 @@ install -m 755 /bin/busybox "$root/bin/busybox"
 install -m 755 "$here/init" "$root/init"
 for module in "${modules[@]}"; do
 	file=$(find "$work/kernel/lib/modules" -name "$module.ko" -print -quit)
-	# What the kernel has built in needs no module; the cloud kernel has no driver of any real device.
+	# Skip drivers that are built in or absent. The cloud kernel omits drivers for physical devices.
 	[ -n "$file" ] || continue
 	cp "$file" "$root/lib/"
 	echo "$module" >>"$root/lib/order"

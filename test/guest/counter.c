@@ -1,25 +1,24 @@
 /*
  * counter: the service inside the guest of the tests and the demo.
  *
- * Its one global counter lives in guest memory only, so a client that sees it repeat or go back has seen a guest that
- * was resumed from the wrong moment. One process and one poll loop: the fewer pages an idle guest dirties, the closer
- * a checkpoint's cost is to Kemari's own.
+ * The counter exists only in guest memory. A repeated or lower value shows that the guest resumed from stale state. A
+ * single process and poll loop minimize dirty pages, so idle checkpoints measure Kemari's own overhead.
  *
  * port 7     echo, byte for byte
- * port 9     takes bytes and drops them
- * port 19    sends bytes for as long as they are taken
+ * port 9     discard
+ * port 19    endless byte stream
  * port 7000  lines:  "N"          -> "N C", C the next value of the counter, one counter for all connections
  *                    "dirty R"    -> "dirty R", from now on R pages are dirtied each second
  *                    "pages N"    -> "pages N", N pages have been written
- *                    "burn 1" | "burn 0"  -> "burn R", one process begins or ends to compute; R rounds so far
- *                    "fill M"     -> "fill M", M MiB more are full of random bytes; "fill -1" if there are none
- *                    "entropy"    -> "entropy BYTES", in hexadecimal, of the device that gives random numbers; "entropy -" if there is none
+ *                    "burn 1" | "burn 0"  -> "burn R", starts or stops a CPU load; R rounds so far
+ *                    "fill M"     -> "fill M", allocates M MiB of random data; "fill -1" on failure
+ *                    "entropy"    -> "entropy BYTES", hexadecimal, from /dev/hwrng; "entropy -" on failure
  *                    "screen N"   -> "screen N", N lines have been written on the display
- *                    "note N"     -> "note N", entry N of the ledger is on its disk for good; "note -1" if it is not
- *                    "noted"      -> "noted N", the ledger has its first N entries, read from the disk; "noted -1" if it cannot be
+ *                    "note N"     -> "note N", writes verifier entry N durably; "note -1" on failure
+ *                    "noted"      -> "noted N", the first N entries on disk are valid; "noted -1" on failure
  *                    "reboot" | "poweroff"  -> reboot(2); no answer
  *
- * The power button says "POWER BUTTON" on the console and powers off.
+ * On a power button event, the service prints "POWER BUTTON" and powers off.
  *
  * usage: counter [dirty-pages-per-second [ledger]]
  */
@@ -90,19 +89,19 @@ static int listener(int port)
 }
 
 /*
- * Takes the network down and leaves, as every distribution does. At device_shutdown() Linux breaks the queues of virtio
- * devices (virtio_dev_shutdown(), in 6.1 too since its backport), and a packet that is sent after that, a timer's MLD
- * report for one, makes virtio_net wait for ever for a buffer that a broken queue does not give back.
+ * Reboots or powers off. Takes the network down first, as distributions do. device_shutdown() marks virtio queues as
+ * broken (virtio_dev_shutdown(), backported to Linux 6.1). A later packet, such as an MLD report, would make virtio_net
+ * wait forever for a buffer.
  */
-static void leave(int how)
+static void shut_down(int how)
 {
 	struct ifreq request = { .ifr_name = "eth0" };
 	int descriptor = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
-	/* no flags: not up */
+	/* Clearing the flags takes the interface down. */
 	if (descriptor < 0 || ioctl(descriptor, SIOCSIFFLAGS, &request))
 		perror("taking the network down");
-	/* As PID 1: nobody has a file open any more, and a disk that the system is on can be unmounted. */
+	/* As PID 1, kill all other processes so that the root file system can be remounted read-only. */
 	kill(-1, SIGKILL);
 	while (wait(NULL) > 0)
 		;
@@ -112,7 +111,7 @@ static void leave(int how)
 	reboot(how);
 }
 
-/* An input device that may be the power button; -1 if there is none of this number. */
+/* Opens an input device that may be the power button. Returns -1 on failure. */
 static int button(int number)
 {
 	char path[32];
@@ -130,11 +129,11 @@ static void button_read(int descriptor)
 			continue;
 		puts("POWER BUTTON");
 		fflush(stdout);
-		leave(RB_POWER_OFF);
+		shut_down(RB_POWER_OFF);
 	}
 }
 
-/* Random bytes as the device gives them, waiting for them; -1 if there is none. */
+/* Blocking read from the hardware RNG. Returns -1 on failure. */
 static int entropy(unsigned long *into)
 {
 	int descriptor = open("/dev/hwrng", O_RDONLY | O_CLOEXEC);
@@ -147,7 +146,7 @@ static int entropy(unsigned long *into)
 	return bytes == sizeof *into ? 0 : -1;
 }
 
-/* Writes lines that differ on the display; -1 if there is none. */
+/* Writes distinct lines to the display. Returns -1 on failure. */
 static long screen(long lines)
 {
 	FILE *display = fopen("/dev/tty1", "w");
@@ -166,9 +165,9 @@ static void line_answer(struct connection *c, const char *line)
 	size_t room_bytes = sizeof c->out - c->out_bytes;
 
 	if (!strcmp(line, "reboot"))
-		leave(RB_AUTOBOOT);
+		shut_down(RB_AUTOBOOT);
 	else if (!strcmp(line, "poweroff"))
-		leave(RB_POWER_OFF);
+		shut_down(RB_POWER_OFF);
 	else if (!strncmp(line, "dirty ", 6)) {
 		dirty_set(atol(line + 6));
 		c->out_bytes += (size_t)snprintf(room, room_bytes, "dirty %ld\n", dirty_rate());
@@ -195,7 +194,7 @@ static void line_answer(struct connection *c, const char *line)
 		c->out_bytes += (size_t)snprintf(room, room_bytes, "%s %lu\n", line, ++counter);
 }
 
-/* Answers every whole line for which there is room; a line that is too long ends the connection (-1). */
+/* Answers complete lines while the output buffer has room. Returns -1 if a line is too long. */
 static int lines_answer(struct connection *c)
 {
 	size_t used = 0;
@@ -239,7 +238,7 @@ static int answer(struct connection *c)
 		c->in_bytes = 0;
 		return 0;
 	case PORT_SOURCE:
-		/* the same bytes again and again: what is in them costs nothing */
+		/* Resend the buffer as it is, to avoid the cost of generating data. */
 		c->in_bytes = 0;
 		c->out_bytes = sizeof c->out;
 		return 0;
@@ -249,7 +248,7 @@ static int answer(struct connection *c)
 	}
 }
 
-/* One turn of a connection: read, answer, write. -1 when it is over. */
+/* Reads, processes and writes once. Returns -1 if the connection must be closed. */
 static int serve(struct connection *c)
 {
 	size_t room_bytes = sizeof c->in - c->in_bytes;
@@ -273,7 +272,7 @@ static int serve(struct connection *c)
 			memmove(c->out, c->out + bytes, c->out_bytes);
 		}
 	}
-	/* with the input full and the output empty, poll would wait for nothing */
+	/* With a full input buffer and an empty output buffer, poll would never report this connection. */
 	return answer(c);
 }
 
@@ -336,7 +335,7 @@ int main(int argc, char **argv)
 				button_read(polled[i].fd);
 		for (int i = 0; i < CONNECTIONS_MAX; i++) {
 			struct connection *c = &connections[i];
-			/* a descriptor accepted in this turn was not polled yet */
+			/* A descriptor accepted in this iteration has not been polled yet. */
 			if (c->descriptor < 0 || waiting[i].fd != c->descriptor || !waiting[i].revents)
 				continue;
 			if (serve(c)) {

@@ -10,7 +10,7 @@
 
 enum { ENTRY_BYTES = 4096 };
 
-/* What an entry holds, all over its block: a part of it shows. */
+/* Repeats the entry's text across the block, so that a torn write is detectable. */
 static void fill(char *entry, unsigned long number)
 {
 	char line[32];
@@ -22,13 +22,13 @@ static void fill(char *entry, unsigned long number)
 
 const char *ledger_path = "/dev/vda";
 
-/* Of a guest with two disks the second has every entry, too. */
+/* If a second disk exists, it also receives every entry. */
 static const char *const second_path = "/dev/vdb";
 
 static int descriptor = -1;
 static int second = -1;
 
-/* Past the guest's own cache; -1 if there is none. A file grows with its entries, and what is not to be written is read. */
+/* Opens the disks with O_DIRECT. Creates a missing file, and falls back to read-only access. */
 static void open_disks(void)
 {
 	if (descriptor >= 0)
@@ -76,7 +76,7 @@ int ledger_write(unsigned long number)
 	return second < 0 ? 0 : write_to(second, entry, number);
 }
 
-/* Whether this is what ledger_write() makes of it. */
+/* Checks a block against the pattern of ledger_write(). */
 static int is_entry(const char *entry, unsigned long number)
 {
 	char line[32];
@@ -85,7 +85,7 @@ static int is_entry(const char *entry, unsigned long number)
 	return !memcmp(entry, line, bytes) && !memcmp(entry, entry + bytes, ENTRY_BYTES - bytes);
 }
 
-/* Many at once: a guest that has written for an hour has a hundred thousand. */
+/* Counts valid entries. Reads in batches, because an hour's run writes about 100,000. */
 static long read_from(int disk)
 {
 	enum { READ_BYTES = 64 * ENTRY_BYTES };

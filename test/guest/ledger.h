@@ -1,14 +1,14 @@
-/* A ledger on the guest's disks or in a file: one block for each entry, and durable when it is told of. */
+/* Write verifier: stores one block per entry on a disk or in a file, and confirms only durable writes. */
 #pragma once
 
-/* The guest's first disk, unless it is set. */
+/* Defaults to the guest's first disk. */
 extern const char *ledger_path;
 
-/* Nothing is written any more. */
+/* Closes the disks before shutdown. */
 void ledger_close(void);
 
-/* 0 when the entry of this number is on the disk for good; -1 if there is no disk, or it fails. */
+/* Writes an entry durably. Returns 0, or -1 on a missing disk or an I/O error. */
 int ledger_write(unsigned long number);
 
-/* How many entries from the first on are there, read from the disk; -1 if it cannot be read, or two disks differ. */
+/* Counts consecutive valid entries from the start. Returns -1 on a read error or if two disks differ. */
 long ledger_read(void);

@@ -61,15 +61,15 @@ void dirty_now(long pages)
 
 void dirty_some(void)
 {
-	static long last_ms, owed_thousandths;
+	static long last_ms, pending_thousandths;
 	long now = now_ms(), elapsed_ms = now - last_ms;
 
 	if (elapsed_ms > 1000)
 		elapsed_ms = 1000;
 	last_ms = now;
-	owed_thousandths += rate * elapsed_ms;
-	dirty_now(owed_thousandths / 1000);
-	owed_thousandths %= 1000;
+	pending_thousandths += rate * elapsed_ms;
+	dirty_now(pending_thousandths / 1000);
+	pending_thousandths %= 1000;
 }
 
 unsigned long burn(int on)
@@ -82,7 +82,7 @@ unsigned long burn(int on)
 	if (!rounds)
 		return 0;
 	if (on && burner <= 0) {
-		/* a process of its own: the service answers meanwhile */
+		/* Fork so that the service stays responsive. */
 		burner = fork();
 		if (burner == 0) {
 			uint64_t x = 88172645463325252;
@@ -92,7 +92,7 @@ unsigned long burn(int on)
 					x ^= x >> 7;
 					x ^= x << 17;
 				}
-				/* x is never 0, and no compiler can tell */
+				/* x is never 0. Using it keeps the compiler from removing the loop. */
 				*rounds += x != 0;
 			}
 		}

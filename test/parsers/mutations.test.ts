@@ -1,6 +1,6 @@
-// Everything that the agent reads from outside, with samples that were tampered with: it is taken or refused in a sentence,
-// never an error of the program's own. A failure prints the seed; KEMARI_TEST_SEED gives it again. `npm run fuzz` gives it more
-// time (KEMARI_TEST_SECONDS, for all of it) and a folder for what breaks something (KEMARI_TEST_FOUND).
+// Mutation tests for the agent's parsers. Each parser must accept the input or throw an AgentError. To reproduce a
+// failure, set KEMARI_TEST_SEED to the printed seed. `npm run fuzz` sets the total run time (KEMARI_TEST_SECONDS) and a
+// directory for failing inputs (KEMARI_TEST_FOUND).
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
@@ -51,14 +51,14 @@ afterAll(async () => {
   if (seconds > 0) console.log(`seed ${seed}: ${rounds} mutants`);
 });
 
-/** A parser's test: the time there is, is shared by all of them. */
+/** Defines a parser test. All parsers share the time budget equally. */
 function parser(name: string, body: () => Promise<void>): void {
   parsers += 1;
   test(name, { timeout: 60_000 + seconds * 1000 }, body);
 }
 
 /** Calls `read` with mutants of the samples; what it throws must be an AgentError. */
-async function tamper(samples: readonly string[], read: (mutant: string) => unknown): Promise<void> {
+async function fuzz(samples: readonly string[], read: (mutant: string) => unknown): Promise<void> {
   const below = random(seed);
   const until = performance.now() + (seconds * 1000) / parsers;
   for (let round = 0; seconds > 0 ? performance.now() < until : round < mutants; round++) {
@@ -76,7 +76,7 @@ async function tamper(samples: readonly string[], read: (mutant: string) => unkn
   }
 }
 
-/** The samples of both languages' contract, one line each. */
+/** The golden samples of the agent-engine contract, one JSON line each. */
 async function golden(name: string): Promise<string[]> {
   const text = await readFile(new URL(`../contract/${name}`, import.meta.url), 'utf8');
   const value = JSON.parse(text) as unknown;
@@ -91,7 +91,7 @@ parser('control messages', async () => {
     '{"v":1,"id":3,"command":"promote","timeout_ms":60000}',
   ];
   const schemas = [engineRequest, engineEvent, replyEnvelope, supervisorRequest];
-  await tamper(samples, (mutant) => {
+  await fuzz(samples, (mutant) => {
     const message = parseLine(mutant);
     if (message === undefined) return;
     for (const schema of schemas) v.safeParse(schema, message);
@@ -99,20 +99,20 @@ parser('control messages', async () => {
   });
 });
 
-parser('the description of a VM', async () => {
+parser('domain XML', async () => {
   const sample = await readFile(new URL('../../ocf/examples/vm1.xml', import.meta.url), 'utf8');
   const words = ['-device', 'usb-tablet,bus=usb.0', '-fw_cfg', 'name=opt/a,string=b,,c', '-rtc', 'base=utc'];
   const further = `<q:commandline xmlns:q='http://libvirt.org/schemas/domain/qemu/1.0'>
 ${words.map((word) => `<q:arg value='${word}'/>`).join('\n')}\n</q:commandline></domain>`;
   const samples = [sample, sample.replace('</domain>', further)];
-  await tamper(samples, (mutant) => readDomain(mutant, 'vm1.xml', { qemu_commandline: true }));
+  await fuzz(samples, (mutant) => readDomain(mutant, 'vm1.xml', { qemu_commandline: true }));
 });
 
 parser('the parameters of the agent', async () => {
   const names = parameterList.map(([name]) => name);
   const samples = parameterList.map(([, { fallback = '/etc/kemari/vm1.xml' }]) => fallback);
   const below = random(seed);
-  await tamper([...samples, 'n1:10.0.0.1:7901;n2:[fd00::1]:7900'], (mutant) =>
+  await fuzz([...samples, 'n1:10.0.0.1:7901;n2:[fd00::1]:7900'], (mutant) =>
     readParameters({
       OCF_RESKEY_config: '/etc/kemari/vm1.xml',
       [`OCF_RESKEY_${names[below(names.length)] ?? ''}`]: mutant,
@@ -123,14 +123,14 @@ parser('the parameters of the agent', async () => {
 parser("the nodes' attributes in the CIB", async () => {
   const sample = `<nodes><node id="1" uname="n1"><instance_attributes id="nodes-1">
     <nvpair id="nodes-1-a" name="kemari-sync-address" value="10.0.0.1"/></instance_attributes></node></nodes>`;
-  await tamper([sample], (mutant) => attributesOfNodes(parseCib(mutant), 'kemari-sync-address'));
+  await fuzz([sample], (mutant) => attributesOfNodes(parseCib(mutant), 'kemari-sync-address'));
 });
 
-parser('what the tools of the cluster say to the doctor', async () => {
+parser('cluster tool output read by doctor', async () => {
   const cib = await readFile(new URL('../fixtures/cib/protected.xml', import.meta.url), 'utf8');
   const corosync = 'quorum.two_node (u8) = 1\nnodelist.node.0.ring0_addr (str) = 10.77.0.1\n';
   const records = new Map<string, never>();
-  await tamper([cib, corosync], (mutant) => {
+  await fuzz([cib, corosync], (mutant) => {
     const seen = {
       corosync: readCorosync(mutant),
       fencers: new Map<string, never>(),
@@ -143,7 +143,7 @@ parser('what the tools of the cluster say to the doctor', async () => {
   });
 });
 
-test('a sentence repeats a part of what is wrong, however long that is, and still says what to do', async () => {
+test('error messages truncate long input', async () => {
   const long = 'x'.repeat(50_000);
   const file = join(folder, 'long.json');
   const sample = await readFile(new URL('../../ocf/examples/vm1.xml', import.meta.url), 'utf8');
@@ -168,42 +168,42 @@ test('a sentence repeats a part of what is wrong, however long that is, and stil
 
 parser('the specification of an engine', async () => {
   const samples = [...(await golden('spec/engine.json')), ...(await golden('spec/disks.json'))];
-  await tamper(samples, (mutant) => {
+  await fuzz(samples, (mutant) => {
     const message = parseLine(mutant);
     if (message !== undefined) v.safeParse(engineSpec, message);
   });
 });
 
-parser('state.json is loaded as what it says or not at all', async () => {
+parser('state.json is loaded unchanged or rejected', async () => {
   const sample = JSON.stringify(initialState('6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f'));
-  await tamper([sample], async (mutant) => {
+  await fuzz([sample], async (mutant) => {
     await writeFile(paths.state, mutant);
     const state = await new DurableStore(paths).load();
-    // What the file says: no file holds half a surrogate pair.
+    // Compare with the file, because writing it replaces lone surrogates.
     expect(state).toEqual(JSON.parse(await readFile(paths.state, 'utf8')));
   });
 });
 
-parser('the record of processes never keeps stop from going on', async () => {
+parser('a corrupt processes.json does not block stop', async () => {
   const identity = { pid: 4242, start_time: 17 };
   const sample = JSON.stringify({ supervisor: identity, engine: identity, qemu: identity, promoted: true });
-  await tamper([sample], async (mutant) => {
+  await fuzz([sample], async (mutant) => {
     await writeFile(paths.processes, mutant);
     const { qemu } = await readProcessRecord(paths);
     expect(qemu === undefined || qemu.pid >= 1).toBe(true);
   });
 });
 
-parser('the word about the other disk', async () => {
-  await tamper(['12:n1:protected:primary', '0:-:blank:secondary'], (mutant) => {
+parser('the node state attribute', async () => {
+  await fuzz(['12:n1:protected:primary', '0:-:blank:secondary'], (mutant) => {
     const word = parseDiskWord(mutant);
     expect(word === undefined || Number.isSafeInteger(word.generation)).toBe(true);
   });
 });
 
-parser('the record of a start is read as what it says, or there was none', async () => {
+parser('launch.json is loaded unchanged or rejected', async () => {
   const file = join(folder, 'launch.json');
-  /** What one of an earlier version does not say. */
+  /** Defaults for fields that older versions omit. */
   const defaults = {
     allow_unfenced: false,
     boot_elsewhere: false,
@@ -219,49 +219,49 @@ parser('the record of a start is read as what it says, or there was none', async
     log_level: 'info',
     ...defaults,
   };
-  await tamper([JSON.stringify(launch)], async (mutant) => {
+  await fuzz([JSON.stringify(launch)], async (mutant) => {
     await writeFile(file, mutant);
     const read = await readLaunch(file);
-    const told = JSON.parse(await readFile(file, 'utf8')) as object;
-    expect(read).toEqual({ ...defaults, ...told });
+    const stored = JSON.parse(await readFile(file, 'utf8')) as object;
+    expect(read).toEqual({ ...defaults, ...stored });
   });
 });
 
-parser('the last words of an engine, whatever else its log holds', async () => {
+parser('the exit reason in an engine log', async () => {
   const log = join(folder, 'vm1.engine.log');
   const words = { level: 'ERROR', message: 'the guest is lost', code: 'guest-lost' };
   const lines = [{ ...words, level: 'INFO' }, words, { level: 'ERROR', message: 'é', code: 'port-taken' }];
   const sample = lines.map((line) => `${JSON.stringify(line)}\nqemu: a line of its own\n`).join('');
   const below = random(seed);
-  await tamper([sample], async (mutant) => {
+  await fuzz([sample], async (mutant) => {
     await writeFile(log, mutant);
-    const said = readLastWords(log, below(sample.length * 2));
-    if (said !== undefined) {
-      expect(typeof said.message).toBe('string');
-      expect(['string', 'undefined']).toContain(typeof said.code);
+    const parsed = readLastWords(log, below(sample.length * 2));
+    if (parsed !== undefined) {
+      expect(typeof parsed.message).toBe('string');
+      expect(['string', 'undefined']).toContain(typeof parsed.code);
     }
-    const end = engineEndError({ exitCode: 3 }, said);
-    expect(end.code).toBe(said?.code === 'port-taken' ? 'engine-failed' : 'missing-requirement');
+    const end = engineEndError({ exitCode: 3 }, parsed);
+    expect(end.code).toBe(parsed?.code === 'port-taken' ? 'engine-failed' : 'missing-requirement');
   });
 });
 
-parser('the name of this node is one that a program takes', async () => {
-  await tamper(['n1\n', 'host-1.example.net\n'], (mutant) => {
+parser('the node name contains no control characters', async () => {
+  await fuzz(['n1\n', 'host-1.example.net\n'], (mutant) => {
     expect(readNodeName(mutant)).toMatch(/^[^\p{Cc}]+$/u);
   });
 });
 
-parser('what attrd says of a node is its name and its value, or nothing', async () => {
+parser('attrd output yields no empty node name or value', async () => {
   const samples = [
     '<pacemaker-result api-version="2.25"><attribute name="master-vm1" value="100" host="n1"/><attribute name="master-vm1" value="12:n1:protected:primary" host="n2"/></pacemaker-result>',
     '<pacemaker-result api-version="2.25"><attribute name="master-vm1" value="" host="n2"/><status code="0" message="OK"/></pacemaker-result>',
   ];
-  await tamper(samples, (mutant) => {
-    for (const said of readAttributes(parseCib(mutant, 'attrd_updater'))) expect(said).not.toContain('');
+  await fuzz(samples, (mutant) => {
+    for (const parsed of readAttributes(parseCib(mutant, 'attrd_updater'))) expect(parsed).not.toContain('');
   });
 });
 
-test('lines are the same however they arrive, and a line without end is refused within the bound', () => {
+test('line splitting ignores chunk boundaries and enforces the length limit', () => {
   const below = random(seed);
   const lines = Array.from({ length: 60 }, (_, index) => 'x'.repeat(1 + below(300)) + String(index));
   const text = Buffer.from(lines.map((line) => `${line}\n`).join(''));

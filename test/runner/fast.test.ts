@@ -1,10 +1,10 @@
-// `npm run test:fast` needs neither QEMU nor a guest nor a network: whatever does is in the folder `qemu`, and left out.
+// `npm run test:fast` needs no QEMU, guest or network. Tests that do must be in the `qemu` directory.
 import { readFile, readdir } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 
 const folder = fileURLToPath(new URL('../../native/tests/', import.meta.url));
-/** Engines and QEMUs, the network namespaces in which they run, and the guests that they boot. */
+/** Matches uses of engines, QEMU, network namespaces and guest images. */
 const needsQemu =
   /\b(?:in_lab|in_guest_lab|guest_image|pc_image|debian_image|protected_pair)\b|common::(?:engine|pair|side)\b|\bGuest::start\b|CARGO_BIN_EXE|qemu-system/;
 
@@ -13,7 +13,7 @@ async function engineTests(): Promise<string[]> {
   return files.filter((file) => file.endsWith('.rs'));
 }
 
-test('no native test needs QEMU but those in the folder qemu', async () => {
+test('only native tests in the qemu directory need QEMU', async () => {
   const needy: string[] = [];
   const files = await engineTests();
   for (const file of files) {

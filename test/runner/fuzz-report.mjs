@@ -1,11 +1,11 @@
-// What the command line of `npm run fuzz` says, and what the output of the fuzzers says.
+// Parses the arguments of `npm run fuzz` and the output of the fuzzers.
 
-/** The target that is the agent's parsers, all of them; the others are the engine's, and libFuzzer's. */
+/** The target for all agent parsers. The other targets run engine code under libFuzzer. */
 export const AGENT = 'agent';
 
 export const usage = 'usage: npm run fuzz [-- [--seconds N] [--target NAME]... [--json] [--list]]';
 
-/** Seconds for each target if nothing is said. */
+/** Default run time per target, in seconds. */
 const DEFAULT_SECONDS = 20;
 const MOST_SECONDS = 24 * 3600;
 
@@ -44,14 +44,14 @@ export function parseFuzzArguments(args) {
   return wanted;
 }
 
-/** What libFuzzer counted: inputs that were run, and places of the program that they reached. */
+/** Extracts the execution count and coverage from libFuzzer's output. */
 export function readStatistics(output) {
   const last = (pattern) => Number([...output.matchAll(pattern)].at(-1)?.[1] ?? 0);
   const done = last(/^Done (\d+) runs/gm);
   return { runs: done > 0 ? done : last(/^#(\d+)\s/gm), coverage: last(/\bcov: (\d+)/g) };
 }
 
-/** What the agent's tests counted: inputs that were run. Nobody counts places. */
+/** Extracts the execution count of the agent's tests. They do not measure coverage. */
 export function readMutations(output) {
   return {
     runs: Number([...output.matchAll(/^seed \d+: (\d+) mutants$/gm)].at(-1)?.[1] ?? 0),

@@ -1,6 +1,6 @@
-// Fuzzes everything that parses bytes from outside, each target for a bounded time, and says what was found.
+// Fuzzes each parser of external input for a limited time and reports the findings.
 // usage: fuzz.mjs check|run [--seconds N] [--target NAME]... [--json] [--list]; check only reads the arguments,
-// and says whether the engine's targets are needed.
+// and reports whether the engine's targets are needed.
 import { spawn } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -25,7 +25,7 @@ const programs = join(process.cwd(), 'native/fuzz/target', triple, 'release');
 const found = join(process.cwd(), 'cache/fuzz/found');
 await mkdir(found, { recursive: true });
 
-/** Runs a program; its output as text. */
+/** Runs a program and captures its output. */
 function run(file, args, env = {}) {
   return new Promise((resolve, reject) => {
     const child = spawn(file, args, {
@@ -36,7 +36,7 @@ function run(file, args, env = {}) {
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding('utf8');
       stream.on('data', (text) => {
-        // The end tells what happened.
+        // Keep the tail, which contains the result.
         output = (output + text).slice(-1_000_000);
       });
     }
@@ -52,7 +52,7 @@ async function fuzzEngine(target) {
     [
       join(corpus, target),
       `-max_total_time=${wanted.seconds}`,
-      // A second is a thousand times what any input should take, a GiB more than any may cost.
+      // One second is about 1000 times the expected time per input. No input may need 1 GiB.
       ...['-timeout=10', '-rss_limit_mb=2048', '-max_len=65536', '-print_final_stats=1'],
       `-artifact_prefix=${found}/${target}-`,
     ],
@@ -61,10 +61,10 @@ async function fuzzEngine(target) {
   return { code, output, ...readStatistics(output) };
 }
 
-/** Runs the tests of the agent's parsers for as long. */
+/** Runs the agent's parser tests for the given time. */
 async function fuzzAgent() {
   const seed = process.env['KEMARI_TEST_SEED'] ?? `${Date.now() % 1_000_000}`;
-  console.error(`    seed ${seed} (KEMARI_TEST_SEED=${seed} gives it again)`);
+  console.error(`    seed ${seed} (KEMARI_TEST_SEED=${seed} reproduces this run)`);
   const { code, output } = await run(
     join('node_modules', '.bin', 'vitest'),
     ['run', '--project', 'unit', '--no-color', join('test', 'parsers', 'mutations.test.ts')],
@@ -79,7 +79,7 @@ try {
   const names = [AGENT];
   if (engineToo) {
     const seeds = await run(join(programs, 'seeds'), [corpus]);
-    if (seeds.code !== 0) throw new Error(`the seeds could not be made:\n${seeds.output}`);
+    if (seeds.code !== 0) throw new Error(`failed to generate the seeds:\n${seeds.output}`);
     names.unshift(...seeds.output.trim().split('\n'));
   }
   if (wanted.list) {
@@ -88,7 +88,7 @@ try {
   }
   const unknown = wanted.targets.filter((name) => !names.includes(name));
   if (unknown.length > 0) {
-    console.error(`no target is called ${unknown.join(' nor ')}: there are ${names.join(', ')}`);
+    console.error(`unknown target ${unknown.join(', ')}; available targets: ${names.join(', ')}`);
     process.exit(2);
   }
   const chosen = wanted.targets.length > 0 ? wanted.targets : names;

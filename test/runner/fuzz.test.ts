@@ -1,4 +1,4 @@
-// A fuzzer that was asked for nonsense, or whose output is misread, finds nothing and looks well.
+// Wrong arguments or misparsed output could make a fuzz run pass without testing anything.
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 
@@ -10,7 +10,7 @@ const report = (await import(new URL('./fuzz-report.mjs', import.meta.url).href)
 };
 const parse = (...args: string[]) => report.parseFuzzArguments(args);
 
-test('nothing said means every target for a bounded time', () => {
+test('the default runs every target for a limited time', () => {
   expect(parse()).toEqual({ seconds: 20, targets: [], json: false, list: false });
 });
 
@@ -33,7 +33,7 @@ test.each([
   expect(parse(...args)).toEqual({ problem });
 });
 
-test('what cannot be understood ends with 2 before anything is built or run', async () => {
+test('invalid arguments exit with 2 before any build or run', async () => {
   const check = (...args: string[]) =>
     execa(process.execPath, [command, 'check', ...args], { reject: false });
   expect(await check('--seconds', '5')).toMatchObject({ exitCode: 0, stdout: 'engine and agent' });
@@ -44,7 +44,7 @@ test('what cannot be understood ends with 2 before anything is built or run', as
   expect(stderr).toContain('usage: npm run fuzz');
 });
 
-test('the runs and the coverage are read from what libFuzzer says', () => {
+test('parses runs and coverage from libFuzzer output', () => {
   const output = [
     '#2\tINITED cov: 118 ft: 119 corp: 1/4b exec/s: 0 rss: 41Mb',
     '#65536\tpulse  cov: 240 ft: 900 corp: 60/4Kb lim: 652 exec/s: 21845 rss: 60Mb',
@@ -58,7 +58,7 @@ test('the runs and the coverage are read from what libFuzzer says', () => {
   expect(read('no such program')).toEqual({ runs: 0, coverage: 0 });
 });
 
-test('the agent is fuzzed alone, for the time that was given and from the seed that was given', async () => {
+test('the agent target runs alone with the given time and seed', async () => {
   const asked = ['run', '--target', 'agent', '--seconds', '2', '--json'];
   const { stdout, stderr } = await execa(process.execPath, [command, ...asked], {
     env: { KEMARI_TEST_SEED: '77' },
@@ -79,7 +79,7 @@ test('the agent is fuzzed alone, for the time that was given and from the seed t
   expect(targets[0]?.['runs']).toBeGreaterThan(100);
 });
 
-test('the mutants are read from what the tests of the parsers say', () => {
+test('parses the mutant count from the parser tests', () => {
   const read = report.readMutations;
   expect(read('stdout | a test\nseed 77: 4021 mutants\n\n')).toEqual({ runs: 4021, coverage: null });
   expect(read('no such program')).toEqual({ runs: 0, coverage: null });

@@ -14,17 +14,17 @@ echo "missing: ${missing[*]}"
 export DEBIAN_FRONTEND=noninteractive
 apt=(apt-get -y -o DPkg::Lock::Timeout=120)
 
-# The cluster must run in the lab only: nothing may start while it is being installed.
+# Prevent services from starting during installation. They must run only in test clusters.
 policy=/usr/sbin/policy-rc.d
 mark='# made by the setup of kemari for the time of an installation'
-# One of ours that is left was in use when the power went.
+# An interrupted run may have left this script's policy file behind.
 if [ ! -e "$policy" ] || grep -qxF "$mark" "$policy"; then
 	printf '#!/bin/sh\n%s\nexit 101\n' "$mark" >"$policy"
 	chmod 755 "$policy"
 	trap 'rm -f "$policy"' EXIT
 fi
 
-# An installation that was interrupted is finished first; without that apt refuses everything else.
+# Finish any interrupted installation first, as apt requires.
 dpkg --configure -a
 
 lists_are_fresh() { find /var/lib/apt/lists -maxdepth 1 -name '*Packages*' -mmin -1440 2>/dev/null | grep -q .; }
@@ -36,7 +36,7 @@ else
 	install_missing
 fi
 
-# Nor at the machine's next boot.
+# Keep the services from starting at boot.
 if [ -d /run/systemd/system ]; then
 	for service in corosync pacemaker pcsd; do
 		case " ${missing[*]} " in *" ${service/pcsd/pcs} "*) systemctl disable --now "$service" || true ;; esac

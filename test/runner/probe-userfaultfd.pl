@@ -1,7 +1,7 @@
 #!/usr/bin/perl
-# Exit 0 when this kernel can track a guest's writes the way the engine does it, 1 when it cannot.
-# Perl, because perl-base is on every Debian and the numbers can be asked for without a compiler; x86-64 only, as is
-# Kemari. linux/userfaultfd.h, linux/fs.h (PAGEMAP_SCAN).
+# Exits with 0 if the kernel supports the engine's dirty page tracking, and with 1 otherwise. Uses Perl because every
+# Debian has perl-base and it needs no compiler. The x86-64 constants come from linux/userfaultfd.h and linux/fs.h
+# (PAGEMAP_SCAN).
 use strict;
 use warnings;
 use constant {

@@ -1,10 +1,10 @@
 # shellcheck shell=bash
-# Says what is going on: "[2/5] Debian packages … 12 s", on standard error; standard output belongs to the work itself.
+# Prints progress, such as "[2/5] Debian packages … 12 s", to stderr. Stdout is reserved for results.
 
 progress_step=0
 progress_steps=0
 
-# A step whose output is only interesting when it fails. usage: step TITLE LOG COMMAND...
+# Runs a step and shows its output only on failure. usage: step TITLE LOG COMMAND...
 step() {
 	local title=$1 log=$2 start=$SECONDS pid status=0 shown=0
 	shift 2
@@ -12,7 +12,7 @@ step() {
 		progress_step=$((progress_step + 1))
 		title="[$progress_step/$progress_steps] $title"
 	fi
-	# A process group of its own: Ctrl-C then ends all of it, apt and cargo included, and not this shell alone.
+	# Use a separate process group so that Ctrl-C can also stop child processes such as apt and cargo.
 	set -m
 	"$@" </dev/null >"$log" 2>&1 &
 	pid=$!

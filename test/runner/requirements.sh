@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2119,SC2120  # the checks' arguments are given by their tests only
-# What must be there before anything is installed or started. Each check prints one sentence that says what is missing
-# and what to do, and fails; its arguments are there for the tests, which want to see each sentence.
+# Checks the host before anything is installed or started. A failed check prints the missing requirement and the remedy.
+# Only tests pass arguments to the checks.
 
 require_root() { # [EUID]
 	[ "${1:-$EUID}" = 0 ] && return
@@ -10,7 +10,7 @@ require_root() { # [EUID]
 
 require_debian() { # [APT-GET]
 	command -v "${1:-apt-get}" >/dev/null && [ "$(uname -m)" = x86_64 ] && return
-	echo "This needs Debian 12 (or a relative of it with apt-get) on x86-64: use such a machine."
+	echo "This needs Debian 12 (or a derivative with apt-get) on x86-64: use such a machine."
 	return 1
 }
 
@@ -31,7 +31,7 @@ require_tun() { # [DEVICE]
 
 require_namespaces() { # [UNSHARE]
 	"${1:-unshare}" --net --mount --pid --uts --ipc --fork true 2>/dev/null && return
-	echo "Network, mount and PID namespaces cannot be made here, and the hosts of the lab are made of them: run on a machine of your own or in a container with --privileged."
+	echo "Failed to create network, mount and PID namespaces for the test hosts: use a dedicated machine or a container with --privileged."
 	return 1
 }
 
@@ -57,7 +57,7 @@ require_memory() { # MIB
 	local wanted_mib=$1 free_mib
 	free_mib=$(awk '/^MemAvailable:/ { print int($2 / 1024) }' /proc/meminfo)
 	((free_mib >= wanted_mib)) && return
-	echo "$free_mib MiB of memory are available, and two hosts with a guest need $wanted_mib MiB: end other programs."
+	echo "$free_mib MiB of memory are available, and two hosts with a guest need $wanted_mib MiB: stop other programs."
 	return 1
 }
 
@@ -65,7 +65,7 @@ require_node() { # [VERSION]
 	local version=${1:-$(node --version 2>/dev/null)} major minor
 	IFS=. read -r major minor _ <<<"${version#v}"
 	[ "$major" = 20 ] && ((minor >= 19)) && return
-	echo "Node.js 20.19 or a later 20 is needed, found ${version:-none}: install it from https://nodejs.org (Debian's own nodejs will not do)."
+	echo "Node.js 20.19 or a later 20 is needed, found ${version:-none}: install it from https://nodejs.org (Debian's own nodejs is too old)."
 	return 1
 }
 
@@ -75,13 +75,13 @@ require_cargo() { # [CARGO]
 	return 1
 }
 
-# Everything that the given command needs; every sentence, not only the first.
+# Checks all requirements of a command and reports every failure.
 requirements() { # FOLDER NEEDS-LAB MIB
 	local failed=0
 	if [ "$2" = yes ]; then
 		require_root || failed=1
 		require_debian || failed=1
-		# What only root can try says nothing more to anyone else.
+		# These checks need root.
 		if ((failed == 0)); then
 			require_write_tracking || failed=1
 			require_tun || failed=1

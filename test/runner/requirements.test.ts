@@ -1,4 +1,4 @@
-// Every missing requirement is one sentence that names it and says what to do.
+// Each failed check names the missing requirement and the remedy.
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 
@@ -13,12 +13,12 @@ async function check(call: string): Promise<{ exit_code: number | undefined; tex
 }
 
 test.each([
-  ['another user than root', 'require_root 1000', /needs root.*sudo/],
-  ['another system than Debian', 'require_debian no-such-command', /needs Debian 12.*x86-64/],
+  ['a non-root user', 'require_root 1000', /needs root.*sudo/],
+  ['a non-Debian system', 'require_debian no-such-command', /needs Debian 12.*x86-64/],
   ['a kernel without write tracking', 'require_write_tracking false', /WP_ASYNC.*boot Linux 6\.7/],
   ['no TUN device', 'require_tun /nowhere/tun', /\/nowhere\/tun cannot be opened.*modprobe tun/],
   ['a TUN device that is a file', 'require_tun /etc/hostname', /\/etc\/hostname cannot be opened/],
-  ['no namespaces', 'require_namespaces false', /namespaces cannot be made.*--privileged/],
+  ['no namespaces', 'require_namespaces false', /Failed to create.*namespaces.*--privileged/],
   ['no overlayfs', 'require_overlay false', /overlayfs cannot be mounted.*modprobe overlay/],
   ['a full disk', 'require_disk / 999999999', /free disk space.*999999999 MiB are needed.*make room/],
   ['little memory', 'require_memory 999999999', /memory are available.*need 999999999 MiB/],
@@ -37,11 +37,11 @@ test.each([
   ['a recent Node.js 20', 'require_node v20.19.0'],
   ['some disk', 'require_disk / 1'],
   ['some memory', 'require_memory 1'],
-])('%s is accepted in silence', async (_, call) => {
+])('%s is accepted without output', async (_, call) => {
   expect(await check(call)).toEqual({ exit_code: 0, text: '' });
 });
 
-test('the probe of the kernel says yes or no and nothing else', async () => {
+test('the kernel probe reports only success or failure', async () => {
   const { exitCode, all } = await execa('perl', [`${folder}probe-userfaultfd.pl`], {
     reject: false,
     all: true,
@@ -50,7 +50,7 @@ test('the probe of the kernel says yes or no and nothing else', async () => {
   expect(all).toBe('');
 });
 
-test('an unknown word is refused before anything is checked', async () => {
+test('an unknown command is refused before any check', async () => {
   const { exitCode, stderr } = await execa('bash', [`${folder}run.sh`, 'dance'], { reject: false });
   expect(exitCode).toBe(2);
   expect(stderr).toContain('usage: run.sh demo|test|test-fast');

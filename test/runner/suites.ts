@@ -41,7 +41,7 @@ export const DEFAULT_SUITE: Suite = {
   description: 'Lint, unit and model tests, and the core guarantees on QEMU and a cluster',
   packages: [...CLUSTER, ...NBD_CLIENTS, 'shellcheck', 'groff-base', 'e2fsprogs'],
   checks: ['lint', 'cargo', 'preload'],
-  qemu: [...modules('output_commit', 'failover', 'swap'), 'disks::each_host_has_a_copy'],
+  qemu: [...modules('output_commit', 'failover', 'swap'), 'disks::replicated_disk_keeps'],
   vitest: ['test/', ...scenarios('failover', 'fencing', 'short-command')],
 };
 
@@ -60,7 +60,7 @@ export const LONG_SUITES: readonly Suite[] = [
     images: ['guest-pc'],
     qemu: [
       ...modules('devices', 'interfaces', 'buses', 'nvram', 'guest_agent', 'watchdog'),
-      'output_commit::outputs_of_an_e1000',
+      'output_commit::e1000_output',
     ],
     vitest: scenarios('domains'),
   },

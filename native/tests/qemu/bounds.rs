@@ -1,4 +1,4 @@
-//! The bounds of an epoch hold on a link that carries less than the guest writes: the guest waits, no epoch grows.
+//! Epoch limits. If the dirty rate exceeds the link rate, the engine pauses the guest.
 
 use std::net::UdpSocket;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -12,25 +12,25 @@ use crate::common::proxy::Proxy;
 use crate::common::{GUEST, Lab, in_guest_lab};
 use serde_json::{Value, json};
 
-/// Rate of a slow link, bytes per second: an epoch that is full takes four seconds.
+/// Link rate in bytes per second. A full epoch takes four seconds to send.
 const SLOW: u32 = 1 << 20;
 const AGE_MS: u64 = 100;
 const BOUND_PAGES: u64 = 1024;
-/// On a machine that has much else to do the engine may come late to a bound. Without bounds an epoch is as long as the
-/// transaction before it, and longer each time.
+/// Tolerance factor for scheduling delays on a busy host. Without limits, each epoch would last as long as the previous
+/// transfer and keep growing.
 const LATE: u64 = 3;
 
 fn of_pages(pages: u64, mut spec: Value) -> Value {
     spec["limits"]["max_epoch_age_ms"] = json!(AGE_MS);
     spec["limits"]["max_epoch_bytes"] = json!(pages * 4096);
-    // Megabytes may be on their way when all has been sent.
+    // Socket buffers may still hold megabytes after the last write.
     spec["limits"]["ack_timeout_ms"] = json!(60_000);
-    // This guest's pages can be packed to nearly nothing.
+    // Compression would remove almost all of this guest's load from the link.
     spec["tuning"]["compression"] = json!("off");
     spec
 }
 
-/// Two engines whose link can be slowed, and traffic with the guest that the first runs.
+/// Starts a protected pair with a proxy on its link, and a client.
 fn protected(lab: &Lab, pages: u64) -> (Proxy, [Engine; 2], Traffic) {
     let proxy = Proxy::before(2);
     let second = Engine::start(&of_pages(pages, spec(lab, 2)));
@@ -42,9 +42,9 @@ fn protected(lab: &Lab, pages: u64) -> (Proxy, [Engine; 2], Traffic) {
     (proxy, [first, second], traffic)
 }
 
-/// Statistics of some epochs at whose end the guest had to wait, while it writes `pages_per_second` and the link is slow.
+/// Returns the statistics of several epochs that reach a limit on a slow link.
 fn of_full_epochs(engine: &Engine, proxy: &Proxy, pages_per_second: u32) -> Value {
-    // On a slow link it takes no connection in time.
+    // Connecting to the guest would time out on the slow link.
     proxy.heal_pace();
     let order = format!("dirty {pages_per_second}");
     assert_eq!(tell(&order, true), format!("{order}\n"));
@@ -63,14 +63,14 @@ fn of_full_epochs(engine: &Engine, proxy: &Proxy, pages_per_second: u32) -> Valu
     engine.status()
 }
 
-/// Bytes per second into the guest, several times what the link carries.
+/// Inbound rate in bytes per second, several times the link rate.
 const FLOOD: u64 = 8 << 20;
-/// Milliseconds that a wave of it lasts.
+/// Length of a burst in milliseconds.
 const WAVE: u128 = 2000;
-/// And with the rest after it: without one, a guest on a slow machine would answer nobody any more.
+/// Burst period in milliseconds. On a slow host, the guest needs the gaps to serve its client.
 const PERIOD: u128 = 3000;
 
-/// Sends the guest datagrams that nobody there wants, in waves, until `over`.
+/// Sends bursts of UDP datagrams to a closed guest port until `stop` is set.
 fn flood(over: &AtomicBool) {
     let socket = UdpSocket::bind("0.0.0.0:0").expect("socket");
     let packet = [7; 1400];
@@ -80,7 +80,7 @@ fn flood(over: &AtomicBool) {
         let flooded = elapsed / PERIOD * WAVE + (elapsed % PERIOD).min(WAVE);
         let due = u128::from(FLOOD) * flooded / 1000;
         while sent < due {
-            // Some of them the guest refuses, and its host is told.
+            // Ignore errors: the guest rejects some datagrams.
             let _ = socket.send_to(&packet, (GUEST, 9999));
             sent += packet.len() as u128;
         }
@@ -89,7 +89,7 @@ fn flood(over: &AtomicBool) {
 }
 
 #[test]
-fn a_flood_into_the_guest_does_not_take_the_link_from_its_checkpoints() {
+fn inbound_flood_does_not_starve_checkpoints() {
     in_guest_lab(|lab| {
         let (proxy, [first, second], mut traffic) = protected(lab, BOUND_PAGES);
         proxy.pace(2 * SLOW);
@@ -102,7 +102,7 @@ fn a_flood_into_the_guest_does_not_take_the_link_from_its_checkpoints() {
                 traffic.flows(30);
                 let made = |status: &Value| status["checkpoints"].as_u64().expect("a count");
                 let goal = made(&before) + 40;
-                first.wait_status("checkpoints go on", |status| made(status) >= goal);
+                first.wait_status("40 more checkpoints", |status| made(status) >= goal);
                 let grown = first.private_kib().saturating_sub(kib);
                 assert!(grown < 8 << 10, "{grown} KiB more");
             }));
@@ -117,11 +117,11 @@ fn a_flood_into_the_guest_does_not_take_the_link_from_its_checkpoints() {
 }
 
 #[test]
-fn no_epoch_outgrows_its_age_or_its_bytes_on_a_link_that_is_too_slow() {
+fn epoch_age_and_size_limits_hold_on_a_slow_link() {
     in_guest_lab(|lab| {
         let (proxy, [first, second], mut traffic) = protected(lab, BOUND_PAGES);
 
-        // Too few pages for the one bound: the age ends its epochs.
+        // At a low dirty rate, the age limit ends each epoch.
         let status = of_full_epochs(&first, &proxy, 200);
         let ran = &status["epoch_us"];
         assert!(ran["max"].as_u64() >= Some(AGE_MS * 990), "{status}");
@@ -130,7 +130,7 @@ fn no_epoch_outgrows_its_age_or_its_bytes_on_a_link_that_is_too_slow() {
             "{status}"
         );
 
-        // It makes up for the time in which it stood still: thousands of pages within some milliseconds.
+        // After each pause, the workload catches up by writing thousands of pages in a few milliseconds.
         let status = of_full_epochs(&first, &proxy, 20_000);
         let pages = &status["dirty_pages"];
         assert!(pages["max"].as_u64() >= Some(BOUND_PAGES / 2), "{status}");
@@ -140,7 +140,7 @@ fn no_epoch_outgrows_its_age_or_its_bytes_on_a_link_that_is_too_slow() {
         );
         assert!(status["paused_percent"].as_u64() > Some(50), "{status}");
 
-        // Cut off it does not wait for an ack that cannot come; its outputs do.
+        // Without a link, the guest resumes and its output stays buffered.
         proxy.cut();
         first.wait_status("frozen and running", |status| {
             status["state"] == "frozen" && status["guest"] == "running"
@@ -159,15 +159,15 @@ fn no_epoch_outgrows_its_age_or_its_bytes_on_a_link_that_is_too_slow() {
     });
 }
 
-/// So many times as many pages as in an epoch may be written without a link.
+/// Dirty page limit while disconnected, as a multiple of the epoch limit.
 const FROZEN_EPOCHS: u64 = 16;
 
 #[test]
-fn a_guest_without_a_link_stands_still_before_it_owes_too_much() {
+fn disconnected_guest_pauses_at_the_dirty_page_limit() {
     const PAGES: u64 = 256;
     in_guest_lab(|lab| {
         let (proxy, [first, second], mut traffic) = protected(lab, PAGES);
-        // What it writes all over its area in two seconds is far more than may be owed.
+        // Two seconds at this rate far exceed the limit.
         assert_eq!(tell("dirty 5000", true), "dirty 5000\n");
         traffic.flows(5);
         first
@@ -175,7 +175,7 @@ fn a_guest_without_a_link_stands_still_before_it_owes_too_much() {
             .expect("restart");
         proxy.cut();
         first.wait_state("frozen");
-        // It may have stood still for the last checkpoint's ack; what it is allowed to write beyond that takes it a second.
+        // The guest may still be paused for the last ack. It then needs about a second to reach the limit.
         thread::sleep(Duration::from_secs(3));
         let stands = first.wait_status("frozen and standing still", |status| {
             status["state"] == "frozen" && status["paused_for"] == "epoch"
@@ -199,7 +199,7 @@ fn a_guest_without_a_link_stands_still_before_it_owes_too_much() {
 }
 
 #[test]
-fn a_guest_that_is_frozen_for_too_long_stands_still_until_the_link_is_back() {
+fn freeze_timeout_pauses_the_guest_until_the_link_recovers() {
     in_guest_lab(|lab| {
         let (proxy, [first, second], mut traffic) = protected(lab, BOUND_PAGES);
         let of_freeze =
@@ -207,13 +207,13 @@ fn a_guest_that_is_frozen_for_too_long_stands_still_until_the_link_is_back() {
         first.order(of_freeze(200)).expect("configured");
         proxy.cut();
         first.wait_state("frozen");
-        // It may have stood still for the last checkpoint's ack; what it is allowed to write beyond that takes it a second.
+        // The guest may still be paused for the last ack. Let it resume and reach the timeout.
         thread::sleep(Duration::from_secs(3));
         let stands = first.wait_status("frozen and standing still", |status| {
             status["state"] == "frozen" && status["paused_for"] == "freeze"
         });
         assert_eq!(stands["guest"], "paused", "{stands}");
-        // Whoever changes his mind lets it run on, and stand still again.
+        // Disabling the timeout resumes the guest. Enabling it pauses the guest again.
         first.order(of_freeze(0)).expect("configured");
         first.wait_status("frozen and running", |status| {
             status["state"] == "frozen" && status["guest"] == "running"
@@ -231,7 +231,7 @@ fn a_guest_that_is_frozen_for_too_long_stands_still_until_the_link_is_back() {
         traffic.finish();
         assert_eq!(second.status()["state"], "in-sync");
 
-        // Ended by order it is gone on both, as if it had powered itself off.
+        // `end-guest` acts like a guest power-off on both nodes.
         first
             .order(json!({"command": "check-guest"}))
             .expect("well");

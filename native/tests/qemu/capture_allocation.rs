@@ -1,7 +1,6 @@
-//! Nothing is allocated while a real guest stands still: not while QEMU is told so and says what it has met with, not while
-//! outputs are taken over, and not while written pages are searched for and copied, nor while those that are too many to be
-//! staged are encoded. With each tracker, and without QEMU: `capture_allocation.rs`; the whole of a pause as the primary makes it,
-//! without QEMU: `fuzz/src/primary`.
+//! The engine allocates no memory while a QEMU guest is paused. This covers QMP, output buffering, the dirty page scan,
+//! staging, and encoding of pages that exceed the staging buffer. Without QEMU, `tests/capture_allocation.rs` covers
+//! each tracker and `fuzz/src/primary` covers the primary's complete pause.
 
 use std::fs;
 use std::io;
@@ -20,15 +19,15 @@ use kemari_engine::limits::{PACKET_MAX_BYTES, Sizes};
 use kemari_engine::qmp::GuestEvent;
 use kemari_engine::wire::{Direction, Outgoing, Progress};
 
-/// As `role/primary/commit.rs` does it, with a real QEMU.
+/// Follows the primary's checkpoint sequence.
 #[test]
-fn a_pause_of_a_real_guest_allocates_nothing_from_the_order_to_the_release() {
+fn checkpoint_pause_does_not_allocate() {
     in_guest_lab(|lab| {
         let mut spec = spec(lab, 1);
         let cmdline = spec["machine"]["cmdline"].as_str().expect("text");
         spec["machine"]["cmdline"] = format!("{cmdline} kemari.dirty=500").into();
         let (mut guest, spec) = emulated(lab, &spec);
-        // Of what the guest is told to write only a half can be staged.
+        // The staging buffer holds only half of the pages that the workload writes.
         let sizes = Sizes {
             staging_pages: 256,
             baseline_chunk_pages: 64,
@@ -43,7 +42,7 @@ fn a_pause_of_a_real_guest_allocates_nothing_from_the_order_to_the_release() {
         guest.resume().expect("boot");
         let console = &spec.machine.console_log;
         let (mut epoch, mut paused_by, mut outputs, mut small, mut large) = (0, 0, 0, 0, 0);
-        eventually("it has run, and sent something", || {
+        eventually("the guest boots and sends packets", || {
             thread::sleep(Duration::from_millis(20));
             epoch += 1;
             pages.clear();
@@ -78,11 +77,12 @@ fn a_pause_of_a_real_guest_allocates_nothing_from_the_order_to_the_release() {
             (is_up && epoch > 100 && outputs > 0 && small > 0 && large > 0).then_some(())
         });
         println!("{small} epochs could be staged, {large} could not");
-        assert!(paused_by > 100, "{paused_by} stops were told of");
+        assert!(paused_by > 100, "QEMU reported only {paused_by} STOP events");
     });
 }
 
-/// As `role/primary/commit/sending.rs` does it, to nobody; where the pages begin for which there is room.
+/// Encodes the pages that exceed the staging buffer, as the primary does, and discards the output. Returns the first
+/// page that remains to be staged.
 fn send_excess(
     guest: &mut Guest,
     staging: &mut Staging,

@@ -1,4 +1,4 @@
-//! A guest that writes faster than the link carries gets its replica: it is braked, for as long as that takes.
+//! The auto-converge throttle lets the initial sync finish when the dirty rate exceeds the link rate.
 
 use std::fs;
 use std::thread;
@@ -10,12 +10,12 @@ use crate::common::proxy::Proxy;
 use crate::common::{Lab, eventually, in_guest_lab};
 use serde_json::{Value, json};
 
-/// Pages that the guest writes in a second, of 32 MiB.
+/// Pages dirtied per second, in a working set of 32 MiB.
 const WRITES: u32 = 6000;
-/// Rate of a slow link, bytes per second: a third less than the guest writes, and two seconds for all that it writes to.
+/// Link rate in bytes per second: two thirds of the dirty rate. The working set takes two seconds to send.
 const SLOW: u32 = 16 << 20;
 
-/// The specification of node 2, whose trials wait until the file `gate` is there.
+/// The specification of node 2. Its test restore blocks until the file `gate` exists.
 fn gated_spec(lab: &Lab, gate: &str) -> Value {
     let gate = lab.folder().join(gate);
     let script = format!(
@@ -28,30 +28,30 @@ fn gated_spec(lab: &Lab, gate: &str) -> Value {
 }
 
 #[test]
-fn a_guest_that_writes_faster_than_the_link_carries_is_braked_until_it_has_a_replica() {
+fn throttling_makes_the_initial_sync_converge() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let mut writer = proxied_spec(lab, 1);
         let cmdline = writer["machine"]["cmdline"].as_str().expect("words");
         writer["machine"]["cmdline"] = json!(format!("{cmdline} kemari.dirty={WRITES}"));
-        // This guest's pages can be packed to nearly nothing.
+        // Compression would remove almost all of this guest's load from the link.
         writer["tuning"]["compression"] = json!("off");
-        // Megabytes may be on their way when all has been sent.
+        // Socket buffers may still hold megabytes after the last write.
         writer["limits"]["ack_timeout_ms"] = json!(20_000);
         let first = Engine::start(&writer);
         first.promote("cold", 1).expect("cold");
         let mut traffic = Traffic::start();
         traffic.flows(20);
 
-        // The link is slow once the baseline is there but for what the guest writes.
+        // Slow the link once only the working set remains to be copied.
         let mut gated = gated_spec(lab, "gate");
         gated["machine"]["cmdline"] = writer["machine"]["cmdline"].clone();
         let second = Engine::start(&gated);
-        eventually("the baseline is there but for the trial", || {
+        eventually("the initial sync reaches the test restore", || {
             (first.said("the secondary tries the guest's state") > 0).then_some(())
         });
         proxy.pace(SLOW);
-        // By then the guest has written to all that it writes to, which is more than the sockets and the proxy hold.
+        // Let the guest dirty its entire working set, which exceeds the socket and proxy buffers.
         thread::sleep(Duration::from_secs(3));
         fs::write(lab.folder().join("gate"), "").expect("open the gate");
         let status = first.wait_status("braked", |status| {
@@ -62,18 +62,18 @@ fn a_guest_that_writes_faster_than_the_link_carries_is_braked_until_it_has_a_rep
         assert!(progress["remaining_seconds"].as_u64() > Some(0), "{status}");
         assert_eq!(status["guest"], "running", "{status}");
         assert!(first.said("it is braked until it has a replica") > 0);
-        // Its outputs are as free as before, only later.
+        // Throttling delays output but does not buffer it.
         traffic.flows(5);
         assert_eq!(first.status()["held_packets"], 0);
 
-        // The brake does not outlive the baseline.
+        // Aborting the initial sync removes the throttle.
         proxy.cut();
-        first.wait_status("solo, and nothing of a baseline", |status| {
+        first.wait_status("solo without sync progress", |status| {
             status["state"] == "solo" && status["sync_progress"].is_null()
         });
         traffic.flows(200);
 
-        // With the link as slow as before it comes to an end.
+        // A new initial sync converges on the same slow link.
         proxy.open_door();
         first.wait_state("syncing");
         first.wait_state("protected");

@@ -1,11 +1,11 @@
-//! QEMU dies under its engine.
+//! Unexpected QEMU exits.
 
 use crate::common::engine::{Engine, protected_pair, signal_process, spec, wait_gone};
 use crate::common::in_guest_lab;
 use rustix::process::Signal;
 use serde_json::Value;
 
-/// Kills the engine's QEMU; the engine must end too, and say why.
+/// Kills QEMU and asserts that its engine exits and logs the cause.
 fn kill_qemu(mut engine: Engine) {
     let pid = engine.qemu_pid();
     signal_process(pid, Signal::KILL);
@@ -25,7 +25,7 @@ fn kill_qemu(mut engine: Engine) {
 }
 
 #[test]
-fn an_engine_whose_qemu_dies_ends_and_the_other_one_goes_on() {
+fn engine_exits_with_its_qemu_and_the_guest_survives_on_the_peer() {
     in_guest_lab(|lab| {
         let (first, second, mut traffic) = protected_pair(lab);
 
@@ -39,7 +39,7 @@ fn an_engine_whose_qemu_dies_ends_and_the_other_one_goes_on() {
         second.promote("hot", 2).expect("promote");
         traffic.flows(50);
 
-        // Told to end from outside is no power-off by the guest.
+        // SIGTERM to QEMU does not count as a guest power-off.
         let first = Engine::start(&spec(lab, 1));
         second.wait_state("protected");
         let mut second = second;

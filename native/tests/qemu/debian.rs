@@ -1,4 +1,4 @@
-//! A Debian guest with redis and a web server: what it holds, and the connections to it, live through the death of its host.
+//! Failover of a Debian guest that runs Redis and nginx.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -11,7 +11,7 @@ use serde_json::json;
 /// Values that are stored before the host dies.
 const VALUES: usize = 200;
 
-/// One connection, with its place in what arrives.
+/// A buffered client connection.
 struct Connection(BufReader<TcpStream>);
 
 impl Connection {
@@ -34,7 +34,7 @@ impl Connection {
         self.line()
     }
 
-    /// Asks for the page on a connection that stays open; returns its body.
+    /// Requests the index page with keep-alive and returns its body.
     fn page(&mut self) -> String {
         write!(self.0.get_mut(), "GET / HTTP/1.1\r\nHost: guest\r\n\r\n").expect("send");
         assert_eq!(self.line(), "HTTP/1.1 200 OK");
@@ -62,7 +62,7 @@ impl Connection {
 }
 
 #[test]
-fn redis_data_and_open_connections_live_through_a_failover_of_a_guest_with_two_processors() {
+fn redis_data_and_connections_survive_failover_with_two_vcpus() {
     in_guest_lab(|lab| {
         let (first, second) = (
             Engine::start(&debian_spec(lab, 1)),
@@ -94,7 +94,7 @@ fn redis_data_and_open_connections_live_through_a_failover_of_a_guest_with_two_p
         }
         assert_eq!(web.page(), page);
 
-        // With a new replica, and once more.
+        // Build a new replica and fail over again.
         let first = Engine::start(&debian_spec(lab, 1));
         second.wait_state("protected");
         assert_eq!(redis.redis("SET last value"), "+OK");

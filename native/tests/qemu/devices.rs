@@ -1,4 +1,4 @@
-//! Machines other than the usual one: what a guest with their devices does is protected, and a promoted one has them all.
+//! Failover with optional devices and firmware.
 
 use crate::common::client::{Traffic, tell};
 use crate::common::engine::{Engine, pc_spec, wait_gone};
@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
-/// A pair whose guest has this machine: it is protected, its host dies, the promoted guest goes on, is protected again and
-/// reboots.
+/// Runs a guest through failover, resync and reboot. Calls `inspect` after each boot and after the failover.
 fn lives_on(machine: impl Fn(&mut Value) + Sync, looks: impl Fn(&Engine) + Sync) {
     in_guest_lab(|lab| {
         let spec = |node| {
@@ -49,14 +48,14 @@ fn lives_on(machine: impl Fn(&mut Value) + Sync, looks: impl Fn(&Engine) + Sync)
 }
 
 #[test]
-fn a_guest_with_an_e1000_lives_on() {
+fn e1000_survives_failover() {
     lives_on(
         |machine| machine["interfaces"][0]["model"] = json!("e1000"),
         |_| (),
     );
 }
 
-/// What the guest reads of its device for random numbers.
+/// Reads from the guest's hardware RNG.
 fn entropy() -> String {
     let answer = tell("entropy", true);
     let digits = answer.trim_end().strip_prefix("entropy ").expect("entropy");
@@ -68,7 +67,7 @@ fn entropy() -> String {
 }
 
 #[test]
-fn a_guest_on_q35_gets_random_numbers_wherever_it_runs() {
+fn virtio_rng_on_q35_survives_failover() {
     lives_on(
         |machine| {
             machine["type"] = json!("pc-q35-7.2");
@@ -80,7 +79,7 @@ fn a_guest_on_q35_gets_random_numbers_wherever_it_runs() {
 }
 
 #[test]
-fn a_guest_of_uefi_firmware_without_variables_lives_on() {
+fn uefi_guest_without_nvram_survives_failover() {
     let firmware = "/usr/share/OVMF/OVMF_CODE_4M.fd";
     assert!(
         std::path::Path::new(firmware).is_file(),
@@ -99,8 +98,7 @@ fn a_guest_of_uefi_firmware_without_variables_lives_on() {
     );
 }
 
-/// What the display shows once it has come to rest, wherever the engine has said that it can be seen: another QEMU that
-/// is about to end may have the first port still.
+/// Returns a stable screenshot. Takes the VNC port from the log, because an exiting QEMU may still hold the default.
 fn screen(engine: &Engine) -> Screen {
     let said = engine.logged("the display can be seen by VNC", "place");
     let port = said.as_str().and_then(|place| place.rsplit(' ').next());
@@ -116,8 +114,8 @@ fn screen(engine: &Engine) -> Screen {
 }
 
 #[test]
-fn a_promoted_guests_display_shows_what_it_showed() {
-    // What it showed when its host died.
+fn display_contents_survive_failover() {
+    // The screenshot from before the failover.
     let shown = Mutex::new(None);
     lives_on(
         |machine| {
@@ -125,7 +123,7 @@ fn a_promoted_guests_display_shows_what_it_showed() {
                 json!({"memory_mib": 16, "firmware": "/usr/share/seabios/vgabios-stdvga.bin"});
             machine["vnc"] = json!({"address": "127.0.0.1", "port": null});
             let cmdline = machine["cmdline"].as_str().expect("a command line");
-            // No cursor blinks, and nobody else writes there.
+            // Disable the blinking cursor, the only other source of display changes.
             machine["cmdline"] = json!(format!("vt.global_cursor_default=0 {cmdline}"));
         },
         |engine| {
@@ -133,7 +131,8 @@ fn a_promoted_guests_display_shows_what_it_showed() {
             match shown.take() {
                 None => {
                     let before = screen(engine);
-                    // Into the video memory of a protected guest: the answer says that it is on the other host, too.
+                    // Write to video memory. Output commit ensures that the secondary has the change before the reply
+                    // arrives.
                     assert_eq!(tell("screen 60", true), "screen 60\n");
                     let after = screen(engine);
                     assert_ne!(before, after);
@@ -148,8 +147,8 @@ fn a_promoted_guests_display_shows_what_it_showed() {
 }
 
 #[test]
-fn a_guest_with_further_arguments_lives_on_with_them() {
-    // Of each kind that a description may have: devices with a state of their own, and what is no device.
+fn extra_qemu_arguments_survive_failover() {
+    // Cover each allowed kind of argument: stateful devices and other options.
     let words = [
         ("-device", "qemu-xhci,id=usb"),
         ("-device", "usb-tablet,bus=usb.0"),

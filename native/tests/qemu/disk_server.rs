@@ -1,4 +1,4 @@
-//! The server of the guest's disks, spoken to by the tools that everybody uses for that.
+//! Tests the engine's NBD server with libnbd and QEMU tools.
 
 mod served;
 
@@ -22,7 +22,7 @@ use served::{KINDS, Kind, Served, run};
 const MIB: usize = 1 << 20;
 
 #[test]
-fn libnbd_finds_what_the_disk_can() {
+fn nbdinfo_reports_export_capabilities() {
     let served = Served::new(Kind::Raw, MIB, false);
     let found: serde_json::Value =
         serde_json::from_str(&run("nbdinfo", &["--json", &served.uri()], "")).expect("JSON");
@@ -39,7 +39,7 @@ fn libnbd_finds_what_the_disk_can() {
 }
 
 #[test]
-fn a_disk_is_copied_both_ways_by_many_requests_at_once() {
+fn nbdcopy_round_trips_with_concurrent_requests() {
     for kind in KINDS {
         copy_both_ways(kind);
     }
@@ -67,7 +67,7 @@ fn copy_both_ways(kind: Kind) {
     );
     assert!(
         served.content() == content,
-        "what was written is there: {kind:?}"
+        "the backend differs from the written data: {kind:?}"
     );
     let back = served.folder.path().join("back");
     run(
@@ -77,12 +77,12 @@ fn copy_both_ways(kind: Kind) {
     );
     assert!(
         fs::read(back).expect("read") == content,
-        "what is there was read"
+        "the data read back differs from the backend"
     );
 }
 
 #[test]
-fn whatever_qemu_does_to_the_disk_is_as_on_a_plain_file() {
+fn random_qemu_io_matches_a_plain_file() {
     for kind in KINDS {
         compare_with_a_plain_file(kind);
     }
@@ -138,11 +138,11 @@ fn compare_with_a_plain_file(kind: Kind) {
     );
     assert!(
         served.content() == fs::read(plain).expect("read"),
-        "the same script, and the same disk: {kind:?}"
+        "the export differs from the reference file: {kind:?}"
     );
 }
 
-/// A store that notes what is asked of it.
+/// A backend that records write, zero and flush requests.
 struct Noted<'a> {
     store: &'a Store,
     asked: Mutex<Vec<&'static str>>,
@@ -184,7 +184,7 @@ impl Medium for Noted<'_> {
 }
 
 #[test]
-fn what_is_written_with_fua_is_flushed_before_the_answer() {
+fn fua_writes_are_flushed_before_the_reply() {
     let folder = tempfile::tempdir().expect("a folder");
     let [path, socket] = ["store", "socket"].map(|name| folder.path().join(name));
     fs::write(&path, vec![0; MIB]).expect("a store");
@@ -214,7 +214,7 @@ fn what_is_written_with_fua_is_flushed_before_the_answer() {
     assert_eq!(asked[..6], wanted, "{asked:?}");
 }
 
-/// What `qemu-io` says of an image that it opens for writing.
+/// Opens an image read-write with `qemu-io` and returns its stderr.
 fn opened_by_qemu(path: &Path, format: &str) -> String {
     let mut command = Command::new("qemu-io");
     command.args(["-f", format, "-c", "quit"]).arg(path);
@@ -223,7 +223,7 @@ fn opened_by_qemu(path: &Path, format: &str) -> String {
 }
 
 #[test]
-fn who_has_an_image_open_is_known_to_qemu() {
+fn qemu_sees_the_image_lock() {
     for (kind, format) in [(Kind::Raw, "raw"), (Kind::Qcow2, "qcow2")] {
         let served = Served::new(kind, MIB, false);
         let said = opened_by_qemu(&served.folder.path().join("store"), format);
@@ -232,7 +232,7 @@ fn who_has_an_image_open_is_known_to_qemu() {
 }
 
 #[test]
-fn an_image_that_another_vm_uses_is_refused_unless_that_one_is_known_to_be_gone() {
+fn locked_image_is_refused_unless_its_owner_is_known_dead() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("store");
     File::create(&path)
@@ -247,7 +247,7 @@ fn an_image_that_another_vm_uses_is_refused_unless_that_one_is_known_to_be_gone(
         .expect("installed by `npm test`");
     let mut prompt = [0; 8];
     let said = other.stdout.as_mut().expect("piped");
-    said.read_exact(&mut prompt).expect("it has the image");
+    said.read_exact(&mut prompt).expect("qemu-io opens the image");
 
     let store = Store::find(Place::Raw(path), false).expect("a store");
     let refused = store.open(Others::Live).expect_err("it is in use");
@@ -259,10 +259,10 @@ fn an_image_that_another_vm_uses_is_refused_unless_that_one_is_known_to_be_gone(
     );
     store
         .open(Others::Gone)
-        .expect("locks that are left are none");
+        .expect("stale locks are ignored");
     store.close();
 
     drop(other.stdin.take());
     other.wait().expect("ended");
-    store.open(Others::Live).expect("nobody has it any more");
+    store.open(Others::Live).expect("open the unlocked image");
 }

@@ -1,5 +1,5 @@
-//! The guest's disks, on a store that both hosts reach: what was told to be written is there, whoever runs the guest (I6), and nothing
-//! is there that could still be lost (I1).
+//! Shared and replicated disks. Confirmed writes survive a failover (I6). Writes of an unacknowledged epoch never reach
+//! storage (I1).
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -15,7 +15,7 @@ use crate::common::random::Random;
 use crate::common::{eventually, in_guest_lab};
 use serde_json::{Value, json};
 
-/// The guest leaves its host: by a planned move, after which that host is there still, or because it dies.
+/// Demotes the primary and returns it if `is_planned`. Otherwise kills it.
 fn leave(primary: Engine, secondary: &Engine, is_planned: bool) -> Option<Engine> {
     if !is_planned {
         primary.kill();
@@ -27,14 +27,14 @@ fn leave(primary: Engine, secondary: &Engine, is_planned: bool) -> Option<Engine
     Some(primary)
 }
 
-/// A host on which the guest may run, and where what it writes is to be found there.
+/// A node's specification and disk paths.
 struct Host {
     spec: Value,
     disks: Vec<PathBuf>,
 }
 
-/// The guest leaves its hosts in turn, by their death at any moment or by a planned move. With `flush=memory` what it has told of may
-/// be in memory only.
+/// Moves the guest between the nodes by randomly timed failovers and one switchover. With `flush=memory`, confirmed
+/// writes may exist only in memory.
 fn moves_from_host_to_host(hosts: &[Host; 2]) {
     let is_strict = hosts[0].spec["tuning"]["flush"] == "strict";
     let check = |hosts: &[Host], told: usize| {
@@ -42,7 +42,7 @@ fn moves_from_host_to_host(hosts: &[Host; 2]) {
             let what = disk.display();
             assert!(
                 !is_strict || stored(disk) >= told,
-                "{what} lacks what was told"
+                "{what} lacks confirmed writes"
             );
         }
     };
@@ -50,7 +50,7 @@ fn moves_from_host_to_host(hosts: &[Host; 2]) {
     let [mut primary, mut secondary] = hosts.each_ref().map(|host| Engine::start(&host.spec));
     primary.promote("cold", 1).expect("cold");
     let mut ledger = Ledger::open();
-    // Without a replica it is there at once.
+    // Without a replica, writes reach the disk immediately.
     ledger.write(20);
     check(&hosts[..1], 20);
     for generation in 2..8_u64 {
@@ -61,11 +61,11 @@ fn moves_from_host_to_host(hosts: &[Host; 2]) {
         thread::sleep(Duration::from_micros(random.below(20_000) as u64));
         let former = leave(primary, &secondary, generation == 5);
         secondary.promote("hot", generation).expect("hot");
-        // What it had not told of may have to be asked for again by the network, not by us.
+        // TCP retransmits the pending request if necessary. The test does not repeat it.
         assert_eq!(ledger.hear(), format!("note {}\n", ledger.told));
         ledger.told += 1;
         ledger.check();
-        // While there is one copy of it.
+        // Write while the guest is unprotected.
         ledger.write(random.below(50));
         let dead = usize::from(generation % 2 == 1);
         let other = former.unwrap_or_else(|| Engine::start(&hosts[dead].spec));
@@ -74,7 +74,7 @@ fn moves_from_host_to_host(hosts: &[Host; 2]) {
     primary.wait_state("protected");
     ledger.write(50);
     ledger.check();
-    // What waits in memory is on its way.
+    // Buffered writes may still be in progress.
     eventually("the disks of both hosts are equal", || {
         let [one, other] = hosts.each_ref().map(|host| host.disks.iter().map(fs::read));
         let mut pairs = one.zip(other);
@@ -84,7 +84,7 @@ fn moves_from_host_to_host(hosts: &[Host; 2]) {
 }
 
 #[test]
-fn what_was_told_to_be_written_is_there_whichever_host_dies() {
+fn shared_disk_keeps_confirmed_writes_across_failovers() {
     in_guest_lab(|lab| {
         let store = store(lab);
         moves_from_host_to_host(&[1, 2].map(|node| Host {
@@ -95,7 +95,7 @@ fn what_was_told_to_be_written_is_there_whichever_host_dies() {
 }
 
 #[test]
-fn each_host_has_a_copy_with_all_that_was_told_and_dies_at_any_moment() {
+fn replicated_disk_keeps_confirmed_writes_across_failovers() {
     in_guest_lab(|lab| {
         moves_from_host_to_host(&[1, 2].map(|node| {
             let (spec, copy) = with_copy(spec(lab, node), lab, node);
@@ -106,7 +106,7 @@ fn each_host_has_a_copy_with_all_that_was_told_and_dies_at_any_moment() {
 }
 
 #[test]
-fn a_shared_disk_and_a_copied_one_go_on_together() {
+fn shared_and_replicated_disks_fail_over_together() {
     in_guest_lab(|lab| {
         let store = store(lab);
         moves_from_host_to_host(&[1, 2].map(|node| {
@@ -118,7 +118,7 @@ fn a_shared_disk_and_a_copied_one_go_on_together() {
 }
 
 #[test]
-fn what_was_flushed_to_memory_survives_one_host() {
+fn memory_flush_survives_a_single_host_failure() {
     in_guest_lab(|lab| {
         let store = store(lab);
         moves_from_host_to_host(&[1, 2].map(|node| {
@@ -131,7 +131,7 @@ fn what_was_flushed_to_memory_survives_one_host() {
 }
 
 #[test]
-fn nothing_is_on_the_disk_that_the_secondary_does_not_have() {
+fn unacknowledged_writes_do_not_reach_the_disk() {
     in_guest_lab(|lab| {
         let store = store(lab);
         let proxy = Proxy::before(2);
@@ -157,7 +157,7 @@ fn nothing_is_on_the_disk_that_the_secondary_does_not_have() {
 }
 
 #[test]
-fn disks_that_were_taken_over_are_left_if_no_promotion_follows() {
+fn acquired_disks_are_released_if_no_promotion_follows() {
     in_guest_lab(|lab| {
         let store = store(lab);
         let specs = [1, 2].map(|node| with_disk(spec(lab, node), &store));
@@ -168,18 +168,19 @@ fn disks_that_were_taken_over_are_left_if_no_promotion_follows() {
         ledger.write(20);
         primary.kill();
         let take_over = json!({"command": "take-over-disks", "generation": 2});
-        secondary.order(take_over).expect("they are there");
+        secondary.order(take_over).expect("acquire the disks");
         let other = Engine::start(&specs[0]);
         let refusal = other.promote("cold", 3).expect_err("in use");
         let Refusal { message, .. } = refusal;
         assert!(message.contains("is in use"), "{message}");
-        eventually("they are left", || other.promote("cold", 3).ok());
+        eventually("the secondary releases the disks", || other.promote("cold", 3).ok());
     });
 }
 
-/// Its store is away for a moment, as when an array has a new path to it: Pacemaker would stop a guest whose promotion fails for good.
+/// Storage can disappear briefly, as in a path failover. A permanent promotion failure would make Pacemaker stop the
+/// guest.
 #[test]
-fn the_only_copy_of_a_guest_stays_while_its_disk_cannot_be_opened() {
+fn parked_guest_survives_a_temporarily_missing_disk() {
     in_guest_lab(|lab| {
         let store = store(lab);
         let engine = Engine::start(&with_disk(spec(lab, 1), &store));
@@ -201,7 +202,7 @@ fn the_only_copy_of_a_guest_stays_while_its_disk_cannot_be_opened() {
 }
 
 #[test]
-fn a_copy_that_takes_no_more_costs_the_replica_and_not_the_guest() {
+fn full_secondary_disk_outdates_the_replica_and_the_guest_continues() {
     in_guest_lab(|lab| {
         let [(first, _), (second, copy)] = [1, 2].map(|node| with_copy(spec(lab, node), lab, node));
         // Room for a hundred entries.
@@ -240,7 +241,7 @@ fn a_copy_that_takes_no_more_costs_the_replica_and_not_the_guest() {
 }
 
 #[test]
-fn a_resync_is_as_slow_as_is_wanted_and_says_how_far_it_is() {
+fn resync_obeys_its_rate_limit_and_reports_progress() {
     const BYTES: usize = 160 << 20;
     in_guest_lab(|lab| {
         let engines = [1, 2].map(|node| {

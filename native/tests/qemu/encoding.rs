@@ -1,4 +1,4 @@
-//! How epochs travel: as what has changed, and packed if that is faster or wished for. The replica is the guest all the same.
+//! Delta encoding and compression of checkpoints keep the replica identical to the guest.
 
 use crate::common::client::{Traffic, tell};
 use crate::common::engine::{Engine, proxied_spec};
@@ -32,7 +32,7 @@ fn encoding(engine: &Engine) -> Value {
 }
 
 #[test]
-fn of_the_device_state_only_changes_travel_until_the_connection_is_another_one() {
+fn device_state_is_sent_as_deltas_until_reconnection() {
     in_guest_lab(|lab| {
         let (first, second, proxy, mut traffic) = protected(lab, "off", None);
         traffic.flows(30);
@@ -41,7 +41,7 @@ fn of_the_device_state_only_changes_travel_until_the_connection_is_another_one()
             println!("{carried:?}");
             assert!(
                 carried.whole_device_states >= 1,
-                "the first of a connection"
+                "a connection must start with a full device state"
             );
             traffic.flows(100);
             let carried = proxy.take_carried();
@@ -51,7 +51,7 @@ fn of_the_device_state_only_changes_travel_until_the_connection_is_another_one()
             let whole = carried.whole_device_states;
             assert!(
                 whole * 4 < carried.changed_device_states,
-                "{whole} whole ones"
+                "{whole} full device states"
             );
             // QEMU saves about 50 kB.
             assert!(carried.changed_device_bytes < carried.changed_device_states * 10_000);
@@ -68,7 +68,7 @@ fn of_the_device_state_only_changes_travel_until_the_connection_is_another_one()
 }
 
 #[test]
-fn a_wish_for_a_codec_is_followed_while_the_guest_runs_and_the_replica_stays_whole() {
+fn changing_the_codec_at_run_time_keeps_the_replica_consistent() {
     in_guest_lab(|lab| {
         let (first, second, proxy, mut traffic) = protected(lab, "off", None);
         assert_eq!(proxy.take_carried().packed, 0);
@@ -90,7 +90,7 @@ fn a_wish_for_a_codec_is_followed_while_the_guest_runs_and_the_replica_stays_who
 }
 
 #[test]
-fn a_slow_link_gets_its_baseline_and_its_epochs_packed() {
+fn slow_link_enables_compression_of_initial_sync_and_checkpoints() {
     in_guest_lab(|lab| {
         let pace = Some(SLOW_BYTES_PER_SECOND);
         let (first, second, proxy, mut traffic) = protected(lab, "auto", pace);
@@ -98,7 +98,7 @@ fn a_slow_link_gets_its_baseline_and_its_epochs_packed() {
         println!("{baseline:?}");
         assert!(baseline.packed > 0);
         tell("dirty 500", true);
-        eventually("the epochs are packed", || {
+        eventually("checkpoints are compressed", || {
             traffic.flows(5);
             ["lz4", "zstd"]
                 .contains(&encoding(&first).as_str()?)

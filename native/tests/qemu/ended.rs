@@ -1,4 +1,4 @@
-//! A guest that powers itself off while its host or the link is lost.
+//! Guest power-off that coincides with a host or link failure.
 
 use std::io::Write;
 
@@ -13,7 +13,7 @@ fn power_off() {
 }
 
 #[test]
-fn a_guest_that_powered_itself_off_is_neither_copied_again_nor_brought_back_to_life() {
+fn powered_off_guest_is_neither_resynced_nor_resumed() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let second = Engine::start(&proxied_spec(lab, 2));
@@ -21,7 +21,7 @@ fn a_guest_that_powered_itself_off_is_neither_copied_again_nor_brought_back_to_l
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
 
-        // The secondary knows of the end and has nothing left, and the primary has not heard that it does.
+        // The secondary discards its replica, but its acknowledgement is lost.
         let baselines = proxy.baselines();
         proxy.withhold_end(End::Acknowledged);
         power_off();
@@ -32,10 +32,10 @@ fn a_guest_that_powered_itself_off_is_neither_copied_again_nor_brought_back_to_l
         assert_ne!(first.status()["state"], "ended");
         proxy.heal();
         assert_eq!(first.wait_event("guest-ended")["generation"], 1);
-        assert_eq!(proxy.baselines(), baselines, "there is nobody to be copied");
+        assert_eq!(proxy.baselines(), baselines, "a powered-off guest was resynced");
         first.stop();
 
-        // The secondary has the guest's last state, and the host dies before it has told of the end.
+        // The secondary has the final checkpoint, but the primary dies before its power-off notification arrives.
         let first = Engine::start(&proxied_spec(lab, 1));
         first.promote("cold", 2).expect("cold");
         first.wait_state("protected");
@@ -44,7 +44,7 @@ fn a_guest_that_powered_itself_off_is_neither_copied_again_nor_brought_back_to_l
         traffic.finish();
         proxy.withhold_end(End::Told);
         power_off();
-        eventually("the end is not told", || {
+        eventually("the power-off notification is dropped", || {
             (proxy.withheld() > 0).then_some(())
         });
         first.kill();
@@ -61,7 +61,7 @@ fn a_guest_that_powered_itself_off_is_neither_copied_again_nor_brought_back_to_l
             .order(json!({"command": "check-guest"}))
             .expect("it is not sick");
 
-        // As after any power-off it can be booted anew.
+        // A cold start works as after any other power-off.
         let demoted = second.order(json!({"command": "demote", "timeout_ms": 5000}));
         assert_eq!(demoted.expect("demote")["demoted"], "discarded");
         second.wait_state("empty");

@@ -1,4 +1,4 @@
-//! What is missing on a host is found out at the start, and told in one sentence.
+//! The engine detects and reports missing requirements at startup.
 
 use std::fs;
 use std::net::TcpListener;
@@ -8,7 +8,7 @@ use crate::common::engine::{Engine, bare_spec, plain, qemu_script};
 use crate::common::{Lab, in_lab, ip, key};
 use serde_json::{Value, json};
 
-/// Starts an engine that cannot start; it must say why on its last line.
+/// Expects startup to fail. Returns the exit status, and the error code and message from the last log line.
 fn refused(spec: &Value) -> (i32, String, String) {
     let mut engine = Engine::spawn(spec);
     let code = engine.wait_end().code().expect("an exit code");
@@ -20,7 +20,7 @@ fn refused(spec: &Value) -> (i32, String, String) {
     (code, text("code"), text("message"))
 }
 
-/// One thing is wrong with an otherwise good specification.
+/// Like [`refused`], after applying `corrupt` to a valid specification.
 fn refused_with(lab: &Lab, spoil: impl Fn(&mut Value)) -> (i32, String, String) {
     let mut spec = bare_spec(lab, 1);
     spoil(&mut spec);
@@ -69,7 +69,7 @@ fn a_bad_specification_is_refused_by_field() {
 }
 
 #[test]
-fn a_log_that_takes_no_line_changes_nothing() {
+fn log_write_errors_do_not_change_the_exit_code() {
     let full = fs::File::options().write(true).open("/dev/full");
     let status = std::process::Command::new(env!("CARGO_BIN_EXE_kemari-engine"))
         .args(["--spec", "/nonexistent/spec.json"])
@@ -95,7 +95,7 @@ fn a_missing_specification_is_named() {
 }
 
 #[test]
-fn a_sync_port_that_is_not_to_be_had_is_named() {
+fn unavailable_sync_port_is_reported() {
     in_lab(|lab| {
         let taken = TcpListener::bind("10.77.2.1:7900").expect("bind");
         let outcome = refused(&bare_spec(lab, 1));
@@ -140,7 +140,7 @@ fn a_sync_key_that_cannot_be_used_is_named_with_the_remedy() {
         fs::remove_file(&key).expect("remove");
         let outcome = refused(&bare_spec(lab, 1));
         says(&outcome, 3, "bad-key", &[path, "kemari keygen"]);
-        // Nobody needs one who does not want one.
+        // Plain transport needs no key.
         let engine = Engine::start(&plain(bare_spec(lab, 1)));
         assert_eq!(engine.status()["transport"], "plain");
         engine.stop();
@@ -148,7 +148,7 @@ fn a_sync_key_that_cannot_be_used_is_named_with_the_remedy() {
 }
 
 #[test]
-fn a_network_that_is_not_to_be_had_is_named() {
+fn unavailable_bridge_or_tap_device_is_reported() {
     in_lab(|lab| {
         let outcome = refused_with(lab, |spec| {
             spec["machine"]["interfaces"][0]["bridge"] = json!("br9");
@@ -179,7 +179,7 @@ fn a_second_engine_of_the_same_node_is_refused_and_leaves_the_first_alone() {
 }
 
 #[test]
-fn a_control_socket_that_is_not_to_be_had_is_named() {
+fn occupied_control_socket_path_is_reported() {
     in_lab(|lab| {
         let place = lab.folder().join("n1-socket");
         fs::write(&place, "precious").expect("write");
@@ -206,7 +206,7 @@ fn a_preload_library_that_is_missing_is_named() {
 }
 
 #[test]
-fn what_qemu_refuses_is_told_in_qemus_words() {
+fn qemu_startup_errors_are_passed_on() {
     in_lab(|lab| {
         let outcome = refused_with(lab, |spec| {
             spec["machine"]["type"] = json!("pc-nonexistent-1");
@@ -226,7 +226,7 @@ fn what_qemu_refuses_is_told_in_qemus_words() {
 #[test]
 fn a_device_whose_state_cannot_be_saved_is_refused_by_name() {
     in_lab(|lab| {
-        // Behind the engine's back, and as the specification says.
+        // Add the device through a wrapper script, then through the specification.
         let qemu = qemu_script(lab, "qemu", "exec $QEMU \"$@\" -device nvme,serial=1");
         for (field, value) in [
             ("qemu", json!(qemu)),
@@ -239,7 +239,7 @@ fn a_device_whose_state_cannot_be_saved_is_refused_by_name() {
 }
 
 #[test]
-fn memory_that_a_replica_would_lack_is_refused_with_the_device() {
+fn device_with_unreplicated_memory_is_refused() {
     in_lab(|lab| {
         for (name, device, parts) in [
             (
@@ -272,7 +272,7 @@ fn memory_that_a_replica_would_lack_is_refused_with_the_device() {
 }
 
 #[test]
-fn a_machine_type_without_a_version_is_refused_with_the_one_to_write() {
+fn machine_type_alias_is_refused_with_its_versioned_name() {
     in_lab(|lab| {
         let versions = std::process::Command::new("/usr/bin/qemu-system-x86_64")
             .args(["-machine", "help"])
@@ -310,7 +310,7 @@ fn a_kernel_image_that_is_missing_is_named() {
 }
 
 #[test]
-fn kvm_is_demanded_used_or_replaced_and_said_so() {
+fn accelerator_selection_and_fallback_are_reported() {
     let flags = fs::read_to_string("/proc/cpuinfo").expect("cpuinfo");
     let has_kvm = fs::File::options()
         .read(true)

@@ -1,4 +1,4 @@
-//! The guest's life over failovers and switchovers.
+//! The guest life cycle across failovers and switchovers.
 
 use crate::common::client::{Flood, Traffic, connect, tell};
 use crate::common::engine::{Engine, spec, wait_gone};
@@ -6,7 +6,7 @@ use crate::common::{eventually, in_guest_lab};
 use serde_json::json;
 
 #[test]
-fn the_connection_survives_a_failover_and_a_switchover_and_the_guest_may_reboot_and_power_off() {
+fn guest_survives_failover_and_switchover_then_reboots_and_powers_off() {
     in_guest_lab(|lab| {
         let (first, second) = (Engine::start(&spec(lab, 1)), Engine::start(&spec(lab, 2)));
         assert_eq!(first.promote("cold", 1).expect("cold")["promoted"], "cold");
@@ -14,7 +14,7 @@ fn the_connection_survives_a_failover_and_a_switchover_and_the_guest_may_reboot_
         let mut traffic = Traffic::start();
         traffic.flows(100);
 
-        // What its checkpoints cost, as a whole, by parts and since the last look.
+        // Check the total and per-phase pause statistics, then reset them.
         let parts = first.wait_status("pauses by parts", |status| {
             status["pause_parts_us"]["save"]["p50"].as_u64() > Some(0)
                 && status["transaction_bytes"]["p50"].as_u64() > Some(0)
@@ -42,12 +42,12 @@ fn the_connection_survives_a_failover_and_a_switchover_and_the_guest_may_reboot_
         traffic.flows(100);
         assert_eq!(second.status()["generation"], 2);
 
-        // It comes back as an empty secondary and is filled.
+        // The failed node returns as an empty secondary and resyncs.
         let first = Engine::start(&spec(lab, 1));
         second.wait_state("protected");
         traffic.flows(50);
 
-        // A planned switchover, back.
+        // Switch back to the first node.
         let demoted = second.order(json!({"command": "demote", "timeout_ms": 60_000}));
         assert_eq!(demoted.expect("demote")["demoted"], "handed-over");
         first.wait_state("handed-over");
@@ -74,7 +74,7 @@ fn the_connection_survives_a_failover_and_a_switchover_and_the_guest_may_reboot_
         });
         traffic.finish();
 
-        // It powers itself off, while it is busy: that is its end and not a crash.
+        // A power-off under load must not count as a crash.
         let busy: Vec<Flood> = (0..3).map(|_| Flood::start()).collect();
         std::io::Write::write_all(&mut connect(7000), b"poweroff\n").expect("send");
         let ended = first.wait_event("guest-ended");

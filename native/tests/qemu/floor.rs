@@ -1,4 +1,4 @@
-//! The benchmark's program that finds the shortest pause: nobody runs it often enough to see that it does not work any more.
+//! Smoke test for the minimum-pause benchmark, which is rarely run otherwise.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -10,7 +10,7 @@ use crate::common::{in_guest_lab, measure};
 use serde_json::Value;
 
 #[test]
-fn a_guest_whose_every_output_waits_for_a_pause_answers_and_the_pauses_are_told() {
+fn floor_benchmark_serves_traffic_and_reports_pause_times() {
     in_guest_lab(|lab| {
         let file = lab.folder().join("spec.json");
         fs::write(&file, spec(lab, 1).to_string()).expect("write");

@@ -1,5 +1,4 @@
-//! What a guest's network interfaces carry: two of them, each on a bridge of its own, are both held and both go on after a failover;
-//! nobody cuts packets that need not be cut.
+//! Output commit and failover with two NICs on separate bridges, and segmentation offload.
 
 use std::thread;
 use std::time::Duration;
@@ -13,7 +12,7 @@ use serde_json::{Value, json};
 
 /// The guest's address on the second bridge.
 const SECOND: &str = "10.77.4.10";
-/// How long silence is watched.
+/// How long to check that no output appears.
 const WATCH: Duration = Duration::from_millis(1500);
 
 fn second_bridge() {
@@ -38,20 +37,20 @@ fn with_both(mut spec: Value, node: u8) -> Value {
     spec
 }
 
-/// Frames of each of the guest's interfaces that have been outside since the sniffer was last asked.
+/// Counts the frames captured from each guest NIC since the last read.
 fn seen(sniffer: &Sniffer) -> [usize; 2] {
     let frames = sniffer.take_frames();
     GUEST_MACS.map(|mac| frames.iter().filter(|frame| frame[6..12] == mac).count())
 }
 
 #[test]
-fn what_is_sent_on_either_interface_is_held_and_both_connections_survive_a_failover() {
+fn both_nics_buffer_output_and_survive_failover() {
     in_guest_lab(|lab| {
         second_bridge();
         let (proxy, sniffer) = (Proxy::before(2), Sniffer::new());
         let second = Engine::start(&with_both(pc_spec(lab, 2), 2));
         let mut first = behind_proxy(with_both(pc_spec(lab, 1), 1), 1);
-        // The proxy reads what waits for which ack.
+        // The proxy can parse only uncompressed output frames.
         first["tuning"]["compression"] = json!("off");
         let first = Engine::start(&first);
         first.promote("cold", 1).expect("cold");
@@ -61,7 +60,7 @@ fn what_is_sent_on_either_interface_is_held_and_both_connections_survive_a_failo
         traffic.flows(50);
         flood.flows(100_000);
 
-        // Both want to send, and neither can, until an epoch has been caught in which both have sent something.
+        // Repeat until the unacknowledged output includes frames from both NICs.
         let both_were_held = (0..10).any(|_| {
             proxy.withhold_acks(3);
             let status = first.wait_status("frozen", |status| status["state"] == "frozen");
@@ -97,10 +96,10 @@ fn what_is_sent_on_either_interface_is_held_and_both_connections_survive_a_failo
     });
 }
 
-/// Longest frame that a network of Ethernet carries.
+/// Maximum Ethernet frame size at an MTU of 1500.
 const WIRE_MAX_BYTES: usize = 1514;
 
-/// Bytes of the longest frame that the guest has sent of late, and of the longest that it has been given.
+/// Sizes of the largest frames that the guest sent and received since the last read.
 fn longest(sniffer: &Sniffer) -> [usize; 2] {
     let frames = sniffer.take_frames_of_all();
     [6..12, 0..6].map(|address| {
@@ -112,7 +111,7 @@ fn longest(sniffer: &Sniffer) -> [usize; 2] {
 }
 
 #[test]
-fn segments_are_made_by_nobody_who_need_not_before_and_after_a_failover() {
+fn segmentation_offload_works_before_and_after_failover() {
     in_guest_lab(|lab| {
         let sniffer = Sniffer::new();
         let (first, second) = (Engine::start(&spec(lab, 1)), Engine::start(&spec(lab, 2)));
@@ -139,7 +138,7 @@ fn segments_are_made_by_nobody_who_need_not_before_and_after_a_failover() {
 }
 
 #[test]
-fn a_secondary_whose_network_is_taken_away_ends_and_says_so() {
+fn secondary_exits_with_an_error_when_its_tap_device_is_deleted() {
     in_guest_lab(|lab| {
         let spec = spec(lab, 2);
         let tap = spec["machine"]["interfaces"][0]["tap"]

@@ -129,7 +129,7 @@ fn kvmclock_advances_while_the_guest_is_paused() {
 /// Reads kvmclock from the saved device state. It is the first field of its section
 /// (`kvmclock_vmsd`, hw/i386/kvm/clock.c).
 fn kvmclock(guest: &mut Guest) -> Option<Duration> {
-    /// Its length and its name, then its instance and its version.
+    /// The length-prefixed section name. The instance id and version follow it.
     const HEAD: &[u8] = b"\x08kvmclock";
     const BETWEEN: usize = 8;
     let mut state = vec![0; DEVICE_STATE_MAX_BYTES];

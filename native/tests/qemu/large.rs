@@ -1,9 +1,8 @@
-//! A guest of 16 GiB: whatever it writes is found, and a look at it costs what it writes often and not what it has; and it
-//! survives its host.
+//! Dirty tracking and failover with a 16 GiB guest. Scan cost must depend on the working set, not on RAM size.
 //!
-//! The first with one QEMU and no engine, because a pair needs more memory than most machines have that tests run on: each of
-//! its engines takes all of the guest's memory when it starts, so that a replica never lacks any. It cannot be had sparsely
-//! either: the kernel gives a shared file's page memory when it is read through a mapping, and a baseline reads and writes all.
+//! The tracking test uses one QEMU and no engine, because few test hosts have memory for a pair. Each engine
+//! preallocates all guest RAM so that a replica cannot run out. Sparse RAM would not help: reading a shared mapping
+//! allocates pages, and the initial sync touches every page.
 
 use std::fs;
 use std::thread;
@@ -19,26 +18,25 @@ use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
 use serde_json::{Value, json};
 
 const MEMORY_MIB: u64 = 16 << 10;
-/// The guest's, what of it the copy has too, and what others are left.
+/// Guest RAM, plus the sparse replica and headroom for other processes.
 const NEEDED_MIB: u64 = MEMORY_MIB + (3 << 10);
-/// Both guests', and what others are left.
+/// RAM of both guests, plus headroom for other processes.
 const PAIR_NEEDED_MIB: u64 = 2 * MEMORY_MIB + (3 << 10);
-/// Pages that the guest goes on writing, round after round.
 const DIRTY_PAGES_PER_SECOND: usize = 2000;
-/// What may be looked at once the guest does nothing else: less than a sixteenth of its memory.
+/// Limit on scanned pages in the steady state: one sixteenth of guest RAM.
 const HOT_PAGES_MAX: usize = (1 << 22) / 16;
 
-/// A guest, and a copy of its RAM by what its tracker says.
+/// A guest and a RAM replica that is updated from its dirty pages.
 struct Followed {
     guest: Guest,
-    /// All zero at first, and only those pages of it are in memory that are not.
+    /// Starts zeroed. Only written pages are resident.
     replica: Vec<u8>,
     dirty: PageSet,
     state: Vec<u8>,
 }
 
 impl Followed {
-    /// As a checkpoint; returns the number of pages.
+    /// Takes a checkpoint and returns the number of dirty pages.
     fn checkpoint(&mut self) -> usize {
         self.guest
             .stop_and_save(AfterSave::RunOn)
@@ -60,7 +58,7 @@ impl Followed {
         }
     }
 
-    /// Pages in which the copy is not as the guest, which stands still.
+    /// Pages that differ between the replica and the paused guest.
     fn differing(&self) -> Vec<usize> {
         let pages = self.replica.chunks(PAGE_BYTES).enumerate();
         pages
@@ -69,7 +67,7 @@ impl Followed {
             .collect()
     }
 
-    /// Stops the guest and finds nothing missing.
+    /// Pauses the guest and asserts that the tracker missed no write.
     fn must_lack_nothing(&mut self) {
         self.guest.pause().expect("pause");
         self.dirty.clear();
@@ -97,7 +95,7 @@ fn with_memory(needed_mib: u64, test: impl FnOnce(&Lab) + Send) {
 }
 
 #[test]
-fn of_16_gib_all_that_is_written_is_found_and_a_look_follows_what_is_written_often() {
+fn tracker_finds_all_writes_in_16_gib_and_scans_only_hot_pages() {
     with_memory(NEEDED_MIB, |lab| {
         let mut spec = spec(lab, 1);
         spec["machine"]["memory_mib"] = json!(MEMORY_MIB);
@@ -134,9 +132,9 @@ fn of_16_gib_all_that_is_written_is_found_and_a_look_follows_what_is_written_oft
         println!("booted: {seen} pages, {} hot", hot_pages(&followed));
         followed.must_lack_nothing();
 
-        // What only booting wrote is cold after a while, and the guest goes on writing.
+        // Pages written only during boot become cold while the workload continues.
         let mut looks = 0;
-        eventually("few pages are looked at", || {
+        eventually("the hot set shrinks", || {
             thread::sleep(Duration::from_millis(5));
             seen = followed.checkpoint();
             looks += 1;
@@ -146,13 +144,13 @@ fn of_16_gib_all_that_is_written_is_found_and_a_look_follows_what_is_written_oft
         println!(
             "after {looks} checkpoints within {PATIENCE:?}: {seen} pages, {hot} hot of {pages}"
         );
-        assert!(hot > 0, "what is written all the time is hot");
+        assert!(hot > 0, "the working set must stay hot");
         followed.must_lack_nothing();
     });
 }
 
 #[test]
-fn a_guest_of_16_gib_survives_its_host() {
+fn guest_with_16_gib_survives_failover() {
     with_memory(PAIR_NEEDED_MIB, |lab| {
         let [first, second] = [1, 2].map(|node| {
             let mut spec = spec(lab, node);
@@ -165,7 +163,7 @@ fn a_guest_of_16_gib_survives_its_host() {
         let mut status = first.status();
         while !is_protected(&status) {
             let before = copied(&status);
-            status = first.wait_status("it is copied further", |status| {
+            status = first.wait_status("the initial sync progresses", |status| {
                 is_protected(status) || copied(status) != before
             });
         }

@@ -1,4 +1,4 @@
-//! Whoever else calls: strangers are refused, said once, and disturb nothing. A silent peer is given up, a busy one not.
+//! Authentication, connection limits and heartbeats on the replication link.
 
 use std::fs;
 use std::io::Write;
@@ -18,14 +18,14 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 #[test]
-fn strangers_are_refused_and_said_once_and_the_pair_goes_on() {
+fn unauthorized_clients_are_refused_and_logged_once() {
     in_guest_lab(|lab| {
         let ours = spec(lab, 2);
         let mut pair = Pair::start(&spec(lab, 1), &ours);
         assert_eq!(pair.first.status()["transport"], "tls");
         assert!(pair.first.said("the link to the other host is encrypted") > 0);
 
-        // In clear, of our version and of others.
+        // Unencrypted connections with the current and other protocol versions.
         let heard = shout(&frame(ControlKind::Call, Half::random().payload()));
         assert!(contains(&heard, "plain TCP and the other to TLS"));
         for version in [1, 2, PROTOCOL_VERSION - 1, PROTOCOL_VERSION + 1, 999] {
@@ -39,12 +39,12 @@ fn strangers_are_refused_and_said_once_and_the_pair_goes_on() {
         }
         pair.goes_on();
 
-        // No Kemari at all, and TLS that goes nowhere.
+        // A different protocol, and an invalid TLS handshake.
         assert_eq!(shout(b"GET / HTTP/1.1\r\n\r\n"), b"");
         shout(&[0x16, 3, 1, 0, 4, 1, 0, 0, 0]);
         pair.goes_on();
 
-        // A key of its own, again and again.
+        // Repeated attempts with the wrong key.
         let foreign = lab.folder().join("foreign.key");
         key::write(&foreign);
         for _ in 0..5 {
@@ -53,7 +53,7 @@ fn strangers_are_refused_and_said_once_and_the_pair_goes_on() {
         }
         pair.goes_on();
 
-        // Our key, and another resource, guest or machine.
+        // The correct key with a different resource, VM or machine configuration.
         let key = key::of_this_lab();
         let mut other = hello(&ours);
         other.resource = "vm2".to_owned();
@@ -81,7 +81,7 @@ fn strangers_are_refused_and_said_once_and_the_pair_goes_on() {
         }
         pair.goes_on();
 
-        // Nobody can read the key where others may look.
+        // The key must not appear in logs or command lines.
         let text = fs::read_to_string(&key).expect("the key");
         let secret = text.lines().nth(1).expect("a line");
         for engine in [&pair.first, &pair.second] {
@@ -100,7 +100,7 @@ fn contains(heard: &[u8], words: &str) -> bool {
 }
 
 #[test]
-fn a_session_that_was_recorded_is_refused_in_clear_and_within_tls() {
+fn replayed_session_is_refused_with_and_without_tls() {
     in_guest_lab(|lab| {
         for choice in [|spec: Value| spec, plain] {
             let spy = Recorder::before_the_second();
@@ -145,9 +145,9 @@ fn a_key_is_replaced_under_a_running_guest() {
         };
         let before = fingerprint(&pair.second);
         key::write(&key::of_this_lab());
-        // What is connected stays so.
+        // The existing connection is unaffected.
         pair.goes_on();
-        // A secondary that begins anew has the new key only, and so has the primary when it dials.
+        // The secondary loads the new key when it restarts. The primary loads it when it reconnects.
         pair.second.stop();
         let second = Engine::start(&theirs);
         assert_ne!(fingerprint(&second), before);
@@ -166,7 +166,7 @@ fn threads(engine: &Engine) -> usize {
     tasks.expect("a process").count()
 }
 
-/// Memory of a process that is its own, KiB.
+/// Anonymous resident memory in KiB.
 fn own_memory_kib(engine: &Engine) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", engine.pid())).expect("a process");
     let line = status.lines().find(|line| line.starts_with("RssAnon:"));
@@ -174,7 +174,7 @@ fn own_memory_kib(engine: &Engine) -> u64 {
     number.and_then(|number| number.parse().ok()).expect("KiB")
 }
 
-/// Calls as fast as it can until it is `over`; keeps some that say nothing, and some that say one byte at a time.
+/// Opens connections until `stop` is set. Keeps some open and sends them one byte at a time.
 fn flood(calls: &AtomicUsize, over: &AtomicBool) {
     let mut open = Vec::new();
     while !over.load(Ordering::Relaxed) {
@@ -198,14 +198,14 @@ fn flood(calls: &AtomicUsize, over: &AtomicBool) {
 }
 
 #[test]
-fn a_flood_of_connections_takes_neither_threads_nor_memory_nor_the_peers_place() {
+fn connection_flood_uses_bounded_resources_and_does_not_block_the_peer() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let mut pair = Pair::start(&proxied_spec(lab, 1), &spec(lab, 2));
         let (threads_before, memory_before) = (threads(&pair.second), own_memory_kib(&pair.second));
         let (calls, over) = (AtomicUsize::new(0), AtomicBool::new(false));
         thread::scope(|scope| {
-            // Also if a wait below fails: the scope waits for the threads.
+            // Stop the threads on panic too, because the scope joins them.
             let _end = OnDrop(|| over.store(true, Ordering::Relaxed));
             for _ in 0..2 {
                 scope.spawn(|| flood(&calls, &over));
@@ -226,7 +226,7 @@ fn a_flood_of_connections_takes_neither_threads_nor_memory_nor_the_peers_place()
                 "{most_memory} KiB"
             );
             assert_eq!(refusals(&pair.second, "many"), 1, "said once");
-            // The peer, which has to begin anew, is let in all the same.
+            // The peer can reconnect during the flood.
             proxy.cut();
             pair.first.wait_state("frozen");
             proxy.heal();
@@ -240,7 +240,7 @@ fn a_flood_of_connections_takes_neither_threads_nor_memory_nor_the_peers_place()
 }
 
 #[test]
-fn a_silent_peer_is_given_up_by_both_and_comes_back() {
+fn both_nodes_time_out_on_a_silent_link_and_reconnect() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let mut patient = proxied_spec(lab, 1);
@@ -248,7 +248,7 @@ fn a_silent_peer_is_given_up_by_both_and_comes_back() {
         let mut pair = Pair::start(&patient, &spec(lab, 2));
         proxy.hush();
         for engine in [&pair.first, &pair.second] {
-            eventually("it gives up", || {
+            eventually("the link times out", || {
                 (engine.said("was lost: the peer has not said anything for 3") > 0).then_some(())
             });
         }
@@ -267,10 +267,10 @@ fn a_silent_peer_is_given_up_by_both_and_comes_back() {
 }
 
 #[test]
-fn a_busy_peer_is_not_given_up_and_traffic_needs_no_heartbeats() {
+fn heartbeats_keep_a_busy_peer_connected_and_traffic_replaces_them() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
-        // A baseline that takes longer than anybody may be silent: the secondary has nothing to say meanwhile.
+        // Make the initial sync outlast the link timeout. The secondary sends only heartbeats during it.
         proxy.pace(6 << 20);
         let second = Engine::start(&spec(lab, 2));
         // The first checkpoint waits behind megabytes in the buffers of the two connections.
@@ -280,7 +280,7 @@ fn a_busy_peer_is_not_given_up_and_traffic_needs_no_heartbeats() {
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         assert_eq!(proxy.baselines(), 1);
-        // More than would fit into the longest silence.
+        // This many heartbeats span more than the link timeout.
         assert!(proxy.heartbeats() > 12, "{} heartbeats", proxy.heartbeats());
         proxy.heal_pace();
         let mut traffic = Traffic::start();

@@ -1,4 +1,4 @@
-//! Everything that is tried with real QEMUs: one program, because each would be linked with the whole engine.
+//! Integration tests with QEMU. They share one binary so that the engine is linked only once.
 
 #[path = "../common/allocations.rs"]
 mod allocations;

@@ -1,4 +1,4 @@
-//! How a guest is kept in step, changed while it runs.
+//! Changing the sync and commit modes while the guest runs.
 
 use crate::common::client::{Flood, Traffic};
 use crate::common::engine::{Engine, protected_pair_of, proxied_spec, spec};
@@ -41,7 +41,7 @@ fn every_mode(tracker: &str) {
         assert_eq!(refused.code, "bad-request");
         assert_eq!(first.status()["tuning"], before);
 
-        // A secondary keeps what it is told for the day on which it runs the guest.
+        // A secondary keeps its tuning and applies it after promotion.
         let tuning = configure(&second, &json!({"sync_mode": "event", "commit": "sync"}));
         first.kill();
         second.wait_state("in-sync");
@@ -55,17 +55,17 @@ fn every_mode(tracker: &str) {
 }
 
 #[test]
-fn every_mode_carries_the_same_connection_one_after_the_other() {
+fn connection_survives_every_mode_with_pagemap_scan() {
     every_mode("pagemap-scan");
 }
 
 #[test]
-fn every_mode_carries_it_when_all_of_ram_is_compared() {
+fn connection_survives_every_mode_with_the_compare_tracker() {
     every_mode("compare");
 }
 
 #[test]
-fn with_sync_commits_the_guest_stands_still_until_the_ack_also_when_the_link_is_lost() {
+fn sync_commit_pauses_the_guest_until_the_ack_even_without_a_link() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let second = Engine::start(&spec(lab, 2));
@@ -75,7 +75,7 @@ fn with_sync_commits_the_guest_stands_still_until_the_ack_also_when_the_link_is_
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
-        // It began otherwise: the guest that runs is the one that is kept to it.
+        // The new commit mode must apply to the running guest.
         configure(&first, &json!({"commit": "sync"}));
         traffic.flows(40);
 
@@ -83,7 +83,7 @@ fn with_sync_commits_the_guest_stands_still_until_the_ack_also_when_the_link_is_
         first.wait_status("paused for its ack", |status| {
             status["state"] == "protected" && status["guest"] == "paused"
         });
-        // Cut off, it stays so.
+        // The guest stays paused after the link fails.
         proxy.cut();
         let stands = |status: &Value| {
             status["state"] == "frozen"
@@ -95,7 +95,7 @@ fn with_sync_commits_the_guest_stands_still_until_the_ack_also_when_the_link_is_
         first.wait_state("protected");
         traffic.flows(40);
 
-        // Nor does one run on that waited for nothing when the link was lost; it may if it is told so.
+        // Link loss also pauses a guest with no pending ack. Switching to pipelined commit resumes it.
         proxy.cut();
         first.wait_status("frozen and paused", stands);
         configure(&first, &json!({"commit": "pipelined"}));
@@ -112,10 +112,10 @@ fn with_sync_commits_the_guest_stands_still_until_the_ack_also_when_the_link_is_
     });
 }
 
-/// More and more of what the guest sends is seen to wait, and no checkpoint comes of it: it repeats itself already.
+/// Waits until the guest's retransmissions accumulate in the output buffer without triggering a checkpoint.
 fn waits_for_the_clock(engine: &Engine) {
     let (mut checkpoints, mut held, mut grown) = (0, 0, 0);
-    eventually("more and more waits for the clock", || {
+    eventually("output accumulates without a checkpoint", || {
         let status = engine.status();
         let number = |name: &str| status[name].as_u64().expect("a number");
         if number("checkpoints") != checkpoints {
@@ -128,9 +128,9 @@ fn waits_for_the_clock(engine: &Engine) {
 }
 
 #[test]
-fn a_running_guest_is_kept_in_step_as_was_last_asked_for() {
+fn sync_mode_changes_apply_to_a_running_guest() {
     in_guest_lab(|lab| {
-        // Nothing but the mode asks for a checkpoint.
+        // Keep the epoch age limit from triggering checkpoints.
         let at_leisure = |mut spec: Value| {
             spec["limits"]["max_epoch_age_ms"] = json!(10_000);
             spec
@@ -148,7 +148,7 @@ fn a_running_guest_is_kept_in_step_as_was_last_asked_for() {
             );
             waits_for_the_clock(&first);
             configure(&first, &json!({"sync_mode": sync_mode}));
-            // By the clock these would take minutes.
+            // In interval mode, these requests would take minutes.
             traffic.flows(200);
         }
         traffic.finish();
@@ -156,7 +156,7 @@ fn a_running_guest_is_kept_in_step_as_was_last_asked_for() {
 }
 
 #[test]
-fn outputs_that_fill_the_hold_do_not_wait_for_the_interval() {
+fn full_output_buffer_triggers_a_checkpoint_before_the_interval() {
     in_guest_lab(|lab| {
         let at_leisure = |mut spec: Value| {
             spec["limits"]["hold_bytes"] = json!(65_536);
@@ -169,9 +169,9 @@ fn outputs_that_fill_the_hold_do_not_wait_for_the_interval() {
         let first = Engine::start(&at_leisure(spec(lab, 1)));
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
-        // Together they send more than may wait before any of them needs an answer from outside.
+        // Together, the connections fill the output buffer before any of them needs a TCP ACK.
         let floods: Vec<Flood> = (0..8).map(|_| Flood::start()).collect();
-        // Many times what may wait, which is more time than there is if each filling waits for the clock.
+        // This fills the buffer many times. Waiting for the interval each time would exceed the test timeout.
         for flood in &floods {
             flood.flows(200_000);
         }

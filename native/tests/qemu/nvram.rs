@@ -88,7 +88,7 @@ fn wait_for_boot(engine: &Engine, trigger: impl FnOnce()) {
 fn cold_boot(spec: &Value, generation: u64) -> Engine {
     let engine = Engine::start(spec);
     wait_for_boot(&engine, || {
-        drop(engine.promote("cold", generation).expect("cold"))
+        engine.promote("cold", generation).expect("cold");
     });
     engine
 }

@@ -1,4 +1,4 @@
-//! Nothing of an epoch is seen outside before the secondary has it (I1), and nothing that was held is lost.
+//! The primary releases output only after the secondary acknowledges its epoch (I1). No buffered output is lost.
 
 use std::collections::HashSet;
 use std::thread;
@@ -14,14 +14,14 @@ use kemari_engine::limits::PACKET_MAX_BYTES;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-/// How long silence is watched.
+/// How long to check that no output appears.
 const WATCH: Duration = Duration::from_millis(1500);
 
 fn frozen(status: &Value) -> bool {
     status["state"] == "frozen"
 }
 
-/// Whether this engine's replica was begun anew since its events were last taken.
+/// Whether an initial sync started since the events were last read.
 fn began_anew(engine: &Engine) -> bool {
     engine
         .take_events()
@@ -30,7 +30,7 @@ fn began_anew(engine: &Engine) -> bool {
 }
 
 #[test]
-fn outputs_wait_for_the_ack_of_their_epoch_whatever_keeps_it_away() {
+fn output_waits_for_its_ack_under_link_and_secondary_failures() {
     in_guest_lab(|lab| {
         let (proxy, sniffer) = (Proxy::before(2), Sniffer::new());
         let (first, second) = (proxied_spec(lab, 1), spec(lab, 2));
@@ -42,7 +42,7 @@ fn outputs_wait_for_the_ack_of_their_epoch_whatever_keeps_it_away() {
         });
         the_secondary_leaves(&first, second, &sniffer, &mut traffic);
 
-        // Back to normal: a new secondary, a new baseline.
+        // A new secondary restores protection with an initial sync.
         let second = Engine::start(&spec(lab, 2));
         first.wait_state("protected");
         assert_eq!(second.status()["generation"], 2);
@@ -52,7 +52,7 @@ fn outputs_wait_for_the_ack_of_their_epoch_whatever_keeps_it_away() {
 }
 
 #[test]
-fn outputs_of_an_e1000_wait_for_the_ack_of_their_epoch_too() {
+fn e1000_output_waits_for_its_ack() {
     in_guest_lab(|lab| {
         let (proxy, sniffer) = (Proxy::before(2), Sniffer::new());
         let with_e1000 = |node| {
@@ -68,7 +68,7 @@ fn outputs_of_an_e1000_wait_for_the_ack_of_their_epoch_too() {
     });
 }
 
-/// A protected pair, three of whose acks have been withheld: of nothing that waited for one has anything been seen outside.
+/// Starts a protected pair and checks output commit on three epochs that contain output.
 fn acks_are_withheld_often(
     proxy: &Proxy,
     sniffer: &Sniffer,
@@ -76,7 +76,7 @@ fn acks_are_withheld_often(
     second: &Value,
 ) -> (Engine, Engine, Traffic) {
     let second = Engine::start(second);
-    // The proxy reads what waits for which ack.
+    // The proxy can parse only uncompressed output frames.
     first["tuning"]["compression"] = json!("off");
     let first = Engine::start(&first);
     first.promote("cold", 1).expect("cold");
@@ -101,11 +101,11 @@ fn acks_are_withheld_often(
             break;
         }
     }
-    assert_eq!(said, 3, "epochs in which the guest has said something");
+    assert_eq!(said, 3, "too few withheld epochs contained output");
     (first, second, traffic)
 }
 
-/// Acks are withheld from some epoch on. False if the guest had said nothing in that epoch.
+/// Withholds acks after `more` epochs. Returns false if the unacknowledged epoch contains no output.
 fn acks_are_withheld(
     first: &Engine,
     second: &Engine,
@@ -117,7 +117,7 @@ fn acks_are_withheld(
     let baselines = proxy.baselines();
     sniffer.take_frames();
     let last_ack = proxy.withhold_acks(more);
-    // The secondary has more, and has said so; the primary cannot know.
+    // The secondary acknowledges the next epoch, but the proxy drops the ack.
     second.wait_status("the secondary has the next epoch", |status| {
         status["epoch"].as_u64() > Some(last_ack)
     });
@@ -125,7 +125,7 @@ fn acks_are_withheld(
         (proxy.withheld() > 0).then_some(())
     });
     let answers = traffic.answers();
-    // It may have stood still for the length of its epoch when the link was given up.
+    // The guest may still be paused at the epoch limit when the link times out.
     let status = first.wait_status("frozen, and the guest runs", |status| {
         frozen(status) && status["guest"] == "running"
     });
@@ -144,14 +144,14 @@ fn acks_are_withheld(
     first.wait_state("protected");
     assert_eq!(proxy.baselines(), baselines, "the same replica goes on");
     assert!(!began_anew(second));
-    // Nothing was lost, and what was looked for can be seen.
+    // All withheld frames appear now. This also shows that the sniffer can detect them.
     let outside: HashSet<_> = sniffer.take_frames().into_iter().collect();
     assert!(withheld.is_subset(&outside));
     !withheld.is_empty()
 }
 
-/// Of all that the primary has sent and was not told to be there nothing has left since the sniffer was last asked, and
-/// nothing leaves. Returns what that is.
+/// Asserts that the sniffer has captured no unacknowledged frame and that no output follows. Returns the withheld
+/// frames.
 fn nothing_of_it_is_outside(proxy: &Proxy, sniffer: &Sniffer) -> HashSet<Vec<u8>> {
     let early = |withheld: &HashSet<Vec<u8>>| {
         let outside = sniffer.take_frames();
@@ -194,7 +194,7 @@ fn the_secondary_dies(
     traffic: &mut Traffic,
     restart: impl Fn() -> Engine,
 ) -> Engine {
-    // In the middle of a transaction: some megabytes each, and the proxy makes them take their time.
+    // Large checkpoints on a slow link make the kill land inside a transaction.
     assert_eq!(tell("dirty 20000", true), "dirty 20000\n");
     traffic.flows(10);
     proxy.pace(8 << 20);
@@ -218,7 +218,7 @@ fn the_secondary_dies(
 fn the_secondary_leaves(first: &Engine, second: Engine, sniffer: &Sniffer, traffic: &mut Traffic) {
     let solo =
         |generation: u64| first.order(json!({"command": "enter-solo", "generation": generation}));
-    // The replica may be resumed at any moment: no.
+    // The engine refuses to run unprotected while the replica is promotable.
     assert_eq!(solo(2).expect_err("protected").code, "peer-not-outdated");
 
     first.take_events();
@@ -227,11 +227,11 @@ fn the_secondary_leaves(first: &Engine, second: Engine, sniffer: &Sniffer, traff
     first.wait_status("frozen", frozen);
     sniffer.guest_frames();
     thread::sleep(WATCH);
-    assert_eq!(sniffer.guest_frames(), 0, "its word alone releases nothing");
+    assert_eq!(sniffer.guest_frames(), 0, "the outdate notice alone must not release output");
 
     assert_eq!(solo(1).expect_err("no new one").code, "stale-generation");
     assert_eq!(sniffer.guest_frames(), 0);
-    solo(2).expect("the peer has said so");
+    solo(2).expect("the peer is outdated");
     traffic.flows(50);
     let status = first.status();
     assert_eq!(
@@ -242,7 +242,7 @@ fn the_secondary_leaves(first: &Engine, second: Engine, sniffer: &Sniffer, traff
 }
 
 #[test]
-fn a_guest_that_sends_a_lot_is_paused_before_the_hold_overflows() {
+fn guest_pauses_before_the_output_buffer_overflows() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let with_small_hold = |mut spec: Value| {
@@ -269,7 +269,7 @@ fn a_guest_that_sends_a_lot_is_paused_before_the_hold_overflows() {
         thread::sleep(WATCH);
         let status = first.status();
         assert_eq!(status["guest"], "paused");
-        // The packet that fills the hold is the last that is taken. What QEMU had queued when it was stopped waits there.
+        // The engine stops reading after the packet that fills the buffer. Later packets stay in QEMU's queue.
         let held_max_bytes = 65_536 + PACKET_MAX_BYTES as u64;
         assert!(
             status["held_bytes"].as_u64() <= Some(held_max_bytes),
@@ -292,7 +292,7 @@ fn a_guest_that_sends_a_lot_is_paused_before_the_hold_overflows() {
         });
         assert_eq!(second.status()["state"], "in-sync");
 
-        // Asked to power itself off it does, although its hold is full.
+        // The guest can shut down even with a full output buffer.
         let flood = Flood::start();
         flood.flows(100_000);
         proxy.cut();
@@ -308,7 +308,7 @@ fn a_guest_that_sends_a_lot_is_paused_before_the_hold_overflows() {
 }
 
 #[test]
-fn a_frozen_guest_that_is_asked_to_power_itself_off_stands_still_for_nothing() {
+fn power_button_overrides_ack_and_freeze_pauses() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let _second = Engine::start(&spec(lab, 2));
@@ -323,7 +323,7 @@ fn a_frozen_guest_that_is_asked_to_power_itself_off_stands_still_for_nothing() {
             let first = Engine::start(&proxied_spec(lab, 1));
             first.promote("cold", generation).expect("cold");
             first.wait_state("protected");
-            // One that still boots does not listen.
+            // A booting guest ignores the power button.
             let mut traffic = Traffic::start();
             traffic.flows(10);
             first

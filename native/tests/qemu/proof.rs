@@ -1,4 +1,4 @@
-//! A primary goes on without a replica that the supervisors have agreed about: what they had proof of, and no later one.
+//! A fencing confirmation lets the primary run unprotected only if it covers the latest peer connection.
 
 use crate::common::client::Traffic;
 use crate::common::engine::{Engine, Refusal, protected_pair, proxied_spec, spec};
@@ -22,7 +22,7 @@ fn outdate(engine: &Engine, through: u64) -> Result<Value, Refusal> {
 }
 
 #[test]
-fn a_primary_goes_on_alone_with_proof_about_every_connection_and_an_outdated_replica_is_never_back()
+fn solo_needs_a_current_confirmation_and_an_outdated_replica_stays_outdated()
 {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
@@ -33,7 +33,7 @@ fn a_primary_goes_on_alone_with_proof_about_every_connection_and_an_outdated_rep
         let mut traffic = Traffic::start();
         traffic.flows(20);
 
-        // While they are connected there is nothing to be proven.
+        // Both commands are refused while the nodes are connected.
         assert_eq!(
             outdate(&second, 1).expect_err("in use").code,
             "peer-is-primary"
@@ -46,12 +46,12 @@ fn a_primary_goes_on_alone_with_proof_about_every_connection_and_an_outdated_rep
         second.wait_status("without a link", |status| {
             status["peer"]["connected"] == false
         });
-        outdate(&second, 1).expect("nobody uses it");
+        outdate(&second, 1).expect("outdate the disconnected replica");
         assert_eq!(second.status()["state"], "empty");
         let old = enter_solo(&first, 2, connections(&status) - 1);
-        assert_eq!(old.expect_err("an older proof").code, "peer-not-outdated");
+        assert_eq!(old.expect_err("stale confirmation").code, "peer-not-outdated");
 
-        // The link is back, and the primary in the old generation: nothing is acknowledged.
+        // After the link recovers, the secondary refuses the outdated generation.
         proxy.heal();
         second.wait_status("a refusal", |status| {
             (status["last_error"].as_str()).is_some_and(|error| error.contains("is outdated here"))
@@ -68,7 +68,7 @@ fn a_primary_goes_on_alone_with_proof_about_every_connection_and_an_outdated_rep
 }
 
 #[test]
-fn a_primary_whose_secondary_is_proven_gone_does_not_wait_for_the_end_of_the_link() {
+fn fencing_confirmation_allows_solo_before_the_link_times_out() {
     in_guest_lab(|lab| {
         let (first, second, mut traffic) = protected_pair(lab);
         let known = connections(&first.status());

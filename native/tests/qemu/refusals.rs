@@ -1,4 +1,4 @@
-//! What an engine does not do, and what it does when it is alone.
+//! Refused commands and peers, and demotion without a replica.
 
 use std::io::{ErrorKind, Read};
 use std::net::TcpStream;
@@ -28,7 +28,7 @@ fn an_incomplete_replica_is_not_promoted_and_a_demotion_waits_for_it_or_parks_th
         traffic.flows(20);
         assert_eq!(first.status()["state"], "solo");
 
-        // Alone: the only copy is parked and goes on from where it was.
+        // Without a replica, demotion pauses the guest and promotion resumes it.
         let demote = json!({"command": "demote", "timeout_ms": 60_000});
         let demoted = first.order(demote.clone()).expect("demote");
         assert_eq!(demoted["demoted"], "parked");
@@ -55,7 +55,7 @@ fn an_incomplete_replica_is_not_promoted_and_a_demotion_waits_for_it_or_parks_th
         first.promote("hot", 5).expect("hot");
         traffic.flows(20);
 
-        // A baseline that takes its time.
+        // Start a slow initial sync.
         proxy.pace(4 << 20);
         proxy.open_door();
         first.wait_state("syncing");
@@ -71,7 +71,7 @@ fn an_incomplete_replica_is_not_promoted_and_a_demotion_waits_for_it_or_parks_th
         assert_eq!(refusal.code, "peer-is-primary");
         traffic.flows(5);
 
-        // It breaks: nothing is left of it, and the primary is alone as before.
+        // A link failure discards the partial replica. The primary stays unprotected.
         proxy.cut();
         second.wait_state("empty");
         first.wait_state("solo");
@@ -79,7 +79,7 @@ fn an_incomplete_replica_is_not_promoted_and_a_demotion_waits_for_it_or_parks_th
         proxy.pace(16 << 20);
         proxy.open_door();
         first.wait_state("syncing");
-        // Of two the later one is answered: who asked first may have died.
+        // The later demote request supersedes the earlier one, whose client may have died.
         let demotions = [0, 1].map(|_| first.order_later(demote.clone()));
         thread::sleep(Duration::from_millis(500));
         proxy.heal_pace();
@@ -105,7 +105,7 @@ fn an_incomplete_replica_is_not_promoted_and_a_demotion_waits_for_it_or_parks_th
 }
 
 #[test]
-fn a_parked_guest_does_not_give_way_to_another_guest() {
+fn parked_guest_is_not_replaced_by_a_different_vm() {
     in_guest_lab(|lab| {
         let first = Engine::start(&spec(lab, 1));
         first.promote("cold", 4).expect("cold");
@@ -115,7 +115,7 @@ fn a_parked_guest_does_not_give_way_to_another_guest() {
         assert_eq!(first.order(demote).expect("demote")["demoted"], "parked");
         first.wait_state("parked");
 
-        // The same image has the same address: it lives in a network of its own.
+        // The other VM has the same IP address, so it needs a separate bridge.
         ip("link add br1 type bridge");
         ip("link set br1 up");
         let mut other_resource = spec(lab, 2);
@@ -140,7 +140,7 @@ fn a_parked_guest_does_not_give_way_to_another_guest() {
             stranger.stop();
         }
 
-        // Neither has it taken over their history.
+        // The refused peers did not change the generation.
         assert_eq!(first.wait_state("parked")["generation"], 4);
         first.promote("hot", 5).expect("hot");
         traffic.flows(20);
@@ -149,10 +149,10 @@ fn a_parked_guest_does_not_give_way_to_another_guest() {
     });
 }
 
-/// Connections that say nothing; fewer than the engine listens to at the same time.
+/// Number of idle connections, below the engine's limit on concurrent handshakes.
 const SILENT: usize = 5;
 
-/// Keeps silent connections to `address` open, a new one for each that is hung up on, until it is `over`.
+/// Keeps idle connections to `address` open until `stop` is set. Replaces those that the engine closes.
 fn keep_silent(address: &str, open: &AtomicUsize, over: &AtomicBool) {
     let mut connections = Vec::new();
     while !over.load(Ordering::Relaxed) {
@@ -173,7 +173,7 @@ fn is_open(connection: &mut TcpStream) -> bool {
 }
 
 #[test]
-fn silent_callers_do_not_keep_the_primary_waiting() {
+fn idle_connections_do_not_block_the_primary() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let second = Engine::start(&spec(lab, 2));
@@ -186,9 +186,9 @@ fn silent_callers_do_not_keep_the_primary_waiting() {
         let (open, over) = (AtomicUsize::new(0), AtomicBool::new(false));
         thread::scope(|scope| {
             let silence = scope.spawn(|| keep_silent("10.77.2.2:7900", &open, &over));
-            // Also if a wait below fails: the scope waits for the thread.
+            // Stop the thread on panic too, because the scope joins it.
             let _end = OnDrop(|| over.store(true, Ordering::Relaxed));
-            eventually("they are there", || {
+            eventually("the idle connections are open", || {
                 (open.load(Ordering::Relaxed) == SILENT).then_some(())
             });
             proxy.cut();
@@ -196,7 +196,7 @@ fn silent_callers_do_not_keep_the_primary_waiting() {
             proxy.heal();
             first.wait_state("protected");
             traffic.flows(20);
-            assert!(!silence.is_finished(), "nobody was silent meanwhile");
+            assert!(!silence.is_finished(), "the idle client exited early");
         });
         traffic.finish();
         first.stop();

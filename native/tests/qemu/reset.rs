@@ -1,4 +1,4 @@
-//! The connection is reset under a whole transaction.
+//! A connection reset directly after a complete transaction.
 
 use crate::common::client::Traffic;
 use crate::common::engine::{Engine, proxied_spec, spec};
@@ -8,12 +8,12 @@ use rustix::process::Signal;
 use serde_json::json;
 
 #[test]
-fn a_whole_transaction_counts_even_if_its_ack_cannot_be_sent() {
+fn complete_transaction_is_applied_even_if_its_ack_cannot_be_sent() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let second = Engine::start(&spec(lab, 2));
         let mut patient = proxied_spec(lab, 1);
-        // It must not give up the connection before the transaction has arrived.
+        // The primary must not time out before the transaction arrives.
         patient["limits"]["ack_timeout_ms"] = json!(60_000);
         let first = Engine::start(&patient);
         first.promote("cold", 1).expect("cold");
@@ -21,7 +21,7 @@ fn a_whole_transaction_counts_even_if_its_ack_cannot_be_sent() {
         let mut traffic = Traffic::start();
         traffic.flows(50);
 
-        // All of it waits in the secondary's receive queue, and the connection that it came by is no more.
+        // Reset the connection while the complete transaction is in the secondary's receive queue.
         proxy.lay(2, usize::MAX, Fault::Reset);
         let whole = proxy.wait_trapped();
         second.wait_status("all before it is applied", |status| {

@@ -1,4 +1,4 @@
-//! A guest is protected only by a QEMU that would go on with its state: what differs is named, and the guest runs on.
+//! The engines refuse an incompatible secondary and report the difference. The guest keeps running.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use crate::common::{Lab, eventually, in_guest_lab};
 use object::{Object, ObjectSection};
 use serde_json::{Value, json};
 
-/// QEMU, but for one bit of its build id.
+/// Copies QEMU and flips one bit of its build id.
 fn another_build(lab: &Lab) -> Value {
     let mut program = fs::read("/usr/bin/qemu-system-x86_64").expect("QEMU");
     let parsed = object::File::parse(&program[..]).expect("ELF");
@@ -30,7 +30,7 @@ fn another_build(lab: &Lab) -> Value {
 }
 
 #[test]
-fn a_machine_that_differs_is_refused_with_the_difference_named_and_the_guest_runs_on() {
+fn machine_mismatch_is_reported_and_the_guest_continues() {
     in_guest_lab(|lab| {
         let first = Engine::start(&spec(lab, 1));
         first.promote("cold", 1).expect("cold");
@@ -61,7 +61,7 @@ fn a_machine_that_differs_is_refused_with_the_difference_named_and_the_guest_run
                 json!(["-device", "i6300esb"]),
                 "QEMU's further arguments: \"-device i6300esb\" on n2, nothing on n1; also different: devices",
             ),
-            // Behind the engine's back: QEMU is asked what it has built.
+            // The engine can detect changes made by a wrapper script only by querying QEMU.
             (
                 "qemu",
                 script("cpu", "-cpu qemu64,svm=off,+ssse3"),
@@ -94,7 +94,7 @@ fn a_machine_that_differs_is_refused_with_the_difference_named_and_the_guest_run
     });
 }
 
-/// QEMUs that `engine` has started for trials and that are there still.
+/// Counts the engine's running test restore processes.
 fn trials(engine: &Engine) -> usize {
     let parent = format!("PPid:\t{}\n", engine.pid());
     let is_trial = |folder: &std::path::Path| {
@@ -108,21 +108,21 @@ fn trials(engine: &Engine) -> usize {
         .count()
 }
 
-/// In the trial only: QEMU's place is taken by what `script` makes of it.
+/// A QEMU wrapper that runs `script` only for the test restore.
 fn only_in_the_trial(lab: &Lab, name: &str, script: &str) -> Value {
     let script = format!("case \"$*\" in *share=off*) {script} ;; esac; exec $QEMU \"$@\"");
     json!(qemu_script(lab, name, &script))
 }
 
 #[test]
-fn a_state_that_the_other_qemu_cannot_load_is_refused_in_its_words_and_the_guest_runs_on() {
+fn failed_test_restore_reports_the_qemu_error_and_the_guest_continues() {
     in_guest_lab(|lab| {
         let first = Engine::start(&spec(lab, 1));
         first.promote("cold", 1).expect("cold");
         let mut traffic = Traffic::start();
         traffic.flows(20);
         let mut other = spec(lab, 2);
-        // Another device is where the guest's network device was.
+        // Replace the NIC with a different device.
         other["machine"]["qemu"] = only_in_the_trial(
             lab,
             "another-device",
@@ -139,7 +139,7 @@ fn a_state_that_the_other_qemu_cannot_load_is_refused_in_its_words_and_the_guest
         eventually("the scratch QEMU is gone", || {
             (trials(&second) == 0).then_some(())
         });
-        // Each try costs a baseline: not at once again.
+        // Each attempt needs an initial sync, so the primary delays the retry.
         traffic.flows(500);
         assert_eq!(first.said("a baseline begins"), 1);
         first.wait_error("tried again in 30 s");
@@ -157,7 +157,7 @@ fn a_state_that_the_other_qemu_cannot_load_is_refused_in_its_words_and_the_guest
 }
 
 #[test]
-fn nobody_waits_for_a_trial_that_takes_its_time() {
+fn slow_test_restore_blocks_neither_output_nor_control_commands() {
     in_guest_lab(|lab| {
         let first = Engine::start(&spec(lab, 1));
         first.promote("cold", 1).expect("cold");
@@ -168,10 +168,10 @@ fn nobody_waits_for_a_trial_that_takes_its_time() {
         let mut slow = spec(lab, 2);
         slow["machine"]["qemu"] = only_in_the_trial(lab, "slow", &wait);
         let second = Engine::start(&slow);
-        eventually("the baseline is there but for the trial", || {
+        eventually("the initial sync reaches the test restore", || {
             (first.said("the secondary tries the guest's state") > 0).then_some(())
         });
-        // Neither the guest's outputs nor the secondary's answers.
+        // Guest output and the secondary's control socket remain responsive.
         traffic.flows(200);
         assert_eq!(first.status()["state"], "syncing");
         assert_eq!(first.status()["held_packets"], 0);
@@ -193,7 +193,7 @@ fn nobody_waits_for_a_trial_that_takes_its_time() {
         first.kill();
         second.promote("hot", 2).expect("hot");
         traffic.flows(20);
-        // What a script has started is tracked like any other.
+        // Dirty tracking also works for a QEMU started by a wrapper script.
         let third = Engine::start(&spec(lab, 1));
         second.wait_state("protected");
         traffic.flows(20);

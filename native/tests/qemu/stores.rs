@@ -1,4 +1,4 @@
-//! What is below a guest's disks: how it is opened, and what a guest has of it that is slow, small, or not to be written to.
+//! Storage backends: open flags, and stalled, undersized or read-only disks.
 
 use std::fs;
 use std::io::{BufRead, Write};
@@ -20,8 +20,8 @@ use rustix::fs::OFlags;
 use rustix::process::Signal;
 use serde_json::json;
 
-/// What becomes of a protected guest whose store is behind a server: of that one the pid, of the guest a ledger with 20 entries.
-fn upon_a_server(flush: &str, tell: impl FnOnce(u32, &Path, &[Engine; 2], &mut Ledger) + Send) {
+/// Runs `test` on a protected guest with an nbdkit disk. Passes the server's pid and a verifier with 20 entries.
+fn upon_a_server(flush: &str, test: impl FnOnce(u32, &Path, &[Engine; 2], &mut Ledger) + Send) {
     in_guest_lab(|lab| {
         let store = store(lab);
         let mut server = Command::new("nbdkit");
@@ -42,7 +42,7 @@ fn upon_a_server(flush: &str, tell: impl FnOnce(u32, &Path, &[Engine; 2], &mut L
         engines[0].wait_state("protected");
         let mut ledger = Ledger::open();
         ledger.write(20);
-        tell(server.id(), &store, &engines, &mut ledger);
+        test(server.id(), &store, &engines, &mut ledger);
         drop(engines);
         server.kill().expect("it runs");
         server.wait().expect("ended");
@@ -50,12 +50,12 @@ fn upon_a_server(flush: &str, tell: impl FnOnce(u32, &Path, &[Engine; 2], &mut L
 }
 
 #[test]
-fn who_flushes_to_memory_waits_for_no_store() {
+fn memory_flush_does_not_wait_for_storage() {
     upon_a_server("memory", |server, store, _, ledger| {
         let patience = Some(Duration::from_secs(5));
         ledger.stream.set_read_timeout(patience).expect("set");
-        // An answer that is not in the epoch of its write waits until that epoch is stored, and the guest's kernel may have sent
-        // something before it; of a client who has just been answered it waits for more.
+        // A reply in a later epoch than its write waits until the write is stored. An earlier packet from the guest
+        // kernel can split the epochs, so retry. The kernel delays its TCP ACK to a client that it has just answered.
         let is_answered = (0..20).any(|_| {
             ledger.write(5);
             eventually("they are stored", || {
@@ -79,12 +79,12 @@ fn who_flushes_to_memory_waits_for_no_store() {
     });
 }
 
-/// A storage array that fails over to its other half takes longer than QEMU has for an answer.
+/// A storage controller failover can take longer than the QMP timeout.
 #[test]
-fn a_store_that_stands_still_while_it_is_read_costs_nothing_but_time() {
+fn stalled_read_only_delays_the_guest() {
     upon_a_server("strict", |server, _, [primary, secondary], ledger| {
         signal_process(server, Signal::STOP);
-        // It reads all that it has noted, and is to be stopped for a checkpoint meanwhile.
+        // A checkpoint must pause the guest while this read is blocked.
         writeln!(ledger.stream, "noted").expect("asked");
         thread::sleep(2 * QMP_TIMEOUT);
         signal_process(server, Signal::CONT);
@@ -96,7 +96,7 @@ fn a_store_that_stands_still_while_it_is_read_costs_nothing_but_time() {
     });
 }
 
-/// How every process that has a file open for writing has opened it.
+/// The open flags of all writable descriptors of `file`, across all processes.
 fn writers(file: &Path) -> Vec<OFlags> {
     let processes = fs::read_dir("/proc").expect("/proc").filter_map(Result::ok);
     let descriptors = processes.filter_map(|process| fs::read_dir(process.path().join("fd")).ok());
@@ -116,9 +116,9 @@ fn writers(file: &Path) -> Vec<OFlags> {
     flags.filter(writes).collect()
 }
 
-/// What a host had kept would be old as soon as another one has written.
+/// Cached data would become stale as soon as another host writes to the disk.
 #[test]
-fn no_host_keeps_anything_of_a_store_in_its_memory() {
+fn backends_bypass_the_host_page_cache() {
     in_guest_lab(|lab| {
         let raw = store(lab);
         let image = lab.folder().join("image");
@@ -147,7 +147,7 @@ fn no_host_keeps_anything_of_a_store_in_its_memory() {
 }
 
 #[test]
-fn a_copy_that_is_smaller_than_the_other_is_refused_and_the_guest_runs_on() {
+fn undersized_disk_replica_is_refused_and_the_guest_continues() {
     in_guest_lab(|lab| {
         let [(first, _), (second, copy)] = [1, 2].map(|node| with_copy(spec(lab, node), lab, node));
         let small = fs::File::options().write(true).open(copy);
@@ -166,7 +166,7 @@ fn a_copy_that_is_smaller_than_the_other_is_refused_and_the_guest_runs_on() {
 }
 
 #[test]
-fn a_disk_that_is_not_to_be_written_is_read_on_both_hosts() {
+fn read_only_disk_survives_failover() {
     in_guest_lab(|lab| {
         let store = store(lab);
         let begin = Engine::start(&with_disk(spec(lab, 1), &store));
@@ -193,9 +193,9 @@ fn a_disk_that_is_not_to_be_written_is_read_on_both_hosts() {
     });
 }
 
-/// The link is so slow that the guest's memory takes minutes: whoever waited for it would not be answered while it is on its way.
+/// The initial sync takes minutes on this link. Disk writes must complete before it ends.
 #[test]
-fn disks_do_not_wait_for_memory_that_is_on_its_way() {
+fn disk_writes_do_not_wait_for_the_initial_sync() {
     in_guest_lab(|lab| {
         let store = store(lab);
         let proxy = Proxy::before(2);

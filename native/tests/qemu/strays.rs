@@ -1,4 +1,4 @@
-//! What the world sends while nobody can receive it.
+//! Buffering of inbound frames during failover and switchover.
 
 use std::net::UdpSocket;
 use std::thread;
@@ -14,14 +14,14 @@ const SENT: u64 = 20;
 const SILENT: &str = "the primary is silent: frames for the guest are kept";
 
 #[test]
-fn a_promoted_guest_gets_what_was_sent_while_nobody_ran_it() {
+fn promoted_guest_receives_frames_sent_during_the_outage() {
     in_guest_lab(|lab| {
         let (first, second, mut traffic) = protected_pair(lab);
         assert_eq!(second.said(SILENT), 0);
 
-        // A primary that only pauses keeps its guest, and goes on.
+        // A briefly suspended primary keeps its guest.
         first.suspend();
-        eventually("the bridge has forgotten where the guest is", || {
+        eventually("the secondary flushes the bridge's forwarding table", || {
             (second.said(SILENT) == 1).then_some(())
         });
         let before = frames_to("kt2");
@@ -32,7 +32,7 @@ fn a_promoted_guest_gets_what_was_sent_while_nobody_ran_it() {
         traffic.flows(50);
         first.wait_state("protected");
 
-        // One that dies does not: the secondary keeps what comes.
+        // After the primary dies, the secondary buffers inbound frames.
         let orphan = first.qemu_pid();
         first.kill();
         wait_gone(orphan);
@@ -46,14 +46,14 @@ fn a_promoted_guest_gets_what_was_sent_while_nobody_ran_it() {
         // A few of the frames that were counted may have been the bridge's own.
         assert!(second.logged("promoted", "strays").as_u64() >= Some(SENT / 2));
 
-        // Between a planned switchover's handover and its promotion the frames still come to the old primary.
+        // During a switchover, frames reach the old primary until the target is promoted.
         let first = Engine::start(&spec(lab, 1));
         second.wait_state("protected");
         let demoted = second.order(json!({"command": "demote", "timeout_ms": 60_000}));
         assert_eq!(demoted.expect("demote")["demoted"], "handed-over");
         first.wait_state("handed-over");
         send_some("kt2");
-        // Nothing tells when they have been passed on.
+        // No event signals that the frames have been forwarded.
         thread::sleep(Duration::from_millis(300));
         first.promote("hot", 3).expect("promote");
         assert!(first.logged("promoted", "inputs").as_u64() >= Some(SENT));
@@ -61,20 +61,20 @@ fn a_promoted_guest_gets_what_was_sent_while_nobody_ran_it() {
     });
 }
 
-/// Sends datagrams to the guest, which come to this TAP device.
+/// Sends datagrams to the guest and waits until they reach `tap`.
 fn send_some(tap: &str) {
     let before = frames_to(tap);
     let client = UdpSocket::bind("10.77.3.254:0").expect("a socket");
     for _ in 0..SENT {
         client.send_to(b"anybody there?", (GUEST, 9)).expect("send");
     }
-    eventually("they have come", || {
+    eventually("the datagrams reach the TAP device", || {
         (frames_to(tap) >= before + SENT).then_some(())
     });
 }
 
 #[test]
-fn only_a_bridge_is_asked_to_forget() {
+fn forwarding_table_flush_requires_a_bridge() {
     in_lab(|_| {
         bridge::forget_addresses("br0").expect("a bridge");
         let missing = bridge::forget_addresses("br7").expect_err("no such interface");

@@ -1,4 +1,4 @@
-//! A planned move in which the hosts swap roles: the old one keeps the guest as a replica.
+//! Switchover with role reversal: the old primary keeps its RAM as the new replica.
 
 use serde_json::{Value, json};
 
@@ -23,7 +23,7 @@ fn specs(lab: &crate::common::Lab) -> [Value; 2] {
 }
 
 #[test]
-fn a_guest_that_is_moved_is_protected_by_what_it_leaves_behind() {
+fn role_reversal_keeps_the_guest_protected_without_a_resync() {
     in_guest_lab(|lab| {
         let specs = specs(lab);
         let Pair {
@@ -40,14 +40,14 @@ fn a_guest_that_is_moved_is_protected_by_what_it_leaves_behind() {
             to.promote("hot", generation).expect("hot");
             assert_eq!(to.status()["state"], "protected");
             traffic.flows(100);
-            // It writes much, and still nothing that its replica had is sent again.
+            // Even a high dirty rate causes no new initial sync.
             tell("dirty 3000", true);
             traffic.flows(100);
             assert_eq!(to.said("a baseline begins"), baselines);
             assert_eq!(to.status()["state"], "protected");
             (from, to) = (to, from);
         }
-        // What has come of all that can be gone on from.
+        // The replica is still valid for a failover.
         from.kill();
         to.promote("hot", 9).expect("hot");
         traffic.flows(100);
@@ -57,7 +57,7 @@ fn a_guest_that_is_moved_is_protected_by_what_it_leaves_behind() {
 }
 
 #[test]
-fn a_guest_whose_new_host_dies_before_it_goes_on_there_goes_on_where_it_was() {
+fn source_resumes_the_guest_if_the_target_dies_before_promotion() {
     in_guest_lab(|lab| {
         let specs = specs(lab);
         let Pair {
@@ -68,7 +68,7 @@ fn a_guest_whose_new_host_dies_before_it_goes_on_there_goes_on_where_it_was() {
         tell("dirty 3000", true);
         swap(&first, &second, 2);
         second.kill();
-        first.wait_status("nobody", |status| status["peer"]["connected"] == false);
+        first.wait_status("disconnected", |status| status["peer"]["connected"] == false);
         first.promote("hot", 3).expect("hot");
         traffic.flows(100);
         traffic.finish();
@@ -77,7 +77,7 @@ fn a_guest_whose_new_host_dies_before_it_goes_on_there_goes_on_where_it_was() {
 }
 
 #[test]
-fn a_guest_whose_old_host_leaves_before_it_goes_on_is_alone() {
+fn target_runs_unprotected_if_the_source_stops_before_promotion() {
     in_guest_lab(|lab| {
         let specs = specs(lab);
         let Pair {
@@ -87,7 +87,7 @@ fn a_guest_whose_old_host_leaves_before_it_goes_on_is_alone() {
         } = Pair::start(&specs[0], &specs[1]);
         swap(&first, &second, 2);
         first.stop();
-        second.wait_status("nobody keeps a replica", |status| {
+        second.wait_status("role reversal is cancelled", |status| {
             status["swap_generation"].is_null()
         });
         second.promote("hot", 2).expect("hot");

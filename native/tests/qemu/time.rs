@@ -1,7 +1,7 @@
-//! The guest's clocks keep up with the host's and never go back: over checkpoints, long pauses, failovers and switchovers.
+//! Guest clocks follow the host and never step back across checkpoints, pauses, failovers and switchovers.
 //!
-//! The guest reads its clocks in a loop without a pause and counts steps back; [`GuestClocks::read`] asserts that there is
-//! none, and that no answer is older than the one before, whichever host it comes from.
+//! The guest polls its clocks in a busy loop and counts backward steps. [`GuestClocks::read`] asserts that the count is
+//! zero and that readings are monotonic across hosts.
 
 use std::thread;
 use std::time::Duration;
@@ -13,16 +13,16 @@ use crate::common::{Lab, in_guest_lab};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-/// What is demanded is said of so long a time.
+/// Length of one drift measurement.
 const OBSERVED: Duration = Duration::from_secs(30);
-/// How often it is tried to have a guest paused for so much of it.
+/// Maximum number of measurements to reach `BUSY_PERCENT`.
 const ATTEMPTS: u32 = 8;
-/// Paused share from which on it is demanded, percent.
+/// Minimum percentage of paused time for a valid measurement.
 const BUSY_PERCENT: u64 = 45;
-/// A guest that was just resumed may need as long before it comes to read a clock again.
+/// Allowed delay between a resume and the guest's next clock reading.
 const SLUGGISH: Duration = Duration::from_millis(250);
 
-/// As [`spec`], with a guest that watches its clocks and is checkpointed as often as can be.
+/// Like [`spec`], with the clock service and the maximum checkpoint rate.
 fn watching(lab: &Lab, node: u8) -> Value {
     let mut spec = spec(lab, node);
     let cmdline = spec["machine"]["cmdline"]
@@ -50,14 +50,14 @@ fn protected(lab: &Lab, change: impl Fn(&mut Value)) -> (Engine, Engine, GuestCl
     };
     let first = start(1);
     first.promote("cold", 1).expect("cold");
-    // With as many checkpoints as there can be it would take a minute and more to boot.
+    // Boot unprotected. At this checkpoint rate, booting would take over a minute.
     let clocks = GuestClocks::watch();
     let second = start(2);
     first.wait_state("protected");
     (first, second, clocks)
 }
 
-/// What passed in the guest while its host's clock went on for `OBSERVED`, if it was paused for so much of that time.
+/// Measures guest time over `OBSERVED`. Returns `None` if the guest was paused for less than `BUSY_PERCENT`.
 fn busily_passed(first: &Engine, clocks: &mut GuestClocks) -> Option<Passed> {
     let checkpoints = || first.status()["checkpoints"].as_u64().expect("a count");
     let (before, checkpoints_before) = (clocks.read_closely(), checkpoints());
@@ -91,10 +91,10 @@ fn a_guest_that_is_paused_half_of_the_time_keeps_up_with_its_host() {
         first.wait_status("busy", |status| {
             status["paused_percent"].as_u64() >= Some(BUSY_PERCENT)
         });
-        // Other tests may want the processors for themselves: then the guest has little to write, and is paused for less.
+        // Retry, because CPU contention lowers the dirty rate and shortens the pauses.
         let passed = (0..ATTEMPTS)
             .find_map(|_| busily_passed(&first, &mut clocks))
-            .expect("paused for so much of the time, all the time");
+            .expect("no measurement reached the required paused percentage");
 
         // With few checkpoints the TSC has the same rate.
         let quiet = json!({"sync_mode": "event", "commit": "pipelined"});
@@ -109,7 +109,7 @@ fn a_guest_that_is_paused_half_of_the_time_keeps_up_with_its_host() {
 }
 
 #[test]
-fn a_guest_that_stood_still_for_seconds_catches_up_when_it_goes_on() {
+fn guest_clock_catches_up_after_a_long_pause() {
     in_guest_lab(|lab| {
         let (first, second, mut clocks) = protected(lab, |_| {});
         let before = clocks.read();
@@ -125,9 +125,9 @@ fn a_guest_that_stood_still_for_seconds_catches_up_when_it_goes_on() {
 }
 
 #[test]
-fn a_promoted_guest_of_two_processors_has_caught_up_with_the_gap() {
+fn guest_clock_catches_up_after_promotion_with_two_vcpus() {
     in_guest_lab(|lab| {
-        // With two, Linux does not trust a TSC that is not said to be the same on both, and takes another clock.
+        // With two vCPUs, Linux selects another clocksource unless the TSC is known to be synchronized.
         let two = |spec: &mut Value| spec["machine"]["vcpus"] = json!(2);
         let (first, second, mut clocks) = protected(lab, two);
         let before = clocks.read();
@@ -158,7 +158,7 @@ fn a_promoted_guest_of_two_processors_has_caught_up_with_the_gap() {
 }
 
 #[test]
-fn no_more_than_the_bound_is_caught_up_with_and_the_rest_is_told_on_every_host() {
+fn catch_up_is_limited_and_the_remaining_lag_survives_failover() {
     in_guest_lab(|lab| {
         let bounded = |spec: &mut Value| spec["limits"]["time_catch_up_max_ms"] = json!(1500);
         let (first, second, mut clocks) = protected(lab, bounded);
@@ -166,7 +166,7 @@ fn no_more_than_the_bound_is_caught_up_with_and_the_rest_is_told_on_every_host()
             let status = engine.wait_status("seen", |status| status["guest_lag_ms"].is_u64());
             status["guest_lag_ms"].as_u64().expect("seen")
         };
-        // A machine that is busy may have kept the guest waiting for longer than that before.
+        // On a busy host, an earlier pause may already have exceeded the limit.
         let lag_before = lag_ms(&first);
         let before = clocks.read();
         first.kill();
@@ -181,7 +181,7 @@ fn no_more_than_the_bound_is_caught_up_with_and_the_rest_is_told_on_every_host()
         passed.realtime += gained;
         passed.assert_kept_up(SLUGGISH);
 
-        // Who runs the guest next knows.
+        // The next primary inherits the lag.
         let mut spec = watching(lab, 1);
         bounded(&mut spec);
         let first = Engine::start(&spec);

@@ -1,4 +1,4 @@
-//! The replica changes by whole transactions only (I4) and lacks no page (I5), whatever happens on the wire.
+//! Under link faults, the secondary applies only complete transactions (I4) and misses no page (I5).
 
 use crate::common::client::{Traffic, tell};
 use crate::common::engine::{Engine, proxied_spec};
@@ -9,7 +9,7 @@ use crate::common::{eventually, in_guest_lab};
 use serde_json::json;
 
 #[test]
-fn a_spoiled_transaction_changes_nothing_and_no_page_is_lost() {
+fn corrupt_transaction_leaves_the_replica_unchanged_and_loses_no_page() {
     in_guest_lab(|lab| {
         let mut random = Random::new();
         let (to_first, to_second) = (Proxy::before(1), Proxy::before(2));
@@ -50,7 +50,7 @@ fn a_spoiled_transaction_changes_nothing_and_no_page_is_lost() {
         second.wait_state("protected");
         traffic.flows(20);
 
-        // The host dies in the middle of a transaction: what was acked counts, and nothing else.
+        // The primary dies during a transaction. The secondary resumes from the last acknowledged epoch.
         to_first.lay(random.below(5), random.below(3), Fault::Cut);
         let torn = to_first.wait_trapped();
         first.wait_status("all before it is applied", |status| {
@@ -66,7 +66,7 @@ fn a_spoiled_transaction_changes_nothing_and_no_page_is_lost() {
 }
 
 #[test]
-fn a_replica_whose_memory_is_not_what_the_primary_changes_is_discarded_and_built_anew() {
+fn delta_base_mismatch_discards_and_rebuilds_the_replica() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let unpacked = |node| {
@@ -78,10 +78,10 @@ fn a_replica_whose_memory_is_not_what_the_primary_changes_is_discarded_and_built
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
-        // On a link that is slow enough changes are always worth what it costs to find them.
+        // A slow link makes the engine select delta encoding.
         proxy.pace(5_000_000);
         traffic.flows(20);
-        first.wait_status("changes travel", |status| status["encoding"] == "delta");
+        first.wait_status("delta encoding", |status| status["encoding"] == "delta");
         let before = Ram::of(&second);
         traffic.flows(20);
         let busy = before.differing_pages(&Ram::of(&second));
@@ -102,9 +102,9 @@ fn a_replica_whose_memory_is_not_what_the_primary_changes_is_discarded_and_built
     });
 }
 
-/// Spoils one transaction and looks at the secondary before and after.
+/// Corrupts one transaction and asserts that the replica is unchanged.
 fn spoil(first: &Engine, second: &Engine, proxy: &Proxy, random: &mut Random, fault: Fault) {
-    // A commit that comes twice is whole at first: repeat one of the first two frames, which are never the commit.
+    // Duplicating the commit would still complete the transaction. The first two frames are never the commit.
     let frames = random.below(if fault == Fault::Repeat { 2 } else { 5 });
     println!("{fault:?} after {frames} frames");
     proxy.lay(random.below(4), frames, fault);

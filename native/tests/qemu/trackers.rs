@@ -1,4 +1,4 @@
-//! The secondary has what the primary has, however written pages are found and however many processors write them.
+//! Replica RAM matches guest RAM with each dirty page tracker and vCPU count.
 
 use std::fs;
 
@@ -12,12 +12,12 @@ use crate::common::{available_mib, in_guest_lab};
 use serde_json::{Value, json};
 
 #[test]
-fn ram_is_equal_after_any_number_of_checkpoints_when_the_kernel_finds_the_pages() {
+fn replica_ram_matches_with_pagemap_scan() {
     equal_ram("pagemap-scan", None);
 }
 
 #[test]
-fn ram_is_equal_after_any_number_of_checkpoints_when_all_of_it_is_compared() {
+fn replica_ram_matches_with_the_compare_tracker() {
     equal_ram("compare", Some("comparing was asked for"));
 }
 
@@ -40,7 +40,7 @@ fn equal_ram(tracker: &str, reason: Option<&str>) {
             assert_eq!(status["tracker"], tracker);
             assert_eq!(status["tracker_reason"], json!(reason));
             let mut traffic = Traffic::start();
-            // There and back.
+            // Switch over in both directions.
             for (from, generation) in [(0, 2), (1, 3)] {
                 let to = 1 - from;
                 traffic.flows(5 + random.below(120) as u64);
@@ -54,7 +54,7 @@ fn equal_ram(tracker: &str, reason: Option<&str>) {
 }
 
 #[test]
-fn guests_of_one_to_four_processors_and_of_more_memory_survive_their_host() {
+fn guests_of_various_sizes_survive_failover() {
     for (vcpus, memory_mib) in [(1, 128), (1, 512), (2, 1024), (4, largest_guest_mib())] {
         println!("{vcpus} vCPUs, {memory_mib} MiB");
         in_guest_lab(|lab| {
@@ -80,7 +80,7 @@ fn shape(spec: &mut Value, vcpus: usize, memory_mib: u64) {
     spec["machine"]["memory_mib"] = json!(memory_mib);
 }
 
-/// Threads of a QEMU that run its guest.
+/// Counts QEMU's vCPU threads.
 fn vcpu_threads(pid: u32) -> usize {
     fs::read_dir(format!("/proc/{pid}/task"))
         .expect("threads")
@@ -89,7 +89,7 @@ fn vcpu_threads(pid: u32) -> usize {
         .count()
 }
 
-/// Two of them leave the larger part of this machine's free memory alone.
+/// Selects a size at which two guests use less than half of the available memory.
 fn largest_guest_mib() -> u64 {
     [4096, 3072, 2048]
         .into_iter()

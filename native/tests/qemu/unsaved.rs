@@ -1,4 +1,4 @@
-//! A save of which nothing comes leaves a real guest as it was.
+//! An aborted device state save preserves the guest's run state.
 
 use crate::common::engine::spec;
 use crate::common::guest::{emulated, track};
@@ -8,7 +8,7 @@ use kemari_engine::guest::{AfterSave, Guest, RunState, Vm};
 use kemari_engine::limits::Sizes;
 use kemari_engine::qmp::GuestEvent;
 
-/// How often QEMU has said that the guest stands still, and that it runs.
+/// Counts the pending QMP `STOP` and `RESUME` events.
 fn told(guest: &mut Guest) -> [usize; 2] {
     let mut told = [0; 2];
     guest.pump_events().expect("it answers");
@@ -20,19 +20,19 @@ fn told(guest: &mut Guest) -> [usize; 2] {
 }
 
 #[test]
-fn a_save_that_is_given_up_lets_the_guest_run_on_and_the_next_one_is_whole() {
+fn aborted_save_resumes_the_guest_and_the_next_save_succeeds() {
     in_guest_lab(|lab| {
         let (mut guest, _) = emulated(lab, &spec(lab, 1));
         let mut staging = Staging::new(Sizes::FULL).expect("staging");
         track(&mut guest);
         guest.resume().expect("boot");
-        // Before RAM has been captured, and because the state is longer than what there is for it.
+        // Abort once before RAM capture, and once because the state exceeds the buffer.
         for too_long in [false, true] {
             guest.stop_and_save(AfterSave::RunOn).expect("saved");
             if too_long {
                 guest.release().expect("held until now");
                 let read = guest.read_device_state(&mut [0; 5000]);
-                read.expect_err("longer than any state of a PC");
+                read.expect_err("the device state exceeds the buffer");
             }
             guest.give_up_save().expect("it answers");
             assert_eq!(guest.run_state().expect("it answers"), RunState::Sound);
@@ -43,12 +43,12 @@ fn a_save_that_is_given_up_lets_the_guest_run_on_and_the_next_one_is_whole() {
                 (stopped > 0 && resumed >= stopped).then_some(())
             });
         }
-        // One that stands still goes on standing still.
+        // A paused guest stays paused.
         guest.stop_and_save(AfterSave::Stay).expect("saved");
         told(&mut guest);
         guest.give_up_save().expect("it answers");
         guest.press_power_button().expect("it answers");
-        // Whatever QEMU has done by then it has told.
+        // QEMU has sent all earlier events by the time it replies.
         assert_eq!(told(&mut guest)[1], 0);
         guest.resume().expect("it can");
 

@@ -1,12 +1,11 @@
 /*
- * clock: watches the clocks inside the guest of the tests.
+ * clock: monitors the test guest's clocks.
  *
- * It reads CLOCK_MONOTONIC, CLOCK_REALTIME and the TSC in a loop without a pause, so that a step back of a microsecond
- * does not escape it, and remembers the largest step back of each.
+ * Polls CLOCK_MONOTONIC, CLOCK_REALTIME and the TSC in a busy loop to detect backward steps as small as a microsecond.
  *
- * UDP port 7001: a number -> "NUMBER MONOTONIC REALTIME TSC STEPS-BACK LARGEST CLOCKSOURCE": the same number, nanoseconds,
- * nanoseconds, ticks, how many steps back there were of any of the three, the largest (nanoseconds or ticks), and by which
- * hardware the kernel tells the time.
+ * UDP port 7001: NUMBER -> "NUMBER MONOTONIC REALTIME TSC STEPS-BACK LARGEST CLOCKSOURCE". MONOTONIC and REALTIME are
+ * in nanoseconds, and TSC is in ticks. STEPS-BACK counts backward steps of all three clocks. LARGEST is the largest
+ * step, in nanoseconds or ticks.
  */
 #define _GNU_SOURCE
 #include <netinet/in.h>
@@ -20,7 +19,7 @@
 enum {
 	PORT = 7001,
 	CLOCKS = 3,
-	READINGS_PER_LOOK = 1000,
+	READINGS_PER_POLL = 1000,
 };
 
 static unsigned long long last[CLOCKS], steps_back, largest;
@@ -39,9 +38,9 @@ static unsigned long long nanoseconds(clockid_t clock)
 	return (unsigned long long)now.tv_sec * 1000000000ULL + (unsigned long long)now.tv_nsec;
 }
 
-static void look(void)
+static void sample(void)
 {
-	/* the fence keeps the processor from reading the TSC before what comes first in the program */
+	/* The fence prevents the CPU from reading the TSC out of order. */
 	const unsigned long long now[CLOCKS] = { nanoseconds(CLOCK_MONOTONIC), nanoseconds(CLOCK_REALTIME),
 						 (_mm_lfence(), __rdtsc()) };
 
@@ -77,12 +76,12 @@ int main(void)
 		char number[24] = "", text[192], name[32];
 		socklen_t bytes = sizeof address;
 
-		for (int i = 0; i < READINGS_PER_LOOK; i++)
-			look();
+		for (int i = 0; i < READINGS_PER_POLL; i++)
+			sample();
 		if (recvfrom(descriptor, number, sizeof number - 1, 0, (struct sockaddr *)&address, &bytes) < 0)
 			continue;
 		clocksource(name, sizeof name);
-		look();
+		sample();
 		snprintf(text, sizeof text, "%s %llu %llu %llu %llu %llu %s", number, last[0], last[1], last[2], steps_back,
 			 largest, name);
 		sendto(descriptor, text, strlen(text), 0, (struct sockaddr *)&address, bytes);

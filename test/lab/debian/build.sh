@@ -1,6 +1,6 @@
 #!/bin/bash
-# Builds cache/debian-SUITE: the root folder of a lab's hosts that run another release of Debian than this machine, with the
-# cluster, QEMU and Node.js of that release (debootstrap). Does nothing when the inputs have not changed.
+# Builds cache/debian-SUITE: a root file system for test hosts, with that release's cluster stack, QEMU and Node.js.
+# Does nothing if the inputs are unchanged.
 # usage: build.sh SUITE
 set -euo pipefail
 suite=$1
@@ -14,7 +14,7 @@ say() { echo "hosts with $suite: $*" >&2; }
 packages=(
 	corosync pacemaker pacemaker-cli-utils pacemaker-resource-agents pcs resource-agents libxml2-utils
 	qemu-system-x86 seabios iproute2 util-linux procps nodejs
-	# debootstrap takes no package for another that provides it.
+	# debootstrap does not resolve virtual packages.
 	python3-cffi-backend
 )
 key=$(cat "$here"/* "$here/../../guest-debian/base.sh" | sha256sum | cut -d' ' -f1)

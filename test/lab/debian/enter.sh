@@ -1,6 +1,6 @@
 #!/bin/bash
-# Puts a Debian that build.sh made in the place of this machine's, for the command that follows and all that it starts, in the mount
-# namespace that this runs in. Of the machine it leaves what is given: the checkout, and the folder for temporary files.
+# Pivots the current mount namespace to a root from build.sh and runs COMMAND. Bind-mounts each FOLDER from the host,
+# typically the checkout and the temporary directory.
 # usage: enter.sh ROOT FOLDER... -- COMMAND...
 set -eu
 root=$1

@@ -1,4 +1,4 @@
-//! Clients of the guest's services, which judge every answer.
+//! Clients of the guest's services. They verify every reply.
 
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -9,20 +9,20 @@ use std::time::Duration;
 
 use super::{GUEST, PATIENCE, eventually};
 
-/// Lines that are under way at the same time, so that a lost or repeated one shifts the answers.
+/// Requests in flight. Pipelining exposes a lost or duplicated request as a shift in the replies.
 const AHEAD: u64 = 4;
-/// Bytes that a flood sends at once.
+/// Bytes per write to the echo service.
 const FLOOD_BYTES: u64 = 8192;
 
-/// A connection to a port of the guest, once the guest answers.
+/// Connects to a guest port, retrying until the guest accepts.
 pub fn connect(port: u16) -> TcpStream {
     connect_at(GUEST, port)
 }
 
-/// The same at an address of the guest's.
+/// Like [`connect`], with an explicit guest address.
 pub fn connect_at(address: &str, port: u16) -> TcpStream {
     let address: SocketAddr = format!("{address}:{port}").parse().expect("address");
-    let stream = eventually("the guest takes a connection", || {
+    let stream = eventually("the guest accepts a connection", || {
         TcpStream::connect_timeout(&address, Duration::from_millis(500)).ok()
     });
     stream.set_nodelay(true).expect("nodelay");
@@ -31,7 +31,7 @@ pub fn connect_at(address: &str, port: u16) -> TcpStream {
     stream
 }
 
-/// One connection to the counter service, always asking.
+/// Sends continuous requests to the counter service over one connection.
 pub struct Traffic {
     stream: TcpStream,
     answers: Arc<AtomicU64>,
@@ -80,7 +80,7 @@ impl Traffic {
         });
     }
 
-    /// Ends it; every answer must have been right.
+    /// Disconnects and returns the number of replies. Panics if any reply was wrong.
     pub fn finish(mut self) -> u64 {
         self.check();
         self.hang_up();
@@ -90,7 +90,7 @@ impl Traffic {
     fn check(&mut self) {
         if self.asker.as_ref().is_some_and(JoinHandle::is_finished) {
             let outcome = self.asker.take().map(JoinHandle::join);
-            panic!("the connection to the guest: {outcome:?}");
+            panic!("the connection to the guest failed: {outcome:?}");
         }
     }
 
@@ -118,7 +118,7 @@ fn converse(mut stream: &TcpStream, answers: &AtomicU64, over: &AtomicBool) -> R
     let (mut asked, mut answered, mut counter, mut line) = (0, 0, None, String::new());
     while !over.load(Ordering::Relaxed) {
         while asked < answered + AHEAD {
-            writeln!(stream, "{asked}").map_err(|error| format!("asking {asked}: {error}"))?;
+            writeln!(stream, "{asked}").map_err(|error| format!("failed to send request {asked}: {error}"))?;
             asked += 1;
         }
         line.clear();
@@ -139,13 +139,13 @@ fn converse(mut stream: &TcpStream, answers: &AtomicU64, over: &AtomicBool) -> R
         }
         (answered, counter) = (answered + 1, Some(value));
         answers.store(answered, Ordering::Relaxed);
-        // Leaves the processor to the engines.
+        // Leave CPU time for the engines.
         thread::sleep(Duration::from_millis(1));
     }
     Ok(())
 }
 
-/// Tells the service something on a connection of its own; returns the answer if one is expected.
+/// Sends one command on a new connection. Returns the reply if one is expected.
 pub fn tell(line: &str, expect_answer: bool) -> String {
     let mut stream = connect(7000);
     writeln!(stream, "{line}").expect("send");
@@ -155,7 +155,7 @@ pub fn tell(line: &str, expect_answer: bool) -> String {
             .read_line(&mut answer)
             .expect("answer");
     } else {
-        // The guest is gone: a reset, silence or an end are all as good.
+        // The guest is shutting down, so accept a reset, a timeout or EOF.
         stream
             .set_read_timeout(Some(Duration::from_millis(300)))
             .expect("timeout");
@@ -164,12 +164,12 @@ pub fn tell(line: &str, expect_answer: bool) -> String {
     answer
 }
 
-/// A connection to the echo service that is kept full in both directions; every byte must come back.
+/// Saturates a connection to the echo service and verifies every byte.
 pub struct Flood {
     stream: TcpStream,
     sent: Arc<AtomicU64>,
     echoed: Arc<AtomicU64>,
-    /// Nothing more is sent.
+    /// Stops the sender only.
     enough: Arc<AtomicBool>,
     over: Arc<AtomicBool>,
     threads: Vec<JoinHandle<Result<(), String>>>,
@@ -248,7 +248,7 @@ impl Flood {
         });
     }
 
-    /// Sends nothing more; everything that was sent must come back.
+    /// Stops sending and waits for the echo of all sent bytes.
     pub fn settle(mut self) {
         self.enough.store(true, Ordering::Relaxed);
         eventually("everything that was sent comes back", || {
@@ -276,7 +276,7 @@ impl Drop for Flood {
     }
 }
 
-/// A byte that tells its place.
+/// The expected byte at a stream offset.
 fn pattern(position: u64) -> u8 {
     let [low, middle, high, ..] = position.to_le_bytes();
     low ^ middle ^ high

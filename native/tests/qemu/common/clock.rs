@@ -1,16 +1,16 @@
-//! The guest's clocks, asked over the network (`test/guest/clock.c`).
+//! Reads the guest's clocks over UDP (`test/guest/clock/clock.c`).
 
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
 use super::{GUEST, eventually};
 
-/// One look at them.
+/// One sample of the guest's clocks.
 #[derive(Debug, Clone)]
 pub struct Reading {
-    /// The host's time before.
+    /// Host time of the request.
     asked: Instant,
-    /// The host's time after.
+    /// Host time of the reply.
     answered: Instant,
     /// `CLOCK_MONOTONIC`.
     pub monotonic: Duration,
@@ -18,19 +18,19 @@ pub struct Reading {
     pub realtime: Duration,
     /// The TSC.
     pub ticks: u64,
-    /// How often any of them has gone back.
+    /// Number of backward steps of all clocks.
     pub steps_back: u64,
     /// The largest of those steps, nanoseconds or ticks.
     #[expect(dead_code, reason = "shown when a test fails")]
     pub largest_step: u64,
-    /// By which hardware the guest's kernel tells the time.
+    /// The guest kernel's current clocksource.
     pub clocksource: String,
 }
 
-/// What passed between two readings.
+/// Time elapsed between two readings.
 #[derive(Debug, Clone, Copy)]
 pub struct Passed {
-    /// On the host, at least and at most.
+    /// Lower and upper bounds on the host.
     pub host: (Duration, Duration),
     /// By the guest's `CLOCK_MONOTONIC`.
     pub monotonic: Duration,
@@ -41,7 +41,7 @@ pub struct Passed {
 }
 
 impl Reading {
-    /// What passed since `before`.
+    /// Time elapsed since `before`.
     pub fn since(&self, before: &Self) -> Passed {
         Passed {
             host: (
@@ -56,13 +56,13 @@ impl Reading {
 }
 
 impl Passed {
-    /// Ticks of the TSC in a second of the guest's.
+    /// TSC frequency, measured against the guest's monotonic clock.
     pub fn ticks_per_second(&self) -> f64 {
         let ticks = u32::try_from(self.ticks >> 16).expect("less than a day");
         f64::from(ticks) * 65_536.0 / self.monotonic.as_secs_f64()
     }
 
-    /// Both of the guest's clocks moved with the host's, but for `tolerance`.
+    /// Asserts that both guest clocks followed the host clock within `tolerance`.
     pub fn assert_kept_up(&self, tolerance: Duration) {
         let (least, most) = self.host;
         for guest in [self.monotonic, self.realtime] {
@@ -74,7 +74,7 @@ impl Passed {
     }
 }
 
-/// The way to ask.
+/// Client of the guest's clock service.
 #[derive(Debug)]
 pub struct GuestClocks {
     socket: UdpSocket,
@@ -99,19 +99,19 @@ impl GuestClocks {
         clocks
     }
 
-    /// As [`Self::watch`], for a guest of one processor, which a while after its start finds that it may trust its TSC.
+    /// Like [`Self::watch`], but also waits for the TSC clocksource. A single-vCPU guest selects it shortly after boot.
     pub fn watch_trusted() -> Self {
         let mut clocks = Self::watch();
-        eventually("the guest tells the time by its TSC", || {
+        eventually("the guest selects the TSC clocksource", || {
             (clocks.read().clocksource == "tsc").then_some(())
         });
         clocks
     }
 
-    /// Asks until there is an answer. Whatever happened since the last one, no clock may have gone back.
+    /// Retries until the guest replies. Asserts that no clock has stepped back.
     pub fn read(&mut self) -> Reading {
         let (first, mut asked) = (self.questions, Vec::new());
-        let reading = eventually("the guest tells its clocks", || {
+        let reading = eventually("the guest reports its clocks", || {
             asked.push(Instant::now());
             self.socket
                 .send(self.questions.to_string().as_bytes())
@@ -130,7 +130,7 @@ impl GuestClocks {
         reading
     }
 
-    /// Of several readings the one that took the shortest.
+    /// Returns the reading with the shortest round trip of 20.
     pub fn read_closely(&mut self) -> Reading {
         let readings = (0..20).map(|_| self.read());
         readings
@@ -138,8 +138,8 @@ impl GuestClocks {
             .expect("some")
     }
 
-    /// An answer to one of the questions from `first` on, which were `asked` then. Those to older ones may come first: a
-    /// promoted guest sends again what may have been lost.
+    /// Receives a reply to request `first` or a later one. `asked` holds their send times. Skips older replies, which a
+    /// failover may duplicate.
     fn answer(&self, first: u64, asked: &[Instant]) -> Option<Reading> {
         loop {
             let mut text = [0; 256];

@@ -1,4 +1,4 @@
-//! Disks of guests, and the ledger that a guest keeps on them.
+//! Guest disks and the client of the guest's write verifier.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -13,14 +13,14 @@ use super::client::connect;
 pub const ENTRY_BYTES: usize = 4096;
 pub const ENTRIES: usize = 4096;
 
-/// A store that both hosts reach.
+/// Creates a disk image that both nodes share.
 pub fn store(lab: &Lab) -> PathBuf {
     let path = lab.folder().join("store");
     fs::write(&path, vec![0; ENTRIES * ENTRY_BYTES]).expect("a store");
     path
 }
 
-/// With one disk more.
+/// Adds a disk to `spec`.
 pub fn with(mut spec: Value, disk: Value) -> Value {
     let disks = spec["machine"]["disks"].as_array_mut().expect("a list");
     disks.push(disk);
@@ -33,18 +33,18 @@ pub fn with_disk(spec: Value, store: &Path) -> Value {
     with(spec, disk)
 }
 
-/// A disk of which the host has a copy of its own.
+/// Adds a replicated disk to `spec`. Also returns the path of this node's replica.
 pub fn with_copy(spec: Value, lab: &Lab, node: u8) -> (Value, PathBuf) {
     let path = lab.folder().join(format!("copy-{node}"));
     let marks = lab.folder().join(format!("copy-{node}.marks"));
-    // What is there at first is nothing that the guest knows.
+    // The replicas start with different contents and no valid entries.
     fs::write(&path, vec![node - 1; ENTRIES * ENTRY_BYTES]).expect("a copy");
     let source = json!({"kind": "local", "path": path});
     let disk = json!({"source": source, "format": "raw", "read_only": false, "serial": "copied", "marks": marks});
     (with(spec, disk), path)
 }
 
-/// Entries of the ledger that the store has, from the first on.
+/// Counts the consecutive valid entries at the start of an image.
 pub fn stored(store: &Path) -> usize {
     let content = fs::read(store).expect("the store");
     let is_there = |number: usize| {
@@ -56,11 +56,11 @@ pub fn stored(store: &Path) -> usize {
     (0..ENTRIES).take_while(|&number| is_there(number)).count()
 }
 
-/// The one connection to the guest that keeps a ledger.
+/// A connection to the guest's write verifier.
 pub struct Ledger {
     pub stream: TcpStream,
     pub lines: BufReader<TcpStream>,
-    /// Entries that the guest has said to be there for good.
+    /// Number of entries that the guest has confirmed as durable.
     pub told: usize,
 }
 
@@ -94,7 +94,7 @@ impl Ledger {
         }
     }
 
-    /// All that the guest has told of it finds on its disk, and nothing else.
+    /// Asserts that the guest reads back exactly the confirmed entries.
     pub fn check(&mut self) {
         writeln!(self.stream, "noted").expect("asked");
         assert_eq!(self.hear(), format!("noted {}\n", self.told));

@@ -1,4 +1,4 @@
-//! One engine, spoken to over its control socket.
+//! Runs an engine process and drives its control socket.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
@@ -40,7 +40,7 @@ fn booting(mut spec: Value, image: &Path) -> Value {
     spec
 }
 
-/// As [`spec`], for a guest that is never booted: its kernel is a file, and that is all.
+/// Like [`spec`], with a dummy kernel for a guest that never boots.
 pub fn bare_spec(lab: &Lab, node: u8) -> Value {
     let text = include_str!("../../../../test/contract/spec/engine.json");
     let mut spec: Value = serde_json::from_str(text).expect("the golden specification");
@@ -61,7 +61,7 @@ pub fn bare_spec(lab: &Lab, node: u8) -> Value {
     fs::write(&kernel, vec![0; 65_536]).expect("boot file");
     (machine["kernel"], machine["initrd"]) = (json!(kernel), Value::Null);
     machine["memory_mib"] = json!(128);
-    // Not quiet: a guest that does not come up must say how far it came.
+    // Omit `quiet` so that the console shows where a boot failed.
     machine["cmdline"] = json!("console=ttyS0 panic=-1 kemari.ip=10.77.3.10/24");
     machine["console_log"] = json!(folder.join("console"));
     machine["interfaces"][0]["tap"] = json!(format!("kt{node}"));
@@ -70,7 +70,7 @@ pub fn bare_spec(lab: &Lab, node: u8) -> Value {
     spec
 }
 
-/// A program to be started in QEMU's place: this shell script, where `$QEMU` is the real one.
+/// Writes a QEMU wrapper script. In `script`, `$QEMU` is the real binary.
 pub fn qemu_script(lab: &Lab, name: &str, script: &str) -> PathBuf {
     let path = lab.folder().join(name);
     let text = format!("#!/bin/sh\nQEMU=/usr/bin/qemu-system-x86_64\n{script}\n");
@@ -84,24 +84,24 @@ pub fn proxied_spec(lab: &Lab, node: u8) -> Value {
     behind_proxy(spec(lab, node), node)
 }
 
-/// The same of this specification of node 1 or 2.
+/// Routes the node's replication link through its peer's proxy.
 pub fn behind_proxy(mut spec: Value, node: u8) -> Value {
     spec["peers"][0]["address"] = json!(format!("10.77.2.1{}", 3 - node));
     spec
 }
 
-/// The same, speaking without TLS.
+/// Disables TLS.
 pub fn plain(mut spec: Value) -> Value {
     spec["transport"] = json!({"kind": "plain"});
     spec
 }
 
-/// An order that was not carried out.
+/// An error reply to a control command.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// Why, for a program.
+    /// Machine-readable error code.
     pub code: String,
-    /// Why, for a person.
+    /// Human-readable description.
     pub message: String,
 }
 
@@ -116,7 +116,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Starts it and waits until it answers.
+    /// Starts an engine and waits for its control socket.
     pub fn start(spec: &Value) -> Self {
         let mut engine = Self::spawn(spec);
         eventually("the engine answers on its control socket", || {
@@ -129,14 +129,14 @@ impl Engine {
         engine
     }
 
-    /// Starts it.
+    /// Starts an engine without waiting.
     pub fn spawn(spec: &Value) -> Self {
         // A killed engine leaves its socket behind.
         let _ = fs::remove_file(spec["control_socket"].as_str().expect("a path"));
         Self::spawn_beside(spec)
     }
 
-    /// Starts it, whatever is at the place of its control socket.
+    /// Like [`Self::spawn`], but keeps any existing file at the control socket path.
     pub fn spawn_beside(spec: &Value) -> Self {
         let path = |value: &Value| PathBuf::from(value.as_str().expect("a path"));
         let folder = path(&spec["runtime_dir"]);
@@ -180,57 +180,54 @@ impl Engine {
         });
     }
 
-    /// Its process id.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Everything it told its subscribers since the last call.
+    /// Returns the events received since the last call.
     pub fn take_events(&self) -> Vec<Value> {
         std::mem::take(&mut *self.events.lock().expect("events"))
     }
 
     /// Waits for an event of this name, dropping those before it.
     pub fn wait_event(&self, name: &str) -> Value {
-        eventually(&format!("{} tells {name}", self.name), || {
+        eventually(&format!("{} emits {name}", self.name), || {
             let mut events = self.events.lock().expect("events");
             let at = events.iter().position(|event| event["event"] == name)?;
             events.drain(..=at).next_back()
         })
     }
 
-    /// Gives an order and waits for the answer.
+    /// Sends a command and waits for the reply.
     pub fn order(&self, mut order: Value) -> Result<Value, Refusal> {
         (order["v"], order["id"]) = (json!(1), json!(7));
         ask(&self.socket, &order)
     }
 
-    /// Gives an order from another thread, for one that takes its time.
+    /// Sends a long-running command from another thread.
     pub fn order_later(&self, mut order: Value) -> thread::JoinHandle<Result<Value, Refusal>> {
         (order["v"], order["id"]) = (json!(1), json!(7));
         let socket = self.socket.clone();
         thread::spawn(move || ask(&socket, &order))
     }
 
-    /// Promotes it.
     pub fn promote(&self, mode: &str, generation: u64) -> Result<Value, Refusal> {
         self.order(json!({"command": "promote", "mode": mode, "generation": generation}))
     }
 
-    /// Ends it by order; it must end well.
+    /// Stops the engine and asserts a successful exit.
     pub fn stop(mut self) {
         self.order(json!({"command": "stop"})).expect("stop");
         let status = self.wait_end();
         assert!(status.success(), "{} ended with {status}", self.name);
     }
 
-    /// What it says of itself.
     pub fn status(&self) -> Value {
         let mut ok = self.order(json!({"command": "status"})).expect("status");
         ok["status"].take()
     }
 
-    /// Waits until its status is as `wanted`.
+    /// Waits until the status satisfies `wanted`.
     pub fn wait_status(&self, what: &str, wanted: impl Fn(&Value) -> bool) -> Value {
         let mut last = Value::Null;
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
@@ -240,17 +237,16 @@ impl Engine {
             })
         }));
         outcome.unwrap_or_else(|panic| {
-            println!("{} was last: {last}", self.name);
+            println!("last status of {}: {last}", self.name);
             std::panic::resume_unwind(panic)
         })
     }
 
-    /// Waits until it is in `state`.
     pub fn wait_state(&self, state: &str) -> Value {
         self.wait_status(state, |status| status["state"] == state)
     }
 
-    /// Waits until its status says `error`, among other things.
+    /// Waits until `last_error` contains `error`.
     pub fn wait_error(&self, error: &str) -> Value {
         self.wait_status(error, |status| {
             let last = status["last_error"].as_str();
@@ -258,18 +254,16 @@ impl Engine {
         })
     }
 
-    /// Its QEMU's process id.
     pub fn qemu_pid(&self) -> u32 {
         let pid = self.status()["qemu_pid"].as_u64().expect("a QEMU");
         u32::try_from(pid).expect("a process id")
     }
 
-    /// Sends it a signal.
     pub fn signal(&self, signal: Signal) {
         signal_process(self.pid(), signal);
     }
 
-    /// Stops it in its tracks, until [`Signal::CONT`]: what it is sent waits in its receive queue.
+    /// Suspends all engine threads until [`Signal::CONT`]. Incoming data stays in the socket receive queue.
     pub fn suspend(&self) {
         self.signal(Signal::STOP);
         let tasks = format!("/proc/{}/task", self.pid());
@@ -282,24 +276,24 @@ impl Engine {
         });
     }
 
-    /// Kills it and reaps it.
+    /// Kills and reaps the engine.
     pub fn kill(mut self) {
         self.end();
     }
 
-    /// Waits until it has ended by itself.
+    /// Waits for the engine to exit.
     pub fn wait_end(&mut self) -> ExitStatus {
         let child = &mut self.child;
         eventually("the engine ends", || child.try_wait().expect("wait"))
     }
 
-    /// The last line of its log.
+    /// The last line of the engine log.
     pub fn last_line(&self) -> String {
         let text = fs::read_to_string(&self.log).unwrap_or_default();
         text.lines().next_back().unwrap_or_default().to_owned()
     }
 
-    /// How often its log says `what`.
+    /// Counts the occurrences of `what` in the log.
     pub fn said(&self, what: &str) -> usize {
         fs::read_to_string(&self.log)
             .unwrap_or_default()
@@ -307,7 +301,7 @@ impl Engine {
             .count()
     }
 
-    /// The lines of its log that say `message`.
+    /// The log records with this `message`.
     pub fn lines_with(&self, message: &str) -> Vec<Value> {
         let text = fs::read_to_string(&self.log).unwrap_or_default();
         text.lines()
@@ -316,7 +310,7 @@ impl Engine {
             .collect()
     }
 
-    /// A field of the last line of its log that says `message`.
+    /// A field of the last log record with this `message`.
     pub fn logged(&self, message: &str, field: &str) -> Value {
         let text = fs::read_to_string(&self.log).unwrap_or_default();
         let mut lines = text
@@ -332,7 +326,7 @@ impl Engine {
         String::from_utf8_lossy(&fs::read(&self.console).unwrap_or_default()).into_owned()
     }
 
-    /// Memory that is its own, beside guest RAM (KiB).
+    /// Anonymous resident memory in KiB. This excludes guest RAM.
     pub fn private_kib(&self) -> u64 {
         let text = fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("status");
         text.lines()
@@ -355,7 +349,7 @@ impl Drop for Engine {
             let log = fs::read_to_string(&self.log).unwrap_or_default();
             for (what, text) in [("log", log), ("guest's console", self.console())] {
                 let lines: Vec<&str> = text.lines().collect();
-                println!("--- the last of {}'s {what}", self.name);
+                println!("--- tail of {}'s {what}", self.name);
                 for line in &lines[lines.len().saturating_sub(30)..] {
                     println!("{line}");
                 }
@@ -364,12 +358,12 @@ impl Drop for Engine {
     }
 }
 
-/// Two engines, and a client whose guest the first runs and the second protects.
+/// Starts a primary, a secondary and a client of the protected guest.
 pub fn protected_pair(lab: &Lab) -> (Engine, Engine, Traffic) {
     protected_pair_of([1, 2].map(|number| spec(lab, number)))
 }
 
-/// The same of such specifications.
+/// Like [`protected_pair`], with explicit specifications.
 pub fn protected_pair_of([first, second]: [Value; 2]) -> (Engine, Engine, Traffic) {
     let (first, second) = (Engine::start(&first), Engine::start(&second));
     first.promote("cold", 1).expect("cold");
@@ -388,7 +382,7 @@ pub fn signal_process(pid: u32, signal: Signal) {
     kill_process(pid, signal).expect("signal");
 }
 
-/// Waits until no process `pid` runs any more.
+/// Waits for process `pid` to exit.
 pub fn wait_gone(pid: u32) {
     eventually(&format!("process {pid} is gone"), || {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();

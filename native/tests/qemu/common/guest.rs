@@ -1,4 +1,4 @@
-//! A real QEMU without an engine: the test does with the guest what an engine would.
+//! Drives QEMU directly, without an engine process.
 
 use std::fs;
 
@@ -11,10 +11,10 @@ use serde_json::Value;
 
 use super::Lab;
 
-/// A guest as `spec` describes it, which has yet to boot. Its specification is read as an engine reads it.
+/// Parses `spec` as the engine does and starts QEMU with the guest paused.
 ///
 /// # Errors
-/// Why there can be none on this machine.
+/// Fails if this host cannot start the guest.
 pub fn start(
     lab: &Lab,
     spec: &Value,
@@ -30,12 +30,12 @@ pub fn start(
     Ok((guest, spec))
 }
 
-/// [`start`], where there can always be one: emulated, its written pages found by the page tables.
+/// Like [`start`], with TCG and page table dirty tracking, which all test hosts support.
 pub fn emulated(lab: &Lab, spec: &Value) -> (Guest, Spec) {
     start(lab, spec, Accel::Tcg, Kind::PageTables).expect("QEMU")
 }
 
-/// Notes from now on what the guest writes.
+/// Enables dirty page tracking.
 pub fn track(guest: &mut Guest) {
     guest.track().expect("tracking begins");
     while !guest.track_more().expect("it goes on") {}

@@ -1,4 +1,4 @@
-//! A sync key, as `kemari keygen` makes one.
+//! Generates sync keys in the format of `kemari keygen`.
 
 use std::cell::RefCell;
 use std::fs::{self, File, Permissions};
@@ -10,21 +10,21 @@ thread_local! {
     static KEY: RefCell<PathBuf> = RefCell::default();
 }
 
-/// The key of the lab in whose thread this is.
+/// The key path of the current test thread.
 pub fn of_this_lab() -> PathBuf {
     KEY.with_borrow(Clone::clone)
 }
 
-/// Makes the key of the lab in whose thread this is.
+/// Generates the key of the current test thread.
 pub fn make(folder: &Path) {
     let path = folder.join("sync.key");
     write(&path);
     KEY.set(path);
 }
 
-/// Writes a key that nobody else has.
+/// Writes a new random key.
 pub fn write(path: &Path) {
-    // PKCS#8 of an Ed25519 key (RFC 8410): all of it but the key is always the same.
+    // The fixed PKCS#8 prefix of an Ed25519 key (RFC 8410).
     let mut der = vec![
         0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20,
     ];
@@ -40,7 +40,7 @@ pub fn write(path: &Path) {
 
 fn base64(bytes: &[u8]) -> String {
     const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    assert_eq!(bytes.len() % 3, 0, "padding is not made here");
+    assert_eq!(bytes.len() % 3, 0, "base64 padding is not implemented");
     let letters = bytes.chunks(3).flat_map(|three| {
         let bits = three
             .iter()

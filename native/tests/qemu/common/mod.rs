@@ -6,8 +6,8 @@
 //!   └─ kt2
 //! ```
 //!
-//! Nothing here survives its test: the namespace belongs to the test's thread, engines are killed by `Drop` and, if the
-//! test process itself is killed, by the kernel.
+//! The namespace belongs to the test thread and disappears with it. `Drop` kills the engines. If the test process is
+//! killed, the kernel kills them.
 
 #[path = "../../common/built.rs"]
 mod built;
@@ -45,11 +45,11 @@ use rustix::thread::{UnshareFlags, unshare_unsafe};
 pub use skip::skip;
 use tempfile::TempDir;
 
-/// Longest wait for anything: generous, because the machine is shared.
+/// Timeout for every wait. It allows for a heavily loaded host.
 pub const PATIENCE: Duration = Duration::from_secs(90);
 /// The guest's address.
 pub const GUEST: &str = "10.77.3.10";
-/// Ethernet addresses of its interfaces, the first as in the golden specification.
+/// The guest's MAC addresses. The first matches the golden specification.
 pub const GUEST_MACS: [[u8; 6]; 2] = [
     [0x52, 0x54, 0x00, 0x6b, 0x00, 0x01],
     [0x52, 0x54, 0x00, 0x6b, 0x00, 0x02],
@@ -69,7 +69,8 @@ impl Lab {
     }
 }
 
-/// Runs `test` in a thread with namespaces of its own: what it makes and mounts there goes with it, also when it is killed.
+/// Runs `test` in a thread with private network and mount namespaces. The kernel removes its links and mounts even if
+/// the test is killed.
 pub fn in_lab(test: impl FnOnce(&Lab) + Send) {
     let lab = Lab {
         folder: tempfile::tempdir().expect("a folder for the test"),
@@ -79,15 +80,15 @@ pub fn in_lab(test: impl FnOnce(&Lab) + Send) {
         thread::Builder::new()
             .name(thread::current().name().unwrap_or_default().to_owned())
             .spawn_scoped(scope, || {
-                // SAFETY: only what this thread sees of the network and of mounts changes, no memory or descriptor table.
+                // SAFETY: this unshares the thread's network and mount namespaces, not its memory or descriptor table.
                 unsafe { unshare_unsafe(UnshareFlags::NEWNET | UnshareFlags::NEWNS) }
                     .expect("namespaces need root: run the tests as root");
                 let private = MountPropagationFlags::PRIVATE | MountPropagationFlags::REC;
-                mount_change("/", private).expect("mounts of its own");
+                mount_change("/", private).expect("make mounts private");
                 for step in [
                     "link set lo up",
                     "link add br0 type bridge forward_delay 0 mcast_snooping 0",
-                    // Else it takes the address of a port, and changes it when an engine dies.
+                    // Otherwise the bridge inherits a port's address, which changes when an engine dies.
                     "link set br0 address 02:00:00:00:00:01",
                     "link set br0 up",
                     "addr add 10.77.3.254/24 dev br0",
@@ -109,9 +110,9 @@ pub fn in_lab(test: impl FnOnce(&Lab) + Send) {
     }
 }
 
-/// As [`in_lab`], while no more than two tests with a running guest are under way on this machine.
+/// Like [`in_lab`], but limits the host to two concurrent tests with guests.
 pub fn in_guest_lab(test: impl FnOnce(&Lab) + Send) {
-    // Behind one that waits to be alone.
+    // Queue behind any test that waits for exclusive use.
     let turn = lock_file("alone");
     rustix::fs::flock(&turn, FlockOperation::LockShared).expect("flock");
     let _place = place();
@@ -119,9 +120,9 @@ pub fn in_guest_lab(test: impl FnOnce(&Lab) + Send) {
     in_lab(test);
 }
 
-/// As [`in_guest_lab`], while no other test with a running guest is under way on this machine.
+/// Like [`in_guest_lab`], but excludes all other tests with guests.
 pub fn alone_in_guest_lab(test: impl FnOnce(&Lab) + Send) {
-    // Two that have one place each would wait for ever.
+    // Without this lock, two exclusive tests could take one slot each and deadlock.
     let turn = lock_file("alone");
     rustix::fs::flock(&turn, FlockOperation::LockExclusive).expect("flock");
     let _places: [File; PAIRS_MAX] = std::array::from_fn(|_| place());
@@ -153,7 +154,7 @@ pub fn frames_to(tap: &str) -> u64 {
         .expect("a count")
 }
 
-/// Memory that programs can have on this machine now.
+/// The host's `MemAvailable` in MiB.
 pub fn available_mib() -> u64 {
     let text = std::fs::read_to_string("/proc/meminfo").expect("meminfo");
     text.lines()
@@ -164,7 +165,7 @@ pub fn available_mib() -> u64 {
         / 1024
 }
 
-/// Does something when it goes, also when a test fails.
+/// Runs a closure on drop, including during a panic.
 pub struct OnDrop<F: FnMut()>(pub F);
 
 impl<F: FnMut()> Drop for OnDrop<F> {
@@ -173,7 +174,7 @@ impl<F: FnMut()> Drop for OnDrop<F> {
     }
 }
 
-/// Waits until `condition` yields something.
+/// Polls `condition` until it returns a value.
 pub fn eventually<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
     let started = Instant::now();
     loop {
@@ -182,7 +183,7 @@ pub fn eventually<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T 
         }
         assert!(
             started.elapsed() < PATIENCE,
-            "not within {} s: {what}",
+            "timed out after {} s waiting for: {what}",
             PATIENCE.as_secs()
         );
         thread::sleep(Duration::from_millis(10));
@@ -224,7 +225,7 @@ fn image(variable: &str, name: &str) -> PathBuf {
     folder
 }
 
-/// Waits for one of the places; the kernel frees it with the descriptor, also when the test process is killed.
+/// Waits for a free test slot. The kernel releases the lock with the descriptor, even if the process is killed.
 fn place() -> File {
     let mut places: Vec<File> = (0..PAIRS_MAX)
         .map(|number| lock_file(&format!("pair-{number}")))

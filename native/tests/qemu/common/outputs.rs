@@ -1,4 +1,4 @@
-//! What the primary has sent of its guest's packets, by the epochs that they wait for.
+//! Tracks replicated guest packets by epoch.
 
 use std::collections::HashSet;
 
@@ -15,15 +15,15 @@ pub struct Outputs {
 }
 
 impl Outputs {
-    /// The payload of an `Outputs` frame was carried.
+    /// Records the payload of an `Outputs` frame.
     pub fn sent(&mut self, epoch: u64, payload: &[u8]) {
-        let packets = Packets::decode(payload).expect("the primary's");
+        let packets = Packets::decode(payload).expect("decode the Outputs frame");
         let packets = packets.filter(|packet| agent_bytes(packet).is_none());
         self.waiting
             .extend(packets.map(|packet| (epoch, ethernet(packet).to_vec())));
     }
 
-    /// The primary is told that the secondary has everything up to `epoch`.
+    /// Records that the primary received the ack for all epochs up to `epoch`.
     pub fn acked(&mut self, epoch: u64) {
         let (acked, waiting) = std::mem::take(&mut self.waiting)
             .into_iter()
@@ -33,7 +33,7 @@ impl Outputs {
         self.acked.extend(acked.into_iter().map(|(_, frame)| frame));
     }
 
-    /// Frames that must not be outside, as there is no other that is the same and may.
+    /// Frames that must not appear on the network. Excludes those identical to an acknowledged frame.
     pub fn withheld(&self) -> HashSet<Vec<u8>> {
         let frames = self.waiting.iter().map(|(_, frame)| frame);
         frames
@@ -43,7 +43,7 @@ impl Outputs {
     }
 }
 
-/// The packet without what the engine has in front of it.
+/// Strips the engine's packet header.
 fn ethernet(packet: &[u8]) -> &[u8] {
     let (number, frame) = frame_of(packet).expect("a frame");
     assert_eq!(frame[6..12], GUEST_MACS[number], "a frame of the guest");

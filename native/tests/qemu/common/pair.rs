@@ -1,11 +1,10 @@
-//! Two engines with a guest between them.
+//! A primary, a secondary and a client of their guest.
 
 use serde_json::Value;
 
 use super::client::{Traffic, tell};
 use super::engine::Engine;
 
-/// A pair that goes on, whatever is done to it.
 pub struct Pair {
     /// Runs the guest.
     pub first: Engine,
@@ -16,7 +15,7 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// Starts both, and the guest.
+    /// Starts both engines and waits until the guest is protected.
     pub fn start(first: &Value, second: &Value) -> Self {
         let second = Engine::start(second);
         let first = Engine::start(first);
@@ -31,7 +30,7 @@ impl Pair {
         }
     }
 
-    /// The same connection as before carries the guest's epochs.
+    /// Asserts that replication continues on the original connection.
     pub fn goes_on(&mut self) {
         self.traffic.flows(20);
         assert_eq!(self.first.status()["state"], "protected");
@@ -42,7 +41,7 @@ impl Pair {
         assert_eq!(self.second.said("the primary is connected"), 1);
     }
 
-    /// Ends it; every answer must have been right.
+    /// Verifies the client's replies and stops both engines.
     pub fn stop(self) {
         self.traffic.finish();
         self.first.stop();
@@ -50,7 +49,7 @@ impl Pair {
     }
 }
 
-/// Lines in the log that say that a caller was refused for this kind of fault.
+/// Counts the logged connection rejections of this `kind`.
 pub fn refusals(engine: &Engine, kind: &str) -> usize {
     engine
         .lines_with("a caller was refused")
@@ -59,7 +58,7 @@ pub fn refusals(engine: &Engine, kind: &str) -> usize {
         .count()
 }
 
-/// A guest that writes a lot goes on at its replica, and so does the connection to it.
+/// Asserts that a client connection survives a failover at a high dirty rate.
 pub fn survives_while_it_writes(first: Engine, second: &Engine) {
     let mut traffic = Traffic::start();
     tell("dirty 3000", true);

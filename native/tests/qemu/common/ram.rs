@@ -1,4 +1,4 @@
-//! The guest's RAM as an engine holds it, read from outside.
+//! Accesses an engine's guest RAM through `/proc`.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -30,7 +30,7 @@ impl Ram {
         Self(content)
     }
 
-    /// Pages in which it differs from another.
+    /// The page numbers that differ from `other`.
     pub fn differing_pages(&self, other: &Self) -> Vec<usize> {
         let pages = self.0.chunks(PAGE_BYTES).zip(other.0.chunks(PAGE_BYTES));
         pages
@@ -40,7 +40,7 @@ impl Ram {
             .collect()
     }
 
-    /// Changes one byte behind the engine's back.
+    /// Corrupts one byte of `page` without notifying the engine.
     pub fn spoil(engine: &Engine, page: usize) {
         let (file, at) = (file_of(engine), (page * PAGE_BYTES + 8) as u64);
         let mut byte = [0];
@@ -79,7 +79,7 @@ fn file_of(engine: &Engine) -> File {
         })
         .filter_map(|path| Some((fs::metadata(&path).ok()?.ino(), path)))
         .collect();
-    // Whoever maps it may hold a descriptor of its own.
+    // Several descriptors may refer to the same memfd.
     let inodes: HashSet<u64> = found.iter().map(|(inode, _)| *inode).collect();
     assert_eq!(inodes.len(), 1, "one guest, one memory file: {found:?}");
     let mut options = File::options();
@@ -90,16 +90,15 @@ fn file_of(engine: &Engine) -> File {
         .expect("open guest RAM")
 }
 
-/// A switchover gives the moment at which both RAMs stand still: the guest is stopped for good here, and has not begun there.
-/// `proxy` is the one before `second`. Returns how many pages are in use.
+/// Switches over and compares RAM while the guest is paused on both nodes. `proxy` must be in front of `second`.
+/// Returns the number of nonzero pages.
 pub fn switch_over_with_equal_ram(
     first: &Engine,
     second: &Engine,
     proxy: &Proxy,
     generation: u64,
 ) -> usize {
-    // Held open: a busy machine may need longer for all this than the primary waits for the answer, and then it gives its
-    // guest up.
+    // Open the files first. On a busy host, the primary may time out and discard its RAM before the comparison ends.
     let (our_file, their_file) = (file_of(first), file_of(second));
     proxy.withhold_handover_ack();
     let demotion = first.order_later(json!({"command": "demote", "timeout_ms": 90_000}));
@@ -107,10 +106,10 @@ pub fn switch_over_with_equal_ram(
     second.wait_state("handed-over");
     let (ours, theirs) = (Ram::read(&our_file), Ram::read(&their_file));
     ours.must_equal(&theirs, "primary and secondary, in sync");
-    // They do stand still.
+    // Verify that the guest is paused.
     thread::sleep(Duration::from_millis(100));
     ours.must_equal(&Ram::read(&our_file), "a guest that is stopped");
-    // The answer is lost: the guest may run there, so it never runs here again.
+    // The ack is lost. The target may be running the guest, so the source must not resume it.
     proxy.heal();
     let outcome = demotion.join().expect("thread").expect("demote");
     assert_eq!(outcome["demoted"], "discarded");

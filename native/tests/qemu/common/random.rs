@@ -1,4 +1,4 @@
-//! Choices that can be repeated: the seed is printed, and `KEMARI_TEST_SEED` sets it.
+//! Reproducible random numbers. Set `KEMARI_TEST_SEED` to the printed seed to repeat a run.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 pub struct Random(u64);
 
 impl Random {
-    /// A new seed, or the one that was asked for.
+    /// Seeds from `KEMARI_TEST_SEED` or the clock.
     pub fn new() -> Self {
         let seed = std::env::var("KEMARI_TEST_SEED").map_or_else(
             |_| {

@@ -1,4 +1,4 @@
-//! Stands between the engines and keeps what passes, as somebody on the network could.
+//! Records the replication link for replay tests.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::stranger::knock;
 
-/// Carries the bytes between the engines, whatever they mean, and keeps what the caller has said.
+/// A TCP relay that records the bytes sent by the connecting engine.
 pub struct Recorder {
     heard: Arc<Mutex<Vec<u8>>>,
     over: Arc<AtomicBool>,
@@ -47,7 +47,7 @@ impl Recorder {
         }
     }
 
-    /// What it has heard so far.
+    /// The bytes recorded so far.
     pub fn recorded(&self) -> Vec<u8> {
         self.heard.lock().expect("the record").clone()
     }
@@ -62,7 +62,7 @@ impl Drop for Recorder {
     }
 }
 
-/// One direction, until either side ends.
+/// Forwards one direction until either side disconnects.
 fn carry(from: &TcpStream, to: &TcpStream, record: Option<Arc<Mutex<Vec<u8>>>>) {
     let clone = |socket: &TcpStream| socket.try_clone().expect("clone");
     let (mut from, mut to) = (clone(from), clone(to));

@@ -1,4 +1,4 @@
-//! What a guest's display shows, as a VNC viewer sees it (RFC 6143).
+//! Takes screenshots of the guest over VNC (RFC 6143).
 
 use std::io::{BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -12,7 +12,7 @@ const UPDATE_REQUEST: u8 = 3;
 const UPDATE: u8 = 0;
 const PIXEL_BYTES: usize = 4;
 
-/// All pixels at one moment.
+/// A screenshot.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Screen {
     width: usize,
@@ -20,7 +20,7 @@ pub struct Screen {
 }
 
 impl Screen {
-    /// Looks at what the VNC server at `address` shows; `None` if there is none.
+    /// Takes a screenshot. Returns `None` if the connection to `address` fails.
     pub fn look(address: SocketAddr) -> Option<Self> {
         let stream = TcpStream::connect(address).ok()?;
         stream.set_read_timeout(Some(PATIENCE)).expect("timeout");
@@ -43,8 +43,8 @@ impl Screen {
         answers.read_exact(&mut offered)?;
         assert_eq!(offered, [SECURITY_NONE], "no password");
         stream.write_all(&[SECURITY_NONE])?;
-        assert_eq!(take(&mut answers)?, [0; 4], "let in");
-        // Others may look, too.
+        assert_eq!(take(&mut answers)?, [0; 4], "VNC security handshake failed");
+        // Request a shared session.
         stream.write_all(&[1])?;
         let (width, height) = (number(&mut answers)?, number(&mut answers)?);
         let [bits, ..]: [u8; 16] = take(&mut answers)?;
@@ -52,8 +52,8 @@ impl Screen {
         let mut name = vec![0; u32::from_be_bytes(take(&mut answers)?) as usize];
         answers.read_exact(&mut name)?;
 
-        let [wide, high] = [width, height].map(|n| u16::try_from(n).expect("read as such"));
-        // Raw pixels only; all of them.
+        let [wide, high] = [width, height].map(|n| u16::try_from(n).expect("dimension fits in u16"));
+        // Request the full framebuffer in raw encoding.
         stream.write_all(&[SET_ENCODINGS, 0, 0, 1, 0, 0, 0, 0])?;
         stream.write_all(&[UPDATE_REQUEST, 0, 0, 0, 0, 0])?;
         stream.write_all(&[wide.to_be_bytes(), high.to_be_bytes()].concat())?;

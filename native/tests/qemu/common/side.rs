@@ -1,4 +1,4 @@
-//! One side of a connection that passes a proxy, in clear or within TLS; one thread reads it and another writes it.
+//! A plain or TLS connection endpoint that one thread can read while another writes.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -12,19 +12,18 @@ use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
 /// Longest wait for a handshake.
 const HANDSHAKE: Duration = Duration::from_secs(20);
 
-/// One side.
 pub struct Side {
     channel: Mutex<Channel>,
     socket: TcpStream,
 }
 
 impl Side {
-    /// The side of an engine that has called; the key if it speaks TLS.
+    /// Accepts a connection from an engine. Uses TLS if `key` is set.
     pub fn accept(socket: TcpStream, key: Option<Key>) -> io::Result<Self> {
         Self::new(socket, key, secure::accept)
     }
 
-    /// The side of an engine that was called.
+    /// Sets up the client side of a connection to an engine.
     pub fn connect(socket: TcpStream, key: Option<Key>) -> io::Result<Self> {
         Self::new(socket, key, secure::connect)
     }
@@ -64,7 +63,7 @@ impl Side {
         Ok(())
     }
 
-    /// Until it is not `WouldBlock`. The channel is free meanwhile.
+    /// Retries on `WouldBlock`. Releases the channel lock while waiting.
     fn patiently<T>(
         &self,
         flags: PollFlags,
@@ -98,7 +97,7 @@ impl Write for &Side {
     }
 }
 
-/// A connection that leaves from this address.
+/// Connects with `from` as the source address.
 pub fn connect_from(from: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = socket(AddressFamily::INET, SocketType::STREAM, None)?;
     bind(&socket, &SocketAddr::new(from, 0))?;

@@ -1,4 +1,4 @@
-//! Sees every frame of the namespace.
+//! Captures all Ethernet frames in the network namespace.
 
 use std::os::fd::OwnedFd;
 
@@ -10,7 +10,7 @@ use super::GUEST_MACS;
 /// `ETH_P_ALL` in network byte order (packet(7)).
 const EVERY_PROTOCOL: u32 = 0x0003_u16.to_be() as u32;
 
-/// Frames of a while, with what the kernel needs for each.
+/// Receive buffer size, including the kernel's per-frame overhead.
 const BUFFER_BYTES: usize = 128 << 20;
 /// Longest frame that the guest's card sends.
 const FRAME_MAX_BYTES: usize = 70_000;
@@ -21,7 +21,7 @@ pub struct Sniffer {
 }
 
 impl Sniffer {
-    /// Sees frames from now on.
+    /// Starts the capture.
     pub fn new() -> Self {
         let protocol = std::num::NonZero::new(EVERY_PROTOCOL).map(Protocol::from_raw);
         let socket = socket_with(
@@ -31,25 +31,24 @@ impl Sniffer {
             protocol,
         );
         let socket = socket.expect("a packet socket");
-        // Nothing must be lost while nobody asks.
+        // Avoid drops between reads.
         set_socket_recv_buffer_size_force(&socket, BUFFER_BYTES).expect("a large buffer");
         Self { socket }
     }
 
-    /// Frames that left the guest since the last call. One that did not fit the socket's buffer is not counted, but then
-    /// there are many.
+    /// Counts guest frames since the last read. After a buffer overflow, the count is too low but never zero.
     pub fn guest_frames(&self) -> usize {
         self.take_frames().len()
     }
 
-    /// The same, and what was in them. Each is seen on every interface that it passes.
+    /// Returns guest frames since the last read. A frame appears once per interface that it crosses.
     pub fn take_frames(&self) -> Vec<Vec<u8>> {
         let mut frames = self.take_frames_of_all();
         frames.retain(|frame| GUEST_MACS.iter().any(|mac| frame[6..12] == *mac));
         frames
     }
 
-    /// Frames of everybody since the last call.
+    /// Returns frames from all senders since the last read.
     pub fn take_frames_of_all(&self) -> Vec<Vec<u8>> {
         let (mut frames, mut frame) = (Vec::new(), vec![0; FRAME_MAX_BYTES]);
         while let Ok((length, _)) = recv(&self.socket, &mut frame[..], RecvFlags::DONTWAIT) {

@@ -1,4 +1,4 @@
-//! Whoever else calls the second engine.
+//! An unauthorized client of the second engine's sync port.
 
 use std::io::{BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -15,9 +15,9 @@ use uuid::Uuid;
 
 use super::side::{Side, connect_from};
 
-/// The engine of the second node.
+/// The second engine's listening address.
 pub const DOOR: &str = "10.77.2.2:7900";
-/// An address of nobody's.
+/// A source address that belongs to neither node.
 pub const STRANGER: &str = "10.77.2.12";
 
 /// A connection to the second engine's sync port.
@@ -29,7 +29,7 @@ pub fn knock(from: &str) -> TcpStream {
     socket
 }
 
-/// Says something in clear and returns all that is answered.
+/// Sends unencrypted bytes and returns the complete response.
 pub fn shout(words: &[u8]) -> Vec<u8> {
     let mut socket = knock(STRANGER);
     let _ = socket.write_all(words);
@@ -38,7 +38,7 @@ pub fn shout(words: &[u8]) -> Vec<u8> {
     heard
 }
 
-/// A frame as the first of a connection, in clear.
+/// Encodes the first frame of an unencrypted connection.
 pub fn frame(kind: ControlKind, payload: &[u8]) -> Vec<u8> {
     let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
     direction
@@ -49,7 +49,7 @@ pub fn frame(kind: ControlKind, payload: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// What an engine would say of itself: of the guest of this lab, in a generation beyond all others.
+/// A `Hello` for the VM in `spec`, with a higher generation than any test uses.
 pub fn hello(spec: &Value) -> Hello {
     Hello {
         protocol: kemari_engine::wire::limits::PROTOCOL_VERSION,
@@ -69,7 +69,7 @@ pub fn hello(spec: &Value) -> Hello {
     }
 }
 
-/// Introduces itself within TLS with this key, and returns what it is told.
+/// Sends `hello` over TLS with `key` and returns the engine's rejection.
 pub fn introduce(key: &Path, hello: &Hello) -> Result<Refuse, String> {
     let key = Key::read(key).expect("a key");
     let side = Side::connect(knock(STRANGER), Some(key)).map_err(|error| error.to_string())?;
@@ -111,7 +111,7 @@ pub fn introduce(key: &Path, hello: &Hello) -> Result<Refuse, String> {
     say(&mut direction, ControlKind::Hello, &payload)?;
     match hear(&mut reader) {
         Err(outcome) => outcome,
-        Ok(_) => Err("it was let in".to_owned()),
+        Ok(_) => Err("the engine accepted the handshake".to_owned()),
     }
 }
 

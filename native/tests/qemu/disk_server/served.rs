@@ -1,4 +1,4 @@
-//! Disks that are served, on every kind of store.
+//! NBD exports on each type of storage backend.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -14,16 +14,16 @@ use kemari_engine::disk::{Image, Others, Place, Store};
 use serde_json::json;
 use tempfile::TempDir;
 
-/// What is below a disk.
+/// The backend type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Raw,
-    /// A block device, and one with nothing smaller than 4 KiB.
+    /// A loop device with 512-byte sectors. `LargeBlocks` uses 4 KiB sectors.
     Device,
     LargeBlocks,
-    /// A target of iSCSI, before which QEMU's own server is.
+    /// An iSCSI target behind `qemu-nbd`.
     Iscsi,
-    /// A storage daemon reads it.
+    /// A qcow2 image behind `qemu-storage-daemon`.
     Qcow2,
 }
 
@@ -35,7 +35,7 @@ pub const KINDS: [Kind; 5] = [
     Kind::Qcow2,
 ];
 
-/// A disk that is served, with what is below it.
+/// An NBD export and its backend.
 pub struct Served {
     pub folder: TempDir,
     kind: Kind,
@@ -108,7 +108,7 @@ impl Served {
         let store = Store::find(place, read_only).expect("a store");
         store.open(Others::Live).expect("opened");
         let listener = UnixListener::bind(folder.path().join("socket")).expect("a socket");
-        // It ends with this program.
+        // The thread runs until the test process exits.
         thread::spawn(move || {
             for caller in listener.incoming() {
                 serve(&caller.expect("a caller"), &store)
@@ -123,7 +123,7 @@ impl Served {
         }
     }
 
-    /// What is below it, byte by byte.
+    /// Reads the disk contents directly from the backend.
     pub fn content(&self) -> Vec<u8> {
         let [store, plain] = ["store", "content"].map(|name| self.folder.path().join(name));
         if self.kind != Kind::Qcow2 {
@@ -146,12 +146,13 @@ impl Served {
     }
 }
 
-/// Has a file served as people reach a disk that only QEMU can speak to: at `socket`, by a server that speaks iSCSI to its target.
+/// Exports `path` as an iSCSI target, and that target through `qemu-nbd` on `socket`. Users attach storage that needs a
+/// QEMU block driver in the same way.
 fn serve_by_iscsi(path: &Path, socket: &str) -> Vec<Child> {
     let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
     let port = free.expect("a port").port();
     let portal = format!("portal=127.0.0.1:{port}");
-    // Its numbers end there.
+    // tgtd limits control port numbers to 15 bits.
     let control_port = (port % (1 << 15)).to_string();
     let spawn = |program: &str, arguments: &[&str]| {
         let mut command = Command::new(program);
@@ -212,12 +213,12 @@ fn serve_by_iscsi(path: &Path, socket: &str) -> Vec<Child> {
 fn until(condition: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_mins(1);
     while !condition() {
-        assert!(Instant::now() < deadline, "it does not begin");
+        assert!(Instant::now() < deadline, "tgtd or qemu-nbd did not start in time");
         thread::sleep(Duration::from_millis(10));
     }
 }
 
-/// What a command prints; it must succeed.
+/// Runs a command, asserts success and returns its stdout.
 pub fn run(program: &str, arguments: &[&str], input: &str) -> String {
     let mut command = Command::new(program);
     command
@@ -233,7 +234,7 @@ pub fn run(program: &str, arguments: &[&str], input: &str) -> String {
         .expect("written");
     let output = child.wait_with_output().expect("ended");
     let text = String::from_utf8(output.stdout).expect("text");
-    // qemu-io says so, and goes on.
+    // qemu-io prints an error and continues.
     let succeeded = output.status.success() && !text.contains("failed");
     assert!(succeeded, "{program} {arguments:?}: {text}");
     text

@@ -1,4 +1,4 @@
-//! Both directions of one connection.
+//! Forwards one replication connection.
 
 use std::io::{self, BufReader, Write};
 use std::net::{Shutdown, TcpStream};
@@ -15,12 +15,12 @@ use super::frame::{
 use super::{End, Shared};
 use crate::common::side::{Side, connect_from};
 
-/// First byte of a frame that is sent in clear.
+/// First byte of an unencrypted frame.
 const FRAME_BYTE: u8 = b'K';
-/// Room for what one read brings, of whole TLS records.
+/// Read buffer size, large enough for complete TLS records.
 const READ_BYTES: usize = 128 << 10;
 
-/// Both directions of one connection.
+/// Forwards both directions until either side disconnects.
 pub(super) fn carry(
     primary: TcpStream,
     upstream: &str,
@@ -31,7 +31,7 @@ pub(super) fn carry(
     let mut first = [0];
     primary.peek(&mut first)?;
     let key = (first[0] != FRAME_BYTE).then_some(key);
-    // As if it came from the engine itself.
+    // Preserve the primary's source address.
     let from = primary.peer_addr()?.ip();
     let secondary = connect_from(from, upstream.parse().expect("an address"))?;
     let secondary = Side::connect(secondary, key.clone())?;
@@ -130,7 +130,7 @@ fn carry_answers(secondary: &Side, mut primary: &Side, shared: &Shared) -> io::R
     loop {
         let frame = Frame::read(&mut secondary)?;
         shared.wait_while_hushed();
-        // Held while the frame is written, so that nothing slips through once a test has said stop.
+        // Hold the lock during the write, so that no ack passes after a test starts to withhold acks.
         let mut state = shared.lock();
         let withholds = |first| frame.epoch >= first;
         is_mute |= (frame.kind == ACK && state.withhold_acks.is_some_and(withholds))

@@ -1,4 +1,4 @@
-//! Faults, and the trap in which one waits for its transaction.
+//! Injects faults into replication transactions.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -11,38 +11,38 @@ use super::frame::Frame;
 use crate::common::side::Side;
 use crate::common::{PATIENCE, eventually};
 
-/// What can happen to one frame of a transaction.
+/// A fault that affects one frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// One bit of it is flipped; the number says which.
+    /// Flips the bit at this index.
     Flip(usize),
-    /// The connection breaks within it; the number says where.
+    /// Disconnects at this byte offset in the frame.
     Truncate(usize),
-    /// The connection breaks before it.
+    /// Disconnects before the frame.
     Cut,
-    /// It comes twice.
+    /// Duplicates the frame.
     Repeat,
-    /// It never comes.
+    /// Drops the frame.
     Lose,
-    /// The commit of the transaction before comes first.
+    /// Replays the previous commit before the frame.
     Old,
-    /// It comes after the next one.
+    /// Swaps the frame with the next one.
     Swap,
-    /// It is in the node's receive queue, and then the connection to the node is reset.
+    /// Resets the connection once the frame is in the secondary's receive queue.
     Reset,
 }
 
-/// Where it happens.
+/// A scheduled fault.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Trap {
-    /// Whole transactions to let pass before.
+    /// Number of transactions to forward first.
     pub(super) transactions: usize,
-    /// Frames of the transaction to let pass before; its commit is the last that can be hit.
+    /// Number of frames to forward first. The fault hits the commit frame at the latest.
     pub(super) frames: usize,
     pub(super) fault: Fault,
 }
 
-/// What is to happen to the transaction that begins, once the test has had its look at the secondary.
+/// Returns the fault for this transaction, if any. Blocks until the test has inspected the secondary.
 pub(super) fn wait_at_trap(shared: &Shared, epoch: u64) -> Option<(usize, Fault)> {
     let mut state = shared.lock();
     match &mut state.trap {
@@ -59,11 +59,11 @@ pub(super) fn wait_at_trap(shared: &Shared, epoch: u64) -> Option<(usize, Fault)
         .changed
         .wait_timeout_while(state, PATIENCE, |state| !state.release)
         .expect("the proxy's state");
-    assert!(!timeout.timed_out(), "the trap was never sprung");
+    assert!(!timeout.timed_out(), "the test did not call inject_fault in time");
     Some((trap.frames, trap.fault))
 }
 
-/// Lets `fault` happen to `frame`.
+/// Applies `fault` to `frame`.
 pub(super) fn spoil(
     fault: Fault,
     frame: &Frame,
@@ -101,11 +101,12 @@ pub(super) fn spoil(
         }
         Fault::Reset => {
             secondary.write_all(bytes)?;
-            // A reset takes back what has not arrived.
+            // A reset discards undelivered data.
             eventually("the node's kernel has everything", || {
                 (unacknowledged_bytes(secondary.socket()) == 0).then_some(())
             });
-            // Unlike a close, it resets at once, whoever else holds the socket (connect(2)).
+            // Unlike close(2), this resets the connection even if other descriptors refer to the socket. See
+            // connect(2).
             connect_unspec(secondary.socket()).expect("reset");
             broken()
         }

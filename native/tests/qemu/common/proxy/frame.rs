@@ -1,8 +1,8 @@
-//! Frames, as far as the proxy understands them, and what it counts of them.
+//! Minimal frame parsing and traffic counters for the proxy.
 
 use std::io::{self, Read};
 
-/// Kinds of frames that it looks at (`native/src/wire/frame.rs`).
+/// Frame types that the proxy inspects (`native/src/wire/frame.rs`).
 pub(super) const SYNC_BEGIN: u16 = 4;
 pub(super) const BEGIN: u16 = 6;
 pub(super) const OUTPUTS: u16 = 9;
@@ -36,7 +36,7 @@ impl Frame {
         Ok(Self { bytes, kind, epoch })
     }
 
-    /// Whether its payload is not packed.
+    /// Whether the payload is uncompressed.
     pub(super) fn is_plain(&self) -> bool {
         u32::from_le_bytes(field(&self.bytes, 8)) == 0
     }
@@ -46,18 +46,18 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     bytes[at..at + N].try_into().expect("within the header")
 }
 
-/// What the secondary was sent since it was last asked for.
+/// Counters of the traffic to the secondary.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Carried {
     /// Bytes of all frames.
     pub bytes: usize,
-    /// Frames whose payload is packed.
+    /// Compressed frames.
     pub packed: usize,
-    /// Transactions with all of the device state.
+    /// Transactions with a full device state.
     pub whole_device_states: usize,
-    /// Transactions with the changes of the device state.
+    /// Transactions with a device state delta.
     pub changed_device_states: usize,
-    /// Bytes of these changes.
+    /// Total size of those deltas.
     pub changed_device_bytes: usize,
 }
 

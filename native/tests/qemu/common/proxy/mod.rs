@@ -1,4 +1,4 @@
-//! Stands between the engines, understands their frames, and spoils them when it is told to.
+//! A fault-injecting proxy for the replication link.
 
 mod carry;
 mod fault;
@@ -20,18 +20,18 @@ use super::{eventually, key};
 
 pub use self::fault::Fault;
 
-// Switches that tests set one by one.
+// Tests set these flags independently.
 #[allow(clippy::struct_excessive_bools)]
 #[derive(Default)]
 struct State {
     over: bool,
-    /// New connections are hung up on.
+    /// Reject new connections.
     closed: bool,
-    /// Of this epoch and all after it.
+    /// The first epoch whose ack is dropped.
     withhold_acks: Option<u64>,
     outputs: Outputs,
     withhold_handover_ack: bool,
-    /// Whether the guest's end is kept from the secondary, or the secondary's answer to that from the primary.
+    /// The power-off message to drop.
     withhold_end: Option<End>,
     hushed: bool,
     bytes_per_second: Option<u32>,
@@ -50,12 +50,12 @@ struct State {
     connections: Vec<TcpStream>,
 }
 
-/// What one side says when the guest has powered itself off.
+/// A message of the guest power-off exchange.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// The primary: that it has.
+    /// The primary's notification.
     Told,
-    /// The secondary: that it knows.
+    /// The secondary's acknowledgement.
     Acknowledged,
 }
 
@@ -116,12 +116,12 @@ impl Proxy {
         self.shared.lock().closed = false;
     }
 
-    /// Limits the rate of data no more.
+    /// Removes the rate limit.
     pub fn heal_pace(&self) {
         self.shared.lock().bytes_per_second = None;
     }
 
-    /// From here on everything passes.
+    /// Clears all faults.
     pub fn heal(&self) {
         let mut state = self.shared.lock();
         (
@@ -131,7 +131,7 @@ impl Proxy {
         ) = (false, None, false);
         (state.bytes_per_second, state.trap, state.release) = (None, None, true);
         state.withhold_end = None;
-        // A connection that has lost an answer, or was given up, is of no more use.
+        // Close connections that have lost a frame or timed out.
         if state.withheld > 0 || std::mem::take(&mut state.hushed) {
             sever(&mut state);
             state.withheld = 0;
@@ -139,24 +139,24 @@ impl Proxy {
         self.shared.changed.notify_all();
     }
 
-    /// From here on nothing is carried in either direction, and nobody is hung up on; new connections are not let through.
+    /// Stops forwarding in both directions without closing connections. Rejects new connections.
     pub fn hush(&self) {
         let mut state = self.shared.lock();
         (state.hushed, state.closed) = (true, true);
     }
 
-    /// Heartbeats carried so far, in both directions.
+    /// Heartbeats forwarded in both directions.
     pub fn heartbeats(&self) -> usize {
         self.shared.lock().heartbeats
     }
 
-    /// Acks carried so far.
+    /// Number of acks forwarded.
     pub fn acks(&self) -> usize {
         self.shared.lock().acks
     }
 
-    /// No ack of the epoch that comes `after` as many as this is delivered, nor any later one, while data still is; new
-    /// connections are not let through. Returns the last epoch whose ack is.
+    /// Forwards `after` more acks and drops the rest. Still forwards data, but rejects new connections. Returns the
+    /// last epoch whose ack is forwarded.
     pub fn withhold_acks(&self, after: u64) -> u64 {
         let mut state = self.shared.lock();
         let last = state.last_ack + after;
@@ -164,7 +164,7 @@ impl Proxy {
         last
     }
 
-    /// Frames of the guest that the primary has sent, and whose ack it was not given. They must not be compressed.
+    /// Replicated guest frames whose ack has not reached the primary. Requires compression to be off.
     pub fn withheld_outputs(&self) -> HashSet<Vec<u8>> {
         self.shared.lock().outputs.withheld()
     }
@@ -174,18 +174,18 @@ impl Proxy {
         self.shared.lock().withheld
     }
 
-    /// The secondary's answer to the offer of the guest is not delivered.
+    /// Drops the secondary's switchover acknowledgement.
     pub fn withhold_handover_ack(&self) {
         self.shared.lock().withhold_handover_ack = true;
     }
 
-    /// Neither this nor anything that its side says after it is delivered; new connections are not let through.
+    /// Drops this message and all later frames from its sender. Rejects new connections.
     pub fn withhold_end(&self, end: End) {
         let mut state = self.shared.lock();
         (state.withhold_end, state.closed) = (Some(end), true);
     }
 
-    /// Whether the guest has been offered to the secondary.
+    /// Whether the switchover request has been forwarded.
     pub fn offered(&self) -> bool {
         self.shared.lock().offered
     }
@@ -195,17 +195,17 @@ impl Proxy {
         self.shared.lock().bytes_per_second = Some(bytes_per_second);
     }
 
-    /// What was carried since this was last asked for.
+    /// Returns and resets the traffic counters.
     pub fn take_carried(&self) -> Carried {
         std::mem::take(&mut self.shared.lock().carried)
     }
 
-    /// Baselines that have begun.
+    /// Number of initial syncs started.
     pub fn baselines(&self) -> usize {
         self.shared.lock().baselines
     }
 
-    /// Lays a trap: after some whole transactions and some frames of the next one, `fault` happens.
+    /// Schedules `fault` after `transactions` complete transactions and `frames` further frames.
     pub fn lay(&self, transactions: usize, frames: usize, fault: Fault) {
         let mut state = self.shared.lock();
         state.trap = Some(Trap {
@@ -216,15 +216,15 @@ impl Proxy {
         (state.trapped, state.release) = (None, false);
     }
 
-    /// Waits until the transaction that will be hit is about to begin, and says which epoch it is. Nothing of it has been
-    /// delivered; nothing more is, until [`Proxy::spring`].
+    /// Waits for the target transaction and returns its epoch. The proxy holds the entire transaction until
+    /// [`Proxy::inject_fault`].
     pub fn wait_trapped(&self) -> u64 {
         eventually("a transaction reaches the trap", || {
             self.shared.lock().trapped
         })
     }
 
-    /// Lets the fault happen; no new connection is let through after it.
+    /// Injects the scheduled fault and rejects new connections.
     pub fn spring(&self) {
         let before = {
             let mut state = self.shared.lock();
@@ -267,7 +267,7 @@ fn keep_door(listener: &TcpListener, upstream: &str, key: &Key, shared: &Arc<Sha
             continue;
         }
         let (upstream, key, shared) = (upstream.to_owned(), key.clone(), Arc::clone(shared));
-        // One that says nothing must not keep the others waiting.
+        // An idle client must not block other connections.
         thread::spawn(move || {
             let _ = carry(primary, &upstream, key, &shared);
         });
