@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 const folder = fileURLToPath(new URL('../../native/tests/', import.meta.url));
 /** Matches uses of engines, QEMU, network namespaces and guest images. */
 const needsQemu =
-  /\b(?:in_lab|in_guest_lab|guest_image|pc_image|debian_image|protected_pair)\b|common::(?:engine|pair|side)\b|\bGuest::start\b|CARGO_BIN_EXE|qemu-system/;
+  /\b(?:in_lab|in_guest_lab|guest_image|pc_image|debian_image|protected_pair)\b|common::(?:engine|pair|endpoint)\b|\bGuest::start\b|CARGO_BIN_EXE|qemu-system/;
 
 async function engineTests(): Promise<string[]> {
   const files = await readdir(folder);

@@ -41,7 +41,7 @@ export const DEFAULT_SUITE: Suite = {
   description: 'Lint, unit and model tests, and the core guarantees on QEMU and a cluster',
   packages: [...CLUSTER, ...NBD_CLIENTS, 'shellcheck', 'groff-base', 'e2fsprogs'],
   checks: ['lint', 'cargo', 'preload'],
-  qemu: [...modules('output_commit', 'failover', 'swap'), 'disks::replicated_disk_keeps'],
+  qemu: [...modules('output_commit', 'failover', 'role_reversal'), 'disks::replicated_disk_keeps'],
   vitest: ['test/', ...scenarios('failover', 'fencing', 'short-command')],
 };
 
@@ -68,7 +68,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'engine-disks',
     description: "The engine's NBD server, shared and replicated disks, storage back ends",
     packages: [...NBD_CLIENTS, 'nbdkit', 'tgt', 'qemu-block-extra'],
-    qemu: modules('disks', 'disk_server', 'stores'),
+    qemu: modules('disks', 'disk_server', 'storage_backends'),
   },
   {
     name: 'large-guests',

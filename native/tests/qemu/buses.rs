@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::common::client::{Traffic, tell};
-use crate::common::disk::{Ledger, store, stored, with_disk};
+use crate::common::client::{Traffic, guest_command};
+use crate::common::disk::{WriteVerifier, store, stored, with_disk};
 use crate::common::engine::{Engine, pc_spec};
 use crate::common::random::Random;
 use crate::common::shell::{add_to_cmdline, run};
@@ -29,41 +29,44 @@ fn survives(lab: &Lab, cmdline: &str, configure: impl Fn(&mut Value), inspect: i
     let [first, second] = specs.each_ref().map(Engine::start);
     first.promote("cold", 1).expect("cold start");
     first.wait_state("protected");
-    let verify = |writes: &mut Ledger| {
+    let verify = |writes: &mut WriteVerifier| {
         writes.write(30);
         writes.check();
-        assert_eq!(stored(&disk), writes.told);
+        assert_eq!(stored(&disk), writes.confirmed);
         inspect();
     };
-    let mut writes = Ledger::open();
+    let mut writes = WriteVerifier::open();
     let mut traffic = Traffic::start();
     verify(&mut writes);
 
-    writes.ask();
+    writes.request_write();
     thread::sleep(Duration::from_micros(Random::new().below(5000) as u64));
     first.kill();
     second.promote("hot", 2).expect("failover");
-    assert_eq!(writes.hear(), format!("note {}\n", writes.told));
-    writes.told += 1;
+    assert_eq!(writes.read_reply(), format!("note {}\n", writes.confirmed));
+    writes.confirmed += 1;
     verify(&mut writes);
 
     let first = Engine::start(&specs[0]);
     second.wait_state("protected");
     let demote = json!({"command": "demote", "timeout_ms": 60_000, "swap_generation": 3});
-    assert_eq!(second.order(demote).expect("demote")["demoted"], "swapped");
+    assert_eq!(
+        second.command(demote).expect("demote")["demoted"],
+        "swapped"
+    );
     first.wait_state("handed-over");
     first.promote("hot", 3).expect("switchover");
     verify(&mut writes);
-    traffic.flows(20);
+    traffic.wait_progress(20);
     traffic.finish();
 
     let boots = || first.console().matches("READY").count();
     let before = boots();
-    tell("reboot", false);
+    guest_command("reboot", false);
     eventually("the guest reboots", || (boots() > before).then_some(()));
-    verify(&mut Ledger {
-        told: writes.told,
-        ..Ledger::open()
+    verify(&mut WriteVerifier {
+        confirmed: writes.confirmed,
+        ..WriteVerifier::open()
     });
     first.wait_state("protected");
 }

@@ -66,18 +66,21 @@ fn checkpoint_pause_does_not_allocate() {
             staging.copy(|at, into| guest.capture(at, into), &pages, from, most);
             let kind = if from > 0 { &mut large } else { &mut small };
             *kind += usize::from(!pages.is_empty());
-            guest.release().expect("runs on");
+            guest.release().expect("release");
             let after = asked_for();
             assert_eq!(after, before, "epoch {epoch}, {} pages", pages.count());
             staging.read_device_state(&mut guest).expect("a state");
-            guest.confirm_state().expect("all of it");
+            guest.confirm_state().expect("confirm the device state");
             hold.unseal();
             let text = fs::read(console).unwrap_or_default();
             let is_up = String::from_utf8_lossy(&text).contains("READY");
             (is_up && epoch > 100 && outputs > 0 && small > 0 && large > 0).then_some(())
         });
         println!("{small} epochs could be staged, {large} could not");
-        assert!(paused_by > 100, "QEMU reported only {paused_by} STOP events");
+        assert!(
+            paused_by > 100,
+            "QEMU reported only {paused_by} STOP events"
+        );
     });
 }
 
@@ -104,7 +107,7 @@ fn send_excess(
         let mut encoder = direction.encoder(outgoing);
         encoder.sync_pages(1, 1, body, runs);
         let written = outgoing.write_to(&mut io::sink(), body);
-        assert_eq!(written.expect("it takes all"), Progress::Done);
+        assert_eq!(written.expect("write to the sink"), Progress::Done);
         excess -= runs.iter().map(|run| run.pages as usize).sum::<usize>();
         from = next;
     }

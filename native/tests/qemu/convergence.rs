@@ -32,7 +32,7 @@ fn throttling_makes_the_initial_sync_converge() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let mut writer = proxied_spec(lab, 1);
-        let cmdline = writer["machine"]["cmdline"].as_str().expect("words");
+        let cmdline = writer["machine"]["cmdline"].as_str().expect("cmdline");
         writer["machine"]["cmdline"] = json!(format!("{cmdline} kemari.dirty={WRITES}"));
         // Compression would remove almost all of this guest's load from the link.
         writer["tuning"]["compression"] = json!("off");
@@ -41,16 +41,16 @@ fn throttling_makes_the_initial_sync_converge() {
         let first = Engine::start(&writer);
         first.promote("cold", 1).expect("cold");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
 
         // Slow the link once only the working set remains to be copied.
         let mut gated = gated_spec(lab, "gate");
         gated["machine"]["cmdline"] = writer["machine"]["cmdline"].clone();
         let second = Engine::start(&gated);
         eventually("the initial sync reaches the test restore", || {
-            (first.said("the secondary tries the guest's state") > 0).then_some(())
+            (first.log_count("the secondary tries the guest's state") > 0).then_some(())
         });
-        proxy.pace(SLOW);
+        proxy.rate_limit(SLOW);
         // Let the guest dirty its entire working set, which exceeds the socket and proxy buffers.
         thread::sleep(Duration::from_secs(3));
         fs::write(lab.folder().join("gate"), "").expect("open the gate");
@@ -61,9 +61,9 @@ fn throttling_makes_the_initial_sync_converge() {
         assert!(progress["remaining_bytes"].as_u64() > Some(0), "{status}");
         assert!(progress["remaining_seconds"].as_u64() > Some(0), "{status}");
         assert_eq!(status["guest"], "running", "{status}");
-        assert!(first.said("it is braked until it has a replica") > 0);
+        assert!(first.log_count("it is braked until it has a replica") > 0);
         // Throttling delays output but does not buffer it.
-        traffic.flows(5);
+        traffic.wait_progress(5);
         assert_eq!(first.status()["held_packets"], 0);
 
         // Aborting the initial sync removes the throttle.
@@ -71,14 +71,14 @@ fn throttling_makes_the_initial_sync_converge() {
         first.wait_status("solo without sync progress", |status| {
             status["state"] == "solo" && status["sync_progress"].is_null()
         });
-        traffic.flows(200);
+        traffic.wait_progress(200);
 
         // A new initial sync converges on the same slow link.
-        proxy.open_door();
+        proxy.allow_connections();
         first.wait_state("syncing");
         first.wait_state("protected");
-        proxy.heal_pace();
-        traffic.flows(50);
+        proxy.clear_rate_limit();
+        traffic.wait_progress(50);
         second.wait_state("in-sync");
         traffic.finish();
         second.stop();

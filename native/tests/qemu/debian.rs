@@ -104,7 +104,7 @@ fn redis_data_and_connections_survive_failover_with_two_vcpus() {
         assert_eq!(redis.get("last"), "value");
         assert_eq!(web.page(), page);
         first
-            .order(json!({"command": "demote", "timeout_ms": 0}))
+            .command(json!({"command": "demote", "timeout_ms": 0}))
             .expect("parked");
         first.stop();
     });

@@ -1,6 +1,6 @@
 //! Failover with optional devices and firmware.
 
-use crate::common::client::{Traffic, tell};
+use crate::common::client::{Traffic, guest_command};
 use crate::common::engine::{Engine, pc_spec, wait_gone};
 use crate::common::screen::Screen;
 use crate::common::{eventually, in_guest_lab};
@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::sync::Mutex;
 
 /// Runs a guest through failover, resync and reboot. Calls `inspect` after each boot and after the failover.
-fn lives_on(machine: impl Fn(&mut Value) + Sync, looks: impl Fn(&Engine) + Sync) {
+fn assert_survives(machine: impl Fn(&mut Value) + Sync, inspect: impl Fn(&Engine) + Sync) {
     in_guest_lab(|lab| {
         let spec = |node| {
             let mut spec = pc_spec(lab, node);
@@ -20,28 +20,28 @@ fn lives_on(machine: impl Fn(&mut Value) + Sync, looks: impl Fn(&Engine) + Sync)
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
-        traffic.flows(50);
-        looks(&first);
+        traffic.wait_progress(50);
+        inspect(&first);
 
         let orphan = first.qemu_pid();
         first.kill();
         wait_gone(orphan);
         second.promote("hot", 2).expect("hot");
-        traffic.flows(50);
-        looks(&second);
+        traffic.wait_progress(50);
+        inspect(&second);
         let _first = Engine::start(&spec(1));
         second.wait_state("protected");
-        traffic.flows(50);
+        traffic.wait_progress(50);
         traffic.finish();
 
         let boots = second.console().matches("READY").count();
-        tell("reboot", false);
+        guest_command("reboot", false);
         eventually("the guest is up again", || {
             (second.console().matches("READY").count() > boots).then_some(())
         });
         let mut traffic = Traffic::start();
-        traffic.flows(20);
-        looks(&second);
+        traffic.wait_progress(20);
+        inspect(&second);
         second.wait_state("protected");
         traffic.finish();
     });
@@ -49,7 +49,7 @@ fn lives_on(machine: impl Fn(&mut Value) + Sync, looks: impl Fn(&Engine) + Sync)
 
 #[test]
 fn e1000_survives_failover() {
-    lives_on(
+    assert_survives(
         |machine| machine["interfaces"][0]["model"] = json!("e1000"),
         |_| (),
     );
@@ -57,7 +57,7 @@ fn e1000_survives_failover() {
 
 /// Reads from the guest's hardware RNG.
 fn entropy() -> String {
-    let answer = tell("entropy", true);
+    let answer = guest_command("entropy", true);
     let digits = answer.trim_end().strip_prefix("entropy ").expect("entropy");
     assert!(
         digits.len() == 16 && digits.chars().all(|c| c.is_ascii_hexdigit()),
@@ -68,7 +68,7 @@ fn entropy() -> String {
 
 #[test]
 fn virtio_rng_on_q35_survives_failover() {
-    lives_on(
+    assert_survives(
         |machine| {
             machine["type"] = json!("pc-q35-7.2");
             machine["rng"] =
@@ -85,28 +85,28 @@ fn uefi_guest_without_nvram_survives_failover() {
         std::path::Path::new(firmware).is_file(),
         "{firmware} is missing: apt-get install ovmf"
     );
-    lives_on(
+    assert_survives(
         |machine| {
             machine["type"] = json!("pc-q35-7.2");
             machine["firmware"] = json!(firmware);
             machine["memory_mib"] = json!(192);
         },
         |engine| {
-            let said = |what| engine.console().matches(what).count();
-            assert_eq!(said("efi: EFI v2"), said("READY"), "booted by UEFI");
+            let count = |what| engine.console().matches(what).count();
+            assert_eq!(count("efi: EFI v2"), count("READY"), "booted by UEFI");
         },
     );
 }
 
 /// Returns a stable screenshot. Takes the VNC port from the log, because an exiting QEMU may still hold the default.
 fn screen(engine: &Engine) -> Screen {
-    let said = engine.logged("the display can be seen by VNC", "place");
-    let port = said.as_str().and_then(|place| place.rsplit(' ').next());
+    let message = engine.logged("the display can be seen by VNC", "place");
+    let port = message.as_str().and_then(|place| place.rsplit(' ').next());
     let port: u16 = port.and_then(|port| port.parse().ok()).expect("a port");
     let place = SocketAddr::from(([127, 0, 0, 1], port));
     let mut last = None;
     eventually("the display shows the same twice", || {
-        let now = Screen::look(place);
+        let now = Screen::capture(place);
         let same = now.is_some() && now == last;
         last = now;
         same.then(|| last.take()).flatten()
@@ -117,7 +117,7 @@ fn screen(engine: &Engine) -> Screen {
 fn display_contents_survive_failover() {
     // The screenshot from before the failover.
     let shown = Mutex::new(None);
-    lives_on(
+    assert_survives(
         |machine| {
             machine["video"] =
                 json!({"memory_mib": 16, "firmware": "/usr/share/seabios/vgabios-stdvga.bin"});
@@ -133,11 +133,11 @@ fn display_contents_survive_failover() {
                     let before = screen(engine);
                     // Write to video memory. Output commit ensures that the secondary has the change before the reply
                     // arrives.
-                    assert_eq!(tell("screen 60", true), "screen 60\n");
+                    assert_eq!(guest_command("screen 60", true), "screen 60\n");
                     let after = screen(engine);
                     assert_ne!(before, after);
                     assert!(after.lit() > 2000, "{after:?}");
-                    assert_eq!(engine.said("the display can be seen by VNC"), 1);
+                    assert_eq!(engine.log_count("the display can be seen by VNC"), 1);
                     *shown = Some(after);
                 }
                 Some(before) => assert_eq!(screen(engine), before),
@@ -164,7 +164,7 @@ fn extra_qemu_arguments_survive_failover() {
         .iter()
         .flat_map(|&(option, value)| [option, value])
         .collect();
-    lives_on(
+    assert_survives(
         |machine| machine["qemu_arguments"] = json!(words),
         |engine| {
             let path = format!("/proc/{}/cmdline", engine.qemu_pid());

@@ -94,7 +94,7 @@ fn compare_with_a_plain_file(kind: Kind) {
     File::create(&plain)
         .expect("created")
         .set_len(MIB as u64)
-        .expect("as large");
+        .expect("resize");
     let mut random = Random::new();
     let mut script = String::new();
     for number in 0..600 {
@@ -143,18 +143,18 @@ fn compare_with_a_plain_file(kind: Kind) {
 }
 
 /// A backend that records write, zero and flush requests.
-struct Noted<'a> {
+struct RecordingBackend<'a> {
     store: &'a Store,
-    asked: Mutex<Vec<&'static str>>,
+    requests: Mutex<Vec<&'static str>>,
 }
 
-impl Noted<'_> {
-    fn note(&self, what: &'static str) {
-        self.asked.lock().expect("no panic").push(what);
+impl RecordingBackend<'_> {
+    fn record(&self, what: &'static str) {
+        self.requests.lock().expect("no panic").push(what);
     }
 }
 
-impl Medium for Noted<'_> {
+impl Medium for RecordingBackend<'_> {
     fn export(&self) -> Export {
         self.store.export()
     }
@@ -168,17 +168,17 @@ impl Medium for Noted<'_> {
     }
 
     fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
-        self.note("write");
+        self.record("write");
         Medium::write(self.store, offset, data)
     }
 
     fn zero(&self, range: Range<u64>, unmap: bool) -> Result<(), Failure> {
-        self.note("zero");
+        self.record("zero");
         Medium::zero(self.store, range, unmap)
     }
 
     fn flush(&self) -> Result<(), Failure> {
-        self.note("flush");
+        self.record("flush");
         Medium::flush(self.store)
     }
 }
@@ -190,15 +190,15 @@ fn fua_writes_are_flushed_before_the_reply() {
     fs::write(&path, vec![0; MIB]).expect("a store");
     let store = Store::find(Place::Raw(path), false).expect("a store");
     store.open(Others::Live).expect("opened");
-    let noted = Noted {
+    let backend = RecordingBackend {
         store: &store,
-        asked: Mutex::default(),
+        requests: Mutex::default(),
     };
     let listener = UnixListener::bind(&socket).expect("a socket");
     thread::scope(|scope| {
         scope.spawn(|| {
-            let (caller, _) = listener.accept().expect("a caller");
-            serve(&caller, &noted).expect("a client that speaks the protocol");
+            let (caller, _) = listener.accept().expect("accept a client");
+            serve(&caller, &backend).expect("serve the NBD client");
         });
         let socket = socket.display();
         let remote = format!("driver=nbd,server.type=unix,server.path={socket}");
@@ -209,9 +209,9 @@ fn fua_writes_are_flushed_before_the_reply() {
             script,
         );
     });
-    let asked = noted.asked.into_inner().expect("no panic");
+    let requests = backend.requests.into_inner().expect("no panic");
     let wanted = ["write", "flush", "write", "zero", "flush", "write"];
-    assert_eq!(asked[..6], wanted, "{asked:?}");
+    assert_eq!(requests[..6], wanted, "{requests:?}");
 }
 
 /// Opens an image read-write with `qemu-io` and returns its stderr.
@@ -226,8 +226,8 @@ fn opened_by_qemu(path: &Path, format: &str) -> String {
 fn qemu_sees_the_image_lock() {
     for (kind, format) in [(Kind::Raw, "raw"), (Kind::Qcow2, "qcow2")] {
         let served = Served::new(kind, MIB, false);
-        let said = opened_by_qemu(&served.folder.path().join("store"), format);
-        assert!(said.contains("lock"), "{kind:?}: {said}");
+        let output = opened_by_qemu(&served.folder.path().join("store"), format);
+        assert!(output.contains("lock"), "{kind:?}: {output}");
     }
 }
 
@@ -246,8 +246,10 @@ fn locked_image_is_refused_unless_its_owner_is_known_dead() {
         .spawn()
         .expect("installed by `npm test`");
     let mut prompt = [0; 8];
-    let said = other.stdout.as_mut().expect("piped");
-    said.read_exact(&mut prompt).expect("qemu-io opens the image");
+    let output = other.stdout.as_mut().expect("piped");
+    output
+        .read_exact(&mut prompt)
+        .expect("qemu-io opens the image");
 
     let store = Store::find(Place::Raw(path), false).expect("a store");
     let refused = store.open(Others::Live).expect_err("it is in use");
@@ -257,9 +259,7 @@ fn locked_image_is_refused_unless_its_owner_is_known_dead() {
             .contains("in use by another program of this host"),
         "{refused}"
     );
-    store
-        .open(Others::Gone)
-        .expect("stale locks are ignored");
+    store.open(Others::Gone).expect("stale locks are ignored");
     store.close();
 
     drop(other.stdin.take());

@@ -8,8 +8,10 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use crate::common::disk::{ENTRIES, ENTRY_BYTES, Ledger, store, stored, with_copy, with_disk};
-use crate::common::engine::{Engine, Refusal, behind_proxy, spec};
+use crate::common::disk::{
+    ENTRIES, ENTRY_BYTES, WriteVerifier, store, stored, with_disk, with_replicated_disk,
+};
+use crate::common::engine::{CommandError, Engine, behind_proxy, spec};
 use crate::common::proxy::Proxy;
 use crate::common::random::Random;
 use crate::common::{eventually, in_guest_lab};
@@ -21,7 +23,7 @@ fn leave(primary: Engine, secondary: &Engine, is_planned: bool) -> Option<Engine
         primary.kill();
         return None;
     }
-    let demoted = primary.order(json!({"command": "demote", "timeout_ms": 60_000}));
+    let demoted = primary.command(json!({"command": "demote", "timeout_ms": 60_000}));
     assert_eq!(demoted.expect("demote")["demoted"], "handed-over");
     secondary.wait_state("handed-over");
     Some(primary)
@@ -37,11 +39,11 @@ struct Host {
 /// writes may exist only in memory.
 fn moves_from_host_to_host(hosts: &[Host; 2]) {
     let is_strict = hosts[0].spec["tuning"]["flush"] == "strict";
-    let check = |hosts: &[Host], told: usize| {
+    let check = |hosts: &[Host], confirmed: usize| {
         for disk in hosts.iter().flat_map(|host| &host.disks) {
             let what = disk.display();
             assert!(
-                !is_strict || stored(disk) >= told,
+                !is_strict || stored(disk) >= confirmed,
                 "{what} lacks confirmed writes"
             );
         }
@@ -49,31 +51,34 @@ fn moves_from_host_to_host(hosts: &[Host; 2]) {
     let mut random = Random::new();
     let [mut primary, mut secondary] = hosts.each_ref().map(|host| Engine::start(&host.spec));
     primary.promote("cold", 1).expect("cold");
-    let mut ledger = Ledger::open();
+    let mut verifier = WriteVerifier::open();
     // Without a replica, writes reach the disk immediately.
-    ledger.write(20);
+    verifier.write(20);
     check(&hosts[..1], 20);
     for generation in 2..8_u64 {
         primary.wait_state("protected");
-        ledger.write(1 + random.below(200));
-        check(hosts, ledger.told);
-        ledger.ask();
+        verifier.write(1 + random.below(200));
+        check(hosts, verifier.confirmed);
+        verifier.request_write();
         thread::sleep(Duration::from_micros(random.below(20_000) as u64));
         let former = leave(primary, &secondary, generation == 5);
         secondary.promote("hot", generation).expect("hot");
         // TCP retransmits the pending request if necessary. The test does not repeat it.
-        assert_eq!(ledger.hear(), format!("note {}\n", ledger.told));
-        ledger.told += 1;
-        ledger.check();
+        assert_eq!(
+            verifier.read_reply(),
+            format!("note {}\n", verifier.confirmed)
+        );
+        verifier.confirmed += 1;
+        verifier.check();
         // Write while the guest is unprotected.
-        ledger.write(random.below(50));
+        verifier.write(random.below(50));
         let dead = usize::from(generation % 2 == 1);
         let other = former.unwrap_or_else(|| Engine::start(&hosts[dead].spec));
         (primary, secondary) = (secondary, other);
     }
     primary.wait_state("protected");
-    ledger.write(50);
-    ledger.check();
+    verifier.write(50);
+    verifier.check();
     // Buffered writes may still be in progress.
     eventually("the disks of both hosts are equal", || {
         let [one, other] = hosts.each_ref().map(|host| host.disks.iter().map(fs::read));
@@ -98,7 +103,7 @@ fn shared_disk_keeps_confirmed_writes_across_failovers() {
 fn replicated_disk_keeps_confirmed_writes_across_failovers() {
     in_guest_lab(|lab| {
         moves_from_host_to_host(&[1, 2].map(|node| {
-            let (spec, copy) = with_copy(spec(lab, node), lab, node);
+            let (spec, copy) = with_replicated_disk(spec(lab, node), lab, node);
             let disks = vec![copy];
             Host { spec, disks }
         }));
@@ -110,7 +115,7 @@ fn shared_and_replicated_disks_fail_over_together() {
     in_guest_lab(|lab| {
         let store = store(lab);
         moves_from_host_to_host(&[1, 2].map(|node| {
-            let (spec, copy) = with_copy(with_disk(spec(lab, node), &store), lab, node);
+            let (spec, copy) = with_replicated_disk(with_disk(spec(lab, node), &store), lab, node);
             let disks = vec![store.clone(), copy];
             Host { spec, disks }
         }));
@@ -122,7 +127,8 @@ fn memory_flush_survives_a_single_host_failure() {
     in_guest_lab(|lab| {
         let store = store(lab);
         moves_from_host_to_host(&[1, 2].map(|node| {
-            let (mut spec, copy) = with_copy(with_disk(spec(lab, node), &store), lab, node);
+            let (mut spec, copy) =
+                with_replicated_disk(with_disk(spec(lab, node), &store), lab, node);
             spec["tuning"]["flush"] = json!("memory");
             let disks = vec![store.clone(), copy];
             Host { spec, disks }
@@ -139,20 +145,20 @@ fn unacknowledged_writes_do_not_reach_the_disk() {
         let first = Engine::start(&with_disk(behind_proxy(spec(lab, 1), 1), &store));
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
-        let mut ledger = Ledger::open();
-        ledger.write(30);
+        let mut verifier = WriteVerifier::open();
+        verifier.write(30);
         assert_eq!(stored(&store), 30);
         proxy.withhold_acks(0);
-        ledger.ask();
+        verifier.request_write();
         first.wait_status("frozen", |status| status["state"] == "frozen");
         thread::sleep(Duration::from_millis(500));
         assert_eq!(stored(&store), 30, "an early write");
         proxy.heal();
-        assert_eq!(ledger.hear(), "note 30\n");
-        ledger.told += 1;
+        assert_eq!(verifier.read_reply(), "note 30\n");
+        verifier.confirmed += 1;
         assert_eq!(stored(&store), 31);
-        ledger.write(30);
-        ledger.check();
+        verifier.write(30);
+        verifier.check();
     });
 }
 
@@ -164,16 +170,18 @@ fn acquired_disks_are_released_if_no_promotion_follows() {
         let [primary, secondary] = specs.each_ref().map(Engine::start);
         primary.promote("cold", 1).expect("cold");
         primary.wait_state("protected");
-        let mut ledger = Ledger::open();
-        ledger.write(20);
+        let mut verifier = WriteVerifier::open();
+        verifier.write(20);
         primary.kill();
         let take_over = json!({"command": "take-over-disks", "generation": 2});
-        secondary.order(take_over).expect("acquire the disks");
+        secondary.command(take_over).expect("acquire the disks");
         let other = Engine::start(&specs[0]);
         let refusal = other.promote("cold", 3).expect_err("in use");
-        let Refusal { message, .. } = refusal;
+        let CommandError { message, .. } = refusal;
         assert!(message.contains("is in use"), "{message}");
-        eventually("the secondary releases the disks", || other.promote("cold", 3).ok());
+        eventually("the secondary releases the disks", || {
+            other.promote("cold", 3).ok()
+        });
     });
 }
 
@@ -185,26 +193,31 @@ fn parked_guest_survives_a_temporarily_missing_disk() {
         let store = store(lab);
         let engine = Engine::start(&with_disk(spec(lab, 1), &store));
         engine.promote("cold", 1).expect("cold");
-        let mut ledger = Ledger::open();
-        ledger.write(20);
+        let mut verifier = WriteVerifier::open();
+        verifier.write(20);
         let demote = json!({"command": "demote", "timeout_ms": 10_000});
-        assert_eq!(engine.order(demote).expect("demote")["demoted"], "parked");
+        assert_eq!(engine.command(demote).expect("demote")["demoted"], "parked");
         let away = store.with_extension("away");
         fs::rename(&store, &away).expect("renamed");
         let take_over = json!({"command": "take-over-disks", "generation": 2});
-        let Refusal { code, message } = engine.order(take_over.clone()).expect_err("it is away");
+        let CommandError { code, message } = engine
+            .command(take_over.clone())
+            .expect_err("the disk is missing");
         assert_eq!(code, "disk-unavailable", "{message}");
         fs::rename(&away, &store).expect("renamed");
-        engine.order(take_over).expect("it is back");
+        engine
+            .command(take_over)
+            .expect("acquire the restored disk");
         engine.promote("hot", 2).expect("hot");
-        ledger.write(20);
+        verifier.write(20);
     });
 }
 
 #[test]
 fn full_secondary_disk_outdates_the_replica_and_the_guest_continues() {
     in_guest_lab(|lab| {
-        let [(first, _), (second, copy)] = [1, 2].map(|node| with_copy(spec(lab, node), lab, node));
+        let [(first, _), (second, copy)] =
+            [1, 2].map(|node| with_replicated_disk(spec(lab, node), lab, node));
         // Room for a hundred entries.
         let small = lab.folder().join("small");
         fs::create_dir(&small).expect("a folder");
@@ -221,22 +234,22 @@ fn full_secondary_disk_outdates_the_replica_and_the_guest_continues() {
         let mut secondary = Engine::start(&second);
         primary.promote("cold", 1).expect("cold");
         primary.wait_state("protected");
-        let mut ledger = Ledger::open();
-        ledger.write(50);
+        let mut verifier = WriteVerifier::open();
+        verifier.write(50);
         for _ in 0..200 {
-            ledger.ask();
-            ledger.told += 1;
+            verifier.request_write();
+            verifier.confirmed += 1;
         }
         assert_eq!(primary.wait_event("peer-outdated")["generation"], 1);
-        secondary.wait_end();
+        secondary.wait_exit();
         let last = secondary.last_line();
         assert!(last.contains("copy-2 failed after"), "{last}");
         let solo = json!({"command": "enter-solo", "generation": 2});
-        primary.order(solo).expect("it goes on alone");
+        primary.command(solo).expect("enter-solo");
         for number in 50..250 {
-            assert_eq!(ledger.hear(), format!("note {number}\n"));
+            assert_eq!(verifier.read_reply(), format!("note {number}\n"));
         }
-        ledger.check();
+        verifier.check();
     });
 }
 
@@ -245,7 +258,7 @@ fn resync_obeys_its_rate_limit_and_reports_progress() {
     const BYTES: usize = 160 << 20;
     in_guest_lab(|lab| {
         let engines = [1, 2].map(|node| {
-            let (mut spec, copy) = with_copy(spec(lab, node), lab, node);
+            let (mut spec, copy) = with_replicated_disk(spec(lab, node), lab, node);
             fs::write(copy, vec![node; BYTES]).expect("a copy");
             spec["tuning"]["resync_mib_per_s"] = json!(1);
             Engine::start(&spec)
@@ -262,7 +275,7 @@ fn resync_obeys_its_rate_limit_and_reports_progress() {
             "{progress}"
         );
         let faster = json!({"command": "configure", "tuning": {"resync_mib_per_s": 0}});
-        primary.order(faster).expect("configured");
+        primary.command(faster).expect("configured");
         primary.wait_state("protected");
     });
 }

@@ -1,6 +1,6 @@
 //! Delta encoding and compression of checkpoints keep the replica identical to the guest.
 
-use crate::common::client::{Traffic, tell};
+use crate::common::client::{Traffic, guest_command};
 use crate::common::engine::{Engine, proxied_spec};
 use crate::common::proxy::Proxy;
 use crate::common::ram::switch_over_with_equal_ram;
@@ -11,10 +11,14 @@ use serde_json::{Value, json};
 const SLOW_BYTES_PER_SECOND: u32 = 5_000_000;
 
 /// A protected guest whose transactions pass the proxy.
-fn protected(lab: &Lab, compression: &str, pace: Option<u32>) -> (Engine, Engine, Proxy, Traffic) {
+fn protected(
+    lab: &Lab,
+    compression: &str,
+    rate_limit: Option<u32>,
+) -> (Engine, Engine, Proxy, Traffic) {
     let proxy = Proxy::before(2);
-    if let Some(pace) = pace {
-        proxy.pace(pace);
+    if let Some(rate_limit) = rate_limit {
+        proxy.rate_limit(rate_limit);
     }
     let spec = |node| {
         let mut spec = proxied_spec(lab, node);
@@ -35,34 +39,34 @@ fn encoding(engine: &Engine) -> Value {
 fn device_state_is_sent_as_deltas_until_reconnection() {
     in_guest_lab(|lab| {
         let (first, second, proxy, mut traffic) = protected(lab, "off", None);
-        traffic.flows(30);
+        traffic.wait_progress(30);
         for _ in 0..2 {
-            let carried = proxy.take_carried();
-            println!("{carried:?}");
+            let forwarded = proxy.take_forwarded();
+            println!("{forwarded:?}");
             assert!(
-                carried.whole_device_states >= 1,
+                forwarded.whole_device_states >= 1,
                 "a connection must start with a full device state"
             );
-            traffic.flows(100);
-            let carried = proxy.take_carried();
-            println!("{carried:?}");
-            assert!(carried.changed_device_states >= 10);
-            assert_eq!(carried.packed, 0);
-            let whole = carried.whole_device_states;
+            traffic.wait_progress(100);
+            let forwarded = proxy.take_forwarded();
+            println!("{forwarded:?}");
+            assert!(forwarded.changed_device_states >= 10);
+            assert_eq!(forwarded.compressed, 0);
+            let whole = forwarded.whole_device_states;
             assert!(
-                whole * 4 < carried.changed_device_states,
+                whole * 4 < forwarded.changed_device_states,
                 "{whole} full device states"
             );
             // QEMU saves about 50 kB.
-            assert!(carried.changed_device_bytes < carried.changed_device_states * 10_000);
+            assert!(forwarded.changed_device_bytes < forwarded.changed_device_states * 10_000);
             proxy.cut();
             first.wait_state("frozen");
-            proxy.take_carried();
+            proxy.take_forwarded();
             proxy.heal();
             first.wait_state("protected");
         }
         switch_over_with_equal_ram(&first, &second, &proxy, 2);
-        traffic.flows(30);
+        traffic.wait_progress(30);
         traffic.finish();
     });
 }
@@ -71,20 +75,20 @@ fn device_state_is_sent_as_deltas_until_reconnection() {
 fn changing_the_codec_at_run_time_keeps_the_replica_consistent() {
     in_guest_lab(|lab| {
         let (first, second, proxy, mut traffic) = protected(lab, "off", None);
-        assert_eq!(proxy.take_carried().packed, 0);
-        tell("dirty 2000", true);
+        assert_eq!(proxy.take_forwarded().compressed, 0);
+        guest_command("dirty 2000", true);
         for codec in ["lz4", "zstd"] {
             first
-                .order(json!({"command": "configure", "tuning": {"compression": codec}}))
+                .command(json!({"command": "configure", "tuning": {"compression": codec}}))
                 .expect("configure");
             assert_eq!(encoding(&first), codec);
-            traffic.flows(50);
+            traffic.wait_progress(50);
             assert_eq!(encoding(&first), codec);
-            assert!(proxy.take_carried().packed > 5, "{codec}");
+            assert!(proxy.take_forwarded().compressed > 5, "{codec}");
         }
         switch_over_with_equal_ram(&first, &second, &proxy, 2);
         assert_eq!(encoding(&first), Value::Null);
-        traffic.flows(30);
+        traffic.wait_progress(30);
         traffic.finish();
     });
 }
@@ -92,24 +96,24 @@ fn changing_the_codec_at_run_time_keeps_the_replica_consistent() {
 #[test]
 fn slow_link_enables_compression_of_initial_sync_and_checkpoints() {
     in_guest_lab(|lab| {
-        let pace = Some(SLOW_BYTES_PER_SECOND);
-        let (first, second, proxy, mut traffic) = protected(lab, "auto", pace);
-        let baseline = proxy.take_carried();
-        println!("{baseline:?}");
-        assert!(baseline.packed > 0);
-        tell("dirty 500", true);
+        let rate_limit = Some(SLOW_BYTES_PER_SECOND);
+        let (first, second, proxy, mut traffic) = protected(lab, "auto", rate_limit);
+        let initial_sync = proxy.take_forwarded();
+        println!("{initial_sync:?}");
+        assert!(initial_sync.compressed > 0);
+        guest_command("dirty 500", true);
         eventually("checkpoints are compressed", || {
-            traffic.flows(5);
+            traffic.wait_progress(5);
             ["lz4", "zstd"]
                 .contains(&encoding(&first).as_str()?)
                 .then_some(())
         });
-        proxy.take_carried();
-        traffic.flows(20);
-        assert!(proxy.take_carried().packed > 0);
-        proxy.heal_pace();
+        proxy.take_forwarded();
+        traffic.wait_progress(20);
+        assert!(proxy.take_forwarded().compressed > 0);
+        proxy.clear_rate_limit();
         switch_over_with_equal_ram(&first, &second, &proxy, 2);
-        traffic.flows(30);
+        traffic.wait_progress(30);
         traffic.finish();
     });
 }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 /// Expects startup to fail. Returns the exit status, and the error code and message from the last log line.
 fn refused(spec: &Value) -> (i32, String, String) {
     let mut engine = Engine::spawn(spec);
-    let code = engine.wait_end().code().expect("an exit code");
+    let code = engine.wait_exit().code().expect("an exit code");
     let line = engine.last_line();
     let last: Value =
         serde_json::from_str(&line).unwrap_or_else(|error| panic!("{line:?} is not JSON: {error}"));
@@ -21,13 +21,13 @@ fn refused(spec: &Value) -> (i32, String, String) {
 }
 
 /// Like [`refused`], after applying `corrupt` to a valid specification.
-fn refused_with(lab: &Lab, spoil: impl Fn(&mut Value)) -> (i32, String, String) {
+fn refused_with(lab: &Lab, corrupt: impl Fn(&mut Value)) -> (i32, String, String) {
     let mut spec = bare_spec(lab, 1);
-    spoil(&mut spec);
+    corrupt(&mut spec);
     refused(&spec)
 }
 
-fn says(outcome: &(i32, String, String), exit: i32, code: &str, parts: &[&str]) {
+fn assert_error(outcome: &(i32, String, String), exit: i32, code: &str, parts: &[&str]) {
     assert_eq!(
         (outcome.0, outcome.1.as_str()),
         (exit, code),
@@ -47,19 +47,19 @@ fn says(outcome: &(i32, String, String), exit: i32, code: &str, parts: &[&str]) 
 fn a_bad_specification_is_refused_by_field() {
     in_lab(|lab| {
         let outcome = refused_with(lab, |spec| spec["limits"]["hold_bytes"] = json!(1));
-        says(&outcome, 2, "bad-spec", &["limits.hold_bytes is 1"]);
+        assert_error(&outcome, 2, "bad-spec", &["limits.hold_bytes is 1"]);
         let outcome = refused_with(lab, |spec| spec["surprise"] = json!(1));
-        says(
+        assert_error(
             &outcome,
             2,
             "bad-spec",
             &["unknown field `surprise`", "spec.json"],
         );
         let outcome = refused_with(lab, |spec| spec["listen"]["address"] = json!("nowhere"));
-        says(&outcome, 2, "bad-spec", &["IP address"]);
+        assert_error(&outcome, 2, "bad-spec", &["IP address"]);
         let disk = json!([{ "source": { "kind": "local", "path": "/dev/vg/vm1" }, "format": "raw", "read_only": false, "serial": null }]);
         let outcome = refused_with(lab, |spec| spec["machine"]["disks"] = disk.clone());
-        says(
+        assert_error(
             &outcome,
             3,
             "qemu-start",
@@ -90,7 +90,7 @@ fn a_missing_specification_is_named() {
     let text = String::from_utf8_lossy(&output.stderr);
     let last: Value = serde_json::from_str(text.lines().last().expect("a line")).expect("JSON");
     assert_eq!(last["code"], "bad-spec");
-    let message = last["message"].as_str().expect("a sentence");
+    let message = last["message"].as_str().expect("error message");
     assert!(message.contains("/nonexistent/spec.json"), "{message}");
 }
 
@@ -99,7 +99,7 @@ fn unavailable_sync_port_is_reported() {
     in_lab(|lab| {
         let taken = TcpListener::bind("10.77.2.1:7900").expect("bind");
         let outcome = refused(&bare_spec(lab, 1));
-        says(
+        assert_error(
             &outcome,
             3,
             "port-taken",
@@ -107,7 +107,7 @@ fn unavailable_sync_port_is_reported() {
         );
         drop(taken);
         let outcome = refused_with(lab, |spec| spec["listen"]["address"] = json!("10.99.9.9"));
-        says(
+        assert_error(
             &outcome,
             3,
             "port-taken",
@@ -124,7 +124,7 @@ fn a_sync_key_that_cannot_be_used_is_named_with_the_remedy() {
         let chmod = |mode| fs::set_permissions(&key, fs::Permissions::from_mode(mode));
         chmod(0o640).expect("chmod");
         let outcome = refused(&bare_spec(lab, 1));
-        says(
+        assert_error(
             &outcome,
             3,
             "bad-key",
@@ -134,12 +134,12 @@ fn a_sync_key_that_cannot_be_used_is_named_with_the_remedy() {
         let secret = fs::read_to_string(&key).expect("the key");
         fs::write(&key, secret.replace("PRIVATE", "PUBLIC")).expect("write");
         let outcome = refused(&bare_spec(lab, 1));
-        says(&outcome, 3, "bad-key", &[path, "is no sync key"]);
+        assert_error(&outcome, 3, "bad-key", &[path, "is no sync key"]);
         let line = secret.lines().nth(1).expect("a line");
         assert!(!outcome.2.contains(line), "the key is shown");
         fs::remove_file(&key).expect("remove");
         let outcome = refused(&bare_spec(lab, 1));
-        says(&outcome, 3, "bad-key", &[path, "kemari keygen"]);
+        assert_error(&outcome, 3, "bad-key", &[path, "kemari keygen"]);
         // Plain transport needs no key.
         let engine = Engine::start(&plain(bare_spec(lab, 1)));
         assert_eq!(engine.status()["transport"], "plain");
@@ -153,7 +153,7 @@ fn unavailable_bridge_or_tap_device_is_reported() {
         let outcome = refused_with(lab, |spec| {
             spec["machine"]["interfaces"][0]["bridge"] = json!("br9");
         });
-        says(
+        assert_error(
             &outcome,
             3,
             "no-network",
@@ -161,7 +161,7 @@ fn unavailable_bridge_or_tap_device_is_reported() {
         );
         ip("link add kt1 type bridge");
         let outcome = refused(&bare_spec(lab, 1));
-        says(&outcome, 3, "no-network", &["kt1", "in use"]);
+        assert_error(&outcome, 3, "no-network", &["kt1", "in use"]);
     });
 }
 
@@ -171,7 +171,7 @@ fn a_second_engine_of_the_same_node_is_refused_and_leaves_the_first_alone() {
         let spec = bare_spec(lab, 1);
         let first = Engine::start(&spec);
         let mut second = Engine::spawn_beside(&spec);
-        assert_eq!(second.wait_end().code(), Some(3));
+        assert_eq!(second.wait_exit().code(), Some(3));
         assert!(second.last_line().contains("port-taken"));
         assert_eq!(first.status()["state"], "empty");
         first.stop();
@@ -186,10 +186,10 @@ fn occupied_control_socket_path_is_reported() {
         let mut spec = bare_spec(lab, 1);
         spec["control_socket"] = json!(place);
         let mut engine = Engine::spawn_beside(&spec);
-        assert_eq!(engine.wait_end().code(), Some(3));
+        assert_eq!(engine.wait_exit().code(), Some(3));
         let last: Value = serde_json::from_str(&engine.last_line()).expect("JSON");
         assert_eq!(last["code"], "no-control-socket");
-        let message = last["message"].as_str().expect("a sentence");
+        let message = last["message"].as_str().expect("error message");
         assert!(message.contains("n1-socket"), "{message}");
         assert_eq!(fs::read_to_string(&place).expect("still there"), "precious");
     });
@@ -201,7 +201,7 @@ fn a_preload_library_that_is_missing_is_named() {
         let outcome = refused_with(lab, |spec| {
             spec["preload"] = json!("/nonexistent/preload.so");
         });
-        says(&outcome, 3, "qemu-start", &["/nonexistent/preload.so"]);
+        assert_error(&outcome, 3, "qemu-start", &["/nonexistent/preload.so"]);
     });
 }
 
@@ -211,15 +211,15 @@ fn qemu_startup_errors_are_passed_on() {
         let outcome = refused_with(lab, |spec| {
             spec["machine"]["type"] = json!("pc-nonexistent-1");
         });
-        says(&outcome, 3, "qemu-start", &["unsupported machine type"]);
+        assert_error(&outcome, 3, "qemu-start", &["unsupported machine type"]);
         let outcome = refused_with(lab, |spec| {
             spec["machine"]["qemu"] = json!("/nonexistent/qemu");
         });
-        says(&outcome, 3, "qemu-start", &["/nonexistent/qemu"]);
+        assert_error(&outcome, 3, "qemu-start", &["/nonexistent/qemu"]);
         let outcome = refused_with(lab, |spec| {
             spec["machine"]["firmware"] = json!("/nonexistent/bios.bin");
         });
-        says(&outcome, 3, "qemu-start", &["/nonexistent/bios.bin"]);
+        assert_error(&outcome, 3, "qemu-start", &["/nonexistent/bios.bin"]);
     });
 }
 
@@ -233,7 +233,7 @@ fn a_device_whose_state_cannot_be_saved_is_refused_by_name() {
             ("qemu_arguments", json!(["-device", "nvme,serial=1"])),
         ] {
             let outcome = refused_with(lab, |spec| spec["machine"][field] = value.clone());
-            says(&outcome, 3, "qemu-start", &["nvme is not migratable"]);
+            assert_error(&outcome, 3, "qemu-start", &["nvme is not migratable"]);
         }
     });
 }
@@ -265,7 +265,7 @@ fn device_with_unreplicated_memory_is_refused() {
             let words: Vec<&str> = device.split(' ').collect();
             for (field, value) in [("qemu", json!(qemu)), ("qemu_arguments", json!(words))] {
                 let outcome = refused_with(lab, |spec| spec["machine"][field] = value.clone());
-                says(&outcome, 3, "qemu-start", &parts);
+                assert_error(&outcome, 3, "qemu-start", &parts);
             }
         }
     });
@@ -288,7 +288,7 @@ fn machine_type_alias_is_refused_with_its_versioned_name() {
                 .and_then(|line| line.split("(alias of ").nth(1)?.strip_suffix(')'))
                 .expect("an alias");
             let outcome = refused_with(lab, |spec| spec["machine"]["type"] = json!(alias));
-            says(
+            assert_error(
                 &outcome,
                 3,
                 "qemu-start",
@@ -323,7 +323,7 @@ fn accelerator_selection_and_fallback_are_reported() {
     in_lab(|lab| {
         if !has_kvm {
             let outcome = refused_with(lab, |spec| spec["machine"]["accel"] = json!("kvm"));
-            says(&outcome, 3, "no-kvm", &["KVM cannot be used", "\"auto\""]);
+            assert_error(&outcome, 3, "no-kvm", &["KVM cannot be used", "\"auto\""]);
         }
         let mut spec = bare_spec(lab, 1);
         spec["machine"]["accel"] = json!("auto");
@@ -338,7 +338,7 @@ fn accelerator_selection_and_fallback_are_reported() {
             assert_eq!(status["accel"], "tcg");
             let reason = status["accel_reason"].as_str().expect("a reason");
             assert!(reason.contains("KVM cannot be used"), "{reason}");
-            assert!(engine.said("the guest runs in software") > 0);
+            assert!(engine.log_count("the guest runs in software") > 0);
         }
         engine.stop();
     });

@@ -1,6 +1,6 @@
 //! The guest life cycle across failovers and switchovers.
 
-use crate::common::client::{Flood, Traffic, connect, tell};
+use crate::common::client::{Flood, Traffic, connect, guest_command};
 use crate::common::engine::{Engine, spec, wait_gone};
 use crate::common::{eventually, in_guest_lab};
 use serde_json::json;
@@ -12,7 +12,7 @@ fn guest_survives_failover_and_switchover_then_reboots_and_powers_off() {
         assert_eq!(first.promote("cold", 1).expect("cold")["promoted"], "cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
-        traffic.flows(100);
+        traffic.wait_progress(100);
 
         // Check the total and per-phase pause statistics, then reset them.
         let parts = first.wait_status("pauses by parts", |status| {
@@ -25,7 +25,7 @@ fn guest_survives_failover_and_switchover_then_reboots_and_powers_off() {
             parts["pause_parts_us"]["save"]["max"].as_u64() <= most,
             "{parts}"
         );
-        let since = first.order(json!({"command": "restart-statistics"}));
+        let since = first.command(json!({"command": "restart-statistics"}));
         assert_eq!(since.expect("restarted"), json!({}));
         first.wait_status("pauses since then", |status| {
             status["pause_us"]["p50"].as_u64() > Some(0)
@@ -39,36 +39,36 @@ fn guest_survives_failover_and_switchover_then_reboots_and_powers_off() {
         let stale = second.promote("hot", 1).expect_err("the same generation");
         assert_eq!(stale.code, "stale-generation");
         assert_eq!(second.promote("hot", 2).expect("hot")["promoted"], "hot");
-        traffic.flows(100);
+        traffic.wait_progress(100);
         assert_eq!(second.status()["generation"], 2);
 
         // The failed node returns as an empty secondary and resyncs.
         let first = Engine::start(&spec(lab, 1));
         second.wait_state("protected");
-        traffic.flows(50);
+        traffic.wait_progress(50);
 
         // Switch back to the first node.
-        let demoted = second.order(json!({"command": "demote", "timeout_ms": 60_000}));
+        let demoted = second.command(json!({"command": "demote", "timeout_ms": 60_000}));
         assert_eq!(demoted.expect("demote")["demoted"], "handed-over");
         first.wait_state("handed-over");
         first.promote("hot", 3).expect("promote");
-        traffic.flows(50);
+        traffic.wait_progress(50);
         let status = first.wait_state("protected");
         assert!(
             status["promotion_us"]["total"].as_u64() > Some(0),
             "{status}"
         );
-        traffic.flows(50);
+        traffic.wait_progress(50);
         traffic.finish();
 
         // The promoted guest reboots from its firmware, and stays protected.
         let boots = first.console().matches("READY").count();
-        tell("reboot", false);
+        guest_command("reboot", false);
         eventually("the guest is up again", || {
             (first.console().matches("READY").count() > boots).then_some(())
         });
         let mut traffic = Traffic::start();
-        traffic.flows(50);
+        traffic.wait_progress(50);
         first.wait_status("protected, and the guest runs", |status| {
             status["state"] == "protected" && status["guest"] == "running"
         });
@@ -86,7 +86,7 @@ fn guest_survives_failover_and_switchover_then_reboots_and_powers_off() {
         assert_eq!(refusal.code, "replica-incomplete");
         drop(busy);
 
-        let demoted = first.order(json!({"command": "demote", "timeout_ms": 5000}));
+        let demoted = first.command(json!({"command": "demote", "timeout_ms": 5000}));
         assert_eq!(demoted.expect("demote")["demoted"], "discarded");
         first.wait_state("empty");
         first.stop();

@@ -20,18 +20,21 @@ fn floor_benchmark_serves_traffic_and_reports_pause_times() {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
-            .expect("it starts");
+            .expect("start the benchmark");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
         let mut orders = measure.stdin.take().expect("a pipe");
-        orders.write_all(b"\n").expect("asked");
+        orders.write_all(b"\n").expect("send the request");
         let mut line = String::new();
         let answers = measure.stdout.take().expect("a pipe");
         BufReader::new(answers)
             .read_line(&mut line)
             .expect("answered");
         let found: Value = serde_json::from_str(&line).expect("JSON");
-        assert!(found["whole"]["p50_us"].as_u64() > Some(0), "{found}");
+        assert!(
+            found["confirm the device state"]["p50_us"].as_u64() > Some(0),
+            "{found}"
+        );
         for part in ["stop", "save", "cont"] {
             assert!(found["parts"][part]["p99_us"].is_u64(), "{found}");
         }

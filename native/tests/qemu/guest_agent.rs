@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::common::engine::{Engine, behind_proxy, spec};
 use crate::common::pair::Pair;
 use crate::common::proxy::Proxy;
-use crate::common::{Lab, PATIENCE, eventually, in_guest_lab, shell};
+use crate::common::{Lab, WAIT_TIMEOUT, eventually, in_guest_lab, shell};
 
 fn socket(lab: &Lab, node: u8) -> PathBuf {
     lab.folder().join(format!("n{node}/guest-agent.sock"))
@@ -40,7 +40,9 @@ fn connect(lab: &Lab, node: u8) -> UnixStream {
     let client = eventually("the guest agent socket", || {
         UnixStream::connect(socket(lab, node)).ok()
     });
-    client.set_read_timeout(Some(PATIENCE)).expect("timeout");
+    client
+        .set_read_timeout(Some(WAIT_TIMEOUT))
+        .expect("timeout");
     client
 }
 
@@ -56,8 +58,8 @@ fn increment(mut client: &UnixStream) {
 }
 
 fn switch_over(from: &Engine, to: &Engine, generation: u64) {
-    let order = json!({"command": "demote", "timeout_ms": 60_000, "swap_generation": generation});
-    assert_eq!(from.order(order).expect("demote")["demoted"], "swapped");
+    let command = json!({"command": "demote", "timeout_ms": 60_000, "swap_generation": generation});
+    assert_eq!(from.command(command).expect("demote")["demoted"], "swapped");
     to.promote("hot", generation).expect("promote");
 }
 
@@ -85,7 +87,9 @@ fn a_reply_waits_for_its_ack_and_a_failover_repeats_nothing() {
             .expect("timeout");
         let silence = client.read(&mut [0]).expect_err("no reply before its ack");
         assert_eq!(silence.kind(), ErrorKind::WouldBlock);
-        client.set_read_timeout(Some(PATIENCE)).expect("timeout");
+        client
+            .set_read_timeout(Some(WAIT_TIMEOUT))
+            .expect("timeout");
         proxy.heal();
         expect_reply(&client, "2\n");
 
@@ -140,7 +144,7 @@ fn a_busy_channel_survives_role_reversals_and_a_failover() {
             .bytes()
             .map(|byte| byte.expect("a reply"));
         assert_eq!(bytes.find(|&byte| byte != b'x'), Some(b'!'));
-        pair.traffic.flows(20);
+        pair.traffic.wait_progress(20);
         pair.traffic.finish();
     });
 }
@@ -152,7 +156,7 @@ fn shut_down(lab: &Lab, agent: &str) -> Engine {
     start_agent(agent);
     let _idle_client = connect(lab, 1);
     pair.first
-        .order(json!({"command": "agent-shutdown"}))
+        .command(json!({"command": "agent-shutdown"}))
         .expect("agent-shutdown");
     pair.first.wait_state("ended");
     pair.first
@@ -164,12 +168,12 @@ fn the_agent_shuts_the_guest_down() {
         let agent = r#"read -r sync; printf '\377{"return": %s}\n' $(echo "$sync" | tr -cd 0-9)
             read -r command; case $command in *guest-shutdown*) poweroff -f; esac"#;
         let engine = shut_down(lab, agent);
-        assert_eq!(engine.said("the guest agent accepted"), 1);
-        assert_eq!(engine.said("ACPI power button"), 0);
+        assert_eq!(engine.log_count("the guest agent accepted"), 1);
+        assert_eq!(engine.log_count("ACPI power button"), 0);
     });
 }
 
 #[test]
 fn a_shutdown_falls_back_to_acpi_without_a_running_agent() {
-    in_guest_lab(|lab| assert_eq!(shut_down(lab, "true").said("ACPI power button"), 1));
+    in_guest_lab(|lab| assert_eq!(shut_down(lab, "true").log_count("ACPI power button"), 1));
 }

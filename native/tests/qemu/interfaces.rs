@@ -57,8 +57,8 @@ fn both_nics_buffer_output_and_survive_failover() {
         first.wait_state("protected");
         let mut traffic = Traffic::start();
         let flood = Flood::on(connect_at(SECOND, 7));
-        traffic.flows(50);
-        flood.flows(100_000);
+        traffic.wait_progress(50);
+        flood.wait_progress(100_000);
 
         // Repeat until the unacknowledged output includes frames from both NICs.
         let both_were_held = (0..10).any(|_| {
@@ -72,8 +72,8 @@ fn both_nics_buffer_output_and_survive_failover() {
             thread::sleep(WATCH);
             assert_eq!(seen(&sniffer), [0, 0], "early output");
             proxy.heal();
-            traffic.flows(50);
-            flood.flows(100_000);
+            traffic.wait_progress(50);
+            flood.wait_progress(100_000);
             first.wait_state("protected");
             GUEST_MACS
                 .iter()
@@ -87,8 +87,8 @@ fn both_nics_buffer_output_and_survive_failover() {
         wait_gone(orphan);
         seen(&sniffer);
         second.promote("hot", 2).expect("hot");
-        traffic.flows(50);
-        flood.flows(100_000);
+        traffic.wait_progress(50);
+        flood.wait_progress(100_000);
         let after = seen(&sniffer);
         assert!(after.iter().all(|frames| *frames > 0), "{after:?}");
         flood.settle();
@@ -119,7 +119,7 @@ fn segmentation_offload_works_before_and_after_failover() {
         first.wait_state("protected");
         let flood = Flood::start();
         let both_are_long = || {
-            flood.flows(5_000_000);
+            flood.wait_progress(5_000_000);
             longest(&sniffer)
                 .iter()
                 .all(|&bytes| bytes > WIRE_MAX_BYTES)
@@ -146,7 +146,7 @@ fn secondary_exits_with_an_error_when_its_tap_device_is_deleted() {
             .expect("a TAP device");
         let mut second = Engine::start(&spec);
         ip(&format!("link del {tap}"));
-        assert!(!second.wait_end().success());
+        assert!(!second.wait_exit().success());
         let last_line = second.last_line();
         assert!(last_line.contains("TAP device"), "{last_line}");
     });

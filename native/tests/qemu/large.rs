@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use crate::common::engine::{Engine, spec};
 use crate::common::guest::{emulated, track};
-use crate::common::pair::survives_while_it_writes;
-use crate::common::{Lab, PATIENCE, alone_in_guest_lab, available_mib, eventually, skip};
+use crate::common::pair::assert_failover_under_load;
+use crate::common::{Lab, WAIT_TIMEOUT, alone_in_guest_lab, available_mib, eventually, skip};
 use kemari_engine::guest::pages::PageSet;
 use kemari_engine::guest::{AfterSave, Guest};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
@@ -27,7 +27,7 @@ const DIRTY_PAGES_PER_SECOND: usize = 2000;
 const HOT_PAGES_MAX: usize = (1 << 22) / 16;
 
 /// A guest and a RAM replica that is updated from its dirty pages.
-struct Followed {
+struct TrackedGuest {
     guest: Guest,
     /// Starts zeroed. Only written pages are resident.
     replica: Vec<u8>,
@@ -35,7 +35,7 @@ struct Followed {
     state: Vec<u8>,
 }
 
-impl Followed {
+impl TrackedGuest {
     /// Takes a checkpoint and returns the number of dirty pages.
     fn checkpoint(&mut self) -> usize {
         self.guest
@@ -68,7 +68,7 @@ impl Followed {
     }
 
     /// Pauses the guest and asserts that the tracker missed no write.
-    fn must_lack_nothing(&mut self) {
+    fn assert_replica_matches(&mut self) {
         self.guest.pause().expect("pause");
         self.dirty.clear();
         self.guest
@@ -105,47 +105,47 @@ fn tracker_finds_all_writes_in_16_gib_and_scans_only_hot_pages() {
             json!(format!("{cmdline} kemari.dirty={DIRTY_PAGES_PER_SECOND}"));
         let (guest, spec) = emulated(lab, &spec);
         let pages = guest.pages();
-        let mut followed = Followed {
+        let mut tracked = TrackedGuest {
             guest,
             replica: vec![0; pages * PAGE_BYTES],
             dirty: PageSet::new(pages),
             state: vec![0; DEVICE_STATE_MAX_BYTES],
         };
-        track(&mut followed.guest);
-        for page in followed.differing() {
-            followed.dirty.insert(page..page + 1);
+        track(&mut tracked.guest);
+        for page in tracked.differing() {
+            tracked.dirty.insert(page..page + 1);
         }
-        followed.capture();
+        tracked.capture();
 
-        followed.guest.resume().expect("boot");
+        tracked.guest.resume().expect("boot");
         let console = &spec.machine.console_log;
         let mut seen = 0;
         eventually("the guest is up", || {
-            seen += followed.checkpoint();
+            seen += tracked.checkpoint();
             thread::sleep(Duration::from_millis(50));
             let text = fs::read(console).unwrap_or_default();
             String::from_utf8_lossy(&text)
                 .contains("READY")
                 .then_some(())
         });
-        let hot_pages = |followed: &Followed| followed.guest.hot_pages().expect("page tables");
-        println!("booted: {seen} pages, {} hot", hot_pages(&followed));
-        followed.must_lack_nothing();
+        let hot_pages = |tracked: &TrackedGuest| tracked.guest.hot_pages().expect("page tables");
+        println!("booted: {seen} pages, {} hot", hot_pages(&tracked));
+        tracked.assert_replica_matches();
 
         // Pages written only during boot become cold while the workload continues.
-        let mut looks = 0;
+        let mut scans = 0;
         eventually("the hot set shrinks", || {
             thread::sleep(Duration::from_millis(5));
-            seen = followed.checkpoint();
-            looks += 1;
-            (looks > 300 && seen > 0 && hot_pages(&followed) < HOT_PAGES_MAX).then_some(())
+            seen = tracked.checkpoint();
+            scans += 1;
+            (scans > 300 && seen > 0 && hot_pages(&tracked) < HOT_PAGES_MAX).then_some(())
         });
-        let hot = hot_pages(&followed);
+        let hot = hot_pages(&tracked);
         println!(
-            "after {looks} checkpoints within {PATIENCE:?}: {seen} pages, {hot} hot of {pages}"
+            "after {scans} checkpoints within {WAIT_TIMEOUT:?}: {seen} pages, {hot} hot of {pages}"
         );
         assert!(hot > 0, "the working set must stay hot");
-        followed.must_lack_nothing();
+        tracked.assert_replica_matches();
     });
 }
 
@@ -167,6 +167,6 @@ fn guest_with_16_gib_survives_failover() {
                 is_protected(status) || copied(status) != before
             });
         }
-        survives_while_it_writes(first, &second);
+        assert_failover_under_load(first, &second);
     });
 }

@@ -10,7 +10,9 @@ use crate::common::engine::{Engine, plain, proxied_spec, spec};
 use crate::common::pair::{Pair, refusals};
 use crate::common::proxy::Proxy;
 use crate::common::recorder::Recorder;
-use crate::common::stranger::{STRANGER, frame, hello, introduce, knock, shout};
+use crate::common::unauthorized::{
+    CLIENT_ADDRESS, connect_sync_port, frame, handshake, hello, send_plain,
+};
 use crate::common::{OnDrop, eventually, in_guest_lab, key};
 use kemari_engine::wire::limits::PROTOCOL_VERSION;
 use kemari_engine::wire::{ControlKind, Half};
@@ -23,45 +25,53 @@ fn unauthorized_clients_are_refused_and_logged_once() {
         let ours = spec(lab, 2);
         let mut pair = Pair::start(&spec(lab, 1), &ours);
         assert_eq!(pair.first.status()["transport"], "tls");
-        assert!(pair.first.said("the link to the other host is encrypted") > 0);
+        assert!(
+            pair.first
+                .log_count("the link to the other host is encrypted")
+                > 0
+        );
 
         // Unencrypted connections with the current and other protocol versions.
-        let heard = shout(&frame(ControlKind::Call, Half::random().payload()));
-        assert!(contains(&heard, "plain TCP and the other to TLS"));
+        let received = send_plain(&frame(ControlKind::Call, Half::random().payload()));
+        assert!(contains(&received, "plain TCP and the other to TLS"));
         for version in [1, 2, PROTOCOL_VERSION - 1, PROTOCOL_VERSION + 1, 999] {
             let mut old = frame(ControlKind::Hello, b"{}");
             old[4..6].copy_from_slice(&version.to_le_bytes());
-            let heard = shout(&old);
+            let received = send_plain(&old);
             assert!(contains(
-                &heard,
+                &received,
                 &format!("version {version} of the protocol")
             ));
         }
-        pair.goes_on();
+        pair.assert_replicating();
 
         // A different protocol, and an invalid TLS handshake.
-        assert_eq!(shout(b"GET / HTTP/1.1\r\n\r\n"), b"");
-        shout(&[0x16, 3, 1, 0, 4, 1, 0, 0, 0]);
-        pair.goes_on();
+        assert_eq!(send_plain(b"GET / HTTP/1.1\r\n\r\n"), b"");
+        send_plain(&[0x16, 3, 1, 0, 4, 1, 0, 0, 0]);
+        pair.assert_replicating();
 
         // Repeated attempts with the wrong key.
         let foreign = lab.folder().join("foreign.key");
         key::write(&foreign);
         for _ in 0..5 {
-            let error = introduce(&foreign, &hello(&ours)).expect_err("a foreign key");
+            let error = handshake(&foreign, &hello(&ours)).expect_err("a foreign key");
             assert!(error.contains("copy the key file"), "{error}");
         }
-        pair.goes_on();
+        pair.assert_replicating();
 
         // The correct key with a different resource, VM or machine configuration.
         let key = key::of_this_lab();
         let mut other = hello(&ours);
         other.resource = "vm2".to_owned();
         for _ in 0..4 {
-            introduce(&key, &other).expect("a refusal");
+            handshake(&key, &other).expect("a refusal");
         }
-        let refuse = introduce(&key, &other).expect("a refusal");
-        assert_eq!(pair.second.said("n7 was refused"), 1, "said once");
+        let refuse = handshake(&key, &other).expect("a refusal");
+        assert_eq!(
+            pair.second.log_count("n7 was refused"),
+            1,
+            "must be logged once"
+        );
         assert!(
             refuse
                 .message
@@ -69,23 +79,27 @@ fn unauthorized_clients_are_refused_and_logged_once() {
         );
         let mut other = hello(&ours);
         other.vm_uuid = Uuid::from_u128(3);
-        let refuse = introduce(&key, &other).expect("a refusal");
+        let refuse = handshake(&key, &other).expect("a refusal");
         assert!(refuse.message.contains("the VM's uuid is"));
-        let refuse = introduce(&key, &hello(&ours)).expect("a refusal");
+        let refuse = handshake(&key, &hello(&ours)).expect("a refusal");
         assert!(refuse.message.contains("would not run the same machine"));
         for kind in ["transport", "version", "tls", "key"] {
-            eventually(&format!("{kind} is said"), || {
+            eventually(&format!("{kind} is logged"), || {
                 (refusals(&pair.second, kind) > 0).then_some(())
             });
-            assert_eq!(refusals(&pair.second, kind), 1, "{kind} is said once");
+            assert_eq!(
+                refusals(&pair.second, kind),
+                1,
+                "{kind} must be logged once"
+            );
         }
-        pair.goes_on();
+        pair.assert_replicating();
 
         // The key must not appear in logs or command lines.
         let text = fs::read_to_string(&key).expect("the key");
         let secret = text.lines().nth(1).expect("a line");
         for engine in [&pair.first, &pair.second] {
-            assert_eq!(engine.said(secret), 0);
+            assert_eq!(engine.log_count(secret), 0);
             let words = fs::read_to_string(format!("/proc/{}/cmdline", engine.pid()));
             assert!(!words.expect("a process").contains(secret));
         }
@@ -93,8 +107,8 @@ fn unauthorized_clients_are_refused_and_logged_once() {
     });
 }
 
-fn contains(heard: &[u8], words: &str) -> bool {
-    let text = String::from_utf8_lossy(heard);
+fn contains(received: &[u8], words: &str) -> bool {
+    let text = String::from_utf8_lossy(received);
     assert!(text.contains(words), "{words:?} is not in {text:?}");
     true
 }
@@ -109,23 +123,26 @@ fn replayed_session_is_refused_with_and_without_tls() {
             let recorded = spy.recorded();
             assert!(recorded.len() > 100_000, "{} bytes", recorded.len());
             for _ in 0..3 {
-                shout(&recorded);
+                send_plain(&recorded);
             }
-            eventually("it is refused", || {
+            eventually("the replay is refused", || {
                 let kinds = ["session", "tls", "failed"];
                 kinds
                     .iter()
                     .any(|kind| refusals(&pair.second, kind) > 0)
                     .then_some(())
             });
-            pair.goes_on();
+            pair.assert_replicating();
             for kind in ["session", "tls", "failed"] {
-                assert!(refusals(&pair.second, kind) <= 1, "{kind}: said once");
+                assert!(
+                    refusals(&pair.second, kind) <= 1,
+                    "{kind} must be logged once"
+                );
             }
             if ours["transport"]["kind"] == "plain" {
                 assert_eq!(pair.first.status()["transport"], "plain");
-                assert!(pair.first.said("whoever reaches its network can read") > 0);
-                assert_eq!(refusals(&pair.second, "session"), 1, "said once");
+                assert!(pair.first.log_count("whoever reaches its network can read") > 0);
+                assert_eq!(refusals(&pair.second, "session"), 1, "must be logged once");
             }
             pair.stop();
             for node in ["n1", "n2"] {
@@ -146,14 +163,14 @@ fn a_key_is_replaced_under_a_running_guest() {
         let before = fingerprint(&pair.second);
         key::write(&key::of_this_lab());
         // The existing connection is unaffected.
-        pair.goes_on();
+        pair.assert_replicating();
         // The secondary loads the new key when it restarts. The primary loads it when it reconnects.
         pair.second.stop();
         let second = Engine::start(&theirs);
         assert_ne!(fingerprint(&second), before);
         second.wait_state("in-sync");
         pair.first.wait_state("protected");
-        pair.traffic.flows(20);
+        pair.traffic.wait_progress(20);
         pair.traffic.finish();
         pair.first.stop();
         second.stop();
@@ -175,10 +192,10 @@ fn own_memory_kib(engine: &Engine) -> u64 {
 }
 
 /// Opens connections until `stop` is set. Keeps some open and sends them one byte at a time.
-fn flood(calls: &AtomicUsize, over: &AtomicBool) {
+fn flood(calls: &AtomicUsize, stop: &AtomicBool) {
     let mut open = Vec::new();
-    while !over.load(Ordering::Relaxed) {
-        let mut socket = knock(STRANGER);
+    while !stop.load(Ordering::Relaxed) {
+        let mut socket = connect_sync_port(CLIENT_ADDRESS);
         let number = calls.fetch_add(1, Ordering::Relaxed);
         let word: &[u8] = match number % 4 {
             0 => b"",
@@ -203,12 +220,12 @@ fn connection_flood_uses_bounded_resources_and_does_not_block_the_peer() {
         let proxy = Proxy::before(2);
         let mut pair = Pair::start(&proxied_spec(lab, 1), &spec(lab, 2));
         let (threads_before, memory_before) = (threads(&pair.second), own_memory_kib(&pair.second));
-        let (calls, over) = (AtomicUsize::new(0), AtomicBool::new(false));
+        let (calls, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
         thread::scope(|scope| {
             // Stop the threads on panic too, because the scope joins them.
-            let _end = OnDrop(|| over.store(true, Ordering::Relaxed));
+            let _end = OnDrop(|| stop.store(true, Ordering::Relaxed));
             for _ in 0..2 {
-                scope.spawn(|| flood(&calls, &over));
+                scope.spawn(|| flood(&calls, &stop));
             }
             let (mut most_threads, mut most_memory) = (0, 0);
             eventually("there is a flood", || {
@@ -216,7 +233,7 @@ fn connection_flood_uses_bounded_resources_and_does_not_block_the_peer() {
                 most_memory = most_memory.max(own_memory_kib(&pair.second));
                 (calls.load(Ordering::Relaxed) > 2000).then_some(())
             });
-            pair.goes_on();
+            pair.assert_replicating();
             assert!(
                 most_threads <= threads_before + 16,
                 "{most_threads} threads"
@@ -225,16 +242,16 @@ fn connection_flood_uses_bounded_resources_and_does_not_block_the_peer() {
                 most_memory <= memory_before + (32 << 10),
                 "{most_memory} KiB"
             );
-            assert_eq!(refusals(&pair.second, "many"), 1, "said once");
+            assert_eq!(refusals(&pair.second, "many"), 1, "must be logged once");
             // The peer can reconnect during the flood.
             proxy.cut();
             pair.first.wait_state("frozen");
             proxy.heal();
             pair.first.wait_state("protected");
-            pair.traffic.flows(20);
+            pair.traffic.wait_progress(20);
         });
-        let said = pair.second.said("a caller was refused");
-        assert!(said < 10, "{said} lines about {calls:?} calls");
+        let count = pair.second.log_count("a caller was refused");
+        assert!(count < 10, "{count} lines about {calls:?} calls");
         pair.stop();
     });
 }
@@ -243,13 +260,14 @@ fn connection_flood_uses_bounded_resources_and_does_not_block_the_peer() {
 fn both_nodes_time_out_on_a_silent_link_and_reconnect() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
-        let mut patient = proxied_spec(lab, 1);
-        patient["limits"]["ack_timeout_ms"] = json!(60_000);
-        let mut pair = Pair::start(&patient, &spec(lab, 2));
-        proxy.hush();
+        let mut long_timeout = proxied_spec(lab, 1);
+        long_timeout["limits"]["ack_timeout_ms"] = json!(60_000);
+        let mut pair = Pair::start(&long_timeout, &spec(lab, 2));
+        proxy.stall();
         for engine in [&pair.first, &pair.second] {
             eventually("the link times out", || {
-                (engine.said("was lost: the peer has not said anything for 3") > 0).then_some(())
+                (engine.log_count("was lost: the peer has not said anything for 3") > 0)
+                    .then_some(())
             });
         }
         let status = pair.first.wait_state("frozen");
@@ -261,7 +279,7 @@ fn both_nodes_time_out_on_a_silent_link_and_reconnect() {
         );
         proxy.heal();
         pair.first.wait_state("protected");
-        pair.traffic.flows(20);
+        pair.traffic.wait_progress(20);
         pair.stop();
     });
 }
@@ -271,22 +289,22 @@ fn heartbeats_keep_a_busy_peer_connected_and_traffic_replaces_them() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         // Make the initial sync outlast the link timeout. The secondary sends only heartbeats during it.
-        proxy.pace(6 << 20);
+        proxy.rate_limit(6 << 20);
         let second = Engine::start(&spec(lab, 2));
         // The first checkpoint waits behind megabytes in the buffers of the two connections.
-        let mut patient = proxied_spec(lab, 1);
-        patient["limits"]["ack_timeout_ms"] = json!(10_000);
-        let first = Engine::start(&patient);
+        let mut long_timeout = proxied_spec(lab, 1);
+        long_timeout["limits"]["ack_timeout_ms"] = json!(10_000);
+        let first = Engine::start(&long_timeout);
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
-        assert_eq!(proxy.baselines(), 1);
+        assert_eq!(proxy.initial_syncs(), 1);
         // This many heartbeats span more than the link timeout.
         assert!(proxy.heartbeats() > 12, "{} heartbeats", proxy.heartbeats());
-        proxy.heal_pace();
+        proxy.clear_rate_limit();
         let mut traffic = Traffic::start();
-        traffic.flows(100);
+        traffic.wait_progress(100);
         let (before, acks) = (proxy.heartbeats(), proxy.acks());
-        traffic.flows(500);
+        traffic.wait_progress(500);
         let (after, acks) = (proxy.heartbeats(), proxy.acks() - acks);
         assert!(acks > 100, "{acks} acks");
         assert!(

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 fn configure(engine: &Engine, tuning: &Value) -> Value {
     let mut ok = engine
-        .order(json!({"command": "configure", "tuning": tuning}))
+        .command(json!({"command": "configure", "tuning": tuning}))
         .expect("configure");
     ok["configured"].take()
 }
@@ -31,12 +31,14 @@ fn every_mode(tracker: &str) {
                     (&json!(sync_mode), &json!(commit))
                 );
                 assert_eq!(first.status()["tuning"], tuning);
-                traffic.flows(40);
+                traffic.wait_progress(40);
             }
         }
         let before = first.status()["tuning"].clone();
         let refused = first
-            .order(json!({"command": "configure", "tuning": {"commit": "sync", "interval_ms": 0}}))
+            .command(
+                json!({"command": "configure", "tuning": {"commit": "sync", "interval_ms": 0}}),
+            )
             .expect_err("out of bounds");
         assert_eq!(refused.code, "bad-request");
         assert_eq!(first.status()["tuning"], before);
@@ -49,7 +51,7 @@ fn every_mode(tracker: &str) {
         assert_eq!(second.status()["tuning"], tuning);
         let _again = Engine::start(&of(1));
         second.wait_state("protected");
-        traffic.flows(40);
+        traffic.wait_progress(40);
         traffic.finish();
     });
 }
@@ -69,15 +71,15 @@ fn sync_commit_pauses_the_guest_until_the_ack_even_without_a_link() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let second = Engine::start(&spec(lab, 2));
-        let mut slow_to_give_up = proxied_spec(lab, 1);
-        slow_to_give_up["limits"]["ack_timeout_ms"] = json!(20_000);
-        let first = Engine::start(&slow_to_give_up);
+        let mut long_timeout = proxied_spec(lab, 1);
+        long_timeout["limits"]["ack_timeout_ms"] = json!(20_000);
+        let first = Engine::start(&long_timeout);
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
         // The new commit mode must apply to the running guest.
         configure(&first, &json!({"commit": "sync"}));
-        traffic.flows(40);
+        traffic.wait_progress(40);
 
         proxy.withhold_acks(0);
         first.wait_status("paused for its ack", |status| {
@@ -85,35 +87,35 @@ fn sync_commit_pauses_the_guest_until_the_ack_even_without_a_link() {
         });
         // The guest stays paused after the link fails.
         proxy.cut();
-        let stands = |status: &Value| {
+        let paused = |status: &Value| {
             status["state"] == "frozen"
                 && status["guest"] == "paused"
                 && status["paused_for"] == "ack"
         };
-        first.wait_status("frozen and paused", stands);
+        first.wait_status("frozen and paused", paused);
         proxy.heal();
         first.wait_state("protected");
-        traffic.flows(40);
+        traffic.wait_progress(40);
 
         // Link loss also pauses a guest with no pending ack. Switching to pipelined commit resumes it.
         proxy.cut();
-        first.wait_status("frozen and paused", stands);
+        first.wait_status("frozen and paused", paused);
         configure(&first, &json!({"commit": "pipelined"}));
         first.wait_status("frozen and running", |status| {
             status["state"] == "frozen" && status["guest"] == "running"
         });
         configure(&first, &json!({"commit": "sync"}));
-        first.wait_status("frozen and paused", stands);
+        first.wait_status("frozen and paused", paused);
         proxy.heal();
         first.wait_state("protected");
-        traffic.flows(40);
+        traffic.wait_progress(40);
         traffic.finish();
         assert_eq!(second.status()["state"], "in-sync");
     });
 }
 
 /// Waits until the guest's retransmissions accumulate in the output buffer without triggering a checkpoint.
-fn waits_for_the_clock(engine: &Engine) {
+fn wait_for_buffered_output(engine: &Engine) {
     let (mut checkpoints, mut held, mut grown) = (0, 0, 0);
     eventually("output accumulates without a checkpoint", || {
         let status = engine.status();
@@ -131,25 +133,25 @@ fn waits_for_the_clock(engine: &Engine) {
 fn sync_mode_changes_apply_to_a_running_guest() {
     in_guest_lab(|lab| {
         // Keep the epoch age limit from triggering checkpoints.
-        let at_leisure = |mut spec: Value| {
+        let with_long_epochs = |mut spec: Value| {
             spec["limits"]["max_epoch_age_ms"] = json!(10_000);
             spec
         };
-        let _second = Engine::start(&at_leisure(spec(lab, 2)));
-        let first = Engine::start(&at_leisure(spec(lab, 1)));
+        let _second = Engine::start(&with_long_epochs(spec(lab, 2)));
+        let first = Engine::start(&with_long_epochs(spec(lab, 1)));
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
         for sync_mode in ["event", "adaptive"] {
-            traffic.flows(40);
+            traffic.wait_progress(40);
             configure(
                 &first,
                 &json!({"sync_mode": "interval", "interval_ms": 10_000}),
             );
-            waits_for_the_clock(&first);
+            wait_for_buffered_output(&first);
             configure(&first, &json!({"sync_mode": sync_mode}));
             // In interval mode, these requests would take minutes.
-            traffic.flows(200);
+            traffic.wait_progress(200);
         }
         traffic.finish();
     });
@@ -158,22 +160,22 @@ fn sync_mode_changes_apply_to_a_running_guest() {
 #[test]
 fn full_output_buffer_triggers_a_checkpoint_before_the_interval() {
     in_guest_lab(|lab| {
-        let at_leisure = |mut spec: Value| {
+        let with_long_epochs = |mut spec: Value| {
             spec["limits"]["hold_bytes"] = json!(65_536);
             spec["limits"]["max_epoch_age_ms"] = json!(10_000);
             spec["tuning"]["sync_mode"] = json!("interval");
             spec["tuning"]["interval_ms"] = json!(10_000);
             spec
         };
-        let _second = Engine::start(&at_leisure(spec(lab, 2)));
-        let first = Engine::start(&at_leisure(spec(lab, 1)));
+        let _second = Engine::start(&with_long_epochs(spec(lab, 2)));
+        let first = Engine::start(&with_long_epochs(spec(lab, 1)));
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         // Together, the connections fill the output buffer before any of them needs a TCP ACK.
         let floods: Vec<Flood> = (0..8).map(|_| Flood::start()).collect();
         // This fills the buffer many times. Waiting for the interval each time would exceed the test timeout.
         for flood in &floods {
-            flood.flows(200_000);
+            flood.wait_progress(200_000);
         }
         configure(&first, &json!({"sync_mode": "event"}));
         for flood in floods {

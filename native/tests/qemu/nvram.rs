@@ -10,7 +10,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::common::client::{connect, tell};
+use crate::common::client::{connect, guest_command};
 use crate::common::disk::with;
 use crate::common::engine::{Engine, behind_proxy, spec, wait_gone};
 use crate::common::proxy::Proxy;
@@ -94,7 +94,7 @@ fn cold_boot(spec: &Value, generation: u64) -> Engine {
 }
 
 fn reboot(engine: &Engine) {
-    wait_for_boot(engine, || drop(tell("reboot", false)));
+    wait_for_boot(engine, || drop(guest_command("reboot", false)));
 }
 
 fn protect(primary: &Engine, spec: &Value) -> Engine {
@@ -123,7 +123,7 @@ fn replicated_variables_survive_switchover_failover_reboot_and_cold_boot() {
         assert!(files.iter().all(|file| file_has(file, "Protected")));
 
         let demote = json!({"command": "demote", "timeout_ms": 60_000, "swap_generation": 2});
-        assert_eq!(first.order(demote).expect("demote")["demoted"], "swapped");
+        assert_eq!(first.command(demote).expect("demote")["demoted"], "swapped");
         second.wait_state("handed-over");
         second.promote("hot", 2).expect("hot");
         set("Switched");

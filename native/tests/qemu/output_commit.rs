@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::thread;
 use std::time::Duration;
 
-use crate::common::client::{Flood, Traffic, tell};
+use crate::common::client::{Flood, Traffic, guest_command};
 use crate::common::engine::{Engine, behind_proxy, pc_spec, proxied_spec, spec};
 use crate::common::proxy::Proxy;
 use crate::common::random::Random;
@@ -22,7 +22,7 @@ fn frozen(status: &Value) -> bool {
 }
 
 /// Whether an initial sync started since the events were last read.
-fn began_anew(engine: &Engine) -> bool {
+fn started_initial_sync(engine: &Engine) -> bool {
     engine
         .take_events()
         .iter()
@@ -36,17 +36,17 @@ fn output_waits_for_its_ack_under_link_and_secondary_failures() {
         let (first, second) = (proxied_spec(lab, 1), spec(lab, 2));
         let (first, second, mut traffic) =
             acks_are_withheld_often(&proxy, &sniffer, first, &second);
-        the_secondary_stands_still(&first, &second, &proxy, &sniffer, &mut traffic);
-        let second = the_secondary_dies(&first, second, &proxy, &sniffer, &mut traffic, || {
+        suspend_secondary(&first, &second, &proxy, &sniffer, &mut traffic);
+        let second = kill_secondary(&first, second, &proxy, &sniffer, &mut traffic, || {
             Engine::start(&spec(lab, 2))
         });
-        the_secondary_leaves(&first, second, &sniffer, &mut traffic);
+        stop_secondary(&first, second, &sniffer, &mut traffic);
 
         // A new secondary restores protection with an initial sync.
         let second = Engine::start(&spec(lab, 2));
         first.wait_state("protected");
         assert_eq!(second.status()["generation"], 2);
-        traffic.flows(50);
+        traffic.wait_progress(50);
         traffic.finish();
     });
 }
@@ -63,7 +63,7 @@ fn e1000_output_waits_for_its_ack() {
         let first = behind_proxy(with_e1000(1), 1);
         let (first, second, mut traffic) =
             acks_are_withheld_often(&proxy, &sniffer, first, &with_e1000(2));
-        the_secondary_stands_still(&first, &second, &proxy, &sniffer, &mut traffic);
+        suspend_secondary(&first, &second, &proxy, &sniffer, &mut traffic);
         traffic.finish();
     });
 }
@@ -82,14 +82,14 @@ fn acks_are_withheld_often(
     first.promote("cold", 1).expect("cold");
     first.wait_state("protected");
     let mut traffic = Traffic::start();
-    traffic.flows(50);
+    traffic.wait_progress(50);
     second.take_events();
 
-    let (mut random, mut said) = (Random::new(), 0);
+    let (mut random, mut with_output) = (Random::new(), 0);
     for _ in 0..10 {
         let more = random.below(40) as u64;
         println!("acks are withheld after {more} more");
-        said += u32::from(acks_are_withheld(
+        with_output += u32::from(acks_are_withheld(
             &first,
             &second,
             proxy,
@@ -97,11 +97,11 @@ fn acks_are_withheld_often(
             &mut traffic,
             more,
         ));
-        if said == 3 {
+        if with_output == 3 {
             break;
         }
     }
-    assert_eq!(said, 3, "too few withheld epochs contained output");
+    assert_eq!(with_output, 3, "too few withheld epochs contained output");
     (first, second, traffic)
 }
 
@@ -114,7 +114,7 @@ fn acks_are_withheld(
     traffic: &mut Traffic,
     more: u64,
 ) -> bool {
-    let baselines = proxy.baselines();
+    let initial_syncs = proxy.initial_syncs();
     sniffer.take_frames();
     let last_ack = proxy.withhold_acks(more);
     // The secondary acknowledges the next epoch, but the proxy drops the ack.
@@ -131,7 +131,7 @@ fn acks_are_withheld(
     });
     assert_eq!(status["peer"]["connected"], false);
     let released = status["released_packets"].clone();
-    let withheld = nothing_of_it_is_outside(proxy, sniffer);
+    let withheld = assert_no_early_output(proxy, sniffer);
     let status = first.status();
     assert_eq!(status["released_packets"], released);
     assert_eq!(status["epoch"], last_ack);
@@ -140,10 +140,10 @@ fn acks_are_withheld(
     assert_eq!(second.status()["state"], "in-sync");
 
     proxy.heal();
-    traffic.flows(50);
+    traffic.wait_progress(50);
     first.wait_state("protected");
-    assert_eq!(proxy.baselines(), baselines, "the same replica goes on");
-    assert!(!began_anew(second));
+    assert_eq!(proxy.initial_syncs(), initial_syncs, "unexpected resync");
+    assert!(!started_initial_sync(second));
     // All withheld frames appear now. This also shows that the sniffer can detect them.
     let outside: HashSet<_> = sniffer.take_frames().into_iter().collect();
     assert!(withheld.is_subset(&outside));
@@ -152,7 +152,7 @@ fn acks_are_withheld(
 
 /// Asserts that the sniffer has captured no unacknowledged frame and that no output follows. Returns the withheld
 /// frames.
-fn nothing_of_it_is_outside(proxy: &Proxy, sniffer: &Sniffer) -> HashSet<Vec<u8>> {
+fn assert_no_early_output(proxy: &Proxy, sniffer: &Sniffer) -> HashSet<Vec<u8>> {
     let early = |withheld: &HashSet<Vec<u8>>| {
         let outside = sniffer.take_frames();
         outside
@@ -167,7 +167,7 @@ fn nothing_of_it_is_outside(proxy: &Proxy, sniffer: &Sniffer) -> HashSet<Vec<u8>
     withheld
 }
 
-fn the_secondary_stands_still(
+fn suspend_secondary(
     first: &Engine,
     second: &Engine,
     proxy: &Proxy,
@@ -178,15 +178,15 @@ fn the_secondary_stands_still(
     second.signal(Signal::STOP);
     let status = first.wait_status("frozen", frozen);
     let released = status["released_packets"].clone();
-    nothing_of_it_is_outside(proxy, sniffer);
+    assert_no_early_output(proxy, sniffer);
     assert_eq!(first.status()["released_packets"], released);
     second.signal(Signal::CONT);
-    traffic.flows(50);
+    traffic.wait_progress(50);
     first.wait_state("protected");
-    assert!(!began_anew(second), "the same replica goes on");
+    assert!(!started_initial_sync(second), "unexpected resync");
 }
 
-fn the_secondary_dies(
+fn kill_secondary(
     first: &Engine,
     second: Engine,
     proxy: &Proxy,
@@ -195,29 +195,32 @@ fn the_secondary_dies(
     restart: impl Fn() -> Engine,
 ) -> Engine {
     // Large checkpoints on a slow link make the kill land inside a transaction.
-    assert_eq!(tell("dirty 20000", true), "dirty 20000\n");
-    traffic.flows(10);
-    proxy.pace(8 << 20);
+    assert_eq!(guest_command("dirty 20000", true), "dirty 20000\n");
+    traffic.wait_progress(10);
+    proxy.rate_limit(8 << 20);
     thread::sleep(Duration::from_millis(300));
-    let baselines = proxy.baselines();
+    let initial_syncs = proxy.initial_syncs();
     sniffer.take_frames();
     second.kill();
     first.wait_status("frozen", frozen);
-    nothing_of_it_is_outside(proxy, sniffer);
+    assert_no_early_output(proxy, sniffer);
 
     proxy.heal();
     let second = restart();
     first.wait_state("protected");
-    assert!(proxy.baselines() > baselines, "an empty replica is filled");
-    traffic.flows(20);
-    tell("dirty 0", true);
-    traffic.flows(20);
+    assert!(
+        proxy.initial_syncs() > initial_syncs,
+        "an empty replica is filled"
+    );
+    traffic.wait_progress(20);
+    guest_command("dirty 0", true);
+    traffic.wait_progress(20);
     second
 }
 
-fn the_secondary_leaves(first: &Engine, second: Engine, sniffer: &Sniffer, traffic: &mut Traffic) {
+fn stop_secondary(first: &Engine, second: Engine, sniffer: &Sniffer, traffic: &mut Traffic) {
     let solo =
-        |generation: u64| first.order(json!({"command": "enter-solo", "generation": generation}));
+        |generation: u64| first.command(json!({"command": "enter-solo", "generation": generation}));
     // The engine refuses to run unprotected while the replica is promotable.
     assert_eq!(solo(2).expect_err("protected").code, "peer-not-outdated");
 
@@ -227,12 +230,19 @@ fn the_secondary_leaves(first: &Engine, second: Engine, sniffer: &Sniffer, traff
     first.wait_status("frozen", frozen);
     sniffer.guest_frames();
     thread::sleep(WATCH);
-    assert_eq!(sniffer.guest_frames(), 0, "the outdate notice alone must not release output");
+    assert_eq!(
+        sniffer.guest_frames(),
+        0,
+        "the outdate notice alone must not release output"
+    );
 
-    assert_eq!(solo(1).expect_err("no new one").code, "stale-generation");
+    assert_eq!(
+        solo(1).expect_err("stale generation").code,
+        "stale-generation"
+    );
     assert_eq!(sniffer.guest_frames(), 0);
     solo(2).expect("the peer is outdated");
-    traffic.flows(50);
+    traffic.wait_progress(50);
     let status = first.status();
     assert_eq!(
         (&status["state"], &status["generation"]),
@@ -256,7 +266,7 @@ fn guest_pauses_before_the_output_buffer_overflows() {
         let mut traffic = Traffic::start();
         let floods: Vec<Flood> = (0..2).map(|_| Flood::start()).collect();
         for flood in &floods {
-            flood.flows(100_000);
+            flood.wait_progress(100_000);
         }
         first.wait_state("protected");
         let before_kib = first.private_kib();
@@ -282,7 +292,7 @@ fn guest_pauses_before_the_output_buffer_overflows() {
         );
 
         proxy.heal();
-        traffic.flows(50);
+        traffic.wait_progress(50);
         for flood in floods {
             flood.settle();
         }
@@ -294,12 +304,12 @@ fn guest_pauses_before_the_output_buffer_overflows() {
 
         // The guest can shut down even with a full output buffer.
         let flood = Flood::start();
-        flood.flows(100_000);
+        flood.wait_progress(100_000);
         proxy.cut();
         first.wait_status("paused again", |status| status["paused_for"] == "hold");
         first
-            .order(json!({"command": "press-power-button"}))
-            .expect("it runs here");
+            .command(json!({"command": "press-power-button"}))
+            .expect("press the power button");
         first.wait_status("powered off", |status| {
             status["guest"] == "paused" && status["paused_for"].is_null()
         });
@@ -325,15 +335,15 @@ fn power_button_overrides_ack_and_freeze_pauses() {
             first.wait_state("protected");
             // A booting guest ignores the power button.
             let mut traffic = Traffic::start();
-            traffic.flows(10);
+            traffic.wait_progress(10);
             first
-                .order(json!({"command": "configure", "tuning": tuning}))
+                .command(json!({"command": "configure", "tuning": tuning}))
                 .expect("configure");
             proxy.cut();
             first.wait_status(reason, |status| status["paused_for"] == reason);
             first
-                .order(json!({"command": "press-power-button"}))
-                .expect("it runs here");
+                .command(json!({"command": "press-power-button"}))
+                .expect("press the power button");
             first.wait_status("powered off", |status| {
                 status["guest"] == "paused" && status["paused_for"].is_null()
             });

@@ -21,16 +21,19 @@ fn an_incomplete_replica_is_not_promoted_and_a_demotion_waits_for_it_or_parks_th
         let refusal = second.promote("hot", 1).expect_err("empty");
         assert_eq!(refusal.code, "replica-incomplete");
         let solo = json!({"command": "enter-solo", "generation": 9});
-        assert_eq!(first.order(solo).expect_err("secondary").code, "wrong-role");
+        assert_eq!(
+            first.command(solo).expect_err("secondary").code,
+            "wrong-role"
+        );
         proxy.cut();
         first.promote("cold", 4).expect("cold");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
         assert_eq!(first.status()["state"], "solo");
 
         // Without a replica, demotion pauses the guest and promotion resumes it.
         let demote = json!({"command": "demote", "timeout_ms": 60_000});
-        let demoted = first.order(demote.clone()).expect("demote");
+        let demoted = first.command(demote.clone()).expect("demote");
         assert_eq!(demoted["demoted"], "parked");
         let status = first.wait_state("parked");
         assert_eq!(
@@ -39,7 +42,7 @@ fn an_incomplete_replica_is_not_promoted_and_a_demotion_waits_for_it_or_parks_th
         );
         let answers = traffic.answers();
         assert_eq!(
-            first.order(demote.clone()).expect("again")["demoted"],
+            first.command(demote.clone()).expect("again")["demoted"],
             "parked"
         );
         assert_eq!(
@@ -53,11 +56,11 @@ fn an_incomplete_replica_is_not_promoted_and_a_demotion_waits_for_it_or_parks_th
         thread::sleep(Duration::from_millis(500));
         assert!(traffic.answers() <= answers + 4, "a parked guest answers");
         first.promote("hot", 5).expect("hot");
-        traffic.flows(20);
+        traffic.wait_progress(20);
 
         // Start a slow initial sync.
-        proxy.pace(4 << 20);
-        proxy.open_door();
+        proxy.rate_limit(4 << 20);
+        proxy.allow_connections();
         first.wait_state("syncing");
         let status = second.wait_state("receiving");
         assert!(
@@ -69,20 +72,20 @@ fn an_incomplete_replica_is_not_promoted_and_a_demotion_waits_for_it_or_parks_th
         assert!(refusal.message.contains("receiving"), "{}", refusal.message);
         let refusal = second.promote("cold", 6).expect_err("the peer runs it");
         assert_eq!(refusal.code, "peer-is-primary");
-        traffic.flows(5);
+        traffic.wait_progress(5);
 
         // A link failure discards the partial replica. The primary stays unprotected.
         proxy.cut();
         second.wait_state("empty");
         first.wait_state("solo");
-        traffic.flows(20);
-        proxy.pace(16 << 20);
-        proxy.open_door();
+        traffic.wait_progress(20);
+        proxy.rate_limit(16 << 20);
+        proxy.allow_connections();
         first.wait_state("syncing");
         // The later demote request supersedes the earlier one, whose client may have died.
-        let demotions = [0, 1].map(|_| first.order_later(demote.clone()));
+        let demotions = [0, 1].map(|_| first.command_async(demote.clone()));
         thread::sleep(Duration::from_millis(500));
-        proxy.heal_pace();
+        proxy.clear_rate_limit();
         let [mut one, mut other] = demotions.map(|demotion| demotion.join().expect("thread"));
         if one.is_err() {
             (one, other) = (other, one);
@@ -97,7 +100,7 @@ fn an_incomplete_replica_is_not_promoted_and_a_demotion_waits_for_it_or_parks_th
         let status = second.wait_state("handed-over");
         assert_eq!(status["generation"], 5);
         second.promote("hot", 6).expect("hot");
-        traffic.flows(20);
+        traffic.wait_progress(20);
         traffic.finish();
         second.stop();
         first.stop();
@@ -110,9 +113,9 @@ fn parked_guest_is_not_replaced_by_a_different_vm() {
         let first = Engine::start(&spec(lab, 1));
         first.promote("cold", 4).expect("cold");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
         let demote = json!({"command": "demote", "timeout_ms": 60_000});
-        assert_eq!(first.order(demote).expect("demote")["demoted"], "parked");
+        assert_eq!(first.command(demote).expect("demote")["demoted"], "parked");
         first.wait_state("parked");
 
         // The other VM has the same IP address, so it needs a separate bridge.
@@ -123,27 +126,30 @@ fn parked_guest_is_not_replaced_by_a_different_vm() {
         let mut other_guest = other_resource.clone();
         other_resource["resource"] = json!("vm2");
         other_guest["machine"]["uuid"] = json!("11111111-2222-4333-8444-555555555555");
-        let strangers = [
+        let other_vms = [
             (other_resource, "this is the engine of vm1, not of vm2"),
             (other_guest, "the VM's uuid is"),
         ];
-        for (stranger, why) in strangers {
-            let stranger = Engine::start(&stranger);
-            stranger.promote("cold", 9).expect("cold");
-            stranger.wait_error(why);
-            assert!(first.said(&format!("n2 was refused: {why}")) > 0, "{why}");
+        for (unauthorized, why) in other_vms {
+            let unauthorized = Engine::start(&unauthorized);
+            unauthorized.promote("cold", 9).expect("cold");
+            unauthorized.wait_error(why);
+            assert!(
+                first.log_count(&format!("n2 was refused: {why}")) > 0,
+                "{why}"
+            );
             let status = first.status();
             assert_eq!(
                 (&status["role"], &status["state"], &status["guest"]),
                 (&json!("secondary"), &json!("parked"), &json!("paused"))
             );
-            stranger.stop();
+            unauthorized.stop();
         }
 
         // The refused peers did not change the generation.
         assert_eq!(first.wait_state("parked")["generation"], 4);
         first.promote("hot", 5).expect("hot");
-        traffic.flows(20);
+        traffic.wait_progress(20);
         traffic.finish();
         first.stop();
     });
@@ -153,9 +159,9 @@ fn parked_guest_is_not_replaced_by_a_different_vm() {
 const SILENT: usize = 5;
 
 /// Keeps idle connections to `address` open until `stop` is set. Replaces those that the engine closes.
-fn keep_silent(address: &str, open: &AtomicUsize, over: &AtomicBool) {
+fn keep_silent(address: &str, open: &AtomicUsize, stop: &AtomicBool) {
     let mut connections = Vec::new();
-    while !over.load(Ordering::Relaxed) {
+    while !stop.load(Ordering::Relaxed) {
         connections.retain_mut(is_open);
         while connections.len() < SILENT {
             let connection = TcpStream::connect(address).expect("the sync port");
@@ -181,13 +187,13 @@ fn idle_connections_do_not_block_the_primary() {
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
 
-        let (open, over) = (AtomicUsize::new(0), AtomicBool::new(false));
+        let (open, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
         thread::scope(|scope| {
-            let silence = scope.spawn(|| keep_silent("10.77.2.2:7900", &open, &over));
+            let silence = scope.spawn(|| keep_silent("10.77.2.2:7900", &open, &stop));
             // Stop the thread on panic too, because the scope joins it.
-            let _end = OnDrop(|| over.store(true, Ordering::Relaxed));
+            let _end = OnDrop(|| stop.store(true, Ordering::Relaxed));
             eventually("the idle connections are open", || {
                 (open.load(Ordering::Relaxed) == SILENT).then_some(())
             });
@@ -195,7 +201,7 @@ fn idle_connections_do_not_block_the_primary() {
             first.wait_state("frozen");
             proxy.heal();
             first.wait_state("protected");
-            traffic.flows(20);
+            traffic.wait_progress(20);
             assert!(!silence.is_finished(), "the idle client exited early");
         });
         traffic.finish();

@@ -12,23 +12,23 @@ fn complete_transaction_is_applied_even_if_its_ack_cannot_be_sent() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let second = Engine::start(&spec(lab, 2));
-        let mut patient = proxied_spec(lab, 1);
+        let mut long_timeout = proxied_spec(lab, 1);
         // The primary must not time out before the transaction arrives.
-        patient["limits"]["ack_timeout_ms"] = json!(60_000);
-        let first = Engine::start(&patient);
+        long_timeout["limits"]["ack_timeout_ms"] = json!(60_000);
+        let first = Engine::start(&long_timeout);
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
-        traffic.flows(50);
+        traffic.wait_progress(50);
 
         // Reset the connection while the complete transaction is in the secondary's receive queue.
-        proxy.lay(2, usize::MAX, Fault::Reset);
+        proxy.schedule_fault(2, usize::MAX, Fault::Reset);
         let whole = proxy.wait_trapped();
-        second.wait_status("all before it is applied", |status| {
+        second.wait_status("the previous epoch is applied", |status| {
             status["epoch"] == whole - 1
         });
         second.suspend();
-        proxy.spring();
+        proxy.inject_fault();
         first.kill();
         second.signal(Signal::CONT);
 
@@ -41,7 +41,7 @@ fn complete_transaction_is_applied_even_if_its_ack_cannot_be_sent() {
             (&json!("in-sync"), &json!(whole))
         );
         second.promote("hot", 2).expect("promote");
-        traffic.flows(50);
+        traffic.wait_progress(50);
         traffic.finish();
         second.stop();
     });

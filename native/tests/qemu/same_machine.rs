@@ -35,7 +35,7 @@ fn machine_mismatch_is_reported_and_the_guest_continues() {
         let first = Engine::start(&spec(lab, 1));
         first.promote("cold", 1).expect("cold");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
         let script = |name: &str, more: &str| {
             json!(qemu_script(lab, name, &format!("exec $QEMU \"$@\" {more}")))
         };
@@ -76,18 +76,18 @@ fn machine_mismatch_is_reported_and_the_guest_continues() {
             let mut other = spec(lab, 2);
             other["machine"][field] = value;
             let second = Engine::start(&other);
-            let said = format!("the two hosts would not run the same machine: {difference}");
+            let message = format!("the two hosts would not run the same machine: {difference}");
             for engine in [&first, &second] {
-                engine.wait_error(&said);
+                engine.wait_error(&message);
             }
             assert_eq!(first.status()["state"], "solo");
             assert_eq!(second.status()["state"], "empty");
-            traffic.flows(5);
+            traffic.wait_progress(5);
             second.stop();
         }
         let second = Engine::start(&spec(lab, 2));
         first.wait_state("protected");
-        traffic.flows(20);
+        traffic.wait_progress(20);
         traffic.finish();
         second.stop();
         first.stop();
@@ -95,21 +95,21 @@ fn machine_mismatch_is_reported_and_the_guest_continues() {
 }
 
 /// Counts the engine's running test restore processes.
-fn trials(engine: &Engine) -> usize {
+fn test_restores(engine: &Engine) -> usize {
     let parent = format!("PPid:\t{}\n", engine.pid());
-    let is_trial = |folder: &std::path::Path| {
+    let is_test_restore = |folder: &std::path::Path| {
         let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap_or_default();
         read("status").contains(&parent) && read("cmdline").contains("guest=vm1-trial")
     };
     let processes = fs::read_dir("/proc").expect("/proc");
     processes
         .filter_map(Result::ok)
-        .filter(|entry| is_trial(&entry.path()))
+        .filter(|entry| is_test_restore(&entry.path()))
         .count()
 }
 
 /// A QEMU wrapper that runs `script` only for the test restore.
-fn only_in_the_trial(lab: &Lab, name: &str, script: &str) -> Value {
+fn test_restore_wrapper(lab: &Lab, name: &str, script: &str) -> Value {
     let script = format!("case \"$*\" in *share=off*) {script} ;; esac; exec $QEMU \"$@\"");
     json!(qemu_script(lab, name, &script))
 }
@@ -120,28 +120,28 @@ fn failed_test_restore_reports_the_qemu_error_and_the_guest_continues() {
         let first = Engine::start(&spec(lab, 1));
         first.promote("cold", 1).expect("cold");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
         let mut other = spec(lab, 2);
         // Replace the NIC with a different device.
-        other["machine"]["qemu"] = only_in_the_trial(
+        other["machine"]["qemu"] = test_restore_wrapper(
             lab,
             "another-device",
             "for word; do shift; case $word in virtio-net-pci,*) word=virtio-rng-pci;; esac; set -- \"$@\" \"$word\"; done",
         );
         let second = Engine::start(&other);
-        let said = "n2 could not go on with the guest: its QEMU cannot load the state: Unknown savevm section or \
+        let message = "n2 could not go on with the guest: its QEMU cannot load the state: Unknown savevm section or \
                     instance '0000:00:02.0/virtio-net' 0.";
         for engine in [&first, &second] {
-            engine.wait_error(said);
+            engine.wait_error(message);
         }
         first.wait_state("solo");
         second.wait_state("empty");
         eventually("the scratch QEMU is gone", || {
-            (trials(&second) == 0).then_some(())
+            (test_restores(&second) == 0).then_some(())
         });
         // Each attempt needs an initial sync, so the primary delays the retry.
-        traffic.flows(500);
-        assert_eq!(first.said("a baseline begins"), 1);
+        traffic.wait_progress(500);
+        assert_eq!(first.log_count("a baseline begins"), 1);
         first.wait_error("tried again in 30 s");
         let refusal = second.promote("hot", 2).expect_err("empty");
         assert_eq!(refusal.code, "replica-incomplete");
@@ -149,7 +149,7 @@ fn failed_test_restore_reports_the_qemu_error_and_the_guest_continues() {
 
         let second = Engine::start(&spec(lab, 2));
         first.wait_state("protected");
-        traffic.flows(20);
+        traffic.wait_progress(20);
         traffic.finish();
         second.stop();
         first.stop();
@@ -162,17 +162,17 @@ fn slow_test_restore_blocks_neither_output_nor_control_commands() {
         let first = Engine::start(&spec(lab, 1));
         first.promote("cold", 1).expect("cold");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
         let gate = lab.folder().join("gate");
         let wait = format!("while [ ! -e {} ]; do sleep 0.1; done", gate.display());
         let mut slow = spec(lab, 2);
-        slow["machine"]["qemu"] = only_in_the_trial(lab, "slow", &wait);
+        slow["machine"]["qemu"] = test_restore_wrapper(lab, "slow", &wait);
         let second = Engine::start(&slow);
         eventually("the initial sync reaches the test restore", || {
-            (first.said("the secondary tries the guest's state") > 0).then_some(())
+            (first.log_count("the secondary tries the guest's state") > 0).then_some(())
         });
         // Guest output and the secondary's control socket remain responsive.
-        traffic.flows(200);
+        traffic.wait_progress(200);
         assert_eq!(first.status()["state"], "syncing");
         assert_eq!(first.status()["held_packets"], 0);
         for _ in 0..20 {
@@ -187,16 +187,16 @@ fn slow_test_restore_blocks_neither_output_nor_control_commands() {
         first.wait_state("protected");
         second.wait_state("in-sync");
         eventually("the scratch QEMU is gone", || {
-            (trials(&second) == 0).then_some(())
+            (test_restores(&second) == 0).then_some(())
         });
-        traffic.flows(20);
+        traffic.wait_progress(20);
         first.kill();
         second.promote("hot", 2).expect("hot");
-        traffic.flows(20);
+        traffic.wait_progress(20);
         // Dirty tracking also works for a QEMU started by a wrapper script.
         let third = Engine::start(&spec(lab, 1));
         second.wait_state("protected");
-        traffic.flows(20);
+        traffic.wait_progress(20);
         traffic.finish();
         second.stop();
         third.stop();

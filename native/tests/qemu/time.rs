@@ -6,8 +6,8 @@
 use std::thread;
 use std::time::Duration;
 
-use crate::common::client::tell;
-use crate::common::clock::{GuestClocks, Passed};
+use crate::common::client::guest_command;
+use crate::common::clock::{Elapsed, GuestClocks};
 use crate::common::engine::{Engine, spec};
 use crate::common::{Lab, in_guest_lab};
 use rustix::process::Signal;
@@ -20,7 +20,7 @@ const ATTEMPTS: u32 = 8;
 /// Minimum percentage of paused time for a valid measurement.
 const BUSY_PERCENT: u64 = 45;
 /// Allowed delay between a resume and the guest's next clock reading.
-const SLUGGISH: Duration = Duration::from_millis(250);
+const RESUME_TOLERANCE: Duration = Duration::from_millis(250);
 
 /// Like [`spec`], with the clock service and the maximum checkpoint rate.
 fn watching(lab: &Lab, node: u8) -> Value {
@@ -58,16 +58,16 @@ fn protected(lab: &Lab, change: impl Fn(&mut Value)) -> (Engine, Engine, GuestCl
 }
 
 /// Measures guest time over `OBSERVED`. Returns `None` if the guest was paused for less than `BUSY_PERCENT`.
-fn busily_passed(first: &Engine, clocks: &mut GuestClocks) -> Option<Passed> {
+fn measure_under_load(first: &Engine, clocks: &mut GuestClocks) -> Option<Elapsed> {
     let checkpoints = || first.status()["checkpoints"].as_u64().expect("a count");
-    let (before, checkpoints_before) = (clocks.read_closely(), checkpoints());
+    let (before, checkpoints_before) = (clocks.read_precisely(), checkpoints());
     let mut shares: Vec<u64> = (0..OBSERVED.as_secs())
         .map(|_| {
             thread::sleep(Duration::from_secs(1));
             first.status()["paused_percent"].as_u64().expect("a share")
         })
         .collect();
-    let after = clocks.read_closely();
+    let after = clocks.read_precisely();
     let passed = after.since(&before);
     let status = first.status();
     println!(
@@ -76,7 +76,10 @@ fn busily_passed(first: &Engine, clocks: &mut GuestClocks) -> Option<Passed> {
         after.clocksource
     );
     passed.assert_kept_up(OBSERVED / 100);
-    assert_eq!(after.clocksource, before.clocksource, "trusted as before");
+    assert_eq!(
+        after.clocksource, before.clocksource,
+        "the clocksource changed"
+    );
     assert_eq!(status["guest_lag_ms"], 0);
     shares.sort_unstable();
     (shares[shares.len() / 2] >= BUSY_PERCENT).then_some(passed)
@@ -86,19 +89,19 @@ fn busily_passed(first: &Engine, clocks: &mut GuestClocks) -> Option<Passed> {
 fn a_guest_that_is_paused_half_of_the_time_keeps_up_with_its_host() {
     in_guest_lab(|lab| {
         let (first, _second, _) = protected(lab, |_| {});
-        let mut clocks = GuestClocks::watch_trusted();
-        tell("dirty 3000", true);
+        let mut clocks = GuestClocks::watch_tsc();
+        guest_command("dirty 3000", true);
         first.wait_status("busy", |status| {
             status["paused_percent"].as_u64() >= Some(BUSY_PERCENT)
         });
         // Retry, because CPU contention lowers the dirty rate and shortens the pauses.
         let passed = (0..ATTEMPTS)
-            .find_map(|_| busily_passed(&first, &mut clocks))
+            .find_map(|_| measure_under_load(&first, &mut clocks))
             .expect("no measurement reached the required paused percentage");
 
         // With few checkpoints the TSC has the same rate.
         let quiet = json!({"sync_mode": "event", "commit": "pipelined"});
-        let configured = first.order(json!({"command": "configure", "tuning": quiet}));
+        let configured = first.command(json!({"command": "configure", "tuning": quiet}));
         configured.expect("configure");
         let before = clocks.read();
         thread::sleep(Duration::from_secs(5));
@@ -118,7 +121,7 @@ fn guest_clock_catches_up_after_a_long_pause() {
         thread::sleep(Duration::from_secs(3));
         second.signal(Signal::CONT);
         let passed = clocks.read().since(&before);
-        passed.assert_kept_up(SLUGGISH);
+        passed.assert_kept_up(RESUME_TOLERANCE);
         assert!(passed.monotonic >= Duration::from_secs(3));
         assert_eq!(first.status()["guest_lag_ms"], 0);
     });
@@ -136,11 +139,16 @@ fn guest_clock_catches_up_after_promotion_with_two_vcpus() {
         assert_eq!(second.status()["guest_lag_ms"], Value::Null);
         second.promote("hot", 2).expect("hot");
         let after = clocks.read();
-        after.since(&before).assert_kept_up(SLUGGISH);
-        assert_eq!(after.clocksource, before.clocksource, "trusted as before");
+        after.since(&before).assert_kept_up(RESUME_TOLERANCE);
+        assert_eq!(
+            after.clocksource, before.clocksource,
+            "the clocksource changed"
+        );
         println!("{}", after.clocksource);
         assert_eq!(second.logged("promoted", "host_clocks_agree"), true);
-        second.wait_status("seen", |status| status["guest_lag_ms"] == 0);
+        second.wait_status("guest lag is reported", |status| {
+            status["guest_lag_ms"] == 0
+        });
 
         // A planned switchover back.
         let mut spec = watching(lab, 1);
@@ -148,12 +156,15 @@ fn guest_clock_catches_up_after_promotion_with_two_vcpus() {
         let first = Engine::start(&spec);
         second.wait_state("protected");
         let before = clocks.read();
-        let demoted = second.order(json!({"command": "demote", "timeout_ms": 60_000}));
+        let demoted = second.command(json!({"command": "demote", "timeout_ms": 60_000}));
         assert_eq!(demoted.expect("demote")["demoted"], "handed-over");
         first.wait_state("handed-over");
         thread::sleep(Duration::from_secs(1));
         first.promote("hot", 3).expect("hot");
-        clocks.read().since(&before).assert_kept_up(SLUGGISH);
+        clocks
+            .read()
+            .since(&before)
+            .assert_kept_up(RESUME_TOLERANCE);
     });
 }
 
@@ -163,8 +174,12 @@ fn catch_up_is_limited_and_the_remaining_lag_survives_failover() {
         let bounded = |spec: &mut Value| spec["limits"]["time_catch_up_max_ms"] = json!(1500);
         let (first, second, mut clocks) = protected(lab, bounded);
         let lag_ms = |engine: &Engine| {
-            let status = engine.wait_status("seen", |status| status["guest_lag_ms"].is_u64());
-            status["guest_lag_ms"].as_u64().expect("seen")
+            let status = engine.wait_status("guest lag is reported", |status| {
+                status["guest_lag_ms"].is_u64()
+            });
+            status["guest_lag_ms"]
+                .as_u64()
+                .expect("guest lag is reported")
         };
         // On a busy host, an earlier pause may already have exceeded the limit.
         let lag_before = lag_ms(&first);
@@ -179,7 +194,7 @@ fn catch_up_is_limited_and_the_remaining_lag_survives_failover() {
         let mut passed = after.since(&before);
         passed.monotonic += gained;
         passed.realtime += gained;
-        passed.assert_kept_up(SLUGGISH);
+        passed.assert_kept_up(RESUME_TOLERANCE);
 
         // The next primary inherits the lag.
         let mut spec = watching(lab, 1);

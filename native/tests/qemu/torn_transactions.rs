@@ -1,6 +1,6 @@
 //! Under link faults, the secondary applies only complete transactions (I4) and misses no page (I5).
 
-use crate::common::client::{Traffic, tell};
+use crate::common::client::{Traffic, guest_command};
 use crate::common::engine::{Engine, proxied_spec};
 use crate::common::proxy::{Fault, Proxy};
 use crate::common::ram::{Ram, switch_over_with_equal_ram};
@@ -18,7 +18,7 @@ fn corrupt_transaction_leaves_the_replica_unchanged_and_loses_no_page() {
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
-        tell("dirty 4000", true);
+        guest_command("dirty 4000", true);
         let faults = [
             Fault::Flip(random.below(1 << 20)),
             Fault::Truncate(random.below(1 << 20)),
@@ -31,36 +31,40 @@ fn corrupt_transaction_leaves_the_replica_unchanged_and_loses_no_page() {
             Fault::Truncate(1 + random.below(63)),
         ];
         second.take_events();
-        let baselines = to_second.baselines();
+        let initial_syncs = to_second.initial_syncs();
         for fault in faults {
-            traffic.flows(10);
-            spoil(&first, &second, &to_second, &mut random, fault);
+            traffic.wait_progress(10);
+            corrupt(&first, &second, &to_second, &mut random, fault);
         }
-        traffic.flows(20);
-        assert_eq!(to_second.baselines(), baselines, "the same replica goes on");
-        let anew = second.take_events();
+        traffic.wait_progress(20);
+        assert_eq!(
+            to_second.initial_syncs(),
+            initial_syncs,
+            "unexpected resync"
+        );
+        let events = second.take_events();
         assert!(
-            !anew.iter().any(|event| event["state"] == "receiving"),
-            "{anew:?}"
+            !events.iter().any(|event| event["state"] == "receiving"),
+            "{events:?}"
         );
 
         let used = switch_over_with_equal_ram(&first, &second, &to_second, 2);
         assert!(used > 8192, "the guest has dirtied pages");
-        traffic.flows(20);
+        traffic.wait_progress(20);
         second.wait_state("protected");
-        traffic.flows(20);
+        traffic.wait_progress(20);
 
         // The primary dies during a transaction. The secondary resumes from the last acknowledged epoch.
-        to_first.lay(random.below(5), random.below(3), Fault::Cut);
+        to_first.schedule_fault(random.below(5), random.below(3), Fault::Cut);
         let torn = to_first.wait_trapped();
-        first.wait_status("all before it is applied", |status| {
+        first.wait_status("the previous epoch is applied", |status| {
             status["epoch"] == torn - 1
         });
-        to_first.spring();
+        to_first.inject_fault();
         second.kill();
         assert_eq!(first.wait_state("in-sync")["epoch"], torn - 1);
         first.promote("hot", 3).expect("promote");
-        traffic.flows(50);
+        traffic.wait_progress(50);
         traffic.finish();
     });
 }
@@ -69,57 +73,60 @@ fn corrupt_transaction_leaves_the_replica_unchanged_and_loses_no_page() {
 fn delta_base_mismatch_discards_and_rebuilds_the_replica() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
-        let unpacked = |node| {
+        let uncompressed = |node| {
             let mut spec = proxied_spec(lab, node);
             spec["tuning"]["compression"] = json!("off");
             spec
         };
-        let (second, first) = (Engine::start(&unpacked(2)), Engine::start(&unpacked(1)));
+        let (second, first) = (
+            Engine::start(&uncompressed(2)),
+            Engine::start(&uncompressed(1)),
+        );
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
         // A slow link makes the engine select delta encoding.
-        proxy.pace(5_000_000);
-        traffic.flows(20);
+        proxy.rate_limit(5_000_000);
+        traffic.wait_progress(20);
         first.wait_status("delta encoding", |status| status["encoding"] == "delta");
         let before = Ram::of(&second);
-        traffic.flows(20);
+        traffic.wait_progress(20);
         let busy = before.differing_pages(&Ram::of(&second));
         assert!(!busy.is_empty(), "the guest writes");
         for page in busy {
-            Ram::spoil(&second, page);
+            Ram::corrupt(&second, page);
         }
         eventually("the secondary notices before it acknowledges", || {
-            (second.said("of the replica is not what the peer changes") > 0).then_some(())
+            (second.log_count("of the replica is not what the peer changes") > 0).then_some(())
         });
-        proxy.heal_pace();
-        traffic.flows(50);
+        proxy.clear_rate_limit();
+        traffic.wait_progress(50);
         first.wait_state("protected");
         first.kill();
         second.promote("hot", 2).expect("the new replica is whole");
-        traffic.flows(50);
+        traffic.wait_progress(50);
         traffic.finish();
     });
 }
 
 /// Corrupts one transaction and asserts that the replica is unchanged.
-fn spoil(first: &Engine, second: &Engine, proxy: &Proxy, random: &mut Random, fault: Fault) {
+fn corrupt(first: &Engine, second: &Engine, proxy: &Proxy, random: &mut Random, fault: Fault) {
     // Duplicating the commit would still complete the transaction. The first two frames are never the commit.
     let frames = random.below(if fault == Fault::Repeat { 2 } else { 5 });
     println!("{fault:?} after {frames} frames");
-    proxy.lay(random.below(4), frames, fault);
+    proxy.schedule_fault(random.below(4), frames, fault);
     let epoch = proxy.wait_trapped();
-    second.wait_status("all before it is applied", |status| {
+    second.wait_status("the previous epoch is applied", |status| {
         status["epoch"] == epoch - 1
     });
     let before = Ram::of(second);
-    proxy.spring();
+    proxy.inject_fault();
     let status = second.wait_status("the link is lost", |status| {
         status["peer"]["connected"] == false
     });
     assert_eq!(status["state"], "in-sync");
     assert_eq!(status["epoch"], epoch - 1, "{fault:?}");
-    before.must_equal(&Ram::of(second), "the replica after a spoiled transaction");
+    before.assert_equal(&Ram::of(second), "the replica after a corrupt transaction");
     let refusal = second.promote("cold", 9).expect_err("a replica is here");
     assert_eq!(refusal.code, "wrong-role");
     first.wait_state("frozen");

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::common::client::Traffic;
 use crate::common::engine::{Engine, proxied_spec, spec};
-use crate::common::pair::survives_while_it_writes;
+use crate::common::pair::assert_failover_under_load;
 use crate::common::proxy::Proxy;
 use crate::common::ram::switch_over_with_equal_ram;
 use crate::common::random::Random;
@@ -43,9 +43,9 @@ fn equal_ram(tracker: &str, reason: Option<&str>) {
             // Switch over in both directions.
             for (from, generation) in [(0, 2), (1, 3)] {
                 let to = 1 - from;
-                traffic.flows(5 + random.below(120) as u64);
+                traffic.wait_progress(5 + random.below(120) as u64);
                 switch_over_with_equal_ram(&engines[from], &engines[to], &proxies[to], generation);
-                traffic.flows(20);
+                traffic.wait_progress(20);
                 engines[to].wait_state("protected");
             }
             traffic.finish();
@@ -70,7 +70,7 @@ fn guests_of_various_sizes_survive_failover() {
                 vcpus,
                 "each vCPU has a thread"
             );
-            survives_while_it_writes(first, &second);
+            assert_failover_under_load(first, &second);
         });
     }
 }

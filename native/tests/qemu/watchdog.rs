@@ -45,7 +45,7 @@ fn with_pvpanic(lab: &Lab, driver: &str, action: &str) -> (Engine, Engine) {
 }
 
 fn wait_logged(engine: &Engine, message: &str) {
-    eventually(message, || (engine.said(message) > 0).then_some(()));
+    eventually(message, || (engine.log_count(message) > 0).then_some(()));
 }
 
 /// Runs `command` in the guest until the engine logs `message`.
@@ -59,7 +59,7 @@ fn assert_rebooted_and_protected(first: Engine, second: &Engine) {
     wait_logged(&first, "the guest was reset");
     assert_eq!(shell::run("test -e /before || touch /after"), "");
     first.wait_state("protected");
-    assert_eq!(first.said("a baseline begins"), 1);
+    assert_eq!(first.log_count("a baseline begins"), 1);
     first.kill();
     second.promote("hot", 2).expect("promote");
     assert_eq!(shell::run("ls /after"), "/after");
@@ -82,16 +82,16 @@ fn assert_stays_paused(first: &Engine, second: &Engine, run_state: &str) {
     // With commit=sync, the engine resumes a healthy guest after each ack.
     for commit in ["sync", "pipelined"] {
         let configure = json!({"command": "configure", "tuning": {"commit": commit}});
-        first.order(configure).expect("configure");
+        first.command(configure).expect("configure");
         let pages = &pass_checkpoints()["checkpoint_pages"];
         assert_eq!(pages, &before["checkpoint_pages"], "the guest ran");
     }
     let refusal = first
-        .order(json!({"command": "check-guest"}))
+        .command(json!({"command": "check-guest"}))
         .expect_err("unhealthy");
     assert!(refusal.message.contains(run_state), "{refusal:?}");
     first
-        .order(json!({"command": "press-power-button"}))
+        .command(json!({"command": "press-power-button"}))
         .expect("shutdown");
     assert_powered_off(first, second);
 }
@@ -127,7 +127,7 @@ fn action_shutdown_presses_the_power_button() {
         let (first, second) = with_i6300esb(lab, "shutdown");
         trigger(&first, STARVE, EXPIRED);
         assert_powered_off(&first, &second);
-        assert_eq!(first.said("the guest powered itself off"), 1);
+        assert_eq!(first.log_count("the guest powered itself off"), 1);
     });
 }
 
@@ -157,12 +157,12 @@ fn an_i6300esb_stays_armed_and_silent_through_a_failover_longer_than_its_timeout
             shell::run("touch /before; watchdog -T 8 -t 1 /dev/watchdog; sleep 2"),
             ""
         );
-        assert_eq!(first.said(EXPIRED), 0);
+        assert_eq!(first.log_count(EXPIRED), 0);
         first.kill();
         thread::sleep(Duration::from_secs(10));
         second.promote("hot", 2).expect("promote");
         shell::run("sleep 5");
-        assert_eq!(second.said(EXPIRED), 0);
+        assert_eq!(second.log_count(EXPIRED), 0);
         assert_eq!(
             shell::run("kill -STOP $(ps | awk '/[w]atchdog -T/ {print $1}')"),
             ""

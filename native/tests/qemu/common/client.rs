@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use super::{GUEST, PATIENCE, eventually};
+use super::{GUEST, WAIT_TIMEOUT, eventually};
 
 /// Requests in flight. Pipelining exposes a lost or duplicated request as a shift in the replies.
-const AHEAD: u64 = 4;
+const PIPELINE_DEPTH: u64 = 4;
 /// Bytes per write to the echo service.
 const FLOOD_BYTES: u64 = 8192;
 
@@ -26,8 +26,12 @@ pub fn connect_at(address: &str, port: u16) -> TcpStream {
         TcpStream::connect_timeout(&address, Duration::from_millis(500)).ok()
     });
     stream.set_nodelay(true).expect("nodelay");
-    stream.set_read_timeout(Some(PATIENCE)).expect("timeout");
-    stream.set_write_timeout(Some(PATIENCE)).expect("timeout");
+    stream
+        .set_read_timeout(Some(WAIT_TIMEOUT))
+        .expect("timeout");
+    stream
+        .set_write_timeout(Some(WAIT_TIMEOUT))
+        .expect("timeout");
     stream
 }
 
@@ -35,34 +39,34 @@ pub fn connect_at(address: &str, port: u16) -> TcpStream {
 pub struct Traffic {
     stream: TcpStream,
     answers: Arc<AtomicU64>,
-    over: Arc<AtomicBool>,
-    asker: Option<JoinHandle<Result<(), String>>>,
+    stop: Arc<AtomicBool>,
+    worker: Option<JoinHandle<Result<(), String>>>,
 }
 
 impl Traffic {
     /// Connects as soon as the guest is up.
     pub fn start() -> Self {
         let stream = connect(7000);
-        let (answers, over) = (
+        let (answers, stop) = (
             Arc::new(AtomicU64::new(0)),
             Arc::new(AtomicBool::new(false)),
         );
-        let asker = thread::spawn({
-            let (stream, answers, over) = (
+        let worker = thread::spawn({
+            let (stream, answers, stop) = (
                 stream.try_clone().expect("clone"),
                 Arc::clone(&answers),
-                Arc::clone(&over),
+                Arc::clone(&stop),
             );
-            move || match converse(&stream, &answers, &over) {
-                Err(_) if over.load(Ordering::Relaxed) => Ok(()),
+            move || match exchange_requests(&stream, &answers, &stop) {
+                Err(_) if stop.load(Ordering::Relaxed) => Ok(()),
                 outcome => outcome,
             }
         });
         Self {
             stream,
             answers,
-            over,
-            asker: Some(asker),
+            stop,
+            worker: Some(worker),
         }
     }
 
@@ -72,7 +76,7 @@ impl Traffic {
     }
 
     /// Waits for `more` answers from now on.
-    pub fn flows(&mut self, more: u64) {
+    pub fn wait_progress(&mut self, more: u64) {
         let goal = self.answers() + more;
         eventually("the guest answers on the same connection", || {
             self.check();
@@ -83,22 +87,22 @@ impl Traffic {
     /// Disconnects and returns the number of replies. Panics if any reply was wrong.
     pub fn finish(mut self) -> u64 {
         self.check();
-        self.hang_up();
+        self.disconnect();
         self.answers()
     }
 
     fn check(&mut self) {
-        if self.asker.as_ref().is_some_and(JoinHandle::is_finished) {
-            let outcome = self.asker.take().map(JoinHandle::join);
+        if self.worker.as_ref().is_some_and(JoinHandle::is_finished) {
+            let outcome = self.worker.take().map(JoinHandle::join);
             panic!("the connection to the guest failed: {outcome:?}");
         }
     }
 
-    fn hang_up(&mut self) {
-        self.over.store(true, Ordering::Relaxed);
+    fn disconnect(&mut self) {
+        self.stop.store(true, Ordering::Relaxed);
         let _ = self.stream.shutdown(Shutdown::Both);
-        if let Some(asker) = self.asker.take() {
-            let outcome = asker.join().expect("the client does not panic");
+        if let Some(worker) = self.worker.take() {
+            let outcome = worker.join().expect("the client does not panic");
             if !thread::panicking() {
                 outcome.expect("every answer is right");
             }
@@ -108,17 +112,22 @@ impl Traffic {
 
 impl Drop for Traffic {
     fn drop(&mut self) {
-        self.hang_up();
+        self.disconnect();
     }
 }
 
 /// Sends numbered lines; every answer must name the next line and the next value of the counter.
-fn converse(mut stream: &TcpStream, answers: &AtomicU64, over: &AtomicBool) -> Result<(), String> {
+fn exchange_requests(
+    mut stream: &TcpStream,
+    answers: &AtomicU64,
+    stop: &AtomicBool,
+) -> Result<(), String> {
     let mut lines = BufReader::new(stream);
     let (mut asked, mut answered, mut counter, mut line) = (0, 0, None, String::new());
-    while !over.load(Ordering::Relaxed) {
-        while asked < answered + AHEAD {
-            writeln!(stream, "{asked}").map_err(|error| format!("failed to send request {asked}: {error}"))?;
+    while !stop.load(Ordering::Relaxed) {
+        while asked < answered + PIPELINE_DEPTH {
+            writeln!(stream, "{asked}")
+                .map_err(|error| format!("failed to send request {asked}: {error}"))?;
             asked += 1;
         }
         line.clear();
@@ -146,7 +155,7 @@ fn converse(mut stream: &TcpStream, answers: &AtomicU64, over: &AtomicBool) -> R
 }
 
 /// Sends one command on a new connection. Returns the reply if one is expected.
-pub fn tell(line: &str, expect_answer: bool) -> String {
+pub fn guest_command(line: &str, expect_answer: bool) -> String {
     let mut stream = connect(7000);
     writeln!(stream, "{line}").expect("send");
     let mut answer = String::new();
@@ -170,8 +179,8 @@ pub struct Flood {
     sent: Arc<AtomicU64>,
     echoed: Arc<AtomicU64>,
     /// Stops the sender only.
-    enough: Arc<AtomicBool>,
-    over: Arc<AtomicBool>,
+    stop_sending: Arc<AtomicBool>,
+    stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<Result<(), String>>>,
 }
 
@@ -184,20 +193,20 @@ impl Flood {
     /// Starts on this connection to the echo service.
     pub fn on(stream: TcpStream) -> Self {
         let (sent, echoed) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
-        let (enough, over) = (
+        let (stop_sending, stop) = (
             Arc::new(AtomicBool::new(false)),
             Arc::new(AtomicBool::new(false)),
         );
         let sender = thread::spawn({
             let (mut stream, sent) = (stream.try_clone().expect("clone"), Arc::clone(&sent));
-            let (enough, over) = (Arc::clone(&enough), Arc::clone(&over));
+            let (stop_sending, stop) = (Arc::clone(&stop_sending), Arc::clone(&stop));
             move || {
-                while !enough.load(Ordering::Relaxed) {
+                while !stop_sending.load(Ordering::Relaxed) {
                     let position = sent.load(Ordering::Relaxed);
                     let chunk: Vec<u8> = (position..position + FLOOD_BYTES).map(pattern).collect();
                     match stream.write_all(&chunk) {
                         Ok(()) => sent.store(position + FLOOD_BYTES, Ordering::Relaxed),
-                        Err(_) if over.load(Ordering::Relaxed) => break,
+                        Err(_) if stop.load(Ordering::Relaxed) => break,
                         Err(error) => return Err(format!("sending byte {position}: {error}")),
                     }
                 }
@@ -205,18 +214,18 @@ impl Flood {
             }
         });
         let receiver = thread::spawn({
-            let (mut stream, over, echoed) = (
+            let (mut stream, stop, echoed) = (
                 stream.try_clone().expect("clone"),
-                Arc::clone(&over),
+                Arc::clone(&stop),
                 Arc::clone(&echoed),
             );
             move || {
                 let (mut position, mut chunk) = (0_u64, vec![0; 65_536]);
-                while !over.load(Ordering::Relaxed) {
+                while !stop.load(Ordering::Relaxed) {
                     let length = match stream.read(&mut chunk) {
                         Ok(length) if length > 0 => length,
                         Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-                        _ if over.load(Ordering::Relaxed) => break,
+                        _ if stop.load(Ordering::Relaxed) => break,
                         other => return Err(format!("echo of byte {position}: {other:?}")),
                     };
                     for &byte in &chunk[..length] {
@@ -234,14 +243,14 @@ impl Flood {
             stream,
             sent,
             echoed,
-            enough,
-            over,
+            stop_sending,
+            stop,
             threads: vec![sender, receiver],
         }
     }
 
     /// Waits for `more` bytes.
-    pub fn flows(&self, more: u64) {
+    pub fn wait_progress(&self, more: u64) {
         let goal = self.echoed.load(Ordering::Relaxed) + more;
         eventually("the guest echoes on the same connection", || {
             (self.echoed.load(Ordering::Relaxed) >= goal).then_some(())
@@ -250,20 +259,20 @@ impl Flood {
 
     /// Stops sending and waits for the echo of all sent bytes.
     pub fn settle(mut self) {
-        self.enough.store(true, Ordering::Relaxed);
+        self.stop_sending.store(true, Ordering::Relaxed);
         eventually("everything that was sent comes back", || {
             let sent = self.sent.load(Ordering::Relaxed);
             (self.threads[0].is_finished() && self.echoed.load(Ordering::Relaxed) == sent)
                 .then_some(())
         });
-        for outcome in self.hang_up() {
+        for outcome in self.disconnect() {
             outcome.expect("every byte comes back");
         }
     }
 
-    fn hang_up(&mut self) -> Vec<Result<(), String>> {
-        self.enough.store(true, Ordering::Relaxed);
-        self.over.store(true, Ordering::Relaxed);
+    fn disconnect(&mut self) -> Vec<Result<(), String>> {
+        self.stop_sending.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Relaxed);
         let _ = self.stream.shutdown(Shutdown::Both);
         let join = |thread: JoinHandle<_>| thread.join().expect("a client does not panic");
         self.threads.drain(..).map(join).collect()
@@ -272,7 +281,7 @@ impl Flood {
 
 impl Drop for Flood {
     fn drop(&mut self) {
-        self.hang_up();
+        self.disconnect();
     }
 }
 

@@ -29,7 +29,7 @@ pub struct Reading {
 
 /// Time elapsed between two readings.
 #[derive(Debug, Clone, Copy)]
-pub struct Passed {
+pub struct Elapsed {
     /// Lower and upper bounds on the host.
     pub host: (Duration, Duration),
     /// By the guest's `CLOCK_MONOTONIC`.
@@ -42,20 +42,29 @@ pub struct Passed {
 
 impl Reading {
     /// Time elapsed since `before`.
-    pub fn since(&self, before: &Self) -> Passed {
-        Passed {
+    pub fn since(&self, before: &Self) -> Elapsed {
+        Elapsed {
             host: (
                 self.asked.saturating_duration_since(before.answered),
                 self.answered.saturating_duration_since(before.asked),
             ),
-            monotonic: self.monotonic.checked_sub(before.monotonic).expect("ahead"),
-            realtime: self.realtime.checked_sub(before.realtime).expect("ahead"),
-            ticks: self.ticks.checked_sub(before.ticks).expect("ahead"),
+            monotonic: self
+                .monotonic
+                .checked_sub(before.monotonic)
+                .expect("the clock must not step back"),
+            realtime: self
+                .realtime
+                .checked_sub(before.realtime)
+                .expect("the clock must not step back"),
+            ticks: self
+                .ticks
+                .checked_sub(before.ticks)
+                .expect("the clock must not step back"),
         }
     }
 }
 
-impl Passed {
+impl Elapsed {
     /// TSC frequency, measured against the guest's monotonic clock.
     pub fn ticks_per_second(&self) -> f64 {
         let ticks = u32::try_from(self.ticks >> 16).expect("less than a day");
@@ -78,7 +87,7 @@ impl Passed {
 #[derive(Debug)]
 pub struct GuestClocks {
     socket: UdpSocket,
-    questions: u64,
+    requests: u64,
     last: Option<Reading>,
 }
 
@@ -92,7 +101,7 @@ impl GuestClocks {
             .expect("time-out");
         let mut clocks = Self {
             socket,
-            questions: 0,
+            requests: 0,
             last: None,
         };
         clocks.read();
@@ -100,7 +109,7 @@ impl GuestClocks {
     }
 
     /// Like [`Self::watch`], but also waits for the TSC clocksource. A single-vCPU guest selects it shortly after boot.
-    pub fn watch_trusted() -> Self {
+    pub fn watch_tsc() -> Self {
         let mut clocks = Self::watch();
         eventually("the guest selects the TSC clocksource", || {
             (clocks.read().clocksource == "tsc").then_some(())
@@ -110,32 +119,32 @@ impl GuestClocks {
 
     /// Retries until the guest replies. Asserts that no clock has stepped back.
     pub fn read(&mut self) -> Reading {
-        let (first, mut asked) = (self.questions, Vec::new());
+        let (first, mut asked) = (self.requests, Vec::new());
         let reading = eventually("the guest reports its clocks", || {
             asked.push(Instant::now());
             self.socket
-                .send(self.questions.to_string().as_bytes())
+                .send(self.requests.to_string().as_bytes())
                 .ok()?;
-            self.questions += 1;
+            self.requests += 1;
             self.answer(first, &asked)
         });
         assert_eq!(reading.steps_back, 0, "{reading:?}");
         if let Some(last) = &self.last {
-            let goes_on = reading.monotonic >= last.monotonic
+            let is_monotonic = reading.monotonic >= last.monotonic
                 && reading.realtime >= last.realtime
                 && reading.ticks >= last.ticks;
-            assert!(goes_on, "{last:?} {reading:?}");
+            assert!(is_monotonic, "{last:?} {reading:?}");
         }
         self.last = Some(reading.clone());
         reading
     }
 
     /// Returns the reading with the shortest round trip of 20.
-    pub fn read_closely(&mut self) -> Reading {
+    pub fn read_precisely(&mut self) -> Reading {
         let readings = (0..20).map(|_| self.read());
         readings
             .min_by_key(|reading| reading.answered - reading.asked)
-            .expect("some")
+            .expect("at least one reading")
     }
 
     /// Receives a reply to request `first` or a later one. `asked` holds their send times. Skips older replies, which a
@@ -162,7 +171,7 @@ impl GuestClocks {
             let count = |field: &str| field.parse::<u64>().expect("a number");
             let index = count(echoed)
                 .checked_sub(first)
-                .map(|index| usize::try_from(index).expect("few"));
+                .map(|index| usize::try_from(index).expect("index fits in usize"));
             if let Some(&asked) = index.and_then(|index| asked.get(index)) {
                 return Some(Reading {
                     asked,

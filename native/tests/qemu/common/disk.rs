@@ -34,7 +34,7 @@ pub fn with_disk(spec: Value, store: &Path) -> Value {
 }
 
 /// Adds a replicated disk to `spec`. Also returns the path of this node's replica.
-pub fn with_copy(spec: Value, lab: &Lab, node: u8) -> (Value, PathBuf) {
+pub fn with_replicated_disk(spec: Value, lab: &Lab, node: u8) -> (Value, PathBuf) {
     let path = lab.folder().join(format!("copy-{node}"));
     let marks = lab.folder().join(format!("copy-{node}.marks"));
     // The replicas start with different contents and no valid entries.
@@ -57,30 +57,30 @@ pub fn stored(store: &Path) -> usize {
 }
 
 /// A connection to the guest's write verifier.
-pub struct Ledger {
+pub struct WriteVerifier {
     pub stream: TcpStream,
     pub lines: BufReader<TcpStream>,
     /// Number of entries that the guest has confirmed as durable.
-    pub told: usize,
+    pub confirmed: usize,
 }
 
-impl Ledger {
+impl WriteVerifier {
     pub fn open() -> Self {
         let stream = connect(7000);
         let lines = BufReader::new(stream.try_clone().expect("clone"));
-        let told = 0;
+        let confirmed = 0;
         Self {
             stream,
             lines,
-            told,
+            confirmed,
         }
     }
 
-    pub fn ask(&mut self) {
-        writeln!(self.stream, "note {}", self.told).expect("asked");
+    pub fn request_write(&mut self) {
+        writeln!(self.stream, "note {}", self.confirmed).expect("send the request");
     }
 
-    pub fn hear(&mut self) -> String {
+    pub fn read_reply(&mut self) -> String {
         let mut line = String::new();
         self.lines.read_line(&mut line).expect("an answer");
         line
@@ -88,15 +88,15 @@ impl Ledger {
 
     pub fn write(&mut self, more: usize) {
         for _ in 0..more {
-            self.ask();
-            assert_eq!(self.hear(), format!("note {}\n", self.told));
-            self.told += 1;
+            self.request_write();
+            assert_eq!(self.read_reply(), format!("note {}\n", self.confirmed));
+            self.confirmed += 1;
         }
     }
 
     /// Asserts that the guest reads back exactly the confirmed entries.
     pub fn check(&mut self) {
-        writeln!(self.stream, "noted").expect("asked");
-        assert_eq!(self.hear(), format!("noted {}\n", self.told));
+        writeln!(self.stream, "noted").expect("send the request");
+        assert_eq!(self.read_reply(), format!("noted {}\n", self.confirmed));
     }
 }

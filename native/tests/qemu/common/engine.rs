@@ -98,7 +98,7 @@ pub fn plain(mut spec: Value) -> Value {
 
 /// An error reply to a control command.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct CommandError {
     /// Machine-readable error code.
     pub code: String,
     /// Human-readable description.
@@ -199,31 +199,34 @@ impl Engine {
     }
 
     /// Sends a command and waits for the reply.
-    pub fn order(&self, mut order: Value) -> Result<Value, Refusal> {
-        (order["v"], order["id"]) = (json!(1), json!(7));
-        ask(&self.socket, &order)
+    pub fn command(&self, mut command: Value) -> Result<Value, CommandError> {
+        (command["v"], command["id"]) = (json!(1), json!(7));
+        request(&self.socket, &command)
     }
 
     /// Sends a long-running command from another thread.
-    pub fn order_later(&self, mut order: Value) -> thread::JoinHandle<Result<Value, Refusal>> {
-        (order["v"], order["id"]) = (json!(1), json!(7));
+    pub fn command_async(
+        &self,
+        mut command: Value,
+    ) -> thread::JoinHandle<Result<Value, CommandError>> {
+        (command["v"], command["id"]) = (json!(1), json!(7));
         let socket = self.socket.clone();
-        thread::spawn(move || ask(&socket, &order))
+        thread::spawn(move || request(&socket, &command))
     }
 
-    pub fn promote(&self, mode: &str, generation: u64) -> Result<Value, Refusal> {
-        self.order(json!({"command": "promote", "mode": mode, "generation": generation}))
+    pub fn promote(&self, mode: &str, generation: u64) -> Result<Value, CommandError> {
+        self.command(json!({"command": "promote", "mode": mode, "generation": generation}))
     }
 
     /// Stops the engine and asserts a successful exit.
     pub fn stop(mut self) {
-        self.order(json!({"command": "stop"})).expect("stop");
-        let status = self.wait_end();
+        self.command(json!({"command": "stop"})).expect("stop");
+        let status = self.wait_exit();
         assert!(status.success(), "{} ended with {status}", self.name);
     }
 
     pub fn status(&self) -> Value {
-        let mut ok = self.order(json!({"command": "status"})).expect("status");
+        let mut ok = self.command(json!({"command": "status"})).expect("status");
         ok["status"].take()
     }
 
@@ -282,7 +285,7 @@ impl Engine {
     }
 
     /// Waits for the engine to exit.
-    pub fn wait_end(&mut self) -> ExitStatus {
+    pub fn wait_exit(&mut self) -> ExitStatus {
         let child = &mut self.child;
         eventually("the engine ends", || child.try_wait().expect("wait"))
     }
@@ -294,7 +297,7 @@ impl Engine {
     }
 
     /// Counts the occurrences of `what` in the log.
-    pub fn said(&self, what: &str) -> usize {
+    pub fn log_count(&self, what: &str) -> usize {
         fs::read_to_string(&self.log)
             .unwrap_or_default()
             .matches(what)
@@ -369,7 +372,7 @@ pub fn protected_pair_of([first, second]: [Value; 2]) -> (Engine, Engine, Traffi
     first.promote("cold", 1).expect("cold");
     first.wait_state("protected");
     let mut traffic = Traffic::start();
-    traffic.flows(50);
+    traffic.wait_progress(50);
     (first, second, traffic)
 }
 
@@ -396,17 +399,17 @@ fn state_of(stat: &str) -> Option<char> {
     stat.rsplit(") ").next()?.chars().next()
 }
 
-fn ask(socket: &Path, order: &Value) -> Result<Value, Refusal> {
+fn request(socket: &Path, command: &Value) -> Result<Value, CommandError> {
     let mut stream = UnixStream::connect(socket).expect("control socket");
-    writeln!(stream, "{order}").expect("order");
+    writeln!(stream, "{command}").expect("order");
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line).expect("reply");
     let mut reply: Value =
-        serde_json::from_str(&line).unwrap_or_else(|error| panic!("{order} → {line:?}: {error}"));
-    assert_eq!(reply["id"], order["id"], "{line}");
+        serde_json::from_str(&line).unwrap_or_else(|error| panic!("{command} → {line:?}: {error}"));
+    assert_eq!(reply["id"], command["id"], "{line}");
     match reply.get_mut("error") {
         None => Ok(reply["ok"].take()),
-        Some(error) => Err(Refusal {
+        Some(error) => Err(CommandError {
             code: error["code"].as_str().unwrap_or_default().to_owned(),
             message: error["message"].as_str().unwrap_or_default().to_owned(),
         }),

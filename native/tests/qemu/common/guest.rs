@@ -38,5 +38,5 @@ pub fn emulated(lab: &Lab, spec: &Value) -> (Guest, Spec) {
 /// Enables dirty page tracking.
 pub fn track(guest: &mut Guest) {
     guest.track().expect("tracking begins");
-    while !guest.track_more().expect("it goes on") {}
+    while !guest.track_more().expect("continue tracking") {}
 }

@@ -14,6 +14,7 @@ mod built;
 pub mod client;
 pub mod clock;
 pub mod disk;
+pub mod endpoint;
 pub mod engine;
 pub mod guest;
 pub mod key;
@@ -25,11 +26,10 @@ pub mod random;
 pub mod recorder;
 pub mod screen;
 pub mod shell;
-pub mod side;
 #[path = "../../common/skip.rs"]
 mod skip;
 pub mod sniffer;
-pub mod stranger;
+pub mod unauthorized;
 
 use std::fs::File;
 use std::panic::resume_unwind;
@@ -46,7 +46,7 @@ pub use skip::skip;
 use tempfile::TempDir;
 
 /// Timeout for every wait. It allows for a heavily loaded host.
-pub const PATIENCE: Duration = Duration::from_secs(90);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 /// The guest's address.
 pub const GUEST: &str = "10.77.3.10";
 /// The guest's MAC addresses. The first matches the golden specification.
@@ -113,19 +113,19 @@ pub fn in_lab(test: impl FnOnce(&Lab) + Send) {
 /// Like [`in_lab`], but limits the host to two concurrent tests with guests.
 pub fn in_guest_lab(test: impl FnOnce(&Lab) + Send) {
     // Queue behind any test that waits for exclusive use.
-    let turn = lock_file("alone");
-    rustix::fs::flock(&turn, FlockOperation::LockShared).expect("flock");
-    let _place = place();
-    drop(turn);
+    let gate = lock_file("alone");
+    rustix::fs::flock(&gate, FlockOperation::LockShared).expect("flock");
+    let _slot = acquire_slot();
+    drop(gate);
     in_lab(test);
 }
 
 /// Like [`in_guest_lab`], but excludes all other tests with guests.
 pub fn alone_in_guest_lab(test: impl FnOnce(&Lab) + Send) {
     // Without this lock, two exclusive tests could take one slot each and deadlock.
-    let turn = lock_file("alone");
-    rustix::fs::flock(&turn, FlockOperation::LockExclusive).expect("flock");
-    let _places: [File; PAIRS_MAX] = std::array::from_fn(|_| place());
+    let gate = lock_file("alone");
+    rustix::fs::flock(&gate, FlockOperation::LockExclusive).expect("flock");
+    let _slots: [File; PAIRS_MAX] = std::array::from_fn(|_| acquire_slot());
     in_lab(test);
 }
 
@@ -182,9 +182,9 @@ pub fn eventually<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T 
             return found;
         }
         assert!(
-            started.elapsed() < PATIENCE,
+            started.elapsed() < WAIT_TIMEOUT,
             "timed out after {} s waiting for: {what}",
-            PATIENCE.as_secs()
+            WAIT_TIMEOUT.as_secs()
         );
         thread::sleep(Duration::from_millis(10));
     }
@@ -226,15 +226,14 @@ fn image(variable: &str, name: &str) -> PathBuf {
 }
 
 /// Waits for a free test slot. The kernel releases the lock with the descriptor, even if the process is killed.
-fn place() -> File {
-    let mut places: Vec<File> = (0..PAIRS_MAX)
+fn acquire_slot() -> File {
+    let mut slots: Vec<File> = (0..PAIRS_MAX)
         .map(|number| lock_file(&format!("pair-{number}")))
         .collect();
     loop {
-        for number in 0..places.len() {
-            if rustix::fs::flock(&places[number], FlockOperation::NonBlockingLockExclusive).is_ok()
-            {
-                return places.swap_remove(number);
+        for number in 0..slots.len() {
+            if rustix::fs::flock(&slots[number], FlockOperation::NonBlockingLockExclusive).is_ok() {
+                return slots.swap_remove(number);
             }
         }
         thread::sleep(Duration::from_millis(20));

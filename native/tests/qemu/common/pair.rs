@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::client::{Traffic, tell};
+use super::client::{Traffic, guest_command};
 use super::engine::Engine;
 
 pub struct Pair {
@@ -22,7 +22,7 @@ impl Pair {
         first.promote("cold", 1).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
         Self {
             first,
             second,
@@ -31,14 +31,14 @@ impl Pair {
     }
 
     /// Asserts that replication continues on the original connection.
-    pub fn goes_on(&mut self) {
-        self.traffic.flows(20);
+    pub fn assert_replicating(&mut self) {
+        self.traffic.wait_progress(20);
         assert_eq!(self.first.status()["state"], "protected");
         assert_eq!(self.second.status()["state"], "in-sync");
         for engine in [&self.first, &self.second] {
-            assert_eq!(engine.said("was lost"), 0, "a link was lost");
+            assert_eq!(engine.log_count("was lost"), 0, "a link was lost");
         }
-        assert_eq!(self.second.said("the primary is connected"), 1);
+        assert_eq!(self.second.log_count("the primary is connected"), 1);
     }
 
     /// Verifies the client's replies and stops both engines.
@@ -59,12 +59,12 @@ pub fn refusals(engine: &Engine, kind: &str) -> usize {
 }
 
 /// Asserts that a client connection survives a failover at a high dirty rate.
-pub fn survives_while_it_writes(first: Engine, second: &Engine) {
+pub fn assert_failover_under_load(first: Engine, second: &Engine) {
     let mut traffic = Traffic::start();
-    tell("dirty 3000", true);
-    traffic.flows(50);
+    guest_command("dirty 3000", true);
+    traffic.wait_progress(50);
     first.kill();
     second.promote("hot", 2).expect("hot");
-    traffic.flows(100);
+    traffic.wait_progress(100);
     traffic.finish();
 }

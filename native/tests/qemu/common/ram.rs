@@ -41,7 +41,7 @@ impl Ram {
     }
 
     /// Corrupts one byte of `page` without notifying the engine.
-    pub fn spoil(engine: &Engine, page: usize) {
+    pub fn corrupt(engine: &Engine, page: usize) {
         let (file, at) = (file_of(engine), (page * PAGE_BYTES + 8) as u64);
         let mut byte = [0];
         file.read_exact_at(&mut byte, at).expect("read guest RAM");
@@ -49,7 +49,7 @@ impl Ram {
     }
 
     /// Fails if a page differs, naming the first ones.
-    pub fn must_equal(&self, other: &Self, what: &str) {
+    pub fn assert_equal(&self, other: &Self, what: &str) {
         assert_eq!(self.0.len(), other.0.len(), "{what}");
         let different = self.differing_pages(other);
         assert!(
@@ -101,14 +101,14 @@ pub fn switch_over_with_equal_ram(
     // Open the files first. On a busy host, the primary may time out and discard its RAM before the comparison ends.
     let (our_file, their_file) = (file_of(first), file_of(second));
     proxy.withhold_handover_ack();
-    let demotion = first.order_later(json!({"command": "demote", "timeout_ms": 90_000}));
+    let demotion = first.command_async(json!({"command": "demote", "timeout_ms": 90_000}));
     eventually("the guest is offered", || proxy.offered().then_some(()));
     second.wait_state("handed-over");
     let (ours, theirs) = (Ram::read(&our_file), Ram::read(&their_file));
-    ours.must_equal(&theirs, "primary and secondary, in sync");
+    ours.assert_equal(&theirs, "primary and secondary, in sync");
     // Verify that the guest is paused.
     thread::sleep(Duration::from_millis(100));
-    ours.must_equal(&Ram::read(&our_file), "a guest that is stopped");
+    ours.assert_equal(&Ram::read(&our_file), "a guest that is stopped");
     // The ack is lost. The target may be running the guest, so the source must not resume it.
     proxy.heal();
     let outcome = demotion.join().expect("thread").expect("demote");

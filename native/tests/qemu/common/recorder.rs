@@ -7,13 +7,13 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use super::stranger::knock;
+use super::unauthorized::connect_sync_port;
 
 /// A TCP relay that records the bytes sent by the connecting engine.
 pub struct Recorder {
-    heard: Arc<Mutex<Vec<u8>>>,
-    over: Arc<AtomicBool>,
-    doorkeeper: Option<thread::JoinHandle<()>>,
+    received: Arc<Mutex<Vec<u8>>>,
+    stop: Arc<AtomicBool>,
+    acceptor: Option<thread::JoinHandle<()>>,
 }
 
 impl Recorder {
@@ -21,49 +21,49 @@ impl Recorder {
     pub fn before_the_second() -> Self {
         let listener = TcpListener::bind("10.77.2.12:7900").expect("the recorder's port");
         listener.set_nonblocking(true).expect("nonblocking");
-        let (heard, over) = (
+        let (received, stop) = (
             Arc::new(Mutex::new(Vec::new())),
             Arc::new(AtomicBool::new(false)),
         );
-        let doorkeeper = thread::spawn({
-            let (heard, over) = (Arc::clone(&heard), Arc::clone(&over));
+        let acceptor = thread::spawn({
+            let (received, stop) = (Arc::clone(&received), Arc::clone(&stop));
             move || {
-                while !over.load(Ordering::Relaxed) {
+                while !stop.load(Ordering::Relaxed) {
                     thread::sleep(Duration::from_millis(5));
                     if let Ok((near, from)) = listener.accept() {
                         near.set_nonblocking(false).expect("blocking");
-                        let far = knock(&from.ip().to_string());
-                        far.set_read_timeout(None).expect("patience");
-                        carry(&near, &far, Some(Arc::clone(&heard)));
-                        carry(&far, &near, None);
+                        let far = connect_sync_port(&from.ip().to_string());
+                        far.set_read_timeout(None).expect("clear the timeout");
+                        forward(&near, &far, Some(Arc::clone(&received)));
+                        forward(&far, &near, None);
                     }
                 }
             }
         });
         Self {
-            heard,
-            over,
-            doorkeeper: Some(doorkeeper),
+            received,
+            stop,
+            acceptor: Some(acceptor),
         }
     }
 
     /// The bytes recorded so far.
     pub fn recorded(&self) -> Vec<u8> {
-        self.heard.lock().expect("the record").clone()
+        self.received.lock().expect("the record").clone()
     }
 }
 
 impl Drop for Recorder {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::Relaxed);
-        if let Some(doorkeeper) = self.doorkeeper.take() {
-            let _ = doorkeeper.join();
+        self.stop.store(true, Ordering::Relaxed);
+        if let Some(acceptor) = self.acceptor.take() {
+            let _ = acceptor.join();
         }
     }
 }
 
 /// Forwards one direction until either side disconnects.
-fn carry(from: &TcpStream, to: &TcpStream, record: Option<Arc<Mutex<Vec<u8>>>>) {
+fn forward(from: &TcpStream, to: &TcpStream, record: Option<Arc<Mutex<Vec<u8>>>>) {
     let clone = |socket: &TcpStream| socket.try_clone().expect("clone");
     let (mut from, mut to) = (clone(from), clone(to));
     thread::spawn(move || {

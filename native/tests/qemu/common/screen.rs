@@ -3,7 +3,7 @@
 use std::io::{BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use super::PATIENCE;
+use super::WAIT_TIMEOUT;
 
 /// No authentication.
 const SECURITY_NONE: u8 = 1;
@@ -21,9 +21,11 @@ pub struct Screen {
 
 impl Screen {
     /// Takes a screenshot. Returns `None` if the connection to `address` fails.
-    pub fn look(address: SocketAddr) -> Option<Self> {
+    pub fn capture(address: SocketAddr) -> Option<Self> {
         let stream = TcpStream::connect(address).ok()?;
-        stream.set_read_timeout(Some(PATIENCE)).expect("timeout");
+        stream
+            .set_read_timeout(Some(WAIT_TIMEOUT))
+            .expect("timeout");
         Some(Self::read(stream).expect("a VNC server"))
     }
 
@@ -52,7 +54,8 @@ impl Screen {
         let mut name = vec![0; u32::from_be_bytes(take(&mut answers)?) as usize];
         answers.read_exact(&mut name)?;
 
-        let [wide, high] = [width, height].map(|n| u16::try_from(n).expect("dimension fits in u16"));
+        let [wide, high] =
+            [width, height].map(|n| u16::try_from(n).expect("dimension fits in u16"));
         // Request the full framebuffer in raw encoding.
         stream.write_all(&[SET_ENCODINGS, 0, 0, 1, 0, 0, 0, 0])?;
         stream.write_all(&[UPDATE_REQUEST, 0, 0, 0, 0, 0])?;

@@ -46,7 +46,7 @@ pub struct Served {
 impl Drop for Served {
     fn drop(&mut self) {
         for mut server in self.servers.drain(..).rev() {
-            server.kill().expect("it runs");
+            server.kill().expect("kill the server");
             server.wait().expect("ended");
         }
         if let Some(device) = &self.device {
@@ -111,8 +111,7 @@ impl Served {
         // The thread runs until the test process exits.
         thread::spawn(move || {
             for caller in listener.incoming() {
-                serve(&caller.expect("a caller"), &store)
-                    .expect("a client that speaks the protocol");
+                serve(&caller.expect("accept a client"), &store).expect("serve the NBD client");
             }
         });
         Self {
@@ -213,7 +212,10 @@ fn serve_by_iscsi(path: &Path, socket: &str) -> Vec<Child> {
 fn until(condition: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_mins(1);
     while !condition() {
-        assert!(Instant::now() < deadline, "tgtd or qemu-nbd did not start in time");
+        assert!(
+            Instant::now() < deadline,
+            "tgtd or qemu-nbd did not start in time"
+        );
         thread::sleep(Duration::from_millis(10));
     }
 }

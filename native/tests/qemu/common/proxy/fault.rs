@@ -8,8 +8,8 @@ use rustix::net::connect_unspec;
 
 use super::Shared;
 use super::frame::Frame;
-use crate::common::side::Side;
-use crate::common::{PATIENCE, eventually};
+use crate::common::endpoint::Endpoint;
+use crate::common::{WAIT_TIMEOUT, eventually};
 
 /// A fault that affects one frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,28 +57,31 @@ pub(super) fn wait_at_trap(shared: &Shared, epoch: u64) -> Option<(usize, Fault)
     state.trapped = Some(epoch);
     let (_state, timeout) = shared
         .changed
-        .wait_timeout_while(state, PATIENCE, |state| !state.release)
+        .wait_timeout_while(state, WAIT_TIMEOUT, |state| !state.release)
         .expect("the proxy's state");
-    assert!(!timeout.timed_out(), "the test did not call inject_fault in time");
+    assert!(
+        !timeout.timed_out(),
+        "the test did not call inject_fault in time"
+    );
     Some((trap.frames, trap.fault))
 }
 
 /// Applies `fault` to `frame`.
-pub(super) fn spoil(
+pub(super) fn corrupt(
     fault: Fault,
     frame: &Frame,
     primary: &mut impl Read,
-    mut secondary: &Side,
+    mut secondary: &Endpoint,
     last_commit: Option<&[u8]>,
 ) -> io::Result<()> {
     let broken = || Err(io::Error::from(io::ErrorKind::BrokenPipe));
     let bytes = &frame.bytes;
     match fault {
         Fault::Flip(bit) => {
-            let mut spoiled = bytes.clone();
+            let mut corrupted = bytes.clone();
             let bit = bit % (bytes.len() * 8);
-            spoiled[bit / 8] ^= 1 << (bit % 8);
-            secondary.write_all(&spoiled)
+            corrupted[bit / 8] ^= 1 << (bit % 8);
+            secondary.write_all(&corrupted)
         }
         Fault::Truncate(length) => {
             secondary.write_all(&bytes[..length % bytes.len()])?;

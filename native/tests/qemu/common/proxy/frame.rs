@@ -48,11 +48,11 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 
 /// Counters of the traffic to the secondary.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Carried {
+pub struct Forwarded {
     /// Bytes of all frames.
     pub bytes: usize,
     /// Compressed frames.
-    pub packed: usize,
+    pub compressed: usize,
     /// Transactions with a full device state.
     pub whole_device_states: usize,
     /// Transactions with a device state delta.
@@ -61,10 +61,10 @@ pub struct Carried {
     pub changed_device_bytes: usize,
 }
 
-impl Carried {
+impl Forwarded {
     pub(super) fn add(&mut self, frame: &Frame) {
         self.bytes += frame.bytes.len();
-        self.packed += usize::from(!frame.is_plain());
+        self.compressed += usize::from(!frame.is_plain());
         match frame.kind {
             DEVICE_STATE => self.whole_device_states += 1,
             DEVICE_DELTA => {

@@ -1,7 +1,7 @@
 //! A fault-injecting proxy for the replication link.
 
-mod carry;
 mod fault;
+mod forward;
 mod frame;
 
 use std::collections::HashSet;
@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use kemari_engine::link::Key;
 
-use self::carry::carry;
 use self::fault::Trap;
-use self::frame::Carried;
+use self::forward::forward;
+use self::frame::Forwarded;
 use super::outputs::Outputs;
 use super::{eventually, key};
 
@@ -24,7 +24,7 @@ pub use self::fault::Fault;
 #[allow(clippy::struct_excessive_bools)]
 #[derive(Default)]
 struct State {
-    over: bool,
+    stop: bool,
     /// Reject new connections.
     closed: bool,
     /// The first epoch whose ack is dropped.
@@ -33,17 +33,17 @@ struct State {
     withhold_handover_ack: bool,
     /// The power-off message to drop.
     withhold_end: Option<End>,
-    hushed: bool,
+    stalled: bool,
     bytes_per_second: Option<u32>,
     trap: Option<Trap>,
     /// The epoch whose first frame waits at the trap.
     trapped: Option<u64>,
     release: bool,
-    spoiled: usize,
+    corrupted: usize,
     last_ack: u64,
     withheld: usize,
-    baselines: usize,
-    carried: Carried,
+    initial_syncs: usize,
+    forwarded: Forwarded,
     heartbeats: usize,
     acks: usize,
     offered: bool,
@@ -69,9 +69,9 @@ impl Shared {
         self.state.lock().expect("the proxy's state")
     }
 
-    fn wait_while_hushed(&self) {
+    fn wait_while_stalled(&self) {
         let mut state = self.lock();
-        while state.hushed && !state.over {
+        while state.stalled && !state.stop {
             state = self.changed.wait(state).expect("the proxy's state");
         }
     }
@@ -80,7 +80,7 @@ impl Shared {
 /// A proxy in front of one engine.
 pub struct Proxy {
     shared: Arc<Shared>,
-    doorkeeper: Option<JoinHandle<()>>,
+    acceptor: Option<JoinHandle<()>>,
 }
 
 impl Proxy {
@@ -94,13 +94,13 @@ impl Proxy {
             changed: Condvar::new(),
         });
         let key = Key::read(&key::of_this_lab()).expect("the lab's key");
-        let doorkeeper = thread::spawn({
+        let acceptor = thread::spawn({
             let shared = Arc::clone(&shared);
-            move || keep_door(&listener, &format!("10.77.2.{node}:7900"), &key, &shared)
+            move || accept_loop(&listener, &format!("10.77.2.{node}:7900"), &key, &shared)
         });
         Self {
             shared,
-            doorkeeper: Some(doorkeeper),
+            acceptor: Some(acceptor),
         }
     }
 
@@ -108,16 +108,16 @@ impl Proxy {
     pub fn cut(&self) {
         let mut state = self.shared.lock();
         state.closed = true;
-        sever(&mut state);
+        close_connections(&mut state);
     }
 
     /// Lets new connections through.
-    pub fn open_door(&self) {
+    pub fn allow_connections(&self) {
         self.shared.lock().closed = false;
     }
 
     /// Removes the rate limit.
-    pub fn heal_pace(&self) {
+    pub fn clear_rate_limit(&self) {
         self.shared.lock().bytes_per_second = None;
     }
 
@@ -132,17 +132,17 @@ impl Proxy {
         (state.bytes_per_second, state.trap, state.release) = (None, None, true);
         state.withhold_end = None;
         // Close connections that have lost a frame or timed out.
-        if state.withheld > 0 || std::mem::take(&mut state.hushed) {
-            sever(&mut state);
+        if state.withheld > 0 || std::mem::take(&mut state.stalled) {
+            close_connections(&mut state);
             state.withheld = 0;
         }
         self.shared.changed.notify_all();
     }
 
     /// Stops forwarding in both directions without closing connections. Rejects new connections.
-    pub fn hush(&self) {
+    pub fn stall(&self) {
         let mut state = self.shared.lock();
-        (state.hushed, state.closed) = (true, true);
+        (state.stalled, state.closed) = (true, true);
     }
 
     /// Heartbeats forwarded in both directions.
@@ -191,22 +191,22 @@ impl Proxy {
     }
 
     /// Limits the rate of data.
-    pub fn pace(&self, bytes_per_second: u32) {
+    pub fn rate_limit(&self, bytes_per_second: u32) {
         self.shared.lock().bytes_per_second = Some(bytes_per_second);
     }
 
     /// Returns and resets the traffic counters.
-    pub fn take_carried(&self) -> Carried {
-        std::mem::take(&mut self.shared.lock().carried)
+    pub fn take_forwarded(&self) -> Forwarded {
+        std::mem::take(&mut self.shared.lock().forwarded)
     }
 
     /// Number of initial syncs started.
-    pub fn baselines(&self) -> usize {
-        self.shared.lock().baselines
+    pub fn initial_syncs(&self) -> usize {
+        self.shared.lock().initial_syncs
     }
 
     /// Schedules `fault` after `transactions` complete transactions and `frames` further frames.
-    pub fn lay(&self, transactions: usize, frames: usize, fault: Fault) {
+    pub fn schedule_fault(&self, transactions: usize, frames: usize, fault: Fault) {
         let mut state = self.shared.lock();
         state.trap = Some(Trap {
             transactions,
@@ -225,15 +225,15 @@ impl Proxy {
     }
 
     /// Injects the scheduled fault and rejects new connections.
-    pub fn spring(&self) {
+    pub fn inject_fault(&self) {
         let before = {
             let mut state = self.shared.lock();
             (state.closed, state.release) = (true, true);
             self.shared.changed.notify_all();
-            state.spoiled
+            state.corrupted
         };
         eventually("the fault happens", || {
-            (self.shared.lock().spoiled > before).then_some(())
+            (self.shared.lock().corrupted > before).then_some(())
         });
     }
 }
@@ -241,24 +241,24 @@ impl Proxy {
 impl Drop for Proxy {
     fn drop(&mut self) {
         if let Ok(mut state) = self.shared.state.lock() {
-            (state.over, state.release) = (true, true);
-            sever(&mut state);
+            (state.stop, state.release) = (true, true);
+            close_connections(&mut state);
         }
         self.shared.changed.notify_all();
-        if let Some(doorkeeper) = self.doorkeeper.take() {
-            let _ = doorkeeper.join();
+        if let Some(acceptor) = self.acceptor.take() {
+            let _ = acceptor.join();
         }
     }
 }
 
-fn sever(state: &mut State) {
+fn close_connections(state: &mut State) {
     for connection in state.connections.drain(..) {
         let _ = connection.shutdown(Shutdown::Both);
     }
 }
 
-fn keep_door(listener: &TcpListener, upstream: &str, key: &Key, shared: &Arc<Shared>) {
-    while !shared.lock().over {
+fn accept_loop(listener: &TcpListener, upstream: &str, key: &Key, shared: &Arc<Shared>) {
+    while !shared.lock().stop {
         let Ok((primary, _)) = listener.accept() else {
             thread::sleep(Duration::from_millis(5));
             continue;
@@ -269,7 +269,7 @@ fn keep_door(listener: &TcpListener, upstream: &str, key: &Key, shared: &Arc<Sha
         let (upstream, key, shared) = (upstream.to_owned(), key.clone(), Arc::clone(shared));
         // An idle client must not block other connections.
         thread::spawn(move || {
-            let _ = carry(primary, &upstream, key, &shared);
+            let _ = forward(primary, &upstream, key, &shared);
         });
     }
 }

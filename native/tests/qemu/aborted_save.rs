@@ -9,14 +9,14 @@ use kemari_engine::limits::Sizes;
 use kemari_engine::qmp::GuestEvent;
 
 /// Counts the pending QMP `STOP` and `RESUME` events.
-fn told(guest: &mut Guest) -> [usize; 2] {
-    let mut told = [0; 2];
-    guest.pump_events().expect("it answers");
+fn run_events(guest: &mut Guest) -> [usize; 2] {
+    let mut run_events = [0; 2];
+    guest.pump_events().expect("QMP reply");
     while let Some(event) = guest.next_event() {
-        told[0] += usize::from(matches!(event, GuestEvent::Stopped(_)));
-        told[1] += usize::from(matches!(event, GuestEvent::Resumed(_)));
+        run_events[0] += usize::from(matches!(event, GuestEvent::Stopped(_)));
+        run_events[1] += usize::from(matches!(event, GuestEvent::Resumed(_)));
     }
-    told
+    run_events
 }
 
 #[test]
@@ -30,32 +30,32 @@ fn aborted_save_resumes_the_guest_and_the_next_save_succeeds() {
         for too_long in [false, true] {
             guest.stop_and_save(AfterSave::RunOn).expect("saved");
             if too_long {
-                guest.release().expect("held until now");
+                guest.release().expect("release");
                 let read = guest.read_device_state(&mut [0; 5000]);
                 read.expect_err("the device state exceeds the buffer");
             }
-            guest.give_up_save().expect("it answers");
-            assert_eq!(guest.run_state().expect("it answers"), RunState::Sound);
+            guest.give_up_save().expect("QMP reply");
+            assert_eq!(guest.run_state().expect("QMP reply"), RunState::Sound);
             let (mut stopped, mut resumed) = (0, 0);
-            eventually("it runs again", || {
-                let told = told(&mut guest);
-                (stopped, resumed) = (stopped + told[0], resumed + told[1]);
+            eventually("the guest resumes", || {
+                let run_events = run_events(&mut guest);
+                (stopped, resumed) = (stopped + run_events[0], resumed + run_events[1]);
                 (stopped > 0 && resumed >= stopped).then_some(())
             });
         }
         // A paused guest stays paused.
         guest.stop_and_save(AfterSave::Stay).expect("saved");
-        told(&mut guest);
-        guest.give_up_save().expect("it answers");
-        guest.press_power_button().expect("it answers");
+        run_events(&mut guest);
+        guest.give_up_save().expect("QMP reply");
+        guest.press_power_button().expect("QMP reply");
         // QEMU has sent all earlier events by the time it replies.
-        assert_eq!(told(&mut guest)[1], 0);
-        guest.resume().expect("it can");
+        assert_eq!(run_events(&mut guest)[1], 0);
+        guest.resume().expect("resume");
 
         guest.stop_and_save(AfterSave::RunOn).expect("saved");
-        guest.release().expect("held until now");
+        guest.release().expect("release");
         let state = staging.read_device_state(&mut guest).expect("a state");
-        guest.confirm_state().expect("whole");
+        guest.confirm_state().expect("confirm the device state");
         assert!(state.len() > 5000);
     });
 }

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use kemari_engine::link::Key;
 
-use super::fault::{Fault, spoil, wait_at_trap};
+use super::fault::{Fault, corrupt, wait_at_trap};
 use super::frame::{
     ACK, BEGIN, COMMIT, END, END_ACK, Frame, HANDOVER, HANDOVER_ACK, HEADER_BYTES, HEARTBEAT,
     OUTPUTS, SYNC_BEGIN,
 };
 use super::{End, Shared};
-use crate::common::side::{Side, connect_from};
+use crate::common::endpoint::{Endpoint, connect_from};
 
 /// First byte of an unencrypted frame.
 const FRAME_BYTE: u8 = b'K';
@@ -21,7 +21,7 @@ const FRAME_BYTE: u8 = b'K';
 const READ_BYTES: usize = 128 << 10;
 
 /// Forwards both directions until either side disconnects.
-pub(super) fn carry(
+pub(super) fn forward(
     primary: TcpStream,
     upstream: &str,
     key: Key,
@@ -34,37 +34,37 @@ pub(super) fn carry(
     // Preserve the primary's source address.
     let from = primary.peer_addr()?.ip();
     let secondary = connect_from(from, upstream.parse().expect("an address"))?;
-    let secondary = Side::connect(secondary, key.clone())?;
-    let primary = Side::accept(primary, key)?;
+    let secondary = Endpoint::connect(secondary, key.clone())?;
+    let primary = Endpoint::accept(primary, key)?;
     {
         let mut state = shared.lock();
-        if state.closed || state.over {
+        if state.closed || state.stop {
             return Ok(());
         }
-        for side in [&primary, &secondary] {
-            state.connections.push(side.socket().try_clone()?);
+        for endpoint in [&primary, &secondary] {
+            state.connections.push(endpoint.socket().try_clone()?);
         }
     }
-    let hang_up = || {
+    let disconnect = || {
         let _ = primary.socket().shutdown(Shutdown::Both);
         let _ = secondary.socket().shutdown(Shutdown::Both);
     };
     thread::scope(|scope| {
         scope.spawn(|| {
-            let _ = carry_data(&primary, &secondary, shared);
-            hang_up();
+            let _ = forward_data(&primary, &secondary, shared);
+            disconnect();
         });
-        let _ = carry_answers(&secondary, &primary, shared);
-        hang_up();
+        let _ = forward_replies(&secondary, &primary, shared);
+        disconnect();
     });
     Ok(())
 }
 
 /// From the primary to the secondary.
-fn carry_data(primary: &Side, mut secondary: &Side, shared: &Shared) -> io::Result<()> {
+fn forward_data(primary: &Endpoint, mut secondary: &Endpoint, shared: &Shared) -> io::Result<()> {
     let mut primary = BufReader::with_capacity(READ_BYTES, primary);
     // Frames that may still pass before the fault happens.
-    let mut doom: Option<(usize, Fault)> = None;
+    let mut pending_fault: Option<(usize, Fault)> = None;
     let mut last_commit: Option<Vec<u8>> = None;
     let mut is_mute = false;
     loop {
@@ -77,10 +77,10 @@ fn carry_data(primary: &Side, mut secondary: &Side, shared: &Shared) -> io::Resu
                 continue;
             }
         }
-        shared.lock().carried.add(&frame);
-        shared.wait_while_hushed();
+        shared.lock().forwarded.add(&frame);
+        shared.wait_while_stalled();
         match frame.kind {
-            SYNC_BEGIN => shared.lock().baselines += 1,
+            SYNC_BEGIN => shared.lock().initial_syncs += 1,
             HEARTBEAT => shared.lock().heartbeats += 1,
             OUTPUTS if frame.is_plain() => {
                 let payload = &frame.bytes[HEADER_BYTES..];
@@ -89,21 +89,21 @@ fn carry_data(primary: &Side, mut secondary: &Side, shared: &Shared) -> io::Resu
             _ => {}
         }
         if frame.kind == BEGIN {
-            doom = wait_at_trap(shared, frame.epoch);
+            pending_fault = wait_at_trap(shared, frame.epoch);
         }
-        match &mut doom {
+        match &mut pending_fault {
             Some((frames, _)) if *frames > 0 && frame.kind != COMMIT => *frames -= 1,
             Some((_, fault)) => {
                 let fault = *fault;
-                doom = None;
-                let outcome = spoil(
+                pending_fault = None;
+                let outcome = corrupt(
                     fault,
                     &frame,
                     &mut primary,
                     secondary,
                     last_commit.as_deref(),
                 );
-                shared.lock().spoiled += 1;
+                shared.lock().corrupted += 1;
                 outcome?;
                 continue;
             }
@@ -115,21 +115,25 @@ fn carry_data(primary: &Side, mut secondary: &Side, shared: &Shared) -> io::Resu
             HANDOVER => shared.lock().offered = true,
             _ => {}
         }
-        let pace = shared.lock().bytes_per_second;
-        if let Some(pace) = pace {
+        let rate_limit = shared.lock().bytes_per_second;
+        if let Some(rate_limit) = rate_limit {
             let bytes = u32::try_from(frame.bytes.len()).expect("a frame is small");
-            thread::sleep(Duration::from_secs(1) * bytes / pace);
+            thread::sleep(Duration::from_secs(1) * bytes / rate_limit);
         }
     }
 }
 
 /// From the secondary to the primary.
-fn carry_answers(secondary: &Side, mut primary: &Side, shared: &Shared) -> io::Result<()> {
+fn forward_replies(
+    secondary: &Endpoint,
+    mut primary: &Endpoint,
+    shared: &Shared,
+) -> io::Result<()> {
     let mut secondary = BufReader::with_capacity(READ_BYTES, secondary);
     let mut is_mute = false;
     loop {
         let frame = Frame::read(&mut secondary)?;
-        shared.wait_while_hushed();
+        shared.wait_while_stalled();
         // Hold the lock during the write, so that no ack passes after a test starts to withhold acks.
         let mut state = shared.lock();
         let withholds = |first| frame.epoch >= first;

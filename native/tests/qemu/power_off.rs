@@ -22,7 +22,7 @@ fn powered_off_guest_is_neither_resynced_nor_resumed() {
         first.wait_state("protected");
 
         // The secondary discards its replica, but its acknowledgement is lost.
-        let baselines = proxy.baselines();
+        let initial_syncs = proxy.initial_syncs();
         proxy.withhold_end(End::Acknowledged);
         power_off();
         second.wait_state("empty");
@@ -32,7 +32,11 @@ fn powered_off_guest_is_neither_resynced_nor_resumed() {
         assert_ne!(first.status()["state"], "ended");
         proxy.heal();
         assert_eq!(first.wait_event("guest-ended")["generation"], 1);
-        assert_eq!(proxy.baselines(), baselines, "a powered-off guest was resynced");
+        assert_eq!(
+            proxy.initial_syncs(),
+            initial_syncs,
+            "a powered-off guest was resynced"
+        );
         first.stop();
 
         // The secondary has the final checkpoint, but the primary dies before its power-off notification arrives.
@@ -40,7 +44,7 @@ fn powered_off_guest_is_neither_resynced_nor_resumed() {
         first.promote("cold", 2).expect("cold");
         first.wait_state("protected");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
         traffic.finish();
         proxy.withhold_end(End::Told);
         power_off();
@@ -58,16 +62,16 @@ fn powered_off_guest_is_neither_resynced_nor_resumed() {
             (&json!("primary"), &json!("ended"), &json!("ended"))
         );
         second
-            .order(json!({"command": "check-guest"}))
-            .expect("it is not sick");
+            .command(json!({"command": "check-guest"}))
+            .expect("health check");
 
         // A cold start works as after any other power-off.
-        let demoted = second.order(json!({"command": "demote", "timeout_ms": 5000}));
+        let demoted = second.command(json!({"command": "demote", "timeout_ms": 5000}));
         assert_eq!(demoted.expect("demote")["demoted"], "discarded");
         second.wait_state("empty");
         second.promote("cold", 4).expect("cold");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
         traffic.finish();
         second.stop();
     });

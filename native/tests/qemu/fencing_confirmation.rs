@@ -1,7 +1,7 @@
 //! A fencing confirmation lets the primary run unprotected only if it covers the latest peer connection.
 
 use crate::common::client::Traffic;
-use crate::common::engine::{Engine, Refusal, protected_pair, proxied_spec, spec};
+use crate::common::engine::{CommandError, Engine, protected_pair, proxied_spec, spec};
 use crate::common::in_guest_lab;
 use crate::common::proxy::Proxy;
 use rustix::process::Signal;
@@ -11,19 +11,18 @@ fn connections(status: &Value) -> u64 {
     status["peer"]["connections"].as_u64().expect("a count")
 }
 
-fn enter_solo(engine: &Engine, generation: u64, connections: u64) -> Result<Value, Refusal> {
-    engine.order(
+fn enter_solo(engine: &Engine, generation: u64, connections: u64) -> Result<Value, CommandError> {
+    engine.command(
         json!({"command": "enter-solo", "generation": generation, "connections": connections}),
     )
 }
 
-fn outdate(engine: &Engine, through: u64) -> Result<Value, Refusal> {
-    engine.order(json!({"command": "outdate", "through": through}))
+fn outdate(engine: &Engine, through: u64) -> Result<Value, CommandError> {
+    engine.command(json!({"command": "outdate", "through": through}))
 }
 
 #[test]
-fn solo_needs_a_current_confirmation_and_an_outdated_replica_stays_outdated()
-{
+fn solo_needs_a_current_confirmation_and_an_outdated_replica_stays_outdated() {
     in_guest_lab(|lab| {
         let proxy = Proxy::before(2);
         let second = Engine::start(&spec(lab, 2));
@@ -31,7 +30,7 @@ fn solo_needs_a_current_confirmation_and_an_outdated_replica_stays_outdated()
         first.promote("cold", 1).expect("cold");
         let status = first.wait_state("protected");
         let mut traffic = Traffic::start();
-        traffic.flows(20);
+        traffic.wait_progress(20);
 
         // Both commands are refused while the nodes are connected.
         assert_eq!(
@@ -49,7 +48,10 @@ fn solo_needs_a_current_confirmation_and_an_outdated_replica_stays_outdated()
         outdate(&second, 1).expect("outdate the disconnected replica");
         assert_eq!(second.status()["state"], "empty");
         let old = enter_solo(&first, 2, connections(&status) - 1);
-        assert_eq!(old.expect_err("stale confirmation").code, "peer-not-outdated");
+        assert_eq!(
+            old.expect_err("stale confirmation").code,
+            "peer-not-outdated"
+        );
 
         // After the link recovers, the secondary refuses the outdated generation.
         proxy.heal();
@@ -58,11 +60,11 @@ fn solo_needs_a_current_confirmation_and_an_outdated_replica_stays_outdated()
         });
         assert_eq!(first.status()["state"], "frozen");
 
-        enter_solo(&first, 2, connections(&status)).expect("proven");
-        traffic.flows(20);
+        enter_solo(&first, 2, connections(&status)).expect("enter-solo");
+        traffic.wait_progress(20);
         assert_eq!(first.wait_state("protected")["generation"], 2);
         assert_eq!(second.status()["generation"], 2);
-        traffic.flows(20);
+        traffic.wait_progress(20);
         traffic.finish();
     });
 }
@@ -78,13 +80,13 @@ fn fencing_confirmation_allows_solo_before_the_link_times_out() {
         assert_eq!(status["peer"]["silent"], true);
         assert_eq!(status["state"], "protected");
 
-        enter_solo(&first, 2, known).expect("proven");
+        enter_solo(&first, 2, known).expect("enter-solo");
         assert_eq!(first.status()["generation"], 2);
-        traffic.flows(20);
+        traffic.wait_progress(20);
         second.signal(Signal::CONT);
         first.wait_state("protected");
         assert_eq!(first.status()["peer"]["silent"], false);
-        traffic.flows(20);
+        traffic.wait_progress(20);
         traffic.finish();
     });
 }

@@ -13,29 +13,29 @@ use kemari_engine::wire::{
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::side::{Side, connect_from};
+use super::endpoint::{Endpoint, connect_from};
 
 /// The second engine's listening address.
-pub const DOOR: &str = "10.77.2.2:7900";
+pub const SYNC_ADDRESS: &str = "10.77.2.2:7900";
 /// A source address that belongs to neither node.
-pub const STRANGER: &str = "10.77.2.12";
+pub const CLIENT_ADDRESS: &str = "10.77.2.12";
 
 /// A connection to the second engine's sync port.
-pub fn knock(from: &str) -> TcpStream {
-    let door: SocketAddr = DOOR.parse().expect("an address");
-    let socket = connect_from(from.parse().expect("an address"), door).expect("connect");
-    let patience = Some(Duration::from_secs(30));
-    socket.set_read_timeout(patience).expect("time-out");
+pub fn connect_sync_port(from: &str) -> TcpStream {
+    let address: SocketAddr = SYNC_ADDRESS.parse().expect("an address");
+    let socket = connect_from(from.parse().expect("an address"), address).expect("connect");
+    let timeout = Some(Duration::from_secs(30));
+    socket.set_read_timeout(timeout).expect("time-out");
     socket
 }
 
 /// Sends unencrypted bytes and returns the complete response.
-pub fn shout(words: &[u8]) -> Vec<u8> {
-    let mut socket = knock(STRANGER);
+pub fn send_plain(words: &[u8]) -> Vec<u8> {
+    let mut socket = connect_sync_port(CLIENT_ADDRESS);
     let _ = socket.write_all(words);
-    let mut heard = Vec::new();
-    let _ = socket.read_to_end(&mut heard);
-    heard
+    let mut received = Vec::new();
+    let _ = socket.read_to_end(&mut received);
+    received
 }
 
 /// Encodes the first frame of an unencrypted connection.
@@ -70,25 +70,27 @@ pub fn hello(spec: &Value) -> Hello {
 }
 
 /// Sends `hello` over TLS with `key` and returns the engine's rejection.
-pub fn introduce(key: &Path, hello: &Hello) -> Result<Refuse, String> {
+pub fn handshake(key: &Path, hello: &Hello) -> Result<Refuse, String> {
     let key = Key::read(key).expect("a key");
-    let side = Side::connect(knock(STRANGER), Some(key)).map_err(|error| error.to_string())?;
-    let mut from = BufReader::with_capacity(1 << 16, &side);
+    let endpoint = Endpoint::connect(connect_sync_port(CLIENT_ADDRESS), Some(key))
+        .map_err(|error| error.to_string())?;
+    let mut from = BufReader::with_capacity(1 << 16, &endpoint);
     let mut reader = FrameReader::new();
-    let mut hear = |reader: &mut FrameReader| -> Result<Option<Half>, Result<Refuse, String>> {
-        loop {
-            let taken = reader.next().map_err(|error| Err(error.to_string()))?;
-            if let Some(frame) = taken {
-                return understand(frame);
+    let mut read_reply =
+        |reader: &mut FrameReader| -> Result<Option<Half>, Result<Refuse, String>> {
+            loop {
+                let taken = reader.next().map_err(|error| Err(error.to_string()))?;
+                if let Some(frame) = taken {
+                    return parse_reply(frame);
+                }
+                let mut bytes = vec![0; 1 << 16];
+                let count = from.read(&mut bytes).map_err(|e| Err(e.to_string()))?;
+                if count == 0 {
+                    return Err(Err("closed".to_owned()));
+                }
+                reader.fill(&mut &bytes[..count]).expect("memory");
             }
-            let mut bytes = vec![0; 1 << 16];
-            let count = from.read(&mut bytes).map_err(|e| Err(e.to_string()))?;
-            if count == 0 {
-                return Err(Err("closed".to_owned()));
-            }
-            reader.fill(&mut &bytes[..count]).expect("memory");
-        }
-    };
+        };
     let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
     let call = Half::random();
     let mut say = |direction: &mut Direction, kind, payload: &[u8]| {
@@ -96,11 +98,11 @@ pub fn introduce(key: &Path, hello: &Hello) -> Result<Refuse, String> {
             .encoder(&mut outgoing)
             .control(kind, 1, 1, payload);
         outgoing
-            .write_to(&mut &side, &[])
+            .write_to(&mut &endpoint, &[])
             .map_err(|e| e.to_string())
     };
     say(&mut direction, ControlKind::Call, call.payload())?;
-    let challenge = match hear(&mut reader) {
+    let challenge = match read_reply(&mut reader) {
         Ok(Some(half)) => half,
         Ok(None) => return Err("no challenge".to_owned()),
         Err(outcome) => return outcome,
@@ -109,13 +111,13 @@ pub fn introduce(key: &Path, hello: &Hello) -> Result<Refuse, String> {
     reader.join(session(call, challenge));
     let payload = hello.to_payload().expect("a hello");
     say(&mut direction, ControlKind::Hello, &payload)?;
-    match hear(&mut reader) {
+    match read_reply(&mut reader) {
         Err(outcome) => outcome,
         Ok(_) => Err("the engine accepted the handshake".to_owned()),
     }
 }
 
-fn understand(frame: Frame<'_>) -> Result<Option<Half>, Result<Refuse, String>> {
+fn parse_reply(frame: Frame<'_>) -> Result<Option<Half>, Result<Refuse, String>> {
     match frame.header.kind {
         FrameKind::Refuse => Err(Refuse::from_payload(frame.payload).map_err(|e| e.to_string())),
         FrameKind::Challenge => Half::from_frame(&frame, FrameKind::Challenge)

@@ -2,15 +2,15 @@
 
 use serde_json::{Value, json};
 
-use crate::common::client::tell;
+use crate::common::client::guest_command;
 use crate::common::engine::{Engine, spec};
 use crate::common::in_guest_lab;
 use crate::common::pair::Pair;
 
 /// Demotes `from`, which keeps the guest as the replica of this generation.
 fn swap(from: &Engine, to: &Engine, generation: u64) {
-    let order = json!({"command": "demote", "timeout_ms": 60_000, "swap_generation": generation});
-    assert_eq!(from.order(order).expect("demote")["demoted"], "swapped");
+    let command = json!({"command": "demote", "timeout_ms": 60_000, "swap_generation": generation});
+    assert_eq!(from.command(command).expect("demote")["demoted"], "swapped");
     let kept = from.status();
     assert_eq!(kept["state"], "in-sync", "{kept}");
     assert_eq!(kept["generation"], generation, "{kept}");
@@ -33,24 +33,26 @@ fn role_reversal_keeps_the_guest_protected_without_a_resync() {
         } = Pair::start(&specs[0], &specs[1]);
         let (mut from, mut to) = (first, second);
         for generation in 2..5 {
-            let baselines = to.said("a baseline begins");
+            let initial_syncs = to.log_count("a baseline begins");
             swap(&from, &to, generation);
-            let refusal = to.promote("hot", generation + 1).expect_err("another one");
+            let refusal = to
+                .promote("hot", generation + 1)
+                .expect_err("wrong generation");
             assert_eq!(refusal.code, "stale-generation");
             to.promote("hot", generation).expect("hot");
             assert_eq!(to.status()["state"], "protected");
-            traffic.flows(100);
+            traffic.wait_progress(100);
             // Even a high dirty rate causes no new initial sync.
-            tell("dirty 3000", true);
-            traffic.flows(100);
-            assert_eq!(to.said("a baseline begins"), baselines);
+            guest_command("dirty 3000", true);
+            traffic.wait_progress(100);
+            assert_eq!(to.log_count("a baseline begins"), initial_syncs);
             assert_eq!(to.status()["state"], "protected");
             (from, to) = (to, from);
         }
         // The replica is still valid for a failover.
         from.kill();
         to.promote("hot", 9).expect("hot");
-        traffic.flows(100);
+        traffic.wait_progress(100);
         traffic.finish();
         to.stop();
     });
@@ -65,12 +67,14 @@ fn source_resumes_the_guest_if_the_target_dies_before_promotion() {
             second,
             mut traffic,
         } = Pair::start(&specs[0], &specs[1]);
-        tell("dirty 3000", true);
+        guest_command("dirty 3000", true);
         swap(&first, &second, 2);
         second.kill();
-        first.wait_status("disconnected", |status| status["peer"]["connected"] == false);
+        first.wait_status("disconnected", |status| {
+            status["peer"]["connected"] == false
+        });
         first.promote("hot", 3).expect("hot");
-        traffic.flows(100);
+        traffic.wait_progress(100);
         traffic.finish();
         first.stop();
     });
@@ -92,7 +96,7 @@ fn target_runs_unprotected_if_the_source_stops_before_promotion() {
         });
         second.promote("hot", 2).expect("hot");
         assert_eq!(second.status()["state"], "solo");
-        traffic.flows(100);
+        traffic.wait_progress(100);
         traffic.finish();
         second.stop();
     });

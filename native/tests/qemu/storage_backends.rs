@@ -9,7 +9,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::common::disk::{
-    ENTRIES, ENTRY_BYTES, Ledger, store, stored, with, with_copy, with_disk,
+    ENTRIES, ENTRY_BYTES, WriteVerifier, store, stored, with, with_disk, with_replicated_disk,
 };
 use crate::common::engine::{Engine, behind_proxy, signal_process, spec};
 use crate::common::proxy::Proxy;
@@ -21,7 +21,10 @@ use rustix::process::Signal;
 use serde_json::json;
 
 /// Runs `test` on a protected guest with an nbdkit disk. Passes the server's pid and a verifier with 20 entries.
-fn upon_a_server(flush: &str, test: impl FnOnce(u32, &Path, &[Engine; 2], &mut Ledger) + Send) {
+fn with_nbd_server(
+    flush: &str,
+    test: impl FnOnce(u32, &Path, &[Engine; 2], &mut WriteVerifier) + Send,
+) {
     in_guest_lab(|lab| {
         let store = store(lab);
         let mut server = Command::new("nbdkit");
@@ -40,58 +43,58 @@ fn upon_a_server(flush: &str, test: impl FnOnce(u32, &Path, &[Engine; 2], &mut L
         });
         engines[0].promote("cold", 1).expect("cold");
         engines[0].wait_state("protected");
-        let mut ledger = Ledger::open();
-        ledger.write(20);
-        test(server.id(), &store, &engines, &mut ledger);
+        let mut verifier = WriteVerifier::open();
+        verifier.write(20);
+        test(server.id(), &store, &engines, &mut verifier);
         drop(engines);
-        server.kill().expect("it runs");
+        server.kill().expect("kill the server");
         server.wait().expect("ended");
     });
 }
 
 #[test]
 fn memory_flush_does_not_wait_for_storage() {
-    upon_a_server("memory", |server, store, _, ledger| {
-        let patience = Some(Duration::from_secs(5));
-        ledger.stream.set_read_timeout(patience).expect("set");
+    with_nbd_server("memory", |server, store, _, verifier| {
+        let timeout = Some(Duration::from_secs(5));
+        verifier.stream.set_read_timeout(timeout).expect("set");
         // A reply in a later epoch than its write waits until the write is stored. An earlier packet from the guest
         // kernel can split the epochs, so retry. The kernel delays its TCP ACK to a client that it has just answered.
         let is_answered = (0..20).any(|_| {
-            ledger.write(5);
-            eventually("they are stored", || {
-                (stored(store) == ledger.told).then_some(())
+            verifier.write(5);
+            eventually("the entries reach the disk", || {
+                (stored(store) == verifier.confirmed).then_some(())
             });
             thread::sleep(Duration::from_millis(20));
             signal_process(server, Signal::STOP);
-            ledger.ask();
+            verifier.request_write();
             let mut line = String::new();
-            let heard = ledger.lines.read_line(&mut line);
+            let received = verifier.lines.read_line(&mut line);
             signal_process(server, Signal::CONT);
-            if heard.is_err() {
-                line.push_str(&ledger.hear());
+            if received.is_err() {
+                line.push_str(&verifier.read_reply());
             }
-            assert_eq!(line, format!("note {}\n", ledger.told));
-            ledger.told += 1;
-            heard.is_ok()
+            assert_eq!(line, format!("note {}\n", verifier.confirmed));
+            verifier.confirmed += 1;
+            received.is_ok()
         });
         assert!(is_answered);
-        ledger.check();
+        verifier.check();
     });
 }
 
 /// A storage controller failover can take longer than the QMP timeout.
 #[test]
 fn stalled_read_only_delays_the_guest() {
-    upon_a_server("strict", |server, _, [primary, secondary], ledger| {
+    with_nbd_server("strict", |server, _, [primary, secondary], verifier| {
         signal_process(server, Signal::STOP);
         // A checkpoint must pause the guest while this read is blocked.
-        writeln!(ledger.stream, "noted").expect("asked");
+        writeln!(verifier.stream, "noted").expect("send the request");
         thread::sleep(2 * QMP_TIMEOUT);
         signal_process(server, Signal::CONT);
-        assert_eq!(ledger.hear(), "noted 20\n");
+        assert_eq!(verifier.read_reply(), "noted 20\n");
         primary.wait_state("protected");
-        ledger.write(20);
-        ledger.check();
+        verifier.write(20);
+        verifier.check();
         assert_eq!(secondary.status()["state"], "in-sync");
     });
 }
@@ -100,15 +103,15 @@ fn stalled_read_only_delays_the_guest() {
 fn writers(file: &Path) -> Vec<OFlags> {
     let processes = fs::read_dir("/proc").expect("/proc").filter_map(Result::ok);
     let descriptors = processes.filter_map(|process| fs::read_dir(process.path().join("fd")).ok());
-    let leads_there = descriptors
+    let matching = descriptors
         .flatten()
         .filter_map(Result::ok)
         .filter(|descriptor| fs::read_link(descriptor.path()).is_ok_and(|target| target == file));
-    let flags = leads_there.filter_map(|descriptor| {
+    let flags = matching.filter_map(|descriptor| {
         let number = descriptor.file_name();
         let process = descriptor.path().parent()?.parent()?.to_owned();
-        let told = fs::read_to_string(process.join("fdinfo").join(number)).ok()?;
-        let flags = told.lines().find_map(|line| line.strip_prefix("flags:"))?;
+        let info = fs::read_to_string(process.join("fdinfo").join(number)).ok()?;
+        let flags = info.lines().find_map(|line| line.strip_prefix("flags:"))?;
         let flags = u32::from_str_radix(flags.trim(), 8).expect("octal");
         Some(OFlags::from_bits_retain(flags))
     });
@@ -131,36 +134,37 @@ fn backends_bypass_the_host_page_cache() {
             json!({"source": source, "format": "qcow2", "read_only": false, "serial": "image"});
         let engine = Engine::start(&with(with_disk(spec(lab, 1), &raw), disk));
         engine.promote("cold", 1).expect("cold");
-        let mut ledger = Ledger::open();
-        ledger.write(5);
+        let mut verifier = WriteVerifier::open();
+        verifier.write(5);
         for store in [raw, image] {
             let writers = writers(&store);
-            let all_pass_by = writers.iter().all(|flags| flags.contains(OFlags::DIRECT));
+            let all_direct = writers.iter().all(|flags| flags.contains(OFlags::DIRECT));
             assert!(
-                !writers.is_empty() && all_pass_by,
+                !writers.is_empty() && all_direct,
                 "{}: {writers:?}",
                 store.display()
             );
         }
-        ledger.check();
+        verifier.check();
     });
 }
 
 #[test]
 fn undersized_disk_replica_is_refused_and_the_guest_continues() {
     in_guest_lab(|lab| {
-        let [(first, _), (second, copy)] = [1, 2].map(|node| with_copy(spec(lab, node), lab, node));
+        let [(first, _), (second, copy)] =
+            [1, 2].map(|node| with_replicated_disk(spec(lab, node), lab, node));
         let small = fs::File::options().write(true).open(copy);
         let small = small.and_then(|copy| copy.set_len((ENTRIES / 2 * ENTRY_BYTES) as u64));
         small.expect("half as large");
         let engines = [first, second].each_ref().map(Engine::start);
         engines[0].promote("cold", 1).expect("cold");
-        let mut ledger = Ledger::open();
+        let mut verifier = WriteVerifier::open();
         for engine in &engines {
             engine.wait_error("sizes of the disks (bytes): \"8388608\" on n2, \"16777216\" on n1");
         }
-        ledger.write(20);
-        ledger.check();
+        verifier.write(20);
+        verifier.check();
         assert_eq!(engines[0].status()["state"], "solo");
     });
 }
@@ -171,7 +175,7 @@ fn read_only_disk_survives_failover() {
         let store = store(lab);
         let begin = Engine::start(&with_disk(spec(lab, 1), &store));
         begin.promote("cold", 1).expect("cold");
-        Ledger::open().write(20);
+        WriteVerifier::open().write(20);
         begin.kill();
         let engines = [1, 2].map(|node| {
             let mut spec = with_disk(spec(lab, node), &store);
@@ -181,14 +185,14 @@ fn read_only_disk_survives_failover() {
         let [primary, secondary] = engines;
         primary.promote("cold", 2).expect("cold");
         primary.wait_state("protected");
-        let mut ledger = Ledger::open();
-        ledger.told = 20;
-        ledger.check();
-        ledger.ask();
-        assert_eq!(ledger.hear(), "note -1\n");
+        let mut verifier = WriteVerifier::open();
+        verifier.confirmed = 20;
+        verifier.check();
+        verifier.request_write();
+        assert_eq!(verifier.read_reply(), "note -1\n");
         primary.kill();
         secondary.promote("hot", 3).expect("hot");
-        ledger.check();
+        verifier.check();
         assert_eq!(stored(&store), 20);
     });
 }
@@ -199,7 +203,7 @@ fn disk_writes_do_not_wait_for_the_initial_sync() {
     in_guest_lab(|lab| {
         let store = store(lab);
         let proxy = Proxy::before(2);
-        proxy.pace(1 << 20);
+        proxy.rate_limit(1 << 20);
         let _secondary = Engine::start(&with_disk(spec(lab, 2), &store));
         let mut first = with_disk(behind_proxy(spec(lab, 1), 1), &store);
         first["limits"]["ack_timeout_ms"] = json!(60_000);
@@ -207,9 +211,9 @@ fn disk_writes_do_not_wait_for_the_initial_sync() {
         let primary = Engine::start(&first);
         primary.promote("cold", 1).expect("cold");
         primary.wait_state("syncing");
-        let mut ledger = Ledger::open();
-        ledger.write(50);
-        ledger.check();
+        let mut verifier = WriteVerifier::open();
+        verifier.write(50);
+        verifier.check();
         assert_eq!(primary.status()["state"], "syncing");
     });
 }

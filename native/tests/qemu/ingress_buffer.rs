@@ -17,19 +17,20 @@ const SILENT: &str = "the primary is silent: frames for the guest are kept";
 fn promoted_guest_receives_frames_sent_during_the_outage() {
     in_guest_lab(|lab| {
         let (first, second, mut traffic) = protected_pair(lab);
-        assert_eq!(second.said(SILENT), 0);
+        assert_eq!(second.log_count(SILENT), 0);
 
         // A briefly suspended primary keeps its guest.
         first.suspend();
-        eventually("the secondary flushes the bridge's forwarding table", || {
-            (second.said(SILENT) == 1).then_some(())
-        });
+        eventually(
+            "the secondary flushes the bridge's forwarding table",
+            || (second.log_count(SILENT) == 1).then_some(()),
+        );
         let before = frames_to("kt2");
         eventually("frames for the guest come to the secondary", || {
             (frames_to("kt2") > before).then_some(())
         });
         first.signal(Signal::CONT);
-        traffic.flows(50);
+        traffic.wait_progress(50);
         first.wait_state("protected");
 
         // After the primary dies, the secondary buffers inbound frames.
@@ -37,11 +38,11 @@ fn promoted_guest_receives_frames_sent_during_the_outage() {
         first.kill();
         wait_gone(orphan);
         eventually("the primary is silent", || {
-            (second.said(SILENT) == 2).then_some(())
+            (second.log_count(SILENT) == 2).then_some(())
         });
         send_some("kt2");
         second.promote("hot", 2).expect("promote");
-        traffic.flows(50);
+        traffic.wait_progress(50);
         traffic.finish();
         // A few of the frames that were counted may have been the bridge's own.
         assert!(second.logged("promoted", "strays").as_u64() >= Some(SENT / 2));
@@ -49,7 +50,7 @@ fn promoted_guest_receives_frames_sent_during_the_outage() {
         // During a switchover, frames reach the old primary until the target is promoted.
         let first = Engine::start(&spec(lab, 1));
         second.wait_state("protected");
-        let demoted = second.order(json!({"command": "demote", "timeout_ms": 60_000}));
+        let demoted = second.command(json!({"command": "demote", "timeout_ms": 60_000}));
         assert_eq!(demoted.expect("demote")["demoted"], "handed-over");
         first.wait_state("handed-over");
         send_some("kt2");

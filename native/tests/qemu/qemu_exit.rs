@@ -9,14 +9,14 @@ use serde_json::Value;
 fn kill_qemu(mut engine: Engine) {
     let pid = engine.qemu_pid();
     signal_process(pid, Signal::KILL);
-    assert_eq!(engine.wait_end().code(), Some(4));
+    assert_eq!(engine.wait_exit().code(), Some(4));
     let line = engine.last_line();
     let last: Value = serde_json::from_str(&line).expect("JSON");
     assert_eq!(
         (&last["level"], &last["code"]),
         (&"ERROR".into(), &"guest-lost".into())
     );
-    let message = last["message"].as_str().expect("a sentence");
+    let message = last["message"].as_str().expect("error message");
     assert!(
         message.contains(&pid.to_string()) && message.contains("signal 9"),
         "{message}"
@@ -33,21 +33,21 @@ fn engine_exits_with_its_qemu_and_the_guest_survives_on_the_peer() {
         first.wait_state("frozen");
         let second = Engine::start(&spec(lab, 2));
         first.wait_state("protected");
-        traffic.flows(50);
+        traffic.wait_progress(50);
 
         kill_qemu(first);
         second.promote("hot", 2).expect("promote");
-        traffic.flows(50);
+        traffic.wait_progress(50);
 
         // SIGTERM to QEMU does not count as a guest power-off.
         let first = Engine::start(&spec(lab, 1));
         second.wait_state("protected");
         let mut second = second;
         signal_process(second.qemu_pid(), Signal::TERM);
-        second.wait_end();
+        second.wait_exit();
         assert_eq!(first.wait_state("in-sync")["generation"], 2);
         first.promote("hot", 3).expect("promote");
-        traffic.flows(50);
+        traffic.wait_progress(50);
         traffic.finish();
     });
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::client::{Traffic, tell};
+use crate::common::client::{Traffic, guest_command};
 use crate::common::engine::{Engine, proxied_spec, spec};
 use crate::common::proxy::Proxy;
 use crate::common::{GUEST, Lab, in_guest_lab};
@@ -20,7 +20,7 @@ const BOUND_PAGES: u64 = 1024;
 /// transfer and keep growing.
 const LATE: u64 = 3;
 
-fn of_pages(pages: u64, mut spec: Value) -> Value {
+fn with_epoch_limits(pages: u64, mut spec: Value) -> Value {
     spec["limits"]["max_epoch_age_ms"] = json!(AGE_MS);
     spec["limits"]["max_epoch_bytes"] = json!(pages * 4096);
     // Socket buffers may still hold megabytes after the last write.
@@ -33,26 +33,26 @@ fn of_pages(pages: u64, mut spec: Value) -> Value {
 /// Starts a protected pair with a proxy on its link, and a client.
 fn protected(lab: &Lab, pages: u64) -> (Proxy, [Engine; 2], Traffic) {
     let proxy = Proxy::before(2);
-    let second = Engine::start(&of_pages(pages, spec(lab, 2)));
-    let first = Engine::start(&of_pages(pages, proxied_spec(lab, 1)));
+    let second = Engine::start(&with_epoch_limits(pages, spec(lab, 2)));
+    let first = Engine::start(&with_epoch_limits(pages, proxied_spec(lab, 1)));
     first.promote("cold", 1).expect("cold");
     first.wait_state("protected");
     let mut traffic = Traffic::start();
-    traffic.flows(20);
+    traffic.wait_progress(20);
     (proxy, [first, second], traffic)
 }
 
 /// Returns the statistics of several epochs that reach a limit on a slow link.
-fn of_full_epochs(engine: &Engine, proxy: &Proxy, pages_per_second: u32) -> Value {
+fn full_epoch_statistics(engine: &Engine, proxy: &Proxy, pages_per_second: u32) -> Value {
     // Connecting to the guest would time out on the slow link.
-    proxy.heal_pace();
-    let order = format!("dirty {pages_per_second}");
-    assert_eq!(tell(&order, true), format!("{order}\n"));
-    proxy.pace(SLOW);
+    proxy.clear_rate_limit();
+    let command = format!("dirty {pages_per_second}");
+    assert_eq!(guest_command(&command, true), format!("{command}\n"));
+    proxy.rate_limit(SLOW);
     let waits = |status: &Value| status["paused_for"] == "epoch" && status["guest"] == "paused";
     engine.wait_status("at a bound", waits);
     engine
-        .order(json!({"command": "restart-statistics"}))
+        .command(json!({"command": "restart-statistics"}))
         .expect("restart");
     let before = engine.status()["checkpoints"].as_u64().expect("a count");
     for more in [2, 4, 6] {
@@ -71,11 +71,11 @@ const WAVE: u128 = 2000;
 const PERIOD: u128 = 3000;
 
 /// Sends bursts of UDP datagrams to a closed guest port until `stop` is set.
-fn flood(over: &AtomicBool) {
+fn flood(stop: &AtomicBool) {
     let socket = UdpSocket::bind("0.0.0.0:0").expect("socket");
     let packet = [7; 1400];
     let (began, mut sent) = (Instant::now(), 0);
-    while !over.load(Ordering::Relaxed) {
+    while !stop.load(Ordering::Relaxed) {
         let elapsed = began.elapsed().as_millis();
         let flooded = elapsed / PERIOD * WAVE + (elapsed % PERIOD).min(WAVE);
         let due = u128::from(FLOOD) * flooded / 1000;
@@ -92,21 +92,21 @@ fn flood(over: &AtomicBool) {
 fn inbound_flood_does_not_starve_checkpoints() {
     in_guest_lab(|lab| {
         let (proxy, [first, second], mut traffic) = protected(lab, BOUND_PAGES);
-        proxy.pace(2 * SLOW);
-        let over = AtomicBool::new(false);
+        proxy.rate_limit(2 * SLOW);
+        let stop = AtomicBool::new(false);
         thread::scope(|scope| {
-            scope.spawn(|| flood(&over));
+            scope.spawn(|| flood(&stop));
             let outcome = catch_unwind(AssertUnwindSafe(|| {
-                traffic.flows(10);
+                traffic.wait_progress(10);
                 let (before, kib) = (first.status(), first.private_kib());
-                traffic.flows(30);
+                traffic.wait_progress(30);
                 let made = |status: &Value| status["checkpoints"].as_u64().expect("a count");
                 let goal = made(&before) + 40;
                 first.wait_status("40 more checkpoints", |status| made(status) >= goal);
                 let grown = first.private_kib().saturating_sub(kib);
                 assert!(grown < 8 << 10, "{grown} KiB more");
             }));
-            over.store(true, Ordering::Relaxed);
+            stop.store(true, Ordering::Relaxed);
             outcome.unwrap_or_else(|panic| resume_unwind(panic));
         });
         assert_eq!(first.status()["state"], "protected");
@@ -122,7 +122,7 @@ fn epoch_age_and_size_limits_hold_on_a_slow_link() {
         let (proxy, [first, second], mut traffic) = protected(lab, BOUND_PAGES);
 
         // At a low dirty rate, the age limit ends each epoch.
-        let status = of_full_epochs(&first, &proxy, 200);
+        let status = full_epoch_statistics(&first, &proxy, 200);
         let ran = &status["epoch_us"];
         assert!(ran["max"].as_u64() >= Some(AGE_MS * 990), "{status}");
         assert!(
@@ -131,7 +131,7 @@ fn epoch_age_and_size_limits_hold_on_a_slow_link() {
         );
 
         // After each pause, the workload catches up by writing thousands of pages in a few milliseconds.
-        let status = of_full_epochs(&first, &proxy, 20_000);
+        let status = full_epoch_statistics(&first, &proxy, 20_000);
         let pages = &status["dirty_pages"];
         assert!(pages["max"].as_u64() >= Some(BOUND_PAGES / 2), "{status}");
         assert!(
@@ -147,8 +147,8 @@ fn epoch_age_and_size_limits_hold_on_a_slow_link() {
         });
         proxy.heal();
         first.wait_state("protected");
-        tell("dirty 0", true);
-        traffic.flows(50);
+        guest_command("dirty 0", true);
+        traffic.wait_progress(50);
         first.wait_status("nothing to wait for", |status| {
             status["guest"] == "running" && status["paused_for"].is_null()
         });
@@ -168,29 +168,29 @@ fn disconnected_guest_pauses_at_the_dirty_page_limit() {
     in_guest_lab(|lab| {
         let (proxy, [first, second], mut traffic) = protected(lab, PAGES);
         // Two seconds at this rate far exceed the limit.
-        assert_eq!(tell("dirty 5000", true), "dirty 5000\n");
-        traffic.flows(5);
+        assert_eq!(guest_command("dirty 5000", true), "dirty 5000\n");
+        traffic.wait_progress(5);
         first
-            .order(json!({"command": "restart-statistics"}))
+            .command(json!({"command": "restart-statistics"}))
             .expect("restart");
         proxy.cut();
         first.wait_state("frozen");
         // The guest may still be paused for the last ack. It then needs about a second to reach the limit.
         thread::sleep(Duration::from_secs(3));
-        let stands = first.wait_status("frozen and standing still", |status| {
+        let paused = first.wait_status("frozen and paused", |status| {
             status["state"] == "frozen" && status["paused_for"] == "epoch"
         });
-        assert_eq!(stands["guest"], "paused", "{stands}");
+        assert_eq!(paused["guest"], "paused", "{paused}");
         proxy.heal();
         first.wait_status("protected and running", |status| {
             status["state"] == "protected" && status["guest"] == "running"
         });
-        traffic.flows(20);
+        traffic.wait_progress(20);
         let status = first.status();
         let most = status["dirty_pages"]["max"].as_u64().expect("pages");
         let bound = FROZEN_EPOCHS * PAGES;
         assert!(most >= bound / 2 && most <= bound + bound / 2, "{status}");
-        assert_eq!(tell("dirty 0", true), "dirty 0\n");
+        assert_eq!(guest_command("dirty 0", true), "dirty 0\n");
         traffic.finish();
         assert_eq!(second.status()["state"], "in-sync");
         first.stop();
@@ -202,47 +202,47 @@ fn disconnected_guest_pauses_at_the_dirty_page_limit() {
 fn freeze_timeout_pauses_the_guest_until_the_link_recovers() {
     in_guest_lab(|lab| {
         let (proxy, [first, second], mut traffic) = protected(lab, BOUND_PAGES);
-        let of_freeze =
+        let freeze_timeout =
             |ms: u64| json!({"command": "configure", "tuning": {"freeze_timeout_ms": ms}});
-        first.order(of_freeze(200)).expect("configured");
+        first.command(freeze_timeout(200)).expect("configured");
         proxy.cut();
         first.wait_state("frozen");
         // The guest may still be paused for the last ack. Let it resume and reach the timeout.
         thread::sleep(Duration::from_secs(3));
-        let stands = first.wait_status("frozen and standing still", |status| {
+        let paused = first.wait_status("frozen and paused", |status| {
             status["state"] == "frozen" && status["paused_for"] == "freeze"
         });
-        assert_eq!(stands["guest"], "paused", "{stands}");
+        assert_eq!(paused["guest"], "paused", "{paused}");
         // Disabling the timeout resumes the guest. Enabling it pauses the guest again.
-        first.order(of_freeze(0)).expect("configured");
+        first.command(freeze_timeout(0)).expect("configured");
         first.wait_status("frozen and running", |status| {
             status["state"] == "frozen" && status["guest"] == "running"
         });
-        first.order(of_freeze(200)).expect("configured");
-        first.wait_status("standing still again", |status| {
-            status["paused_for"] == "freeze"
-        });
+        first.command(freeze_timeout(200)).expect("configured");
+        first.wait_status("paused again", |status| status["paused_for"] == "freeze");
         proxy.heal();
         first.wait_status("protected and running", |status| {
             status["state"] == "protected" && status["guest"] == "running"
         });
         assert!(first.status()["paused_for"].is_null());
-        traffic.flows(20);
+        traffic.wait_progress(20);
         traffic.finish();
         assert_eq!(second.status()["state"], "in-sync");
 
         // `end-guest` acts like a guest power-off on both nodes.
         first
-            .order(json!({"command": "check-guest"}))
-            .expect("well");
+            .command(json!({"command": "check-guest"}))
+            .expect("health check");
         second
-            .order(json!({"command": "check-guest"}))
-            .expect("well");
-        first.order(json!({"command": "end-guest"})).expect("ended");
+            .command(json!({"command": "check-guest"}))
+            .expect("health check");
+        first
+            .command(json!({"command": "end-guest"}))
+            .expect("ended");
         first.wait_state("ended");
         second.wait_state("empty");
         first
-            .order(json!({"command": "end-guest"}))
+            .command(json!({"command": "end-guest"}))
             .expect_err("ended already");
         first.stop();
         second.stop();

@@ -12,12 +12,12 @@ use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
 /// Longest wait for a handshake.
 const HANDSHAKE: Duration = Duration::from_secs(20);
 
-pub struct Side {
+pub struct Endpoint {
     channel: Mutex<Channel>,
     socket: TcpStream,
 }
 
-impl Side {
+impl Endpoint {
     /// Accepts a connection from an engine. Uses TLS if `key` is set.
     pub fn accept(socket: TcpStream, key: Option<Key>) -> io::Result<Self> {
         Self::new(socket, key, secure::accept)
@@ -64,7 +64,7 @@ impl Side {
     }
 
     /// Retries on `WouldBlock`. Releases the channel lock while waiting.
-    fn patiently<T>(
+    fn retry<T>(
         &self,
         flags: PollFlags,
         mut attempt: impl FnMut(&mut Channel) -> io::Result<T>,
@@ -79,21 +79,21 @@ impl Side {
     }
 }
 
-impl Read for &Side {
+impl Read for &Endpoint {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        self.patiently(PollFlags::IN, |channel| channel.read(into))
+        self.retry(PollFlags::IN, |channel| channel.read(into))
     }
 }
 
-impl Write for &Side {
+impl Write for &Endpoint {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.patiently(PollFlags::OUT, |channel| channel.write(bytes))?;
+        let written = self.retry(PollFlags::OUT, |channel| channel.write(bytes))?;
         self.flush()?;
         Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.patiently(PollFlags::OUT, Write::flush)
+        self.retry(PollFlags::OUT, Write::flush)
     }
 }
 
