@@ -1,4 +1,4 @@
-import { mkdir } from 'node:fs/promises';
+import { mkdir, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { createDurably, writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf } from '../common/error.js';
@@ -9,7 +9,8 @@ import { readConfigFile } from '../config/read-config.js';
 import { nameOfSource } from '../domain/disk-source.js';
 import type { Refusal } from '../domain/finding.js';
 import { nameOf, parseDomain, type Allowed } from '../domain/read-domain.js';
-import type { Vm } from '../domain/vm.js';
+import type { Disk, Vm } from '../domain/vm.js';
+import { isLocalFileSystem, mountContaining } from '../host/mounts.js';
 import { hostProbes } from '../host/probes.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { resolveForImport } from '../resolve/resolve-domain.js';
@@ -49,7 +50,7 @@ export async function importDomain(options: ImportOptions): Promise<number> {
     section('Problems:', formatFindings(file, refusals)),
     [`wrote ${path}`],
     section('Warnings about this host:', vm ? await missingOnHost(vm, host) : []),
-    vm ? nextSteps(vm, resourceOf(name), path, allowed) : remedies(refusals, path, options),
+    vm ? await nextSteps(vm, resourceOf(name), path, allowed) : remedies(refusals, path, options),
   ];
   writeAll(
     1,
@@ -100,16 +101,27 @@ function remedies(refusals: readonly Refusal[], path: string, options: ImportOpt
   ];
 }
 
-function nextSteps(vm: Vm, resource: string, path: string, allowed: Allowed): string[] {
+/** Whether a writable image is on a file system that the other node cannot share. */
+async function needsReplication({ source, read_only }: Disk): Promise<boolean> {
+  if (read_only || source.kind !== 'local') return false;
+  const file = await stat(source.path).catch(() => undefined);
+  return file?.isFile() === true && isLocalFileSystem((await mountContaining(source.path)).fstype);
+}
+
+async function nextSteps(vm: Vm, resource: string, path: string, allowed: Allowed): Promise<string[]> {
+  const isLocal = await Promise.all(vm.disks.map(needsReplication));
+  const modes = vm.disks.flatMap(({ name }, index) => (isLocal[index] ? [`${name}:replicated`] : []));
   const parameters = [
     ...(path === defaultPath(resource) ? [] : [`config=${shellWord(path)}`]),
+    ...(modes.length === 0 ? [] : [`disk_mode=${shellWord(modes.join(';'))}`]),
     ...(allowed.qemu_commandline === true ? ['allow_qemu_commandline=true'] : []),
   ];
   const files = [vm.firmware, vm.kernel, vm.initrd, ...vm.cdroms.map(({ medium }) => medium)];
   return [
-    ...vm.disks.map(
-      ({ source }) =>
-        `Both nodes must reach the same disk at ${nameOfSource(source)}, or have a copy each (disk_mode=replicated).`,
+    ...vm.disks.map(({ source, format }, index) =>
+      isLocal[index]
+        ? `${nameOfSource(source)} is on a local file system. On the other node, create a blank ${format} image of the same virtual size at that path.`
+        : `Both nodes must reach the same disk at ${nameOfSource(source)}, or have a copy each (disk_mode=replicated).`,
     ),
     ...files.filter((file) => file !== undefined).map((file) => `Both nodes need an identical ${file}.`),
     'Shut the VM down, and disable its libvirt autostart or delete its VirtualDomain resource. Then run:',

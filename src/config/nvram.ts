@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import type { Nvram, Vm } from '../domain/vm.js';
-import { isSharedFileSystem, mountContaining } from '../host/mounts.js';
+import { isLocalFileSystem, isSharedFileSystem, mountContaining } from '../host/mounts.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
-import { NVRAM_NAME, replicatedDisks, diskModeOf } from './copied-disks.js';
+import { NVRAM_NAME, replicatedDisks, diskModeOf, isAssumedShared } from './copied-disks.js';
 import type { EngineSpec } from './engine-spec.js';
 
 /** The UEFI variable store, and how the nodes reach it. `auto`: shared, if the engine can verify that. */
@@ -35,6 +35,8 @@ async function isOnSharedStorage(path: string, vm: Storage, values: Parameters):
   const copied = replicatedDisks(vm, values);
   for (const { name, source, read_only } of vm.disks) {
     if (read_only || copied.has(name) || source.kind === 'nbd') continue;
+    // The operator may have forgotten disk_mode=replicated. The copies must still be compared before the first boot.
+    if (isAssumedShared(name, values) && isLocalFileSystem(mount.fstype)) continue;
     if ((await mountContaining(source.path)).target === mount.target) return true;
   }
   return false;

@@ -39,6 +39,11 @@ export function isSharedFileSystem(fstype: string): boolean {
   );
 }
 
+/** Whether only one host at a time can mount a file system of this type. */
+export function isLocalFileSystem(fstype: string): boolean {
+  return /^(ext[234]|xfs|btrfs|zfs|f2fs|tmpfs|overlay)$/.test(fstype);
+}
+
 /**
  * Finds the mount that holds `path`, or that would hold it once it is created.
  * @throws AgentError missing-requirement

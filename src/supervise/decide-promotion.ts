@@ -108,7 +108,8 @@ function coldRefusal(evidence: PromotionEvidence): string {
   }
   if (mayLackTheGuest(evidence)) {
     const others = [...peer_disks].filter(([, disk]) => disk?.sync !== 'blank').map(([peer]) => peer);
-    return `the local disks are blank, and ${others.join(' and ')} may have the guest's data: start it there first`;
+    const remedy = durable.sync === 'none' ? 'start it there first' : 'see docs/troubleshooting.md';
+    return `the local disks are blank, and ${others.join(' and ')} may have the guest's data: ${remedy}`;
   }
   const nvramReason = nvramRefusal(evidence, resource, me);
   if (nvramReason !== undefined) return nvramReason;

@@ -76,14 +76,20 @@ function coldStartScore(evidence: ScoreEvidence): Score {
   return newestDiskScore(me, durable, peer_disks) ?? (boot_elsewhere ? 5 : null);
 }
 
-/** Whether a first boot from this node's blank disks could overwrite the guest's data on a peer. */
+/**
+ * Whether a boot from this node's blank disks could overwrite the guest's data on a peer.
+ *
+ * This also applies to a node that has run the guest but never had a replica. It may have booted its blank disk before
+ * the operator set disk_mode=replicated.
+ */
 export function mayLackTheGuest({
   blank_disks = false,
   durable,
   peer_disks,
 }: Pick<ScoreEvidence, 'blank_disks' | 'durable' | 'peer_disks'>): boolean {
-  const isBlank = blank_disks && durable.sync === 'none';
-  return isBlank && [...peer_disks.values()].some((one) => one?.sync !== 'blank');
+  const peers = [...peer_disks.values()];
+  const isBeforeFirstSync = durable.sync === 'none' || peers.every((one) => one?.generation === 0);
+  return blank_disks && isBeforeFirstSync && peers.some((one) => one?.sync !== 'blank');
 }
 
 /**

@@ -29,7 +29,8 @@ const parameters = (disk_mode: string) =>
 test.each([
   ['auto', '/dev/vg/vm1', 'replicated'],
   ['shared', '/dev/vg/vm1', 'replicated'],
-  ['auto', tmpdir(), 'auto'],
+  ['auto', tmpdir(), 'replicated'],
+  ['shared', tmpdir(), 'auto'],
   ['replicated', tmpdir(), 'replicated'],
   ['nvram:shared', '/dev/vg/vm1', 'shared'],
   ['vda:shared;nvram:replicated', tmpdir(), 'replicated'],

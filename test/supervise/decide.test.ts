@@ -311,6 +311,20 @@ describe('decidePromotion', () => {
     expect(decidePromotion(ran).kind).toBe('cold');
   });
 
+  test.each([
+    ['0:-:none:secondary', 'refuse'],
+    ['0:-:none:stopped', 'refuse'],
+    ['0:-:unknown:secondary', 'refuse'],
+    ['0:-:blank:secondary', 'cold'],
+    ['1:n2:outdated:secondary', 'cold'],
+  ])('second boot from blank disks with peer state %s: %s', (peer, kind) => {
+    const evidence = {
+      ...{ me: 'n2', durable: disk(1, 'n2', 'clean'), blank_disks: true },
+      ...{ engine: status({ generation: 0 }), peer_disks: onlyPeer(word(peer), 'n1') },
+    };
+    expect(decidePromotion({ ...base, ...evidence }).kind).toBe(kind);
+  });
+
   test('an inconsistent disk prevents a cold start, even on the last owner', () => {
     const engine = status({ half_copies: true });
     const evidence = { ...base, engine, durable: disk(5, 'n2', 'clean') };
