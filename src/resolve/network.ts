@@ -35,7 +35,7 @@ function connect(nic: Element, bridge: string): void {
 
 /** Applies the `--bridge` options. */
 export function assignBridges(options: readonly BridgeOption[]): Resolver {
-  return (domain, result) => {
+  return async (domain, result, host) => {
     const unused = new Set(options);
     for (const nic of findAll(domain, 'devices/interface')) {
       const type = nic.attributes.get('type') ?? '';
@@ -46,6 +46,9 @@ export function assignBridges(options: readonly BridgeOption[]): Resolver {
         options.find(({ source }) => source === undefined && type !== 'bridge');
       if (!option) continue;
       unused.delete(option);
+      const name = attributeAt(nic, 'source', 'network');
+      const network = name === undefined ? undefined : await attempt(host.libvirt('network', name));
+      if (network && !(network instanceof AgentError)) inheritPortSettings(network, nic);
       connect(nic, option.bridge);
       const before = names[0] === undefined ? '' : ` ('${quote(names[0])}')`;
       result.changed(nic, `connected the interface of type '${type}'${before} to bridge ${option.bridge}`);
@@ -60,15 +63,24 @@ export function assignBridges(options: readonly BridgeOption[]): Resolver {
   };
 }
 
-/** Names a port setting that libvirt would apply. Ignoring it would put the guest on the wrong segment. */
-function portSetting(network: Element, nic: Element): string | undefined {
+/** The elements that libvirt would apply to the port. Ignoring one would put the guest on the wrong segment. */
+function portSettings(network: Element, nic: Element): string[] {
   const wanted = attributeAt(nic, 'source', 'portgroup');
   const groups = findAll(network, 'portgroup').filter(({ attributes }) =>
     wanted === undefined ? attributes.get('default') === 'yes' : attributes.get('name') === wanted,
   );
-  if (attributeAt(network, 'port', 'isolated') === 'yes') return 'port isolation';
-  const element = ['virtualport', 'vlan'].find((name) => [network, ...groups].some((one) => find(one, name)));
-  return element === undefined ? undefined : `<${element}>`;
+  return [
+    ...(attributeAt(network, 'port', 'isolated') === 'yes' ? ['port'] : []),
+    ...['virtualport', 'vlan'].filter((name) => [network, ...groups].some((one) => find(one, name))),
+  ];
+}
+
+/** Marks the interface with the port settings of its network, so that only an explicit `--drop` removes them. */
+function inheritPortSettings(network: Element, nic: Element): void {
+  for (const name of portSettings(network, nic).filter((one) => !find(nic, one))) {
+    const setting = nic.addChild(name, 'source');
+    if (name === 'port') setting.setAttribute('isolated', 'yes');
+  }
 }
 
 type Lookup = { readonly bridge: string; readonly mode: string } | { readonly problem: string };
@@ -80,8 +92,11 @@ function bridgeOf(network: Element | AgentError | undefined, nic: Element): Look
     if (bridge !== undefined) return { bridge, mode: 'managed by libvirt' };
     return { problem: network ? `is unavailable: ${network.message}` : 'is not defined on this host' };
   }
-  const setting = portSetting(network, nic);
-  if (setting !== undefined) return { problem: `uses ${setting}, which Kemari does not apply` };
+  const [setting] = portSettings(network, nic);
+  if (setting !== undefined)
+    return {
+      problem: `uses ${setting === 'port' ? 'port isolation' : `<${setting}>`}, which Kemari does not apply`,
+    };
   const bridge = attributeAt(network, 'bridge', 'name');
   if (bridge === undefined) return { problem: 'has no bridge' };
   const forward = find(network, 'forward');

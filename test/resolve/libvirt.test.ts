@@ -42,7 +42,11 @@ test.each([
 ])('a network refused with "%s" imports with --bridge', async (reason, files) => {
   const host = await hostWith(files);
   expect(textOf((await atStart(text, host)).refusals)).toMatch(new RegExp(`^.*${reason}.*--bridge NAME$`));
-  expect((await atImport(text, host, br0)).vm?.interfaces).toMatchObject([{ bridge: 'br0' }]);
+  const drop =
+    { '<virtualport>': ['virtualport'], '<vlan>': ['vlan'], 'port isolation': ['port-isolation'] }[reason] ??
+    [];
+  expect((await atImport(text, host, br0)).refusals.map(({ feature }) => feature)).toEqual(drop);
+  expect((await atImport(text, host, { ...br0, drop })).vm?.interfaces).toMatchObject([{ bridge: 'br0' }]);
 });
 
 test('--bridge selects interfaces by source, and keeps an existing bridge unless it is named', async () => {

@@ -53,6 +53,7 @@ function readListener(graphics: ElementReader): Vm['vnc'] {
     return undefined;
   }
   if (type === 'spice') graphics.adapt('spice', ['type']);
+  graphics.adapt('no-password');
   if (WILDCARD.has(requested)) graphics.adapt('loopback-only', [], `${address} instead of ${requested}`);
   return {
     address,

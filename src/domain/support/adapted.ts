@@ -100,7 +100,8 @@ export const ADAPTED = {
   },
   'assigned-address': {
     xml: '`<interface>` without `<address>`',
-    effect: "gets the PCI address that libvirt would assign; the guest's interface name depends on it",
+    effect:
+      'gets the PCI address that libvirt would assign; if the guest had another address before, its interface name changes; add <address> to keep it',
   },
   'address-type': {
     xml: '`<address>` of the wrong type',
@@ -131,6 +132,11 @@ export const ADAPTED = {
     effect: 'the guest gets a standard VGA adapter with one head and no acceleration',
   },
   spice: { xml: "`<graphics type='spice'>`", effect: 'served as VNC on loopback' },
+  'no-password': {
+    xml: 'Every `<graphics>` that listens',
+    effect:
+      "any local user can connect without a password; virsh dumpxml shows a password only with --security-info; <listen type='none'/> closes the port",
+  },
   'loopback-only': {
     xml: '`<graphics>` that listens on all addresses',
     effect: 'listens on loopback only; connect through ssh -L',
