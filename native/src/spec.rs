@@ -182,6 +182,8 @@ pub struct Machine {
     pub topology: Option<Topology>,
     /// Firmware image, mapped read-only as flash.
     pub firmware: PathBuf,
+    /// Format of the firmware image. Defaults to raw.
+    pub firmware_format: Option<DiskFormat>,
     /// Linux kernel to boot; without one the guest boots from its disks.
     pub kernel: Option<PathBuf>,
     /// Its initial RAM disk.

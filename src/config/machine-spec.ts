@@ -23,6 +23,7 @@ export const machineSpec = v.strictObject({
     v.strictObject({ sockets: v.number(), dies: v.number(), cores: v.number(), threads: v.number() }),
   ),
   firmware: v.string(),
+  firmware_format: v.optional(v.literal('qcow2')),
   kernel: v.nullable(v.string()),
   initrd: v.nullable(v.string()),
   cmdline: v.string(),

@@ -80,6 +80,7 @@ export function readRoot(
     hpet: clock.hpet,
     machine: readMachineType(os) ?? '',
     firmware: firmware.image,
+    ...(firmware.format && { firmware_format: firmware.format }),
     nvram: firmware.nvram,
     on_crash: devices?.children('panic').length ? lifecycle.onCrash : undefined,
     ...readKernel(os, devices?.children('disk').length !== 0),

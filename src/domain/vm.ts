@@ -24,6 +24,8 @@ export interface Vm {
   readonly hpet: boolean;
   /** The read-only firmware image. The default is SeaBIOS. */
   readonly firmware: string | undefined;
+  /** Absent for a raw image. */
+  readonly firmware_format?: 'qcow2';
   readonly nvram: Nvram | undefined;
   /** Without a kernel, the guest boots from its drives. */
   readonly kernel: string | undefined;

@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use crate::guest::accel::Accel;
-use crate::spec::{Machine, Topology};
+use crate::spec::{DiskFormat, Machine, Topology};
 
 /// Numbers of the descriptors that QEMU inherits.
 #[derive(Debug, Clone, Copy)]
@@ -104,14 +104,7 @@ pub fn arguments(
     );
     // Use flash, because QEMU drops its ROM images with -incoming and a promoted guest would reboot into zeros. The flash is
     // read-only, because QEMU would overwrite a writable one from its stale copy.
-    add(
-        "-blockdev",
-        format!(
-            "driver=file,node-name=firmware,filename={},read-only=on",
-            escaped(&machine.firmware)
-        )
-        .into(),
-    );
+    add("-blockdev", firmware(machine).into());
     if let Some(kernel) = &machine.kernel {
         add("-kernel", kernel.clone().into());
         if let Some(initrd) = &machine.initrd {
@@ -194,6 +187,15 @@ fn run_control(purpose: Purpose, fds: Descriptors<'_>) -> String {
             format!("udp,id=orders,{PLACEHOLDER_ADDRESSES},mux=on")
         }
     }
+}
+
+fn firmware(machine: &Machine) -> String {
+    let (driver, file) = match machine.firmware_format {
+        None | Some(DiskFormat::Raw) => ("file", "filename"),
+        Some(DiskFormat::Qcow2) => ("qcow2", "file.driver=file,file.filename"),
+    };
+    let path = escaped(&machine.firmware);
+    format!("driver={driver},node-name=firmware,{file}={path},read-only=on")
 }
 
 #[cfg(test)]

@@ -146,8 +146,10 @@ pub struct Own {
 /// [`RamBlockError`], with the first block that a replica would lack.
 pub fn check(blocks: &[RamBlock], own: Own, pci: &Value) -> Result<(), RamBlockError> {
     let ram_bytes = own.ram;
-    let (ram, others): (Vec<&RamBlock>, Vec<&RamBlock>) =
-        blocks.iter().partition(|block| block.name == "ram");
+    // Machine types before 4.0 name the block after the QOM path of the memory back end.
+    let (ram, others): (Vec<&RamBlock>, Vec<&RamBlock>) = blocks
+        .iter()
+        .partition(|block| matches!(&*block.name, "ram" | "/objects/ram"));
     let found: Vec<u64> = ram.iter().map(|block| block.bytes).collect();
     if found != [ram_bytes] {
         return Err(RamBlockError::Ram {

@@ -5,6 +5,7 @@ import type { Nvram } from '../vm.js';
 
 export interface Firmware {
   readonly image: string | undefined;
+  readonly format?: 'qcow2';
   readonly nvram: Nvram | undefined;
   /** Only code in System Management Mode may write to the variable store. Secure Boot relies on this. */
   readonly isSecure: boolean;
@@ -41,7 +42,6 @@ export function readFirmware(os: ElementReader | undefined, { isBasic, isQ35 }: 
     nvram?.skipRest();
     return { image: undefined, nvram: undefined, isSecure: false };
   }
-  if (format === 'qcow2') loader.refuse('image-format', ['format']);
   if (!isReadOnly && type !== 'rom')
     loader.invalid("must have readonly='yes': writes to the firmware image are not replicated");
   if (isSecure && !isQ35) loader.invalid("has secure='yes', which needs q35: use a pc-q35 machine type");
@@ -49,5 +49,10 @@ export function readFirmware(os: ElementReader | undefined, { isBasic, isQ35 }: 
     if (isSecure) os?.refuseMissing('firmware-autoselection', '<nvram>');
     else if (type === 'pflash' && !isBasic) loader.adapt('volatile-variables');
   }
-  return { image: pathText(loader), nvram: nvram && readNvram(nvram), isSecure };
+  return {
+    image: pathText(loader),
+    ...(format === 'qcow2' && { format }),
+    nvram: nvram && readNvram(nvram),
+    isSecure,
+  };
 }
