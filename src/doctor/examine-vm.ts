@@ -34,7 +34,8 @@ export function examineVm(vm: VmSettings, { status, default_links }: DoctorEvide
       says: `the monitor of the Promoted role has ${on_fail === undefined ? 'no on-fail' : `on-fail=${on_fail}`}: failover from a hung primary waits until that instance has restarted`,
       remedy: `pcs resource update ${id} op monitor interval=5s role=Promoted timeout=20s on-fail=demote`,
     });
-  if (promote.on_fail === undefined)
+  // Reported only with the previous finding, so that a cluster that passed under release 0.1.0 still exits 0.
+  if (on_fail !== 'demote' && promote.on_fail === undefined)
     problems.push({
       verdict: 'weak',
       says: 'the promote operation has no on-fail: if a promotion fails, Pacemaker discards the replica, which may be the last copy of the guest',

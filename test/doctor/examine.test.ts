@@ -261,13 +261,6 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     'bad',
     /not a promotable clone/,
   ],
-  [
-    'no on-fail for promote',
-    { settings: cib('', ...ADVISED, ['<op on-fail="demote"', '<op']) },
-    'resource vm1',
-    'weak',
-    /promote operation has no on-fail/,
-  ],
   ['no on-fail', { settings: cib('', ADVISED[1]) }, 'resource vm1', 'weak', /has no on-fail/],
   [
     'an operation that failed',
@@ -318,4 +311,13 @@ test('an unavailable node is reported', () => {
     says: 'n2 is in standby: guests cannot fail over to it',
     remedy: 'pcs node unstandby n2',
   });
+});
+
+test('a missing on-fail for promote is reported only if the monitor lacks it too', () => {
+  const warnings = (...edits: (readonly [string, string])[]) =>
+    found({ settings: cib('', ...edits, ['<op on-fail="demote"', '<op']) }).filter(
+      (one) => one.verdict !== 'good',
+    );
+  expect(warnings(...ADVISED)).toEqual([]);
+  expect(warnings(ADVISED[1]).at(-1)?.says).toContain('promote operation has no on-fail');
 });
