@@ -1,6 +1,7 @@
 //! Each disk bus and NIC model keeps working through a failover, a switchover and a guest reboot.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
@@ -71,6 +72,14 @@ fn survives(lab: &Lab, cmdline: &str, configure: impl Fn(&mut Value), inspect: i
     first.wait_state("protected");
 }
 
+fn convert(source: &Path, target: &Path, format: &str) {
+    let converted = Command::new("qemu-img")
+        .args(["convert", "-O", format])
+        .args([source, target])
+        .status();
+    assert!(converted.expect("qemu-img").success());
+}
+
 fn root_port(number: u8) -> Value {
     let properties = json!({
         "id": format!("pci.{number}"), "chassis": number.to_string(),
@@ -91,11 +100,7 @@ fn drives_survive(
         let medium = lab.folder().join("seed,1.iso");
         let contents = lab.folder().join("contents");
         fs::write(&contents, "cd-data\n".repeat(1 << 17)).expect("contents");
-        let converted = Command::new("qemu-img")
-            .args(["convert", "-O", format])
-            .args([&contents, &medium])
-            .status();
-        assert!(converted.expect("qemu-img").success());
+        convert(&contents, &medium, format);
         survives(
             lab,
             &format!("kemari.modules=sd_mod,sr_mod,{module} kemari.ledger=/dev/sda"),
@@ -221,6 +226,29 @@ fn the_guest_keeps_its_pci_addresses_mtu_smbios_vcpus_and_tablet() {
             configure,
             inspect,
         );
+    });
+}
+
+#[test]
+fn an_old_machine_type_with_qcow2_firmware_survives() {
+    in_guest_lab(|lab| {
+        let firmware = lab.folder().join("bios.qcow2");
+        convert(
+            Path::new("/usr/share/seabios/bios-256k.bin"),
+            &firmware,
+            "qcow2",
+        );
+        let configure = |machine: &mut Value| {
+            machine["type"] = json!("pc-i440fx-2.8");
+            machine["firmware"] = json!(firmware);
+            machine["firmware_format"] = json!("qcow2");
+        };
+        survives(lab, "", configure, || {
+            assert_eq!(
+                run("cat /sys/class/dmi/id/product_version"),
+                "pc-i440fx-2.8"
+            );
+        });
     });
 }
 
