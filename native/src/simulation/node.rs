@@ -275,7 +275,9 @@ impl Node {
     /// Reports a delta base mismatch. The secondary rejects such a delta, but the primary must never send one.
     fn check_bases(&self) {
         let error = self.engine.board.snapshot().last_error;
-        if let Some(message) = error.filter(|error| error.contains("not what the peer changes")) {
+        if let Some(message) =
+            error.filter(|error| error.contains("does not match the peer's delta base"))
+        {
             let mut oracle = self.world.oracle.borrow_mut();
             oracle.violated(Invariant::Soundness, message);
         }

@@ -48,7 +48,7 @@ fn throttling_makes_the_initial_sync_converge() {
         gated["machine"]["cmdline"] = writer["machine"]["cmdline"].clone();
         let second = Engine::start(&gated);
         eventually("the initial sync reaches the test restore", || {
-            (first.log_count("the secondary tries the guest's state") > 0).then_some(())
+            (first.log_count("requested a test restore on the secondary") > 0).then_some(())
         });
         proxy.rate_limit(SLOW);
         // Let the guest dirty its entire working set, which exceeds the socket and proxy buffers.
@@ -61,7 +61,7 @@ fn throttling_makes_the_initial_sync_converge() {
         assert!(progress["remaining_bytes"].as_u64() > Some(0), "{status}");
         assert!(progress["remaining_seconds"].as_u64() > Some(0), "{status}");
         assert_eq!(status["guest"], "running", "{status}");
-        assert!(first.log_count("it is braked until it has a replica") > 0);
+        assert!(first.log_count("throttling the guest until the initial sync completes") > 0);
         // Throttling delays output but does not buffer it.
         traffic.wait_progress(5);
         assert_eq!(first.status()["held_packets"], 0);

@@ -100,7 +100,7 @@ fn uefi_guest_without_nvram_survives_failover() {
 
 /// Returns a stable screenshot. Takes the VNC port from the log, because an exiting QEMU may still hold the default.
 fn screen(engine: &Engine) -> Screen {
-    let message = engine.logged("the display can be seen by VNC", "place");
+    let message = engine.logged("VNC server is listening", "place");
     let port = message.as_str().and_then(|place| place.rsplit(' ').next());
     let port: u16 = port.and_then(|port| port.parse().ok()).expect("a port");
     let place = SocketAddr::from(([127, 0, 0, 1], port));
@@ -137,7 +137,7 @@ fn display_contents_survive_failover() {
                     let after = screen(engine);
                     assert_ne!(before, after);
                     assert!(after.lit() > 2000, "{after:?}");
-                    assert_eq!(engine.log_count("the display can be seen by VNC"), 1);
+                    assert_eq!(engine.log_count("VNC server is listening"), 1);
                     *shown = Some(after);
                 }
                 Some(before) => assert_eq!(screen(engine), before),

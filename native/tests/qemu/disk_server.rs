@@ -256,7 +256,7 @@ fn locked_image_is_refused_unless_its_owner_is_known_dead() {
     assert!(
         refused
             .to_string()
-            .contains("in use by another program of this host"),
+            .contains("in use by another local process"),
         "{refused}"
     );
     store.open(Others::Gone).expect("stale locks are ignored");

@@ -243,7 +243,10 @@ fn full_secondary_disk_outdates_the_replica_and_the_guest_continues() {
         assert_eq!(primary.wait_event("peer-outdated")["generation"], 1);
         secondary.wait_exit();
         let last = secondary.last_line();
-        assert!(last.contains("copy-2 failed after"), "{last}");
+        assert!(
+            last.contains("failed to write buffered guest data to") && last.contains("copy-2"),
+            "{last}"
+        );
         let solo = json!({"command": "enter-solo", "generation": 2});
         primary.command(solo).expect("enter-solo");
         for number in 50..250 {

@@ -128,13 +128,13 @@ fn a_sync_key_that_cannot_be_used_is_named_with_the_remedy() {
             &outcome,
             3,
             "bad-key",
-            &[path, "open to others (mode 0640", "chmod 600"],
+            &[path, "insecure sync key", "(mode 0640", "chmod 600"],
         );
         chmod(0o600).expect("chmod");
         let secret = fs::read_to_string(&key).expect("the key");
         fs::write(&key, secret.replace("PRIVATE", "PUBLIC")).expect("write");
         let outcome = refused(&bare_spec(lab, 1));
-        assert_error(&outcome, 3, "bad-key", &[path, "is no sync key"]);
+        assert_error(&outcome, 3, "bad-key", &[path, "invalid sync key"]);
         let line = secret.lines().nth(1).expect("a line");
         assert!(!outcome.2.contains(line), "the key is shown");
         fs::remove_file(&key).expect("remove");
@@ -248,7 +248,7 @@ fn device_with_unreplicated_memory_is_refused() {
                 [
                     "the VGA controller at PCI address 0000:00:03.0 has 16384 KiB",
                     "\"0000:00:03.0/vga.vram\"",
-                    "<model type='vga'/> or none",
+                    "<model type='vga'/>, or only the serial console",
                 ],
             ),
             (
@@ -292,7 +292,7 @@ fn machine_type_alias_is_refused_with_its_versioned_name() {
                 &outcome,
                 3,
                 "qemu-start",
-                &[&format!("write {name} instead")],
+                &[&format!("use {name} on both nodes")],
             );
         }
     });
@@ -338,7 +338,7 @@ fn accelerator_selection_and_fallback_are_reported() {
             assert_eq!(status["accel"], "tcg");
             let reason = status["accel_reason"].as_str().expect("a reason");
             assert!(reason.contains("KVM cannot be used"), "{reason}");
-            assert!(engine.log_count("the guest runs in software") > 0);
+            assert!(engine.log_count("using software emulation") > 0);
         }
         engine.stop();
     });

@@ -56,7 +56,8 @@ fn solo_needs_a_current_confirmation_and_an_outdated_replica_stays_outdated() {
         // After the link recovers, the secondary refuses the outdated generation.
         proxy.heal();
         second.wait_status("a refusal", |status| {
-            (status["last_error"].as_str()).is_some_and(|error| error.contains("is outdated here"))
+            (status["last_error"].as_str())
+                .is_some_and(|error| error.contains("is marked outdated on this node"))
         });
         assert_eq!(first.status()["state"], "frozen");
 

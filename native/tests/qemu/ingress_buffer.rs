@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 const SENT: u64 = 20;
-const SILENT: &str = "the primary is silent: frames for the guest are kept";
+const SILENT: &str = "the primary is unresponsive; buffering inbound frames for the guest";
 
 #[test]
 fn promoted_guest_receives_frames_sent_during_the_outage() {
@@ -37,7 +37,7 @@ fn promoted_guest_receives_frames_sent_during_the_outage() {
         let orphan = first.qemu_pid();
         first.kill();
         wait_gone(orphan);
-        eventually("the primary is silent", || {
+        eventually("the primary is unresponsive", || {
             (second.log_count(SILENT) == 2).then_some(())
         });
         send_some("kt2");

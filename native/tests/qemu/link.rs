@@ -33,15 +33,12 @@ fn unauthorized_clients_are_refused_and_logged_once() {
 
         // Unencrypted connections with the current and other protocol versions.
         let received = send_plain(&frame(ControlKind::Call, Half::random().payload()));
-        assert!(contains(&received, "plain TCP and the other to TLS"));
+        assert!(contains(&received, "uses TLS but its peer uses plain TCP"));
         for version in [1, 2, PROTOCOL_VERSION - 1, PROTOCOL_VERSION + 1, 999] {
             let mut old = frame(ControlKind::Hello, b"{}");
             old[4..6].copy_from_slice(&version.to_le_bytes());
             let received = send_plain(&old);
-            assert!(contains(
-                &received,
-                &format!("version {version} of the protocol")
-            ));
+            assert!(contains(&received, &format!("protocol version {version},")));
         }
         pair.assert_replicating();
 
@@ -68,21 +65,17 @@ fn unauthorized_clients_are_refused_and_logged_once() {
         }
         let refuse = handshake(&key, &other).expect("a refusal");
         assert_eq!(
-            pair.second.log_count("n7 was refused"),
+            pair.second.log_count("refused the connection from n7"),
             1,
             "must be logged once"
         );
-        assert!(
-            refuse
-                .message
-                .contains("this is the engine of vm1, not of vm2")
-        );
+        assert!(refuse.message.contains("this engine serves vm1, not vm2"));
         let mut other = hello(&ours);
         other.vm_uuid = Uuid::from_u128(3);
         let refuse = handshake(&key, &other).expect("a refusal");
         assert!(refuse.message.contains("the VM's uuid is"));
         let refuse = handshake(&key, &hello(&ours)).expect("a refusal");
-        assert!(refuse.message.contains("would not run the same machine"));
+        assert!(refuse.message.contains("the machine configuration differs"));
         for kind in ["transport", "version", "tls", "key"] {
             eventually(&format!("{kind} is logged"), || {
                 (refusals(&pair.second, kind) > 0).then_some(())
@@ -141,7 +134,7 @@ fn replayed_session_is_refused_with_and_without_tls() {
             }
             if ours["transport"]["kind"] == "plain" {
                 assert_eq!(pair.first.status()["transport"], "plain");
-                assert!(pair.first.log_count("whoever reaches its network can read") > 0);
+                assert!(pair.first.log_count("anyone on its network can read") > 0);
                 assert_eq!(refusals(&pair.second, "session"), 1, "must be logged once");
             }
             pair.stop();
@@ -250,7 +243,12 @@ fn connection_flood_uses_bounded_resources_and_does_not_block_the_peer() {
             pair.first.wait_state("protected");
             pair.traffic.wait_progress(20);
         });
-        let count = pair.second.log_count("a caller was refused");
+        let count = pair
+            .second
+            .log_count("rejected an incoming sync connection")
+            + pair
+                .second
+                .log_count("repeatedly refused a peer connection");
         assert!(count < 10, "{count} lines about {calls:?} calls");
         pair.stop();
     });
@@ -266,7 +264,7 @@ fn both_nodes_time_out_on_a_silent_link_and_reconnect() {
         proxy.stall();
         for engine in [&pair.first, &pair.second] {
             eventually("the link times out", || {
-                (engine.log_count("was lost: the peer has not said anything for 3") > 0)
+                (engine.log_count("was lost: the peer has not sent any data for 3") > 0)
                     .then_some(())
             });
         }

@@ -93,7 +93,7 @@ fn an_incomplete_replica_is_not_promoted_and_a_demotion_waits_for_it_or_parks_th
         assert_eq!(one.expect("demote")["demoted"], "handed-over");
         let refusal = other.expect_err("an earlier one");
         assert!(
-            refusal.message.contains("taken its place"),
+            refusal.message.contains("superseded by a newer demote"),
             "{}",
             refusal.message
         );
@@ -127,7 +127,7 @@ fn parked_guest_is_not_replaced_by_a_different_vm() {
         other_resource["resource"] = json!("vm2");
         other_guest["machine"]["uuid"] = json!("11111111-2222-4333-8444-555555555555");
         let other_vms = [
-            (other_resource, "this is the engine of vm1, not of vm2"),
+            (other_resource, "this engine serves vm1, not vm2"),
             (other_guest, "the VM's uuid is"),
         ];
         for (unauthorized, why) in other_vms {
@@ -135,7 +135,7 @@ fn parked_guest_is_not_replaced_by_a_different_vm() {
             unauthorized.promote("cold", 9).expect("cold");
             unauthorized.wait_error(why);
             assert!(
-                first.log_count(&format!("n2 was refused: {why}")) > 0,
+                first.log_count(&format!("refused the connection from n2: {why}")) > 0,
                 "{why}"
             );
             let status = first.status();

@@ -33,7 +33,7 @@ fn role_reversal_keeps_the_guest_protected_without_a_resync() {
         } = Pair::start(&specs[0], &specs[1]);
         let (mut from, mut to) = (first, second);
         for generation in 2..5 {
-            let initial_syncs = to.log_count("a baseline begins");
+            let initial_syncs = to.log_count("starting initial sync");
             swap(&from, &to, generation);
             let refusal = to
                 .promote("hot", generation + 1)
@@ -45,7 +45,7 @@ fn role_reversal_keeps_the_guest_protected_without_a_resync() {
             // Even a high dirty rate causes no new initial sync.
             guest_command("dirty 3000", true);
             traffic.wait_progress(100);
-            assert_eq!(to.log_count("a baseline begins"), initial_syncs);
+            assert_eq!(to.log_count("starting initial sync"), initial_syncs);
             assert_eq!(to.status()["state"], "protected");
             (from, to) = (to, from);
         }

@@ -76,7 +76,8 @@ fn machine_mismatch_is_reported_and_the_guest_continues() {
             let mut other = spec(lab, 2);
             other["machine"][field] = value;
             let second = Engine::start(&other);
-            let message = format!("the two hosts would not run the same machine: {difference}");
+            let message =
+                format!("the machine configuration differs between the hosts: {difference}");
             for engine in [&first, &second] {
                 engine.wait_error(&message);
             }
@@ -129,7 +130,7 @@ fn failed_test_restore_reports_the_qemu_error_and_the_guest_continues() {
             "for word; do shift; case $word in virtio-net-pci,*) word=virtio-rng-pci;; esac; set -- \"$@\" \"$word\"; done",
         );
         let second = Engine::start(&other);
-        let message = "n2 could not go on with the guest: its QEMU cannot load the state: Unknown savevm section or \
+        let message = "n2 cannot host a replica: its QEMU cannot load the state: Unknown savevm section or \
                     instance '0000:00:02.0/virtio-net' 0.";
         for engine in [&first, &second] {
             engine.wait_error(message);
@@ -141,8 +142,8 @@ fn failed_test_restore_reports_the_qemu_error_and_the_guest_continues() {
         });
         // Each attempt needs an initial sync, so the primary delays the retry.
         traffic.wait_progress(500);
-        assert_eq!(first.log_count("a baseline begins"), 1);
-        first.wait_error("tried again in 30 s");
+        assert_eq!(first.log_count("starting initial sync"), 1);
+        first.wait_error("retrying in 30 s");
         let refusal = second.promote("hot", 2).expect_err("empty");
         assert_eq!(refusal.code, "replica-incomplete");
         second.stop();
@@ -169,7 +170,7 @@ fn slow_test_restore_blocks_neither_output_nor_control_commands() {
         slow["machine"]["qemu"] = test_restore_wrapper(lab, "slow", &wait);
         let second = Engine::start(&slow);
         eventually("the initial sync reaches the test restore", || {
-            (first.log_count("the secondary tries the guest's state") > 0).then_some(())
+            (first.log_count("requested a test restore on the secondary") > 0).then_some(())
         });
         // Guest output and the secondary's control socket remain responsive.
         traffic.wait_progress(200);

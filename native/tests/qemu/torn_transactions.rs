@@ -97,7 +97,8 @@ fn delta_base_mismatch_discards_and_rebuilds_the_replica() {
             Ram::corrupt(&second, page);
         }
         eventually("the secondary notices before it acknowledges", || {
-            (second.log_count("of the replica is not what the peer changes") > 0).then_some(())
+            (second.log_count("of the replica does not match the peer's delta base") > 0)
+                .then_some(())
         });
         proxy.clear_rate_limit();
         traffic.wait_progress(50);

@@ -18,7 +18,7 @@ fn replica_ram_matches_with_pagemap_scan() {
 
 #[test]
 fn replica_ram_matches_with_the_compare_tracker() {
-    equal_ram("compare", Some("comparing was asked for"));
+    equal_ram("compare", Some("the compare tracker was requested"));
 }
 
 fn equal_ram(tracker: &str, reason: Option<&str>) {

@@ -59,7 +59,7 @@ fn assert_rebooted_and_protected(first: Engine, second: &Engine) {
     wait_logged(&first, "the guest was reset");
     assert_eq!(shell::run("test -e /before || touch /after"), "");
     first.wait_state("protected");
-    assert_eq!(first.log_count("a baseline begins"), 1);
+    assert_eq!(first.log_count("starting initial sync"), 1);
     first.kill();
     second.promote("hot", 2).expect("promote");
     assert_eq!(shell::run("ls /after"), "/after");

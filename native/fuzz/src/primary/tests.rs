@@ -90,7 +90,7 @@ fn premature_ack_disconnects_without_releasing_output() {
         .snapshot()
         .last_error
         .expect("the engine reports an error");
-    assert!(why.contains("has not left yet"), "{why}");
+    assert!(why.contains("has not been fully sent"), "{why}");
     assert_eq!(after.tap.out.get(), before.tap.out.get());
     assert!(after.tap.out.get() < after.model.borrow().sent);
 }
@@ -114,7 +114,7 @@ fn failed_save_for_test_restore_leaves_the_guest_running() {
         let status = host.engine.board.snapshot();
         let why = status.last_error.expect("the engine reports an error");
         assert!(
-            why.contains("no replica can be built") && why.contains(words),
+            why.contains("cannot build a replica") && why.contains(words),
             "{why}"
         );
         assert!(!host.ended && !status.peer.connected);

@@ -70,8 +70,8 @@ fn command_wakes_the_data_thread_and_any_thread_can_reply() {
     assert!(fixture.is_woken());
     let status = client.request(&json!({"v": 1, "id": 4, "command": "status"}));
     assert_eq!(
-        status["status must not wait for the pending command"], 4,
-        "status overtakes the order"
+        status["id"], 4,
+        "status must not wait for the pending command"
     );
     thread::spawn(move || order.reply.promoted(PromoteMode::Hot))
         .join()

@@ -188,7 +188,7 @@ pub(crate) mod tests {
         let path = key_file(folder.path(), 7);
         for mode in [0o640, 0o604, 0o610, 0o601, 0o622] {
             set_mode(&path, mode);
-            let error = Key::read(&path).expect_err("open to others").to_string();
+            let error = Key::read(&path).expect_err("insecure mode").to_string();
             assert!(error.contains(&format!("mode {mode:04o}")), "{error}");
             assert!(error.contains("chmod 600"), "{error}");
         }
@@ -205,8 +205,8 @@ pub(crate) mod tests {
         let long = vec![b'x'; 100_000];
         let rsa = b"-----BEGIN PRIVATE KEY-----\nMAA=\n-----END PRIVATE KEY-----\n";
         for (contents, what) in [
-            (&b"not PKCS#8 PEM"[..], "no PEM"),
-            (b"not PKCS#8 PEM", "no PEM"),
+            (&b""[..], "not PKCS#8 PEM"),
+            (b"secret", "not PKCS#8 PEM"),
             (rsa, "Ed25519"),
             (&long, "too long"),
         ] {

@@ -52,7 +52,7 @@ impl Pair {
 /// Counts the logged connection rejections of this `kind`.
 pub fn refusals(engine: &Engine, kind: &str) -> usize {
     engine
-        .lines_with("a caller was refused")
+        .lines_with("rejected an incoming sync connection")
         .iter()
         .filter(|line| line["kind"] == kind)
         .count()

@@ -37,7 +37,7 @@ impl<P: Ports> Primary<P> {
                     .ack_timeout
                     .is_over(stalled, ack_timeout(engine), now);
                 is_over.then_some(LinkError::Silent {
-                    what: "taken our data",
+                    what: "accepted any data",
                     waited: stalled,
                 })
             };
