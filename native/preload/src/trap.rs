@@ -91,13 +91,16 @@ fn is_qemu_code(site: usize) -> bool {
 
 /// Decodes a TSC read at `site`. Returns the instruction length, and whether it is `rdtscp`.
 fn decode(site: usize) -> Option<(i64, bool)> {
-    // SAFETY: the processor has just fetched this instruction, so its bytes are mapped. The second and third bytes matter
+    // SAFETY: the processor has just fetched this instruction, so its bytes are mapped. The second and third bytes are read
     // only if the preceding bytes begin a longer instruction.
     unsafe {
         let code = std::ptr::with_exposed_provenance::<u8>(site);
-        match (code.read(), code.add(1).read()) {
-            (0x0f, 0x31) => Some((2, false)),
-            (0x0f, 0x01) if code.add(2).read() == 0xf9 => Some((3, true)),
+        if code.read() != 0x0f {
+            return None;
+        }
+        match code.add(1).read() {
+            0x31 => Some((2, false)),
+            0x01 if code.add(2).read() == 0xf9 => Some((3, true)),
             _ => None,
         }
     }
