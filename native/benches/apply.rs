@@ -9,16 +9,16 @@ use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, 
 use kemari_engine::limits::{PAGE_BYTES, Sizes};
 use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
 use kemari_engine::wire::{
-    Assembly, Base, CompleteTransaction, Content, Direction, FrameReader, Opening, Outgoing,
-    Progress, Step, page_hash,
+    Assembler, Base, CompleteTransaction, Content, FrameReader, Outgoing, Progress, SendState,
+    Step, TransactionHeader, page_hash,
 };
 
 /// Encodes the first transaction of a connection.
 fn transaction(capture: &Capture, contents: Contents) -> Vec<u8> {
-    let mut direction = Direction::new();
+    let mut direction = SendState::new();
     let mut outgoing = Outgoing::new();
     let mut encoder = direction.encoder(&mut outgoing);
-    encoder.begin(1, 1, &Opening::default());
+    encoder.begin(1, 1, &TransactionHeader::default());
     encoder.pages(&capture.body, &capture.runs, |number| {
         let bytes = capture.base(number);
         let hash = page_hash(bytes);
@@ -63,7 +63,7 @@ fn apply(criterion: &mut Criterion) {
                 usize::try_from(GUEST_PAGES).expect("the value fits the integer type") * PAGE_BYTES;
             let file = MemoryFile::create("applied", bytes).expect("create the RAM file");
             let mut ram = SharedMapping::new(&file).expect("mapping");
-            let mut assembly = Assembly::new(GUEST_PAGES, Sizes::FULL.assembly_bytes);
+            let mut assembly = Assembler::new(GUEST_PAGES, Sizes::FULL.assembly_bytes);
             group.throughput(Throughput::Bytes((pages * PAGE_BYTES) as u64));
             group.bench_function(BenchmarkId::new(contents.name(), pages), |bencher| {
                 bencher.iter_batched(

@@ -7,7 +7,7 @@ use std::hint::black_box;
 use common::{Capture, Contents};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use kemari_engine::limits::PAGE_BYTES;
-use kemari_engine::wire::{Base, Direction, Opening, Outgoing, page_hash};
+use kemari_engine::wire::{Base, Outgoing, SendState, TransactionHeader, page_hash};
 
 fn encode(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("encode");
@@ -24,7 +24,7 @@ fn encode(criterion: &mut Criterion) {
                 let hash = hashes[index];
                 matches!(contents, Contents::Changed).then_some(Base { bytes, hash })
             };
-            let mut direction = Direction::new();
+            let mut direction = SendState::new();
             let mut outgoing = Outgoing::new();
             let mut epoch = 0;
             group.throughput(Throughput::Bytes((pages * PAGE_BYTES) as u64));
@@ -33,7 +33,7 @@ fn encode(criterion: &mut Criterion) {
                     epoch += 1;
                     outgoing.clear();
                     let mut encoder = direction.encoder(&mut outgoing);
-                    encoder.begin(1, epoch, &Opening::default());
+                    encoder.begin(1, epoch, &TransactionHeader::default());
                     encoder.pages(&capture.body, &capture.runs, base);
                     encoder.device_state(&capture.body, capture.device_state.clone(), None);
                     encoder.outputs([[0x55; 100].as_slice()]);

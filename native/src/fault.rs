@@ -17,44 +17,44 @@ pub(crate) enum Fault {
     /// Keep delta bases from earlier epochs or connections, and apply deltas without verifying the base.
     StaleBase,
     /// Do not resend the pages of a failed checkpoint.
-    ForgetOwedPages,
+    DropPendingPages,
     /// Resume a guest that was stopped permanently.
-    RunOnAlthoughHalted,
+    ResumeAfterHalt,
     /// Terminate the guest when a checkpoint fails during the initial sync.
-    EndTheOnlyCopy,
+    KillOnFailedCheckpoint,
     /// Terminate the only copy of the guest when write-back fails.
-    EndWithTheStore,
+    KillOnDiskError,
     /// Start an initial sync of a powered-off guest that has no unacknowledged output.
-    CopyTheEnded,
+    SyncPoweredOffGuest,
     /// Resume a powered-off guest when its replica is promoted.
-    ReviveTheEnded,
+    ResumePoweredOffGuest,
     /// Promote an incomplete replica.
     PromoteAnything,
     /// Trust an outdate notice after the secondary has received a new replica.
-    OldFarewell,
+    StaleOutdateNotice,
     /// Resume the guest after a switchover although another primary has connected since.
-    OldTakeover,
+    StaleEarlyResume,
     /// Do not replay unreleased output at promotion.
     NoReplay,
     /// Do not keep unreleased output on the secondary.
     KeepNoOutputs,
     /// Do not drain the guest's packet socket during the dirty-page scan.
-    NoDrainWhileLooking,
+    NoDrainDuringScan,
     /// Treat a checkpoint as final although some packets did not fit into the output buffer.
     LastAlthoughOutputsWait,
     /// Send a checkpoint although the guest ran during the RAM capture.
-    SendAlthoughItRanOn,
+    SendUnpausedCapture,
     /// Commit a device state without QEMU's confirmation that the save completed.
     CommitUnconfirmed,
     /// Connect to another secondary while output waits for the ack of the first.
-    CallOthers,
+    DialOtherPeers,
     /// Keep the old delta bases of pages that were sent in batches and are no longer staged at the ack.
     KeepBasesOfParts,
     /// Do not record writes in the dirty bitmap.
     #[cfg(test)]
-    ForgetMarks,
+    SkipDirtyBitmap,
     /// Treat the disk replicas as equal after the secondary has disconnected.
-    AgreeWithNobody,
+    ClearBitmapWithoutPeer,
     /// Do not send the disk blocks that are still dirty at the first checkpoint.
     #[cfg(test)]
     ForgetRest,
@@ -71,24 +71,24 @@ pub(crate) enum Fault {
     /// Do not replay the last epoch's disk writes at promotion.
     ForgetWrites,
     /// Release output without an ack after a switchover, although the source keeps a replica.
-    ForgetKeeper,
+    IgnoreSourceReplica,
 }
 
 #[cfg(test)]
 thread_local! {
     /// The fault injected in this thread.
-    pub(crate) static MADE: std::cell::Cell<Option<Fault>> = const { std::cell::Cell::new(None) };
+    pub(crate) static INJECTED: std::cell::Cell<Option<Fault>> = const { std::cell::Cell::new(None) };
 }
 
 /// Returns whether `fault` is injected.
 #[cfg(test)]
-pub(crate) fn makes(fault: Fault) -> bool {
-    MADE.get() == Some(fault)
+pub(crate) fn is_injected(fault: Fault) -> bool {
+    INJECTED.get() == Some(fault)
 }
 
 /// Always false outside tests.
 #[cfg(not(test))]
-pub(crate) const fn makes(_: Fault) -> bool {
+pub(crate) const fn is_injected(_: Fault) -> bool {
     false
 }
 
@@ -96,5 +96,9 @@ pub(crate) const fn makes(_: Fault) -> bool {
 /// rare condition that exposes the fault.
 #[cfg(test)]
 pub(crate) fn rarely<T>(usually: T, fault: Fault, provoked: T) -> T {
-    if makes(fault) { provoked } else { usually }
+    if is_injected(fault) {
+        provoked
+    } else {
+        usually
+    }
 }

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::clock::HostClock;
-use crate::guest::{Guest, GuestError, NextGuest, Platform, Scratch, Start};
+use crate::guest::{Guest, GuestError, Platform, QemuTestRestore, StandbyQemu, Start};
 use crate::limits::HEARTBEAT;
 use crate::link::{Channel, Dialer, Listener};
 use crate::release::{AgentServer, HostDevice};
-use crate::role::{Fatal, Kit, Measures, Ports};
+use crate::role::{BufferSizes, Fatal, Ports, SecondaryBuffers};
 use crate::spec::Spec;
 use crate::sys::bridge;
 use crate::wake::Wake;
@@ -36,35 +36,45 @@ impl Ports for Host {
     type Device = HostDevice;
     type Transport = Channel;
     type Dialer = Dialer;
-    type Door = Listener;
-    type Trial = Scratch;
-    type Successor = NextGuest<Kit>;
+    type Accept = Listener;
+    type TestRestore = QemuTestRestore;
+    type Standby = StandbyQemu<SecondaryBuffers>;
 
     fn start_guest(&self, spec: &Spec, how: Start) -> Result<Guest, GuestError> {
         Guest::start(spec, &self.platform, how, self.wake.clone())
     }
 
-    fn begin_trial(&self, spec: &Spec, guest: &Guest) -> Result<Scratch, GuestError> {
-        guest.begin_trial(spec, self.wake.clone())
+    fn start_test_restore(
+        &self,
+        spec: &Spec,
+        guest: &Guest,
+    ) -> Result<QemuTestRestore, GuestError> {
+        guest.start_test_restore(spec, self.wake.clone())
     }
 
-    fn begin_successor(
+    fn start_standby(
         &self,
         spec: &Spec,
         guest: &Guest,
         wanted: &Fingerprint,
-        measures: Measures,
-    ) -> Result<NextGuest<Kit>, GuestError> {
-        let kit = || Kit::new(measures);
-        guest.begin_successor(spec, &self.platform, wanted, kit, self.wake.clone())
+        measures: BufferSizes,
+    ) -> Result<StandbyQemu<SecondaryBuffers>, GuestError> {
+        let secondary_buffers = || SecondaryBuffers::new(measures);
+        guest.start_standby(
+            spec,
+            &self.platform,
+            wanted,
+            secondary_buffers,
+            self.wake.clone(),
+        )
     }
 
     fn request_agent_shutdown(&self) {
         self.agent.borrow_mut().request_shutdown(Instant::now());
     }
 
-    fn forget_addresses(&self, bridge: &str) -> io::Result<()> {
-        bridge::forget_addresses(bridge)
+    fn flush_bridge_fdb(&self, bridge: &str) -> io::Result<()> {
+        bridge::flush_bridge_fdb(bridge)
     }
 }
 

@@ -7,11 +7,11 @@ use crate::wire::limits::STAGING_RETAINED_BYTES;
 /// Maximum number of peers. A Corosync cluster has at most 32 nodes.
 pub const PEERS_MAX: usize = 31;
 /// Delay before reconnecting after an unexpected node answered.
-pub const STRANGER_REST: Duration = Duration::from_secs(1);
+pub const WRONG_PEER_BACKOFF: Duration = Duration::from_secs(1);
 /// How long the supervisor may be disconnected before it is respawned.
 pub const SUPERVISOR_ABSENCE_MAX: Duration = Duration::from_secs(1);
 /// Minimum interval between supervisor respawns.
-pub const SUPERVISORS_APART: Duration = Duration::from_secs(10);
+pub const RESPAWN_BACKOFF: Duration = Duration::from_secs(10);
 /// Maximum number of extra QEMU arguments from the domain XML.
 pub const QEMU_ARGUMENTS_MAX: usize = 64;
 /// Maximum length of one such argument.
@@ -29,9 +29,9 @@ pub const HOLD_MAX_BYTES: usize = 256 << 20;
 pub const FROZEN_EPOCHS: u64 = 16;
 /// Maximum interval between dirty-page scans of a running guest. An epoch can exceed its size limit by the pages dirtied in
 /// one interval.
-pub const LOOK_MAX: Duration = Duration::from_millis(10);
+pub const SCAN_INTERVAL_MAX: Duration = Duration::from_millis(10);
 /// Minimum interval between dirty-page scans.
-pub const LOOK_MIN: Duration = Duration::from_millis(1);
+pub const SCAN_INTERVAL_MIN: Duration = Duration::from_millis(1);
 /// Buffer sizes that the data path preallocates at startup. Only the simulator, which starts thousands of engines per
 /// second, uses less than [`Sizes::FULL`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,9 +41,9 @@ pub struct Sizes {
     /// Largest device state.
     pub device_state_bytes: usize,
     /// Pages in the primary's delta cache; a power of two.
-    pub shadow_pages: usize,
+    pub delta_cache_pages: usize,
     /// Pages that the initial sync sends between polls for guest packets.
-    pub baseline_chunk_pages: usize,
+    pub initial_sync_chunk_pages: usize,
     /// Staging memory that the secondary allocates before the first transaction.
     pub assembly_bytes: usize,
 }
@@ -53,14 +53,14 @@ impl Sizes {
     pub const FULL: Self = Self {
         staging_pages: STAGING_PAGES,
         device_state_bytes: DEVICE_STATE_MAX_BYTES,
-        shadow_pages: SHADOW_PAGES,
-        baseline_chunk_pages: BASELINE_CHUNK_PAGES,
+        delta_cache_pages: DELTA_CACHE_PAGES,
+        initial_sync_chunk_pages: INITIAL_SYNC_CHUNK_PAGES,
         assembly_bytes: STAGING_RETAINED_BYTES,
     };
 }
 
 /// Pages in the primary's delta cache, which allows sending only the changed bytes.
-pub const SHADOW_PAGES: usize = 2048;
+pub const DELTA_CACHE_PAGES: usize = 2048;
 /// Capacity of the device state pipe while the engine captures guest RAM. One page is the kernel's minimum. The device state
 /// of any PC is larger.
 pub const DEVICE_STATE_GATE_BYTES: usize = 4096;
@@ -71,7 +71,7 @@ pub const DEVICE_STATE_MAX_BYTES: usize = crate::wire::limits::MAX_DEVICE_STATE;
 /// Pages that the secondary applies between checks for a due heartbeat.
 pub const APPLY_TURN_PAGES: u32 = 4096;
 /// Pages that the initial sync sends between polls for guest packets.
-pub const BASELINE_CHUNK_PAGES: usize = 256;
+pub const INITIAL_SYNC_CHUNK_PAGES: usize = 256;
 /// Send buffer size at both ends of the guest's network socket. QEMU drops unsent packets at every pause.
 pub const NET_SOCKET_BYTES: usize = 4 << 20;
 /// Maximum number of NICs per guest.
@@ -82,10 +82,10 @@ pub const PACKET_MAX_BYTES: usize = 65_600;
 pub const PACKETS_PER_TURN: usize = 64;
 /// Bytes forwarded to the guest between checks that its socket is writable. A writable socket is at most a quarter full
 /// (`unix_writable()`, `net/unix/af_unix.c`). Small packets occupy five times their length.
-pub const GIVEN_AT_ONCE_BYTES: usize = 512 << 10;
-const _: () = assert!(5 * (GIVEN_AT_ONCE_BYTES + PACKET_MAX_BYTES) < NET_SOCKET_BYTES / 4 * 3);
+pub const INGRESS_BURST_BYTES: usize = 512 << 10;
+const _: () = assert!(5 * (INGRESS_BURST_BYTES + PACKET_MAX_BYTES) < NET_SOCKET_BYTES / 4 * 3);
 /// Minimum interval between those checks while the socket is full. Draining a quarter of the socket takes much longer.
-pub const ROOM_LOOK: Duration = Duration::from_micros(500);
+pub const INGRESS_POLL_INTERVAL: Duration = Duration::from_micros(500);
 /// Largest inbound packet that is mirrored to the secondary.
 pub const MIRRORED_PACKET_MAX_BYTES: usize = 16 << 10;
 /// Size of each inbound packet buffer on the secondary: one for each of two epochs, and the failover ingress buffer.
@@ -93,9 +93,9 @@ pub const MIRRORED_INPUTS_MAX_BYTES: usize = 256 << 10;
 /// Idle time after which the secondary considers the primary unresponsive. Raised to at least three maximum epoch ages.
 pub const PRIMARY_SILENCE: Duration = Duration::from_millis(350);
 /// Minimum interval between reactions to an unresponsive primary, because a bridge floods traffic after an FDB flush.
-pub const SILENCES_APART: Duration = Duration::from_secs(2);
+pub const FDB_FLUSH_INTERVAL: Duration = Duration::from_secs(2);
 /// Minimum retention time in the failover ingress buffer. Packets may stay up to twice as long.
-pub const STRAYS_AGE: Duration = Duration::from_secs(10);
+pub const INGRESS_BUFFER_AGE: Duration = Duration::from_secs(10);
 /// Send queue size above which inbound packets are not mirrored to the secondary.
 pub const MIRRORING_BACKLOG_MAX_BYTES: usize = 1 << 20;
 /// Maximum number of disks per guest.
@@ -135,9 +135,9 @@ pub const COPY_AHEAD: usize = 4;
 /// Stall timeout of a disk replica. On expiry the whole replica is dropped, because guest output waits for its disks.
 pub const COPY_STUCK_AFTER: Duration = Duration::from_secs(5);
 /// Retry interval for a failed disk write.
-pub const STORE_AGAIN_AFTER: Duration = Duration::from_secs(1);
+pub const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval for clearing obsolete dirty bits in the bitmap files.
-pub const MARKS_TIDIED_EVERY: Duration = Duration::from_secs(30);
+pub const BITMAP_CLEAN_INTERVAL: Duration = Duration::from_secs(30);
 /// Maximum unsent disk data while guest RAM is being sent. The remainder is sent with the guest paused.
 pub const COPY_REST_BYTES: u64 = 64 << 20;
 /// Maximum number of options in an NBD handshake. QEMU needs four.
@@ -145,17 +145,17 @@ pub const NBD_OPTIONS_MAX: u32 = 32;
 /// Largest NBD option: a 4096-byte export name plus the other fields.
 pub const NBD_OPTION_MAX_BYTES: u32 = 4352;
 /// Disk I/O timeout, after which the guest fails over. It exceeds the failover time of a storage array.
-pub const DISK_PATIENCE: Duration = Duration::from_mins(1);
+pub const DISK_IO_TIMEOUT: Duration = Duration::from_mins(1);
 /// Maximum time from disk takeover to promotion. The supervisor persists its own state in between.
-pub const PROMOTION_FOLLOWS: Duration = Duration::from_secs(10);
+pub const PROMOTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait for QEMU's answer to one command.
 pub const QMP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait for a QEMU to start and to hand over its userfaultfd.
 pub const QEMU_START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the primary waits for a test restore. The peer may have to start QEMU first.
-pub const TRIAL_TIMEOUT: Duration = Duration::from_secs(90);
+pub const TEST_RESTORE_TIMEOUT: Duration = Duration::from_secs(90);
 /// Delay after a failed test restore, because each attempt costs a full initial sync.
-pub const TRIALS_APART: Duration = Duration::from_secs(30);
+pub const TEST_RESTORE_BACKOFF: Duration = Duration::from_secs(30);
 /// QMP read size. QEMU's packets are much smaller.
 pub const QMP_READ_BYTES: usize = 16 << 10;
 /// Longest line from QEMU.
@@ -163,20 +163,20 @@ pub const QMP_LINE_MAX_BYTES: usize = 1 << 20;
 /// Timeout for connecting to the peer and completing the handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum concurrent handshakes, counted separately for peer addresses and other addresses.
-pub const INTRODUCTIONS_MAX: usize = 8;
+pub const HANDSHAKES_MAX: usize = 8;
 /// Maximum handshakes per second, counted separately for peer addresses and other addresses. A peer makes four attempts per
 /// second. A handshake costs 0.5 ms of CPU time.
-pub const INTRODUCTIONS_PER_SECOND: usize = 20;
+pub const HANDSHAKES_PER_SECOND: usize = 20;
 /// Minimum interval between log messages for the same connection error.
-pub const COMPLAINTS_APART: Duration = Duration::from_secs(60);
+pub const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of distinct errors tracked in that interval.
-pub const COMPLAINTS_MAX: usize = 16;
+pub const ERROR_KINDS_MAX: usize = 16;
 /// Maximum data read and discarded while a connection is rejected.
-pub const FORGOTTEN_MAX_BYTES: usize = 128 << 10;
+pub const DISCARD_MAX_BYTES: usize = 128 << 10;
 /// Maximum size of a sync key file. A normal one has 119 bytes.
 pub const KEY_FILE_MAX_BYTES: u64 = 4096;
 /// Idle time after which each side of the link sends a heartbeat.
-pub const SIGN_OF_LIFE_EVERY: Duration = Duration::from_millis(250);
+pub const LINK_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 /// Idle time after which the peer is considered lost. It is below Pacemaker's monitor interval (5 s), so the next monitor
 /// reports the loss.
 pub const PEER_SILENCE: Duration = Duration::from_secs(3);
@@ -194,7 +194,7 @@ pub const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 /// GiB takes five seconds.
 pub const SWAP_PREPARATION_MAX: Duration = Duration::from_secs(15);
 /// Timeout for sending the outdate notice when a secondary stops.
-pub const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
+pub const OUTDATE_NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum plausible transit time of a transaction.
 pub const TRANSIT_MAX: Duration = Duration::from_secs(60);
 /// Maximum wall-clock offset at which two hosts count as synchronized.
@@ -206,7 +206,7 @@ pub const PAUSED_SHARE_WINDOW: Duration = Duration::from_secs(5);
 /// Number of samples in that window.
 pub const PAUSED_SHARE_SAMPLES: usize = 64;
 /// Time allowed between the first error caused by a QEMU crash and the kernel's exit notification.
-pub const DEATH_SHOWS: Duration = Duration::from_millis(100);
+pub const QEMU_EXIT_GRACE: Duration = Duration::from_millis(100);
 /// Maximum sleep of the data thread, so that a hung thread can be distinguished from an idle one.
 pub const HEARTBEAT: Duration = Duration::from_millis(500);
 /// Regions that one pagemap scan can report. The kernel allocates this many on each call.
@@ -222,9 +222,9 @@ const _: () = assert!(
     (HOLD_MAX_BYTES + 2 * NET_SOCKET_BYTES) / 8 * 9 + crate::wire::limits::MAX_DEVICE_STATE
         <= crate::wire::limits::STAGING_SLACK_BYTES
 );
-const _: () = assert!(PEER_SILENCE.as_millis() >= 8 * SIGN_OF_LIFE_EVERY.as_millis());
+const _: () = assert!(PEER_SILENCE.as_millis() >= 8 * LINK_HEARTBEAT_INTERVAL.as_millis());
 const _: () = assert!(PEER_SILENCE.as_secs() < 5);
-const _: () = assert!(PEER_QUIET.as_millis() >= 2 * SIGN_OF_LIFE_EVERY.as_millis());
+const _: () = assert!(PEER_QUIET.as_millis() >= 2 * LINK_HEARTBEAT_INTERVAL.as_millis());
 
 /// Ports for automatic VNC allocation, which correspond to displays 0 to 99.
 pub const VNC_PORTS: std::ops::RangeInclusive<u16> = 5900..=5999;

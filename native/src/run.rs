@@ -10,9 +10,9 @@ use uuid::Uuid;
 use crate::alive::Alive;
 use crate::checkpoint::Statistics;
 use crate::clock::HostClock;
-use crate::control::messages::{Accel as ShownAccel, Setting, Tracker, Transport};
-use crate::control::server::{Others, SetLogLevel};
-use crate::control::{self, Event, Status, StatusBoard};
+use crate::control::messages::{Accel as ShownAccel, EngineInfo, Tracker, Transport};
+use crate::control::server::{Callbacks, SetLogLevel};
+use crate::control::{self, Event, SharedStatus, Status};
 use crate::guest::accel::{self, Accel};
 use crate::guest::dirty::choice::{self, Kind};
 use crate::guest::{Guest, GuestError, Platform, Start, marks};
@@ -20,11 +20,11 @@ use crate::host::Host;
 use crate::interfaces::Interfaces;
 use crate::limits::Sizes;
 use crate::link::{Dialer, Key, KeyError, ListenError, Listener};
-use crate::release::{AgentServer, HostDevice, Outlet};
+use crate::release::{AgentServer, Egress, HostDevice};
 use crate::report;
+use crate::respawn::Respawner;
 use crate::role::{Engine, Fatal, Next, Secondary};
 use crate::spec::{Spec, SpecError, TransportChoice};
-use crate::supervisor::Guardian;
 use crate::sys::interface::Tap;
 use crate::wake::Wake;
 
@@ -144,20 +144,20 @@ pub fn engine(
         .map_err(EngineError::Start)?;
 
     let status = first_status(&spec, id, &platform, guest.pid());
-    let board = StatusBoard::new(status, platform.alive.clone());
+    let shared_status = SharedStatus::new(status, platform.alive.clone());
     let path = spec.control_socket.clone();
-    let guardian = Guardian::new(spec.supervisor.clone());
-    let others = Others {
+    let respawner = Respawner::new(spec.supervisor.clone());
+    let others = Callbacks {
         set_log_level,
-        attended: Box::new(guardian.clone()),
+        attended: Box::new(respawner.clone()),
     };
-    let (server, orders, events) =
-        control::server::start(&path, board.clone(), wake.clone(), others).map_err(|source| {
-            EngineError::Control {
+    let (server, commands, events) =
+        control::server::start(&path, shared_status.clone(), wake.clone(), others).map_err(
+            |source| EngineError::Control {
                 path: path.clone(),
                 source,
-            }
-        })?;
+            },
+        )?;
     let dialer = Dialer::start(&spec, wake.clone()).map_err(EngineError::Setup)?;
     let tuning = spec.tuning;
     let agent_socket = (spec.machine.guest_agent.as_ref()).map(|agent| agent.socket.clone());
@@ -173,16 +173,16 @@ pub fn engine(
         clock: HostClock,
         kernel: kernel_release().map_err(EngineError::Setup)?,
         sizes: Sizes::FULL,
-        board,
+        shared_status,
         events,
-        orders,
-        outlet: Outlet::new(HostDevice { taps, agent }),
+        commands,
+        egress: Egress::new(HostDevice { taps, agent }),
         dialer,
         listener,
         tuning,
         statistics: Statistics::new(),
         promotion: None,
-        remains: None,
+        failed_guest: None,
         outdated_through,
     };
     tracing::info!(engine_id = %id, resource = engine.spec.resource, node = engine.spec.node, "ready");
@@ -197,7 +197,7 @@ pub fn engine(
     drop(server);
     let _ = std::fs::remove_file(&path);
     if result.is_err() {
-        guardian.leave();
+        respawner.on_fatal_exit();
     }
     Ok(result?)
 }
@@ -227,7 +227,7 @@ fn run_roles(engine: &mut Engine<Host>, guest: Guest) -> Result<(), Fatal> {
     loop {
         next = match next {
             Next::Secondary(caller) => Secondary::start(engine, caller)?.run(engine)?,
-            Next::Replica(left) => Secondary::keep(engine, *left).run(engine)?,
+            Next::Replica(left) => Secondary::from_retained(engine, *left).run(engine)?,
             Next::Primary(primary) => primary.run(engine)?,
             Next::Stopped => return Ok(()),
         }
@@ -237,7 +237,7 @@ fn run_roles(engine: &mut Engine<Host>, guest: Guest) -> Result<(), Fatal> {
 /// The status reported until the first role publishes its own.
 pub fn first_status(spec: &Spec, id: Uuid, platform: &Platform, qemu_pid: u32) -> Status {
     let (accel, tracker) = (&platform.accel, &platform.tracker);
-    Status::at_start(Setting {
+    Status::at_start(EngineInfo {
         engine_id: id,
         resource: spec.resource.clone(),
         // With several candidates, the peer is unknown until the first handshake.

@@ -169,9 +169,9 @@ pub struct Machine {
     /// Whether there is a high precision event timer.
     pub hpet: bool,
     /// The requested accelerator.
-    pub accel: AccelWish,
+    pub accel: AccelPreference,
     /// The requested dirty-page tracking method.
-    pub tracker: TrackerWish,
+    pub tracker: TrackerPreference,
     /// RAM (MiB).
     pub memory_mib: u32,
     /// Virtual CPUs.
@@ -263,7 +263,7 @@ impl Topology {
 /// The requested accelerator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum AccelWish {
+pub enum AccelPreference {
     /// KVM where it works, else TCG.
     Auto,
     /// Require KVM.
@@ -275,7 +275,7 @@ pub enum AccelWish {
 /// The requested dirty-page tracking method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum TrackerWish {
+pub enum TrackerPreference {
     /// Use `PAGEMAP_SCAN` if the kernel supports it, otherwise compare RAM.
     Auto,
     /// Require `PAGEMAP_SCAN`.

@@ -23,13 +23,13 @@ impl Wake {
     }
 
     /// Wakes the polling thread.
-    pub fn ring(&self) {
+    pub fn signal(&self) {
         // The write fails only if the counter is full, in which case a wakeup is already pending.
         let _ = rustix::io::write(&*self.0, &1u64.to_ne_bytes());
     }
 
     /// Clears the pending wakeup.
-    pub fn hush(&self) {
+    pub fn clear(&self) {
         let _ = rustix::io::read(&*self.0, &mut [0; 8]);
     }
 }

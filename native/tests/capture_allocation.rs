@@ -4,7 +4,7 @@
 #[path = "common/allocations.rs"]
 mod allocations;
 
-use allocations::asked_for;
+use allocations::allocator_calls;
 use kemari_engine::checkpoint::Staging;
 use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::{Compare, PageTables, Tracker};
@@ -31,7 +31,7 @@ fn capture_does_not_allocate() {
             for page in (0..PAGES).step_by(step) {
                 guest.copy_in(page * PAGE_BYTES, &[round + 1]);
             }
-            let before = asked_for();
+            let before = allocator_calls();
             tracker.begin_pause();
             std::mem::swap(&mut captured, &mut pending);
             pending.clear();
@@ -44,7 +44,7 @@ fn capture_does_not_allocate() {
                 Sizes::FULL.staging_pages,
             );
             tracker.end_pause();
-            let after = asked_for();
+            let after = allocator_calls();
             assert_eq!(after, before, "{name}, {pages} pages");
             assert!(
                 copied.is_some() && pages >= PAGES / step,

@@ -126,7 +126,7 @@ impl Floor {
     fn pause(&mut self) -> Outcome<()> {
         while self.guest.next_event().is_some() {}
         let paused_at = SystemTime::now();
-        self.guest.stop_and_save(AfterSave::RunOn)?;
+        self.guest.stop_and_save(AfterSave::Resume)?;
         let saved_at = SystemTime::now();
         self.guest.release()?;
         self.guest.read_device_state(&mut self.state)?;

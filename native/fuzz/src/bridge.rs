@@ -3,7 +3,7 @@
 use kemari_engine::sys::bridge;
 
 pub fn run(data: &[u8]) {
-    if let Err(error) = bridge::understand(data) {
+    if let Err(error) = bridge::parse_ack(data) {
         assert!(!error.to_string().is_empty());
     }
 }

@@ -4,8 +4,8 @@
 //! device state, whose length the first write decides.
 
 use kemari_engine::wire::{
-    Assembly, Base, CapturedRun, Codec, Content, DeviceBase, DeviceState, Direction, FrameReader,
-    Opening, Outgoing, Progress, Step, device_state_hash, page_hash,
+    Assembler, Base, CapturedRun, Codec, Content, DeviceBase, DeviceState, FrameReader, Outgoing,
+    Progress, SendState, Step, TransactionHeader, device_state_hash, page_hash,
 };
 
 const PAGE_BYTES: usize = 4096;
@@ -34,10 +34,10 @@ pub fn run(data: &[u8]) {
         pages: 1,
         body_offset: 0,
     }];
-    let (mut direction, mut outgoing, mut wire) = (Direction::new(), Outgoing::new(), Vec::new());
+    let (mut direction, mut outgoing, mut wire) = (SendState::new(), Outgoing::new(), Vec::new());
     let mut encoder = direction.encoder(&mut outgoing);
-    encoder.pack_by([None, Some(Codec::Lz4), Some(Codec::Zstd)][data.len() % 3]);
-    encoder.begin(1, 1, &Opening::default());
+    encoder.set_codec([None, Some(Codec::Lz4), Some(Codec::Zstd)][data.len() % 3]);
+    encoder.begin(1, 1, &TransactionHeader::default());
     encoder.pages(&body, &runs, |_| {
         Some(Base {
             bytes: &base,
@@ -56,7 +56,7 @@ pub fn run(data: &[u8]) {
             .expect("in-memory operation succeeds"),
         Progress::Done
     );
-    let (mut reader, mut assembly) = (FrameReader::new(), Assembly::new(8, 1 << 20));
+    let (mut reader, mut assembly) = (FrameReader::new(), Assembler::new(8, 1 << 20));
     assembly.expect(1, 1);
     reader
         .fill(&mut &wire[..])

@@ -7,8 +7,8 @@ use std::io::Write;
 
 use kemari_engine::role::replica::ReplicaState;
 use kemari_engine::wire::{
-    Base, CapturedRun, Codec, ControlKind, DeviceBase, Direction, FrameKind, Opening, Outgoing,
-    Progress, device_state_hash, page_hash,
+    Base, CapturedRun, Codec, ControlKind, DeviceBase, FrameKind, Outgoing, Progress, SendState,
+    TransactionHeader, device_state_hash, page_hash,
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -25,13 +25,19 @@ pub const CALL: u8 = 21;
 pub const CHALLENGE: u8 = 22;
 
 /// Encodes a frame with a valid header.
-pub fn frame(kind: u8, packing: u8, place: (u64, u64), sequence: u64, payload: &[u8]) -> Vec<u8> {
+pub fn frame(
+    kind: u8,
+    compression: u8,
+    place: (u64, u64),
+    sequence: u64,
+    payload: &[u8],
+) -> Vec<u8> {
     let mut header = [0; HEADER_BYTES];
     header[..4].copy_from_slice(b"KMRI");
     let version = kemari_engine::wire::limits::PROTOCOL_VERSION;
     header[4..6].copy_from_slice(&version.to_le_bytes());
     header[6] = kind;
-    header[8] = packing;
+    header[8] = compression;
     let length = u32::try_from(payload.len()).expect("at most 64 KiB");
     header[12..16].copy_from_slice(&length.to_le_bytes());
     header[16..24].copy_from_slice(&place.0.to_le_bytes());
@@ -195,7 +201,7 @@ pub fn connections() -> Vec<Vec<u8>> {
 }
 
 fn connection(codec: Option<Codec>) -> Vec<u8> {
-    let (mut direction, mut outgoing, mut wire) = (Direction::new(), Outgoing::new(), Vec::new());
+    let (mut direction, mut outgoing, mut wire) = (SendState::new(), Outgoing::new(), Vec::new());
     let page = |seed: usize| -> Vec<u8> {
         (0..PAGE_BYTES)
             .map(|at| (at / 64 * seed).to_le_bytes()[0])
@@ -218,7 +224,7 @@ fn connection(codec: Option<Codec>) -> Vec<u8> {
         wire.flush().expect("in-memory operation succeeds");
     };
     let mut encoder = direction.encoder(&mut outgoing);
-    encoder.pack_by(codec);
+    encoder.set_codec(codec);
     encoder.control(ControlKind::SyncBegin, 1, 1, &[]);
     encoder.sync_pages(1, 1, &body, &runs);
     encoder.control(ControlKind::Input, 1, 1, b"packet");
@@ -231,7 +237,7 @@ fn connection(codec: Option<Codec>) -> Vec<u8> {
     for _ in 0..3 {
         encoder.control(ControlKind::Heartbeat, 0, 0, &[]);
     }
-    encoder.begin(1, 1, &Opening::default());
+    encoder.begin(1, 1, &TransactionHeader::default());
     encoder.pages(&body, &runs, |_| None);
     encoder.device_state(&body, state.clone(), None);
     encoder.outputs([&b"one"[..], &[], &[7; 90]]);
@@ -242,7 +248,7 @@ fn connection(codec: Option<Codec>) -> Vec<u8> {
     body[2 * PAGE_BYTES + 900] ^= 1;
     body[state.start + 500] ^= 1;
     let mut encoder = direction.encoder(&mut outgoing);
-    encoder.begin(1, 2, &Opening::default());
+    encoder.begin(1, 2, &TransactionHeader::default());
     let (pages, _) = before.as_chunks::<PAGE_BYTES>();
     encoder.pages(&body, &runs, |page| {
         let bytes = &pages[if page == 9 { 2 } else { 0 }];
@@ -281,11 +287,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
 
 /// Builds a `SyncPages` frame whose header declares compression with `codec`.
 pub fn packed_pages(codec: Codec, payload: &[u8]) -> Vec<u8> {
-    let packing = match codec {
+    let compression = match codec {
         Codec::Lz4 => 1,
         Codec::Zstd => 2,
     };
-    frame(SYNC_PAGES, packing, (1, 1), 0, payload)
+    frame(SYNC_PAGES, compression, (1, 1), 0, payload)
 }
 
 /// Valid compressed payloads, each prefixed with a codec byte.
@@ -293,11 +299,11 @@ pub fn packed_payloads() -> Vec<Vec<u8>> {
     let mut payloads = Vec::new();
     for input in seeds() {
         let mut rest = &input[..];
-        while let [_, packing, low, high, later @ ..] = rest {
+        while let [_, compression, low, high, later @ ..] = rest {
             let length = usize::from(u16::from_le_bytes([*low, *high]));
             let (payload, later) = later.split_at(length);
-            if *packing > 0 {
-                payloads.push([&[packing - 1][..], payload].concat());
+            if *compression > 0 {
+                payloads.push([&[compression - 1][..], payload].concat());
             }
             rest = later;
         }

@@ -3,7 +3,7 @@
 use std::io::Cursor;
 
 use kemari_engine::guest::executable;
-use kemari_engine::guest::identity::{Answers, Identity, name_behind_alias};
+use kemari_engine::guest::identity::{Answers, Identity, resolve_alias};
 use serde_json::{Value, json};
 
 /// Input: an ELF file, a JSON object of QMP replies, or the text of QEMU's device tree.
@@ -11,7 +11,7 @@ pub fn run(data: &[u8]) {
     let build = executable::identify(Cursor::new(data)).expect("in-memory operation succeeds");
     assert!(!build.is_empty());
     let answers: Value = serde_json::from_slice(data).unwrap_or_default();
-    let alias = name_behind_alias(&answers["machines"], "pc");
+    let alias = resolve_alias(&answers["machines"], "pc");
     assert!(alias.is_none() || answers["machines"].is_array());
     let tree = match answers.get("tree") {
         Some(tree) => tree.clone(),

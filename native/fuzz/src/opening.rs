@@ -63,11 +63,17 @@ pub fn sockets() -> (TcpStream, TcpStream) {
 
 fn framed(data: &[u8]) -> Vec<u8> {
     let (mut rest, mut bytes, mut sequence) = (data, Vec::new(), 0);
-    while let [kind, packing, low, high, payload @ ..] = rest {
+    while let [kind, compression, low, high, payload @ ..] = rest {
         let length = usize::from(u16::from_le_bytes([*low, *high]));
         let (payload, later) = payload.split_at(length.min(payload.len()));
         rest = later;
-        bytes.extend(frames::frame(*kind, packing & 3, (0, 0), sequence, payload));
+        bytes.extend(frames::frame(
+            *kind,
+            compression & 3,
+            (0, 0),
+            sequence,
+            payload,
+        ));
         sequence += 1;
     }
     bytes

@@ -3,7 +3,7 @@
 //! Input: a codec byte, then the payload. The payload must also survive a compression round trip.
 
 use kemari_engine::wire::{
-    CapturedRun, Codec, Direction, FrameReader, Outgoing, PageRuns, Progress, limits,
+    CapturedRun, Codec, FrameReader, Outgoing, PageRuns, Progress, SendState, limits,
 };
 
 const PAGE_BYTES: usize = 4096;
@@ -36,9 +36,9 @@ fn assert_round_trip(codec: Codec, bytes: &[u8]) {
         pages: 3,
         body_offset: 0,
     }];
-    let (mut direction, mut outgoing, mut wire) = (Direction::new(), Outgoing::new(), Vec::new());
+    let (mut direction, mut outgoing, mut wire) = (SendState::new(), Outgoing::new(), Vec::new());
     let mut encoder = direction.encoder(&mut outgoing);
-    encoder.pack_by(Some(codec));
+    encoder.set_codec(Some(codec));
     encoder.sync_pages(1, 1, &body, &runs);
     assert_eq!(
         outgoing

@@ -12,14 +12,16 @@ use std::time::{Duration, Instant, SystemTime};
 use kemari_engine::alive::Alive;
 use kemari_engine::checkpoint::Statistics;
 use kemari_engine::clock::Clock;
-use kemari_engine::control::{EventSender, Order, StatusBoard};
-use kemari_engine::disk::{Copies, LostWrite, Others, Storage, TakeOverError, Writes};
+use kemari_engine::control::{EventSender, PendingCommand, SharedStatus};
+use kemari_engine::disk::{
+    DiskReplicas, OtherHolders, Storage, TakeOverError, WritebackError, Writes,
+};
 use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::choice::Kind;
-use kemari_engine::guest::{Platform, Ram, Successor};
+use kemari_engine::guest::{Platform, Ram, Standby};
 use kemari_engine::limits::Sizes;
-use kemari_engine::link::{Caller, Door, Opened, Transport};
-use kemari_engine::release::{Acked, Outlet, Solo};
+use kemari_engine::link::{Accept, IncomingPeer, Opened, Transport};
+use kemari_engine::release::{Acked, Egress, Solo};
 use kemari_engine::role::{Engine, Ports};
 use kemari_engine::run::first_status;
 use kemari_engine::spec::Spec;
@@ -74,31 +76,31 @@ impl IdleDisk {
 }
 
 /// The disk is not replicated.
-impl Copies for IdleDisk {}
+impl DiskReplicas for IdleDisk {}
 
 impl Storage for IdleDisk {
     fn sizes(&self) -> Vec<u64> {
         vec![DISK_BYTES]
     }
-    fn are_whole(&self) -> bool {
+    fn are_consistent(&self) -> bool {
         true
     }
 
-    fn take_over(&self, _: &Writes, _: Others) -> Result<(), TakeOverError> {
+    fn take_over(&self, _: &Writes, _: OtherHolders) -> Result<(), TakeOverError> {
         Ok(())
     }
-    fn leave(&self) {}
+    fn close(&self) {}
     fn hold(&self) {}
     fn seal(&self, _: u64) -> Arc<Writes> {
         Arc::clone(&self.0)
     }
     fn unseal(&self) {}
     fn settle(&self, _: &Acked) {}
-    fn let_through(&self, _: &Solo) {}
+    fn enable_write_through(&self, _: &Solo) {}
     fn is_settled(&self) -> bool {
         true
     }
-    fn lost(&self) -> Option<LostWrite> {
+    fn lost(&self) -> Option<WritebackError> {
         None
     }
     fn wants_checkpoint(&self) -> bool {
@@ -132,7 +134,7 @@ impl Clock for ManualClock {
 /// A standby QEMU that always fails to start.
 pub struct NoStandby;
 
-impl<V, T> Successor<V, T> for NoStandby {
+impl<V, T> Standby<V, T> for NoStandby {
     fn outcome(&mut self) -> Option<Result<(), String>> {
         Some(Err("no standby QEMU is available".to_owned()))
     }
@@ -192,10 +194,10 @@ impl Wire {
 }
 
 /// A listener that accepts one primary.
-pub struct OneShotListener(pub Option<Caller<Wire>>);
+pub struct OneShotListener(pub Option<IncomingPeer<Wire>>);
 
-impl Door<Wire> for OneShotListener {
-    fn caller(&mut self) -> Option<Caller<Wire>> {
+impl Accept<Wire> for OneShotListener {
+    fn caller(&mut self) -> Option<IncomingPeer<Wire>> {
         self.0.take()
     }
 }
@@ -218,11 +220,11 @@ pub fn spec() -> Spec {
 pub fn engine<P>(
     (ports, device, dialer): (P, P::Device, P::Dialer),
     clock: &ManualClock,
-    orders: Receiver<Order>,
-    caller: Option<Caller<Wire>>,
+    commands: Receiver<PendingCommand>,
+    caller: Option<IncomingPeer<Wire>>,
 ) -> Engine<P>
 where
-    P: Ports<Clock = ManualClock, Transport = Wire, Door = OneShotListener>,
+    P: Ports<Clock = ManualClock, Transport = Wire, Accept = OneShotListener>,
 {
     let (spec, id) = (spec(), Uuid::nil());
     let platform = Platform::of(Accel::Tcg, Kind::PageTables);
@@ -235,19 +237,19 @@ where
         sizes: Sizes {
             staging_pages: 4,
             device_state_bytes: STATE_MAX_BYTES,
-            shadow_pages: 4,
-            baseline_chunk_pages: 4,
+            delta_cache_pages: 4,
+            initial_sync_chunk_pages: 4,
             assembly_bytes: 1 << 12,
         },
-        board: StatusBoard::new(first_status(&spec, id, &platform, 1), Alive::default()),
-        events: EventSender::to_nobody().expect("create the event sender"),
-        orders,
-        outlet: Outlet::new(device),
+        shared_status: SharedStatus::new(first_status(&spec, id, &platform, 1), Alive::default()),
+        events: EventSender::discarding().expect("create the event sender"),
+        commands,
+        egress: Egress::new(device),
         dialer,
         listener: OneShotListener(caller),
         statistics: Statistics::new(),
         promotion: None,
-        remains: None,
+        failed_guest: None,
         outdated_through: 0,
         spec,
     }

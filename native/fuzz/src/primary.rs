@@ -21,11 +21,11 @@ use std::rc::Rc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
-use kemari_engine::control::{Order, OrderCommand, ReplyHandle};
+use kemari_engine::control::{EngineCommand, PendingCommand, ReplyHandle};
 use kemari_engine::guest::Ram;
 use kemari_engine::qmp::GuestEvent;
 use kemari_engine::release::Solo;
-use kemari_engine::role::{Beginning, Engine, Fatal, Primary, Provisions, Ready};
+use kemari_engine::role::{Engine, Fatal, Primary, PrimaryBuffers, PrimaryInit, Ready};
 use kemari_engine::wire::{Fingerprint, FrameKind, limits};
 
 use self::guest::{BusyGuest, GuestModel, SaveFailure};
@@ -78,7 +78,7 @@ struct Host {
     wire: Wire,
     /// Bytes that the connection accepts per step.
     room: Option<usize>,
-    orders: Sender<Order>,
+    commands: Sender<PendingCommand>,
     sequence: Rc<Cell<u64>>,
     /// Generation and epoch of the primary's last request.
     place: (u64, u64),
@@ -100,7 +100,7 @@ impl Host {
         let (tap, wire) = (CheckingTap::default(), Wire::default());
         // The primary sends some data while the guest is paused, when allocation is forbidden.
         wire.outbound.borrow_mut().reserve(OUTBOUND_BYTES);
-        let (orders, inbox) = channel();
+        let (commands, inbox) = channel();
         let sequence = Rc::<Cell<u64>>::default();
         let calling = MockDialer {
             wire: wire.clone(),
@@ -117,11 +117,12 @@ impl Host {
             model: Rc::clone(&model),
             clock: clock.clone(),
         };
-        let provisions = Provisions::new(engine.sizes, engine.spec.limits.hold_bytes, PAGES)
-            .expect("allocate the primary's buffers");
-        let beginning = Beginning {
+        let primary_buffers =
+            PrimaryBuffers::new(engine.sizes, engine.spec.limits.hold_bytes, PAGES)
+                .expect("allocate the primary's buffers");
+        let beginning = PrimaryInit {
             fingerprint: Fingerprint::default(),
-            provisions,
+            primary_buffers,
         };
         let primary = Primary::begin(&engine, guest, Solo::cold_start(1), beginning);
         let mut host = Self {
@@ -133,7 +134,7 @@ impl Host {
             tap,
             wire,
             room: None,
-            orders,
+            commands,
             sequence,
             place: (1, 1),
             awaited: None,
@@ -155,7 +156,7 @@ impl Host {
         self.model.borrow_mut().sent += u64::from(!is_over);
         for _ in 0..TURNS_MAX {
             self.clock.pass(TURN);
-            if !self.turn(heard.take()) {
+            if !self.step(heard.take()) {
                 return;
             }
         }
@@ -169,7 +170,7 @@ impl Host {
     }
 
     /// Runs one step. Returns whether the primary sent a frame and is still running.
-    fn turn(&mut self, heard: Option<(u8, (u64, u64))>) -> bool {
+    fn step(&mut self, heard: Option<(u8, (u64, u64))>) -> bool {
         match heard {
             Some((kind, place)) if kind == FrameKind::Ack as u8 => self.note_ack(place),
             Some((kind, (generation, _)))
@@ -182,14 +183,14 @@ impl Host {
         let ready = Ready {
             link: true,
             guest: true,
-            world: true,
+            inbound: true,
             // A command would stop the packet forwarding that this target must exercise.
-            orders: !self.handed_over,
-            news: true,
-            death: false,
+            commands: !self.handed_over,
+            qmp_events: true,
+            qemu_exited: false,
         };
         self.wire.room.set(self.room);
-        let outcome = self.primary.turn(&mut self.engine, ready);
+        let outcome = self.primary.step(&mut self.engine, ready);
         let (outbound, bytes) = headings(&self.wire.outbound.borrow());
         // On a throttled connection, the rest of a frame may arrive later.
         self.wire.outbound.borrow_mut().drain(..bytes);
@@ -209,7 +210,7 @@ impl Host {
                 true
             }
         };
-        let status = self.engine.board.snapshot();
+        let status = self.engine.shared_status.snapshot();
         if !status.peer.connected {
             // A disconnect invalidates the pending ack and any partial frame.
             self.awaited = None;
@@ -281,21 +282,21 @@ impl Host {
         self.settle((flags >> 4 & 1 == 0).then_some((kind, at)));
     }
 
-    fn order(&self, command: OrderCommand) {
-        let reply = ReplyHandle::to_nobody();
-        self.orders
-            .send(Order { command, reply })
+    fn order(&self, command: EngineCommand) {
+        let reply = ReplyHandle::discarding();
+        self.commands
+            .send(PendingCommand { command, reply })
             .expect("send the command");
     }
 
     fn local_event(&mut self, kind: u8, flags: u8) {
         match kind {
             PASS => self.clock.pass(Duration::from_millis(4) * flags.into()),
-            DEMOTE => self.order(OrderCommand::Demote {
+            DEMOTE => self.order(EngineCommand::Demote {
                 timeout_ms: 500,
                 swap_generation: Some(9),
             }),
-            ENTER_SOLO => self.order(OrderCommand::EnterSolo {
+            ENTER_SOLO => self.order(EngineCommand::EnterSolo {
                 generation: self.generation + u64::from(flags),
                 connections: None,
             }),
@@ -303,7 +304,7 @@ impl Host {
                 let model = &mut *self.model.borrow_mut();
                 if !model.over {
                     model.over = true;
-                    model.news.push_back(GuestEvent::PoweredOff);
+                    model.qmp_events.push_back(GuestEvent::PoweredOff);
                 }
             }
             WRITE => {

@@ -8,11 +8,11 @@ use std::time::SystemTime;
 
 use kemari_engine::guest::clock::{CapturedAt, GuestTime};
 use kemari_engine::guest::pages::PageSet;
-use kemari_engine::guest::{AfterSave, GuestError, RunState, Start, Trial, Vm};
-use kemari_engine::link::{Caller, Dial, Dialed};
+use kemari_engine::guest::{AfterSave, GuestError, RunState, Start, TestRestore, Vm};
+use kemari_engine::link::{Dial, Dialed, IncomingPeer};
 use kemari_engine::qmp::GuestEvent;
 use kemari_engine::release::Device;
-use kemari_engine::role::{Engine, Measures, Ports, Ready, Secondary, Turn};
+use kemari_engine::role::{BufferSizes, Engine, Ports, Ready, Secondary, StepOutcome};
 use kemari_engine::spec::Spec;
 use kemari_engine::wire::{Fingerprint, FrameReader, Hello, HelloRole, limits};
 use uuid::Uuid;
@@ -65,7 +65,7 @@ impl Vm for IncomingGuest {
     fn read_device_state(&mut self, _: &mut [u8]) -> Result<usize, GuestError> {
         unreachable!("a secondary never runs its guest")
     }
-    fn give_up_save(&mut self) -> Result<(), GuestError> {
+    fn abort_save(&mut self) -> Result<(), GuestError> {
         unreachable!("a secondary never runs its guest")
     }
     fn pause(&mut self) -> Result<(), GuestError> {
@@ -104,7 +104,7 @@ impl Vm for IncomingGuest {
     fn next_event(&mut self) -> Option<GuestEvent> {
         None
     }
-    fn obituary(&mut self) -> GuestError {
+    fn exit_error(&mut self) -> GuestError {
         unreachable!("the mock guest never exits")
     }
 }
@@ -117,7 +117,7 @@ pub struct Parity {
     passed: Rc<Cell<bool>>,
 }
 
-impl Trial for Parity {
+impl TestRestore for Parity {
     fn load(&mut self, device_state: Vec<u8>) {
         assert!(device_state.len() <= STATE_MAX_BYTES && self.loaded.is_none());
         self.loaded = Some((device_state, self.memory.0.borrow().clone()));
@@ -183,15 +183,15 @@ impl Ports for MockPorts {
     type Device = ClosedTap;
     type Transport = Wire;
     type Dialer = NoDialer;
-    type Door = OneShotListener;
-    type Trial = Parity;
-    type Successor = NoStandby;
+    type Accept = OneShotListener;
+    type TestRestore = Parity;
+    type Standby = NoStandby;
 
     fn start_guest(&self, _: &Spec, how: Start) -> Result<IncomingGuest, GuestError> {
         assert!(matches!(how, Start::Incoming));
         Ok(IncomingGuest(self.memory.clone(), IdleDisk::new()))
     }
-    fn begin_trial(&self, _: &Spec, guest: &IncomingGuest) -> Result<Parity, GuestError> {
+    fn start_test_restore(&self, _: &Spec, guest: &IncomingGuest) -> Result<Parity, GuestError> {
         self.passed.set(false);
         Ok(Parity {
             memory: guest.0.clone(),
@@ -200,17 +200,17 @@ impl Ports for MockPorts {
             passed: Rc::clone(&self.passed),
         })
     }
-    fn begin_successor(
+    fn start_standby(
         &self,
         _: &Spec,
         _: &IncomingGuest,
         _: &Fingerprint,
-        _: Measures,
+        _: BufferSizes,
     ) -> Result<NoStandby, GuestError> {
         Ok(NoStandby)
     }
 
-    fn forget_addresses(&self, _: &str) -> io::Result<()> {
+    fn flush_bridge_fdb(&self, _: &str) -> io::Result<()> {
         Ok(())
     }
 }
@@ -233,23 +233,23 @@ impl Host {
             memory: memory.clone(),
             passed: Rc::clone(&passed),
         };
-        let (_, orders) = channel();
-        let caller = Caller::new(
-            wire.opened(FrameReader::with_room(READER_BYTES)),
+        let (_, commands) = channel();
+        let caller = IncomingPeer::new(
+            wire.opened(FrameReader::with_capacity(READER_BYTES)),
             greeting(),
         );
         let mut engine = engine(
             (mocks, ClosedTap, NoDialer),
             &ManualClock::new(),
-            orders,
+            commands,
             Some(caller),
         );
         let secondary = Secondary::start(&engine, None).expect("start the secondary");
         let ready = Ready {
-            orders: true,
+            commands: true,
             ..Ready::default()
         };
-        let Ok(Turn::Stay(secondary)) = Box::new(secondary).turn(&mut engine, ready) else {
+        let Ok(StepOutcome::Stay(secondary)) = Box::new(secondary).step(&mut engine, ready) else {
             panic!("the secondary left its role without a command");
         };
         wire.outbound.borrow_mut().clear();
@@ -271,12 +271,12 @@ impl Host {
         self.wire.inbound.borrow_mut().extend(bytes);
         let ready = Ready {
             link: true,
-            orders: true,
+            commands: true,
             ..Ready::default()
         };
         let secondary = self.secondary.take().expect("the secondary is running");
-        match secondary.turn(&mut self.engine, ready) {
-            Ok(Turn::Stay(secondary)) => self.secondary = Some(secondary),
+        match secondary.step(&mut self.engine, ready) {
+            Ok(StepOutcome::Stay(secondary)) => self.secondary = Some(secondary),
             _ => panic!("a frame terminated the secondary"),
         }
         std::mem::take(&mut *self.wire.outbound.borrow_mut())

@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use kemari_engine::limits::MIRRORED_INPUTS_MAX_BYTES;
-use kemari_engine::role::strays::Strays;
+use kemari_engine::role::ingress_buffer::IngressBuffer;
 
 const GUEST: [u8; 6] = [0x52, 0x54, 0, 0x6b, 0, 1];
 const OTHER: [u8; 6] = [0x52, 0x54, 0, 0x6b, 0, 2];
@@ -14,7 +14,7 @@ const OTHER: [u8; 6] = [0x52, 0x54, 0, 0x6b, 0, 2];
 pub fn run(data: &[u8]) {
     let mut now = Instant::now();
     let silence = Duration::from_millis(350);
-    let mut strays = Strays::new(vec![OTHER, GUEST], silence, now);
+    let mut strays = IngressBuffer::new(vec![OTHER, GUEST], silence, now);
     let mut given = Vec::new();
     let mut rest = data;
     // The assertions take quadratic time.
@@ -31,7 +31,7 @@ pub fn run(data: &[u8]) {
             assert!(strays.recent(now).next().is_none());
             continue;
         }
-        let patience = strays.patience(now);
+        let patience = strays.time_until_start(now);
         assert_eq!(strays.begins(now), patience == Some(Duration::ZERO));
         let address: &[u8] = match what & 3 {
             0 => &GUEST,

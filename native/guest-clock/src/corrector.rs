@@ -19,7 +19,7 @@ pub enum Reading {
         /// The adjusted time that QEMU receives.
         timestamp: Timestamp,
         /// Duration of the pause.
-        stood_ns: u64,
+        paused_ns: u64,
         /// The part of the pause that the guest's clocks do not recover.
         lost_ns: u64,
     },
@@ -58,7 +58,7 @@ impl ClockCorrector {
     }
 
     /// Handles a TSC read by QEMU's main thread, at time `now` and instruction address `site`. For a guest that has not run
-    /// in this process, `still_since_ns` is when its clocks stopped. It is `None` until the engine prepares the first start.
+    /// in this process, `initial_stop_ns` is when its clocks stopped. It is `None` until the engine prepares the first start.
     ///
     /// QEMU has one such instruction for stop and one for start, and they strictly alternate (`cpu_ticks_enabled`). Any
     /// other read returns `None`. The stop site is the last read before the second start. Until then, every site except the
@@ -67,11 +67,11 @@ impl ClockCorrector {
         &mut self,
         site: usize,
         now: Timestamp,
-        still_since_ns: Option<u64>,
+        initial_stop_ns: Option<u64>,
     ) -> Option<Reading> {
         match self.guest {
             Guest::New => {
-                let since = self.timestamp_at(still_since_ns?, now);
+                let since = self.timestamp_at(initial_stop_ns?, now);
                 self.start_site = site;
                 Some(self.start(since, now))
             }
@@ -96,21 +96,21 @@ impl ClockCorrector {
 
     fn start(&mut self, since: Timestamp, now: Timestamp) -> Reading {
         self.guest = Guest::Running;
-        let stood_ns = now.ns.saturating_sub(since.ns);
+        let paused_ns = now.ns.saturating_sub(since.ns);
         let forward_ns = forward_ns(since.ns, now.ns, self.catch_up_max_ns);
-        let timestamp = if forward_ns == stood_ns {
+        let timestamp = if forward_ns == paused_ns {
             since
         } else {
             let paused_ticks = now.ticks.saturating_sub(since.ticks);
             Timestamp {
                 ns: now.ns - forward_ns,
-                ticks: now.ticks - scale(paused_ticks, forward_ns, stood_ns),
+                ticks: now.ticks - scale(paused_ticks, forward_ns, paused_ns),
             }
         };
         Reading::Started {
             timestamp,
-            stood_ns,
-            lost_ns: stood_ns - forward_ns,
+            paused_ns,
+            lost_ns: paused_ns - forward_ns,
         }
     }
 
@@ -164,7 +164,7 @@ mod tests {
     /// Models QEMU's clock arithmetic (softmmu/cpu-timers.c).
     struct Qemu {
         corrector: ClockCorrector,
-        still_since_ns: Option<u64>,
+        initial_stop_ns: Option<u64>,
         clock_offset: u64,
         ticks_offset: u64,
         runs: bool,
@@ -172,10 +172,10 @@ mod tests {
     }
 
     impl Qemu {
-        fn new(catch_up_max_ns: u64, loaded: Timestamp, still_since_ns: u64) -> Self {
+        fn new(catch_up_max_ns: u64, loaded: Timestamp, initial_stop_ns: u64) -> Self {
             Self {
                 corrector: ClockCorrector::new(CREATED_AT, catch_up_max_ns),
-                still_since_ns: Some(still_since_ns),
+                initial_stop_ns: Some(initial_stop_ns),
                 clock_offset: loaded.ns,
                 ticks_offset: loaded.ticks,
                 runs: false,
@@ -198,7 +198,7 @@ mod tests {
         }
 
         fn stop(&mut self, now: Timestamp) {
-            let reading = self.corrector.read(STOP, now, self.still_since_ns);
+            let reading = self.corrector.read(STOP, now, self.initial_stop_ns);
             let Some(Reading::Stopped(reading)) = reading else {
                 panic!("{reading:?}")
             };
@@ -207,7 +207,7 @@ mod tests {
         }
 
         fn start(&mut self, now: Timestamp) {
-            let reading = self.corrector.read(START, now, self.still_since_ns);
+            let reading = self.corrector.read(START, now, self.initial_stop_ns);
             let Some(Reading::Started {
                 timestamp, lost_ns, ..
             }) = reading
@@ -312,7 +312,7 @@ mod tests {
 
     fn pause_ns(reading: Reading) -> u64 {
         match reading {
-            Reading::Started { stood_ns, .. } => stood_ns,
+            Reading::Started { paused_ns, .. } => paused_ns,
             Reading::Stopped(_) => panic!("{reading:?}"),
         }
     }
@@ -332,13 +332,13 @@ mod tests {
             let origin = now - behind_ns;
             qemu.start(at(now));
             let mut last = captured;
-            for (ran_ns, stood_ns) in steps {
+            for (ran_ns, paused_ns) in steps {
                 let mut seen = vec![qemu.guest(at(now))];
                 now += ran_ns;
                 seen.push(qemu.guest(at(now)));
                 qemu.stop(at(now));
                 seen.push(qemu.guest(at(now)));
-                now += stood_ns;
+                now += paused_ns;
                 seen.push(qemu.guest(at(now)));
                 qemu.start(at(now));
                 seen.push(qemu.guest(at(now)));

@@ -17,9 +17,9 @@ pub const HEADER_BYTES: usize = 10;
 #[repr(C)]
 pub struct Page {
     catch_up_max_ns: AtomicU64,
-    still_since_ns: AtomicU64,
+    initial_stop_ns: AtomicU64,
     stopped_since_ns: AtomicU64,
-    stood_ns: AtomicU64,
+    paused_ns: AtomicU64,
     lost_ns: AtomicU64,
     offloads: [AtomicU32; INTERFACES],
 }
@@ -36,13 +36,13 @@ impl Page {
     }
 
     /// Sets the time at which the guest's clocks stopped. The engine calls this before the guest first runs in this QEMU.
-    pub fn set_still_since_ns(&self, ns: u64) {
-        self.still_since_ns.store(ns.max(1), Ordering::Release);
+    pub fn set_initial_stop_ns(&self, ns: u64) {
+        self.initial_stop_ns.store(ns.max(1), Ordering::Release);
     }
 
-    /// Returns the value from [`Page::set_still_since_ns`], or `None` if it is unset.
-    pub fn still_since_ns(&self) -> Option<u64> {
-        Some(self.still_since_ns.load(Ordering::Acquire)).filter(|&ns| ns != 0)
+    /// Returns the value from [`Page::set_initial_stop_ns`], or `None` if it is unset.
+    pub fn initial_stop_ns(&self) -> Option<u64> {
+        Some(self.initial_stop_ns.load(Ordering::Acquire)).filter(|&ns| ns != 0)
     }
 
     /// Records that the guest stopped at `ns`. Called in QEMU.
@@ -50,10 +50,10 @@ impl Page {
         self.stopped_since_ns.store(ns.max(1), Ordering::Release);
     }
 
-    /// Records a resume after a pause of `stood_ns`, of which the guest's clocks lose `lost_ns`. Called in QEMU.
-    pub fn note_start(&self, stood_ns: u64, lost_ns: u64) {
+    /// Records a resume after a pause of `paused_ns`, of which the guest's clocks lose `lost_ns`. Called in QEMU.
+    pub fn note_start(&self, paused_ns: u64, lost_ns: u64) {
         self.stopped_since_ns.store(0, Ordering::Release);
-        self.stood_ns.fetch_add(stood_ns, Ordering::AcqRel);
+        self.paused_ns.fetch_add(paused_ns, Ordering::AcqRel);
         self.lost_ns.fetch_add(lost_ns, Ordering::AcqRel);
     }
 
@@ -63,8 +63,8 @@ impl Page {
     }
 
     /// Returns the total duration of the completed pauses in this QEMU.
-    pub fn stood_ns(&self) -> u64 {
-        self.stood_ns.load(Ordering::Acquire)
+    pub fn paused_ns(&self) -> u64 {
+        self.paused_ns.load(Ordering::Acquire)
     }
 
     /// Returns the total time that the guest's clocks have lost in this QEMU.

@@ -89,7 +89,7 @@ pub(crate) fn read(site: usize, ticks: u64) -> u64 {
         ticks,
     };
     let reading = STATE.with(|state| {
-        let reading = state.corrector.read(site, now, page.still_since_ns())?;
+        let reading = state.corrector.read(site, now, page.initial_stop_ns())?;
         let timestamp = match reading {
             Reading::Stopped(timestamp) | Reading::Started { timestamp, .. } => timestamp,
         };
@@ -103,11 +103,11 @@ pub(crate) fn read(site: usize, ticks: u64) -> u64 {
         }
         Some((
             Reading::Started {
-                stood_ns, lost_ns, ..
+                paused_ns, lost_ns, ..
             },
             timestamp,
         )) => {
-            page.note_start(stood_ns, lost_ns);
+            page.note_start(paused_ns, lost_ns);
             timestamp.ticks
         }
         None => ticks,

@@ -96,7 +96,7 @@ pub(crate) unsafe fn forward(descriptor: c_int, request: u64, argument: *mut c_v
         SET_CLOCK => {
             // SAFETY: the caller guarantees that this request comes with a kvm_clock_data.
             let mut data = unsafe { argument.cast::<ClockData>().read() };
-            data.clock_ns = data.clock_ns.saturating_add(stood_ns());
+            data.clock_ns = data.clock_ns.saturating_add(paused_ns());
             // SAFETY: `data` has the size that this request requires.
             unsafe { real(descriptor, request, (&raw mut data).cast()) }
         }
@@ -120,11 +120,11 @@ unsafe fn real(descriptor: c_int, request: u64, argument: *mut c_void) -> c_int 
 }
 
 /// Returns the correction for the kvmclock value that QEMU is setting, capped at the catch-up limit.
-fn stood_ns() -> u64 {
+fn paused_ns() -> u64 {
     let Some(page) = clock::page() else { return 0 };
     let state = CLOCK_STATE.with(|state| std::mem::replace(state, ClockState::Running));
     let since_ns = match state {
-        Some(ClockState::Unset) => page.still_since_ns(),
+        Some(ClockState::Unset) => page.initial_stop_ns(),
         Some(ClockState::SinceNs(ns)) => Some(ns),
         Some(ClockState::Running) | None => None,
     };
@@ -136,7 +136,7 @@ fn stood_ns() -> u64 {
 /// Returns the age of the state that QEMU is loading, capped at the catch-up limit.
 fn loaded_ago_ns() -> Option<u64> {
     let page = clock::page()?;
-    let since_ns = page.still_since_ns().filter(|_| page.stood_ns() == 0)?;
+    let since_ns = page.initial_stop_ns().filter(|_| page.paused_ns() == 0)?;
     Some(forward_ns(
         since_ns,
         clock::monotonic_ns(),

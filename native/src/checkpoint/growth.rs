@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::policy::update_average;
-use crate::limits::{LOOK_MAX, LOOK_MIN};
+use crate::limits::{SCAN_INTERVAL_MAX, SCAN_INTERVAL_MIN};
 
 /// Weight of a new dirty rate sample.
 const SAMPLE_WEIGHT: f64 = 0.25;
@@ -54,7 +54,7 @@ impl Growth {
     }
 
     /// Records a scan that found `pages` after a run time of `ran`.
-    pub(super) fn looked(&mut self, pages: usize, ran: Duration) {
+    pub(super) fn record_scan(&mut self, pages: usize, ran: Duration) {
         let pages = pages as u64;
         let seen = rate(
             pages.saturating_sub(self.found),
@@ -81,13 +81,16 @@ impl Growth {
         let full = self.until_full();
         let cheap = self.scan_time * SCAN_INTERVAL_FACTOR;
         let least = cheap.min(full.max(self.scan_time * SCAN_INTERVAL_FACTOR_NEAR_LIMIT));
-        self.found_after + (full / 2).min(LOOK_MAX).max(least.max(LOOK_MIN))
+        self.found_after
+            + (full / 2)
+                .min(SCAN_INTERVAL_MAX)
+                .max(least.max(SCAN_INTERVAL_MIN))
     }
 
     /// Whether the epoch reaches the page limit before the next possible scan. The prediction counts only if a scan has
     /// found at least half the limit.
     pub(super) fn is_full(&self) -> bool {
-        let soon = as_f64(self.found) + self.pages_per_s * LOOK_MIN.as_secs_f64();
+        let soon = as_f64(self.found) + self.pages_per_s * SCAN_INTERVAL_MIN.as_secs_f64();
         self.found >= self.bound / 2 && soon >= as_f64(self.bound)
     }
 
@@ -101,7 +104,7 @@ impl Growth {
 
 /// Computes pages per second. The duration has a floor, because hot pages inflate the rate at the start of an epoch.
 fn rate(pages: u64, ran: Duration) -> f64 {
-    as_f64(pages) / ran.max(LOOK_MIN).as_secs_f64()
+    as_f64(pages) / ran.max(SCAN_INTERVAL_MIN).as_secs_f64()
 }
 
 #[expect(clippy::cast_precision_loss, reason = "page counts are far below 2^52")]
@@ -120,15 +123,15 @@ mod tests {
     #[test]
     fn prediction_schedules_scan_but_does_not_mark_epoch_full() {
         let mut growth = Growth::new(BOUND);
-        assert_eq!(growth.next_scan(), LOOK_MAX);
+        assert_eq!(growth.next_scan(), SCAN_INTERVAL_MAX);
         growth.captured(4000, MS, Duration::ZERO);
         growth.captured(4000, MS, Duration::ZERO);
         assert!(growth.full_after() < 3 * MS, "{growth:?}");
         assert!(!growth.is_full());
         assert!(growth.next_scan() < 2 * MS);
-        growth.looked(10, 10 * MS);
+        growth.record_scan(10, 10 * MS);
         assert!(!growth.is_full());
-        growth.looked(4096, 20 * MS);
+        growth.record_scan(4096, 20 * MS);
         assert!(growth.is_full());
         growth.captured(4096, 20 * MS, Duration::ZERO);
         assert!(!growth.is_full());
@@ -169,7 +172,7 @@ mod tests {
                 unseen += written;
                 ran += MS;
                 if ran >= growth.next_scan() {
-                    growth.looked(usize::try_from(pages).expect("value fits the integer type"), ran);
+                    growth.record_scan(usize::try_from(pages).expect("value fits the integer type"), ran);
                     unseen = 0;
                     if growth.is_full() {
                         growth.captured(usize::try_from(pages).expect("value fits the integer type"), ran, Duration::ZERO);

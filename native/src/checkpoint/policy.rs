@@ -161,19 +161,19 @@ impl Policy {
     }
 
     /// Sets the page limit to `times` the configured value.
-    pub fn stretch(&mut self, times: u64) {
+    pub fn scale_page_limit(&mut self, times: u64) {
         self.growth
             .set_limit(self.bounds.pages.saturating_mul(times));
     }
 
     /// When the next dirty-page scan is due, or `None` while the guest is paused.
-    pub fn look_due(&self) -> Option<Instant> {
+    pub fn scan_due(&self) -> Option<Instant> {
         self.runs.then(|| self.when_run(self.growth.next_scan()))
     }
 
     /// Records a scan that found `pages` dirty pages in the current epoch.
-    pub fn looked(&mut self, pages: usize, now: Instant) {
-        self.growth.looked(pages, self.run_time_at(now));
+    pub fn record_scan(&mut self, pages: usize, now: Instant) {
+        self.growth.record_scan(pages, self.run_time_at(now));
     }
 
     /// Whether the epoch has reached a limit. If so, the guest must not run until the next capture.

@@ -15,7 +15,7 @@ use super::messages::{
 
 /// A command for the data thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OrderCommand {
+pub enum EngineCommand {
     /// Durably store the guest's last disk writes.
     TakeOverDisks {
         /// The new generation.
@@ -77,9 +77,9 @@ pub enum OrderCommand {
 
 /// A command and its reply handle.
 #[derive(Debug)]
-pub struct Order {
+pub struct PendingCommand {
     /// The command to execute.
-    pub command: OrderCommand,
+    pub command: EngineCommand,
     /// Sends the reply, immediately or later.
     pub reply: ReplyHandle,
 }
@@ -102,7 +102,7 @@ impl ReplyHandle {
     }
 
     /// Creates a handle that discards its reply.
-    pub fn to_nobody() -> Self {
+    pub fn discarding() -> Self {
         Self {
             client: 0,
             id: 0,
@@ -176,7 +176,7 @@ impl EventSender {
     ///
     /// # Errors
     /// Fails if no eventfd can be created.
-    pub fn to_nobody() -> io::Result<Self> {
+    pub fn discarding() -> io::Result<Self> {
         let (inbox_sender, _) = Inbox::new()?;
         Ok(Self { inbox_sender })
     }
@@ -258,7 +258,7 @@ pub(super) fn notify(notifier: impl AsFd) {
 /// Engine output received by a test that acts as the supervisor.
 #[cfg(test)]
 #[derive(Debug)]
-pub(crate) enum News {
+pub(crate) enum ControlOutput {
     /// The reply to the command with this id.
     Reply(u64, Outcome),
     /// An event for all subscribers.
@@ -268,13 +268,13 @@ pub(crate) enum News {
 /// A test double for the control thread.
 #[cfg(test)]
 #[derive(Debug)]
-pub(crate) struct Desk {
+pub(crate) struct MockControl {
     inbox_sender: InboxSender,
     inbox: Inbox,
 }
 
 #[cfg(test)]
-impl Desk {
+impl MockControl {
     pub(crate) fn new() -> Self {
         let (inbox_sender, inbox) = Inbox::new().expect("an eventfd");
         Self {
@@ -287,15 +287,15 @@ impl Desk {
         EventSender::new(self.inbox_sender.clone())
     }
 
-    pub(crate) fn order(&self, number: u64, command: OrderCommand) -> Order {
+    pub(crate) fn order(&self, number: u64, command: EngineCommand) -> PendingCommand {
         let reply = ReplyHandle::new(0, number, self.inbox_sender.clone());
-        Order { command, reply }
+        PendingCommand { command, reply }
     }
 
-    pub(crate) fn news(&self) -> Option<News> {
+    pub(crate) fn next_output(&self) -> Option<ControlOutput> {
         self.inbox.take().and_then(|message| match message {
-            Message::Reply { reply, .. } => Some(News::Reply(reply.id, reply.outcome)),
-            Message::Event(event) => Some(News::Event(event)),
+            Message::Reply { reply, .. } => Some(ControlOutput::Reply(reply.id, reply.outcome)),
+            Message::Event(event) => Some(ControlOutput::Event(event)),
             Message::Stop => None,
         })
     }

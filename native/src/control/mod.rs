@@ -9,21 +9,21 @@
 //! The control thread handles `status` and `subscribe` itself, using the data thread's last published snapshot. It can
 //! therefore reply while the data thread waits for QEMU.
 
-pub mod board;
 mod client;
 mod inbox;
 pub mod limits;
 pub(crate) mod listener;
 pub mod messages;
 pub mod server;
+pub mod shared_status;
 #[cfg(test)]
 mod tests;
 
-pub use board::StatusBoard;
 #[cfg(test)]
-pub(crate) use inbox::{Desk, News};
-pub use inbox::{EventSender, Order, OrderCommand, ReplyHandle};
+pub(crate) use inbox::{ControlOutput, MockControl};
+pub use inbox::{EngineCommand, EventSender, PendingCommand, ReplyHandle};
 pub use messages::{
     DemoteOutcome, ErrorBody, ErrorCode, Event, OkBody, PromoteMode, Role, State, Status,
 };
 pub use server::Server;
+pub use shared_status::SharedStatus;

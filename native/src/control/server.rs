@@ -10,16 +10,16 @@ use std::time::Instant;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tracing::level_filters::LevelFilter;
 
-use super::board::StatusBoard;
 use super::client::{Client, Line};
 use super::inbox::{
-    EventSender, Inbox, InboxSender, Message, Order, OrderCommand, ReplyHandle, notify,
+    EngineCommand, EventSender, Inbox, InboxSender, Message, PendingCommand, ReplyHandle, notify,
 };
 use super::limits::{
     CONTROL_VERSION, MAX_CLIENTS, MAX_LINE, MAX_PENDING_COMMANDS, SHUTDOWN_FLUSH_TIMEOUT,
 };
 use super::listener::Listener;
 use super::messages::{Command, ErrorBody, ErrorCode, EventLine, OkBody, Outcome, Reply, Request};
+use super::shared_status::SharedStatus;
 
 /// The running server. Dropping it flushes queued output for up to half a second, stops the thread and removes the socket.
 #[derive(Debug)]
@@ -43,21 +43,21 @@ impl Drop for Server {
 pub type SetLogLevel = Box<dyn Fn(LevelFilter) + Send>;
 
 /// Notified when the first subscriber connects or the last one disconnects.
-pub trait Attended {
+pub trait SubscriberObserver {
     /// Reports whether any subscriber is connected.
     fn changed(&mut self, attended: bool);
 }
 
-impl Attended for () {
+impl SubscriberObserver for () {
     fn changed(&mut self, _: bool) {}
 }
 
 /// Callbacks from the control thread.
-pub struct Others {
+pub struct Callbacks {
     /// Handles the `log-level` command.
     pub set_log_level: SetLogLevel,
     /// Tracks whether a supervisor is connected.
-    pub attended: Box<dyn Attended + Send>,
+    pub attended: Box<dyn SubscriberObserver + Send>,
 }
 
 /// Starts the control thread on a socket at `path`, mode 0600; a socket that an earlier engine left there is removed.
@@ -70,10 +70,10 @@ pub struct Others {
 /// created.
 pub fn start<W>(
     path: &Path,
-    board: StatusBoard,
+    shared_status: SharedStatus,
     wake: W,
-    callbacks: Others,
-) -> io::Result<(Server, Receiver<Order>, EventSender)>
+    callbacks: Callbacks,
+) -> io::Result<(Server, Receiver<PendingCommand>, EventSender)>
 where
     W: AsFd + Send + 'static,
 {
@@ -84,7 +84,7 @@ where
         listener,
         inbox,
         inbox_sender: inbox_sender.clone(),
-        board,
+        shared_status,
         commands,
         wake,
         callbacks,
@@ -110,10 +110,10 @@ struct EventLoop<W> {
     listener: Listener,
     inbox: Inbox,
     inbox_sender: InboxSender,
-    board: StatusBoard,
-    commands: Sender<Order>,
+    shared_status: SharedStatus,
+    commands: Sender<PendingCommand>,
     wake: W,
-    callbacks: Others,
+    callbacks: Callbacks,
     has_subscriber: bool,
     clients: Vec<Client>,
     next_key: u64,
@@ -232,7 +232,7 @@ impl<W: AsFd> EventLoop<W> {
         };
         let command = match command {
             Command::Status {} => {
-                let status = Box::new(self.board.snapshot());
+                let status = Box::new(self.shared_status.snapshot());
                 return client.send(&Reply::new(id, Outcome::Ok(OkBody::Status(status))));
             }
             Command::Subscribe {} => {
@@ -246,7 +246,7 @@ impl<W: AsFd> EventLoop<W> {
             Command::TakeOverDisks {
                 generation,
                 connections,
-            } => OrderCommand::TakeOverDisks {
+            } => EngineCommand::TakeOverDisks {
                 generation,
                 connections,
             },
@@ -254,7 +254,7 @@ impl<W: AsFd> EventLoop<W> {
                 mode,
                 generation,
                 connections,
-            } => OrderCommand::Promote {
+            } => EngineCommand::Promote {
                 mode,
                 generation,
                 connections,
@@ -262,26 +262,26 @@ impl<W: AsFd> EventLoop<W> {
             Command::Demote {
                 timeout_ms,
                 swap_generation,
-            } => OrderCommand::Demote {
+            } => EngineCommand::Demote {
                 timeout_ms,
                 swap_generation,
             },
             Command::EnterSolo {
                 generation,
                 connections,
-            } => OrderCommand::EnterSolo {
+            } => EngineCommand::EnterSolo {
                 generation,
                 connections,
             },
-            Command::AdmitReplica { generation } => OrderCommand::AdmitReplica { generation },
-            Command::Outdate { through } => OrderCommand::Outdate { through },
-            Command::RestartStatistics {} => OrderCommand::RestartStatistics,
-            Command::Configure { tuning } => OrderCommand::Configure { tuning },
-            Command::PressPowerButton {} => OrderCommand::PressPowerButton,
-            Command::AgentShutdown {} => OrderCommand::AgentShutdown,
-            Command::EndGuest {} => OrderCommand::EndGuest,
-            Command::CheckGuest {} => OrderCommand::CheckGuest,
-            Command::Stop {} => OrderCommand::Stop,
+            Command::AdmitReplica { generation } => EngineCommand::AdmitReplica { generation },
+            Command::Outdate { through } => EngineCommand::Outdate { through },
+            Command::RestartStatistics {} => EngineCommand::RestartStatistics,
+            Command::Configure { tuning } => EngineCommand::Configure { tuning },
+            Command::PressPowerButton {} => EngineCommand::PressPowerButton,
+            Command::AgentShutdown {} => EngineCommand::AgentShutdown,
+            Command::EndGuest {} => EngineCommand::EndGuest,
+            Command::CheckGuest {} => EngineCommand::CheckGuest,
+            Command::Stop {} => EngineCommand::Stop,
         };
         if client.pending_commands == MAX_PENDING_COMMANDS {
             let message = format!(
@@ -292,7 +292,11 @@ impl<W: AsFd> EventLoop<W> {
         client.pending_commands += 1;
         let reply = ReplyHandle::new(client.key, id, self.inbox_sender.clone());
         // If the data thread has exited, the command is dropped and its handle replies with an error.
-        if self.commands.send(Order { command, reply }).is_ok() {
+        if self
+            .commands
+            .send(PendingCommand { command, reply })
+            .is_ok()
+        {
             notify(&self.wake);
         }
     }

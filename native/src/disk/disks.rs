@@ -10,21 +10,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use super::backend::lock::Others;
+use super::backend::lock::OtherHolders;
 use super::backend::store::Store;
 use super::backend::store_error::StoreError;
 use super::frontend::device::Device;
 use super::frontend::flash::{self, Flash, FlashImage};
 use super::frontend::server::serve;
 use super::replication::bitmap::Bitmap;
-use super::replication::copies::{Copies, Identity, Marked, Rest, Stored};
+use super::replication::copies::{DiskReplicas, Identity, ReplicaBitmap, Rest, Stored};
 use super::replication::receiving::Receiver;
 use super::replication::sending::{BitmapCleaner, Sender, marked};
-use super::shared::{Mode, Refused, Shared, State};
+use super::shared::{GuestIoError, Mode, Shared, State};
 use super::storage::{Storage, TakeOverError};
-use super::writeback::apply::{LostWrite, Stores, apply, replay};
+use super::writeback::apply::{Stores, WritebackError, apply, replay};
 use super::writeback::writes::Writes;
-use crate::limits::{COPY_STUCK_AFTER, DISK_PATIENCE, STORE_AGAIN_AFTER};
+use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT, DISK_RETRY_INTERVAL};
 use crate::release::{Acked, Solo};
 use crate::report;
 use crate::wake::Wake;
@@ -39,21 +39,21 @@ pub struct Disks {
 
 /// A handle for observing the I/O state of the backends.
 #[derive(Debug, Clone)]
-pub struct Work(Arc<Shared>);
+pub struct IoState(Arc<Shared>);
 
-impl Work {
+impl IoState {
     /// Whether backend I/O is in flight, or guest writes must wait for writeback.
-    pub fn is_under_way(&self) -> bool {
-        is_under_way(&self.0)
+    pub fn is_in_flight(&self) -> bool {
+        is_in_flight(&self.0)
     }
 
     /// Whether a backend is returning errors for I/O that the guest waits for.
-    pub fn is_refused(&self) -> bool {
-        self.0.lock().is_refused()
+    pub fn is_failing(&self) -> bool {
+        self.0.lock().is_failing()
     }
 }
 
-fn is_under_way(shared: &Shared) -> bool {
+fn is_in_flight(shared: &Shared) -> bool {
     let state = shared.lock();
     let waits = state.is_behind() || state.through > 0;
     drop(state);
@@ -137,7 +137,7 @@ impl Disks {
     }
 
     /// Stops the receiver. A hung receiver is retained so that later writers wait for it.
-    fn finish_receiving(&self, timeout: Duration) -> Result<(), LostWrite> {
+    fn finish_receiving(&self, timeout: Duration) -> Result<(), WritebackError> {
         let replication = &mut *self.replication();
         let Some(receiving) = &mut replication.receiving else {
             return Ok(());
@@ -150,10 +150,10 @@ impl Disks {
     }
 
     /// Stores all received data. Failed writes are kept for a retry, because this may be the only copy of the guest.
-    fn store_received(&self) -> Result<(), LostWrite> {
+    fn store_received(&self) -> Result<(), WritebackError> {
         let no_copy = |source| {
             let store = "a disk replica".to_owned();
-            LostWrite::Refused { store, source }
+            WritebackError::Io { store, source }
         };
         let replication = &mut *self.replication();
         // Some received data was dropped.
@@ -162,7 +162,7 @@ impl Disks {
         }
         if let Some(receiving) = &mut replication.receiving {
             receiving.retry().map_err(no_copy)?;
-            receiving.close(DISK_PATIENCE)?;
+            receiving.close(DISK_IO_TIMEOUT)?;
             replication.receiving = None;
         }
         Ok(())
@@ -172,15 +172,15 @@ impl Disks {
     ///
     /// # Errors
     /// A [`StoreError`] that names the backend.
-    pub fn open(&self, others: Others) -> Result<(), StoreError> {
+    pub fn open(&self, others: OtherHolders) -> Result<(), StoreError> {
         let mut stores = self.shared.stores.iter();
         stores.try_for_each(|store| store.open(others))?;
         flash::load(&self.shared)
     }
 
     /// Returns a handle for observing the I/O state.
-    pub fn work(&self) -> Work {
-        Work(Arc::clone(&self.shared))
+    pub fn work(&self) -> IoState {
+        IoState(Arc::clone(&self.shared))
     }
 
     /// Serves disk `number` to QEMU over `socket` until QEMU disconnects.
@@ -218,15 +218,15 @@ impl Storage for Disks {
         self.shared.stores.iter().map(Store::bytes).collect()
     }
 
-    fn are_whole(&self) -> bool {
-        marked(&self.shared.stores).all(|marks| marks.copy().is_whole)
+    fn are_consistent(&self) -> bool {
+        marked(&self.shared.stores).all(|marks| marks.copy().is_consistent)
     }
 
-    fn take_over(&self, last: &Writes, others: Others) -> Result<(), TakeOverError> {
+    fn take_over(&self, last: &Writes, others: OtherHolders) -> Result<(), TakeOverError> {
         match others {
-            Others::Gone => self.store_received()?,
+            OtherHolders::Gone => self.store_received()?,
             // A cold start has no use for an unfinished resync.
-            Others::Live => self.finish_receiving(DISK_PATIENCE)?,
+            OtherHolders::Live => self.finish_receiving(DISK_IO_TIMEOUT)?,
         }
         let stores = &self.shared.stores;
         let opened = stores.iter().try_for_each(|store| store.open(others));
@@ -235,12 +235,12 @@ impl Storage for Disks {
             Ok(flash::load(&self.shared)?)
         });
         if taken.is_err() {
-            self.leave();
+            self.close();
         }
         taken
     }
 
-    fn leave(&self) {
+    fn close(&self) {
         self.shared.stores.iter().for_each(Store::close);
     }
 
@@ -266,7 +266,7 @@ impl Storage for Disks {
         self.shared.changed.notify_all();
     }
 
-    fn let_through(&self, permit: &Solo) {
+    fn enable_write_through(&self, permit: &Solo) {
         let mut state = self.shared.lock();
         state.mode = Mode::Through;
         state.complete_backlog().settle_all(permit);
@@ -282,23 +282,23 @@ impl Storage for Disks {
         self.shared.set_probe_pending(true);
     }
 
-    fn are_at_work(&self) -> bool {
-        is_under_way(&self.shared)
+    fn are_busy(&self) -> bool {
+        is_in_flight(&self.shared)
     }
 
-    fn refuse(&self) -> bool {
-        self.shared.lock().is_refused()
+    fn are_failing(&self) -> bool {
+        self.shared.lock().is_failing()
     }
 
     fn done(&self) -> u64 {
         self.shared.stores.iter().map(Store::done).sum()
     }
 
-    fn lost(&self) -> Option<LostWrite> {
+    fn lost(&self) -> Option<WritebackError> {
         self.shared.lock().lost.take()
     }
 
-    fn refused(&self) -> Option<Refused> {
+    fn refused(&self) -> Option<GuestIoError> {
         self.shared.lock().refused.take()
     }
 
@@ -312,19 +312,19 @@ impl Storage for Disks {
     }
 }
 
-impl Copies for Disks {
+impl DiskReplicas for Disks {
     fn copies(&self) -> usize {
         marked(&self.shared.stores).count()
     }
 
-    fn marks(&self) -> Vec<Marked> {
+    fn marks(&self) -> Vec<ReplicaBitmap> {
         // The dirty bitmaps cover any write that failed.
         let _ = self.finish_receiving(COPY_STUCK_AFTER);
         self.replication().failure = None;
         let stores = self.shared.stores.iter().zip(0..);
         let copies = stores.filter_map(|(store, disk)| Some((store.marks()?, disk)));
         copies
-            .map(|(marks, disk)| Marked {
+            .map(|(marks, disk)| ReplicaBitmap {
                 copy: Identity {
                     disk,
                     id: marks.copy().id,
@@ -334,7 +334,7 @@ impl Copies for Disks {
             .collect()
     }
 
-    fn send(&self, theirs: Vec<Marked>) {
+    fn send(&self, theirs: Vec<ReplicaBitmap>) {
         let replication = &mut *self.replication();
         let former = replication.former.take();
         match Sender::start(&self.shared, theirs, former) {
@@ -358,9 +358,9 @@ impl Copies for Disks {
         }
     }
 
-    fn lacking(&self) -> Option<u64> {
+    fn unsent_bytes(&self) -> Option<u64> {
         match &self.replication().sending {
-            Some(sending) => sending.lacking(),
+            Some(sending) => sending.unsent_bytes(),
             None => (self.copies() == 0).then_some(0),
         }
     }
@@ -385,28 +385,28 @@ impl Copies for Disks {
         replication.failure = None;
     }
 
-    fn agree(&self) {
-        marked(&self.shared.stores).for_each(Bitmap::agree);
+    fn mark_clean(&self) {
+        marked(&self.shared.stores).for_each(Bitmap::mark_clean);
     }
 
     fn receive(&self, copies: Vec<Identity>) {
         self.receiving(|receiving| receiving.receive(copies));
     }
 
-    fn take_parts(&self, parts: Writes) {
-        self.receiving(|receiving| receiving.take_parts(parts));
+    fn queue_batch(&self, parts: Writes) {
+        self.receiving(|receiving| receiving.queue_batch(parts));
     }
 
-    fn take_epoch(&self, epoch: u64, writes: &Arc<Writes>) {
+    fn queue_epoch(&self, epoch: u64, writes: &Arc<Writes>) {
         let writes = Arc::clone(writes);
-        self.receiving(|receiving| receiving.take_epoch(epoch, writes));
+        self.receiving(|receiving| receiving.queue_epoch(epoch, writes));
     }
 
-    fn stored(&self) -> Result<Stored, LostWrite> {
+    fn stored(&self) -> Result<Stored, WritebackError> {
         let replication = &mut *self.replication();
         if let Some(source) = replication.failure.take() {
             let store = "a disk replica".to_owned();
-            return Err(LostWrite::Refused { store, source });
+            return Err(WritebackError::Io { store, source });
         }
         match &replication.receiving {
             Some(receiving) => receiving.stored(),
@@ -427,7 +427,10 @@ impl Drop for Disks {
         let _ = self.finish_receiving(COPY_STUCK_AFTER);
         // Release the backends so that another host can open them.
         self.shared.stores.iter().for_each(Store::close);
-        self.shared.stores.iter().for_each(Store::leave);
+        self.shared
+            .stores
+            .iter()
+            .for_each(Store::record_clean_close);
     }
 }
 
@@ -455,18 +458,18 @@ fn writeback_loop(shared: &Shared) {
             state.refused_at = Some(Instant::now());
             state.lost = Some(lost);
             drop(state);
-            shared.wake.ring();
-            shared.wait_for(STORE_AGAIN_AFTER);
+            shared.wake.signal();
+            shared.wait_for(DISK_RETRY_INTERVAL);
             continue;
         }
         // A successful writeback also satisfies a pending probe.
         shared.set_probe_pending(false);
         if next.is_some() {
             cleaner.run_if_due(&shared.stores);
-            shared.lock().backlog.carried_out();
+            shared.lock().backlog.complete_writeback();
             shared.changed.notify_all();
         }
-        shared.wake.ring();
+        shared.wake.signal();
     }
 }
 

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use super::backend::store::Store;
 use super::frontend::flash::FlashImage;
-use super::writeback::apply::LostWrite;
-use super::writeback::backlog::Backlog;
-use crate::limits::STORE_AGAIN_AFTER;
+use super::writeback::apply::WritebackError;
+use super::writeback::backlog::WriteBuffer;
+use crate::limits::DISK_RETRY_INTERVAL;
 use crate::wake::Wake;
 
 /// How guest writes reach the backends.
@@ -24,10 +24,10 @@ pub enum Mode {
 
 /// A backend failure that is visible to the guest.
 #[derive(Debug, thiserror::Error)]
-pub enum Refused {
+pub enum GuestIoError {
     /// The error was returned to the guest.
     #[error("returned a {what} error on {store} to the guest")]
-    Told {
+    Reported {
         /// The backend name.
         store: String,
         /// `read` or `write`.
@@ -38,7 +38,7 @@ pub enum Refused {
     },
     /// The request blocks until space is available.
     #[error("guest writes are waiting for free space on {store}")]
-    NoRoom {
+    NoSpace {
         /// The backend name.
         store: String,
         /// The backend error.
@@ -53,7 +53,7 @@ pub struct State {
     /// The current write mode.
     pub mode: Mode,
     /// The write buffer.
-    pub backlog: Backlog,
+    pub backlog: WriteBuffer,
     /// The UEFI variables, if the guest has any.
     pub flash: Option<FlashImage>,
     /// The size limit of the write buffer while the guest runs.
@@ -67,9 +67,9 @@ pub struct State {
     /// The time of the last failure of an operation that is being retried.
     pub refused_at: Option<Instant>,
     /// The last writeback error.
-    pub lost: Option<LostWrite>,
+    pub lost: Option<WritebackError>,
     /// The last guest-visible failure that has not been reported to the role.
-    pub refused: Option<Refused>,
+    pub refused: Option<GuestIoError>,
     /// Disks with a flush error that the guest has not received yet. QEMU flushes at every pause and ignores the result. A
     /// flush by the resync reader also consumes the error.
     pub pending_flush_errors: BTreeSet<usize>,
@@ -79,7 +79,7 @@ pub struct State {
 
 impl State {
     /// Returns the write buffer after adding the pending changes of the UEFI variables to it.
-    pub fn complete_backlog(&mut self) -> &mut Backlog {
+    pub fn complete_backlog(&mut self) -> &mut WriteBuffer {
         if let Some(flash) = &mut self.flash {
             flash.move_changes_to(&mut self.backlog);
         }
@@ -100,8 +100,8 @@ impl State {
     }
 
     /// Whether a retried operation failed recently. Becomes false if the retry hangs.
-    pub fn is_refused(&self) -> bool {
-        (self.refused_at).is_some_and(|at| at.elapsed() < 3 * STORE_AGAIN_AFTER)
+    pub fn is_failing(&self) -> bool {
+        (self.refused_at).is_some_and(|at| at.elapsed() < 3 * DISK_RETRY_INTERVAL)
     }
 
     /// Whether the write buffer has reached its limit.
@@ -134,7 +134,7 @@ impl Shared {
         Self {
             state: Mutex::new(State {
                 mode: Mode::Through,
-                backlog: Backlog::new(stores.len()),
+                backlog: WriteBuffer::new(stores.len()),
                 flash: None,
                 bound_bytes,
                 is_drained: false,

@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use super::backend::lock::{Others, User};
+use super::backend::lock::{LockHolder, OtherHolders};
 use super::backend::store_error::StoreError;
-use super::replication::copies::Copies;
-use super::shared::Refused;
-use super::writeback::apply::LostWrite;
+use super::replication::copies::DiskReplicas;
+use super::shared::GuestIoError;
+use super::writeback::apply::WritebackError;
 use super::writeback::writes::Writes;
 use crate::release::{Acked, Solo};
 
@@ -21,34 +21,34 @@ pub enum TakeOverError {
     Open(#[from] StoreError),
     /// Replaying the last epoch failed. The caller may retry.
     #[error(transparent)]
-    Write(#[from] LostWrite),
+    Write(#[from] WritebackError),
 }
 
 impl TakeOverError {
     /// Whether the error may be transient, because another host's lock may be about to expire.
-    pub fn may_pass(&self) -> bool {
-        let user = User::Elsewhere;
+    pub fn is_transient(&self) -> bool {
+        let user = LockHolder::Elsewhere;
         matches!(self, Self::Open(StoreError::InUse { user: found, .. }) if *found == user)
     }
 }
 
 /// The disks of one guest. Methods do not block unless documented otherwise.
-pub trait Storage: Copies {
+pub trait Storage: DiskReplicas {
     /// The sizes in bytes, indexed by disk number.
     fn sizes(&self) -> Vec<u64>;
 
     /// Whether all local disk replicas are consistent.
-    fn are_whole(&self) -> bool;
+    fn are_consistent(&self) -> bool;
 
     /// Opens the backends and replays the last epoch before the guest resumes on this host. Blocks until the data is
     /// durable.
     ///
     /// # Errors
-    /// A [`TakeOverError`], including a lock conflict with [`Others::Live`]. No backend is left open.
-    fn take_over(&self, last: &Writes, others: Others) -> Result<(), TakeOverError>;
+    /// A [`TakeOverError`], including a lock conflict with [`OtherHolders::Live`]. No backend is left open.
+    fn take_over(&self, last: &Writes, others: OtherHolders) -> Result<(), TakeOverError>;
 
     /// Closes the backends so that another host may write to them. Waits for in-flight I/O.
-    fn leave(&self);
+    fn close(&self);
 
     /// Starts buffering writes until their epoch is acknowledged. The guest must be paused and its I/O drained.
     fn hold(&self);
@@ -63,7 +63,7 @@ pub trait Storage: Copies {
     fn settle(&self, permit: &Acked);
 
     /// Writes back all buffered data and switches to write-through mode, because the guest runs unprotected.
-    fn let_through(&self, permit: &Solo);
+    fn enable_write_through(&self, permit: &Solo);
 
     /// Whether all released writes are on stable storage.
     fn is_settled(&self) -> bool;
@@ -73,13 +73,13 @@ pub trait Storage: Copies {
     fn probe(&self) {}
 
     /// Whether backend I/O is in flight or the guest is waiting for a backend.
-    fn are_at_work(&self) -> bool {
+    fn are_busy(&self) -> bool {
         false
     }
 
     /// Whether a backend is returning errors for I/O that the guest waits for. QEMU cannot pause the guest until it
     /// succeeds.
-    fn refuse(&self) -> bool {
+    fn are_failing(&self) -> bool {
         false
     }
 
@@ -89,10 +89,10 @@ pub trait Storage: Copies {
     }
 
     /// Takes the latest writeback or probe error. The failed operation is retried indefinitely.
-    fn lost(&self) -> Option<LostWrite>;
+    fn lost(&self) -> Option<WritebackError>;
 
     /// Takes the latest guest-visible failure.
-    fn refused(&self) -> Option<Refused> {
+    fn refused(&self) -> Option<GuestIoError> {
         None
     }
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::spec::AccelWish;
+use crate::spec::AccelPreference;
 
 /// The accelerator in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub struct Choice {
 ///
 /// # Errors
 /// Fails if KVM is required but unavailable.
-pub fn choose(requested: AccelWish) -> Result<Choice, String> {
+pub fn choose(requested: AccelPreference) -> Result<Choice, String> {
     decide(
         requested,
         kvm_error(
@@ -58,21 +58,21 @@ pub fn choose(requested: AccelWish) -> Result<Choice, String> {
     )
 }
 
-fn decide(requested: AccelWish, kvm_error: Option<String>) -> Result<Choice, String> {
+fn decide(requested: AccelPreference, kvm_error: Option<String>) -> Result<Choice, String> {
     match (requested, kvm_error) {
-        (AccelWish::Tcg, _) => Ok(Choice {
+        (AccelPreference::Tcg, _) => Ok(Choice {
             accel: Accel::Tcg,
             reason: Some("TCG was requested".to_owned()),
         }),
-        (AccelWish::Auto | AccelWish::Kvm, None) => Ok(Choice {
+        (AccelPreference::Auto | AccelPreference::Kvm, None) => Ok(Choice {
             accel: Accel::Kvm,
             reason: None,
         }),
-        (AccelWish::Auto, Some(why)) => Ok(Choice {
+        (AccelPreference::Auto, Some(why)) => Ok(Choice {
             accel: Accel::Tcg,
             reason: Some(format!("KVM cannot be used: {why}")),
         }),
-        (AccelWish::Kvm, Some(why)) => Err(format!(
+        (AccelPreference::Kvm, Some(why)) => Err(format!(
             "KVM cannot be used: {why}. Enable it, or set accel to \"auto\" to run the guest in software"
         )),
     }
@@ -110,8 +110,11 @@ mod tests {
 
     #[test]
     fn auto_falls_back_to_tcg_with_a_reason() {
-        let choice =
-            decide(AccelWish::Auto, Some("/dev/kvm does not exist".to_owned())).expect("fallback");
+        let choice = decide(
+            AccelPreference::Auto,
+            Some("/dev/kvm does not exist".to_owned()),
+        )
+        .expect("fallback");
         assert_eq!(choice.accel, Accel::Tcg);
         assert_eq!(
             choice.reason.as_deref(),
@@ -121,10 +124,13 @@ mod tests {
 
     #[test]
     fn required_kvm_fails_if_unavailable() {
-        assert!(decide(AccelWish::Kvm, Some("no".to_owned())).is_err());
-        assert_eq!(decide(AccelWish::Kvm, None).expect("kvm").accel, Accel::Kvm);
+        assert!(decide(AccelPreference::Kvm, Some("no".to_owned())).is_err());
         assert_eq!(
-            decide(AccelWish::Auto, None).expect("kvm").accel,
+            decide(AccelPreference::Kvm, None).expect("kvm").accel,
+            Accel::Kvm
+        );
+        assert_eq!(
+            decide(AccelPreference::Auto, None).expect("kvm").accel,
             Accel::Kvm
         );
     }

@@ -24,7 +24,7 @@ pub struct GuestTime {
     /// Lag behind the host's clocks.
     pub lag: Duration,
     /// Total time for which the guest was paused in this QEMU.
-    pub stood: Duration,
+    pub paused: Duration,
 }
 
 /// The guest clock state of one QEMU process.
@@ -56,27 +56,27 @@ impl GuestClock {
     /// Records the capture time of the state that QEMU is about to load. The guest counts as paused since then.
     pub fn load(&mut self, captured: CapturedAt) {
         let since = monotonic().saturating_sub(captured.at.elapsed());
-        self.page.set_still_since_ns(nanoseconds(since));
+        self.page.set_initial_stop_ns(nanoseconds(since));
         self.lag_before = captured.lag;
     }
 
     /// Prepares a resume. On a cold start, guest time begins now.
     pub fn start(&self) {
-        if self.page.still_since_ns().is_none() {
-            self.page.set_still_since_ns(nanoseconds(monotonic()));
+        if self.page.initial_stop_ns().is_none() {
+            self.page.set_initial_stop_ns(nanoseconds(monotonic()));
         }
     }
 
     /// Returns the statistics, or `None` if the preload library has not seen the guest start.
     pub fn time(&self) -> Option<GuestTime> {
         let stopped = self.page.stopped_since_ns();
-        if stopped.is_none() && self.page.stood_ns() == 0 {
+        if stopped.is_none() && self.page.paused_ns() == 0 {
             return None;
         }
         let current = stopped.map(|ns| monotonic().saturating_sub(Duration::from_nanos(ns)));
         Some(GuestTime {
             lag: self.lag_before + Duration::from_nanos(self.page.lost_ns()),
-            stood: Duration::from_nanos(self.page.stood_ns()) + current.unwrap_or_default(),
+            paused: Duration::from_nanos(self.page.paused_ns()) + current.unwrap_or_default(),
         })
     }
 
@@ -115,11 +115,11 @@ mod tests {
     #[test]
     fn initial_pause_begins_at_boot_or_at_capture() {
         let cold = clock();
-        assert_eq!(cold.page.still_since_ns(), None);
+        assert_eq!(cold.page.initial_stop_ns(), None);
         cold.start();
-        let began = cold.page.still_since_ns().expect("set");
+        let began = cold.page.initial_stop_ns().expect("set");
         cold.start();
-        assert_eq!(cold.page.still_since_ns(), Some(began), "once");
+        assert_eq!(cold.page.initial_stop_ns(), Some(began), "once");
 
         let mut loaded = clock();
         let at = Instant::now()
@@ -128,7 +128,7 @@ mod tests {
         let lag = Duration::from_secs(2);
         loaded.load(CapturedAt { at, lag });
         loaded.start();
-        let since = Duration::from_nanos(loaded.page.still_since_ns().expect("set"));
+        let since = Duration::from_nanos(loaded.page.initial_stop_ns().expect("set"));
         let ago = monotonic().saturating_sub(since);
         assert!(ago >= Duration::from_secs(3) && ago < Duration::from_secs(60));
         loaded.page.note_start(1, 0);
@@ -141,13 +141,13 @@ mod tests {
         assert_eq!((clock.stopped_at(), clock.time()), (None, None));
         let second_ago = nanoseconds(monotonic()) - 1_000_000_000;
         clock.page.note_stop(second_ago);
-        assert!(clock.time().expect("seen").stood >= Duration::from_secs(1));
+        assert!(clock.time().expect("seen").paused >= Duration::from_secs(1));
         let stopped_at = clock.stopped_at().expect("stopped");
         assert!(stopped_at.elapsed().expect("in the past") >= Duration::from_secs(1));
         clock.page.note_start(2_000_000_000, 5_000_000);
         let time = GuestTime {
             lag: Duration::from_millis(5),
-            stood: Duration::from_secs(2),
+            paused: Duration::from_secs(2),
         };
         assert_eq!((clock.time(), clock.stopped_at()), (Some(time), None));
     }

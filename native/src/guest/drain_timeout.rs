@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use crate::alive::Alive;
-use crate::disk::Work;
+use crate::disk::IoState;
 
 /// Minimum interval between warnings.
 const LOG_INTERVAL: Duration = Duration::from_mins(1);
@@ -13,14 +13,14 @@ const LOG_INTERVAL: Duration = Duration::from_mins(1);
 /// reports the wait time, so that the supervisor can decide whether to fail over.
 #[derive(Debug)]
 pub struct IoDrainTimeout {
-    work: Work,
+    work: IoState,
     alive: Alive,
     logged_at: Cell<Option<Instant>>,
 }
 
 impl IoDrainTimeout {
     /// `work` reports disk activity. `alive` is the waiting thread's heartbeat.
-    pub fn new(work: Work, alive: Alive) -> Self {
+    pub fn new(work: IoState, alive: Alive) -> Self {
         Self {
             work,
             alive,
@@ -30,10 +30,10 @@ impl IoDrainTimeout {
 
     /// Returns whether to continue the wait that began at `since`.
     pub fn should_wait(&self, since: Instant) -> bool {
-        let should_wait = self.work.is_under_way();
+        let should_wait = self.work.is_in_flight();
         if should_wait {
             // A disk that returns I/O errors is not hung.
-            let waited = if self.work.is_refused() {
+            let waited = if self.work.is_failing() {
                 Duration::ZERO
             } else {
                 since.elapsed()

@@ -93,7 +93,7 @@ pub enum GuestError {
     #[error(
         "checkpoint is invalid: QEMU (pid {pid}) may have resumed the guest during the RAM capture"
     )]
-    RanOn {
+    ResumedEarly {
         /// QEMU's process id.
         pid: u32,
     },

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::disk::mark_of;
+use crate::disk::identity_of;
 use crate::guest::accel::Accel;
 use crate::guest::command::{self, Descriptors, DiskEnd, Purpose};
 use crate::guest::identity::Identity;
@@ -72,7 +72,7 @@ pub fn of(
     let written = machine.disks.iter();
     let written = written.filter(|disk| !disk.read_only && disk.marks.is_none());
     let stores = written.map(|disk| match &disk.source {
-        DiskSource::Local { path } => mark_of(path),
+        DiskSource::Local { path } => identity_of(path),
         remote @ DiskSource::Nbd { .. } => Ok(remote.to_string()),
     });
     let stores = stores.collect::<io::Result<Vec<_>>>()?;

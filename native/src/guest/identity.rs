@@ -53,7 +53,7 @@ impl Identity {
         accel: Accel,
     ) -> Result<Self, GuestError> {
         let machines = monitor.execute("query-machines", &Value::Null)?;
-        if let Some(name) = name_behind_alias(&machines, &machine.machine_type) {
+        if let Some(name) = resolve_alias(&machines, &machine.machine_type) {
             return Err(GuestError::MachineAlias {
                 alias: machine.machine_type.clone(),
                 name,
@@ -114,7 +114,7 @@ fn version(answer: &Value) -> String {
 }
 
 /// Resolves `name` with the reply to `query-machines`. Returns `None` if it is not an alias.
-pub fn name_behind_alias(machines: &Value, name: &str) -> Option<String> {
+pub fn resolve_alias(machines: &Value, name: &str) -> Option<String> {
     let found = machines
         .as_array()?
         .iter()
@@ -235,13 +235,9 @@ mod tests {
             ("isapc", None),
             ("nothing", None),
         ] {
-            assert_eq!(
-                name_behind_alias(&machines, name).as_deref(),
-                behind,
-                "{name}"
-            );
+            assert_eq!(resolve_alias(&machines, name).as_deref(), behind, "{name}");
         }
-        assert_eq!(name_behind_alias(&Value::Null, "pc"), None);
+        assert_eq!(resolve_alias(&Value::Null, "pc"), None);
     }
 
     #[test]

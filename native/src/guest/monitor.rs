@@ -29,9 +29,9 @@ const SAVE: &str = "xen-save-devices-state";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AfterSave {
     /// A running guest resumes as soon as the engine has captured its RAM.
-    RunOn,
+    Resume,
     /// The guest stays paused until an explicit resume.
-    Stay,
+    StayPaused,
 }
 
 /// A QEMU's monitors.
@@ -102,7 +102,7 @@ impl Monitor {
         let ticket = self.general.send(command, arguments)?;
         loop {
             match self.general.wait(ticket, command) {
-                Err(QmpError::Silent { .. }) if self.should_wait(sent_at) => {}
+                Err(QmpError::Timeout { .. }) if self.should_wait(sent_at) => {}
                 answer => return answer,
             }
         }
@@ -112,7 +112,7 @@ impl Monitor {
     ///
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
-    pub fn knock(&mut self) -> Result<(), QmpError> {
+    pub fn send_probe(&mut self) -> Result<(), QmpError> {
         let ticket = self.general.send_unawaited(STATUS, &Value::Null)?;
         self.pending_probe = Some((ticket, Instant::now()));
         Ok(())
@@ -121,8 +121,8 @@ impl Monitor {
     /// Returns true if QEMU has replied to the probe or no probe is pending.
     ///
     /// # Errors
-    /// [`QmpError::Silent`] if the probe has timed out, or another [`QmpError`].
-    pub fn answers(&mut self) -> Result<bool, QmpError> {
+    /// [`QmpError::Timeout`] if the probe has timed out, or another [`QmpError`].
+    pub fn probe_answered(&mut self) -> Result<bool, QmpError> {
         self.general.pump()?;
         let Some((ticket, sent_at)) = self.pending_probe else {
             return Ok(true);
@@ -134,7 +134,7 @@ impl Monitor {
         if sent_at.elapsed() < QMP_TIMEOUT {
             return Ok(false);
         }
-        Err(QmpError::Silent {
+        Err(QmpError::Timeout {
             command: STATUS,
             waited: QMP_TIMEOUT,
         })
@@ -149,7 +149,7 @@ impl Monitor {
             let sent_at = Instant::now();
             let ticket = self.run_control.send(STOP, &Value::Null)?;
             let mut answer = self.run_control.wait(ticket, STOP);
-            while matches!(answer, Err(QmpError::Silent { .. })) && self.should_wait(sent_at) {
+            while matches!(answer, Err(QmpError::Timeout { .. })) && self.should_wait(sent_at) {
                 answer = self.run_control.wait(ticket, STOP);
             }
             answer?;
@@ -159,12 +159,12 @@ impl Monitor {
     }
 
     /// Makes QEMU stop the vCPUs and write the device state to the shut `gate`. Returns when QEMU blocks there. With
-    /// [`AfterSave::RunOn`], a running guest resumes when the gate opens.
+    /// [`AfterSave::Resume`], a running guest resumes when the gate opens.
     ///
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn stop_and_save(&mut self, after: AfterSave, gate: &StateGate) -> Result<(), QmpError> {
-        if after == AfterSave::Stay {
+        if after == AfterSave::StayPaused {
             self.stop()?;
         }
         self.saving = Some(
@@ -207,7 +207,7 @@ impl Monitor {
                     deadline += QMP_TIMEOUT;
                     continue;
                 }
-                return Err(QmpError::Silent {
+                return Err(QmpError::Timeout {
                     command: SAVE,
                     waited: QMP_TIMEOUT,
                 });

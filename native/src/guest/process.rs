@@ -16,7 +16,7 @@ use rustix::process::{PidfdFlags, Signal};
 use serde_json::json;
 
 use self::network::receive;
-use crate::disk::{Disks, Others, Storage};
+use crate::disk::{Disks, OtherHolders, Storage};
 use crate::guest::accel::Accel;
 use crate::guest::agent_port::AgentPort;
 use crate::guest::checks;
@@ -35,11 +35,11 @@ use crate::guest::output::last_line;
 use crate::guest::pages::PageSet;
 use crate::guest::platform::Platform;
 use crate::guest::run_state::RunState;
-use crate::guest::scratch::Scratch;
+use crate::guest::standby::StandbyQemu;
 use crate::guest::state_gate::StateGate;
 use crate::guest::stores;
-use crate::guest::successor::NextGuest;
-use crate::guest::vm::Meanwhile;
+use crate::guest::test_restore::QemuTestRestore;
+use crate::guest::vm::ProgressCallback;
 use crate::guest::vnc;
 use crate::interfaces::Interfaces;
 use crate::limits::PAGE_BYTES;
@@ -138,7 +138,7 @@ impl Guest {
         let disks = stores::disks(spec, &platform.marks, wake)?;
         if how == Start::Cold {
             // A secondary must not open the disks yet, because the primary may be writing to them.
-            disks.open(Others::Live)?;
+            disks.open(OtherHolders::Live)?;
         }
         let agent = AgentPort::create(&spec.machine).map_err(call("socketpair"))?;
         let gate = StateGate::create().map_err(call("pipe2"))?;
@@ -297,10 +297,10 @@ impl Guest {
     ///
     /// # Panics
     /// If [`Guest::track`] was never called.
-    pub fn look_for_dirty(
+    pub fn scan_dirty(
         &mut self,
         pages: &mut PageSet,
-        on_progress: &mut Meanwhile<'_>,
+        on_progress: &mut ProgressCallback<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
         let tracker = self.tracker.as_mut().expect("tracking has begun");
         let net = &self.net;
@@ -338,8 +338,12 @@ impl Guest {
     ///
     /// # Errors
     /// Fails if the temporary QEMU cannot be spawned.
-    pub fn begin_trial(&self, spec: &Spec, wake: Wake) -> Result<Scratch, GuestError> {
-        Scratch::start(spec, self.accel, &self.ram_file, wake)
+    pub fn start_test_restore(
+        &self,
+        spec: &Spec,
+        wake: Wake,
+    ) -> Result<QemuTestRestore, GuestError> {
+        QemuTestRestore::start(spec, self.accel, &self.ram_file, wake)
     }
 
     /// Starts a standby QEMU on the same RAM for a role reversal, in a background thread. Its fingerprint must equal
@@ -347,18 +351,18 @@ impl Guest {
     ///
     /// # Errors
     /// Fails if the RAM descriptor cannot be duplicated or the thread cannot start.
-    pub fn begin_successor<T: Send + 'static>(
+    pub fn start_standby<T: Send + 'static>(
         &self,
         spec: &Spec,
         platform: &Platform,
         wanted: &Fingerprint,
         allocate: impl FnOnce() -> io::Result<T> + Send + 'static,
         wake: Wake,
-    ) -> Result<NextGuest<T>, GuestError> {
+    ) -> Result<StandbyQemu<T>, GuestError> {
         let ram_file = self.ram_file.share().map_err(call("dup"))?;
         let is_first = self.output.ends_with(LOGS[0]);
         let (spec, platform, wanted) = (spec.clone(), platform.clone(), wanted.clone());
-        NextGuest::start(wake.clone(), move || {
+        StandbyQemu::start(wake.clone(), move || {
             let log = LOGS[usize::from(is_first)];
             let guest = Self::start_on(ram_file, log, &spec, &platform, Start::Incoming, wake)?;
             if guest.fingerprint(&spec)? != wanted {
@@ -370,7 +374,7 @@ impl Guest {
     }
 
     /// Whether [`Guest::track`] works without an initial capture of all RAM.
-    pub fn knows_first_writes(&self) -> bool {
+    pub fn tracks_without_full_capture(&self) -> bool {
         !matches!(self.tracker, Some(Tracker::Compare(_)))
     }
 
@@ -387,7 +391,7 @@ impl Guest {
     }
 
     /// Starts the VNC listener, if configured. A failure is only logged, because the guest can run without it.
-    pub fn show_display(&mut self) {
+    pub fn start_vnc(&mut self) {
         let Some(vnc) = self.vnc else { return };
         match vnc::listen(&mut self.monitor, vnc) {
             Ok(place) => tracing::info!(%place, "VNC server is listening"),
@@ -420,20 +424,20 @@ impl Guest {
     ///
     /// # Errors
     /// A [`GuestError`].
-    pub fn knock(&mut self) -> Result<(), GuestError> {
-        Ok(self.monitor.knock()?)
+    pub fn send_probe(&mut self) -> Result<(), GuestError> {
+        Ok(self.monitor.send_probe()?)
     }
 
     /// Whether QEMU has replied to the liveness probe.
     ///
     /// # Errors
     /// Fails if the probe has timed out or QMP has failed.
-    pub fn answers(&mut self) -> Result<bool, GuestError> {
-        Ok(self.monitor.answers()?)
+    pub fn probe_answered(&mut self) -> Result<bool, GuestError> {
+        Ok(self.monitor.probe_answered()?)
     }
 
     /// Waits up to `timeout` for QEMU to exit and returns whether it did.
-    pub fn ends_within(&self, timeout: Duration) -> bool {
+    pub fn exits_within(&self, timeout: Duration) -> bool {
         let Ok(timeout) = Timespec::try_from(timeout) else {
             return false;
         };
@@ -448,7 +452,7 @@ impl Guest {
     }
 
     /// Reaps QEMU and returns its exit status as an error. Call this once the pidfd is readable.
-    pub fn obituary(&mut self) -> GuestError {
+    pub fn exit_error(&mut self) -> GuestError {
         let pid = self.child.id();
         let how = match self.child.wait() {
             Ok(status) => match (status.signal(), status.code()) {

@@ -6,7 +6,7 @@ use serde_json::Value;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RunState {
     /// The guest is running or can be resumed.
-    Sound,
+    Healthy,
     /// The guest has stopped permanently, in the given QEMU run state.
     Broken(String),
 }
@@ -19,7 +19,7 @@ impl RunState {
     pub fn from_answer(answer: &Value) -> Self {
         match answer["status"].as_str() {
             Some(word) if BROKEN.contains(&word) => Self::Broken(word.to_owned()),
-            _ => Self::Sound,
+            _ => Self::Healthy,
         }
     }
 }
@@ -41,7 +41,7 @@ mod tests {
         ] {
             assert_eq!(
                 RunState::from_answer(&json!({"status": word})),
-                RunState::Sound
+                RunState::Healthy
             );
         }
         for word in BROKEN {
@@ -51,6 +51,6 @@ mod tests {
                 RunState::Broken(word.to_owned())
             );
         }
-        assert_eq!(RunState::from_answer(&json!(null)), RunState::Sound);
+        assert_eq!(RunState::from_answer(&json!(null)), RunState::Healthy);
     }
 }

@@ -101,10 +101,10 @@ impl StateGate {
     /// Verifies that the gate still blocks the QEMU process `pid`, then opens it.
     ///
     /// # Errors
-    /// [`GuestError::RanOn`] if QEMU has already passed the gate.
+    /// [`GuestError::ResumedEarly`] if QEMU has already passed the gate.
     pub fn release(&self, pid: u32) -> Result<(), GuestError> {
         if !self.holds().map_err(call("poll"))? {
-            return Err(GuestError::RanOn { pid });
+            return Err(GuestError::ResumedEarly { pid });
         }
         self.open().map_err(call("fcntl(F_SETPIPE_SZ)"))
     }
@@ -270,7 +270,7 @@ mod tests {
         assert!(!gate.holds().expect("poll"));
         // RAM captured during this save could be inconsistent.
         let refused = gate.release(7).expect_err("the writer was not blocked");
-        assert!(matches!(refused, GuestError::RanOn { pid: 7 }));
+        assert!(matches!(refused, GuestError::ResumedEarly { pid: 7 }));
     }
 
     #[test]

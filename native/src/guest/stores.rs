@@ -11,7 +11,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::disk::{
-    Bitmap, Contents, Disks, Former, Image, Known, Place, Store, StoreError, is_named,
+    Bitmap, Contents, Disks, Image, Location, PreviousState, StorageIdentity, Store, StoreError,
+    has_unique_identity,
 };
 use crate::guest::error::{GuestError, call};
 use crate::limits::DISK_HOLD_BYTES;
@@ -46,7 +47,7 @@ fn stores(spec: &Spec, marks: &[Option<Arc<Bitmap>>]) -> Result<Vec<Store>, Gues
     let found = disks.map(|(disk, marks)| {
         let store = find(spec, disk)?;
         Ok(match marks {
-            Some(marks) => store.marked_by(marks),
+            Some(marks) => store.with_bitmap(marks),
             None => store,
         })
     });
@@ -71,19 +72,19 @@ pub fn marks(spec: &Spec) -> Result<Vec<Option<Arc<Bitmap>>>, GuestError> {
     marks.collect()
 }
 
-fn marks_of(store: &Store, path: &Path, known: &Known) -> Result<Bitmap, GuestError> {
+fn marks_of(store: &Store, path: &Path, known: &StorageIdentity) -> Result<Bitmap, GuestError> {
     if let Some(marks) = Bitmap::find(path, store.bytes(), known)? {
         // A blank device without a stable identity may be the replacement for a failed disk.
-        let is_sure = known.is_named || !marks.has_content() || !store.is_blank();
+        let is_sure = known.has_unique_identity || !marks.has_content() || !store.is_blank();
         if is_sure {
             return Ok(marks);
         }
     }
-    let contents = match (Former::read(path, known), store.is_blank()) {
+    let contents = match (PreviousState::read(path, known), store.is_blank()) {
         // The guest had data on this disk, which is now blank or inconsistent.
-        (Former::Half, _) | (Former::Used, true) => Contents::Lost,
-        (Former::New, true) => Contents::Nothing,
-        (Former::Used | Former::New, false) => Contents::Something,
+        (PreviousState::Inconsistent, _) | (PreviousState::Used, true) => Contents::Lost,
+        (PreviousState::New, true) => Contents::Blank,
+        (PreviousState::Used | PreviousState::New, false) => Contents::Data,
     };
     if contents == Contents::Lost {
         let disk = store.name();
@@ -98,7 +99,7 @@ fn marks_of(store: &Store, path: &Path, known: &Known) -> Result<Bitmap, GuestEr
 /// Whether `source` refers to the same storage on every host that can reach it.
 fn is_same_everywhere(source: &DiskSource) -> io::Result<bool> {
     match source {
-        DiskSource::Local { path } => is_named(path),
+        DiskSource::Local { path } => has_unique_identity(path),
         DiskSource::Nbd { host, .. } => {
             let is_own = host == "localhost"
                 || (host.parse()).is_ok_and(|address: IpAddr| address.is_loopback());
@@ -112,11 +113,11 @@ fn find(spec: &Spec, disk: &Disk) -> Result<Store, StoreError> {
     // `Store::find` below reports a missing disk.
     if is_assumed && matches!(is_same_everywhere(&disk.source), Ok(false)) {
         let store = disk.source.to_string();
-        return Err(StoreError::Unproven { store });
+        return Err(StoreError::SharingUnverified { store });
     }
     let place = match (&disk.source, disk.format) {
-        (DiskSource::Local { path }, DiskFormat::Raw) => Place::Raw(path.clone()),
-        _ => Place::Image(Image {
+        (DiskSource::Local { path }, DiskFormat::Raw) => Location::Raw(path.clone()),
+        _ => Location::Image(Image {
             name: disk.source.to_string(),
             file: match &disk.source {
                 DiskSource::Local { path } => Some(path.clone()),
@@ -165,7 +166,7 @@ fn local(path: &Path) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::Copy;
+    use crate::disk::DiskReplicaState;
 
     #[test]
     fn loopback_nbd_server_is_not_assumed_to_be_shared() {
@@ -191,22 +192,22 @@ mod tests {
             let _ = fs::remove_file(&path);
             fs::write(&path, vec![content; 1 << 21]).expect("written");
         };
-        let is_whole = |owner| {
-            let store = Store::find(Place::Raw(path.clone()), false).expect("a store");
+        let is_consistent = |owner| {
+            let store = Store::find(Location::Raw(path.clone()), false).expect("a store");
             let known = store.known(owner).expect("known");
             let marks = marks_of(&store, &marks, &known).expect("marks");
-            marks.copy().is_whole
+            marks.copy().is_consistent
         };
         for whose in ["a new guest", "one that has never used this disk"] {
             put(0);
-            assert!(is_whole("a guest"), "{whose}");
+            assert!(is_consistent("a guest"), "{whose}");
         }
         put(1);
-        assert!(is_whole("a guest"));
+        assert!(is_consistent("a guest"));
         put(0);
-        assert!(!is_whole("a guest"));
-        assert!(!is_whole("a guest"), "must stay inconsistent");
-        assert!(is_whole("another guest"));
+        assert!(!is_consistent("a guest"));
+        assert!(!is_consistent("a guest"), "must stay inconsistent");
+        assert!(is_consistent("another guest"));
     }
 
     /// A device without a stable identity counts as unchanged while it has data.
@@ -214,22 +215,22 @@ mod tests {
     fn blank_device_without_an_identity_counts_as_replaced() {
         let folder = tempfile::tempdir().expect("a folder");
         let [path, marks] = ["disk", "marks"].map(|name| folder.path().join(name));
-        let known = Known {
+        let known = StorageIdentity {
             owner: "a guest".to_owned(),
             name: "a device".to_owned(),
-            is_named: false,
+            has_unique_identity: false,
             written_ns: 0,
         };
         let found = |content: u8| {
             fs::write(&path, vec![content; 1 << 21]).expect("written");
-            let store = Store::find(Place::Raw(path.clone()), false).expect("a store");
+            let store = Store::find(Location::Raw(path.clone()), false).expect("a store");
             let marks = marks_of(&store, &marks, &known).expect("marks");
             marks.copy()
         };
         let copy = found(1);
         assert_eq!(found(1), copy);
         let other = found(0);
-        assert!(other.id != copy.id && !other.is_whole, "{other:?}");
+        assert!(other.id != copy.id && !other.is_consistent, "{other:?}");
     }
 
     #[test]
@@ -238,18 +239,18 @@ mod tests {
         let [path, marks] = ["disk", "marks"].map(|name| folder.path().join(name));
         fs::write(&path, vec![1; 1 << 21]).expect("written");
         let found = || {
-            let store = Store::find(Place::Raw(path.clone()), false).expect("a store");
+            let store = Store::find(Location::Raw(path.clone()), false).expect("a store");
             let known = store.known("a guest").expect("known");
             marks_of(&store, &marks, &known).expect("marks")
         };
         let copy = found();
-        let half = Copy {
-            is_whole: false,
+        let half = DiskReplicaState {
+            is_consistent: false,
             ..copy.copy()
         };
         copy.set_copy(half).expect("written");
         let file = fs::File::options().write(true).open(&path).expect("open");
         file.set_len(1 << 22).expect("resize");
-        assert!(!found().copy().is_whole);
+        assert!(!found().copy().is_consistent);
     }
 }

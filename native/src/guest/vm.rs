@@ -65,10 +65,10 @@ impl Ram for SharedMapping {
 pub type Receive<'a> = dyn Fn(&mut [u8]) -> io::Result<Option<usize>> + 'a;
 
 /// A callback that runs periodically during a long operation. `Break` interrupts the operation.
-pub type Meanwhile<'a> = dyn FnMut(&Receive<'_>) -> ControlFlow<()> + 'a;
+pub type ProgressCallback<'a> = dyn FnMut(&Receive<'_>) -> ControlFlow<()> + 'a;
 
 /// A real or simulated VM. The [`Guest`] methods of the same names document the details. After a [`GuestError`], the guest's
-/// state is unknown unless [`Vm::give_up_save`] succeeds.
+/// state is unknown unless [`Vm::abort_save`] succeeds.
 #[expect(clippy::missing_errors_doc, reason = "documented on the trait")]
 pub trait Vm {
     /// Guest RAM.
@@ -110,16 +110,16 @@ pub trait Vm {
     fn read_device_state(&mut self, into: &mut [u8]) -> Result<usize, GuestError>;
     /// Waits for confirmation that the device state is complete.
     fn confirm_state(&mut self) -> Result<(), GuestError>;
-    /// See [`Guest::give_up_save`].
-    fn give_up_save(&mut self) -> Result<(), GuestError>;
+    /// See [`Guest::abort_save`].
+    fn abort_save(&mut self) -> Result<(), GuestError>;
     /// Stops the vCPUs.
     fn pause(&mut self) -> Result<(), GuestError>;
     /// Resumes the vCPUs.
     fn resume(&mut self) -> Result<(), GuestError>;
     /// Starts or restarts dirty-page tracking.
     fn track(&mut self) -> Result<(), GuestError>;
-    /// See [`Guest::knows_first_writes`].
-    fn knows_first_writes(&self) -> bool {
+    /// See [`Guest::tracks_without_full_capture`].
+    fn tracks_without_full_capture(&self) -> bool {
         true
     }
     /// Continues the tracking setup. RAM may be captured once this returns true.
@@ -136,11 +136,11 @@ pub trait Vm {
         pages: &mut PageSet,
         on_progress: &mut dyn FnMut(),
     ) -> Result<(), GuestError>;
-    /// See [`Guest::look_for_dirty`]. The default suits a scan that finishes immediately.
-    fn look_for_dirty(
+    /// See [`Guest::scan_dirty`]. The default suits a scan that finishes immediately.
+    fn scan_dirty(
         &mut self,
         pages: &mut PageSet,
-        _: &mut Meanwhile<'_>,
+        _: &mut ProgressCallback<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
         let found = self.collect_dirty(pages, &mut || ());
         found.map(ControlFlow::Continue)
@@ -159,24 +159,24 @@ pub trait Vm {
     }
     /// See [`Guest::run_state`].
     fn run_state(&mut self) -> Result<RunState, GuestError>;
-    /// See [`Guest::knock`].
-    fn knock(&mut self) -> Result<(), GuestError> {
+    /// See [`Guest::send_probe`].
+    fn send_probe(&mut self) -> Result<(), GuestError> {
         Ok(())
     }
     /// See [`Guest::answers`].
-    fn answers(&mut self) -> Result<bool, GuestError> {
+    fn probe_answered(&mut self) -> Result<bool, GuestError> {
         Ok(true)
     }
     /// Announces the guest's address to the network.
     fn announce(&mut self) -> Result<(), GuestError>;
     /// Starts the VNC listener, if configured.
-    fn show_display(&mut self) {}
+    fn start_vnc(&mut self) {}
     /// Reads pending guest events without blocking.
     fn pump_events(&mut self) -> Result<(), GuestError>;
     /// Returns the next queued event.
     fn next_event(&mut self) -> Option<GuestEvent>;
     /// Returns the process's exit status as an error.
-    fn obituary(&mut self) -> GuestError;
+    fn exit_error(&mut self) -> GuestError;
 }
 
 impl Vm for Guest {
@@ -239,8 +239,8 @@ impl Vm for Guest {
         Self::confirm_state(self)
     }
 
-    fn give_up_save(&mut self) -> Result<(), GuestError> {
-        Self::give_up_save(self)
+    fn abort_save(&mut self) -> Result<(), GuestError> {
+        Self::abort_save(self)
     }
 
     fn pause(&mut self) -> Result<(), GuestError> {
@@ -259,8 +259,8 @@ impl Vm for Guest {
         Self::track_more(self)
     }
 
-    fn knows_first_writes(&self) -> bool {
-        Self::knows_first_writes(self)
+    fn tracks_without_full_capture(&self) -> bool {
+        Self::tracks_without_full_capture(self)
     }
 
     fn capture(&mut self, offset: usize, into: &mut [u8]) {
@@ -275,12 +275,12 @@ impl Vm for Guest {
         Self::collect_dirty(self, pages, on_progress)
     }
 
-    fn look_for_dirty(
+    fn scan_dirty(
         &mut self,
         pages: &mut PageSet,
-        on_progress: &mut Meanwhile<'_>,
+        on_progress: &mut ProgressCallback<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
-        Self::look_for_dirty(self, pages, on_progress)
+        Self::scan_dirty(self, pages, on_progress)
     }
 
     fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError> {
@@ -313,20 +313,20 @@ impl Vm for Guest {
         Self::run_state(self)
     }
 
-    fn knock(&mut self) -> Result<(), GuestError> {
-        Self::knock(self)
+    fn send_probe(&mut self) -> Result<(), GuestError> {
+        Self::send_probe(self)
     }
 
-    fn answers(&mut self) -> Result<bool, GuestError> {
-        Self::answers(self)
+    fn probe_answered(&mut self) -> Result<bool, GuestError> {
+        Self::probe_answered(self)
     }
 
     fn announce(&mut self) -> Result<(), GuestError> {
         Self::announce(self)
     }
 
-    fn show_display(&mut self) {
-        Self::show_display(self);
+    fn start_vnc(&mut self) {
+        Self::start_vnc(self);
     }
 
     fn pump_events(&mut self) -> Result<(), GuestError> {
@@ -337,7 +337,7 @@ impl Vm for Guest {
         self.monitor.next_event()
     }
 
-    fn obituary(&mut self) -> GuestError {
-        Self::obituary(self)
+    fn exit_error(&mut self) -> GuestError {
+        Self::exit_error(self)
     }
 }

@@ -14,14 +14,14 @@ use crate::limits::{HOLD_HIGH_WATER_PERCENT, PACKET_MAX_BYTES};
 
 /// Output of the current epoch and of the epoch in flight.
 #[derive(Debug)]
-pub struct Hold {
+pub struct OutputBuffer {
     open: PacketLog,
     sealed: PacketLog,
     sealed_epoch: Option<u64>,
     bound_bytes: usize,
 }
 
-impl Hold {
+impl OutputBuffer {
     /// Creates a buffer for `bound_bytes` bytes, which the last packet may exceed. All memory is allocated here,
     /// because packets are also added during the checkpoint pause.
     pub fn new(bound_bytes: usize) -> Self {
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn drained(hold: &mut Hold) -> Vec<Vec<u8>> {
+    fn drained(hold: &mut OutputBuffer) -> Vec<Vec<u8>> {
         let mut seen = Vec::new();
         hold.settle_all(|log| seen.extend(log.iter().map(<[u8]>::to_vec)));
         seen
@@ -141,7 +141,7 @@ mod tests {
         /// Failed transactions must not lose, duplicate, reorder or prematurely release packets.
         #[test]
         fn outputs_leave_once_in_order_and_only_after_their_ack(steps in prop::collection::vec(step(), 0..60)) {
-            let mut hold = Hold::new(1 << 20);
+            let mut hold = OutputBuffer::new(1 << 20);
             let (mut pushed, mut released, mut sealed_upto, mut epoch) = (Vec::new(), Vec::new(), None, 0);
             for step in steps {
                 match step {
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn high_water_mark_is_reached_before_the_buffer_is_full() {
-        let mut hold = Hold::new(65_536);
+        let mut hold = OutputBuffer::new(65_536);
         hold.push(&vec![0; 33_000]);
         assert!(hold.is_above_high_water() && !hold.is_full());
         hold.push(&vec![0; 33_000]);
@@ -174,8 +174,8 @@ mod tests {
     #[test]
     fn filling_the_buffer_never_reallocates() {
         for length in [0, 1, 14, 63, 64, 65, 1514, PACKET_MAX_BYTES] {
-            let mut hold = Hold::new(65_536);
-            let memory = |hold: &Hold| [hold.open.memory(), hold.sealed.memory()];
+            let mut hold = OutputBuffer::new(65_536);
+            let memory = |hold: &OutputBuffer| [hold.open.memory(), hold.sealed.memory()];
             let before = memory(&hold);
             for epoch in 1..20 {
                 while !hold.is_full() {
@@ -196,7 +196,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "another epoch")]
     fn an_ack_for_another_epoch_releases_nothing() {
-        let mut hold = Hold::new(65_536);
+        let mut hold = OutputBuffer::new(65_536);
         hold.seal(7);
         hold.settle(8, |_| {});
     }

@@ -28,7 +28,7 @@ pub enum DialError {
     },
     /// The handshake failed.
     #[error("handshake with {address} failed")]
-    Greeting {
+    Handshake {
         /// The peer address.
         address: SocketAddr,
         /// The underlying error.
@@ -102,7 +102,7 @@ impl Dialer {
                     if outbox.send(result).is_err() {
                         return;
                     }
-                    wake.ring();
+                    wake.signal();
                 }
             })?;
         Ok(Self {
@@ -148,28 +148,30 @@ pub(super) fn dial(route: &Route, hello: &Hello) -> Dialed<Channel> {
         .map_err(|source| DialError::Connect { address, source })?;
     let failed = |source: LinkError| match source {
         LinkError::Refused(refuse) => DialError::Refused { address, refuse },
-        source => DialError::Greeting { address, source },
+        source => DialError::Handshake { address, source },
     };
     // Nagle's algorithm would add the peer's delayed-ACK timeout to every checkpoint.
     socket.set_nodelay(true).map_err(|e| failed(e.into()))?;
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     let mut opened = handshake::call(socket, &route.choice, deadline).map_err(failed)?;
     let invalid_payload = |source| DialError::Answer { address, source };
-    greet(&mut opened, hello).map_err(invalid_payload)?;
+    queue_hello(&mut opened, hello).map_err(invalid_payload)?;
     handshake_io::send(&mut opened.channel, &mut opened.outgoing, deadline).map_err(failed)?;
-    let answer = opened.receive(deadline, understand).map_err(failed)?;
+    let answer = opened
+        .receive(deadline, parse_hello_reply)
+        .map_err(failed)?;
     match answer.map_err(invalid_payload)? {
-        Answer::Welcome(welcome) => {
+        HelloReply::Welcome(welcome) => {
             opened.channel.establish().map_err(|e| failed(e.into()))?;
             Ok((Link::new(opened, Instant::now()), welcome))
         }
-        Answer::Refuse(refuse) => Err(DialError::Refused { address, refuse }),
-        Answer::Other => Err(failed(io::Error::from(io::ErrorKind::InvalidData).into())),
+        HelloReply::Refuse(refuse) => Err(DialError::Refused { address, refuse }),
+        HelloReply::Other => Err(failed(io::Error::from(io::ErrorKind::InvalidData).into())),
     }
 }
 
 /// Queues the primary's `Hello` frame.
-pub(crate) fn greet<T>(opened: &mut Opened<T>, hello: &Hello) -> Result<(), HelloError> {
+pub(crate) fn queue_hello<T>(opened: &mut Opened<T>, hello: &Hello) -> Result<(), HelloError> {
     let payload = hello.to_payload()?;
     opened.direction.encoder(&mut opened.outgoing).control(
         ControlKind::Hello,
@@ -182,7 +184,7 @@ pub(crate) fn greet<T>(opened: &mut Opened<T>, hello: &Hello) -> Result<(), Hell
 
 /// The secondary's reply to `Hello`.
 #[derive(Debug)]
-pub enum Answer {
+pub enum HelloReply {
     /// The secondary accepted the connection.
     Welcome(Welcome),
     /// The secondary refused the connection.
@@ -195,10 +197,10 @@ pub enum Answer {
 ///
 /// # Errors
 /// [`HelloError`] if the payload is invalid.
-pub fn understand(frame: Frame<'_>) -> Result<Answer, HelloError> {
+pub fn parse_hello_reply(frame: Frame<'_>) -> Result<HelloReply, HelloError> {
     Ok(match frame.header.kind {
-        FrameKind::Welcome => Answer::Welcome(Welcome::from_payload(frame.payload)?),
-        FrameKind::Refuse => Answer::Refuse(Refuse::from_payload(frame.payload)?),
-        _ => Answer::Other,
+        FrameKind::Welcome => HelloReply::Welcome(Welcome::from_payload(frame.payload)?),
+        FrameKind::Refuse => HelloReply::Refuse(Refuse::from_payload(frame.payload)?),
+        _ => HelloReply::Other,
     })
 }

@@ -20,11 +20,11 @@ use std::time::{Duration, Instant};
 
 use super::secure::{self, Key, KeyError, SecureError};
 use super::{Channel, LinkError, handshake_io};
-use crate::limits::FORGOTTEN_MAX_BYTES;
+use crate::limits::DISCARD_MAX_BYTES;
 use crate::spec::TransportChoice;
 use crate::wire::{
-    ControlKind, Direction, Frame, FrameError, FrameKind, FrameReader, Half, Outgoing, Refuse,
-    RefuseCode, session,
+    ControlKind, Frame, FrameError, FrameKind, FrameReader, Nonce, Outgoing, Refuse, RefuseCode,
+    SendState, session,
 };
 
 /// First byte of a frame: the `K` of its magic.
@@ -67,7 +67,7 @@ pub struct Opened<T> {
     pub(crate) channel: T,
     pub(crate) reader: FrameReader,
     pub(crate) outgoing: Outgoing,
-    pub(super) direction: Direction,
+    pub(super) direction: SendState,
 }
 
 impl<T> Opened<T> {
@@ -82,7 +82,7 @@ impl<T> Opened<T> {
             channel,
             reader,
             outgoing: Outgoing::new(),
-            direction: Direction::new(),
+            direction: SendState::new(),
         }
     }
 
@@ -139,13 +139,13 @@ pub fn call(
         }
     };
     let mut opened = Opened::new(channel);
-    let call = Half::random();
+    let call = Nonce::random();
     opened.send(ControlKind::Call, call.payload(), deadline)?;
     let challenge = opened.receive(deadline, |frame| {
         if frame.header.kind == FrameKind::Refuse {
             return Err(refused(frame));
         }
-        Ok(Half::from_frame(&frame, FrameKind::Challenge)?)
+        Ok(Nonce::from_frame(&frame, FrameKind::Challenge)?)
     })??;
     opened.join(session(call, challenge));
     Ok(opened)
@@ -205,13 +205,13 @@ pub fn answer(
     };
     let mut opened = Opened::new(channel);
     let call = opened
-        .receive(deadline, |frame| Half::from_frame(&frame, FrameKind::Call))
+        .receive(deadline, |frame| Nonce::from_frame(&frame, FrameKind::Call))
         .and_then(|nonce| Ok(nonce?));
     let call = match call {
         Ok(call) => call,
         Err(error) => return Err(reject(opened, error, deadline)),
     };
-    let challenge = Half::random();
+    let challenge = Nonce::random();
     opened.send(ControlKind::Challenge, challenge.payload(), deadline)?;
     opened.join(session(call, challenge));
     Ok(opened)
@@ -255,7 +255,7 @@ pub(super) fn drain(mut socket: &TcpStream, deadline: Instant) {
     let _ = socket.shutdown(std::net::Shutdown::Write);
     let (mut bytes, mut discarded) = ([0; 4096], 0);
     while let Ok(remaining) = remaining(deadline)
-        && discarded < FORGOTTEN_MAX_BYTES
+        && discarded < DISCARD_MAX_BYTES
         && socket.set_read_timeout(Some(remaining)).is_ok()
     {
         match socket.read(&mut bytes) {

@@ -1,9 +1,9 @@
-//! Link liveness. Each node sends data or a heartbeat at least every [`SIGN_OF_LIFE_EVERY`]. It closes the link after
+//! Link liveness. Each node sends data or a heartbeat at least every [`LINK_HEARTBEAT_INTERVAL`]. It closes the link after
 //! [`PEER_SILENCE`] without input. Any traffic counts, so a busy link needs no heartbeats. The caller supplies the time.
 
 use std::time::{Duration, Instant};
 
-use crate::limits::{PEER_SILENCE, SIGN_OF_LIFE_EVERY};
+use crate::limits::{LINK_HEARTBEAT_INTERVAL, PEER_SILENCE};
 
 /// Recent activity in both directions of a link.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl HeartbeatMonitor {
     pub(super) fn check(&mut self, received: u64, sent: u64, now: Instant) -> Verdict {
         // Do not count a local stall against the peer's timeout.
         let absent = now.saturating_duration_since(self.checked_at);
-        if absent > 2 * SIGN_OF_LIFE_EVERY {
+        if absent > 2 * LINK_HEARTBEAT_INTERVAL {
             self.received.at += absent;
         }
         self.checked_at = now;
@@ -81,19 +81,19 @@ impl HeartbeatMonitor {
     }
 
     /// When a check last observed data from the peer.
-    pub(super) fn heard_at(&self) -> Instant {
+    pub(super) fn last_received_at(&self) -> Instant {
         self.received.at
     }
 
     /// Whether a heartbeat is due, given the current send counter.
     pub(super) fn is_due(&mut self, sent: u64, now: Instant) -> bool {
         self.sent.note(sent, now);
-        self.sent.age(now) >= SIGN_OF_LIFE_EVERY
+        self.sent.age(now) >= LINK_HEARTBEAT_INTERVAL
     }
 
     /// The deadline for the next check.
-    pub(super) fn next_look(&self) -> Instant {
-        (self.sent.at + SIGN_OF_LIFE_EVERY).max(self.checked_at + SIGN_OF_LIFE_EVERY / 4)
+    pub(super) fn next_check(&self) -> Instant {
+        (self.sent.at + LINK_HEARTBEAT_INTERVAL).max(self.checked_at + LINK_HEARTBEAT_INTERVAL / 4)
     }
 }
 
@@ -131,8 +131,8 @@ mod tests {
             if heartbeat.check(u64::from(step), sent, now) == Verdict::Due {
                 sent += 1;
             }
-            assert!(heartbeat.next_look() > now);
-            assert!(heartbeat.next_look() <= now + SIGN_OF_LIFE_EVERY);
+            assert!(heartbeat.next_check() > now);
+            assert!(heartbeat.next_check() <= now + LINK_HEARTBEAT_INTERVAL);
         }
         // 100 steps of 50 ms. A heartbeat and the check that observes it take 300 ms.
         let expected = 5000 / 300;

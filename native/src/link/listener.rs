@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::complaints::Complaints;
 use super::handshake::{self, Opened};
+use super::log_limiter::LogLimiter;
 use super::rate_limiter::RateLimiter;
 use super::{Channel, Link, LinkError, Transport};
-use crate::limits::{COMPLAINTS_APART, HANDSHAKE_TIMEOUT};
+use crate::limits::{ERROR_LOG_INTERVAL, HANDSHAKE_TIMEOUT};
 use crate::report;
 use crate::spec::{Spec, TransportChoice};
 use crate::wake::Wake;
@@ -52,13 +52,13 @@ impl ListenError {
 
 /// A primary that has sent `Hello` and awaits the reply.
 #[derive(Debug)]
-pub struct Caller<T> {
+pub struct IncomingPeer<T> {
     opened: Opened<T>,
     /// The primary's handshake request.
     pub hello: Hello,
 }
 
-impl<T: Transport> Caller<T> {
+impl<T: Transport> IncomingPeer<T> {
     /// Wraps a connection on which `hello` was received.
     pub fn new(opened: Opened<T>, hello: Hello) -> Self {
         Self { opened, hello }
@@ -100,15 +100,15 @@ impl<T: Transport> Caller<T> {
 }
 
 /// A source of incoming connections.
-pub trait Door<T: Transport> {
+pub trait Accept<T: Transport> {
     /// Returns the next connection that awaits a reply, if any.
-    fn caller(&mut self) -> Option<Caller<T>>;
+    fn caller(&mut self) -> Option<IncomingPeer<T>>;
 }
 
 /// A thread that accepts connections.
 #[derive(Debug)]
 pub struct Listener {
-    callers: Receiver<Caller<Channel>>,
+    callers: Receiver<IncomingPeer<Channel>>,
 }
 
 impl Listener {
@@ -132,7 +132,7 @@ impl Listener {
                 choice: spec.transport.clone(),
                 outbox,
                 wake,
-                complaints: Arc::default(),
+                log_limiter: Arc::default(),
             },
         };
         thread::Builder::new()
@@ -143,8 +143,8 @@ impl Listener {
     }
 }
 
-impl Door<Channel> for Listener {
-    fn caller(&mut self) -> Option<Caller<Channel>> {
+impl Accept<Channel> for Listener {
+    fn caller(&mut self) -> Option<IncomingPeer<Channel>> {
         self.callers.try_recv().ok()
     }
 }
@@ -176,7 +176,7 @@ impl AcceptLoop {
 
     /// Waits for a connection, or until the summary of suppressed errors is due.
     fn wait(&self) -> io::Result<()> {
-        let timeout = Timespec::try_from(COMPLAINTS_APART).map_err(io::Error::other)?;
+        let timeout = Timespec::try_from(ERROR_LOG_INTERVAL).map_err(io::Error::other)?;
         let mut polled = [PollFd::new(&self.listener, PollFlags::IN)];
         match poll(&mut polled, Some(&timeout)) {
             Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
@@ -209,9 +209,9 @@ impl AcceptLoop {
 #[derive(Clone)]
 struct HandshakeHandler {
     choice: TransportChoice,
-    outbox: SyncSender<Caller<Channel>>,
+    outbox: SyncSender<IncomingPeer<Channel>>,
     wake: Wake,
-    complaints: Arc<Mutex<Complaints<&'static str>>>,
+    log_limiter: Arc<Mutex<LogLimiter<&'static str>>>,
 }
 
 impl HandshakeHandler {
@@ -220,7 +220,7 @@ impl HandshakeHandler {
             // The send fails only if the data thread has exited.
             Ok(caller) => {
                 if self.outbox.send(caller).is_ok() {
-                    self.wake.ring();
+                    self.wake.signal();
                 }
             }
             Err(error) => self.log_error(error.kind(), Some(address), &error),
@@ -229,9 +229,9 @@ impl HandshakeHandler {
 
     fn log_error(&self, kind: &'static str, address: Option<SocketAddr>, error: &LinkError) {
         let is_new = self
-            .complaints
+            .log_limiter
             .lock()
-            .is_ok_and(|mut complaints| complaints.note(kind, Instant::now()));
+            .is_ok_and(|mut log_limiter| log_limiter.note(kind, Instant::now()));
         if is_new {
             let (address, error) = (address.map(|address| address.ip()), report::chain(error));
             tracing::warn!(
@@ -245,9 +245,9 @@ impl HandshakeHandler {
 
     fn log_suppressed(&self) {
         let due = self
-            .complaints
+            .log_limiter
             .lock()
-            .map(|mut complaints| complaints.due(Instant::now()));
+            .map(|mut log_limiter| log_limiter.due(Instant::now()));
         for (kind, times) in due.unwrap_or_default() {
             tracing::warn!(
                 kind,
@@ -262,19 +262,19 @@ impl HandshakeHandler {
 pub(super) fn receive_hello(
     socket: TcpStream,
     choice: &TransportChoice,
-) -> Result<Caller<Channel>, LinkError> {
+) -> Result<IncomingPeer<Channel>, LinkError> {
     socket.set_nodelay(true)?;
     // A host that loses power sends no FIN. TCP keepalive eventually closes the stale connection.
     rustix::net::sockopt::set_socket_keepalive(socket.as_fd(), true).map_err(io::Error::from)?;
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     let mut opened = handshake::answer(socket, choice, deadline)?;
-    let hello = opened.receive(deadline, listen_to)??;
+    let hello = opened.receive(deadline, parse_hello)??;
     opened.channel.establish()?;
-    Ok(Caller::new(opened, hello))
+    Ok(IncomingPeer::new(opened, hello))
 }
 
 /// Parses a `Hello` frame.
-pub(crate) fn listen_to(frame: Frame<'_>) -> io::Result<Hello> {
+pub(crate) fn parse_hello(frame: Frame<'_>) -> io::Result<Hello> {
     if frame.header.kind == FrameKind::Hello {
         Hello::from_payload(frame.payload).map_err(io::Error::other)
     } else {

@@ -1,13 +1,13 @@
 //! The sync link: the TCP connection between the engines. The primary connects, and the secondary listens.
 
 mod channel;
-pub(crate) mod complaints;
 mod connect;
 mod dialer;
 mod handshake;
 mod handshake_io;
 mod heartbeat;
 mod listener;
+pub(crate) mod log_limiter;
 mod rate_limiter;
 pub mod secure;
 mod transport;
@@ -20,7 +20,7 @@ use self::heartbeat::{HeartbeatMonitor, Verdict};
 use crate::clock::Clock;
 use crate::limits::HEARTBEAT;
 use crate::wire::{
-    ControlKind, Direction, Encoder, Filled, FrameError, FrameReader, Outgoing, Progress, Refuse,
+    ControlKind, Encoder, Filled, FrameError, FrameReader, Outgoing, Progress, Refuse, SendState,
 };
 
 #[cfg(test)]
@@ -28,12 +28,12 @@ mod tests;
 
 pub use channel::Channel;
 #[cfg(test)]
-pub(crate) use dialer::greet;
-pub use dialer::{Answer, Dial, DialError, Dialed, Dialer, understand};
+pub(crate) use dialer::queue_hello;
+pub use dialer::{Dial, DialError, Dialed, Dialer, HelloReply, parse_hello_reply};
 pub use handshake::{HandshakeError, Opened, answer, call};
 #[cfg(test)]
-pub(crate) use listener::listen_to;
-pub use listener::{Caller, Door, ListenError, Listener};
+pub(crate) use listener::parse_hello;
+pub use listener::{Accept, IncomingPeer, ListenError, Listener};
 pub use secure::{Key, KeyError, SecureError};
 pub use transport::Transport;
 
@@ -57,7 +57,7 @@ pub enum LinkError {
     Pages(#[from] crate::wire::PagesError),
     /// The base of a delta does not match the replica.
     #[error("{base} of the replica does not match the peer's delta base; discarding the replica")]
-    ForeignBase {
+    BaseMismatch {
         /// The mismatched base.
         base: crate::wire::Committed,
     },
@@ -66,7 +66,7 @@ pub enum LinkError {
     Message(#[from] crate::wire::HelloError),
     /// The peer sent a frame that is not allowed in the current state.
     #[error("the peer sent {found:?} while {state}")]
-    Turn {
+    UnexpectedFrame {
         /// The received frame kind.
         found: crate::wire::FrameKind,
         /// The current state, as a clause that follows "while".
@@ -131,7 +131,7 @@ pub struct Link<T> {
     pub outgoing: Outgoing,
     /// Whether the peer has sent an ack on this connection, which confirms that it is alive.
     pub confirmed: bool,
-    direction: Direction,
+    direction: SendState,
     /// The write position, and when it last advanced or the queue was empty.
     progress: (Written, Instant),
     /// Number of reads that found data.
@@ -228,12 +228,12 @@ impl<T: Transport> Link<T> {
     }
 
     /// Sends a heartbeat if one is due, for callers that are too busy to read. A later operation detects any link failure.
-    pub fn say_alive(&mut self, now: Instant) {
-        self.say_at_work(now, 0, 0);
+    pub fn send_heartbeat(&mut self, now: Instant) {
+        self.send_progress_heartbeat(now, 0, 0);
     }
 
-    /// Like [`Link::say_alive`], but the heartbeat names the epoch that is being applied.
-    pub fn say_at_work(&mut self, now: Instant, generation: u64, epoch: u64) {
+    /// Like [`Link::send_heartbeat`], but the heartbeat names the epoch that is being applied.
+    pub fn send_progress_heartbeat(&mut self, now: Instant, generation: u64, epoch: u64) {
         if self.heartbeat.is_due(self.outgoing.bytes_written(), now) && !self.wants_write() {
             self.encoder()
                 .control(ControlKind::Heartbeat, generation, epoch, &[]);
@@ -249,13 +249,13 @@ impl<T: Transport> Link<T> {
     }
 
     /// When [`Link::keep_alive`] last observed data from the peer.
-    pub fn heard_at(&self) -> Instant {
-        self.heartbeat.heard_at()
+    pub fn last_received_at(&self) -> Instant {
+        self.heartbeat.last_received_at()
     }
 
     /// The deadline for the next [`Link::keep_alive`] call.
-    pub fn next_look(&self) -> Instant {
-        self.heartbeat.next_look()
+    pub fn next_check(&self) -> Instant {
+        self.heartbeat.next_check()
     }
 
     /// Blocks until all data is written, and calls `meanwhile` periodically. Fails after `timeout` without progress.

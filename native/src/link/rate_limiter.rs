@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::limits::{INTRODUCTIONS_MAX, INTRODUCTIONS_PER_SECOND};
+use crate::limits::{HANDSHAKES_MAX, HANDSHAKES_PER_SECOND};
 
 /// A handshake slot. Dropping it frees the slot.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl RateLimiter {
     pub(super) fn new(peers: impl Iterator<Item = IpAddr>, now: Instant) -> Self {
         let pool = || Pool {
             slots: Arc::new(()),
-            credit: INTRODUCTIONS_PER_SECOND,
+            credit: HANDSHAKES_PER_SECOND,
             credited_at: now,
         };
         Self {
@@ -53,9 +53,9 @@ impl Pool {
     fn acquire(&mut self, now: Instant) -> Option<Slot> {
         if now.saturating_duration_since(self.credited_at) >= Duration::from_secs(1) {
             self.credited_at = now;
-            self.credit = INTRODUCTIONS_PER_SECOND;
+            self.credit = HANDSHAKES_PER_SECOND;
         }
-        if self.credit == 0 || Arc::strong_count(&self.slots) > INTRODUCTIONS_MAX {
+        if self.credit == 0 || Arc::strong_count(&self.slots) > HANDSHAKES_MAX {
             return None;
         }
         self.credit -= 1;
@@ -75,7 +75,7 @@ mod tests {
     fn slots_are_limited_and_freed_on_drop() {
         let now = Instant::now();
         let mut rate_limiter = RateLimiter::new([PEER].into_iter(), now);
-        let mut inside: Vec<_> = (0..INTRODUCTIONS_MAX)
+        let mut inside: Vec<_> = (0..HANDSHAKES_MAX)
             .map(|_| rate_limiter.acquire(UNKNOWN, now).expect("a free slot"))
             .collect();
         assert!(rate_limiter.acquire(UNKNOWN, now).is_none());
@@ -94,7 +94,7 @@ mod tests {
         for second in 0..10 {
             let now = start + Duration::from_secs(second);
             let entered = (0..1000).filter(|_| rate_limiter.acquire(UNKNOWN, now).is_some());
-            assert_eq!(entered.count(), INTRODUCTIONS_PER_SECOND);
+            assert_eq!(entered.count(), HANDSHAKES_PER_SECOND);
             assert!(rate_limiter.acquire(PEER, now).is_some());
             assert!(rate_limiter.acquire(OTHER, now).is_some());
         }

@@ -26,7 +26,7 @@ pub enum QmpError {
     },
     /// The command timed out.
     #[error("QEMU did not answer {command} within {} ms", .waited.as_millis())]
-    Silent {
+    Timeout {
         /// The command name.
         command: &'static str,
         /// The timeout.
@@ -105,7 +105,7 @@ impl Qmp {
                 Some(Line::Greeting) => break,
                 Some(_) => {}
                 None => {
-                    return Err(QmpError::Silent {
+                    return Err(QmpError::Timeout {
                         command: "the greeting",
                         waited: timeout,
                     });
@@ -161,7 +161,7 @@ impl Qmp {
         }
         loop {
             let Some(line) = self.next_line(deadline)? else {
-                return Err(QmpError::Silent {
+                return Err(QmpError::Timeout {
                     command,
                     waited: QMP_TIMEOUT,
                 });
@@ -187,7 +187,7 @@ impl Qmp {
         let deadline = Instant::now() + QMP_TIMEOUT;
         while !self.is_running && !self.has_reply(ticket) {
             let Some(line) = self.next_line(deadline)? else {
-                return Err(QmpError::Silent {
+                return Err(QmpError::Timeout {
                     command,
                     waited: QMP_TIMEOUT,
                 });
@@ -226,7 +226,7 @@ impl Qmp {
     /// Waits for an event that matches `wanted`.
     ///
     /// # Errors
-    /// [`QmpError::Silent`] after `timeout`.
+    /// [`QmpError::Timeout`] after `timeout`.
     pub fn wait_event(
         &mut self,
         name: &'static str,
@@ -244,7 +244,7 @@ impl Qmp {
                 return Ok(event);
             }
             let Some(line) = self.next_line(deadline)? else {
-                return Err(QmpError::Silent {
+                return Err(QmpError::Timeout {
                     command: name,
                     waited: timeout,
                 });
@@ -274,7 +274,7 @@ impl Qmp {
                 Ok(count) => sent += count,
                 Err(Errno::AGAIN) => {
                     if !self.poll(PollFlags::OUT, deadline)? {
-                        return Err(QmpError::Silent {
+                        return Err(QmpError::Timeout {
                             command,
                             waited: QMP_TIMEOUT,
                         });

@@ -2,26 +2,26 @@
 
 use std::io;
 
-use super::{Engine, Ports, Provisions};
+use super::{Engine, Ports, PrimaryBuffers};
 use crate::limits::Sizes;
-use crate::wire::{Assembly, limits};
+use crate::wire::{Assembler, limits};
 
 /// Buffers for incoming transactions and for a later promotion.
-pub struct Kit {
-    pub(super) assembly: Assembly,
-    pub(super) provisions: Provisions,
+pub struct SecondaryBuffers {
+    pub(super) assembly: Assembler,
+    pub(super) primary_buffers: PrimaryBuffers,
 }
 
 /// The parameters that determine the buffer sizes.
 #[derive(Debug, Clone)]
-pub struct Measures {
+pub struct BufferSizes {
     sizes: Sizes,
     hold_bytes: usize,
     pages: usize,
     disk_bytes: Vec<u64>,
 }
 
-impl Measures {
+impl BufferSizes {
     /// For a guest with `pages` pages of RAM and disks of the given sizes.
     pub(super) fn new<P: Ports>(engine: &Engine<P>, pages: usize, disk_bytes: Vec<u64>) -> Self {
         Self {
@@ -33,28 +33,28 @@ impl Measures {
     }
 }
 
-impl Kit {
+impl SecondaryBuffers {
     /// Allocates the buffers.
     ///
     /// # Errors
     /// If allocation fails.
-    pub fn new(measures: Measures) -> io::Result<Self> {
-        let Measures {
+    pub fn new(measures: BufferSizes) -> io::Result<Self> {
+        let BufferSizes {
             sizes,
             hold_bytes,
             pages,
             disk_bytes,
         } = measures;
         let limit = limits::default_staging_bytes(pages as u64);
-        let mut assembly = Assembly::new(pages as u64, limit).with_disks(disk_bytes);
+        let mut assembly = Assembler::new(pages as u64, limit).with_disks(disk_bytes);
         // Detect a memory shortage now instead of during a checkpoint.
         assembly
             .reserve(sizes.assembly_bytes.min(limit))
             .map_err(io::Error::other)?;
-        let provisions = Provisions::new(sizes, hold_bytes, pages)?;
+        let primary_buffers = PrimaryBuffers::new(sizes, hold_bytes, pages)?;
         Ok(Self {
             assembly,
-            provisions,
+            primary_buffers,
         })
     }
 }

@@ -84,7 +84,7 @@ impl CpuLatency {
         let is_alert = self.rate.sample(checkpoints, now)?;
         if let Some(request) = &self.request {
             tracing::debug!(is_alert, "wake-up latency");
-            if let Err(error) = request.ask(if is_alert { self.max_us } else { ANY_US }) {
+            if let Err(error) = request.set(if is_alert { self.max_us } else { ANY_US }) {
                 tracing::warn!(%error, "failed to set the CPU wake-up latency");
                 self.request = None;
             }

@@ -11,12 +11,12 @@ mod admission;
 mod buffers;
 mod cpu_latency;
 pub mod host_clocks;
+pub mod ingress_buffer;
 mod ports;
 mod primary;
 mod refusals;
 pub mod replica;
 mod secondary;
-pub mod strays;
 
 use std::any::Any;
 use std::sync::mpsc::Receiver;
@@ -29,18 +29,18 @@ use crate::clock::Clock;
 use crate::control::messages::GuestState;
 use crate::control::messages::{PauseParts, PromotionTimes, Quantiles};
 use crate::control::{
-    ErrorCode, Event, EventSender, OkBody, Order, ReplyHandle, Role, State, StatusBoard,
+    ErrorCode, Event, EventSender, OkBody, PendingCommand, ReplyHandle, Role, SharedStatus, State,
 };
-use crate::disk::LostWrite;
+use crate::disk::WritebackError;
 use crate::guest::{GuestError, RunState, Start, Vm};
 use crate::limits::Sizes;
-use crate::release::Outlet;
+use crate::release::Egress;
 use crate::spec::Spec;
 
-pub use buffers::{Kit, Measures};
+pub use buffers::{BufferSizes, SecondaryBuffers};
 pub use ports::{PeerCaller, PeerLink, Ports, Ready};
-pub use primary::{Beginning, Primary, Provisions, RetainedReplica};
-pub use secondary::{Secondary, Turn};
+pub use primary::{Primary, PrimaryBuffers, PrimaryInit, RetainedReplica};
+pub use secondary::{Secondary, StepOutcome};
 
 /// An error that terminates the engine. QEMU has exited, or must be killed because its state is unknown.
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +62,7 @@ pub enum Fatal {
     Network(#[source] std::io::Error),
     /// A write that was completed to the guest could not be stored.
     #[error(transparent)]
-    Disk(#[from] LostWrite),
+    Disk(#[from] WritebackError),
 }
 
 /// What the data thread does next.
@@ -92,17 +92,17 @@ pub struct Engine<P: Ports> {
     /// Buffer sizes of the data path.
     pub sizes: Sizes,
     /// The status snapshot that the control thread serves.
-    pub board: StatusBoard,
+    pub shared_status: SharedStatus,
     /// Sends events to subscribers.
     pub events: EventSender,
     /// Commands from the supervisor.
-    pub orders: Receiver<Order>,
+    pub commands: Receiver<PendingCommand>,
     /// The guest's connection to the network.
-    pub outlet: Outlet<P::Device>,
+    pub egress: Egress<P::Device>,
     /// Opens connections to peers.
     pub dialer: P::Dialer,
     /// Accepts connections from peers.
-    pub listener: P::Door,
+    pub listener: P::Accept,
     /// Replication settings that can change at run time.
     pub tuning: Tuning,
     /// Checkpoint statistics.
@@ -110,7 +110,7 @@ pub struct Engine<P: Ports> {
     /// Timings of the last promotion.
     pub promotion: Option<PromotionTimes>,
     /// A failed guest. Freeing its memory can take seconds, so it is dropped after the failure is reported.
-    pub remains: Option<Box<dyn Any>>,
+    pub failed_guest: Option<Box<dyn Any>>,
     /// Replicas up to this generation were reported as outdated and must not be promoted.
     pub outdated_through: u64,
 }
@@ -153,13 +153,14 @@ impl<P: Ports> Engine<P> {
     /// Extends the liveness deadline before guest RAM is allocated or freed. That blocks for about 250 ms per GiB.
     pub fn handle_memory(&self) {
         let gib = self.spec.machine.ram_bytes() >> 30;
-        self.board.beat_ahead(Duration::from_secs(1 + gib as u64));
+        self.shared_status
+            .beat_ahead(Duration::from_secs(1 + gib as u64));
     }
 
     /// Publishes `role_status` and notifies subscribers if the role, state or generation changed.
-    pub fn show(&self, role_status: RoleStatus) {
+    pub fn publish_status(&self, role_status: RoleStatus) {
         let mut changed = false;
-        self.board.update(|status| {
+        self.shared_status.update(|status| {
             changed = (status.role, status.state, status.generation)
                 != (role_status.role, role_status.state, role_status.generation);
             (status.role, status.state, status.guest) =
@@ -169,7 +170,7 @@ impl<P: Ports> Engine<P> {
                 Role::Secondary => (status.encoding, status.paused_for) = (None, None),
                 Role::Primary => status.swap_generation = None,
             }
-            status.released_packets = self.outlet.released();
+            status.released_packets = self.egress.released();
             status.checkpoints = self.statistics.checkpoints();
             status.checkpoint_pages = self.statistics.pages();
             status.checkpoint_bytes = self.statistics.bytes();
@@ -194,7 +195,7 @@ impl<P: Ports> Engine<P> {
         let tuning = self.tuning.with(change)?;
         tracing::info!(?tuning, "replication settings changed");
         self.tuning = tuning;
-        self.board.update(|status| status.tuning = tuning);
+        self.shared_status.update(|status| status.tuning = tuning);
         Ok(tuning)
     }
 
@@ -207,7 +208,7 @@ impl<P: Ports> Engine<P> {
         let epoch = self.statistics.epoch_us().map(quantiles);
         let pages = self.statistics.dirty_pages().map(quantiles);
         let bytes = self.statistics.transaction_bytes().map(quantiles);
-        self.board.update(|status| {
+        self.shared_status.update(|status| {
             (status.pause_us, status.pause_parts_us) = (pause, parts);
             status.epoch_us = epoch;
             (status.dirty_pages, status.transaction_bytes) = (pages, bytes);
@@ -215,14 +216,14 @@ impl<P: Ports> Engine<P> {
     }
 
     /// Logs a recoverable error and publishes it as `last_error`.
-    pub fn complain(&self, message: String) {
+    pub fn report_error(&self, message: String) {
         let mut known = false;
-        self.board
+        self.shared_status
             .update(|status| known = status.last_error.as_ref() == Some(&message));
         // Suppress repeats. A refused peer retries four times a second.
         if !known {
             tracing::warn!("{message}");
-            self.board
+            self.shared_status
                 .update(|status| status.last_error = Some(message));
         }
     }
@@ -230,7 +231,7 @@ impl<P: Ports> Engine<P> {
     /// Number of peer connections since the engine started.
     pub fn connections(&self) -> u64 {
         let mut connections = 0;
-        self.board
+        self.shared_status
             .update(|status| connections = status.peer.connections);
         connections
     }
@@ -238,9 +239,9 @@ impl<P: Ports> Engine<P> {
     /// Publishes the peer's identity and connection state.
     pub fn publish_peer(&self, connected: bool, node: Option<&str>, engine_id: Option<Uuid>) {
         if connected {
-            self.board.note_heard(self.now());
+            self.shared_status.record_peer_activity(self.now());
         }
-        self.board.update(|status| {
+        self.shared_status.update(|status| {
             status.peer.connected = connected;
             status.peer.silent = false;
             status.peer.connections += u64::from(connected);
@@ -262,7 +263,7 @@ fn check_guest<V: Vm>(guest: &mut V, reply: ReplyHandle) -> Result<(), Fatal> {
 
 fn report_run_state(state: RunState, reply: ReplyHandle) {
     match state {
-        RunState::Sound => reply.ok(OkBody::Empty),
+        RunState::Healthy => reply.ok(OkBody::Empty),
         RunState::Broken(word) => reply.error(
             ErrorCode::GuestBroken,
             format!("QEMU stopped the guest in state {word}; see the QEMU log"),

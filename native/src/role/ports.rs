@@ -2,10 +2,10 @@
 
 use std::io;
 
-use super::{Kit, Measures};
+use super::{BufferSizes, SecondaryBuffers};
 use crate::clock::Clock;
-use crate::guest::{GuestError, Start, Successor, Trial, Vm};
-use crate::link::{Caller, Dial, Door, Link, Transport};
+use crate::guest::{GuestError, Standby, Start, TestRestore, Vm};
+use crate::link::{Accept, Dial, IncomingPeer, Link, Transport};
 use crate::release::Device;
 use crate::spec::Spec;
 use crate::wire::Fingerprint;
@@ -23,11 +23,11 @@ pub trait Ports {
     /// Opens connections to peers.
     type Dialer: Dial<Self::Transport>;
     /// Accepts connections from peers.
-    type Door: Door<Self::Transport>;
+    type Accept: Accept<Self::Transport>;
     /// A temporary QEMU for a test restore.
-    type Trial: Trial;
+    type TestRestore: TestRestore;
     /// A standby QEMU that shares the guest's RAM, for role reversal.
-    type Successor: Successor<Self::Vm, Kit>;
+    type Standby: Standby<Self::Vm, SecondaryBuffers>;
 
     /// Starts a guest with its vCPUs stopped.
     ///
@@ -35,24 +35,28 @@ pub trait Ports {
     /// If the guest fails to start. Its resources are cleaned up.
     fn start_guest(&self, spec: &Spec, how: Start) -> Result<Self::Vm, GuestError>;
 
-    /// Prepares a test restore on the RAM of `guest`. [`Ready::orders`] signals the result.
+    /// Prepares a test restore on the RAM of `guest`. [`Ready::commands`] signals the result.
     ///
     /// # Errors
     /// If the test restore cannot be started.
-    fn begin_trial(&self, spec: &Spec, guest: &Self::Vm) -> Result<Self::Trial, GuestError>;
+    fn start_test_restore(
+        &self,
+        spec: &Spec,
+        guest: &Self::Vm,
+    ) -> Result<Self::TestRestore, GuestError>;
 
     /// Starts a standby QEMU on the RAM of the running `guest` and allocates the secondary's buffers. Its fingerprint
-    /// must match `wanted`. [`Ready::orders`] signals completion.
+    /// must match `wanted`. [`Ready::commands`] signals completion.
     ///
     /// # Errors
     /// If the preparation cannot be started.
-    fn begin_successor(
+    fn start_standby(
         &self,
         spec: &Spec,
         guest: &Self::Vm,
         wanted: &Fingerprint,
-        measures: Measures,
-    ) -> Result<Self::Successor, GuestError>;
+        measures: BufferSizes,
+    ) -> Result<Self::Standby, GuestError>;
 
     /// Asks the guest agent to power the guest off. Called only if the machine has the channel.
     fn request_agent_shutdown(&self) {}
@@ -61,14 +65,14 @@ pub trait Ports {
     ///
     /// # Errors
     /// If the kernel rejects the request.
-    fn forget_addresses(&self, bridge: &str) -> io::Result<()>;
+    fn flush_bridge_fdb(&self, bridge: &str) -> io::Result<()>;
 }
 
 /// A link over the transport of `P`.
 pub type PeerLink<P> = Link<<P as Ports>::Transport>;
 
 /// An incoming connection over the transport of `P`.
-pub type PeerCaller<P> = Caller<<P as Ports>::Transport>;
+pub type PeerCaller<P> = IncomingPeer<<P as Ports>::Transport>;
 
 /// The event sources that are ready. A spurious flag is harmless, and a missed one is handled in the next iteration.
 #[expect(
@@ -82,13 +86,13 @@ pub struct Ready {
     /// The guest has output.
     pub guest: bool,
     /// Inbound packets are queued.
-    pub world: bool,
+    pub inbound: bool,
     /// A command, an incoming connection or a dial result is queued.
-    pub orders: bool,
+    pub commands: bool,
     /// QMP events are available.
-    pub news: bool,
+    pub qmp_events: bool,
     /// QEMU has exited.
-    pub death: bool,
+    pub qemu_exited: bool,
 }
 
 impl Ready {

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::host_clocks::{Arrival, HostClocks};
 use crate::control::State;
 use crate::disk::Writes;
-use crate::fault::{Fault, makes};
+use crate::fault::{Fault, is_injected};
 use crate::guest::Ram;
 use crate::guest::clock::CapturedAt;
 use crate::hold::PacketLog;
@@ -207,12 +207,12 @@ impl Replica {
             at: self.clocks.note(opening.captured_ns, arrival),
             lag: Duration::from_nanos(opening.lag_ns),
         });
-        self.ended = opening.ended && !makes(Fault::ReviveTheEnded);
+        self.ended = opening.ended && !is_injected(Fault::ResumePoweredOffGuest);
         if opening.released_epoch >= self.epoch {
             self.unreleased.clear();
         }
         for packet in transaction.packets() {
-            if !makes(Fault::KeepNoOutputs) {
+            if !is_injected(Fault::KeepNoOutputs) {
                 self.unreleased.push(packet);
             }
         }

@@ -10,7 +10,9 @@ use super::invariant::Invariant;
 use super::node::Node;
 use super::world::{NODES, World};
 use crate::control::messages::Outcome;
-use crate::control::{DemoteOutcome, Event, News, OkBody, OrderCommand, PromoteMode, State};
+use crate::control::{
+    ControlOutput, DemoteOutcome, EngineCommand, Event, OkBody, PromoteMode, State,
+};
 use crate::fault::{Fault, rarely};
 
 /// A command that awaits its reply.
@@ -18,7 +20,7 @@ use crate::fault::{Fault, rarely};
 struct Pending {
     number: u64,
     node: usize,
-    command: OrderCommand,
+    command: EngineCommand,
     since: Duration,
 }
 
@@ -33,8 +35,8 @@ struct Proof {
 }
 
 /// Builds the command that resumes the guest from the local copy.
-fn hot_promote(generation: u64, connections: Option<u64>) -> OrderCommand {
-    OrderCommand::Promote {
+fn hot_promote(generation: u64, connections: Option<u64>) -> EngineCommand {
+    EngineCommand::Promote {
         mode: PromoteMode::Hot,
         generation,
         connections,
@@ -54,7 +56,7 @@ pub(super) struct Cluster {
     /// A host that holds the only copy, stopped.
     parked: Option<usize>,
     pending: Vec<Pending>,
-    orders: u64,
+    commands: u64,
     /// The primary that has received an outdate notice from its secondary.
     outdated: Option<usize>,
     /// The guest on this host has powered itself off.
@@ -73,7 +75,7 @@ impl Cluster {
             owner: None,
             parked: None,
             pending: Vec::new(),
-            orders: 0,
+            commands: 0,
             outdated: None,
             ended: None,
             proof: None,
@@ -102,7 +104,7 @@ impl Cluster {
 
     fn forget(&mut self, node: usize) {
         let is_asked = |pending: &&Pending| {
-            pending.node == node && matches!(pending.command, OrderCommand::Outdate { .. })
+            pending.node == node && matches!(pending.command, EngineCommand::Outdate { .. })
         };
         let asked = self.pending.iter().filter(is_asked).count();
         self.pending.retain(|pending| pending.node != node);
@@ -125,12 +127,12 @@ impl Cluster {
     }
 
     /// Runs one engine step and checks the result against the oracle.
-    pub(super) fn turn(&mut self, node: usize) {
+    pub(super) fn step(&mut self, node: usize) {
         let Some(engine) = &mut self.nodes[node] else {
             return;
         };
-        if engine.turn() {
-            engine.show();
+        if engine.step() {
+            engine.publish_status();
         } else {
             // Process the engine's final events and replies.
             self.process_events(node);
@@ -140,10 +142,10 @@ impl Cluster {
     }
 
     fn process_events(&mut self, node: usize) {
-        while let Some(news) = self.nodes[node].as_ref().and_then(Node::news) {
-            match news {
-                News::Event(Event::PeerOutdated { .. }) => self.outdated = Some(node),
-                News::Event(Event::GuestEnded { generation }) => {
+        while let Some(qmp_events) = self.nodes[node].as_ref().and_then(Node::next_output) {
+            match qmp_events {
+                ControlOutput::Event(Event::PeerOutdated { .. }) => self.outdated = Some(node),
+                ControlOutput::Event(Event::GuestEnded { generation }) => {
                     self.ended = Some(node);
                     self.world
                         .trace(|| format!("n{node}: generation {generation} has ended"));
@@ -152,8 +154,8 @@ impl Cluster {
                     }
                     self.check_all_released(node);
                 }
-                News::Event(event) => self.world.trace(|| format!("n{node}: {event:?}")),
-                News::Reply(number, outcome) => self.handle_reply(number, &outcome),
+                ControlOutput::Event(event) => self.world.trace(|| format!("n{node}: {event:?}")),
+                ControlOutput::Reply(number, outcome) => self.handle_reply(number, &outcome),
             }
         }
     }
@@ -171,12 +173,12 @@ impl Cluster {
         self.world
             .trace(|| format!("n{node}: {command:?} → {outcome:?}"));
         match (command, outcome) {
-            (OrderCommand::Promote { generation, .. }, Outcome::Ok(_)) => {
+            (EngineCommand::Promote { generation, .. }, Outcome::Ok(_)) => {
                 self.begun = generation;
                 (self.parked, self.ended) = (None, None);
             }
             (
-                OrderCommand::EnterSolo {
+                EngineCommand::EnterSolo {
                     generation,
                     connections,
                 },
@@ -187,24 +189,24 @@ impl Cluster {
                 }
                 self.begun = generation;
             }
-            (OrderCommand::Outdate { .. }, Outcome::Ok(_)) => {
+            (EngineCommand::Outdate { .. }, Outcome::Ok(_)) => {
                 if let Some(proof) = &mut self.proof {
                     proof.left -= 1;
                 }
             }
-            (OrderCommand::Outdate { .. }, Outcome::Error(_)) => self.proof = None,
+            (EngineCommand::Outdate { .. }, Outcome::Error(_)) => self.proof = None,
             (
-                OrderCommand::TakeOverDisks {
+                EngineCommand::TakeOverDisks {
                     generation,
                     connections,
                 },
                 Outcome::Ok(_),
             ) => self.order(node, hot_promote(generation, connections)),
             (
-                OrderCommand::TakeOverDisks { .. } | OrderCommand::Promote { .. },
+                EngineCommand::TakeOverDisks { .. } | EngineCommand::Promote { .. },
                 Outcome::Error(_),
             ) => self.owner = None,
-            (OrderCommand::Demote { timeout_ms, .. }, Outcome::Ok(OkBody::Demoted(outcome))) => {
+            (EngineCommand::Demote { timeout_ms, .. }, Outcome::Ok(OkBody::Demoted(outcome))) => {
                 let is_late = self.world.elapsed() >= since + Duration::from_millis(timeout_ms);
                 let is_only_copy = self.outdated == Some(node) && self.ended != Some(node);
                 if *outcome == DemoteOutcome::Discarded && is_only_copy && !is_late {
@@ -218,7 +220,7 @@ impl Cluster {
                 }
                 self.parked = (*outcome == DemoteOutcome::Parked).then_some(node);
             }
-            (OrderCommand::EnterSolo { .. }, Outcome::Error(_)) => {
+            (EngineCommand::EnterSolo { .. }, Outcome::Error(_)) => {
                 if let Some(timeline) = self.timeline(node) {
                     self.world.oracle.borrow_mut().refused_solo(timeline);
                 }
@@ -227,17 +229,17 @@ impl Cluster {
         }
     }
 
-    fn order(&mut self, node: usize, command: OrderCommand) {
+    fn order(&mut self, node: usize, command: EngineCommand) {
         if let Some(engine) = &self.nodes[node] {
-            self.orders += 1;
+            self.commands += 1;
             self.world.trace(|| format!("n{node} ← {command:?}"));
             self.pending.push(Pending {
-                number: self.orders,
+                number: self.commands,
                 node,
                 command,
                 since: self.world.elapsed(),
             });
-            engine.order(self.orders, command);
+            engine.order(self.commands, command);
         }
     }
 
@@ -249,12 +251,12 @@ impl Cluster {
         let generation = given.unwrap_or(self.generation + 1);
         self.generation = self.generation.max(generation);
         self.owner = Some(node);
-        let command = OrderCommand::Promote {
+        let command = EngineCommand::Promote {
             mode,
             generation,
             connections: None,
         };
-        let disks_first = OrderCommand::TakeOverDisks {
+        let disks_first = EngineCommand::TakeOverDisks {
             generation,
             connections: None,
         };
@@ -276,7 +278,7 @@ impl Cluster {
                 pending.node == *node
                     && matches!(
                         pending.command,
-                        OrderCommand::TakeOverDisks { .. } | OrderCommand::Promote { .. }
+                        EngineCommand::TakeOverDisks { .. } | EngineCommand::Promote { .. }
                     )
             };
             self.state(*node) == Some(State::HandedOver) && !self.pending.iter().any(is_promoted)
@@ -304,7 +306,7 @@ impl Cluster {
     pub(super) fn hand_over(&mut self, node: usize, timeout_ms: u64, reverses_roles: bool) {
         let swap_generation = reverses_roles.then_some(self.generation + 1);
         self.generation = self.generation.max(swap_generation.unwrap_or(0));
-        let command = OrderCommand::Demote {
+        let command = EngineCommand::Demote {
             timeout_ms,
             swap_generation,
         };
@@ -328,7 +330,7 @@ impl Cluster {
     }
 
     fn is_demoting(&self) -> bool {
-        let is_demote = |pending: &Pending| matches!(pending.command, OrderCommand::Demote { .. });
+        let is_demote = |pending: &Pending| matches!(pending.command, EngineCommand::Demote { .. });
         self.pending.len() == 1 && self.pending.iter().all(is_demote)
     }
 
@@ -348,7 +350,7 @@ impl Cluster {
         }
         match self.owner {
             Some(owner) if self.state(owner) == Some(State::Ended) => {
-                self.order(owner, OrderCommand::Stop);
+                self.order(owner, EngineCommand::Stop);
             }
             Some(owner) if self.state(owner) == Some(State::Frozen) && self.world.one_in(3) => {
                 self.run_unprotected(owner);
@@ -356,7 +358,7 @@ impl Cluster {
             // Simulate a slow supervisor that acts on a possibly stale outdate notice.
             Some(owner)
                 if self.has_outdate_notice()
-                    && self.world.one_in(rarely(6, Fault::OldFarewell, 60)) =>
+                    && self.world.one_in(rarely(6, Fault::StaleOutdateNotice, 60)) =>
             {
                 self.outdated = None;
                 self.enter_solo(owner, self.generation + 1, None);
@@ -405,7 +407,7 @@ impl Cluster {
         });
         let through = self.begun;
         for node in others {
-            self.order(node, OrderCommand::Outdate { through });
+            self.order(node, EngineCommand::Outdate { through });
         }
     }
 
@@ -437,7 +439,7 @@ impl Cluster {
         }
         let up: Vec<usize> = (0..self.world.nodes)
             .filter(|&node| self.state(node) == Some(State::Empty))
-            .filter(|&node| self.world.copies[node].borrow().is_whole)
+            .filter(|&node| self.world.copies[node].borrow().is_consistent)
             .collect();
         if !up.is_empty() {
             let node = up[self.world.below(up.len())];
@@ -461,7 +463,7 @@ impl Cluster {
         if let Some(timeline) = self.timeline(node) {
             self.world.oracle.borrow_mut().offer_solo(timeline);
         }
-        let command = OrderCommand::EnterSolo {
+        let command = EngineCommand::EnterSolo {
             generation,
             connections,
         };

@@ -32,12 +32,12 @@ fn detects_release_before_ack() {
 
 #[test]
 fn detects_missing_dirty_bits() {
-    assert_detected(Fault::ForgetMarks, &[Disk]);
+    assert_detected(Fault::SkipDirtyBitmap, &[Disk]);
 }
 
 #[test]
 fn detects_bitmap_cleared_without_peer() {
-    assert_detected(Fault::AgreeWithNobody, &[Disk]);
+    assert_detected(Fault::ClearBitmapWithoutPeer, &[Disk]);
 }
 
 #[test]
@@ -67,36 +67,36 @@ fn detects_stale_delta_base() {
 
 #[test]
 fn detects_pages_lost_with_failed_checkpoint() {
-    assert_detected(Fault::ForgetOwedPages, &[NoPageLost]);
+    assert_detected(Fault::DropPendingPages, &[NoPageLost]);
 }
 
 #[test]
 fn detects_resume_after_permanent_stop() {
     // Another host already owns the disks.
     assert_detected(
-        Fault::RunOnAlthoughHalted,
+        Fault::ResumeAfterHalt,
         &[NoSplitBrain, NoOutputLost, Soundness],
     );
 }
 
 #[test]
 fn detects_only_copy_killed_by_failed_checkpoint() {
-    assert_detected(Fault::EndTheOnlyCopy, &[Soundness]);
+    assert_detected(Fault::KillOnFailedCheckpoint, &[Soundness]);
 }
 
 #[test]
 fn detects_only_copy_killed_by_full_disk() {
-    assert_detected(Fault::EndWithTheStore, &[Soundness]);
+    assert_detected(Fault::KillOnDiskError, &[Soundness]);
 }
 
 #[test]
 fn detects_initial_sync_of_powered_off_guest() {
-    assert_detected(Fault::CopyTheEnded, &[Soundness]);
+    assert_detected(Fault::SyncPoweredOffGuest, &[Soundness]);
 }
 
 #[test]
 fn detects_resume_of_powered_off_guest() {
-    assert_detected(Fault::ReviveTheEnded, &[NoSplitBrain]);
+    assert_detected(Fault::ResumePoweredOffGuest, &[NoSplitBrain]);
 }
 
 #[test]
@@ -106,20 +106,20 @@ fn detects_promotion_of_incomplete_replica() {
 
 #[test]
 fn detects_stale_outdate_notice() {
-    assert_detected(Fault::OldFarewell, &[OutputCommit, NoSplitBrain]);
+    assert_detected(Fault::StaleOutdateNotice, &[OutputCommit, NoSplitBrain]);
 }
 
 #[test]
 fn detects_early_resume_after_new_connection() {
     assert_detected(
-        Fault::OldTakeover,
+        Fault::StaleEarlyResume,
         &[NoSplitBrain, Soundness, OutputCommit, Progress],
     );
 }
 
 #[test]
 fn detects_second_replica_while_frozen() {
-    assert_detected(Fault::CallOthers, &[OutputCommit, NoSplitBrain]);
+    assert_detected(Fault::DialOtherPeers, &[OutputCommit, NoSplitBrain]);
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn detects_output_left_after_final_checkpoint() {
 
 #[test]
 fn detects_undrained_socket_during_scan() {
-    assert_detected(Fault::NoDrainWhileLooking, &[NoOutputLost, Progress]);
+    assert_detected(Fault::NoDrainDuringScan, &[NoOutputLost, Progress]);
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn detects_stale_base_after_batched_send() {
 #[test]
 fn detects_capture_of_running_guest() {
     assert_detected(
-        Fault::SendAlthoughItRanOn,
+        Fault::SendUnpausedCapture,
         &[AtomicCheckpoint, NoPageLost, OutputCommit],
     );
 }
@@ -197,5 +197,5 @@ fn detects_release_before_write_back() {
 #[test]
 fn detects_unacknowledged_output_after_role_reversal() {
     // Writes to the shared disk expose the fault first.
-    assert_detected(Fault::ForgetKeeper, &[Disk, OutputCommit]);
+    assert_detected(Fault::IgnoreSourceReplica, &[Disk, OutputCommit]);
 }

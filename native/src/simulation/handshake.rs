@@ -9,8 +9,8 @@ use super::network::SimulatedTransport;
 use super::world::{VirtualClock, World};
 use crate::clock::Clock;
 use crate::limits::{HANDSHAKE_TIMEOUT, REDIAL_PAUSE};
-use crate::link::{Answer, Caller, Dial, DialError, Dialed, Door, Link, LinkError};
-use crate::link::{Opened, greet, listen_to, understand};
+use crate::link::{Accept, Dial, DialError, Dialed, HelloReply, IncomingPeer, Link, LinkError};
+use crate::link::{Opened, parse_hello, parse_hello_reply, queue_hello};
 use crate::wire::{Filled, FrameReader, Hello};
 
 /// A placeholder for error messages. It does not identify a node.
@@ -21,7 +21,7 @@ const READER_BYTES: usize = 256 << 10;
 /// Returns a connection in its state after the two session setup frames.
 fn opened(world: &Rc<World>, connection: usize, writes: usize) -> Opened<SimulatedTransport> {
     let transport = SimulatedTransport::new(world, connection, writes);
-    let reader = FrameReader::with_room(READER_BYTES);
+    let reader = FrameReader::with_capacity(READER_BYTES);
     let mut opened = Opened::with_reader(transport, reader);
     opened.join(connection as u64 + 1);
     opened
@@ -69,9 +69,9 @@ impl SimulatedDialer {
     }
 
     /// Advances the handshake. Returns `None` while it is incomplete.
-    fn advance(&self, handshake: &mut Handshake) -> Option<Result<Answer, DialError>> {
+    fn advance(&self, handshake: &mut Handshake) -> Option<Result<HelloReply, DialError>> {
         let address = ADDRESS;
-        let failed = |source: LinkError| Some(Err(DialError::Greeting { address, source }));
+        let failed = |source: LinkError| Some(Err(DialError::Handshake { address, source }));
         let Opened {
             channel,
             reader,
@@ -92,9 +92,9 @@ impl SimulatedDialer {
             Err(error) => return failed(error.into()),
         };
         match reader.next() {
-            Ok(Some(frame)) => {
-                Some(understand(frame).map_err(|source| DialError::Answer { address, source }))
-            }
+            Ok(Some(frame)) => Some(
+                parse_hello_reply(frame).map_err(|source| DialError::Answer { address, source }),
+            ),
             Err(error) => failed(error.into()),
             Ok(None) if filled == Filled::Eof => failed(LinkError::Closed),
             Ok(None) if self.world.elapsed() >= handshake.until => {
@@ -123,7 +123,7 @@ impl Dial<SimulatedTransport> for SimulatedDialer {
         }
         let connection = self.world.network.borrow_mut().connect(peer);
         let mut opened = opened(&self.world, connection, 0);
-        greet(&mut opened, &hello).expect("encode Hello");
+        queue_hello(&mut opened, &hello).expect("encode Hello");
         self.attempt = Attempt::Handshake(Box::new(Handshake {
             opened,
             until: self.world.elapsed() + HANDSHAKE_TIMEOUT,
@@ -143,16 +143,16 @@ impl Dial<SimulatedTransport> for SimulatedDialer {
                     self.attempt = Attempt::Handshake(handshake);
                     None
                 }
-                Some(Ok(Answer::Welcome(welcome))) => {
+                Some(Ok(HelloReply::Welcome(welcome))) => {
                     let now = VirtualClock(Rc::clone(&self.world)).now();
                     Some(Ok((Link::new(handshake.opened, now), welcome)))
                 }
-                Some(Ok(Answer::Refuse(refuse))) => {
+                Some(Ok(HelloReply::Refuse(refuse))) => {
                     let address = ADDRESS;
                     self.fail(DialError::Refused { address, refuse }, Duration::ZERO);
                     None
                 }
-                Some(Ok(Answer::Other)) => {
+                Some(Ok(HelloReply::Other)) => {
                     let error = Self::connect_error(io::ErrorKind::InvalidData);
                     self.fail(error, Duration::ZERO);
                     None
@@ -198,7 +198,7 @@ impl SimulatedListener {
             Err(error) => return Some(Err(error)),
         };
         match reader.next() {
-            Ok(Some(frame)) => Some(listen_to(frame)),
+            Ok(Some(frame)) => Some(parse_hello(frame)),
             Err(error) => Some(Err(io::Error::other(error))),
             Ok(None) if filled == Filled::Eof || self.world.elapsed() >= client.until => {
                 Some(Err(io::ErrorKind::UnexpectedEof.into()))
@@ -208,8 +208,8 @@ impl SimulatedListener {
     }
 }
 
-impl Door<SimulatedTransport> for SimulatedListener {
-    fn caller(&mut self) -> Option<Caller<SimulatedTransport>> {
+impl Accept<SimulatedTransport> for SimulatedListener {
+    fn caller(&mut self) -> Option<IncomingPeer<SimulatedTransport>> {
         let called = std::mem::take(&mut self.world.network.borrow_mut().backlog[self.node]);
         for connection in called {
             self.clients.push(PendingClient {
@@ -225,7 +225,7 @@ impl Door<SimulatedTransport> for SimulatedListener {
                     self.clients.insert(at, client);
                     at += 1;
                 }
-                Some(Ok(hello)) => return Some(Caller::new(client.opened, hello)),
+                Some(Ok(hello)) => return Some(IncomingPeer::new(client.opened, hello)),
                 Some(Err(_)) => {}
             }
         }

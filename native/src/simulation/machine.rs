@@ -44,7 +44,7 @@ pub(super) struct Machine {
     /// Logical time of the last packet that the engine has read.
     taken: u64,
     pub(super) inputs: VecDeque<Vec<u8>>,
-    news: VecDeque<GuestEvent>,
+    qmp_events: VecDeque<GuestEvent>,
     saved: Vec<u8>,
     is_incoming: bool,
     /// The incoming device state is loaded.
@@ -69,7 +69,11 @@ pub(super) struct Machine {
 
 /// Inverse probability of a power-off. Faults that need a power-off make it more likely.
 fn power_off_interval() -> usize {
-    rarely(rarely(6, Fault::ReviveTheEnded, 1), Fault::CopyTheEnded, 1)
+    rarely(
+        rarely(6, Fault::ResumePoweredOffGuest, 1),
+        Fault::SyncPoweredOffGuest,
+        1,
+    )
 }
 
 impl Machine {
@@ -90,7 +94,7 @@ impl Machine {
             outputs: VecDeque::new(),
             taken: 0,
             inputs: VecDeque::new(),
-            news: VecDeque::new(),
+            qmp_events: VecDeque::new(),
             saved: Vec::new(),
             is_incoming: start == Start::Incoming,
             is_loaded: false,
@@ -136,9 +140,9 @@ impl Machine {
                 world.trace(|| format!("guest {:?} powers itself off", self.at));
                 self.running = false;
                 self.ended = true;
-                self.news.push_back(GuestEvent::PoweredOff);
+                self.qmp_events.push_back(GuestEvent::PoweredOff);
             }
-            _ => self.news.push_back(GuestEvent::Reset),
+            _ => self.qmp_events.push_back(GuestEvent::Reset),
         }
     }
 

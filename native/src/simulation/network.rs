@@ -9,7 +9,7 @@ use fastrand::Rng;
 
 use super::tampering::Tampering;
 use super::world::{NODES, World};
-use crate::fault::{Fault, makes, rarely};
+use crate::fault::{Fault, is_injected, rarely};
 use crate::link::Transport;
 
 /// Bytes recorded per direction for replay into a later connection.
@@ -316,7 +316,7 @@ impl Drop for SimulatedTransport {
     fn drop(&mut self) {
         let network = &mut *self.world.network.borrow_mut();
         let connection = &mut network.connections[self.connection];
-        if makes(Fault::DeliverAtTheEnd) && !connection.broken {
+        if is_injected(Fault::DeliverAtTheEnd) && !connection.broken {
             let write_buffer = self.write_buffer.take().unwrap_or_default();
             connection.pipes[self.writes].in_flight.extend(write_buffer);
         }

@@ -16,14 +16,20 @@ use super::oracle::ReplicaReport;
 use super::world::{VirtualClock, World};
 use crate::alive::Alive;
 use crate::checkpoint::Statistics;
-use crate::control::{Desk, News, Order, OrderCommand, Role as ShownRole, State, StatusBoard};
+use crate::control::{
+    ControlOutput, EngineCommand, MockControl, PendingCommand, Role as ShownRole, SharedStatus,
+    State,
+};
 use crate::fault::{Fault, rarely};
 use crate::guest::accel::Accel;
 use crate::guest::dirty::choice::Kind;
 use crate::guest::{GuestError, Platform, Start};
 use crate::limits::Sizes;
-use crate::release::{Device, Outlet};
-use crate::role::{Engine, Fatal, Kit, Measures, Next, Ports, Primary, Ready, Secondary, Turn};
+use crate::release::{Device, Egress};
+use crate::role::{
+    BufferSizes, Engine, Fatal, Next, Ports, Primary, Ready, Secondary, SecondaryBuffers,
+    StepOutcome,
+};
 use crate::run::first_status;
 use crate::spec::{Peer, Spec};
 use crate::wire::Fingerprint;
@@ -40,15 +46,15 @@ impl Ports for Simulated {
     type Device = SimulatedDevice;
     type Transport = SimulatedTransport;
     type Dialer = SimulatedDialer;
-    type Door = SimulatedListener;
-    type Trial = SimulatedTestRestore;
-    type Successor = SimulatedStandby;
+    type Accept = SimulatedListener;
+    type TestRestore = SimulatedTestRestore;
+    type Standby = SimulatedStandby;
 
     fn start_guest(&self, _: &Spec, how: Start) -> Result<SimulatedVm, GuestError> {
         Ok(SimulatedVm::start(&self.world, self.node, how))
     }
 
-    fn begin_trial(
+    fn start_test_restore(
         &self,
         _: &Spec,
         guest: &SimulatedVm,
@@ -56,18 +62,19 @@ impl Ports for Simulated {
         Ok(SimulatedTestRestore::new(guest))
     }
 
-    fn begin_successor(
+    fn start_standby(
         &self,
         _: &Spec,
         guest: &SimulatedVm,
         _: &Fingerprint,
-        measures: Measures,
+        measures: BufferSizes,
     ) -> Result<SimulatedStandby, GuestError> {
-        let kit = Kit::new(measures).expect("allocate the secondary's buffers");
-        Ok(SimulatedStandby::new(guest, kit))
+        let secondary_buffers =
+            SecondaryBuffers::new(measures).expect("allocate the secondary's buffers");
+        Ok(SimulatedStandby::new(guest, secondary_buffers))
     }
 
-    fn forget_addresses(&self, _: &str) -> io::Result<()> {
+    fn flush_bridge_fdb(&self, _: &str) -> io::Result<()> {
         Ok(())
     }
 }
@@ -111,10 +118,10 @@ pub(super) struct Node {
     world: Rc<World>,
     engine: Engine<Simulated>,
     role: Option<Role>,
-    orders: Sender<Order>,
+    commands: Sender<PendingCommand>,
     /// Number of commands that the engine has not read yet.
     pending_commands: Cell<usize>,
-    desk: Desk,
+    mock_control: MockControl,
 }
 
 fn spec(node: usize, nodes: usize) -> Spec {
@@ -159,9 +166,10 @@ impl Node {
             (hold, [4, 16, 64][rng.usize(0..3)])
         });
         spec.limits.hold_bytes = hold_bytes;
-        let desk = Desk::new();
-        let (orders, inbox) = channel();
-        let board = StatusBoard::new(first_status(&spec, id, &platform, 1), Alive::default());
+        let mock_control = MockControl::new();
+        let (commands, inbox) = channel();
+        let shared_status =
+            SharedStatus::new(first_status(&spec, id, &platform, 1), Alive::default());
         let engine = Engine {
             tuning: spec.tuning,
             spec,
@@ -172,14 +180,14 @@ impl Node {
             sizes: Sizes {
                 staging_pages,
                 device_state_bytes: 8192,
-                shadow_pages: 16,
-                baseline_chunk_pages: 3,
+                delta_cache_pages: 16,
+                initial_sync_chunk_pages: 3,
                 assembly_bytes: 1 << 12,
             },
-            board,
-            events: desk.events(),
-            orders: inbox,
-            outlet: Outlet::new(SimulatedDevice {
+            shared_status,
+            events: mock_control.events(),
+            commands: inbox,
+            egress: Egress::new(SimulatedDevice {
                 world: Rc::clone(world),
                 node: number,
             }),
@@ -187,7 +195,7 @@ impl Node {
             listener: SimulatedListener::new(world, number),
             statistics: Statistics::new(),
             promotion: None,
-            remains: None,
+            failed_guest: None,
             outdated_through: 0,
         };
         let secondary = Secondary::start(&engine, None).expect("a simulated guest starts");
@@ -196,9 +204,9 @@ impl Node {
             world: Rc::clone(world),
             engine,
             role: Some(Role::Secondary(Box::new(secondary))),
-            orders,
+            commands,
             pending_commands: Cell::new(0),
-            desk,
+            mock_control,
         }
     }
 
@@ -206,7 +214,7 @@ impl Node {
     pub(super) fn connections_if_alone(&self) -> Option<u64> {
         let mut connected = false;
         self.engine
-            .board
+            .shared_status
             .update(|status| connected = status.peer.connected);
         (!connected).then(|| self.engine.connections())
     }
@@ -217,19 +225,19 @@ impl Node {
     }
 
     /// Runs one engine step. Returns false if the engine has exited.
-    pub(super) fn turn(&mut self) -> bool {
+    pub(super) fn step(&mut self) -> bool {
         let Some(role) = self.role.take() else {
             return false;
         };
         let ready = self.ready(&role);
         let next = match role {
-            Role::Secondary(secondary) => match secondary.turn(&mut self.engine, ready) {
-                Ok(Turn::Stay(secondary)) => {
+            Role::Secondary(secondary) => match secondary.step(&mut self.engine, ready) {
+                Ok(StepOutcome::Stay(secondary)) => {
                     self.role = Some(Role::Secondary(secondary));
                     self.check_bases();
                     None
                 }
-                Ok(Turn::Leave(next)) => Some(next),
+                Ok(StepOutcome::Leave(next)) => Some(next),
                 Err(error) => {
                     self.world.trace(|| format!("n{}: {error}", self.number));
                     return false;
@@ -260,7 +268,7 @@ impl Node {
                 self.role = Some(Role::Primary(primary));
             }
             Some(Next::Replica(left)) => {
-                let secondary = Secondary::keep(&self.engine, *left);
+                let secondary = Secondary::from_retained(&self.engine, *left);
                 self.role = Some(Role::Secondary(Box::new(secondary)));
             }
             Some(Next::Secondary(caller)) => {
@@ -274,7 +282,7 @@ impl Node {
 
     /// Reports a delta base mismatch. The secondary rejects such a delta, but the primary must never send one.
     fn check_bases(&self) {
-        let error = self.engine.board.snapshot().last_error;
+        let error = self.engine.shared_status.snapshot().last_error;
         if let Some(message) =
             error.filter(|error| error.contains("does not match the peer's delta base"))
         {
@@ -291,7 +299,7 @@ impl Node {
         let (was_building, was_over) = (primary.builds_replica(), primary.is_over());
         let began = self.engine.now();
         let due = primary.next_deadline(began);
-        let outcome = primary.turn(&mut self.engine, ready);
+        let outcome = primary.step(&mut self.engine, ready);
         let still_due = primary.next_deadline(self.engine.now());
         let (_, state) = primary.state();
         let mut oracle = self.world.oracle.borrow_mut();
@@ -343,33 +351,33 @@ impl Node {
         if matches!(role, Role::Secondary(_)) && self.world.one_in(2) {
             self.pending_commands.set(0);
             return Ready {
-                orders: true,
-                death: is_dead,
+                commands: true,
+                qemu_exited: is_dead,
                 ..Ready::default()
             };
         }
         let is_forwarding = matches!(role, Role::Primary(primary) if primary.is_forwarding());
         let is_primary = matches!(role, Role::Primary(_));
-        let orders = if is_forwarding {
+        let commands = if is_forwarding {
             self.pending_commands.get() > 0
         } else {
             is_primary && usually(&self.world)
         };
-        if orders {
+        if commands {
             self.pending_commands.set(0);
         }
         Ready {
             link: usually(&self.world),
             guest: usually(&self.world),
-            world: usually(&self.world),
-            orders,
-            news: true,
-            death: is_primary && is_dead,
+            inbound: usually(&self.world),
+            commands,
+            qmp_events: true,
+            qemu_exited: is_primary && is_dead,
         }
     }
 
     /// Reports this node's replica to the oracle.
-    pub(super) fn show(&self) {
+    pub(super) fn publish_status(&self) {
         let mut oracle = self.world.oracle.borrow_mut();
         let Some(Role::Secondary(secondary)) = &self.role else {
             return oracle.clear_replica(self.number);
@@ -394,15 +402,15 @@ impl Node {
         );
     }
 
-    pub(super) fn order(&self, number: u64, command: OrderCommand) {
-        let order = self.desk.order(number, command);
+    pub(super) fn order(&self, number: u64, command: EngineCommand) {
+        let order = self.mock_control.order(number, command);
         self.pending_commands.set(self.pending_commands.get() + 1);
         // The engine's end of the channel lives as long as the node.
-        let _ = self.orders.send(order);
+        let _ = self.commands.send(order);
     }
 
-    pub(super) fn news(&self) -> Option<News> {
-        self.desk.news()
+    pub(super) fn next_output(&self) -> Option<ControlOutput> {
+        self.mock_control.next_output()
     }
 
     /// The role and state that the engine reports.
@@ -421,7 +429,7 @@ impl Node {
 
     /// The generation agreed for role reversal, if any.
     pub(super) fn swap_generation(&self) -> Option<u64> {
-        self.engine.board.snapshot().swap_generation
+        self.engine.shared_status.snapshot().swap_generation
     }
 
     /// Generation of the replica, if there is a complete one.

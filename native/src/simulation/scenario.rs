@@ -11,7 +11,7 @@ use super::tally::Tally;
 use super::tampering::Tampering;
 use super::world::{NODES, World};
 use crate::control::State;
-use crate::limits::TRIALS_APART;
+use crate::limits::TEST_RESTORE_BACKOFF;
 
 /// Random steps before all faults are repaired.
 const STEPS: usize = 260;
@@ -98,7 +98,7 @@ impl Scenario {
         let world = Rc::clone(&self.world);
         world.pass(Duration::from_micros(20));
         match world.below(20) {
-            0..=6 => self.cluster.turn(world.below(world.nodes)),
+            0..=6 => self.cluster.step(world.below(world.nodes)),
             7..=10 => self.deliver(),
             11..=13 => self.run_guests(),
             14 => self.send_inputs(),
@@ -115,12 +115,12 @@ impl Scenario {
         self.run_guests();
         self.world.network.borrow_mut().deliver_all();
         for node in 0..self.world.nodes {
-            self.cluster.turn(node);
+            self.cluster.step(node);
             self.tamper();
         }
         self.world.network.borrow_mut().deliver_all();
         for node in (0..self.world.nodes).rev() {
-            self.cluster.turn(node);
+            self.cluster.step(node);
             self.tamper();
         }
         self.world.pass(Duration::from_millis(2));
@@ -132,7 +132,7 @@ impl Scenario {
         }
         if self.world.fault_free.get() && self.world.one_in(100) {
             // Advance through the retry delay that follows a failed test restore.
-            self.world.pass(TRIALS_APART / 8);
+            self.world.pass(TEST_RESTORE_BACKOFF / 8);
         }
         if self.world.one_in(4) {
             self.cluster.recover();

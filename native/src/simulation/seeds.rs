@@ -9,7 +9,7 @@ use std::thread;
 use super::invariant::{Invariant, Violation};
 use super::scenario::run;
 use super::tally::Tally;
-use crate::fault::{Fault, MADE};
+use crate::fault::{Fault, INJECTED};
 
 /// The default seed range.
 const SEEDS: Range<u64> = 0..10_000;
@@ -41,7 +41,7 @@ pub(super) fn first_violation(
     thread::scope(|scope| {
         for _ in 0..workers {
             scope.spawn(|| {
-                MADE.set(fault);
+                INJECTED.set(fault);
                 let mut sum = Tally::default();
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);

@@ -170,17 +170,17 @@ fn again(bytes: &mut Vec<u8>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::{ControlKind, Direction, FrameReader, Opening, Outgoing, Progress};
+    use crate::wire::{ControlKind, FrameReader, Outgoing, Progress, SendState, TransactionHeader};
 
     /// Encodes three control frames and one transaction for `session`.
     fn connection(session: u64) -> Vec<u8> {
-        let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
+        let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
         direction.join(session);
         let mut encoder = direction.encoder(&mut outgoing);
         for number in 0..3 {
             encoder.control(ControlKind::Input, 1, number, &[7; 90]);
         }
-        encoder.begin(1, 9, &Opening::default());
+        encoder.begin(1, 9, &TransactionHeader::default());
         encoder.device_state(&[5; 300], 0..300, None);
         encoder.commit();
         let mut wire = Vec::new();

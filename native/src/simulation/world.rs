@@ -55,7 +55,7 @@ impl World {
             stores: RefCell::new(EMPTY_DISKS),
             copies: Default::default(),
             // Most clusters have two nodes.
-            nodes: if rarely(seed % 4 == 3, Fault::CallOthers, true) {
+            nodes: if rarely(seed % 4 == 3, Fault::DialOtherPeers, true) {
                 3
             } else {
                 2

@@ -19,7 +19,7 @@ use netlink_sys::{Socket, SocketAddr};
 ///
 /// # Errors
 /// `ENODEV` if the interface does not exist, `EOPNOTSUPP` if it is not a bridge, `EPERM` without `CAP_NET_ADMIN`.
-pub fn forget_addresses(bridge: &str) -> io::Result<()> {
+pub fn flush_bridge_fdb(bridge: &str) -> io::Result<()> {
     let socket = {
         let mut socket = Socket::new(NETLINK_ROUTE)?;
         socket.bind_auto()?;
@@ -42,14 +42,14 @@ pub fn forget_addresses(bridge: &str) -> io::Result<()> {
     message.serialize(&mut buffer);
     socket.send(&buffer, 0)?;
     let (answer, _) = socket.recv_from_full()?;
-    understand(&answer)
+    parse_ack(&answer)
 }
 
 /// Parses a netlink acknowledgement.
 ///
 /// # Errors
 /// The kernel's error, or `InvalidData` if the message is not an acknowledgement.
-pub fn understand(answer: &[u8]) -> io::Result<()> {
+pub fn parse_ack(answer: &[u8]) -> io::Result<()> {
     let answer = NetlinkMessage::<RouteNetlinkMessage>::deserialize(answer)
         .map_err(|error| io::Error::other(error.to_string()))?;
     match answer.payload {

@@ -1,5 +1,6 @@
 //! The only place with `unsafe` and ioctls: each file wraps one kernel interface in a safe type.
 
+pub mod affinity;
 pub mod bridge;
 pub mod clock_page;
 pub mod descriptor;
@@ -9,7 +10,6 @@ pub mod memory;
 #[cfg(test)]
 pub mod page_cache;
 pub mod pagemap;
-pub mod placement;
 pub mod process;
 pub mod userfault;
 pub mod wake_latency;

@@ -19,9 +19,9 @@ const EVENT_PAGEFAULT: u8 = 0x12;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
     /// The kernel unprotects the page and the write proceeds. [`super::pagemap`] reports the page as dirty.
-    Noted,
+    Async,
     /// The write blocks until the fault handler unprotects the page or wakes the thread.
-    Reported,
+    Sync,
 }
 
 #[repr(C)]
@@ -94,8 +94,8 @@ impl Userfault {
         let features = FEATURE_WP_HUGETLBFS_SHMEM
             | FEATURE_WP_UNPOPULATED
             | match mode {
-                Mode::Noted => FEATURE_WP_ASYNC,
-                Mode::Reported => 0,
+                Mode::Async => FEATURE_WP_ASYNC,
+                Mode::Sync => 0,
             };
         let mut api = Api {
             version: UFFD_API,
@@ -128,7 +128,7 @@ impl Userfault {
         Ok(())
     }
 
-    /// Unprotects and unregisters a range. Threads blocked there in [`Mode::Reported`] stay blocked until
+    /// Unprotects and unregisters a range. Threads blocked there in [`Mode::Sync`] stay blocked until
     /// [`Userfault::wake`].
     ///
     /// # Errors
@@ -150,7 +150,7 @@ impl Userfault {
     ///
     /// # Errors
     /// The error from `UFFDIO_WRITEPROTECT`.
-    pub fn allow(&self, start: u64, len: u64) -> io::Result<()> {
+    pub fn unprotect(&self, start: u64, len: u64) -> io::Result<()> {
         self.write_protect(start, len, 0)
     }
 

@@ -23,7 +23,7 @@ impl WakeLatency {
     pub fn open() -> io::Result<Self> {
         let file = OpenOptions::new().write(true).open(DEVICE)?;
         let request = Self { file };
-        request.ask(ANY_US)?;
+        request.set(ANY_US)?;
         Ok(request)
     }
 
@@ -31,7 +31,7 @@ impl WakeLatency {
     ///
     /// # Errors
     /// The error from write(2).
-    pub fn ask(&self, most_us: i32) -> io::Result<()> {
+    pub fn set(&self, most_us: i32) -> io::Result<()> {
         (&self.file).write_all(&most_us.to_ne_bytes())
     }
 }

@@ -8,7 +8,7 @@
 
 use uuid::Uuid;
 
-use crate::disk::{Identity, Marked};
+use crate::disk::{Identity, ReplicaBitmap};
 
 /// Size of an encoded disk replica identity, in bytes.
 const COPY_BYTES: usize = 17;
@@ -27,7 +27,7 @@ fn read(bytes: &[u8; COPY_BYTES]) -> Identity {
 }
 
 /// Encodes a `DiskMarks` payload.
-pub fn encode_marks(marked: &Marked) -> Vec<u8> {
+pub fn encode_marks(marked: &ReplicaBitmap) -> Vec<u8> {
     let mut payload = Vec::with_capacity(COPY_BYTES + marked.marks.len());
     put(&marked.copy, &mut payload);
     payload.extend_from_slice(&marked.marks);
@@ -35,9 +35,9 @@ pub fn encode_marks(marked: &Marked) -> Vec<u8> {
 }
 
 /// Decodes a `DiskMarks` payload. Returns `None` if the identity is truncated.
-pub fn decode_marks(payload: &[u8]) -> Option<Marked> {
+pub fn decode_marks(payload: &[u8]) -> Option<ReplicaBitmap> {
     let (copy, marks) = payload.split_first_chunk()?;
-    Some(Marked {
+    Some(ReplicaBitmap {
         copy: read(copy),
         marks: marks.to_vec(),
     })
@@ -71,7 +71,7 @@ mod tests {
         let payload = encode_copies(&copies);
         assert_eq!(decode_copies(&payload), Some(copies.to_vec()));
         assert_eq!(decode_copies(&payload[1..]), None);
-        let marked = Marked {
+        let marked = ReplicaBitmap {
             copy: copies[0],
             marks: vec![1, 2, 3],
         };

@@ -229,7 +229,7 @@ mod tests {
         let segments = writes.segments().iter();
         segments
             .map(|segment| {
-                segment.disks[disk].written.lay_over(0, &mut state);
+                segment.disks[disk].written.overlay(0, &mut state);
                 (state.clone(), segment.disks[disk].flushed)
             })
             .collect()

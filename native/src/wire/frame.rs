@@ -5,14 +5,14 @@
 //! 16  generation u64   24  epoch u64         32  sequence u64     40  payload_checksum u64
 //! 48  session u64      56  header_checksum u64, xxh3-64 of the bytes before it
 //! ```
-//! `packing` is 0, or a [`Codec`] number if the frame kind allows compression. `payload_len` and `payload_checksum` describe
+//! `compression` is 0, or a [`Codec`] number if the frame kind allows compression. `payload_len` and `payload_checksum` describe
 //! the payload after compression.
 
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::compression::{Codec, CompressionError};
 use super::limits::{HEADER_BYTES, MAX_PAYLOAD, PROTOCOL_VERSION};
-use super::packing::{Codec, CompressionError};
 
 const MAGIC: [u8; 4] = *b"KMRI";
 const CHECKED_BYTES: usize = 56;
@@ -93,7 +93,7 @@ pub enum FrameKind {
 }
 
 impl FrameKind {
-    /// Whether this frame is part of a transaction and goes to an [`super::Assembly`].
+    /// Whether this frame is part of a transaction and goes to an [`super::Assembler`].
     pub fn is_transaction(self) -> bool {
         matches!(
             self,
@@ -254,7 +254,7 @@ pub enum FrameError {
     },
     /// A handshake frame has the wrong kind or nonce length.
     #[error("invalid handshake frame {found:?}, expected {expected:?} with a 16-byte nonce")]
-    Opening {
+    TransactionHeader {
         /// The expected kind.
         expected: FrameKind,
         /// The received kind.
@@ -268,7 +268,7 @@ pub struct Header {
     /// The frame's kind.
     pub kind: FrameKind,
     /// The compression codec, or `None` if uncompressed.
-    pub packing: Option<Codec>,
+    pub compression: Option<Codec>,
     /// Length of the payload on the wire, in bytes.
     pub payload_len: u32,
     /// The generation that the frame belongs to.
@@ -289,7 +289,7 @@ impl Header {
     pub(crate) fn forged_ack(generation: u64, epoch: u64) -> Self {
         Self {
             kind: FrameKind::Ack,
-            packing: None,
+            compression: None,
             payload_len: 0,
             generation,
             epoch,
@@ -305,8 +305,8 @@ impl Header {
         bytes[0..4].copy_from_slice(&MAGIC);
         bytes[4..6].copy_from_slice(&PROTOCOL_VERSION.to_le_bytes());
         bytes[6..8].copy_from_slice(&(self.kind as u16).to_le_bytes());
-        let packing = self.packing.map_or(0, |codec| codec as u32);
-        bytes[8..12].copy_from_slice(&packing.to_le_bytes());
+        let compression = self.compression.map_or(0, |codec| codec as u32);
+        bytes[8..12].copy_from_slice(&compression.to_le_bytes());
         bytes[12..16].copy_from_slice(&self.payload_len.to_le_bytes());
         bytes[16..24].copy_from_slice(&self.generation.to_le_bytes());
         bytes[24..32].copy_from_slice(&self.epoch.to_le_bytes());
@@ -339,7 +339,7 @@ impl Header {
         let kind_number = u16::from_le_bytes(field(bytes, 6));
         let kind =
             FrameKind::from_wire(kind_number).ok_or(FrameError::Kind { found: kind_number })?;
-        let packing = match u32::from_le_bytes(field(bytes, 8)) {
+        let compression = match u32::from_le_bytes(field(bytes, 8)) {
             0 => None,
             1 if kind.may_be_compressed() => Some(Codec::Lz4),
             2 if kind.may_be_compressed() => Some(Codec::Zstd),
@@ -351,7 +351,7 @@ impl Header {
         }
         Ok(Self {
             kind,
-            packing,
+            compression,
             payload_len,
             generation: u64::from_le_bytes(field(bytes, 16)),
             epoch: u64::from_le_bytes(field(bytes, 24)),

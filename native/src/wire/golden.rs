@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::frame::Header;
 use super::limits::{HEADER_BYTES, PAGE_BYTES, PROTOCOL_VERSION};
 use super::*;
-use crate::disk::{Identity, Marked, Writes};
+use crate::disk::{Identity, ReplicaBitmap, Writes};
 
 const CONTROLS: [ControlKind; 20] = [
     ControlKind::Hello,
@@ -49,7 +49,7 @@ fn written(outgoing: &mut Outgoing, body: &[u8]) -> Vec<u8> {
 
 /// Encodes a connection that contains every frame kind.
 fn connection() -> Vec<u8> {
-    let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
+    let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
     let nonce_frames = [ControlKind::Call, ControlKind::Challenge];
     for kind in nonce_frames {
         direction
@@ -74,7 +74,7 @@ fn connection() -> Vec<u8> {
     encoder.sync_pages(7, 40, &body, &runs);
     encoder.disk_marks(7, &marked());
     encoder.disk_copy(7, &writes());
-    let opening = Opening {
+    let opening = TransactionHeader {
         released_epoch: 39,
         captured_ns: 1_700_000_000_123_456_789,
         lag_ns: 77,
@@ -110,8 +110,8 @@ fn connection() -> Vec<u8> {
     wire
 }
 
-fn marked() -> Marked {
-    Marked {
+fn marked() -> ReplicaBitmap {
+    ReplicaBitmap {
         copy: Identity {
             disk: 1,
             id: Uuid::from_u128(5),
@@ -131,8 +131,8 @@ fn writes() -> Writes {
 }
 
 /// Encodes the secondary's ack of the last transaction.
-fn acknowledgement(wire: &[u8], direction: &mut Direction) -> Vec<u8> {
-    let (mut outgoing, mut assembly) = (Outgoing::new(), Assembly::new(16, 1 << 20));
+fn acknowledgement(wire: &[u8], direction: &mut SendState) -> Vec<u8> {
+    let (mut outgoing, mut assembly) = (Outgoing::new(), Assembler::new(16, 1 << 20));
     assembly = assembly.with_disks(DISKS.to_vec());
     let mut rest = wire;
     while let Some((header, later)) = rest.split_first_chunk::<HEADER_BYTES>() {

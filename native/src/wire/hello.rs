@@ -6,7 +6,7 @@ use thiserror::Error;
 use uuid::Uuid;
 
 use super::fingerprint::Fingerprint;
-use super::limits::{MAX_HELLO, WORDS_MAX};
+use super::limits::{MAX_HELLO, MESSAGE_MAX_CHARS};
 
 /// An invalid handshake payload.
 #[derive(Debug, Error)]
@@ -199,7 +199,7 @@ impl Refuse {
 
 /// Truncates a message, because the receiver logs it.
 fn shortened(text: &str) -> String {
-    text.chars().take(WORDS_MAX).collect()
+    text.chars().take(MESSAGE_MAX_CHARS).collect()
 }
 
 impl TrialResult {
@@ -306,7 +306,7 @@ mod tests {
         for (failure, arrives) in [
             (None, None),
             (Some("no such device"), Some("no such device")),
-            (Some(long.as_str()), Some(&long[..WORDS_MAX])),
+            (Some(long.as_str()), Some(&long[..MESSAGE_MAX_CHARS])),
         ] {
             let result = TrialResult {
                 failure: failure.map(str::to_owned),

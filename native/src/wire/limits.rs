@@ -37,7 +37,7 @@ pub const DISK_WRITES_PER_FRAME: usize = 1 << 20;
 /// Longest JSON payload (`Hello`, `Welcome`, `Refuse`), in bytes.
 pub const MAX_HELLO: usize = 64 << 10;
 /// Maximum number of characters in a refusal or test restore message. Each may need six bytes of JSON.
-pub const WORDS_MAX: usize = 2000;
+pub const MESSAGE_MAX_CHARS: usize = 2000;
 /// Maximum size of the fingerprint in a `Hello`, in bytes of JSON. The remainder is for names and numbers.
 pub const MAX_FINGERPRINT: usize = MAX_HELLO - (4 << 10);
 /// Buffer of a [`super::FrameReader`], in bytes: holds at least two of the largest frames.
@@ -51,7 +51,7 @@ pub const SEGMENTS_PER_WRITE: usize = 64;
 pub const OUTGOING_RETAINED_BYTES: usize = 4 << 20;
 /// Minimum number of sent bytes before an [`super::Outgoing`] that never drains compacts its buffer.
 pub const OUTGOING_COMPACT_MIN_BYTES: usize = 256 << 10;
-/// Default memory that a reset [`super::Assembly`] retains for the next transaction, in bytes.
+/// Default memory that a reset [`super::Assembler`] retains for the next transaction, in bytes.
 pub const STAGING_RETAINED_BYTES: usize = 20 << 20;
 /// Allowance for device state, output and tables in a transaction, on top of guest RAM, in bytes. It is not preallocated.
 pub const STAGING_SLACK_BYTES: usize = 512 << 20;
@@ -74,4 +74,4 @@ const _: () = assert!(MAX_DEVICE_STATE <= u32::MAX as usize);
 const _: () = assert!(4 + OUTPUTS_PER_FRAME + 4 + MAX_PACKET <= MAX_PAYLOAD);
 const _: () = assert!(DISK_WRITES_PER_FRAME <= MAX_PAYLOAD);
 const _: () = assert!(MAX_HELLO <= MAX_PAYLOAD);
-const _: () = assert!(WORDS_MAX * 6 + 100 <= MAX_HELLO);
+const _: () = assert!(MESSAGE_MAX_CHARS * 6 + 100 <= MAX_HELLO);

@@ -45,7 +45,7 @@
 //!
 //! `Deltas` and `DeviceDelta` refer only to data committed on the same connection, so a new connection has no delta bases.
 //! Each delta carries the hash of its base, which the secondary verifies before the ack. Bulk payloads may be compressed
-//! ([`packing`]).
+//! ([`compression`]).
 //!
 //! # Compatibility
 //! 1. The first six bytes of a frame (magic and version, little-endian) never change their meaning. Neither does the first
@@ -79,6 +79,7 @@
 //! | 10 | `Prepare` carries the new generation |
 //! | 11 | `DiskMarks`, `DiskBegin`, `DiskCopy`, `DiskCopied`, `DiskStored` |
 
+pub mod compression;
 mod cursor;
 pub mod deltas;
 pub mod device_delta;
@@ -89,10 +90,8 @@ mod fingerprint;
 pub mod frame;
 pub mod hello;
 pub mod limits;
-pub mod opening;
 pub mod outgoing;
 pub mod outputs;
-pub mod packing;
 mod page_frame;
 pub mod pages;
 mod patch;
@@ -100,27 +99,28 @@ pub mod reader;
 pub mod session;
 mod tally;
 pub mod transaction;
+pub mod transaction_header;
 
 #[cfg(test)]
 mod golden;
 #[cfg(test)]
 mod properties;
 
+pub use compression::{Codec, CompressionError};
 pub use deltas::{Base, Delta, Deltas, DeltasError, page_hash};
 pub use device_delta::{DeviceBase, DeviceDelta, DeviceDeltaError, device_state_hash};
-pub use encoder::{CapturedRun, ControlKind, Direction, Encoder};
+pub use encoder::{CapturedRun, ControlKind, Encoder, SendState};
 pub use fingerprint::Fingerprint;
 pub use frame::{Frame, FrameError, FrameKind, Header};
 pub use hello::{
     Hello, HelloError, HelloRole, Refuse, RefuseCode, ReplicaHeld, TrialResult, Welcome,
 };
-pub use opening::Opening;
 pub use outgoing::{Outgoing, Progress};
 pub use outputs::{OutputsError, Packets};
-pub use packing::{Codec, CompressionError};
 pub use pages::{Content, PageRun, PageRuns, PagesError};
 pub use reader::{Filled, FrameReader};
-pub use session::{Half, session};
+pub use session::{Nonce, session};
 pub use transaction::{
-    Acknowledgement, Assembly, Committed, CompleteTransaction, DeviceState, Step, Violation,
+    Acknowledgement, Assembler, Committed, CompleteTransaction, DeviceState, Step, Violation,
 };
+pub use transaction_header::TransactionHeader;

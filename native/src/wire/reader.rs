@@ -4,11 +4,11 @@ use std::io::{self, ErrorKind, Read};
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::compression::PayloadDecompressor;
 use super::frame::{Frame, FrameError, Header};
 use super::limits::{HEADER_BYTES, MAX_FRAME_BYTES, READ_MIN_BYTES, READER_BYTES};
-use super::packing::PayloadDecompressor;
 use super::session::NO_SESSION;
-use crate::fault::{Fault, makes};
+use crate::fault::{Fault, is_injected};
 
 /// The result of [`FrameReader::fill`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,11 +44,11 @@ impl Default for FrameReader {
 impl FrameReader {
     /// A reader for a new connection; expects frame number 0.
     pub fn new() -> Self {
-        Self::with_room(READER_BYTES)
+        Self::with_capacity(READER_BYTES)
     }
 
     /// Like [`FrameReader::new`], with a buffer of `bytes`. Every frame must fit in it.
-    pub fn with_room(bytes: usize) -> Self {
+    pub fn with_capacity(bytes: usize) -> Self {
         Self {
             buffer: vec![0; bytes].into_boxed_slice(),
             start: 0,
@@ -112,7 +112,7 @@ impl FrameReader {
                 let to = from + header.payload_len as usize;
                 self.start = to;
                 self.next_sequence += 1;
-                let payload = match header.packing {
+                let payload = match header.compression {
                     None => &self.buffer[from..to],
                     Some(_) => self.decompressor.plain(),
                 };
@@ -137,10 +137,10 @@ impl FrameReader {
             payload_checksum: expected,
             ..
         } = header;
-        if header.session != self.session && !makes(Fault::AnySession) {
+        if header.session != self.session && !is_injected(Fault::AnySession) {
             return Err(FrameError::Session { kind, sequence });
         }
-        if sequence != self.next_sequence && !makes(Fault::AnySequence) {
+        if sequence != self.next_sequence && !is_injected(Fault::AnySequence) {
             return Err(FrameError::Sequence {
                 kind,
                 expected: self.next_sequence,
@@ -159,7 +159,7 @@ impl FrameReader {
                 found,
             });
         }
-        if let Some(codec) = header.packing {
+        if let Some(codec) = header.compression {
             let decompressed = self.decompressor.decompress(codec, payload);
             decompressed.map_err(|source| FrameError::Decompression {
                 kind,
@@ -188,12 +188,12 @@ impl FrameReader {
 #[cfg(test)]
 mod tests {
     use super::super::frame::FrameKind;
-    use super::super::{ControlKind, Direction, Outgoing, Progress};
+    use super::super::{ControlKind, Outgoing, Progress, SendState};
     use super::*;
 
     /// Encodes three control frames into separate buffers.
     fn frames() -> [Vec<u8>; 3] {
-        let mut direction = Direction::new();
+        let mut direction = SendState::new();
         [1, 2, 3].map(|epoch| {
             let (mut outgoing, mut wire) = (Outgoing::new(), Vec::new());
             direction
@@ -258,7 +258,7 @@ mod tests {
             (ControlKind::Farewell, FrameKind::Farewell),
         ] {
             let (mut direction, mut outgoing, mut wire) =
-                (Direction::new(), Outgoing::new(), Vec::new());
+                (SendState::new(), Outgoing::new(), Vec::new());
             direction.join(7);
             direction.encoder(&mut outgoing).control(kind, 1, 1, b"");
             outgoing.write_to(&mut wire, &[]).expect("in-memory I/O");

@@ -11,9 +11,9 @@ pub const NO_SESSION: u64 = 0;
 
 /// One node's session nonce: the payload of `Call` or `Challenge`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Half([u8; 16]);
+pub struct Nonce([u8; 16]);
 
-impl Half {
+impl Nonce {
     /// Generates a fresh nonce.
     pub fn random() -> Self {
         Self(Uuid::new_v4().into_bytes())
@@ -27,12 +27,12 @@ impl Half {
     /// Reads the payload of a frame that must be of this kind.
     ///
     /// # Errors
-    /// [`FrameError::Opening`].
+    /// [`FrameError::TransactionHeader`].
     pub fn from_frame(frame: &Frame<'_>, kind: FrameKind) -> Result<Self, FrameError> {
         let nonce = (frame.header.kind == kind)
             .then(|| frame.payload.try_into().ok())
             .flatten();
-        nonce.map(Self).ok_or(FrameError::Opening {
+        nonce.map(Self).ok_or(FrameError::TransactionHeader {
             expected: kind,
             found: frame.header.kind,
         })
@@ -40,7 +40,7 @@ impl Half {
 }
 
 /// Derives the session ID from both nonces.
-pub fn session(call: Half, challenge: Half) -> u64 {
+pub fn session(call: Nonce, challenge: Nonce) -> u64 {
     let mut both = [0; 32];
     both[..16].copy_from_slice(&call.0);
     both[16..].copy_from_slice(&challenge.0);
@@ -53,7 +53,7 @@ mod tests {
 
     #[test]
     fn session_id_depends_on_both_nonces() {
-        let [call, challenge, other] = [Half([1; 16]), Half([2; 16]), Half([3; 16])];
+        let [call, challenge, other] = [Nonce([1; 16]), Nonce([2; 16]), Nonce([3; 16])];
         let ours = session(call, challenge);
         assert_eq!(ours, session(call, challenge));
         for another in [
@@ -64,6 +64,6 @@ mod tests {
         ] {
             assert_ne!(another, ours);
         }
-        assert_ne!(Half::random(), Half::random());
+        assert_ne!(Nonce::random(), Nonce::random());
     }
 }

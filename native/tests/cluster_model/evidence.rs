@@ -82,11 +82,11 @@ impl Cluster {
     /// Models the score and promotion decisions for an engine without a replica.
     pub fn may_start_cold(&self, state: &State, node: Node) -> bool {
         let (own, peer) = (&state.hosts[node], &state.hosts[other(node)]);
-        let is_refused = self.read(state, node).is_none_or(|cib| {
+        let is_failing = self.read(state, node).is_none_or(|cib| {
             cib.constraint
                 .is_some_and(|constraint| constraint.owner != node)
         });
-        if is_refused && self.has_guard(Guard::PeerConstraintBarsColdStart) {
+        if is_failing && self.has_guard(Guard::PeerConstraintBarsColdStart) {
             return false;
         }
         let has_replica = state.are_members() && peer.engine.complete().is_some();

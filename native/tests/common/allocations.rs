@@ -40,7 +40,7 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 /// Number of allocations and deallocations by the calling thread.
-pub fn asked_for() -> usize {
+pub fn allocator_calls() -> usize {
     ALLOCATIONS.get()
 }
 

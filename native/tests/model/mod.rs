@@ -32,9 +32,9 @@ pub enum Guard {
     ApplyOnCommit,
     /// `FrameReader::next` accepts only the next sequence number.
     NextFrame,
-    /// `Assembly::feed` accepts only the next epoch.
+    /// `Assembler::feed` accepts only the next epoch.
     NextEpoch,
-    /// `Assembly::feed` accepts only the generation of the initial sync.
+    /// `Assembler::feed` accepts only the generation of the initial sync.
     OwnGeneration,
     /// The pages of a failed checkpoint become pending again.
     ResendFailedPages,

@@ -83,7 +83,7 @@ fn child(scenario: &str) {
 fn run(scenario: &str, catch_up_max_ns: u64) -> (Output, ClockPage) {
     let page = ClockPage::create().expect("create the clock page");
     page.set_catch_up_max_ns(catch_up_max_ns);
-    page.set_still_since_ns(monotonic_ns() - LOADED_AGO_NS);
+    page.set_initial_stop_ns(monotonic_ns() - LOADED_AGO_NS);
     let mut command = Command::new(std::env::current_exe().expect("locate the test binary"));
     command
         .args(["child", scenario])
@@ -210,7 +210,7 @@ fn stopped_and_started() {
     // The readings at resume equal those at the pause exactly.
     assert_eq!((started_ns, started_ticks), (stopped_ns, stopped_ticks));
     assert!(first_ticks < stopped_ticks);
-    assert!(page.stood_ns() >= LOADED_AGO_NS + PAUSE_NS);
+    assert!(page.paused_ns() >= LOADED_AGO_NS + PAUSE_NS);
     assert_eq!((page.lost_ns(), page.stopped_since_ns()), (0, None));
 }
 
@@ -220,7 +220,7 @@ fn zero_limit_disables_catch_up() {
     let (before, first_ns, meanwhile, started_ns) =
         (numbers[0], numbers[1], numbers[7], numbers[8]);
     assert!(first_ns >= before && started_ns >= meanwhile);
-    assert_eq!(page.lost_ns(), page.stood_ns());
+    assert_eq!(page.lost_ns(), page.paused_ns());
 }
 
 /// Opens a UDP chardev as QEMU does, with an address that a real socket cannot bind.

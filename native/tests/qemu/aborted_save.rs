@@ -28,14 +28,14 @@ fn aborted_save_resumes_the_guest_and_the_next_save_succeeds() {
         guest.resume().expect("boot");
         // Abort once before RAM capture, and once because the state exceeds the buffer.
         for too_long in [false, true] {
-            guest.stop_and_save(AfterSave::RunOn).expect("saved");
+            guest.stop_and_save(AfterSave::Resume).expect("saved");
             if too_long {
                 guest.release().expect("release");
                 let read = guest.read_device_state(&mut [0; 5000]);
                 read.expect_err("the device state exceeds the buffer");
             }
-            guest.give_up_save().expect("QMP reply");
-            assert_eq!(guest.run_state().expect("QMP reply"), RunState::Sound);
+            guest.abort_save().expect("QMP reply");
+            assert_eq!(guest.run_state().expect("QMP reply"), RunState::Healthy);
             let (mut stopped, mut resumed) = (0, 0);
             eventually("the guest resumes", || {
                 let run_events = run_events(&mut guest);
@@ -44,15 +44,15 @@ fn aborted_save_resumes_the_guest_and_the_next_save_succeeds() {
             });
         }
         // A paused guest stays paused.
-        guest.stop_and_save(AfterSave::Stay).expect("saved");
+        guest.stop_and_save(AfterSave::StayPaused).expect("saved");
         run_events(&mut guest);
-        guest.give_up_save().expect("QMP reply");
+        guest.abort_save().expect("QMP reply");
         guest.press_power_button().expect("QMP reply");
         // QEMU has sent all earlier events by the time it replies.
         assert_eq!(run_events(&mut guest)[1], 0);
         guest.resume().expect("resume");
 
-        guest.stop_and_save(AfterSave::RunOn).expect("saved");
+        guest.stop_and_save(AfterSave::Resume).expect("saved");
         guest.release().expect("release");
         let state = staging.read_device_state(&mut guest).expect("a state");
         guest.confirm_state().expect("confirm the device state");

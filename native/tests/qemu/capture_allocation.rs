@@ -7,17 +7,17 @@ use std::io;
 use std::thread;
 use std::time::Duration;
 
-use crate::allocations::asked_for;
+use crate::allocations::allocator_calls;
 use crate::common::engine::spec;
 use crate::common::guest::{emulated, track};
 use crate::common::{eventually, in_guest_lab};
 use kemari_engine::checkpoint::Staging;
 use kemari_engine::guest::pages::PageSet;
 use kemari_engine::guest::{AfterSave, Guest, Vm};
-use kemari_engine::hold::Hold;
+use kemari_engine::hold::OutputBuffer;
 use kemari_engine::limits::{PACKET_MAX_BYTES, Sizes};
 use kemari_engine::qmp::GuestEvent;
-use kemari_engine::wire::{Direction, Outgoing, Progress};
+use kemari_engine::wire::{Outgoing, Progress, SendState};
 
 /// Follows the primary's checkpoint sequence.
 #[test]
@@ -30,12 +30,12 @@ fn checkpoint_pause_does_not_allocate() {
         // The staging buffer holds only half of the pages that the workload writes.
         let sizes = Sizes {
             staging_pages: 256,
-            baseline_chunk_pages: 64,
+            initial_sync_chunk_pages: 64,
             ..Sizes::FULL
         };
         let mut staging = Staging::new(sizes).expect("staging");
-        let mut link = (Direction::new(), Outgoing::new());
-        let mut hold = Hold::new(spec.limits.hold_bytes);
+        let mut link = (SendState::new(), Outgoing::new());
+        let mut hold = OutputBuffer::new(spec.limits.hold_bytes);
         let mut packet = vec![0; PACKET_MAX_BYTES];
         let mut pages = PageSet::new(guest.pages());
         track(&mut guest);
@@ -47,9 +47,9 @@ fn checkpoint_pause_does_not_allocate() {
             epoch += 1;
             pages.clear();
             let mut encoder = link.0.encoder(&mut link.1);
-            encoder.reserve_pages(sizes.baseline_chunk_pages);
-            let before = asked_for();
-            guest.stop_and_save(AfterSave::RunOn).expect("saved");
+            encoder.reserve_pages(sizes.initial_sync_chunk_pages);
+            let before = allocator_calls();
+            guest.stop_and_save(AfterSave::Resume).expect("saved");
             while let Some(event) = guest.next_event() {
                 paused_by += usize::from(matches!(event, GuestEvent::Stopped(_)));
             }
@@ -67,7 +67,7 @@ fn checkpoint_pause_does_not_allocate() {
             let kind = if from > 0 { &mut large } else { &mut small };
             *kind += usize::from(!pages.is_empty());
             guest.release().expect("release");
-            let after = asked_for();
+            let after = allocator_calls();
             assert_eq!(after, before, "epoch {epoch}, {} pages", pages.count());
             staging.read_device_state(&mut guest).expect("a state");
             guest.confirm_state().expect("confirm the device state");
@@ -91,7 +91,7 @@ fn send_excess(
     staging: &mut Staging,
     pages: &PageSet,
     sizes: Sizes,
-    (direction, outgoing): &mut (Direction, Outgoing),
+    (direction, outgoing): &mut (SendState, Outgoing),
 ) -> usize {
     let mut excess = pages.count().saturating_sub(sizes.staging_pages);
     let mut from = 0;
@@ -100,7 +100,7 @@ fn send_excess(
             |at, into| guest.capture(at, into),
             pages,
             from,
-            excess.min(sizes.baseline_chunk_pages),
+            excess.min(sizes.initial_sync_chunk_pages),
         )
     {
         let (body, runs) = (staging.body(), staging.runs());

@@ -14,7 +14,7 @@ use std::thread;
 use bytes::Bytes;
 use kemari_engine::disk::nbd::{Export, Failure};
 use kemari_engine::disk::server::{Medium, serve};
-use kemari_engine::disk::{Buffer, Others, Place, Store};
+use kemari_engine::disk::{Buffer, Location, OtherHolders, Store};
 
 use crate::common::random::Random;
 use served::{KINDS, Kind, Served, run};
@@ -188,8 +188,8 @@ fn fua_writes_are_flushed_before_the_reply() {
     let folder = tempfile::tempdir().expect("a folder");
     let [path, socket] = ["store", "socket"].map(|name| folder.path().join(name));
     fs::write(&path, vec![0; MIB]).expect("a store");
-    let store = Store::find(Place::Raw(path), false).expect("a store");
-    store.open(Others::Live).expect("opened");
+    let store = Store::find(Location::Raw(path), false).expect("a store");
+    store.open(OtherHolders::Live).expect("opened");
     let backend = RecordingBackend {
         store: &store,
         requests: Mutex::default(),
@@ -251,18 +251,22 @@ fn locked_image_is_refused_unless_its_owner_is_known_dead() {
         .read_exact(&mut prompt)
         .expect("qemu-io opens the image");
 
-    let store = Store::find(Place::Raw(path), false).expect("a store");
-    let refused = store.open(Others::Live).expect_err("it is in use");
+    let store = Store::find(Location::Raw(path), false).expect("a store");
+    let refused = store.open(OtherHolders::Live).expect_err("it is in use");
     assert!(
         refused
             .to_string()
             .contains("in use by another local process"),
         "{refused}"
     );
-    store.open(Others::Gone).expect("stale locks are ignored");
+    store
+        .open(OtherHolders::Gone)
+        .expect("stale locks are ignored");
     store.close();
 
     drop(other.stdin.take());
     other.wait().expect("ended");
-    store.open(Others::Live).expect("open the unlocked image");
+    store
+        .open(OtherHolders::Live)
+        .expect("open the unlocked image");
 }

@@ -18,7 +18,7 @@ use crate::common::{eventually, in_guest_lab};
 use serde_json::{Value, json};
 
 /// Demotes the primary and returns it if `is_planned`. Otherwise kills it.
-fn leave(primary: Engine, secondary: &Engine, is_planned: bool) -> Option<Engine> {
+fn close(primary: Engine, secondary: &Engine, is_planned: bool) -> Option<Engine> {
     if !is_planned {
         primary.kill();
         return None;
@@ -61,7 +61,7 @@ fn moves_from_host_to_host(hosts: &[Host; 2]) {
         check(hosts, verifier.confirmed);
         verifier.request_write();
         thread::sleep(Duration::from_micros(random.below(20_000) as u64));
-        let former = leave(primary, &secondary, generation == 5);
+        let former = close(primary, &secondary, generation == 5);
         secondary.promote("hot", generation).expect("hot");
         // TCP retransmits the pending request if necessary. The test does not repeat it.
         assert_eq!(

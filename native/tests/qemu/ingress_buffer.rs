@@ -77,12 +77,12 @@ fn send_some(tap: &str) {
 #[test]
 fn forwarding_table_flush_requires_a_bridge() {
     in_lab(|_| {
-        bridge::forget_addresses("br0").expect("a bridge");
-        let missing = bridge::forget_addresses("br7").expect_err("no such interface");
+        bridge::flush_bridge_fdb("br0").expect("a bridge");
+        let missing = bridge::flush_bridge_fdb("br7").expect_err("no such interface");
         assert_eq!(
             missing.raw_os_error(),
             Some(rustix::io::Errno::NODEV.raw_os_error())
         );
-        bridge::forget_addresses("lo").expect_err("not a bridge");
+        bridge::flush_bridge_fdb("lo").expect_err("not a bridge");
     });
 }

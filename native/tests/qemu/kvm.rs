@@ -133,7 +133,7 @@ fn kvmclock(guest: &mut Guest) -> Option<Duration> {
     const HEAD: &[u8] = b"\x08kvmclock";
     const BETWEEN: usize = 8;
     let mut state = vec![0; DEVICE_STATE_MAX_BYTES];
-    guest.stop_and_save(AfterSave::Stay).expect("save");
+    guest.stop_and_save(AfterSave::StayPaused).expect("save");
     guest.release().expect("release");
     let length = guest.read_device_state(&mut state).expect("a state");
     let at = state[..length]

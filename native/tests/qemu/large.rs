@@ -39,7 +39,7 @@ impl TrackedGuest {
     /// Takes a checkpoint and returns the number of dirty pages.
     fn checkpoint(&mut self) -> usize {
         self.guest
-            .stop_and_save(AfterSave::RunOn)
+            .stop_and_save(AfterSave::Resume)
             .expect("stop and save");
         self.dirty.clear();
         self.guest

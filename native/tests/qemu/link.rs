@@ -15,7 +15,7 @@ use crate::common::unauthorized::{
 };
 use crate::common::{OnDrop, eventually, in_guest_lab, key};
 use kemari_engine::wire::limits::PROTOCOL_VERSION;
-use kemari_engine::wire::{ControlKind, Half};
+use kemari_engine::wire::{ControlKind, Nonce};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -32,7 +32,7 @@ fn unauthorized_clients_are_refused_and_logged_once() {
         );
 
         // Unencrypted connections with the current and other protocol versions.
-        let received = send_plain(&frame(ControlKind::Call, Half::random().payload()));
+        let received = send_plain(&frame(ControlKind::Call, Nonce::random().payload()));
         assert!(contains(&received, "uses TLS but its peer uses plain TCP"));
         for version in [1, 2, PROTOCOL_VERSION - 1, PROTOCOL_VERSION + 1, 999] {
             let mut old = frame(ControlKind::Hello, b"{}");

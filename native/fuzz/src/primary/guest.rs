@@ -29,7 +29,7 @@ pub(super) struct GuestModel {
     pub(super) dirty: Vec<usize>,
     /// Pages to dirty before the next pause.
     pub(super) burst: usize,
-    pub(super) news: VecDeque<GuestEvent>,
+    pub(super) qmp_events: VecDeque<GuestEvent>,
     pub(super) pauses: Pauses,
     /// The failure to inject into the next save.
     pub(super) save_failure: Option<SaveFailure>,
@@ -87,7 +87,7 @@ impl BusyGuest {
         let since = self.clock.wall().duration_since(SystemTime::UNIX_EPOCH);
         let at = since.expect("after 1970");
         let mut model = self.model.borrow_mut();
-        model.news.push_back(GuestEvent::Resumed(at));
+        model.qmp_events.push_back(GuestEvent::Resumed(at));
     }
 }
 
@@ -136,7 +136,7 @@ impl Vm for BusyGuest {
             }));
         }
         model.write_burst(&mut self.memory);
-        model.runs_on = after == AfterSave::RunOn;
+        model.runs_on = after == AfterSave::Resume;
         model.at_stop = (model.sent, model.taken);
         model.pauses.begin();
         Ok(())
@@ -165,7 +165,7 @@ impl Vm for BusyGuest {
     fn confirm_state(&mut self) -> Result<(), GuestError> {
         Ok(())
     }
-    fn give_up_save(&mut self) -> Result<(), GuestError> {
+    fn abort_save(&mut self) -> Result<(), GuestError> {
         Ok(())
     }
     fn pause(&mut self) -> Result<(), GuestError> {
@@ -217,9 +217,9 @@ impl Vm for BusyGuest {
         Ok(())
     }
     fn next_event(&mut self) -> Option<GuestEvent> {
-        self.model.borrow_mut().news.pop_front()
+        self.model.borrow_mut().qmp_events.pop_front()
     }
-    fn obituary(&mut self) -> GuestError {
+    fn exit_error(&mut self) -> GuestError {
         unreachable!("the mock guest never exits")
     }
 }

@@ -5,10 +5,12 @@ use std::io;
 use std::rc::Rc;
 
 use kemari_engine::clock::Clock;
-use kemari_engine::guest::{GuestError, Start, Trial};
-use kemari_engine::link::{Answer, Dial, DialError, Dialed, Link, LinkError, understand};
+use kemari_engine::guest::{GuestError, Start, TestRestore};
+use kemari_engine::link::{
+    Dial, DialError, Dialed, HelloReply, Link, LinkError, parse_hello_reply,
+};
 use kemari_engine::release::Device;
-use kemari_engine::role::{Measures, Ports};
+use kemari_engine::role::{BufferSizes, Ports};
 use kemari_engine::spec::Spec;
 use kemari_engine::wire::{Fingerprint, FrameReader, Hello};
 
@@ -18,7 +20,7 @@ use crate::ports::{ManualClock, NoStandby, OneShotListener, READER_BYTES, Wire};
 /// A stub, because a primary never runs a test restore.
 pub(super) struct NoTestRestore;
 
-impl Trial for NoTestRestore {
+impl TestRestore for NoTestRestore {
     fn load(&mut self, _: Vec<u8>) {
         unreachable!("a primary never runs a test restore")
     }
@@ -73,8 +75,8 @@ pub(super) struct MockDialer {
 
 impl MockDialer {
     /// Reads the handshake reply, if it has arrived.
-    fn answer(&mut self) -> Option<(FrameReader, Result<Answer, LinkError>)> {
-        let mut reader = FrameReader::with_room(READER_BYTES);
+    fn answer(&mut self) -> Option<(FrameReader, Result<HelloReply, LinkError>)> {
+        let mut reader = FrameReader::with_capacity(READER_BYTES);
         if self.wire.inbound.borrow().is_empty() {
             return None;
         }
@@ -82,7 +84,7 @@ impl MockDialer {
             .fill(&mut self.wire)
             .expect("in-memory operation succeeds");
         let answer = match reader.next() {
-            Ok(frame) => understand(frame?).map_err(LinkError::from),
+            Ok(frame) => parse_hello_reply(frame?).map_err(LinkError::from),
             Err(error) => Err(error.into()),
         };
         Some((reader, answer))
@@ -103,16 +105,16 @@ impl Dial<Wire> for MockDialer {
         self.busy = false;
         let address = ([10, 77, 2, 2], 7900).into();
         Some(match answer {
-            Ok(Answer::Welcome(welcome)) => Ok((
+            Ok(HelloReply::Welcome(welcome)) => Ok((
                 Link::new(self.wire.opened(reader), self.clock.now()),
                 welcome,
             )),
-            Ok(Answer::Refuse(refuse)) => Err(DialError::Refused { address, refuse }),
-            Ok(Answer::Other) => Err(DialError::Greeting {
+            Ok(HelloReply::Refuse(refuse)) => Err(DialError::Refused { address, refuse }),
+            Ok(HelloReply::Other) => Err(DialError::Handshake {
                 address,
                 source: LinkError::Closed,
             }),
-            Err(source) => Err(DialError::Greeting { address, source }),
+            Err(source) => Err(DialError::Handshake { address, source }),
         })
     }
 }
@@ -126,27 +128,27 @@ impl Ports for MockPorts {
     type Device = CheckingTap;
     type Transport = Wire;
     type Dialer = MockDialer;
-    type Door = OneShotListener;
-    type Trial = NoTestRestore;
-    type Successor = NoStandby;
+    type Accept = OneShotListener;
+    type TestRestore = NoTestRestore;
+    type Standby = NoStandby;
 
     fn start_guest(&self, _: &Spec, _: Start) -> Result<BusyGuest, GuestError> {
         unreachable!("the guest is already running")
     }
-    fn begin_trial(&self, _: &Spec, _: &BusyGuest) -> Result<NoTestRestore, GuestError> {
+    fn start_test_restore(&self, _: &Spec, _: &BusyGuest) -> Result<NoTestRestore, GuestError> {
         unreachable!("a primary never runs a test restore")
     }
-    fn begin_successor(
+    fn start_standby(
         &self,
         _: &Spec,
         _: &BusyGuest,
         _: &Fingerprint,
-        _: Measures,
+        _: BufferSizes,
     ) -> Result<NoStandby, GuestError> {
         Ok(NoStandby)
     }
 
-    fn forget_addresses(&self, _: &str) -> io::Result<()> {
+    fn flush_bridge_fdb(&self, _: &str) -> io::Result<()> {
         Ok(())
     }
 }

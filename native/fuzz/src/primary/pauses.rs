@@ -14,12 +14,12 @@ impl Pauses {
     /// Records the start of a pause.
     pub(super) fn begin(&mut self) {
         self.all.reserve(1);
-        self.before = asked_for();
+        self.before = allocator_calls();
     }
 
     /// Records the end of a pause.
     pub(super) fn end(&mut self) {
-        let asked = asked_for() - self.before;
+        let asked = allocator_calls() - self.before;
         self.all.push((self.pages, asked));
     }
 }
@@ -28,10 +28,10 @@ impl Pauses {
 #[path = "../../../tests/common/allocations.rs"]
 mod allocations;
 #[cfg(test)]
-use allocations::asked_for;
+use allocations::allocator_calls;
 
 /// Only test builds count allocations.
 #[cfg(not(test))]
-const fn asked_for() -> usize {
+const fn allocator_calls() -> usize {
     0
 }

@@ -82,11 +82,11 @@ fn premature_ack_disconnects_without_releasing_output() {
     let stopped = [&before, &after].map(|host| host.model.borrow().pauses.all.len());
     assert_eq!(stopped, [4; 2]);
     assert_eq!([&before, &after].map(outbound), ["STCC"; 2]);
-    let is_connected = |host: &Host| host.engine.board.snapshot().peer.connected;
+    let is_connected = |host: &Host| host.engine.shared_status.snapshot().peer.connected;
     assert_eq!([&before, &after].map(is_connected), [true, false]);
     let why = after
         .engine
-        .board
+        .shared_status
         .snapshot()
         .last_error
         .expect("the engine reports an error");
@@ -111,7 +111,7 @@ fn failed_save_for_test_restore_leaves_the_guest_running() {
             .position(is_asked)
             .expect("the seed contains a Welcome frame");
         let host = play(&steps[..from].concat());
-        let status = host.engine.board.snapshot();
+        let status = host.engine.shared_status.snapshot();
         let why = status.last_error.expect("the engine reports an error");
         assert!(
             why.contains("cannot build a replica") && why.contains(words),
@@ -154,7 +154,7 @@ fn ack_timeout_spares_only_a_busy_secondary() {
             host.clock.pass(Duration::from_millis(200));
             host.feed_input((FrameKind::Heartbeat as u8, flags), &[]);
         }
-        assert_eq!(host.engine.board.snapshot().peer.connected, is_kept);
+        assert_eq!(host.engine.shared_status.snapshot().peer.connected, is_kept);
         assert_eq!(
             host.tap.out.get(),
             out,

@@ -18,7 +18,7 @@ const WARMUP_EPOCHS: u32 = 16;
 /// An exponentially weighted regression of ack time on checkpoint size.
 #[derive(Debug, Clone, Copy)]
 pub struct LinkRate {
-    believed: f64,
+    prior: f64,
     epochs: u32,
     bytes: f64,
     ns: f64,
@@ -28,9 +28,9 @@ pub struct LinkRate {
 
 impl LinkRate {
     /// Creates an estimator with a prior of `ns_per_byte`.
-    pub fn believed(ns_per_byte: f64) -> Self {
+    pub fn with_prior(ns_per_byte: f64) -> Self {
         Self {
-            believed: ns_per_byte,
+            prior: ns_per_byte,
             epochs: 0,
             bytes: 0.0,
             ns: 0.0,
@@ -60,11 +60,10 @@ impl LinkRate {
     /// The marginal transfer time, in nanoseconds per byte.
     pub fn ns_per_byte(&self) -> f64 {
         if self.epochs == 0 {
-            return self.believed;
+            return self.prior;
         }
         let prior_weight = SIGNIFICANT_SPREAD_BYTES * SIGNIFICANT_SPREAD_BYTES;
-        let slope =
-            (self.covariance + prior_weight * self.believed) / (self.variance + prior_weight);
+        let slope = (self.covariance + prior_weight * self.prior) / (self.variance + prior_weight);
         // The marginal cost cannot exceed the average cost.
         slope.clamp(0.0, self.ns / self.bytes.max(1.0))
     }
@@ -103,12 +102,12 @@ mod tests {
         /// The estimate converges for any prior, latency and jitter.
         #[test]
         fn estimates_rate_independently_of_latency(
-            believed in 0.0..100.0f64,
+            prior in 0.0..100.0f64,
             rate in 1u32..100,
             latency in 0u32..2_000_000,
             epochs in vec((1u32..400_000, 0u32..20_000), 300..400),
         ) {
-            let mut link = LinkRate::believed(believed);
+            let mut link = LinkRate::with_prior(prior);
             for (bytes, noise) in epochs {
                 link.acked(bytes.into(), u64::from(latency + noise) + u64::from(bytes) * u64::from(rate));
             }
@@ -118,22 +117,22 @@ mod tests {
 
         #[test]
         fn constant_size_keeps_prior_capped_at_average_cost(
-            believed in 0.0..1000.0f64,
+            prior in 0.0..1000.0f64,
             bytes in 1u32..1_000_000,
             ns in 0u32..100_000_000,
         ) {
-            let mut link = LinkRate::believed(believed);
+            let mut link = LinkRate::with_prior(prior);
             for _ in 0..100 {
                 link.acked(bytes.into(), ns.into());
             }
-            let expected = believed.min(f64::from(ns) / f64::from(bytes));
+            let expected = prior.min(f64::from(ns) / f64::from(bytes));
             prop_assert!((link.ns_per_byte() - expected).abs() < 1e-6 * (1.0 + expected));
         }
     }
 
     #[test]
     fn one_stall_does_not_make_a_fast_link_slow() {
-        let mut link = LinkRate::believed(1.0);
+        let mut link = LinkRate::with_prior(1.0);
         let mut largest: f64 = 0.0;
         for epoch in 0..2000u64 {
             let bytes = 20_000 + epoch % 7 * 12_000;
@@ -160,7 +159,7 @@ mod tests {
 
     #[test]
     fn detects_link_slowdown() {
-        let mut link = LinkRate::believed(0.5);
+        let mut link = LinkRate::with_prior(0.5);
         let epoch = |number: u64, rate: u64| {
             let bytes = 10_000 + number % 11 * 9_000;
             (bytes, 200_000 + bytes * rate)

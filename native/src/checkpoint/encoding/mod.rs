@@ -78,7 +78,7 @@ struct CodecCost {
 
 /// Collects cost measurements and selects the cheapest encoding.
 #[derive(Debug, Clone)]
-pub struct Chooser {
+pub struct EncodingSelector {
     compression: Compression,
     deltas_allowed: bool,
     whole: PageCost,
@@ -90,14 +90,14 @@ pub struct Chooser {
     epochs: u32,
 }
 
-impl Chooser {
+impl EncodingSelector {
     /// Creates a selector for checkpoints, which can use deltas.
     pub fn for_epochs(compression: Compression) -> Self {
         Self::new(compression, true)
     }
 
     /// Creates a selector for an initial sync, which has no delta bases.
-    pub fn for_baseline(compression: Compression) -> Self {
+    pub fn for_initial_sync(compression: Compression) -> Self {
         Self::new(compression, false)
     }
 
@@ -124,7 +124,7 @@ impl Chooser {
     }
 
     /// Applies a new compression setting.
-    pub fn wish(&mut self, compression: Compression) {
+    pub fn set_compression(&mut self, compression: Compression) {
         if compression != self.compression {
             let requested = Self::new(compression, self.deltas_allowed);
             (self.compression, self.settled) = (compression, requested.settled);
@@ -146,7 +146,7 @@ impl Chooser {
     }
 
     /// The codec to probe in the next epoch, if a probe is due.
-    pub fn trial(&self) -> Option<Codec> {
+    pub fn codec_to_probe(&self) -> Option<Codec> {
         let (turn, rest) = (
             self.epochs / EPOCHS_BETWEEN_PROBES,
             self.epochs % EPOCHS_BETWEEN_PROBES,
@@ -180,14 +180,14 @@ impl Chooser {
     }
 
     /// Records that adding `pages` pages to the delta cache took `ns`.
-    pub fn noted(&mut self, pages: u64, ns: u64) {
+    pub fn record_cache_update(&mut self, pages: u64, ns: u64) {
         if pages > 0 {
             self.cache_update_ns.add_time(ratio(ns, pages));
         }
     }
 
     /// Records a codec probe. `ns` covers both compression and decompression.
-    pub fn tried(&mut self, codec: Codec, plain_bytes: u64, compressed_bytes: u64, ns: u64) {
+    pub fn record_probe(&mut self, codec: Codec, plain_bytes: u64, compressed_bytes: u64, ns: u64) {
         if plain_bytes > 0 {
             let cost = &mut self.codecs[index(codec)];
             cost.ns.add_time(ratio(ns, plain_bytes));

@@ -47,19 +47,19 @@ fn measured() -> impl Strategy<Value = Measured> {
     ]
 }
 
-fn take(chooser: &mut Chooser, measured: &Measured) {
+fn take(chooser: &mut EncodingSelector, measured: &Measured) {
     match *measured {
         Measured::Encoded(changes, pages, bytes, ns) => {
             let codec = chooser.settled().codec;
             chooser.encoded(Encoding { changes, codec }, pages, bytes, ns);
         }
-        Measured::Noted(pages, ns) => chooser.noted(pages, ns),
+        Measured::Noted(pages, ns) => chooser.record_cache_update(pages, ns),
         Measured::Tried(codec, plain, compressed, ns) => {
-            chooser.tried(codec, plain, compressed, ns);
+            chooser.record_probe(codec, plain, compressed, ns);
         }
         Measured::Link(ns) => chooser.link(ns),
         Measured::Settle => chooser.settle(),
-        Measured::SetCompression(compression) => chooser.wish(compression),
+        Measured::SetCompression(compression) => chooser.set_compression(compression),
     }
 }
 
@@ -72,7 +72,7 @@ proptest! {
         epochs in any::<bool>(),
         steps in vec(measured(), 1..200),
     ) {
-        let mut chooser = Chooser::new(compression, epochs);
+        let mut chooser = EncodingSelector::new(compression, epochs);
         for step in steps {
             let before = chooser.settled();
             take(&mut chooser, &step);
@@ -95,15 +95,15 @@ proptest! {
     /// Measurement noise of ±5% does not cause repeated switches.
     #[test]
     fn selection_does_not_oscillate(noise in vec(0.95..1.05f64, 600), link in 0.1..200.0f64, bytes in 50..4096u64) {
-        let (mut chooser, mut changes) = (Chooser::for_epochs(Compression::Auto), 0);
+        let (mut chooser, mut changes) = (EncodingSelector::for_epochs(Compression::Auto), 0);
         for (round, noise) in noise.into_iter().enumerate() {
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "small and positive")]
             let noisy = |value: f64| (value * noise) as u64;
             let before = chooser.settled();
             chooser.encoded(chooser.next(), 100, bytes * 100, noisy(60_000.0));
-            chooser.noted(100, noisy(50_000.0));
-            chooser.tried(Codec::Lz4, 16_384, 7000, noisy(30_000.0));
-            chooser.tried(Codec::Zstd, 16_384, 5500, noisy(90_000.0));
+            chooser.record_cache_update(100, noisy(50_000.0));
+            chooser.record_probe(Codec::Lz4, 16_384, 7000, noisy(30_000.0));
+            chooser.record_probe(Codec::Zstd, 16_384, 5500, noisy(90_000.0));
             chooser.link(link * noise);
             chooser.settle();
             changes += usize::from(round > 50 && chooser.settled() != before);
@@ -114,21 +114,21 @@ proptest! {
 
 /// Models a test guest: 60 pages per epoch, 10% of each page changed, compressible to 45%.
 fn settle_over(link_ns_per_byte: f64, compression: Compression) -> Encoding {
-    let mut chooser = Chooser::for_epochs(compression);
+    let mut chooser = EncodingSelector::for_epochs(compression);
     for _ in 0..600 {
         let encoding = chooser.next();
         let bytes = if encoding.changes { 400 } else { 4096 };
         let ns = if encoding.changes { 700 } else { 400 };
         chooser.encoded(encoding, 60, 60 * bytes, 60 * ns);
         if encoding.changes {
-            chooser.noted(60, 60 * 600);
+            chooser.record_cache_update(60, 60 * 600);
         }
-        if let Some(codec) = chooser.trial() {
+        if let Some(codec) = chooser.codec_to_probe() {
             let (compressed, ns) = match codec {
                 Codec::Lz4 => (7400, 30_000),
                 Codec::Zstd => (5000, 110_000),
             };
-            chooser.tried(codec, 16_384, compressed, ns);
+            chooser.record_probe(codec, 16_384, compressed, ns);
         }
         chooser.link(link_ns_per_byte);
         chooser.settle();
@@ -162,12 +162,12 @@ fn selects_deltas_on_fast_links_and_compression_on_slow_links() {
 
 #[test]
 fn sends_rewritten_pages_whole_and_keeps_probing_deltas() {
-    let mut chooser = Chooser::for_epochs(Compression::Off);
+    let mut chooser = EncodingSelector::for_epochs(Compression::Off);
     let mut probes = 0;
-    let epoch = |chooser: &mut Chooser, changed_bytes: u64| {
+    let epoch = |chooser: &mut EncodingSelector, changed_bytes: u64| {
         let encoding = chooser.next();
         let (bytes, ns) = if encoding.changes {
-            chooser.noted(60, 60 * 700);
+            chooser.record_cache_update(60, 60 * 700);
             (changed_bytes, 1100)
         } else {
             (4096, 400)
@@ -194,10 +194,10 @@ fn sends_rewritten_pages_whole_and_keeps_probing_deltas() {
 #[test]
 fn probes_codecs_at_start_and_periodically_only_in_auto_mode() {
     let probes = |compression| {
-        let mut chooser = Chooser::for_baseline(compression);
+        let mut chooser = EncodingSelector::for_initial_sync(compression);
         (0..EPOCHS_BETWEEN_PROBES * 4)
             .filter_map(|epoch| {
-                let trial = chooser.trial();
+                let trial = chooser.codec_to_probe();
                 chooser.settle();
                 trial.map(|codec| (epoch, codec))
             })

@@ -204,15 +204,15 @@ fn page_limit_can_be_scaled() {
     let begin = Instant::now();
     let mut policy = Policy::new(tuning(SyncMode::Event), BOUNDS, begin);
     let pages = usize::try_from(BOUNDS.pages).expect("value fits the integer type");
-    policy.stretch(4);
+    policy.scale_page_limit(4);
     for (ms, times) in [(10, 1), (40, 3)] {
-        policy.looked(times * pages, begin + Duration::from_millis(ms));
+        policy.record_scan(times * pages, begin + Duration::from_millis(ms));
         assert!(!policy.is_large());
     }
-    policy.stretch(1);
+    policy.scale_page_limit(1);
     assert!(policy.is_large());
-    policy.stretch(4);
-    policy.looked(4 * pages, begin + Duration::from_millis(70));
+    policy.scale_page_limit(4);
+    policy.record_scan(4 * pages, begin + Duration::from_millis(70));
     assert!(policy.is_large());
     // Scaling does not affect the age limit.
     assert!(policy.is_full(begin + BOUNDS.age));
@@ -225,7 +225,7 @@ fn age_limit_counts_only_guest_run_time() {
     let half = BOUNDS.age / 2;
     policy.interrupted(begin + half);
     let later = begin + Duration::from_secs(5);
-    assert_eq!((policy.full_at(), policy.look_due()), (None, None));
+    assert_eq!((policy.full_at(), policy.scan_due()), (None, None));
     assert!(!policy.is_full(later));
     policy.resumed(later);
     assert_eq!(policy.full_at(), Some(later + half));
@@ -248,7 +248,7 @@ fn page_limit_overrides_pause_limit() {
     policy.resumed(begin + pause);
     let now = begin + pause + Duration::from_millis(2);
     assert_eq!(policy.due(), begin + pause + BOUNDS.age);
-    policy.looked(5000, now);
+    policy.record_scan(5000, now);
     assert!(policy.is_full(now) && policy.due() <= now);
 }
 
@@ -263,7 +263,7 @@ fn short_epochs_need_no_extra_scan() {
         policy.captured(150, SCAN, now);
         now += PAUSE;
         policy.resumed(now);
-        let scan_at = policy.look_due().expect("guest is running");
+        let scan_at = policy.scan_due().expect("guest is running");
         assert!(
             scan_at >= now + Duration::from_millis(5),
             "{:?}",
@@ -342,8 +342,8 @@ proptest! {
                 acked_at = None;
                 policy.released();
             }
-            if policy.look_due().is_some_and(|at| now >= at) {
-                policy.looked(usize::try_from(pages).expect("value fits the integer type"), now);
+            if policy.scan_due().is_some_and(|at| now >= at) {
+                policy.record_scan(usize::try_from(pages).expect("value fits the integer type"), now);
                 (unseen, late) = (0, unseen);
             }
             let is_ready = acked_at.is_none();

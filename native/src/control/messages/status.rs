@@ -197,7 +197,7 @@ pub struct PromotionTimes {
 
 /// Engine and host properties for the initial status.
 #[derive(Debug)]
-pub struct Setting {
+pub struct EngineInfo {
     /// The engine instance id, unique for each start.
     pub engine_id: Uuid,
     /// Name of the Pacemaker resource.
@@ -303,7 +303,7 @@ pub struct Status {
 
 impl Status {
     /// Returns the initial status: a secondary without a replica.
-    pub fn at_start(setting: Setting) -> Self {
+    pub fn at_start(setting: EngineInfo) -> Self {
         let (accel, accel_reason) = setting.accel;
         let (tracker, tracker_reason) = setting.tracker;
         Self {

@@ -9,14 +9,14 @@ use tracing::level_filters::LevelFilter;
 
 use super::fixture::{Fixture, error_of};
 use crate::checkpoint::{SyncMode, TuningChange};
-use crate::control::inbox::OrderCommand;
+use crate::control::inbox::EngineCommand;
 use crate::control::limits::MAX_PENDING_COMMANDS;
 use crate::control::messages::*;
 
 #[test]
 fn status_works_while_the_data_thread_is_blocked() {
     let fixture = Fixture::new();
-    fixture.board.update(|status| status.epoch = 4711);
+    fixture.shared_status.update(|status| status.epoch = 4711);
     thread::sleep(Duration::from_millis(30));
     let mut client = fixture.connect();
     let reply = client.request(&json!({"v": 1, "id": 9, "command": "status"}));
@@ -25,7 +25,7 @@ fn status_works_while_the_data_thread_is_blocked() {
     assert_eq!(status["epoch"], 4711);
     let idle_ms = status["data_thread_idle_ms"].as_u64().expect("a number");
     assert!((29..10_000).contains(&idle_ms), "{idle_ms}");
-    fixture.board.beat();
+    fixture.shared_status.beat();
     let reply = client.request(&json!({"v": 1, "id": 10, "command": "status"}));
     let after_beat_ms = reply["ok"]["status"]["data_thread_idle_ms"]
         .as_u64()
@@ -40,16 +40,18 @@ fn status_works_while_the_data_thread_is_blocked() {
 #[test]
 fn peer_silence_is_computed_at_read_time() {
     let fixture = Fixture::new();
-    let silence_ms = || fixture.board.snapshot().peer.silence_ms;
+    let silence_ms = || fixture.shared_status.snapshot().peer.silence_ms;
     thread::sleep(Duration::from_millis(30));
     assert!(silence_ms() >= 29, "since the engine began");
-    let heard_at = Instant::now();
-    fixture.board.note_heard(heard_at);
+    let last_received_at = Instant::now();
+    fixture.shared_status.record_peer_activity(last_received_at);
     thread::sleep(Duration::from_millis(30));
     // Other status updates must not reset the timer.
-    fixture.board.update(|status| status.peer.connected = false);
+    fixture
+        .shared_status
+        .update(|status| status.peer.connected = false);
     let silence_ms = Duration::from_millis(silence_ms());
-    let most = heard_at.elapsed() + Duration::from_millis(1);
+    let most = last_received_at.elapsed() + Duration::from_millis(1);
     assert!(silence_ms >= Duration::from_millis(29) && silence_ms <= most);
 }
 
@@ -61,7 +63,7 @@ fn command_wakes_the_data_thread_and_any_thread_can_reply() {
     let order = fixture.order();
     assert_eq!(
         order.command,
-        OrderCommand::Promote {
+        EngineCommand::Promote {
             mode: PromoteMode::Hot,
             generation: 2,
             connections: None,
@@ -103,40 +105,40 @@ fn commands_reach_the_data_thread_and_errors_reach_the_client() {
     for (request, expected) in [
         (
             json!({"v":1,"id":5,"command":"demote","timeout_ms":60}),
-            OrderCommand::Demote {
+            EngineCommand::Demote {
                 timeout_ms: 60,
                 swap_generation: None,
             },
         ),
         (
             json!({"v":1,"id":6,"command":"enter-solo","generation":3}),
-            OrderCommand::EnterSolo {
+            EngineCommand::EnterSolo {
                 generation: 3,
                 connections: None,
             },
         ),
         (
             json!({"v":1,"id":6,"command":"enter-solo","generation":3,"connections":5}),
-            OrderCommand::EnterSolo {
+            EngineCommand::EnterSolo {
                 generation: 3,
                 connections: Some(5),
             },
         ),
         (
             json!({"v":1,"id":6,"command":"admit-replica","generation":3}),
-            OrderCommand::AdmitReplica { generation: 3 },
+            EngineCommand::AdmitReplica { generation: 3 },
         ),
         (
             json!({"v":1,"id":6,"command":"outdate","through":2}),
-            OrderCommand::Outdate { through: 2 },
+            EngineCommand::Outdate { through: 2 },
         ),
         (
             json!({"v":1,"id":8,"command":"restart-statistics"}),
-            OrderCommand::RestartStatistics,
+            EngineCommand::RestartStatistics,
         ),
         (
             json!({"v":1,"id":8,"command":"configure","tuning":{"sync_mode":"event"}}),
-            OrderCommand::Configure {
+            EngineCommand::Configure {
                 tuning: TuningChange {
                     sync_mode: Some(SyncMode::Event),
                     ..TuningChange::default()
@@ -145,17 +147,17 @@ fn commands_reach_the_data_thread_and_errors_reach_the_client() {
         ),
         (
             json!({"v":1,"id":9,"command":"press-power-button"}),
-            OrderCommand::PressPowerButton,
+            EngineCommand::PressPowerButton,
         ),
         (
             json!({"v":1,"id":10,"command":"end-guest"}),
-            OrderCommand::EndGuest,
+            EngineCommand::EndGuest,
         ),
         (
             json!({"v":1,"id":11,"command":"check-guest"}),
-            OrderCommand::CheckGuest,
+            EngineCommand::CheckGuest,
         ),
-        (json!({"v":1,"id":7,"command":"stop"}), OrderCommand::Stop),
+        (json!({"v":1,"id":7,"command":"stop"}), EngineCommand::Stop),
     ] {
         client.send(&request.to_string());
         let order = fixture.order();

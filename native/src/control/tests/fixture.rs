@@ -16,16 +16,16 @@ use uuid::Uuid;
 
 use crate::alive::Alive;
 use crate::checkpoint::{Commit, Compression, Flush, SyncMode, Tuning};
-use crate::control::inbox::{EventSender, Order};
+use crate::control::inbox::{EventSender, PendingCommand};
 use crate::control::messages::*;
-use crate::control::server::{Attended, Others};
-use crate::control::{Server, StatusBoard, server};
+use crate::control::server::{Callbacks, SubscriberObserver};
+use crate::control::{Server, SharedStatus, server};
 
 /// Timeout for every wait.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(in super::super) fn status() -> Status {
-    Status::at_start(Setting {
+    Status::at_start(EngineInfo {
         engine_id: Uuid::from_u128(1),
         resource: "vm1".to_owned(),
         peer: None,
@@ -49,7 +49,7 @@ pub(in super::super) fn status() -> Status {
 
 struct Observer(Sender<bool>);
 
-impl Attended for Observer {
+impl SubscriberObserver for Observer {
     fn changed(&mut self, attended: bool) {
         // The fixture may have been dropped.
         let _ = self.0.send(attended);
@@ -57,8 +57,8 @@ impl Attended for Observer {
 }
 
 /// Returns callbacks that do nothing.
-pub(super) fn noop_callbacks() -> Others {
-    Others {
+pub(super) fn noop_callbacks() -> Callbacks {
+    Callbacks {
         set_log_level: Box::new(|_| ()),
         attended: Box::new(()),
     }
@@ -66,9 +66,9 @@ pub(super) fn noop_callbacks() -> Others {
 
 pub(super) struct Fixture {
     pub(super) server: Server,
-    pub(super) commands: Receiver<Order>,
+    pub(super) commands: Receiver<PendingCommand>,
     pub(super) events: EventSender,
-    pub(super) board: StatusBoard,
+    pub(super) shared_status: SharedStatus,
     pub(super) wake: Arc<OwnedFd>,
     /// Receives each change in whether a subscriber is connected.
     pub(super) attended: Receiver<bool>,
@@ -85,23 +85,24 @@ impl Fixture {
         let wake = Arc::new(
             eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC).expect("an eventfd"),
         );
-        let board = StatusBoard::new(status(), Alive::default());
+        let shared_status = SharedStatus::new(status(), Alive::default());
         let level = Arc::new(Mutex::new(None));
         let shared = Arc::clone(&level);
         let set_level = move |wanted| *shared.lock().expect("not poisoned") = Some(wanted);
         let (sender, attended) = channel();
-        let callbacks = Others {
+        let callbacks = Callbacks {
             set_log_level: Box::new(set_level),
             attended: Box::new(Observer(sender)),
         };
         let (server, commands, events) =
-            server::start(&path, board.clone(), Arc::clone(&wake), callbacks).expect("a server");
+            server::start(&path, shared_status.clone(), Arc::clone(&wake), callbacks)
+                .expect("a server");
         Self {
             level,
             server,
             commands,
             events,
-            board,
+            shared_status,
             wake,
             attended,
             path,
@@ -113,7 +114,7 @@ impl Fixture {
         TestClient::new(UnixStream::connect(&self.path).expect("a connection"))
     }
 
-    pub(super) fn order(&self) -> Order {
+    pub(super) fn order(&self) -> PendingCommand {
         self.commands.recv_timeout(TIMEOUT).expect("an order")
     }
 

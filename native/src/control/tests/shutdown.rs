@@ -10,7 +10,7 @@ use serde_json::json;
 use super::fixture::{Fixture, noop_callbacks, status};
 use crate::alive::Alive;
 use crate::control::messages::*;
-use crate::control::{StatusBoard, server};
+use crate::control::{SharedStatus, server};
 
 #[test]
 fn shutdown_flushes_replies_and_removes_the_socket() {
@@ -60,9 +60,13 @@ fn socket_is_owner_only_and_replaces_a_stale_socket() {
         .mode();
     assert_eq!(mode & 0o7777, 0o600);
     let wake = Arc::clone(&fixture.wake);
-    let (second, _commands, _events) =
-        server::start(&fixture.path, fixture.board.clone(), wake, noop_callbacks())
-            .expect("a stale socket is replaced");
+    let (second, _commands, _events) = server::start(
+        &fixture.path,
+        fixture.shared_status.clone(),
+        wake,
+        noop_callbacks(),
+    )
+    .expect("a stale socket is replaced");
     let Fixture {
         server,
         path,
@@ -86,7 +90,7 @@ fn a_file_that_is_not_a_socket_is_left_alone() {
     let wake = eventfd(0, EventfdFlags::NONBLOCK).expect("an eventfd");
     let error = server::start(
         &path,
-        StatusBoard::new(status(), Alive::default()),
+        SharedStatus::new(status(), Alive::default()),
         wake,
         noop_callbacks(),
     )

@@ -230,13 +230,13 @@ impl Process {
             return String::new();
         };
         let _ = pidfd_send_signal(&self.pidfd, Signal::TERM);
-        if !self.ends_within(STORAGE_DAEMON_END) {
+        if !self.exits_within(STORAGE_DAEMON_END) {
             let _ = pidfd_send_signal(&self.pidfd, Signal::KILL);
         }
         parent_thread.join().unwrap_or_default()
     }
 
-    fn ends_within(&self, time: Duration) -> bool {
+    fn exits_within(&self, time: Duration) -> bool {
         let time = Timespec::try_from(time).expect("the timeout fits in a timespec");
         let mut ended = [PollFd::new(&self.pidfd, PollFlags::IN)];
         !matches!(poll(&mut ended, Some(&time)), Ok(0))

@@ -33,15 +33,15 @@ pub fn is_remote(path: &Path) -> io::Result<bool> {
 ///
 /// # Errors
 /// If `path` cannot be inspected.
-pub fn mark_of(path: &Path) -> io::Result<String> {
+pub fn identity_of(path: &Path) -> io::Result<String> {
     Ok(name_of(path)?.unwrap_or_else(nameless))
 }
 
-/// Whether [`mark_of`] identifies the backend at `path` uniquely.
+/// Whether [`identity_of`] identifies the backend at `path` uniquely.
 ///
 /// # Errors
 /// If `path` cannot be inspected.
-pub fn is_named(path: &Path) -> io::Result<bool> {
+pub fn has_unique_identity(path: &Path) -> io::Result<bool> {
     Ok(name_of(path)?.is_some())
 }
 
@@ -98,13 +98,13 @@ fn device_name(folder: &Path) -> Option<String> {
 
 /// The identity and modification time of a backend, used to detect replacement and external writes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Known {
+pub struct StorageIdentity {
     /// The guest that owns the disk.
     pub owner: String,
-    /// The storage identity; see [`mark_of`].
+    /// The storage identity; see [`identity_of`].
     pub name: String,
     /// Whether `name` is unique to this backend.
-    pub is_named: bool,
+    pub has_unique_identity: bool,
     /// The modification time in ns since 1970, or 0 if unavailable.
     pub written_ns: i64,
 }
@@ -113,7 +113,7 @@ pub struct Known {
 ///
 /// # Errors
 /// If the backend cannot be inspected or synced.
-pub fn known_by(path: &Path, owner: &str) -> io::Result<Known> {
+pub fn identify_storage(path: &Path, owner: &str) -> io::Result<StorageIdentity> {
     let found = fs::metadata(path)?;
     let mut written_ns = 0;
     if found.is_file() {
@@ -123,9 +123,9 @@ pub fn known_by(path: &Path, owner: &str) -> io::Result<Known> {
         written_ns = found.mtime() * 1_000_000_000 + found.mtime_nsec();
     }
     let name = name_of(path)?;
-    Ok(Known {
+    Ok(StorageIdentity {
         owner: owner.to_owned(),
-        is_named: name.is_some(),
+        has_unique_identity: name.is_some(),
         name: name.unwrap_or_else(nameless),
         written_ns,
     })
@@ -168,9 +168,9 @@ mod tests {
         fs::write(&store, [0; 512]).expect("write");
         fs::hard_link(&store, &link).expect("create a hard link");
         fs::copy(&store, &copy).expect("copy the file");
-        let mark = |path| mark_of(path).expect("read the identity");
+        let mark = |path| identity_of(path).expect("read the identity");
         assert_eq!(mark(&store), mark(&link));
         assert_ne!(mark(&store), mark(&copy));
-        mark_of(&folder.path().join("none")).expect_err("the file does not exist");
+        identity_of(&folder.path().join("none")).expect_err("the file does not exist");
     }
 }

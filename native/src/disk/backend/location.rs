@@ -19,14 +19,14 @@ const FALLBACK_BLOCK_BYTES: u32 = 4096;
 
 /// The location of a storage backend.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Place {
+pub enum Location {
     /// A raw image, or a block device.
     Raw(PathBuf),
     /// An image accessed through `qemu-storage-daemon`.
     Image(Image),
 }
 
-impl Place {
+impl Location {
     pub(super) fn name(&self) -> String {
         match self {
             Self::Raw(path) => path.display().to_string(),

@@ -22,7 +22,7 @@ const RESIZE: u32 = 3;
 
 /// How to treat other holders of the image lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Others {
+pub enum OtherHolders {
     /// They may be using the image, so their locks are respected.
     Live,
     /// The cluster has stopped or fenced them, so their locks are ignored. A file server can keep a failed host's locks for
@@ -32,14 +32,14 @@ pub enum Others {
 
 /// The holder of a conflicting lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum User {
+pub enum LockHolder {
     /// Another process on this host.
     Here,
     /// Another host.
     Elsewhere,
 }
 
-impl fmt::Display for User {
+impl fmt::Display for LockHolder {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
         to.write_str(match self {
             Self::Here => "by another local process: find it with `lslocks` and stop it",
@@ -66,8 +66,8 @@ impl Lock {
     pub fn take(
         path: &Path,
         read_only: bool,
-        others: Others,
-    ) -> io::Result<Result<Option<Self>, User>> {
+        others: OtherHolders,
+    ) -> io::Result<Result<Option<Self>, LockHolder>> {
         let file = File::open(path)?;
         let permissions: &[u32] = if read_only { &[READ] } else { &[READ, WRITE] };
         let ours = permissions
@@ -83,16 +83,18 @@ impl Lock {
         let theirs = permissions.iter().map(|permission| DENY_BASE + permission);
         let mut theirs =
             theirs.chain([WRITE, RESIZE].map(|permission| PERMISSION_BASE + permission));
-        if others == Others::Gone || !theirs.any(|byte| is_locked(&file, byte).unwrap_or(false)) {
+        if others == OtherHolders::Gone
+            || !theirs.any(|byte| is_locked(&file, byte).unwrap_or(false))
+        {
             return Ok(Ok(Some(Self { _file: file })));
         }
         for byte in ours {
             free(&file, byte)?;
         }
         Ok(Err(if is_locked_here(&file)? {
-            User::Here
+            LockHolder::Here
         } else {
-            User::Elsewhere
+            LockHolder::Elsewhere
         }))
     }
 }

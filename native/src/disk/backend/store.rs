@@ -13,14 +13,14 @@ use super::activity::Activity;
 use super::backing::Backing;
 use super::blocks::Blocks;
 use super::buffer::Buffer;
-use super::identity::{Known, known_by, mark_of};
-use super::location::Place;
-use super::lock::{Lock, Others};
+use super::identity::{StorageIdentity, identify_storage, identity_of};
+use super::location::Location;
+use super::lock::{Lock, OtherHolders};
 use super::store_error::StoreError;
 use crate::disk::frontend::server::Medium;
 use crate::disk::nbd::{Export, Failure};
 use crate::disk::replication::bitmap::{Bitmap, InFlightWrite};
-use crate::disk::writeback::apply::LostWrite;
+use crate::disk::writeback::apply::WritebackError;
 use crate::report;
 
 const BEGINNING_BYTES: u64 = 1 << 20;
@@ -28,7 +28,7 @@ const BEGINNING_BYTES: u64 = 1 << 20;
 /// A storage backend. It is open only while this host may use it, because another host may write to it at other times.
 #[derive(Debug)]
 pub struct Store {
-    place: Place,
+    place: Location,
     bytes: u64,
     block_bytes: u32,
     read_only: bool,
@@ -51,10 +51,10 @@ impl Store {
     ///
     /// # Errors
     /// A [`StoreError`] that names the store.
-    pub fn find(place: Place, read_only: bool) -> Result<Self, StoreError> {
+    pub fn find(place: Location, read_only: bool) -> Result<Self, StoreError> {
         let (bytes, block_bytes) = place.size()?;
         if bytes == 0 || !bytes.is_multiple_of(block_bytes.into()) {
-            return Err(StoreError::Torn {
+            return Err(StoreError::UnalignedSize {
                 store: place.name(),
                 bytes,
                 block_bytes,
@@ -74,7 +74,7 @@ impl Store {
     /// Attaches the write-intent bitmap of a replicated disk. A disk that has grown since the bitmap was loaded keeps its
     /// old size.
     #[must_use]
-    pub fn marked_by(self, marks: Arc<Bitmap>) -> Self {
+    pub fn with_bitmap(self, marks: Arc<Bitmap>) -> Self {
         Self {
             bytes: self.bytes.min(marks.bytes()),
             marks: Some(marks),
@@ -111,7 +111,7 @@ impl Store {
             return Ok(());
         };
         let store = self.name();
-        match mark_of(path) {
+        match identity_of(path) {
             Ok(mark) if mark == marks.store() => Ok(()),
             Ok(_) => Err(StoreError::Replaced { store }),
             Err(source) => Err(StoreError::Find { store, source }),
@@ -122,16 +122,16 @@ impl Store {
     ///
     /// # Errors
     /// A [`StoreError`] that names the store.
-    pub fn known(&self, owner: &str) -> Result<Known, StoreError> {
+    pub fn known(&self, owner: &str) -> Result<StorageIdentity, StoreError> {
         let Some(path) = self.place.file() else {
-            return Ok(Known {
+            return Ok(StorageIdentity {
                 owner: owner.to_owned(),
                 name: self.place.name(),
-                is_named: false,
+                has_unique_identity: false,
                 written_ns: 0,
             });
         };
-        known_by(path, owner).map_err(|source| StoreError::Find {
+        identify_storage(path, owner).map_err(|source| StoreError::Find {
             store: self.place.name(),
             source,
         })
@@ -148,10 +148,10 @@ impl Store {
     }
 
     /// Records a clean close, so that later external writes can be detected. The bitmap does not cover such writes.
-    pub fn leave(&self) {
+    pub fn record_clean_close(&self) {
         if let Some(marks) = &self.marks
             && let Ok(known) = self.known("")
-            && let Err(error) = marks.leave(known.written_ns)
+            && let Err(error) = marks.record_clean_close(known.written_ns)
         {
             tracing::warn!(
                 error = report::chain(&error),
@@ -163,12 +163,12 @@ impl Store {
     /// Opens the backend for guest I/O.
     ///
     /// # Errors
-    /// A [`StoreError`] that names the backend. With [`Others::Live`], a lock conflict yields [`StoreError::InUse`].
-    pub fn open(&self, others: Others) -> Result<(), StoreError> {
+    /// A [`StoreError`] that names the backend. With [`OtherHolders::Live`], a lock conflict yields [`StoreError::InUse`].
+    pub fn open(&self, others: OtherHolders) -> Result<(), StoreError> {
         if let Some(marks) = &self.marks
-            && !marks.copy().is_whole
+            && !marks.copy().is_consistent
         {
-            return Err(StoreError::Half {
+            return Err(StoreError::Inconsistent {
                 store: self.place.name(),
                 bitmap: marks.path().to_owned(),
             });
@@ -180,7 +180,7 @@ impl Store {
     ///
     /// # Errors
     /// See [`Store::open`].
-    pub fn open_for_resync(&self, others: Others) -> Result<(), StoreError> {
+    pub fn open_for_resync(&self, others: OtherHolders) -> Result<(), StoreError> {
         // Two storage daemons must never write to the same image.
         self.close();
         let store = || self.place.name();
@@ -241,7 +241,7 @@ impl Store {
     ///
     /// # Errors
     /// See [`Store::read`].
-    pub fn probe(&self) -> Result<(), LostWrite> {
+    pub fn probe(&self) -> Result<(), WritebackError> {
         let opened = self.opened.read().unwrap_or_else(PoisonError::into_inner);
         let Some(Opened { blocks, .. }) = &*opened else {
             // The guest has moved to another host, or is about to.
@@ -251,14 +251,14 @@ impl Store {
         let read = blocks.read(0, &mut Buffer::new(block));
         read.map_err(|source| {
             let store = self.name();
-            LostWrite::OutOfReach { store, source }
+            WritebackError::Unreadable { store, source }
         })
     }
 
     /// Wraps the error of a write that has already completed for the guest.
-    pub fn lost(&self, source: io::Error) -> LostWrite {
+    pub fn lost(&self, source: io::Error) -> WritebackError {
         let store = self.name();
-        LostWrite::Refused { store, source }
+        WritebackError::Io { store, source }
     }
 
     /// Whether an operation is in flight.

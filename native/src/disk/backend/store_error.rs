@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use super::lock::User;
+use super::lock::LockHolder;
 
 /// A failure to find, validate or open a backend.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +42,7 @@ pub enum StoreError {
         /// The backend name.
         store: String,
         /// The lock holder.
-        user: User,
+        user: LockHolder,
     },
     /// The path is neither a file nor a block device.
     #[error("{store} is neither a raw image nor a block device")]
@@ -70,7 +70,7 @@ pub enum StoreError {
     #[error(
         "{store} is inconsistent: start the guest on the other host, or copy the disk from there and remove {bitmap}"
     )]
-    Half {
+    Inconsistent {
         /// The backend name.
         store: String,
         /// The bitmap file that records the inconsistency.
@@ -80,7 +80,7 @@ pub enum StoreError {
     #[error(
         "cannot verify that {store} is shared: set disk_mode to shared or replicated (one copy per node)"
     )]
-    Unproven {
+    SharingUnverified {
         /// The backend name.
         store: String,
     },
@@ -88,7 +88,7 @@ pub enum StoreError {
     #[error(
         "{store} must be extended to a multiple of {block_bytes} bytes (it has {bytes}): truncate -s %{block_bytes} {store}"
     )]
-    Torn {
+    UnalignedSize {
         /// The backend name.
         store: String,
         /// The size in bytes.

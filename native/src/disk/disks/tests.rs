@@ -14,7 +14,7 @@ use super::*;
 use crate::disk::backend::backing::Backing;
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::frontend::server::Medium;
-use crate::disk::{Bitmap, Contents, Place};
+use crate::disk::{Bitmap, Contents, Location};
 use crate::release::Awaited;
 use crate::wire::Header;
 
@@ -33,14 +33,14 @@ fn acked(epoch: u64) -> Acked {
 fn disks(folder: &tempfile::TempDir, bound_bytes: usize) -> Disks {
     let path = folder.path().join("store");
     fs::write(&path, vec![0; BLOCK * BLOCKS]).expect("write");
-    let store = Store::find(Place::Raw(path), false).expect("find the backend");
+    let store = Store::find(Location::Raw(path), false).expect("find the backend");
     let disks = Disks::new(
         vec![store],
         bound_bytes,
         Wake::new().expect("create an eventfd"),
     );
     let disks = disks.expect("spawn the thread");
-    disks.open(Others::Live).expect("open");
+    disks.open(OtherHolders::Live).expect("open");
     disks
 }
 
@@ -114,7 +114,7 @@ fn reads_return_latest_writes_for_any_epoch_outcome() {
             thread::sleep(Duration::from_micros(random.u64(..500)));
             is_held = random.u8(..8) > 0;
             if !is_held {
-                disks.let_through(&Solo::cold_start(1));
+                disks.enable_write_through(&Solo::cold_start(1));
             } else if random.u8(..4) == 0 {
                 disks.unseal();
             } else {
@@ -126,7 +126,7 @@ fn reads_return_latest_writes_for_any_epoch_outcome() {
             .map(|writer| writer.join().expect("no panic"))
             .collect::<Vec<_>>()
     });
-    disks.let_through(&Solo::cold_start(1));
+    disks.enable_write_through(&Solo::cold_start(1));
     wait_for(&disks);
     let store = fs::read(folder.path().join("store")).expect("read");
     for (block, bytes) in store.chunks(BLOCK).enumerate() {
@@ -252,7 +252,7 @@ fn standard_nbd_clients_read_buffered_writes() {
         }
         tools.join().expect("all clients succeed");
     });
-    disks.let_through(&Solo::cold_start(1));
+    disks.enable_write_through(&Solo::cold_start(1));
     wait_for(&disks);
     content[4096..8192].fill(7);
     content[8192..12288].fill(0);
@@ -304,12 +304,12 @@ fn unprotected_guest_waits_for_free_space() {
         let write = || disks.device(0).write(0, Bytes::from_owner(data));
         let guest = scope.spawn(write);
         let deadline = Instant::now() + Duration::from_mins(1);
-        while !matches!(disks.refused(), Some(Refused::NoRoom { .. })) {
+        while !matches!(disks.refused(), Some(GuestIoError::NoSpace { .. })) {
             assert!(Instant::now() < deadline && !guest.is_finished());
             thread::sleep(Duration::from_millis(1));
         }
-        assert!(disks.are_at_work(), "the write must count as in flight");
-        assert!(disks.refuse(), "the backend must count as failing");
+        assert!(disks.are_busy(), "the write must count as in flight");
+        assert!(disks.are_failing(), "the backend must count as failing");
         is_full.store(false, Ordering::Relaxed);
         assert_eq!(guest.join().expect("no panic"), Ok(()));
     });
@@ -322,11 +322,11 @@ fn probe_skips_released_disk() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let path = folder.path().join("store");
     fs::write(&path, [0; BLOCK]).expect("write");
-    let store = Store::find(Place::Raw(path), false).expect("find the backend");
+    let store = Store::find(Location::Raw(path), false).expect("find the backend");
     let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("create an eventfd"))
         .expect("spawn the thread");
-    disks.open(Others::Gone).expect("open");
-    disks.leave();
+    disks.open(OtherHolders::Gone).expect("open");
+    disks.close();
     disks.probe();
     let deadline = Instant::now() + Duration::from_mins(1);
     while !disks.is_settled() {
@@ -344,7 +344,7 @@ fn full_store(path: &Path) -> (Store, Arc<AtomicBool>) {
         file: file.expect("the file exists"),
         is_full: Arc::clone(&is_full),
     };
-    let store = Store::find(Place::Raw(path.to_owned()), false).expect("find the backend");
+    let store = Store::find(Location::Raw(path.to_owned()), false).expect("find the backend");
     (store.with_backing(Box::new(full)), is_full)
 }
 
@@ -379,11 +379,11 @@ fn writeback_keeps_order_after_enospc() {
     lost();
     // Switch to unprotected mode with a write still buffered.
     write(2);
-    disks.let_through(&Solo::cold_start(1));
+    disks.enable_write_through(&Solo::cold_start(1));
     thread::scope(|scope| {
         let guest = scope.spawn(|| write(3));
         lost();
-        assert!(disks.work().is_under_way(), "the guest waits for its disk");
+        assert!(disks.work().is_in_flight(), "the guest waits for its disk");
         assert!(!disks.is_settled() && !guest.is_finished());
         is_full.store(false, Ordering::Relaxed);
     });
@@ -422,11 +422,11 @@ fn flush_error_during_resync_reaches_guest() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let path = folder.path().join("store");
     fs::write(&path, vec![0; BLOCK]).expect("write");
-    let store = Store::find(Place::Raw(path), false).expect("find the backend");
+    let store = Store::find(Location::Raw(path), false).expect("find the backend");
     let known = store.known("a guest").expect("read the identity");
     let marks = folder.path().join("marks");
-    let marks = Bitmap::create(&marks, BLOCK as u64, &known, Contents::Something);
-    let store = store.marked_by(Arc::new(marks.expect("create")));
+    let marks = Bitmap::create(&marks, BLOCK as u64, &known, Contents::Data);
+    let store = store.with_bitmap(Arc::new(marks.expect("create")));
     let store = store.with_backing(Box::new(FailingFlush(Arc::new(AtomicUsize::new(1)))));
     let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("create an eventfd"))
         .expect("spawn the thread");
@@ -436,7 +436,7 @@ fn flush_error_during_resync_reaches_guest() {
         id: Uuid::nil(),
     };
     let marks = Vec::new();
-    disks.send(vec![Marked { copy, marks }]);
+    disks.send(vec![ReplicaBitmap { copy, marks }]);
     while disks.unreadable().is_none() {
         thread::sleep(Duration::from_millis(1));
     }
@@ -451,7 +451,7 @@ fn flush_error_during_drain_reaches_guest() {
     let path = folder.path().join("store");
     fs::write(&path, vec![0; BLOCK]).expect("write");
     let failures = Arc::new(AtomicUsize::new(0));
-    let store = Store::find(Place::Raw(path), false).expect("find the backend");
+    let store = Store::find(Location::Raw(path), false).expect("find the backend");
     let store = store.with_backing(Box::new(FailingFlush(Arc::clone(&failures))));
     let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("create an eventfd"))
         .expect("spawn the thread");

@@ -10,9 +10,9 @@ use super::server::Medium;
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store::Store;
 use crate::disk::nbd::{Export, Failure, is_full};
-use crate::disk::shared::{Mode, Refused, Shared, State};
-use crate::disk::writeback::backlog::Backlog;
-use crate::limits::STORE_AGAIN_AFTER;
+use crate::disk::shared::{GuestIoError, Mode, Shared, State};
+use crate::disk::writeback::backlog::WriteBuffer;
+use crate::limits::DISK_RETRY_INTERVAL;
 
 /// Handles QEMU's requests for one disk.
 pub struct Device<'a> {
@@ -33,7 +33,7 @@ impl<'a> Device<'a> {
     /// Buffers a change with `note`, or applies it with `through` in write-through mode.
     fn change(
         &self,
-        note: impl FnOnce(&mut Backlog),
+        note: impl FnOnce(&mut WriteBuffer),
         through: impl FnOnce(&Store) -> io::Result<()>,
     ) -> Result<(), Failure> {
         let mut state = self.shared.wait_while(State::blocks_writes);
@@ -44,7 +44,7 @@ impl<'a> Device<'a> {
             let was_wanted = state.wants_checkpoint();
             note(&mut state.backlog);
             if state.wants_checkpoint() && !was_wanted {
-                self.shared.wake.ring();
+                self.shared.wake.signal();
             }
             return Ok(());
         }
@@ -65,9 +65,9 @@ impl<'a> Device<'a> {
             let store = self.store().name();
             let mut state = self.shared.lock();
             state.refused_at = Some(Instant::now());
-            state.refused = Some(Refused::NoRoom { store, source });
+            state.refused = Some(GuestIoError::NoSpace { store, source });
             drop(state);
-            self.shared.wait_for(STORE_AGAIN_AFTER);
+            self.shared.wait_for(DISK_RETRY_INTERVAL);
             if self.shared.lock().has_ended {
                 return Err(io::ErrorKind::NotConnected.into());
             }
@@ -79,7 +79,7 @@ impl<'a> Device<'a> {
         let failure = Failure::of_store(&source);
         if failure != Failure::Shutdown {
             let store = self.store().name();
-            let refused = Refused::Told {
+            let refused = GuestIoError::Reported {
                 store,
                 what,
                 source,
@@ -109,7 +109,7 @@ impl Medium for Device<'_> {
                 .read(offset, into)
                 .map_err(|error| self.report_error("read", error))?;
         }
-        held.lay_over(offset, into);
+        held.overlay(offset, into);
         Ok(())
     }
 

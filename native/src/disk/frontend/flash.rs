@@ -15,7 +15,7 @@ use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store_error::StoreError;
 use crate::disk::nbd::{Export, Failure};
 use crate::disk::shared::{Mode, Shared};
-use crate::disk::writeback::backlog::Backlog;
+use crate::disk::writeback::backlog::WriteBuffer;
 
 /// Fills the image until the store is opened. Unlike zero, it identifies the chip's memory in QEMU.
 const PLACEHOLDER: u8 = 0xa5;
@@ -46,7 +46,7 @@ impl FlashImage {
     }
 
     /// Adds the pending changes to the running epoch.
-    pub fn move_changes_to(&mut self, backlog: &mut Backlog) {
+    pub fn move_changes_to(&mut self, backlog: &mut WriteBuffer) {
         if let Some((offset, data)) = self.changes() {
             backlog.write(self.disk, offset, data);
             backlog.flush(self.disk);

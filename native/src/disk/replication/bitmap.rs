@@ -17,11 +17,11 @@ use fixedbitset::FixedBitSet;
 use uuid::Uuid;
 
 use super::bitmap_file::{
-    Copy, Header, PAGE_BITS, PAGE_BYTES, decode_bits, decode_header, encode_header, full, open,
-    page_of, put_page, replace_file,
+    DiskReplicaState, Header, PAGE_BITS, PAGE_BYTES, decode_bits, decode_header, encode_header,
+    full, open, page_of, put_page, replace_file,
 };
 use super::dirty_set::DirtySet;
-use crate::disk::backend::identity::Known;
+use crate::disk::backend::identity::StorageIdentity;
 
 /// Minimum chunk size. A large disk uses larger chunks to stay within the maximum chunk count.
 const CHUNK_BYTES: u64 = 64 << 10;
@@ -45,9 +45,9 @@ pub struct BitmapError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Contents {
     /// The disk contains data.
-    Something,
+    Data,
     /// The disk has always been blank.
-    Nothing,
+    Blank,
     /// The disk has lost data and needs a resync from the peer.
     Lost,
 }
@@ -57,7 +57,7 @@ pub enum Contents {
 pub struct Bitmap {
     path: PathBuf,
     file: File,
-    /// [`Known::name`] of the disk.
+    /// [`StorageIdentity::name`] of the disk.
     store: String,
     bytes: u64,
     /// The number of open handles to the disk.
@@ -73,7 +73,7 @@ pub struct Bitmap {
 
 #[derive(Debug)]
 struct State {
-    copy: Copy,
+    copy: DiskReplicaState,
     marks: DirtySet,
     /// The target contents of the file: a superset of the dirty bits.
     wanted: FixedBitSet,
@@ -131,16 +131,16 @@ impl Bitmap {
     pub fn create(
         path: &Path,
         bytes: u64,
-        known: &Known,
+        known: &StorageIdentity,
         contents: Contents,
     ) -> Result<Self, BitmapError> {
-        let copy = Copy {
+        let copy = DiskReplicaState {
             id: Uuid::new_v4(),
-            is_whole: contents != Contents::Lost,
+            is_consistent: contents != Contents::Lost,
         };
         let marks = full(chunks(bytes));
         let header = Header {
-            has_content: contents != Contents::Nothing,
+            has_content: contents != Contents::Blank,
             ..Header::new(bytes, copy, known)
         };
         let written = replace_file(path, header, &marks);
@@ -155,7 +155,11 @@ impl Bitmap {
     ///
     /// # Errors
     /// A [`BitmapError`] on an I/O error.
-    pub fn find(path: &Path, bytes: u64, known: &Known) -> Result<Option<Self>, BitmapError> {
+    pub fn find(
+        path: &Path,
+        bytes: u64,
+        known: &StorageIdentity,
+    ) -> Result<Option<Self>, BitmapError> {
         let mut file = match open(path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -170,7 +174,9 @@ impl Bitmap {
                 let marks = decode_bits(&bits, chunks(bytes));
                 let found = header.map(|header| Self::of(path, file, known, header, marks));
                 // Clear the clean-close timestamp, because the disk is in use again.
-                found.iter().try_for_each(|found| found.leave(0))?;
+                found
+                    .iter()
+                    .try_for_each(|found| found.record_clean_close(0))?;
                 Ok(found)
             }
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
@@ -178,7 +184,13 @@ impl Bitmap {
         }
     }
 
-    fn of(path: &Path, file: File, known: &Known, header: Header, marks: FixedBitSet) -> Self {
+    fn of(
+        path: &Path,
+        file: File,
+        known: &StorageIdentity,
+        header: Header,
+        marks: FixedBitSet,
+    ) -> Self {
         Self {
             path: path.to_owned(),
             file,
@@ -202,7 +214,7 @@ impl Bitmap {
         self.bytes
     }
 
-    /// [`Known::name`] of the disk.
+    /// [`StorageIdentity::name`] of the disk.
     pub fn store(&self) -> &str {
         &self.store
     }
@@ -213,7 +225,7 @@ impl Bitmap {
     }
 
     /// The ID and consistency flag of this replica.
-    pub fn copy(&self) -> Copy {
+    pub fn copy(&self) -> DiskReplicaState {
         self.lock().copy
     }
 
@@ -221,7 +233,7 @@ impl Bitmap {
     ///
     /// # Errors
     /// A [`BitmapError`]. The header on stable storage is then undefined.
-    pub fn set_copy(&self, copy: Copy) -> Result<(), BitmapError> {
+    pub fn set_copy(&self, copy: DiskReplicaState) -> Result<(), BitmapError> {
         self.change_header(|header| header.copy = copy)?;
         self.lock().copy = copy;
         Ok(())
@@ -257,11 +269,11 @@ impl Bitmap {
         self.users.fetch_sub(1, Ordering::SeqCst);
     }
 
-    /// Records a clean close with the modification time [`Known::written_ns`]. Does nothing while the disk is open.
+    /// Records a clean close with the modification time [`StorageIdentity::written_ns`]. Does nothing while the disk is open.
     ///
     /// # Errors
     /// A [`BitmapError`].
-    pub fn leave(&self, written_ns: i64) -> Result<(), BitmapError> {
+    pub fn record_clean_close(&self, written_ns: i64) -> Result<(), BitmapError> {
         self.change_header(|header| {
             if self.users.load(Ordering::SeqCst) == 0 {
                 header.closed_mtime_ns = written_ns;
@@ -315,7 +327,7 @@ impl Bitmap {
     /// An I/O error on the bitmap file. The caller must then not write to these ranges.
     pub fn mark(&self, ranges: impl Iterator<Item = Range<u64>>) -> io::Result<()> {
         let mut state = self.lock();
-        if !state.copy.is_whole {
+        if !state.copy.is_consistent {
             return Ok(());
         }
         let mut missing: Option<Range<usize>> = None;
@@ -336,7 +348,7 @@ impl Bitmap {
     /// See [`Bitmap::mark`].
     pub fn write(&self, range: &Range<u64>) -> io::Result<InFlightWrite<'_>> {
         let mut state = self.lock();
-        let chunks = if state.copy.is_whole {
+        let chunks = if state.copy.is_consistent {
             self.chunks_of(range)
         } else {
             0..0
@@ -353,9 +365,9 @@ impl Bitmap {
     }
 
     /// Clears the dirty bits after both hosts have durably stored all completed writes.
-    pub fn agree(&self) {
+    pub fn mark_clean(&self) {
         let state = &mut *self.lock();
-        state.marks.agree();
+        state.marks.mark_clean();
         state.wanted.clone_from(state.marks.dirty());
     }
 
@@ -386,7 +398,7 @@ impl Bitmap {
         state.marks.add(&theirs);
         state.wanted.union_with(&theirs);
         drop(state);
-        self.tidy()
+        self.save_cleared()
     }
 
     /// Starts a resync. [`Bitmap::take`] then returns the chunks to send.
@@ -400,8 +412,8 @@ impl Bitmap {
     }
 
     /// The number of bytes that remain to be sent.
-    pub fn lacking(&self) -> u64 {
-        self.lock().marks.lacking() as u64 * self.chunk_bytes()
+    pub fn unsent_bytes(&self) -> u64 {
+        self.lock().marks.unsent_bytes() as u64 * self.chunk_bytes()
     }
 
     /// Dequeues up to `most` consecutive unsent chunks at or after `from`. Read their data only after this call.
@@ -420,7 +432,7 @@ impl Bitmap {
     ///
     /// # Errors
     /// A [`BitmapError`]. The file then keeps extra dirty bits, which is safe.
-    pub fn tidy(&self) -> Result<(), BitmapError> {
+    pub fn save_cleared(&self) -> Result<(), BitmapError> {
         let saved = self.save(0..chunks(self.bytes));
         saved.map_err(|source| of_path(&self.path, source))
     }

@@ -16,7 +16,7 @@ use fixedbitset::FixedBitSet;
 use uuid::Uuid;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::disk::backend::identity::Known;
+use crate::disk::backend::identity::StorageIdentity;
 
 const MAGIC: [u8; 8] = *b"KEMARIbm";
 const VERSION: u32 = 3;
@@ -25,12 +25,12 @@ pub(super) const PAGE_BITS: usize = PAGE_BYTES * 8;
 
 /// The identity and state of a disk replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Copy {
+pub struct DiskReplicaState {
     /// Assigned to both replicas by a full sync. The two bitmaps cover all differences only if the IDs match.
     pub id: Uuid,
     /// Whether the replica is consistent, that is, not partway through a resync. Only a consistent replica records dirty
     /// bits. During a resync, the source records them.
-    pub is_whole: bool,
+    pub is_consistent: bool,
 }
 
 /// The file header, which identifies the disk.
@@ -38,19 +38,19 @@ pub struct Copy {
 pub(super) struct Header {
     /// Size of the disk.
     pub(super) bytes: u64,
-    pub(super) copy: Copy,
-    /// A digest of [`Known::name`] and [`Known::owner`].
+    pub(super) copy: DiskReplicaState,
+    /// A digest of [`StorageIdentity::name`] and [`StorageIdentity::owner`].
     pub(super) store: u64,
-    /// A digest of [`Known::owner`].
+    /// A digest of [`StorageIdentity::owner`].
     pub(super) owner: u64,
     /// Whether the disk has ever contained data.
     pub(super) has_content: bool,
-    /// [`Known::written_ns`] at the last clean close. It is 0 while the disk is in use and after a crash.
+    /// [`StorageIdentity::written_ns`] at the last clean close. It is 0 while the disk is in use and after a crash.
     pub(super) closed_mtime_ns: i64,
 }
 
 impl Header {
-    pub(super) fn new(bytes: u64, copy: Copy, known: &Known) -> Self {
+    pub(super) fn new(bytes: u64, copy: DiskReplicaState, known: &StorageIdentity) -> Self {
         Self {
             bytes,
             copy,
@@ -62,7 +62,7 @@ impl Header {
     }
 
     /// Whether the header matches the backend and shows no external modification.
-    pub(super) fn matches(&self, bytes: u64, known: &Known) -> bool {
+    pub(super) fn matches(&self, bytes: u64, known: &StorageIdentity) -> bool {
         let now = Self::new(bytes, self.copy, known);
         let is_untouched = [0, known.written_ns].contains(&self.closed_mtime_ns);
         (now.bytes, now.store) == (self.bytes, self.store) && is_untouched
@@ -71,26 +71,26 @@ impl Header {
 
 /// The previous state of a disk, according to a bitmap that no longer matches it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Former {
+pub enum PreviousState {
     /// The disk was always blank or belonged to another owner.
     New,
     /// The disk contained data.
     Used,
     /// This backend was the target of an unfinished resync.
-    Half,
+    Inconsistent,
 }
 
-impl Former {
-    /// Reads the state of backend `known` from the bitmap at `path`. A missing or unreadable file yields [`Former::New`].
-    pub fn read(path: &Path, known: &Known) -> Self {
+impl PreviousState {
+    /// Reads the state of backend `known` from the bitmap at `path`. A missing or unreadable file yields [`PreviousState::New`].
+    pub fn read(path: &Path, known: &StorageIdentity) -> Self {
         let mut page = [0; PAGE_BYTES];
         let read = open(path).and_then(|mut file| file.read_exact(&mut page));
         let Some(header) = read.ok().and_then(|()| decode_header(&page)) else {
             return Self::New;
         };
         let now = Header::new(0, header.copy, known);
-        if header.store == now.store && !header.copy.is_whole {
-            Self::Half
+        if header.store == now.store && !header.copy.is_consistent {
+            Self::Inconsistent
         } else if header.owner == now.owner && header.has_content {
             Self::Used
         } else {
@@ -130,7 +130,7 @@ pub(super) fn encode_header(header: Header) -> [u8; PAGE_BYTES] {
     let mut page = [0; PAGE_BYTES];
     page[..8].copy_from_slice(&MAGIC);
     page[8..12].copy_from_slice(&VERSION.to_le_bytes());
-    page[12..14].copy_from_slice(&u16::from(header.copy.is_whole).to_le_bytes());
+    page[12..14].copy_from_slice(&u16::from(header.copy.is_consistent).to_le_bytes());
     page[14..16].copy_from_slice(&u16::from(header.has_content).to_le_bytes());
     page[16..32].copy_from_slice(header.copy.id.as_bytes());
     page[32..40].copy_from_slice(&header.bytes.to_le_bytes());
@@ -146,9 +146,9 @@ pub(super) fn encode_header(header: Header) -> [u8; PAGE_BYTES] {
 pub(super) fn decode_header(page: &[u8; PAGE_BYTES]) -> Option<Header> {
     let header = Header {
         bytes: u64::from_le_bytes(*page[32..].first_chunk()?),
-        copy: Copy {
+        copy: DiskReplicaState {
             id: Uuid::from_bytes(*page[16..].first_chunk()?),
-            is_whole: page[12] != 0,
+            is_consistent: page[12] != 0,
         },
         store: u64::from_le_bytes(*page[40..].first_chunk()?),
         closed_mtime_ns: i64::from_le_bytes(*page[48..].first_chunk()?),

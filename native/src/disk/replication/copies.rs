@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use crate::disk::writeback::apply::LostWrite;
+use crate::disk::writeback::apply::WritebackError;
 use crate::disk::writeback::writes::Writes;
 
 /// Identifies a disk replica between hosts.
@@ -24,13 +24,13 @@ use crate::disk::writeback::writes::Writes;
 pub struct Identity {
     /// The disk's number.
     pub disk: u8,
-    /// See [`crate::disk::Copy::id`].
+    /// See [`crate::disk::DiskReplicaState::id`].
     pub id: Uuid,
 }
 
 /// A disk replica on the secondary, with its dirty bitmap.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Marked {
+pub struct ReplicaBitmap {
     /// The identity of the replica.
     pub copy: Identity,
     /// See [`crate::disk::Bitmap::to_bytes`].
@@ -58,19 +58,19 @@ pub enum Rest {
 }
 
 /// The replicated disks of one guest. The default methods suit a guest without any.
-pub trait Copies {
+pub trait DiskReplicas {
     /// The number of replicated disks.
     fn copies(&self) -> usize {
         0
     }
 
     /// Secondary: returns the local dirty bitmaps. Waits for pending writes.
-    fn marks(&self) -> Vec<Marked> {
+    fn marks(&self) -> Vec<ReplicaBitmap> {
         Vec::new()
     }
 
     /// Primary: starts a resync of the secondary's disks.
-    fn send(&self, _theirs: Vec<Marked>) {}
+    fn send(&self, _theirs: Vec<ReplicaBitmap>) {}
 
     /// Returns the replica IDs once, after the bitmaps have been merged.
     fn begun(&self) -> Option<Vec<Identity>> {
@@ -91,7 +91,7 @@ pub trait Copies {
     }
 
     /// The number of bytes left to send. `None` if it is not known yet or no resync is running.
-    fn lacking(&self) -> Option<u64> {
+    fn unsent_bytes(&self) -> Option<u64> {
         Some(0)
     }
 
@@ -107,22 +107,22 @@ pub trait Copies {
     fn end_sending(&self) {}
 
     /// Clears the dirty bitmaps because both hosts have durably stored the same data.
-    fn agree(&self) {}
+    fn mark_clean(&self) {}
 
     /// Secondary: adopts these replica IDs. The replicas are inconsistent until the first epoch arrives.
     fn receive(&self, _copies: Vec<Identity>) {}
 
     /// Secondary: queues a resync batch.
-    fn take_parts(&self, _parts: Writes) {}
+    fn queue_batch(&self, _parts: Writes) {}
 
     /// Secondary: queues the writes of an acknowledged epoch.
-    fn take_epoch(&self, _epoch: u64, _writes: &Arc<Writes>) {}
+    fn queue_epoch(&self, _epoch: u64, _writes: &Arc<Writes>) {}
 
     /// Secondary: returns the progress since the last call.
     ///
     /// # Errors
     /// A failed write, which is reported only once, or stalled I/O.
-    fn stored(&self) -> Result<Stored, LostWrite> {
+    fn stored(&self) -> Result<Stored, WritebackError> {
         Ok(Stored::default())
     }
 }

@@ -12,7 +12,7 @@ pub struct DirtySet {
     /// Chunks with writes in flight. They always stay dirty.
     in_flight: Vec<Range<usize>>,
     /// The chunks that remain to be sent. `None` outside a resync.
-    lacking: Option<FixedBitSet>,
+    unsent_bytes: Option<FixedBitSet>,
     /// Ranges sent but not yet confirmed. The same chunk can be in flight twice.
     sent: Vec<Range<usize>>,
 }
@@ -23,7 +23,7 @@ impl DirtySet {
         Self {
             dirty,
             in_flight: Vec::new(),
-            lacking: None,
+            unsent_bytes: None,
             sent: Vec::new(),
         }
     }
@@ -50,13 +50,13 @@ impl DirtySet {
             self.in_flight.swap_remove(at);
         }
         // Queue the chunks only now, because a read during the write may have returned torn data.
-        if let Some(lacking) = &mut self.lacking {
-            lacking.insert_range(chunks.clone());
+        if let Some(unsent_bytes) = &mut self.unsent_bytes {
+            unsent_bytes.insert_range(chunks.clone());
         }
     }
 
     /// Clears the dirty bits after both hosts have durably stored all completed writes.
-    pub fn agree(&mut self) {
+    pub fn mark_clean(&mut self) {
         self.dirty.clear();
         for chunks in &self.in_flight {
             self.dirty.insert_range(chunks.clone());
@@ -65,30 +65,30 @@ impl DirtySet {
 
     /// Starts a resync by queuing all dirty chunks.
     pub fn send(&mut self) {
-        self.lacking = Some(self.dirty.clone());
+        self.unsent_bytes = Some(self.dirty.clone());
     }
 
     /// Ends the resync.
     pub fn end_sending(&mut self) {
-        self.lacking = None;
+        self.unsent_bytes = None;
         self.sent.clear();
     }
 
     /// The number of chunks that remain to be sent.
-    pub fn lacking(&self) -> usize {
-        self.lacking
+    pub fn unsent_bytes(&self) -> usize {
+        self.unsent_bytes
             .as_ref()
-            .map_or(0, |lacking| lacking.count_ones(..))
+            .map_or(0, |unsent_bytes| unsent_bytes.count_ones(..))
     }
 
     /// Dequeues up to `most` consecutive unsent chunks at or after `from`, for the caller to read.
     pub fn take(&mut self, from: usize, most: usize) -> Option<Range<usize>> {
-        let lacking = self.lacking.as_mut()?;
-        let start = first_from(lacking, from)?;
-        let end = (start..lacking.len().min(start + most))
-            .find(|&chunk| !lacking.contains(chunk))
-            .unwrap_or(lacking.len().min(start + most));
-        lacking.remove_range(start..end);
+        let unsent_bytes = self.unsent_bytes.as_mut()?;
+        let start = first_from(unsent_bytes, from)?;
+        let end = (start..unsent_bytes.len().min(start + most))
+            .find(|&chunk| !unsent_bytes.contains(chunk))
+            .unwrap_or(unsent_bytes.len().min(start + most));
+        unsent_bytes.remove_range(start..end);
         self.sent.push(start..end);
         Some(start..end)
     }
@@ -100,7 +100,10 @@ impl DirtySet {
         }
         for chunk in chunks {
             let mut newer = self.in_flight.iter().chain(&self.sent);
-            let is_newer = self.lacking.as_ref().is_none_or(|lacking| lacking[chunk])
+            let is_newer = self
+                .unsent_bytes
+                .as_ref()
+                .is_none_or(|unsent_bytes| unsent_bytes[chunk])
                 || newer.any(|other| other.contains(&chunk));
             if !is_newer {
                 self.dirty.remove(chunk);

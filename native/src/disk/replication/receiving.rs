@@ -7,16 +7,16 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use super::bitmap::Bitmap;
-use super::bitmap_file::Copy;
+use super::bitmap_file::DiskReplicaState;
 use super::copies::{Identity, Stored};
 use super::sending::{BitmapCleaner, marked};
-use crate::disk::backend::lock::Others;
+use crate::disk::backend::lock::OtherHolders;
 use crate::disk::backend::store::Store;
 use crate::disk::backend::store_error::StoreError;
 use crate::disk::shared::Shared;
-use crate::disk::writeback::apply::{LostWrite, Stores, apply, replay};
+use crate::disk::writeback::apply::{Stores, WritebackError, apply, replay};
 use crate::disk::writeback::writes::Writes;
-use crate::limits::{COPY_STUCK_AFTER, DISK_PATIENCE};
+use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT};
 
 #[derive(Debug)]
 enum Item {
@@ -31,7 +31,7 @@ struct State {
     /// A failed item stays queued for a retry, because this may be the only copy of the guest.
     queue: VecDeque<Item>,
     stored: Stored,
-    lost: Option<LostWrite>,
+    lost: Option<WritebackError>,
     /// Set while the writer is doing I/O.
     busy: Option<Busy>,
     is_closing: bool,
@@ -106,18 +106,18 @@ impl Receiver {
         Ok(())
     }
 
-    /// See [`crate::disk::Copies::receive`].
+    /// See [`crate::disk::DiskReplicas::receive`].
     pub fn receive(&self, copies: Vec<Identity>) {
         self.put(Item::BeginResync(copies));
     }
 
-    /// See [`crate::disk::Copies::take_parts`].
-    pub fn take_parts(&self, parts: Writes) {
+    /// See [`crate::disk::DiskReplicas::queue_batch`].
+    pub fn queue_batch(&self, parts: Writes) {
         self.put(Item::Parts(parts));
     }
 
-    /// See [`crate::disk::Copies::take_epoch`].
-    pub fn take_epoch(&self, epoch: u64, writes: Arc<Writes>) {
+    /// See [`crate::disk::DiskReplicas::queue_epoch`].
+    pub fn queue_epoch(&self, epoch: u64, writes: Arc<Writes>) {
         self.put(Item::Epoch(epoch, writes));
     }
 
@@ -125,7 +125,7 @@ impl Receiver {
     ///
     /// # Errors
     /// A failed write, which is reported only once, or stalled I/O.
-    pub fn stored(&self) -> Result<Stored, LostWrite> {
+    pub fn stored(&self) -> Result<Stored, WritebackError> {
         let state = &mut *self.inner.lock();
         let stuck = |state| self.inner.stuck(state, COPY_STUCK_AFTER);
         match state.lost.take().or_else(|| stuck(state)) {
@@ -144,7 +144,7 @@ impl Receiver {
     ///
     /// # Errors
     /// The failed or stalled write.
-    pub fn close(&mut self, timeout: Duration) -> Result<(), LostWrite> {
+    pub fn close(&mut self, timeout: Duration) -> Result<(), WritebackError> {
         let mut state = self.inner.lock();
         state.is_closing = true;
         self.inner.changed.notify_all();
@@ -187,7 +187,7 @@ fn write(inner: &Arc<Inner>, is_retry: bool) -> io::Result<JoinHandle<()>> {
 
 impl Inner {
     /// Returns an error if I/O has made no progress for `after`.
-    fn stuck(&self, state: &mut State, after: Duration) -> Option<LostWrite> {
+    fn stuck(&self, state: &mut State, after: Duration) -> Option<WritebackError> {
         let busy = state.busy.as_mut()?;
         let done = done(&self.disks.stores);
         if done != busy.done {
@@ -195,7 +195,7 @@ impl Inner {
             *busy = Busy { since, done };
         }
         let waited = busy.since.elapsed();
-        (waited >= after).then_some(LostWrite::Stuck { waited })
+        (waited >= after).then_some(WritebackError::Stuck { waited })
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -205,13 +205,13 @@ impl Inner {
     fn write_loop(&self, mut is_retry: bool) {
         let stores = &self.disks.stores;
         // Allow extra time, because opening an image starts a storage daemon.
-        let opened_by = Instant::now() + DISK_PATIENCE;
+        let opened_by = Instant::now() + DISK_IO_TIMEOUT;
         self.lock().busy = Some(Busy::since(opened_by, stores));
         let copies = stores.iter();
         let mut failure = copies
             .filter(|store| store.marks().is_some())
             .find_map(|store| {
-                let source = store.open_for_resync(Others::Live).err()?;
+                let source = store.open_for_resync(OtherHolders::Live).err()?;
                 Some(store.lost(io::Error::other(source)))
             });
         let mut cleaner = BitmapCleaner::now();
@@ -221,7 +221,7 @@ impl Inner {
                 state.busy = None;
                 state.lost = Some(lost);
                 drop(state);
-                return self.disks.wake.ring();
+                return self.disks.wake.signal();
             }
             let waits = |state: &mut State| state.queue.is_empty() && !state.is_closing;
             let mut state = self.lock();
@@ -244,13 +244,13 @@ impl Inner {
                 Item::Epoch(epoch, _) => state.stored.epoch = Some(epoch),
             }
             drop(state);
-            self.disks.wake.ring();
+            self.disks.wake.signal();
             // The stall timer is still running: the bitmap may be on another device, which can also hang.
             cleaner.run_if_due(stores);
         }
     }
 
-    fn store(&self, item: &Item, is_retry: bool) -> Result<(), LostWrite> {
+    fn store(&self, item: &Item, is_retry: bool) -> Result<(), WritebackError> {
         let stores = &self.disks.stores;
         for store in stores {
             // Ignore a transient lookup failure, because the backend is still open.
@@ -268,13 +268,13 @@ impl Inner {
                         continue;
                     };
                     // From now on, the primary's bitmap covers all differences.
-                    let copy = Copy {
+                    let copy = DiskReplicaState {
                         id: *id,
-                        is_whole: false,
+                        is_consistent: false,
                     };
                     let done = marks.set_copy(copy).and_then(|()| {
-                        marks.agree();
-                        marks.tidy()
+                        marks.mark_clean();
+                        marks.save_cleared()
                     });
                     done.map_err(|error| store.lost(io::Error::other(error)))?;
                 }
@@ -284,10 +284,10 @@ impl Inner {
             Item::Epoch(_, writes) => {
                 for store in stores {
                     if let Some(marks) = store.marks()
-                        && !marks.copy().is_whole
+                        && !marks.copy().is_consistent
                     {
-                        let copy = Copy {
-                            is_whole: true,
+                        let copy = DiskReplicaState {
+                            is_consistent: true,
                             ..marks.copy()
                         };
                         let whole = marks.set_copy(copy);
@@ -295,7 +295,7 @@ impl Inner {
                     }
                 }
                 // The primary takes a checkpoint only after it has stored all earlier epochs.
-                marked(stores).for_each(Bitmap::agree);
+                marked(stores).for_each(Bitmap::mark_clean);
                 if is_retry {
                     replay(stores, writes, Stores::Copies)
                 } else {

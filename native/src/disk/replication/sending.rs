@@ -11,14 +11,14 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::bitmap::{Bitmap, chunk_bytes};
-use super::bitmap_file::Copy;
-use super::copies::{Identity, Marked, Rest};
+use super::bitmap_file::DiskReplicaState;
+use super::copies::{Identity, ReplicaBitmap, Rest};
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store::Store;
 use crate::disk::nbd::Failure;
 use crate::disk::shared::Shared;
 use crate::disk::writeback::writes::Writes;
-use crate::limits::{COPY_AHEAD, COPY_BATCH_BYTES, COPY_PIECE_BYTES, MARKS_TIDIED_EVERY};
+use crate::limits::{BITMAP_CLEAN_INTERVAL, COPY_AHEAD, COPY_BATCH_BYTES, COPY_PIECE_BYTES};
 
 /// A disk number and a range of chunks.
 type Chunks = (usize, Range<usize>);
@@ -85,7 +85,7 @@ impl Sender {
     /// If the thread cannot be spawned.
     pub fn start(
         disks: &Arc<Shared>,
-        theirs: Vec<Marked>,
+        theirs: Vec<ReplicaBitmap>,
         former: Option<JoinHandle<()>>,
     ) -> io::Result<Self> {
         let inner = Arc::new(Inner {
@@ -155,9 +155,13 @@ impl Sender {
     }
 
     /// The number of bytes left to send, or `None` before the bitmaps are merged.
-    pub fn lacking(&self) -> Option<u64> {
+    pub fn unsent_bytes(&self) -> Option<u64> {
         let is_known = self.inner.lock().has_begun;
-        is_known.then(|| marked(&self.inner.disks.stores).map(Bitmap::lacking).sum())
+        is_known.then(|| {
+            marked(&self.inner.disks.stores)
+                .map(Bitmap::unsent_bytes)
+                .sum()
+        })
     }
 
     /// Takes the error that stopped the reader, if any.
@@ -190,7 +194,7 @@ impl Inner {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn read_loop(&self, theirs: &[Marked]) {
+    fn read_loop(&self, theirs: &[ReplicaBitmap]) {
         let begun = merge_bitmaps(&self.disks.stores, theirs);
         let mut state = self.lock();
         match begun {
@@ -198,7 +202,7 @@ impl Inner {
             Err(error) => state.failure = Some(error),
         }
         drop(state);
-        self.disks.wake.ring();
+        self.disks.wake.signal();
         loop {
             self.changed.notify_all();
             let waits = |state: &mut State| {
@@ -222,12 +226,12 @@ impl Inner {
                 Err(error) => state.failure = Some(error),
             }
             drop(state);
-            self.disks.wake.ring();
+            self.disks.wake.signal();
         }
     }
 
     fn is_lacking(&self) -> bool {
-        marked(&self.disks.stores).any(|marks| marks.lacking() > 0)
+        marked(&self.disks.stores).any(|marks| marks.unsent_bytes() > 0)
     }
 }
 
@@ -250,10 +254,10 @@ impl BitmapCleaner {
     /// Clears the bits if the interval has elapsed. A failure only leaves extra dirty bits. The next write that needs a
     /// bitmap update reports the error.
     pub fn run_if_due(&mut self, stores: &[Store]) {
-        if self.0.elapsed() >= MARKS_TIDIED_EVERY {
+        if self.0.elapsed() >= BITMAP_CLEAN_INTERVAL {
             *self = Self::now();
             for marks in marked(stores) {
-                let _ = marks.tidy();
+                let _ = marks.save_cleared();
             }
         }
     }
@@ -261,16 +265,16 @@ impl BitmapCleaner {
 
 /// Durably merges the peer's bitmaps into the local ones. Unrelated replicas are marked fully dirty. They get a new common
 /// ID, because a third replica may have the old one.
-fn merge_bitmaps(stores: &[Store], theirs: &[Marked]) -> io::Result<Vec<Identity>> {
+fn merge_bitmaps(stores: &[Store], theirs: &[ReplicaBitmap]) -> io::Result<Vec<Identity>> {
     let mut copies = Vec::new();
-    for Marked { copy, marks } in theirs {
+    for ReplicaBitmap { copy, marks } in theirs {
         let store = stores.get(usize::from(copy.disk)).and_then(Store::marks);
         let Some(ours) = store else { continue };
         let is_same = ours.copy().id == copy.id;
         if !is_same {
             let id = Uuid::new_v4();
-            let is_whole = true;
-            ours.set_copy(Copy { id, is_whole })
+            let is_consistent = true;
+            ours.set_copy(DiskReplicaState { id, is_consistent })
                 .map_err(io::Error::other)?;
         }
         let theirs = is_same.then_some(&marks[..]);

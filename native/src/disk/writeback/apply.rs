@@ -15,10 +15,10 @@ use crate::limits::DISK_WRITERS;
 
 /// A failure to store a write that has already completed for the guest. The guest must not continue on this host.
 #[derive(Debug, thiserror::Error)]
-pub enum LostWrite {
+pub enum WritebackError {
     /// The backend returned an error.
     #[error("failed to write buffered guest data to {store}")]
-    Refused {
+    Io {
         /// The backend name.
         store: String,
         /// The backend error.
@@ -27,7 +27,7 @@ pub enum LostWrite {
     },
     /// The backend failed a probe read, so writes are expected to fail too.
     #[error("failed to read the disk {store}")]
-    OutOfReach {
+    Unreadable {
         /// The backend name.
         store: String,
         /// The backend error.
@@ -75,8 +75,8 @@ impl Stores {
 /// Writes a whole epoch in order and flushes it. `stores` is indexed by disk number.
 ///
 /// # Errors
-/// The [`LostWrite`] that stopped the writeback.
-pub fn apply(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), LostWrite> {
+/// The [`WritebackError`] that stopped the writeback.
+pub fn apply(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), WritebackError> {
     mark(stores, writes)?;
     write_all(stores, writes, which)
 }
@@ -85,7 +85,7 @@ pub fn apply(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), Los
 ///
 /// # Errors
 /// See [`apply`].
-pub fn replay(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), LostWrite> {
+pub fn replay(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), WritebackError> {
     mark(stores, writes)?;
     for &which in which.split() {
         let disks: Vec<usize> = (0..stores.len())
@@ -99,7 +99,7 @@ pub fn replay(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), Lo
     Ok(())
 }
 
-fn write_all(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), LostWrite> {
+fn write_all(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), WritebackError> {
     let mut unflushed = vec![false; stores.len()];
     for segment in writes.segments() {
         write(stores, segment, which)?;
@@ -126,7 +126,7 @@ fn write_all(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), Los
 }
 
 /// Marks all ranges of the epoch dirty in one batch, to avoid a bitmap flush per write.
-fn mark(stores: &[Store], writes: &Writes) -> Result<(), LostWrite> {
+fn mark(stores: &[Store], writes: &Writes) -> Result<(), WritebackError> {
     for (disk, store) in stores.iter().enumerate() {
         let written = writes.segments().iter();
         let ranges = written.flat_map(|segment| {
@@ -139,13 +139,13 @@ fn mark(stores: &[Store], writes: &Writes) -> Result<(), LostWrite> {
     Ok(())
 }
 
-fn flush(stores: &[Store], disk: usize) -> Result<(), LostWrite> {
+fn flush(stores: &[Store], disk: usize) -> Result<(), WritebackError> {
     let store = &stores[disk];
     store.flush().map_err(|source| store.lost(source))
 }
 
 /// Issues the writes of a segment in parallel. They have no ordering constraints.
-fn write(stores: &[Store], segment: &Segment, which: Stores) -> Result<(), LostWrite> {
+fn write(stores: &[Store], segment: &Segment, which: Stores) -> Result<(), WritebackError> {
     let parts = segment.disks.iter().enumerate();
     let parts = parts.filter(|(disk, _)| which.include(&stores[*disk]));
     let all: Vec<_> = parts
@@ -193,7 +193,7 @@ mod tests {
 
     use super::*;
     use crate::disk::replication::bitmap::{Bitmap, Contents};
-    use crate::disk::{Others, Place};
+    use crate::disk::{Location, OtherHolders};
 
     const BLOCK: usize = 4096;
 
@@ -204,7 +204,7 @@ mod tests {
         let store = |name: &str, content: u8| {
             let path = folder.path().join(name);
             fs::write(&path, [content; BLOCK]).expect("write");
-            Store::find(Place::Raw(path), false).expect("find the backend")
+            Store::find(Location::Raw(path), false).expect("find the backend")
         };
         let mut stores = vec![store("shared", 2)];
         if has_copy {
@@ -214,9 +214,9 @@ mod tests {
                 &folder.path().join("marks"),
                 BLOCK as u64,
                 &known,
-                Contents::Something,
+                Contents::Data,
             );
-            stores.push(copy.marked_by(Arc::new(marks.expect("create"))));
+            stores.push(copy.with_bitmap(Arc::new(marks.expect("create"))));
         }
         let mut writes = Writes::new(stores.len());
         for content in 1..4 {
@@ -228,7 +228,7 @@ mod tests {
             }
         }
         for store in &stores {
-            store.open(Others::Gone).expect("open");
+            store.open(OtherHolders::Gone).expect("open");
         }
         replay(&stores, &writes, Stores::All).expect("write");
         assert_eq!(fs::read(folder.path().join("shared")).expect("read")[0], 3);

@@ -18,7 +18,7 @@ use crate::release::{Acked, Solo};
 
 /// The buffered writes of all disks of a guest.
 #[derive(Debug)]
-pub struct Backlog {
+pub struct WriteBuffer {
     disks: usize,
     open: Writes,
     sealed: Option<(u64, Arc<Writes>)>,
@@ -27,7 +27,7 @@ pub struct Backlog {
     none: Arc<Writes>,
 }
 
-impl Backlog {
+impl WriteBuffer {
     /// Creates an empty buffer for `disks` disks.
     pub fn new(disks: usize) -> Self {
         Self {
@@ -129,7 +129,7 @@ impl Backlog {
     }
 
     /// Removes the oldest queued epoch, which is now on stable storage.
-    pub fn carried_out(&mut self) {
+    pub fn complete_writeback(&mut self) {
         self.due.pop_front();
     }
 
@@ -188,7 +188,7 @@ mod tests {
 
     /// A write buffer, a model backend and the contents that the guest must read.
     struct Model {
-        backlog: Backlog,
+        backlog: WriteBuffer,
         store: [u8; BYTES as usize],
         wanted: [u8; BYTES as usize],
         /// The disk contents when the in-flight epoch was sealed.
@@ -201,7 +201,7 @@ mod tests {
         fn new() -> Self {
             let empty = [0; BYTES as usize];
             Self {
-                backlog: Backlog::new(1),
+                backlog: WriteBuffer::new(1),
                 store: empty,
                 wanted: empty,
                 sealed: None,
@@ -251,9 +251,9 @@ mod tests {
                 .iter()
                 .flat_map(|writes| writes.segments())
             {
-                segment.disks[0].written.lay_over(0, &mut self.store);
+                segment.disks[0].written.overlay(0, &mut self.store);
             }
-            self.backlog.carried_out();
+            self.backlog.complete_writeback();
         }
     }
 
@@ -264,7 +264,7 @@ mod tests {
             for (number, step) in steps.into_iter().enumerate() {
                 model.step(number, step);
                 let mut read = model.store;
-                model.backlog.find(0, &(0..BYTES)).lay_over(0, &mut read);
+                model.backlog.find(0, &(0..BYTES)).overlay(0, &mut read);
                 prop_assert_eq!(read, model.wanted);
             }
             while model.backlog.next().is_some() {
@@ -276,7 +276,7 @@ mod tests {
 
     #[test]
     fn empty_epoch_needs_no_writeback() {
-        let mut backlog = Backlog::new(1);
+        let mut backlog = WriteBuffer::new(1);
         backlog.seal(1);
         backlog.settle(&acked(1));
         assert!(backlog.is_settled());
@@ -285,13 +285,13 @@ mod tests {
         assert!(backlog.is_settled());
         backlog.settle(&acked(2));
         assert!(!backlog.is_settled());
-        backlog.carried_out();
+        backlog.complete_writeback();
         assert!(backlog.is_settled());
     }
 
     #[test]
     fn ack_for_another_epoch_releases_nothing() {
-        let mut backlog = Backlog::new(1);
+        let mut backlog = WriteBuffer::new(1);
         backlog.zero(0, 0..1, false);
         backlog.seal(2);
         backlog.settle(&acked(1));

@@ -100,7 +100,7 @@ impl Extents {
     }
 
     /// Overlays the extents on `below`, which was read from disk offset `offset`.
-    pub fn lay_over(&self, offset: u64, below: &mut [u8]) {
+    pub fn overlay(&self, offset: u64, below: &mut [u8]) {
         for (part, content) in self.within(offset..offset + below.len() as u64) {
             let place = &mut below[in_memory(part.start - offset)..in_memory(part.end - offset)];
             match content {
@@ -198,7 +198,7 @@ mod tests {
             let range = a.min(b)..a.max(b);
             let wanted = &disk[range.start as usize..range.end as usize];
             let mut read = vec![0xee; wanted.len()];
-            extents.lay_over(range.start, &mut read);
+            extents.overlay(range.start, &mut read);
             let below: Vec<u8> = wanted.iter().map(|byte| byte.unwrap_or(0xee)).collect();
             prop_assert_eq!(read, below);
             prop_assert_eq!(extents.covers(range), wanted.iter().all(Option::is_some));
@@ -223,7 +223,7 @@ mod tests {
             both.put_all(&extents(&newer));
             let all: Vec<_> = older.into_iter().chain(newer).collect();
             let mut read = vec![0xee; DISK as usize];
-            both.lay_over(0, &mut read);
+            both.overlay(0, &mut read);
             let wanted: Vec<u8> = flat(&all).into_iter().map(|byte| byte.unwrap_or(0xee)).collect();
             prop_assert_eq!(read, wanted);
         }

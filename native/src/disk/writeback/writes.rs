@@ -235,7 +235,7 @@ mod tests {
                 let mut found = Extents::default();
                 writes.find(disk, &(0..BYTES as u64), &mut found);
                 let mut bytes = [0; BYTES];
-                found.lay_over(0, &mut bytes);
+                found.overlay(0, &mut bytes);
                 let wanted = wanted.map(|step| match step.checked_sub(1).map(|step| &steps[step]) {
                     Some(Step::Write { .. }) => u8::try_from(step).expect("the step number fits in u8"),
                     _ => 0,

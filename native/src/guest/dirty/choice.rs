@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::limits::PAGE_BYTES;
-use crate::spec::TrackerWish;
+use crate::spec::TrackerPreference;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::pagemap::{Pagemap, Rearm, Region};
 use crate::sys::userfault::{Mode, Userfault};
@@ -30,17 +30,17 @@ pub struct Choice {
 ///
 /// # Errors
 /// Fails if the page-table tracker is required but unavailable.
-pub fn choose(requested: TrackerWish) -> Result<Choice, String> {
+pub fn choose(requested: TrackerPreference) -> Result<Choice, String> {
     decide(requested, || {
         probe_error().map(|error| crate::report::chain(&error))
     })
 }
 
 fn decide(
-    requested: TrackerWish,
+    requested: TrackerPreference,
     probe_error: impl FnOnce() -> Option<String>,
 ) -> Result<Choice, String> {
-    if requested == TrackerWish::Compare {
+    if requested == TrackerPreference::Compare {
         return Ok(Choice {
             kind: Kind::Compare,
             reason: Some("the compare tracker was requested".to_owned()),
@@ -51,7 +51,7 @@ fn decide(
             kind: Kind::PageTables,
             reason: None,
         }),
-        (TrackerWish::PagemapScan, Some(why)) => Err(format!(
+        (TrackerPreference::PagemapScan, Some(why)) => Err(format!(
             "this kernel cannot track dirty pages: boot Linux 6.7 or later, or set tracker to \"auto\" to compare all guest \
              RAM at every checkpoint, which is slow ({why})"
         )),
@@ -86,8 +86,8 @@ fn probe() -> Result<(), ProbeError> {
     let page = SharedMapping::new(&file).map_err(ProbeError::Page)?;
     let (start, bytes) = (page.address(), PAGE_BYTES as u64);
     let open = || Userfault::open_own().map_err(ProbeError::Userfault);
-    Userfault::negotiate(open()?, Mode::Reported).map_err(ProbeError::Protection)?;
-    let notes = Userfault::negotiate(open()?, Mode::Noted).map_err(ProbeError::Protection)?;
+    Userfault::negotiate(open()?, Mode::Sync).map_err(ProbeError::Protection)?;
+    let notes = Userfault::negotiate(open()?, Mode::Async).map_err(ProbeError::Protection)?;
     notes
         .register(start, bytes)
         .and_then(|()| notes.protect(start, bytes))
@@ -107,8 +107,10 @@ mod tests {
 
     #[test]
     fn auto_falls_back_to_compare_with_a_reason() {
-        let choice =
-            decide(TrackerWish::Auto, || Some("no PAGEMAP_SCAN".to_owned())).expect("fallback");
+        let choice = decide(TrackerPreference::Auto, || {
+            Some("no PAGEMAP_SCAN".to_owned())
+        })
+        .expect("fallback");
         assert_eq!(choice.kind, Kind::Compare);
         let reason = choice.reason.expect("a reason");
         assert!(
@@ -120,17 +122,17 @@ mod tests {
     #[test]
     fn required_tracker_never_falls_back() {
         let missing = || Some("no userfaultfd".to_owned());
-        let refusal =
-            decide(TrackerWish::PagemapScan, missing).expect_err("required tracker is unavailable");
+        let refusal = decide(TrackerPreference::PagemapScan, missing)
+            .expect_err("required tracker is unavailable");
         assert!(
             refusal.contains("no userfaultfd") && refusal.contains("boot"),
             "{refusal}"
         );
-        for requested in [TrackerWish::Auto, TrackerWish::PagemapScan] {
+        for requested in [TrackerPreference::Auto, TrackerPreference::PagemapScan] {
             let choice = decide(requested, || None).expect("possible");
             assert_eq!((choice.kind, choice.reason), (Kind::PageTables, None));
         }
-        let choice = decide(TrackerWish::Compare, || None).expect("always possible");
+        let choice = decide(TrackerPreference::Compare, || None).expect("always possible");
         assert_eq!(choice.kind, Kind::Compare);
         assert!(choice.reason.is_some());
     }
@@ -138,6 +140,11 @@ mod tests {
     #[test]
     fn the_kernel_of_a_supported_host_passes_the_probe() {
         // Report an unsupported test host here, where the cause is obvious.
-        assert!(choose(TrackerWish::Auto).expect("auto").reason.is_none());
+        assert!(
+            choose(TrackerPreference::Auto)
+                .expect("auto")
+                .reason
+                .is_none()
+        );
     }
 }

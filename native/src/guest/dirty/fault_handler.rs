@@ -44,7 +44,7 @@ impl FaultHandler {
 
 impl Drop for FaultHandler {
     fn drop(&mut self) {
-        self.stop.ring();
+        self.stop.signal();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }

@@ -45,8 +45,8 @@ impl PageTables {
         ram: &MemoryFile,
         accel: Accel,
     ) -> Result<Self, TrackerError> {
-        let cold = Userfault::negotiate(reports, Mode::Reported).map_err(TrackerError::Kernel)?;
-        let hot = Userfault::negotiate(notes, Mode::Noted).map_err(TrackerError::Kernel)?;
+        let cold = Userfault::negotiate(reports, Mode::Sync).map_err(TrackerError::Kernel)?;
+        let hot = Userfault::negotiate(notes, Mode::Async).map_err(TrackerError::Kernel)?;
         let maps = std::fs::read_to_string(format!("/proc/{pid}/maps"))
             .map_err(TrackerError::call("reading QEMU's memory map"))?;
         let inode = ram.inode().map_err(TrackerError::call("fstat"))?;

@@ -225,7 +225,7 @@ impl TrackedRam {
             return Ok(());
         }
         self.dirty.insert(page..page + 1);
-        self.on(&self.cold, page..page + 1, Userfault::allow)
+        self.on(&self.cold, page..page + 1, Userfault::unprotect)
             .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))
     }
 

@@ -71,7 +71,7 @@ fn power_off_during_a_save_is_reported_when_the_save_returns() {
     monitor.cont().expect("cont");
     gate.shut().expect("empty");
     monitor
-        .stop_and_save(AfterSave::RunOn, &gate)
+        .stop_and_save(AfterSave::Resume, &gate)
         .expect("saved");
     assert_eq!(monitor.next_event(), Some(GuestEvent::PoweredOff));
     assert!(gate.holds().expect("poll") && monitor.is_saving());
@@ -126,7 +126,7 @@ fn resume_event_and_known_trailer_confirm_a_save() {
     let mut saved = || {
         gate.shut().expect("empty");
         monitor
-            .stop_and_save(AfterSave::RunOn, &gate)
+            .stop_and_save(AfterSave::Resume, &gate)
             .expect("saved");
         gate.open().expect("opened");
         let deadline = Instant::now() + timeout;
@@ -164,7 +164,7 @@ fn rejected_save_finishes_although_its_pipe_stays_open() {
     let mut monitor = monitor(general, run_control, timeout);
     gate.shut().expect("empty");
     let refused = monitor
-        .stop_and_save(AfterSave::RunOn, &gate)
+        .stop_and_save(AfterSave::Resume, &gate)
         .expect_err("refused");
     assert!(matches!(refused, QmpError::Refused { command: SAVE, .. }));
     assert!(monitor.is_saving());

@@ -32,7 +32,7 @@ impl Guest {
     /// state.
     ///
     /// # Errors
-    /// [`GuestError::RanOn`] if the guest may have run during the capture.
+    /// [`GuestError::ResumedEarly`] if the guest may have run during the capture.
     pub fn release(&mut self) -> Result<(), GuestError> {
         self.disks.drain(false);
         self.gate.release(self.child.id())?;
@@ -70,7 +70,7 @@ impl Guest {
     ///
     /// # Errors
     /// Fails if QEMU no longer responds. The guest is then unusable.
-    pub fn give_up_save(&mut self) -> Result<(), GuestError> {
+    pub fn abort_save(&mut self) -> Result<(), GuestError> {
         if let Some(tracker) = &mut self.tracker {
             tracker.end_pause();
         }

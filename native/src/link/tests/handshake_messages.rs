@@ -4,7 +4,7 @@ use std::net::Shutdown;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::*;
-use crate::limits::FORGOTTEN_MAX_BYTES;
+use crate::limits::DISCARD_MAX_BYTES;
 use crate::link::dialer::{Route, dial};
 use crate::link::listener::receive_hello;
 use crate::link::secure;
@@ -12,7 +12,7 @@ use crate::wire::{Fingerprint, Hello, HelloRole, Welcome};
 
 /// Encodes a frame with the given protocol version and no session ID.
 fn frame(kind: ControlKind, payload: &[u8], version: u16) -> Vec<u8> {
-    let (mut bytes, mut direction, mut outgoing) = (Vec::new(), Direction::new(), Outgoing::new());
+    let (mut bytes, mut direction, mut outgoing) = (Vec::new(), SendState::new(), Outgoing::new());
     direction
         .encoder(&mut outgoing)
         .control(kind, 0, 0, payload);
@@ -75,10 +75,10 @@ fn refusal_message_is_truncated_on_send_and_receive() {
     let Err(LinkError::Refused(refuse)) = outcome else {
         panic!("{outcome:?}");
     };
-    assert_eq!(refuse.message.len(), limits::WORDS_MAX);
+    assert_eq!(refuse.message.len(), limits::MESSAGE_MAX_CHARS);
     let message = long;
     let refuse = Refuse { message, ..refuse };
-    assert!(refuse.to_payload().expect("shortened").len() < 2 * limits::WORDS_MAX);
+    assert!(refuse.to_payload().expect("shortened").len() < 2 * limits::MESSAGE_MAX_CHARS);
 }
 
 /// Sends `bytes` over TLS.
@@ -220,7 +220,7 @@ fn server_drains_limited_data_from_refused_client() {
         sent += 4096;
         assert!(sent < 1 << 30, "server never stopped reading");
     }
-    assert!(sent > FORGOTTEN_MAX_BYTES);
+    assert!(sent > DISCARD_MAX_BYTES);
     let error = answer.join().expect("thread").expect_err("refused");
     assert!(matches!(
         error,

@@ -248,7 +248,7 @@ fn clean_and_abrupt_close_both_report_closed() {
 fn sends_heartbeats_only_when_idle_and_times_out_peer() {
     let (mut client, mut server) = links(&TransportChoice::Plain);
     let start = Instant::now();
-    let every = crate::limits::SIGN_OF_LIFE_EVERY;
+    let every = crate::limits::LINK_HEARTBEAT_INTERVAL;
     client.keep_alive(start + every).expect("alive");
     let kind_of = |link: &mut Link<Channel>| {
         assert!(ready(link));

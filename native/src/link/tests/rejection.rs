@@ -85,7 +85,7 @@ fn send_raw(choice: &TransportChoice, bytes: &[u8], timeout: Duration) -> (LinkE
 fn version_mismatch_is_refused_with_local_version() {
     let folder = folder();
     let mut hello = Vec::new();
-    let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
+    let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
     direction
         .encoder(&mut outgoing)
         .control(ControlKind::Hello, 1, 1, b"{}");
@@ -112,7 +112,7 @@ fn version_mismatch_is_refused_with_local_version() {
 fn client_reports_server_version_on_mismatch() {
     let (ours, mut theirs) = sockets();
     let mut refuse = Vec::new();
-    let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
+    let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
     direction
         .encoder(&mut outgoing)
         .control(ControlKind::Refuse, 0, 0, b"another format");

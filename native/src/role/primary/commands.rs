@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::switchover::demotion::Demotion;
 use super::{Engine, Fatal, Mode, Next, PeerCaller, Ports, Primary};
-use crate::control::{ErrorCode, OkBody, Order, OrderCommand, PromoteMode, ReplyHandle};
-use crate::disk::{Others, Storage, Writes};
+use crate::control::{EngineCommand, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
+use crate::disk::{OtherHolders, Storage, Writes};
 use crate::guest::{RunState, Vm};
-use crate::link::Door;
+use crate::link::Accept;
 use crate::link::LinkError;
 use crate::release::{PeerOutdated, Promoted, Solo};
 use crate::report;
@@ -31,17 +31,17 @@ impl<P: Ports> Primary<P> {
                 return Ok(Some(next));
             }
         }
-        while let Ok(Order { command, reply }) = engine.orders.try_recv() {
+        while let Ok(PendingCommand { command, reply }) = engine.commands.try_recv() {
             match command {
-                OrderCommand::Demote {
+                EngineCommand::Demote {
                     timeout_ms,
                     swap_generation,
                 } => self.demote(engine, timeout_ms, swap_generation, reply),
-                OrderCommand::EnterSolo {
+                EngineCommand::EnterSolo {
                     generation,
                     connections,
                 } => self.enter_solo(engine, generation, connections, reply),
-                OrderCommand::AdmitReplica { generation } => {
+                EngineCommand::AdmitReplica { generation } => {
                     if generation == self.generation
                         && let Some(initial_sync) = &mut self.initial_sync
                     {
@@ -49,61 +49,61 @@ impl<P: Ports> Primary<P> {
                     }
                     reply.ok(OkBody::Empty);
                 }
-                OrderCommand::Outdate { .. } => reply.error(
+                EngineCommand::Outdate { .. } => reply.error(
                     ErrorCode::WrongRole,
                     "cannot outdate: this engine has the guest, not a replica",
                 ),
                 // A parked guest has no pending writes. Only check that the disks can be opened; promote reopens them.
-                OrderCommand::TakeOverDisks { .. }
+                EngineCommand::TakeOverDisks { .. }
                     if matches!(self.output.mode(), Mode::Parked) =>
                 {
                     match self.open_disks() {
                         Ok(()) => {
-                            self.guest.disks().leave();
+                            self.guest.disks().close();
                             reply.ok(OkBody::Empty);
                         }
                         Err(why) => reply.error(ErrorCode::DiskUnavailable, why),
                     }
                 }
-                OrderCommand::TakeOverDisks { .. } => {
+                EngineCommand::TakeOverDisks { .. } => {
                     reply.error(ErrorCode::WrongRole, ALREADY_HAS_GUEST);
                 }
-                OrderCommand::Promote {
+                EngineCommand::Promote {
                     mode, generation, ..
                 } => {
                     self.unpark(engine, mode, generation, reply)?;
                 }
-                OrderCommand::RestartStatistics => {
+                EngineCommand::RestartStatistics => {
                     // Also refresh the published counters.
                     engine.statistics.restart();
                     engine.publish_statistics();
-                    self.show(engine);
+                    self.publish_status(engine);
                     reply.ok(OkBody::Empty);
                 }
-                OrderCommand::Configure { tuning } => {
+                EngineCommand::Configure { tuning } => {
                     let configured = engine.configure(&tuning);
                     self.policy.retune(engine.tuning);
                     self.capture.set_compression(engine.tuning.compression);
                     if let Some(initial_sync) = &mut self.initial_sync {
                         initial_sync.retune(engine.now());
                     }
-                    self.show(engine);
+                    self.publish_status(engine);
                     reply.configured(configured);
                 }
-                OrderCommand::PressPowerButton => {
+                EngineCommand::PressPowerButton => {
                     self.shut_down(engine, ShutdownMode::Acpi, reply)?;
                 }
-                OrderCommand::AgentShutdown => {
+                EngineCommand::AgentShutdown => {
                     self.shut_down(engine, ShutdownMode::Agent, reply)?;
                 }
-                OrderCommand::EndGuest => self.end_guest(engine, reply)?,
-                OrderCommand::CheckGuest => match self.crash {
+                EngineCommand::EndGuest => self.end_guest(engine, reply)?,
+                EngineCommand::CheckGuest => match self.crash {
                     Some(crash) => {
                         report_run_state(RunState::Broken(crash.run_state.to_owned()), reply);
                     }
                     None => check_guest(&mut self.guest, reply)?,
                 },
-                OrderCommand::Stop => {
+                EngineCommand::Stop => {
                     reply.ok(OkBody::Empty);
                     return Ok(Some(Next::Stopped));
                 }
@@ -253,7 +253,7 @@ impl<P: Ports> Primary<P> {
                 self.generation = generation;
                 self.epoch = 0;
                 self.switch_to_solo(engine, permit);
-                self.show(engine);
+                self.publish_status(engine);
                 reply.ok(OkBody::Empty);
             }
             Err(proof) => {
@@ -268,7 +268,7 @@ impl<P: Ports> Primary<P> {
 
     /// Reopens the disks of a parked guest that no other node has resumed.
     fn open_disks(&self) -> Result<(), String> {
-        let opened = (self.guest.disks()).take_over(&Writes::default(), Others::Gone);
+        let opened = (self.guest.disks()).take_over(&Writes::default(), OtherHolders::Gone);
         opened.map_err(|error| report::chain(&error))
     }
 
@@ -301,7 +301,7 @@ impl<P: Ports> Primary<P> {
             if self.crash.is_none() {
                 self.guest.resume()?;
             }
-            self.show(engine);
+            self.publish_status(engine);
             reply.promoted(PromoteMode::Hot);
         }
         Ok(())

@@ -61,8 +61,8 @@ impl<P: Ports> Primary<P> {
                 self.resume_guest(engine)?;
             }
             CrashAction::Preserve => {
-                engine.complain("the guest is paused after a panic or watchdog timeout; restart the resource to boot it again".to_owned());
-                self.show(engine);
+                engine.report_error("the guest is paused after a panic or watchdog timeout; restart the resource to boot it again".to_owned());
+                self.publish_status(engine);
             }
         }
         Ok(())

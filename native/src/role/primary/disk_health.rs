@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use super::{Engine, Fatal, Mode, Ports, Primary};
 use crate::disk::Storage;
-use crate::fault::{Fault, makes};
+use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
 use crate::report;
 
@@ -41,12 +41,12 @@ impl<P: Ports> Primary<P> {
         let is_settling = matches!(self.output.mode(), Mode::EnteringSolo(_));
         if self.output.is_writing_back() || is_settling || self.disk_health.is_probing {
             if let Some(lost) = self.guest.disks().lost() {
-                if self.has_promotable_replica() || makes(Fault::EndWithTheStore) {
+                if self.has_promotable_replica() || is_injected(Fault::KillOnDiskError) {
                     return Err(lost.into());
                 }
                 if !std::mem::replace(&mut self.disk_health.has_failed, true) {
                     let why = report::chain(&lost);
-                    engine.complain(format!("{why}; retrying until the write succeeds"));
+                    engine.report_error(format!("{why}; retrying until the write succeeds"));
                 }
             }
             self.release_if_durable(engine);
@@ -80,14 +80,14 @@ impl<P: Ports> Primary<P> {
         self.disk_health.has_failed &= !is_settled;
         self.disk_health.is_probing &= !is_settled;
         // A retry does not count as progress.
-        if (is_settled && !disks.are_at_work())
+        if (is_settled && !disks.are_busy())
             || (done != self.disk_health.done && !self.disk_health.has_failed)
         {
             (self.disk_health.done, self.disk_health.at) = (done, now);
         }
         let waited = now.saturating_duration_since(self.disk_health.at);
-        engine.board.update(|status| {
-            status.disks_refuse = disks.refuse();
+        engine.shared_status.update(|status| {
+            status.disks_refuse = disks.are_failing();
             status.disks_wait_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
         });
     }
@@ -95,7 +95,7 @@ impl<P: Ports> Primary<P> {
     /// Reports to the operator an I/O error that was returned to the guest.
     pub(super) fn report_disk_error(&self, engine: &Engine<P>) {
         if let Some(refused) = self.guest.disks().refused() {
-            engine.complain(report::chain(&refused));
+            engine.report_error(report::chain(&refused));
         }
     }
 }

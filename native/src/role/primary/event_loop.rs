@@ -13,10 +13,10 @@ use super::{Engine, Fatal, Mode, Next, Ports, Primary, Ready};
 use crate::disk::Storage;
 use crate::guest::{GuestError, Vm};
 use crate::host::{self, Host, link_flags};
-use crate::limits::{DEATH_SHOWS, HEARTBEAT};
+use crate::limits::{HEARTBEAT, QEMU_EXIT_GRACE};
 use crate::link::Link;
 use crate::qmp::QmpError;
-use crate::sys::placement::Apart;
+use crate::sys::affinity::CpuIsolation;
 
 impl Primary<Host> {
     /// Runs until demoted or stopped.
@@ -39,13 +39,13 @@ impl Primary<Host> {
             // An I/O error is often seen before QEMU's exit. Prefer the exit reason, which is more informative.
             Err(Fatal::Guest(error))
                 if matches!(error, GuestError::Qmp(QmpError::Closed))
-                    || self.guest.ends_within(DEATH_SHOWS) =>
+                    || self.guest.exits_within(QEMU_EXIT_GRACE) =>
             {
-                self.guest.obituary().into()
+                self.guest.exit_error().into()
             }
             Err(fatal) => fatal,
         };
-        engine.remains = Some(Box::new(self));
+        engine.failed_guest = Some(Box::new(self));
         Err(fatal)
     }
 
@@ -55,7 +55,7 @@ impl Primary<Host> {
         loop {
             self.update_agent(engine)?;
             let ready = self.wait(engine)?;
-            if let Some(next) = self.turn(engine, ready)? {
+            if let Some(next) = self.step(engine, ready)? {
                 return Ok(next);
             }
             match cpu_latency.sample(engine.statistics.checkpoints(), Instant::now()) {
@@ -68,8 +68,8 @@ impl Primary<Host> {
 
     /// Keeps QEMU and this thread on separate CPUs, because both work on a checkpoint in parallel. With few CPUs, the
     /// scheduler queues a woken thread behind its waker even if another CPU is idle.
-    fn separate_cpus(&self, engine: &Engine<Host>) -> Option<Apart> {
-        let apart = Apart::keep(self.guest.pid(), u32::from(engine.spec.machine.vcpus));
+    fn separate_cpus(&self, engine: &Engine<Host>) -> Option<CpuIsolation> {
+        let apart = CpuIsolation::keep(self.guest.pid(), u32::from(engine.spec.machine.vcpus));
         tracing::debug!(?apart, "CPU placement");
         apart.unwrap_or_else(|error| {
             tracing::info!(%error, "failed to place QEMU and the engine on separate CPUs");
@@ -93,16 +93,25 @@ impl Primary<Host> {
         let wants_write = self.peer.link().is_some_and(Link::wants_write);
         // While the output buffer is full, packets stay in the guest's socket.
         let net = (!self.output.buffer().is_full()).then(|| self.guest.net());
-        let world = (!self.ingress.is_blocked()).then(|| engine.outlet.as_fd());
+        let inbound = (!self.ingress.is_blocked()).then(|| engine.egress.as_fd());
         let wake = &engine.ports.wake;
         let mut agent = engine.ports.agent.borrow_mut();
         let [client, port] = agent.interests(self.agent_port());
-        let [link, guest, world, orders, news, death, client, port] = host::wait(
+        let [
+            link,
+            guest,
+            inbound,
+            commands,
+            qmp_events,
+            qemu_exited,
+            client,
+            port,
+        ] = host::wait(
             wake,
             [
                 (self.peer.link().map(AsFd::as_fd), link_flags(wants_write)),
                 (net, PollFlags::IN),
-                (world, PollFlags::IN),
+                (inbound, PollFlags::IN),
                 (Some(wake.as_fd()), PollFlags::IN),
                 (Some(self.guest.monitor.as_fd()), PollFlags::IN),
                 (Some(self.guest.pidfd()), PollFlags::IN),
@@ -114,16 +123,16 @@ impl Primary<Host> {
         if client || port {
             agent.serve(self.agent_port());
         }
-        if orders {
-            wake.hush();
+        if commands {
+            wake.clear();
         }
         Ok(Ready {
             link,
             guest,
-            world,
-            orders,
-            news,
-            death,
+            inbound,
+            commands,
+            qmp_events,
+            qemu_exited,
         })
     }
 
@@ -131,22 +140,22 @@ impl Primary<Host> {
         let wants_write = self.peer.link().is_some_and(Link::wants_write);
         // Leave the wake-up pending for the next role.
         let wake = &engine.ports.wake;
-        let [link, world, orders] = host::wait(
+        let [link, inbound, commands] = host::wait(
             wake,
             [
                 (self.peer.link().map(AsFd::as_fd), link_flags(wants_write)),
-                (Some(engine.outlet.as_fd()), PollFlags::IN),
+                (Some(engine.egress.as_fd()), PollFlags::IN),
                 (Some(wake.as_fd()), PollFlags::IN),
             ],
             self.peer
                 .link()
-                .map_or(until, |link| until.min(link.next_look()))
+                .map_or(until, |link| until.min(link.next_check()))
                 .saturating_duration_since(Instant::now()),
         )?;
         Ok(Ready {
             link,
-            world,
-            orders,
+            inbound,
+            commands,
             ..Ready::default()
         })
     }
@@ -164,7 +173,7 @@ impl<P: Ports> Primary<P> {
             .link()
             .is_some_and(|link| link.outgoing.is_empty());
         if !self.output.is_writing_back()
-            && !self.guest.disks().refuse()
+            && !self.guest.disks().are_failing()
             && is_link_free
             && let Some(next) =
                 (self.initial_sync.as_ref()).and_then(|initial_sync| initial_sync.next(now))
@@ -186,7 +195,7 @@ impl<P: Ports> Primary<P> {
                 EpochBound::Checkpoint => self.policy.full_at(),
                 EpochBound::Link => None,
             };
-            let bounds = [self.policy.look_due(), age];
+            let bounds = [self.policy.scan_due(), age];
             deadline = bounds.into_iter().flatten().fold(deadline, Instant::min);
         }
         // A demotion cannot advance until the disk write-back completes.
@@ -196,7 +205,7 @@ impl<P: Ports> Primary<P> {
             deadline = deadline.min(demotion.due());
         }
         if let Some(link) = self.peer.link() {
-            deadline = deadline.min(link.next_look());
+            deadline = deadline.min(link.next_check());
         }
         deadline
     }

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use super::{Engine, Fatal, Mode, Ports, Primary};
 use crate::guest::Vm;
 use crate::limits::{
-    GIVEN_AT_ONCE_BYTES, HEARTBEAT, MIRRORED_INPUTS_MAX_BYTES, MIRRORED_PACKET_MAX_BYTES,
-    MIRRORING_BACKLOG_MAX_BYTES, PACKETS_PER_TURN, ROOM_LOOK,
+    HEARTBEAT, INGRESS_BURST_BYTES, INGRESS_POLL_INTERVAL, MIRRORED_INPUTS_MAX_BYTES,
+    MIRRORED_PACKET_MAX_BYTES, MIRRORING_BACKLOG_MAX_BYTES, PACKETS_PER_TURN,
 };
 use crate::wire::ControlKind;
 
@@ -42,7 +42,7 @@ impl Ingress {
 
     /// Whether delivery is suspended until the guest's socket has space.
     pub(super) fn is_blocked(&self) -> bool {
-        self.delivered >= GIVEN_AT_ONCE_BYTES
+        self.delivered >= INGRESS_BURST_BYTES
     }
 
     /// When to poll a full socket again. The interval grows, because a guest without a NIC driver never reads it.
@@ -51,7 +51,7 @@ impl Ingress {
             .full_since
             .map_or(Duration::ZERO, |since| now.saturating_duration_since(since));
         self.is_blocked()
-            .then(|| now + (waited / 4).clamp(ROOM_LOOK, HEARTBEAT))
+            .then(|| now + (waited / 4).clamp(INGRESS_POLL_INTERVAL, HEARTBEAT))
     }
 }
 
@@ -67,7 +67,7 @@ impl<P: Ports> Primary<P> {
             }
             let offloads = |interface| self.guest.offloads(interface);
             let Some(length) = engine
-                .outlet
+                .egress
                 .receive(&mut self.packet[..], &offloads)
                 .map_err(Fatal::Tap)?
             else {

@@ -30,13 +30,13 @@ use std::time::{Duration, Instant, SystemTime};
 
 use self::crash::Crash;
 use self::disk_health::DiskHealth;
-pub use self::epoch::Provisions;
+pub use self::epoch::PrimaryBuffers;
 use self::epoch::{Capture, Mode, OutputCommit};
 use self::ingress::Ingress;
 use self::initial_sync::InitialSync;
 use self::pause::PauseReasons;
 use self::peer::Peer;
-pub use self::startup::{Beginning, PeerReplica};
+pub use self::startup::{PeerReplica, PrimaryInit};
 use self::switchover::demotion::Demotion;
 pub use self::switchover::role_reversal::RetainedReplica;
 use super::refusals::Refusals;
@@ -106,9 +106,9 @@ pub struct Primary<P: Ports> {
 /// Returns a callback that sends heartbeats to the supervisor and the peer during a long operation.
 fn alive<P: Ports>(engine: &Engine<P>, mut link: Option<&mut PeerLink<P>>) -> impl FnMut() {
     move || {
-        engine.board.beat();
+        engine.shared_status.beat();
         if let Some(link) = &mut link {
-            link.say_alive(engine.now());
+            link.send_heartbeat(engine.now());
         }
     }
 }
@@ -118,8 +118,8 @@ impl<P: Ports> Primary<P> {
     ///
     /// # Errors
     /// [`Fatal`] if the guest is lost.
-    pub fn turn(&mut self, engine: &mut Engine<P>, ready: Ready) -> Result<Option<Next<P>>, Fatal> {
-        engine.board.beat();
+    pub fn step(&mut self, engine: &mut Engine<P>, ready: Ready) -> Result<Option<Next<P>>, Fatal> {
+        engine.shared_status.beat();
         if self.forwarding_until.is_some() {
             return Ok(self.forward(engine, ready));
         }
@@ -133,18 +133,18 @@ impl<P: Ports> Primary<P> {
         if ready.guest {
             self.read_outputs(engine)?;
         }
-        if ready.world || self.ingress.is_blocked() {
+        if ready.inbound || self.ingress.is_blocked() {
             self.deliver_inputs(engine)?;
         }
-        if ready.death {
-            return Err(self.guest.obituary().into());
+        if ready.qemu_exited {
+            return Err(self.guest.exit_error().into());
         }
-        if ready.news {
+        if ready.qmp_events {
             self.guest.pump_events()?;
         }
         self.handle_events(engine);
         self.handle_crash(engine)?;
-        if ready.orders
+        if ready.commands
             && let Some(next) = self.dispatch(engine)?
         {
             return Ok(Some(next));
@@ -177,7 +177,7 @@ impl<P: Ports> Primary<P> {
         // After a switchover, the final status has already been published.
         if is_due && self.forwarding_until.is_none() {
             self.last_published = now;
-            self.show(engine);
+            self.publish_status(engine);
             self.publish_guest_time(engine);
             engine.publish_statistics();
             self.repeat_peer_outdated(engine);

@@ -60,7 +60,7 @@ impl<P: Ports> Primary<P> {
         let length = (self.guest.receive(&mut self.packet[..])).map_err(Fatal::Network)?;
         if let Some(length) = length {
             let packet = &self.packet[..length];
-            self.output.push(&mut engine.outlet, packet);
+            self.output.push(&mut engine.egress, packet);
         }
         Ok(length)
     }

@@ -7,7 +7,7 @@ use crate::checkpoint::Commit;
 use crate::control::State;
 use crate::control::messages::PausedFor;
 use crate::disk::Storage;
-use crate::fault::{Fault, makes};
+use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
 use crate::limits::FROZEN_EPOCHS;
 
@@ -134,14 +134,14 @@ impl<P: Ports> Primary<P> {
         let Some(bound) = self.epoch_bound() else {
             return self.end_epoch_pause(engine);
         };
-        self.policy.stretch(match bound {
+        self.policy.scale_page_limit(match bound {
             EpochBound::Checkpoint => 1,
             EpochBound::Link => FROZEN_EPOCHS,
         });
         let now = engine.now();
-        if self.policy.look_due().is_some_and(|due| now >= due) {
+        if self.policy.scan_due().is_some_and(|due| now >= due) {
             match self.scan_dirty_pages(engine)? {
-                Ok(true) => self.policy.looked(self.capture.pending().count(), now),
+                Ok(true) => self.policy.record_scan(self.capture.pending().count(), now),
                 // The output buffer limit is about to pause the guest.
                 Ok(false) => {}
                 Err(error) => return self.handle_tracking_error(engine, error),
@@ -265,7 +265,7 @@ impl<P: Ports> Primary<P> {
 
     /// Resumes the guest unless it is halted or a pause reason remains.
     pub(super) fn resume_guest(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        let continues = self.halt.is_none() || makes(Fault::RunOnAlthoughHalted);
+        let continues = self.halt.is_none() || is_injected(Fault::ResumeAfterHalt);
         if continues && !self.pause_reasons.any() {
             // Checkpoints of a crashed guest continue at the normal rate.
             if self.crash.is_none() {
@@ -281,7 +281,7 @@ impl<P: Ports> Primary<P> {
         let now = engine.now();
         let throttles = (self.initial_sync.as_mut())
             .is_some_and(|initial_sync| initial_sync.throttles(now))
-            && !self.guest.disks().refuse();
+            && !self.guest.disks().are_failing();
         if throttles && !self.pause_reasons.for_throttle {
             self.pause_reasons.for_throttle = true;
             self.pause_guest(engine)?;

@@ -20,7 +20,7 @@ impl<P: Ports> Primary<P> {
         if self.halt == Some(Halt::PoweredOff) && matches!(self.output.mode(), Mode::Solo(_)) {
             // Drain the socket now, because `Mode::Ended` drops all output.
             if let Err(error) = self.drain_outputs(engine) {
-                engine.complain(format!(
+                engine.report_error(format!(
                     "failed to read the guest's final packets: {}",
                     report::chain(&error)
                 ));
@@ -32,7 +32,7 @@ impl<P: Ports> Primary<P> {
     pub(super) fn finish_shutdown(&mut self, engine: &Engine<P>) {
         self.output.end();
         self.close_link(engine);
-        self.show(engine);
+        self.publish_status(engine);
         engine.events.send(Event::GuestEnded {
             generation: self.generation,
         });
@@ -61,7 +61,7 @@ impl<P: Ports> Primary<P> {
         header: &Header,
     ) -> Result<(), LinkError> {
         if !self.power_off_announced || header.generation != self.generation {
-            return Err(LinkError::Turn {
+            return Err(LinkError::UnexpectedFrame {
                 found: FrameKind::EndAck,
                 state: "no guest power-off was announced",
             });

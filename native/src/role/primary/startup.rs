@@ -3,7 +3,9 @@
 use uuid::Uuid;
 
 use super::pause::PauseReasons;
-use super::{DiskHealth, Engine, Halt, Ingress, Mode, Peer, PeerLink, Ports, Primary, Provisions};
+use super::{
+    DiskHealth, Engine, Halt, Ingress, Mode, Peer, PeerLink, Ports, Primary, PrimaryBuffers,
+};
 use crate::checkpoint::{PausedShare, Policy};
 use crate::guest::Vm;
 use crate::release::Solo;
@@ -11,11 +13,11 @@ use crate::role::refusals::Refusals;
 use crate::wire::Fingerprint;
 
 /// Resources that a new primary takes over from the secondary role.
-pub struct Beginning {
+pub struct PrimaryInit {
     /// Machine properties that must match on the peer.
     pub fingerprint: Fingerprint,
     /// Preallocated buffers.
-    pub provisions: Provisions,
+    pub primary_buffers: PrimaryBuffers,
 }
 
 /// The complete replica that the former primary retains after a role reversal.
@@ -34,11 +36,11 @@ pub struct PeerReplica<P: Ports> {
 
 impl<P: Ports> Primary<P> {
     /// Takes over a running guest that has no replica.
-    pub fn begin(engine: &Engine<P>, guest: P::Vm, permit: Solo, beginning: Beginning) -> Self {
+    pub fn begin(engine: &Engine<P>, guest: P::Vm, permit: Solo, beginning: PrimaryInit) -> Self {
         let generation = permit.generation();
         let primary = Self::new(engine, guest, generation, Mode::Solo(permit), beginning);
         engine.publish_peer(false, None, None);
-        primary.show(engine);
+        primary.publish_status(engine);
         primary
     }
 
@@ -47,7 +49,7 @@ impl<P: Ports> Primary<P> {
         engine: &mut Engine<P>,
         guest: P::Vm,
         kept: PeerReplica<P>,
-        beginning: Beginning,
+        beginning: PrimaryInit,
     ) -> Self {
         let mut primary = Self::new(engine, guest, kept.generation, Mode::Replicated, beginning);
         primary.peer.adopt(engine.spec.peers.len(), kept);
@@ -56,7 +58,7 @@ impl<P: Ports> Primary<P> {
             Some(link) => link.confirmed = true,
             None => engine.publish_peer(false, None, None),
         }
-        primary.show(engine);
+        primary.publish_status(engine);
         primary
     }
 
@@ -65,7 +67,7 @@ impl<P: Ports> Primary<P> {
         engine: &Engine<P>,
         guest: P::Vm,
         permit: Solo,
-        beginning: Beginning,
+        beginning: PrimaryInit,
     ) -> Self {
         let generation = permit.generation();
         let mut primary = Self::new(engine, guest, generation, Mode::Solo(permit), beginning);
@@ -79,11 +81,11 @@ impl<P: Ports> Primary<P> {
         guest: P::Vm,
         generation: u64,
         mode: Mode,
-        beginning: Beginning,
+        beginning: PrimaryInit,
     ) -> Self {
         let now = engine.now();
         let (output, capture, packet) = beginning
-            .provisions
+            .primary_buffers
             .into_parts(mode, engine.tuning.compression);
         let primary = Self {
             fingerprint: beginning.fingerprint,
@@ -114,7 +116,7 @@ impl<P: Ports> Primary<P> {
             guest,
         };
         engine
-            .board
+            .shared_status
             .update(|status| status.qemu_pid = Some(primary.guest.pid()));
         primary
     }

@@ -4,7 +4,7 @@ use super::epoch::InFlight;
 use super::{Engine, Mode, Ports, Primary, RoleStatus};
 use crate::control::messages::GuestState;
 use crate::control::{Role, State};
-use crate::disk::Copies;
+use crate::disk::DiskReplicas;
 use crate::guest::Vm;
 use crate::guest::clock::GuestTime;
 
@@ -24,7 +24,7 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    pub(super) fn show(&self, engine: &Engine<P>) {
+    pub(super) fn publish_status(&self, engine: &Engine<P>) {
         let (role, state) = self.state();
         // A halted guest has no pause reason.
         let paused_for = self
@@ -37,14 +37,14 @@ impl<P: Ports> Primary<P> {
             }
             _ => GuestState::Running,
         };
-        engine.show(RoleStatus {
+        engine.publish_status(RoleStatus {
             role,
             state,
             guest,
             generation: self.generation,
             epoch: self.epoch,
         });
-        let disk_pending = self.guest.disks().lacking().unwrap_or(0);
+        let disk_pending = self.guest.disks().unsent_bytes().unwrap_or(0);
         let progress = self.initial_sync.as_ref().map(|initial_sync| {
             initial_sync.progress(self.capture.pending(), disk_pending, engine.now())
         });
@@ -52,7 +52,7 @@ impl<P: Ports> Primary<P> {
             Mode::Replicated => Some(self.capture.chooser().settled().shown()),
             Mode::Solo(_) | Mode::EnteringSolo(_) | Mode::Parked | Mode::Ended => None,
         };
-        engine.board.update(|status| {
+        engine.shared_status.update(|status| {
             status.encoding = encoding;
             status.sync_progress = progress;
             status.paused_for = paused_for;
@@ -65,15 +65,15 @@ impl<P: Ports> Primary<P> {
     pub(super) fn publish_guest_time(&mut self, engine: &Engine<P>) {
         let time = self.guest.time();
         if let Some(time) = time {
-            self.paused_share.note(engine.now(), time.stood);
+            self.paused_share.note(engine.now(), time.paused);
         } else if self.epoch > 0 {
-            engine.complain(
+            engine.report_error(
                 "guest clocks stop during pauses: this QEMU reads the host clock in an unsupported way".to_owned(),
             );
         }
         let percent = self.paused_share.percent();
         let lag_ms = |time: GuestTime| u64::try_from(time.lag.as_millis()).unwrap_or(u64::MAX);
-        engine.board.update(|status| {
+        engine.shared_status.update(|status| {
             (status.paused_percent, status.guest_lag_ms) = (percent, time.map(lag_ms));
         });
     }

@@ -3,10 +3,10 @@
 use super::super::replica::ReplicaState;
 use super::super::{Engine, Fatal, Next, Ports};
 use super::connection::Connection;
-use super::{Secondary, Turn};
-use crate::control::{ErrorCode, OkBody, Order, OrderCommand, PromoteMode, ReplyHandle};
+use super::{Secondary, StepOutcome};
+use crate::control::{EngineCommand, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
 use crate::guest::Vm;
-use crate::limits::FAREWELL_TIMEOUT;
+use crate::limits::OUTDATE_NOTICE_TIMEOUT;
 use crate::link::LinkError;
 use crate::report;
 use crate::wire::ControlKind;
@@ -15,10 +15,10 @@ impl<P: Ports> Secondary<P> {
     pub(super) fn dispatch(
         mut self: Box<Self>,
         engine: &mut Engine<P>,
-        order: Order,
-    ) -> Result<Turn<P>, Fatal> {
+        order: PendingCommand,
+    ) -> Result<StepOutcome<P>, Fatal> {
         match order.command {
-            OrderCommand::TakeOverDisks {
+            EngineCommand::TakeOverDisks {
                 generation,
                 connections,
             } => match (self.refuse_hot(engine, generation, connections))
@@ -27,7 +27,7 @@ impl<P: Ports> Secondary<P> {
                 Some((code, message)) => order.reply.error(code, message),
                 None => order.reply.ok(OkBody::Empty),
             },
-            OrderCommand::Promote {
+            EngineCommand::Promote {
                 mode: PromoteMode::Hot,
                 generation,
                 connections,
@@ -38,10 +38,10 @@ impl<P: Ports> Secondary<P> {
                 None => {
                     return self
                         .promote_hot(engine, generation, order.reply)
-                        .map(Turn::Leave);
+                        .map(StepOutcome::Leave);
                 }
             },
-            OrderCommand::Promote {
+            EngineCommand::Promote {
                 mode: PromoteMode::Cold,
                 generation,
                 ..
@@ -50,23 +50,23 @@ impl<P: Ports> Secondary<P> {
                 None => {
                     return self
                         .promote_cold(engine, generation, order.reply)
-                        .map(Turn::Leave);
+                        .map(StepOutcome::Leave);
                 }
             },
-            OrderCommand::Demote { .. }
-            | OrderCommand::EnterSolo { .. }
-            | OrderCommand::AdmitReplica { .. }
-            | OrderCommand::PressPowerButton
-            | OrderCommand::AgentShutdown
-            | OrderCommand::EndGuest
-            | OrderCommand::RestartStatistics => order.reply.error(
+            EngineCommand::Demote { .. }
+            | EngineCommand::EnterSolo { .. }
+            | EngineCommand::AdmitReplica { .. }
+            | EngineCommand::PressPowerButton
+            | EngineCommand::AgentShutdown
+            | EngineCommand::EndGuest
+            | EngineCommand::RestartStatistics => order.reply.error(
                 ErrorCode::WrongRole,
                 format!(
                     "this command needs a primary; this engine is secondary ({:?})",
                     self.replica.state
                 ),
             ),
-            OrderCommand::Outdate { through } => {
+            EngineCommand::Outdate { through } => {
                 if let Some((code, message)) = self.refuse_outdate(through) {
                     order.reply.error(code, message);
                 } else {
@@ -74,30 +74,30 @@ impl<P: Ports> Secondary<P> {
                     order.reply.ok(OkBody::Empty);
                 }
             }
-            OrderCommand::CheckGuest => self.ping_qemu(order.reply)?,
-            OrderCommand::Configure { tuning } => {
+            EngineCommand::CheckGuest => self.ping_qemu(order.reply)?,
+            EngineCommand::Configure { tuning } => {
                 order.reply.configured(engine.configure(&tuning));
             }
-            OrderCommand::Stop => {
+            EngineCommand::Stop => {
                 self.send_outdate_notice(engine);
                 order.reply.ok(OkBody::Empty);
-                return Ok(Turn::Leave(Next::Stopped));
+                return Ok(StepOutcome::Leave(Next::Stopped));
             }
         }
-        Ok(Turn::Stay(self))
+        Ok(StepOutcome::Stay(self))
     }
 
     /// Pings QEMU asynchronously, so that a health check does not delay replication.
     fn ping_qemu(&mut self, reply: ReplyHandle) -> Result<(), Fatal> {
         if self.health_checks.is_empty() {
-            self.guest.knock()?;
+            self.guest.send_probe()?;
         }
         self.health_checks.push(reply);
         Ok(())
     }
 
     pub(super) fn answer_health_checks(&mut self) -> Result<(), Fatal> {
-        if !self.health_checks.is_empty() && self.guest.answers()? {
+        if !self.health_checks.is_empty() && self.guest.probe_answered()? {
             for reply in self.health_checks.drain(..) {
                 reply.ok(OkBody::Empty);
             }
@@ -133,7 +133,7 @@ impl<P: Ports> Secondary<P> {
             );
             self.discard_replica();
         }
-        self.show(engine);
+        self.publish_status(engine);
     }
 
     /// Sends the outdate notice: this replica will never resume, so the primary need not wait for it.
@@ -147,7 +147,7 @@ impl<P: Ports> Secondary<P> {
         {
             link.encoder()
                 .control(ControlKind::Farewell, *generation, self.replica.epoch, &[]);
-            if let Err(error) = link.flush_all(&[], FAREWELL_TIMEOUT, &engine.clock, || {}) {
+            if let Err(error) = link.flush_all(&[], OUTDATE_NOTICE_TIMEOUT, &engine.clock, || {}) {
                 tracing::warn!(
                     error = report::chain(&error),
                     "failed to send the outdate notice to the primary"

@@ -52,7 +52,7 @@ impl<P: Ports> Secondary<P> {
                 self.connect(engine, caller, admission);
             }
         }
-        self.show(engine);
+        self.publish_status(engine);
     }
 
     fn connect(&mut self, engine: &Engine<P>, caller: PeerCaller<P>, admission: Admission) {
@@ -117,7 +117,9 @@ impl<P: Ports> Secondary<P> {
             return;
         };
         let kept = link.keep_alive(engine.now());
-        engine.board.note_heard(link.heard_at());
+        engine
+            .shared_status
+            .record_peer_activity(link.last_received_at());
         if let Err(error) = kept {
             self.lose_link(engine, &error);
         }
@@ -149,12 +151,12 @@ impl<P: Ports> Secondary<P> {
         self.interrupt_role_reversal(engine, &connection.node);
         engine.publish_peer(false, None, None);
         if !connection.sync_rejected {
-            engine.complain(format!(
+            engine.report_error(format!(
                 "the link from {} was lost: {}",
                 connection.node,
                 report::chain(why)
             ));
         }
-        self.show(engine);
+        self.publish_status(engine);
     }
 }

@@ -3,7 +3,7 @@
 use super::super::{Engine, Fatal, Ports};
 use super::Secondary;
 use super::connection::Connection;
-use crate::disk::{Copies, Storage, Stored, Writes, batch_charge_max};
+use crate::disk::{DiskReplicas, Storage, Stored, Writes, batch_charge_max};
 use crate::guest::Vm;
 use crate::link::LinkError;
 use crate::report;
@@ -29,12 +29,12 @@ impl<P: Ports> Secondary<P> {
         let disks = self.guest.disks();
         let sizes = disks.sizes();
         if self.copied.is_flushed() {
-            disks.take_parts(std::mem::replace(
+            disks.queue_batch(std::mem::replace(
                 &mut self.copied,
                 Writes::new(sizes.len()),
             ));
         } else if self.copied.charged() as u64 > batch_charge_max(&sizes) {
-            return Err(LinkError::Turn {
+            return Err(LinkError::UnexpectedFrame {
                 found: FrameKind::DiskCopy,
                 state: "the disk resync batch exceeds its size limit",
             });
@@ -46,7 +46,7 @@ impl<P: Ports> Secondary<P> {
     pub(super) fn store_epoch(&mut self, epoch: u64, first: bool) {
         let disks = self.guest.disks();
         if disks.copies() > 0 && (first || !self.replica.writes.is_empty()) {
-            disks.take_epoch(epoch, &self.replica.writes);
+            disks.queue_epoch(epoch, &self.replica.writes);
         }
     }
 
@@ -73,9 +73,9 @@ impl<P: Ports> Secondary<P> {
         }
         self.stored_epoch = epoch.or(self.stored_epoch);
         // The disk replicas become consistent with the first epoch.
-        let half_copies = !self.guest.disks().are_whole();
+        let half_copies = !self.guest.disks().are_consistent();
         engine
-            .board
+            .shared_status
             .update(|status| status.half_copies = half_copies);
         let generation = self.replica.generation;
         let Some(Connection { link, .. }) = &mut self.link else {

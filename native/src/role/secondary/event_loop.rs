@@ -8,7 +8,7 @@ use rustix::event::PollFlags;
 use super::super::cpu_latency::CpuLatency;
 use super::super::{Engine, Fatal, Next, Ready};
 use super::role_reversal::Tracking;
-use super::{Secondary, Turn};
+use super::{Secondary, StepOutcome};
 use crate::host::{self, Host, link_flags};
 use crate::limits::HEARTBEAT;
 use crate::link::Link;
@@ -23,9 +23,9 @@ impl Secondary<Host> {
         let mut cpu_latency = CpuLatency::new(engine.spec.limits.wake_latency_us, engine.now());
         loop {
             let ready = secondary.wait(engine)?;
-            match secondary.turn(engine, ready)? {
-                Turn::Stay(same) => secondary = same,
-                Turn::Leave(next) => return Ok(next),
+            match secondary.step(engine, ready)? {
+                StepOutcome::Stay(same) => secondary = same,
+                StepOutcome::Leave(next) => return Ok(next),
             }
             cpu_latency.sample(secondary.replica.epoch, engine.now());
         }
@@ -35,24 +35,24 @@ impl Secondary<Host> {
         let link = self.link.as_ref().map(|connection| &connection.link);
         let wants_write = link.is_some_and(Link::wants_write);
         let wake = &engine.ports.wake;
-        let [link, orders, world, death] = host::wait(
+        let [link, commands, inbound, qemu_exited] = host::wait(
             wake,
             [
                 (link.map(AsFd::as_fd), link_flags(wants_write)),
                 (Some(wake.as_fd()), PollFlags::IN),
-                (Some(engine.outlet.as_fd()), PollFlags::IN),
+                (Some(engine.egress.as_fd()), PollFlags::IN),
                 (Some(self.guest.pidfd()), PollFlags::IN),
             ],
             self.poll_timeout(engine),
         )?;
-        if orders {
-            wake.hush();
+        if commands {
+            wake.clear();
         }
         Ok(Ready {
             link,
-            world,
-            orders,
-            death,
+            inbound,
+            commands,
+            qemu_exited,
             ..Ready::default()
         })
     }
@@ -64,10 +64,10 @@ impl Secondary<Host> {
         let now = engine.now();
         let until_silence = self
             .strays
-            .patience(now)
+            .time_until_start(now)
             .filter(|_| self.replica.is_complete());
         let until_look = (self.link.as_ref())
-            .map(|connection| connection.link.next_look().saturating_duration_since(now));
+            .map(|connection| connection.link.next_check().saturating_duration_since(now));
         [until_silence, until_look]
             .into_iter()
             .flatten()

@@ -7,8 +7,8 @@ use super::super::replica::ReplicaState;
 use super::super::{Engine, Ports};
 use super::Secondary;
 use super::connection::Connection;
-use crate::disk::{Copies, Storage};
-use crate::fault::{Fault, makes};
+use crate::disk::{DiskReplicas, Storage};
+use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
 use crate::link::LinkError;
 use crate::wire::disk_copies::decode_copies;
@@ -32,7 +32,7 @@ fn check_frame_allowed(
     } else {
         return Ok(());
     };
-    Err(LinkError::Turn {
+    Err(LinkError::UnexpectedFrame {
         found: found.kind,
         state,
     })
@@ -40,7 +40,7 @@ fn check_frame_allowed(
 
 /// Parses the generation of a role reversal. Any other payload is a protocol error.
 fn read_generation(found: FrameKind, payload: &[u8]) -> Result<u64, LinkError> {
-    let bytes = <[u8; 8]>::try_from(payload).map_err(|_| LinkError::Turn {
+    let bytes = <[u8; 8]>::try_from(payload).map_err(|_| LinkError::UnexpectedFrame {
         found,
         state: "its payload is not an 8-byte generation",
     })?;
@@ -69,7 +69,7 @@ impl<P: Ports> Secondary<P> {
         }
         match header.kind {
             kind if kind.is_transaction() => {
-                if makes(Fault::ApplyBeforeCommit) && header.kind == FrameKind::Pages {
+                if is_injected(Fault::ApplyBeforeCommit) && header.kind == FrameKind::Pages {
                     let pages = self.guest.pages() as u64;
                     self.replica
                         .apply_sync_pages(self.guest.ram_mut(), frame.payload, pages)?;
@@ -84,7 +84,7 @@ impl<P: Ports> Secondary<P> {
                 self.replica
                     .apply_sync_pages(self.guest.ram_mut(), frame.payload, pages)?;
                 if self.replica.sync_bytes >> 24 != before {
-                    self.show(engine);
+                    self.publish_status(engine);
                 }
             }
             FrameKind::Input => self.replica.note_input(frame.payload),
@@ -97,10 +97,10 @@ impl<P: Ports> Secondary<P> {
                 self.receiving_since = engine.now();
                 self.prepare_test_restore(engine);
                 self.send_dirty_bitmaps()?;
-                self.show(engine);
+                self.publish_status(engine);
             }
             FrameKind::DiskBegin if self.replica.state == ReplicaState::Receiving => {
-                let copies = decode_copies(frame.payload).ok_or(LinkError::Turn {
+                let copies = decode_copies(frame.payload).ok_or(LinkError::UnexpectedFrame {
                     found: FrameKind::DiskBegin,
                     state: "its list of disks is truncated",
                 })?;
@@ -130,7 +130,7 @@ impl<P: Ports> Secondary<P> {
             }
             // The former primary has discarded the replica that it retained.
             FrameKind::Farewell if self.replica_holder.take().is_some() => {
-                self.show(engine);
+                self.publish_status(engine);
                 return Err(LinkError::Closed);
             }
             FrameKind::End if header.generation == self.replica.generation => {
@@ -139,7 +139,7 @@ impl<P: Ports> Secondary<P> {
                 self.confirm(engine, ControlKind::EndAck, &header)?;
             }
             found => {
-                return Err(LinkError::Turn {
+                return Err(LinkError::UnexpectedFrame {
                     found,
                     state: "this side is a secondary",
                 });
@@ -159,13 +159,13 @@ impl<P: Ports> Secondary<P> {
             wall: engine.wall(),
         };
         let ram = self.guest.ram();
-        let holds = |committed| self.replica.holds(ram, committed) || makes(Fault::StaleBase);
+        let holds = |committed| self.replica.holds(ram, committed) || is_injected(Fault::StaleBase);
         let acknowledgement = match transaction.acknowledgement(holds) {
             Ok(acknowledgement) => acknowledgement,
             Err(base) => {
                 self.assembly.reject();
                 self.discard_replica();
-                return Err(LinkError::ForeignBase { base });
+                return Err(LinkError::BaseMismatch { base });
             }
         };
         // A staged and verified transaction cannot fail to apply, so acknowledge it first.
@@ -174,18 +174,18 @@ impl<P: Ports> Secondary<P> {
         let first = !self.replica.is_complete();
         // Keep sending heartbeats while applying a large transaction.
         let meanwhile = || {
-            engine.board.beat();
-            link.say_at_work(engine.now(), header.generation, header.epoch);
+            engine.shared_status.beat();
+            link.send_progress_heartbeat(engine.now(), header.generation, header.epoch);
         };
         self.replica
             .apply(self.guest.ram_mut(), transaction, arrival, meanwhile);
         self.replica.writes = Arc::new(self.assembly.reset());
         self.store_epoch(header.epoch, first);
         if first {
-            self.show(engine);
+            self.publish_status(engine);
         } else {
             let epoch = self.replica.epoch;
-            engine.board.update(|status| status.epoch = epoch);
+            engine.shared_status.update(|status| status.epoch = epoch);
         }
         // Report a send error last. The transaction must be applied even if the ack was lost.
         sent?;
@@ -200,7 +200,7 @@ impl<P: Ports> Secondary<P> {
         kind: ControlKind,
         header: &Header,
     ) -> Result<(), LinkError> {
-        self.show(engine);
+        self.publish_status(engine);
         if let Some(Connection { link, .. }) = &mut self.link {
             link.encoder()
                 .control(kind, header.generation, header.epoch, &[]);

@@ -15,7 +15,7 @@ impl<P: Ports> Secondary<P> {
         let interfaces = engine.spec.machine.interfaces.iter();
         let bridges: BTreeSet<&String> = interfaces.filter_map(|one| one.bridge.as_ref()).collect();
         for bridge in bridges {
-            match engine.ports.forget_addresses(bridge) {
+            match engine.ports.flush_bridge_fdb(bridge) {
                 Ok(()) => tracing::info!(
                     bridge,
                     "the primary is unresponsive; buffering inbound frames for the guest"
@@ -37,7 +37,7 @@ impl<P: Ports> Secondary<P> {
         let mut frame = [0; MIRRORED_PACKET_MAX_BYTES];
         for _ in 0..PACKETS_PER_TURN {
             // Disable offloads, because the guest's capabilities are not known yet.
-            match engine.outlet.receive(&mut frame, &|_| 0) {
+            match engine.egress.receive(&mut frame, &|_| 0) {
                 Ok(Some(length)) if length < frame.len() && is_forwarding => {
                     self.forward(&frame[..length]);
                 }

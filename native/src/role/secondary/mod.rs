@@ -15,28 +15,30 @@ use std::time::Instant;
 use self::connection::Connection;
 use self::role_reversal::{ReplicaHolder, Tracking};
 use self::test_restore::TestRestoreStage;
-use super::primary::Provisions;
+use super::ingress_buffer::IngressBuffer;
+use super::primary::PrimaryBuffers;
 use super::refusals::Refusals;
 use super::replica::{Replica, ReplicaState};
-use super::strays::Strays;
-use super::{Engine, Fatal, Kit, Measures, Next, PeerCaller, Ports, Ready, RoleStatus};
+use super::{
+    BufferSizes, Engine, Fatal, Next, PeerCaller, Ports, Ready, RoleStatus, SecondaryBuffers,
+};
 use crate::control::messages::{GuestState, SyncProgress};
 use crate::control::{ReplyHandle, Role};
 use crate::disk::{Storage, Writes};
 use crate::guest::{Ram, Start, Vm};
-use crate::link::Door;
-use crate::wire::{Assembly, Fingerprint};
+use crate::link::Accept;
+use crate::wire::{Assembler, Fingerprint};
 
 /// The state machine of the node that holds the replica.
 pub struct Secondary<P: Ports> {
     guest: P::Vm,
     fingerprint: Fingerprint,
-    assembly: Assembly,
+    assembly: Assembler,
     replica: Replica,
     link: Option<Connection<P>>,
-    test_restore: TestRestoreStage<P::Trial>,
+    test_restore: TestRestoreStage<P::TestRestore>,
     receiving_since: Instant,
-    strays: Strays,
+    strays: IngressBuffer,
     refusals: Refusals,
     /// Health checks that await QEMU's reply.
     health_checks: Vec<ReplyHandle>,
@@ -50,13 +52,13 @@ pub struct Secondary<P: Ports> {
     /// After a role reversal, inbound packets are forwarded to the new primary until this time.
     forwarding_until: Option<Instant>,
     /// Buffers for a later promotion.
-    provisions: Provisions,
+    primary_buffers: PrimaryBuffers,
     /// The disks are open for a promotion. They are closed if it has not happened by this time.
     disks_until: Option<Instant>,
 }
 
 /// The result of one event loop iteration.
-pub enum Turn<P: Ports> {
+pub enum StepOutcome<P: Ports> {
     /// The engine remains a secondary.
     Stay(Box<Secondary<P>>),
     /// The secondary role has ended.
@@ -70,11 +72,11 @@ impl<P: Ports> Secondary<P> {
     /// If the files that the guest boots from cannot be read.
     pub fn new(engine: &Engine<P>, guest: P::Vm) -> Result<Self, Fatal> {
         let fingerprint = guest.fingerprint(&engine.spec)?;
-        let measures = Measures::new(engine, guest.pages(), guest.disks().sizes());
-        let kit = Kit::new(measures).map_err(Fatal::Staging)?;
-        let secondary = Self::from_parts(engine, guest, fingerprint, kit);
+        let measures = BufferSizes::new(engine, guest.pages(), guest.disks().sizes());
+        let secondary_buffers = SecondaryBuffers::new(measures).map_err(Fatal::Staging)?;
+        let secondary = Self::from_parts(engine, guest, fingerprint, secondary_buffers);
         engine.publish_peer(false, None, None);
-        secondary.show(engine);
+        secondary.publish_status(engine);
         Ok(secondary)
     }
 
@@ -82,22 +84,22 @@ impl<P: Ports> Secondary<P> {
         engine: &Engine<P>,
         guest: P::Vm,
         fingerprint: Fingerprint,
-        Kit {
+        SecondaryBuffers {
             assembly,
-            provisions,
-        }: Kit,
+            primary_buffers,
+        }: SecondaryBuffers,
     ) -> Self {
         let now = engine.now();
         let secondary = Self {
             assembly,
-            provisions,
+            primary_buffers,
             guest,
             fingerprint,
             replica: Replica::default(),
             link: None,
             test_restore: TestRestoreStage::Absent,
             receiving_since: now,
-            strays: Strays::new(engine.spec.guest_addresses(), engine.spec.silence(), now),
+            strays: IngressBuffer::new(engine.spec.guest_addresses(), engine.spec.silence(), now),
             refusals: Refusals::default(),
             health_checks: Vec::new(),
             stored_epoch: None,
@@ -107,7 +109,7 @@ impl<P: Ports> Secondary<P> {
             forwarding_until: None,
             disks_until: None,
         };
-        engine.board.update(|status| {
+        engine.shared_status.update(|status| {
             status.qemu_pid = Some(secondary.guest.pid());
             (status.held_packets, status.held_bytes) = (0, 0);
             (status.paused_percent, status.guest_lag_ms) = (None, None);
@@ -143,12 +145,12 @@ impl<P: Ports> Secondary<P> {
     ///
     /// # Errors
     /// [`Fatal`] if QEMU is lost.
-    pub fn turn(
+    pub fn step(
         mut self: Box<Self>,
         engine: &mut Engine<P>,
         ready: Ready,
-    ) -> Result<Turn<P>, Fatal> {
-        engine.board.beat();
+    ) -> Result<StepOutcome<P>, Fatal> {
+        engine.shared_status.beat();
         if ready.link {
             self.serve_link(engine);
         }
@@ -156,33 +158,33 @@ impl<P: Ports> Secondary<P> {
         self.report_durable(engine)?;
         self.advance_tracking(engine);
         self.maintain_link(engine);
-        if ready.world {
+        if ready.inbound {
             self.read_inbound(engine)?;
         }
         self.notice_silence(engine);
         if self.disks_until.is_some_and(|until| engine.now() >= until) {
             self.close_disks();
         }
-        if ready.death {
-            return Err(self.guest.obituary().into());
+        if ready.qemu_exited {
+            return Err(self.guest.exit_error().into());
         }
-        if ready.orders {
+        if ready.commands {
             while let Some(caller) = engine.listener.caller() {
                 self.handle_connection(engine, caller);
             }
             self.advance_test_restore(engine);
-            while let Ok(order) = engine.orders.try_recv() {
+            while let Ok(order) = engine.commands.try_recv() {
                 match self.dispatch(engine, order)? {
-                    Turn::Stay(secondary) => self = secondary,
-                    leave @ Turn::Leave(_) => return Ok(leave),
+                    StepOutcome::Stay(secondary) => self = secondary,
+                    leave @ StepOutcome::Leave(_) => return Ok(leave),
                 }
             }
         }
-        Ok(Turn::Stay(self))
+        Ok(StepOutcome::Stay(self))
     }
 
-    fn show(&self, engine: &Engine<P>) {
-        engine.show(RoleStatus {
+    fn publish_status(&self, engine: &Engine<P>) {
+        engine.publish_status(RoleStatus {
             role: Role::Secondary,
             state: self.replica.state.shown(),
             guest: GuestState::Incoming,
@@ -196,8 +198,8 @@ impl<P: Ports> Secondary<P> {
         let swap_generation = self
             .replica_holder
             .map(|replica_holder| replica_holder.generation);
-        let half_copies = !self.guest.disks().are_whole();
-        engine.board.update(|status| {
+        let half_copies = !self.guest.disks().are_consistent();
+        engine.shared_status.update(|status| {
             status.half_copies = half_copies;
             (status.sync_progress, status.swap_generation) = (progress, swap_generation);
         });

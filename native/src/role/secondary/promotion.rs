@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use super::super::primary::{Beginning, PeerReplica};
+use super::super::primary::{PeerReplica, PrimaryInit};
 use super::super::replica::ReplicaState;
 use super::super::{Engine, Fatal, Next, Ports, Primary};
 use super::Secondary;
 use super::role_reversal::{ReplicaHolder, Tracking};
 use crate::control::messages::PromotionTimes;
 use crate::control::{ErrorCode, PromoteMode, ReplyHandle};
-use crate::disk::{Copies, Others, Storage, Writes};
-use crate::fault::{Fault, makes};
+use crate::disk::{DiskReplicas, OtherHolders, Storage, Writes};
+use crate::fault::{Fault, is_injected};
 use crate::guest::{Start, Vm};
-use crate::limits::{DISK_PATIENCE, PROMOTION_FOLLOWS};
+use crate::limits::{DISK_IO_TIMEOUT, PROMOTION_TIMEOUT};
 use crate::release::{Promoted, Solo};
 use crate::report;
 
@@ -24,14 +24,14 @@ impl<P: Ports> Secondary<P> {
         known_connections: Option<u64>,
     ) -> Option<(ErrorCode, String)> {
         let is_known = known_connections.is_none_or(|known| known == engine.connections());
-        if !is_known && !makes(Fault::OldTakeover) {
+        if !is_known && !is_injected(Fault::StaleEarlyResume) {
             let message = format!(
                 "promotion cancelled: a primary of {} has connected since the request",
                 engine.spec.resource
             );
             return Some((ErrorCode::PeerIsPrimary, message));
         }
-        if !self.replica.is_complete() && !makes(Fault::PromoteAnything) {
+        if !self.replica.is_complete() && !is_injected(Fault::PromoteAnything) {
             let how_far = match self.replica.state {
                 ReplicaState::Receiving => {
                     format!("receiving, {}%", self.progress(engine.now()).percent)
@@ -70,16 +70,16 @@ impl<P: Ports> Secondary<P> {
             return None;
         }
         self.cut_link(engine);
-        let refusal = if makes(Fault::ForgetWrites) {
-            self.open_disks(engine, &Writes::default(), Others::Gone)
+        let refusal = if is_injected(Fault::ForgetWrites) {
+            self.open_disks(engine, &Writes::default(), OtherHolders::Gone)
         } else {
-            self.open_disks(engine, &self.replica.writes, Others::Gone)
+            self.open_disks(engine, &self.replica.writes, OtherHolders::Gone)
         };
         if refusal.is_none() {
             self.replica.writes = Arc::default();
             let has_copies = self.guest.disks().copies() > 0;
             self.stored_epoch = has_copies.then_some(self.replica.epoch);
-            self.disks_until = Some(engine.now() + PROMOTION_FOLLOWS);
+            self.disks_until = Some(engine.now() + PROMOTION_TIMEOUT);
         }
         refusal
     }
@@ -96,15 +96,15 @@ impl<P: Ports> Secondary<P> {
     /// Closes the disks after an abandoned promotion, so that another host can open them.
     pub(super) fn close_disks(&mut self) {
         if self.disks_until.take().is_some() {
-            self.guest.disks().leave();
+            self.guest.disks().close();
         }
     }
 
     /// Checks that the disks can be opened before a cold start changes anything.
     pub(super) fn refuse_disks(&self, engine: &Engine<P>) -> Option<(ErrorCode, String)> {
-        let refusal = self.open_disks(engine, &Writes::default(), Others::Live);
+        let refusal = self.open_disks(engine, &Writes::default(), OtherHolders::Live);
         if refusal.is_none() {
-            self.guest.disks().leave();
+            self.guest.disks().close();
         }
         refusal
     }
@@ -113,11 +113,11 @@ impl<P: Ports> Secondary<P> {
         &self,
         engine: &Engine<P>,
         last: &Writes,
-        others: Others,
+        others: OtherHolders,
     ) -> Option<(ErrorCode, String)> {
-        engine.board.beat_ahead(DISK_PATIENCE);
+        engine.shared_status.beat_ahead(DISK_IO_TIMEOUT);
         let taken_over = self.guest.disks().take_over(last, others);
-        engine.board.beat();
+        engine.shared_status.beat();
         let error = taken_over.err()?;
         let message = format!(
             "{} cannot open the disks of {}: {}",
@@ -126,7 +126,7 @@ impl<P: Ports> Secondary<P> {
             report::chain(&error)
         );
         // Prefer a retryable error, because a failed promotion would destroy the last copy of the guest.
-        let code = if others == Others::Gone || error.may_pass() {
+        let code = if others == OtherHolders::Gone || error.is_transient() {
             ErrorCode::DiskUnavailable
         } else {
             ErrorCode::EngineFailed
@@ -172,7 +172,7 @@ impl<P: Ports> Secondary<P> {
         let load = engine.now().saturating_duration_since(started);
         // If the former primary holds a replica, new output must wait for its acks.
         let promotion = Promoted::ordered(generation);
-        let is_kept = self.replica_holder.is_some() && !makes(Fault::ForgetKeeper);
+        let is_kept = self.replica_holder.is_some() && !is_injected(Fault::IgnoreSourceReplica);
         let permit = (!is_kept).then(|| Solo::promoted(promotion));
         // In a completed role reversal, the former primary has already released all output.
         if !is_kept || self.replica.state != ReplicaState::HandedOver {
@@ -196,7 +196,7 @@ impl<P: Ports> Secondary<P> {
             self.guest.deliver(packet).map_err(Fatal::Network)?;
             strays += 1;
         }
-        self.guest.show_display();
+        self.guest.start_vnc();
         let micros =
             |duration: std::time::Duration| u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         engine.promotion = Some(PromotionTimes {
@@ -213,9 +213,9 @@ impl<P: Ports> Secondary<P> {
             host_clocks_agree = self.replica.clocks.agree(),
             "promoted"
         );
-        let beginning = Beginning {
+        let beginning = PrimaryInit {
             fingerprint: self.fingerprint,
-            provisions: self.provisions,
+            primary_buffers: self.primary_buffers,
         };
         let primary = match (permit, self.replica_holder) {
             (Some(permit), _) => Primary::begin(engine, self.guest, permit, beginning),
@@ -236,7 +236,7 @@ impl<P: Ports> Secondary<P> {
             // The former primary has just sent an outdate notice. The resumed guest has released no output yet.
             (None, None) => {
                 let permit = Solo::promoted(promotion);
-                self.guest.disks().let_through(&permit);
+                self.guest.disks().enable_write_through(&permit);
                 Primary::begin(engine, self.guest, permit, beginning)
             }
         };
@@ -246,8 +246,8 @@ impl<P: Ports> Secondary<P> {
 
     /// Replays acknowledged output that the primary may not have released.
     fn send_unreleased(&self, engine: &mut Engine<P>, permit: Promoted) {
-        if !makes(Fault::NoReplay) {
-            engine.outlet.replay(permit, &self.replica.unreleased);
+        if !is_injected(Fault::NoReplay) {
+            engine.egress.replay(permit, &self.replica.unreleased);
         }
     }
 
@@ -268,9 +268,9 @@ impl<P: Ports> Secondary<P> {
             replayed = self.replica.unreleased.len(),
             "promoted, but the guest had already powered off"
         );
-        let beginning = Beginning {
+        let beginning = PrimaryInit {
             fingerprint: self.fingerprint,
-            provisions: self.provisions,
+            primary_buffers: self.primary_buffers,
         };
         let permit = Solo::promoted(promotion);
         let primary = Primary::begin_ended(engine, self.guest, permit, beginning);
@@ -296,11 +296,11 @@ impl<P: Ports> Secondary<P> {
         // The QEMU binary may have been upgraded since the secondary started.
         let fingerprint = guest.fingerprint(&engine.spec)?;
         guest.resume()?;
-        guest.show_display();
+        guest.start_vnc();
         let permit = Solo::cold_start(generation);
-        let beginning = Beginning {
+        let beginning = PrimaryInit {
             fingerprint,
-            provisions: self.provisions,
+            primary_buffers: self.primary_buffers,
         };
         let primary = Primary::begin(engine, guest, permit, beginning);
         reply.promoted(PromoteMode::Cold);

@@ -43,9 +43,13 @@ impl ReplicaHolder {
 
 impl<P: Ports> Secondary<P> {
     /// Creates an in-sync secondary from the state retained in a role reversal.
-    pub fn keep(engine: &Engine<P>, retained: RetainedReplica<P>) -> Self {
-        let mut secondary =
-            Self::from_parts(engine, retained.guest, retained.fingerprint, retained.kit);
+    pub fn from_retained(engine: &Engine<P>, retained: RetainedReplica<P>) -> Self {
+        let mut secondary = Self::from_parts(
+            engine,
+            retained.guest,
+            retained.fingerprint,
+            retained.secondary_buffers,
+        );
         let RetainedReplica {
             generation,
             new_primary,
@@ -65,13 +69,13 @@ impl<P: Ports> Secondary<P> {
             kernel: retained.kernel,
             sync_rejected: false,
         });
-        secondary.show(engine);
+        secondary.publish_status(engine);
         secondary
     }
 
     /// Handles the primary's request to prepare a role reversal.
     pub(super) fn prepare_role_reversal(&mut self, engine: &Engine<P>, generation: u64) {
-        if !self.guest.knows_first_writes() {
+        if !self.guest.tracks_without_full_capture() {
             // No reply is needed. The primary's preparation times out shortly.
             return;
         }
@@ -108,7 +112,7 @@ impl<P: Ports> Secondary<P> {
 
     fn abort_role_reversal(&mut self, engine: &Engine<P>, why: &str) {
         self.tracking = Tracking::Off;
-        engine.complain(format!(
+        engine.report_error(format!(
             "failed to prepare the role reversal on the switchover target: {why}"
         ));
     }
@@ -128,7 +132,7 @@ impl<P: Ports> Secondary<P> {
                 ReplicaHolder::on(engine, &connection.node, generation)
             }
             _ => {
-                return Err(LinkError::Turn {
+                return Err(LinkError::UnexpectedFrame {
                     found: FrameKind::Handover,
                     state: "this side has not prepared a role reversal",
                 });

@@ -9,7 +9,7 @@
 use super::super::{Engine, Ports};
 use super::Secondary;
 use super::connection::Connection;
-use crate::guest::Trial;
+use crate::guest::TestRestore;
 use crate::link::LinkError;
 use crate::report;
 use crate::wire::{ControlKind, FrameKind, TrialResult};
@@ -39,7 +39,7 @@ impl<T> TestRestoreStage<T> {
             _ if is_complete => return Ok(()),
             _ => "the test restore has not passed",
         };
-        Err(LinkError::Turn { found, state })
+        Err(LinkError::UnexpectedFrame { found, state })
     }
 
     /// Appends a piece of the device state, which is limited to `limit` bytes in total.
@@ -49,7 +49,7 @@ impl<T> TestRestoreStage<T> {
                 device_state.extend_from_slice(piece);
                 Ok(())
             }
-            _ => Err(LinkError::Turn {
+            _ => Err(LinkError::UnexpectedFrame {
                 found: FrameKind::TrialState,
                 state: "the test restore state is unexpected or too large",
             }),
@@ -66,7 +66,7 @@ impl<P: Ports> Secondary<P> {
     pub(super) fn prepare_test_restore(&mut self, engine: &Engine<P>) {
         let test_vm = engine
             .ports
-            .begin_trial(&engine.spec, &self.guest)
+            .start_test_restore(&engine.spec, &self.guest)
             .map_err(|error| report::chain(&error));
         self.test_restore = TestRestoreStage::Preparing {
             test_vm,
@@ -94,7 +94,7 @@ impl<P: Ports> Secondary<P> {
             } => self.finish_test_restore(engine, epoch, Some(load_error(&why))),
             other => {
                 self.test_restore = other;
-                Err(LinkError::Turn {
+                Err(LinkError::UnexpectedFrame {
                     found: FrameKind::Trial,
                     state: "no test restore has been prepared",
                 })
@@ -139,7 +139,7 @@ impl<P: Ports> Secondary<P> {
             }
             Some(why) => {
                 self.discard_replica();
-                engine.complain(format!("{} cannot host a replica: {why}", engine.spec.node));
+                engine.report_error(format!("{} cannot host a replica: {why}", engine.spec.node));
             }
         }
         let refused = failure.is_some();
@@ -157,7 +157,7 @@ impl<P: Ports> Secondary<P> {
                 .control(ControlKind::TrialResult, generation, epoch, &payload);
             link.flush(&[])?;
         }
-        self.show(engine);
+        self.publish_status(engine);
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use super::{Cluster, hot_promote};
 use crate::checkpoint::{Commit, Flush, SyncMode, TuningChange};
-use crate::control::{OrderCommand, State};
+use crate::control::{EngineCommand, State};
 
 impl Cluster {
     /// Issues a random command, as an administrator or a degraded cluster might.
@@ -18,7 +18,7 @@ impl Cluster {
             return if self.has_outdate_notice() {
                 self.enter_solo(owner, self.generation + 1, None);
             } else {
-                self.order(self.another(owner), OrderCommand::Stop);
+                self.order(self.another(owner), EngineCommand::Stop);
             };
         }
         if self.is_waiting() {
@@ -37,9 +37,9 @@ impl Cluster {
                 self.demote(owner, timeout_ms);
             }
             // A secondary that stops cleanly sends an outdate notice.
-            3 => self.order(other, OrderCommand::Stop),
+            3 => self.order(other, EngineCommand::Stop),
             4 => {
-                self.order(owner, OrderCommand::Stop);
+                self.order(owner, EngineCommand::Stop);
             }
             5..=7 if self.outdated == Some(owner) => {
                 self.outdated = None;
@@ -61,9 +61,9 @@ impl Cluster {
             12 => self.demote(other, 0),
             15 => {
                 // Terminate the guest as unhealthy, or run a health check.
-                let commands = [OrderCommand::EndGuest, OrderCommand::CheckGuest];
+                let commands = [EngineCommand::EndGuest, EngineCommand::CheckGuest];
                 let order = commands[self.world.below(2)];
-                if let (OrderCommand::EndGuest, Some(timeline)) = (order, self.timeline(owner)) {
+                if let (EngineCommand::EndGuest, Some(timeline)) = (order, self.timeline(owner)) {
                     self.world.oracle.borrow_mut().offer_end(timeline);
                 }
                 self.order(owner, order);
@@ -97,6 +97,6 @@ impl Cluster {
             flush: Some([Flush::Strict, Flush::Memory][rng.usize(0..2)]),
             ..TuningChange::default()
         });
-        self.order(node, OrderCommand::Configure { tuning });
+        self.order(node, EngineCommand::Configure { tuning });
     }
 }

@@ -10,8 +10,10 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::disks::{BLOCK_BYTES, BLOCKS, DISK_BYTES, DISKS, SimulatedDisks, put};
-use crate::disk::{Copies, Extents, Identity, LostWrite, Marked, Rest, Stored, Writes};
-use crate::fault::{Fault, makes};
+use crate::disk::{
+    DiskReplicas, Extents, Identity, ReplicaBitmap, Rest, Stored, WritebackError, Writes,
+};
+use crate::fault::{Fault, is_injected};
 use crate::simulation::invariant::Invariant;
 
 /// Index of the replicated disk.
@@ -25,7 +27,7 @@ pub(in super::super) struct DiskCopy {
     /// Blocks that may differ from the peer replica with the same `name`.
     marks: Marks,
     name: u128,
-    pub(in super::super) is_whole: bool,
+    pub(in super::super) is_consistent: bool,
 }
 
 impl Default for DiskCopy {
@@ -34,7 +36,7 @@ impl Default for DiskCopy {
             bytes: [0; DISK_BYTES],
             marks: [true; BLOCKS],
             name: 0,
-            is_whole: true,
+            is_consistent: true,
         }
     }
 }
@@ -53,9 +55,9 @@ pub(super) struct Copying {
 }
 
 struct Sending {
-    theirs: Option<Marked>,
+    theirs: Option<ReplicaBitmap>,
     begun: bool,
-    lacking: Marks,
+    unsent_bytes: Marks,
     ready: Option<(Vec<usize>, Arc<Writes>)>,
     unconfirmed: VecDeque<Vec<usize>>,
 }
@@ -76,9 +78,9 @@ impl SimulatedDisks {
         let copy = &mut *self.copy();
         for (range, _) in written.iter() {
             for block in blocks(&range) {
-                copy.marks[block] |= copy.is_whole && !makes(Fault::ForgetMarks);
+                copy.marks[block] |= copy.is_consistent && !is_injected(Fault::SkipDirtyBitmap);
                 if let Some(sending) = &mut self.copying.borrow_mut().sending {
-                    sending.lacking[block] = true;
+                    sending.unsent_bytes[block] = true;
                 }
             }
         }
@@ -89,13 +91,13 @@ impl SimulatedDisks {
         match item {
             Item::Become(name) => {
                 let copy = &mut *self.copy();
-                (copy.name, copy.is_whole, copy.marks) = (*name, false, [false; BLOCKS]);
+                (copy.name, copy.is_consistent, copy.marks) = (*name, false, [false; BLOCKS]);
             }
             Item::Parts(parts) => self.write_parts(parts),
             Item::Epoch(_, writes) => {
                 {
                     let copy = &mut *self.copy();
-                    (copy.is_whole, copy.marks) = (true, [false; BLOCKS]);
+                    (copy.is_consistent, copy.marks) = (true, [false; BLOCKS]);
                 }
                 self.write_parts(writes);
             }
@@ -134,7 +136,7 @@ impl SimulatedDisks {
             }
         }
         if let Some(sending) = &mut self.copying.borrow_mut().sending {
-            (sending.begun, sending.lacking) = (true, copy.marks);
+            (sending.begun, sending.unsent_bytes) = (true, copy.marks);
         }
         Some(copy.name)
     }
@@ -147,13 +149,13 @@ impl SimulatedDisks {
     ) -> Option<(Vec<usize>, Arc<Writes>)> {
         let most = least.max(1 + self.world.below(BLOCKS));
         let taken: Vec<usize> = (0..BLOCKS)
-            .filter(|&block| sending.lacking[block])
+            .filter(|&block| sending.unsent_bytes[block])
             .take(most)
             .collect();
         let bytes = self.world.copies[self.node].borrow().bytes;
         let mut writes = Writes::new(DISKS);
         for &block in &taken {
-            sending.lacking[block] = false;
+            sending.unsent_bytes[block] = false;
             let at = block * BLOCK_BYTES;
             writes.write(DISK, at as u64, bytes[at..][..BLOCK_BYTES].to_vec().into());
         }
@@ -162,15 +164,15 @@ impl SimulatedDisks {
     }
 }
 
-impl Copies for SimulatedDisks {
+impl DiskReplicas for SimulatedDisks {
     fn copies(&self) -> usize {
         1
     }
 
-    fn marks(&self) -> Vec<Marked> {
+    fn marks(&self) -> Vec<ReplicaBitmap> {
         self.store_all();
         let copy = self.copy();
-        vec![Marked {
+        vec![ReplicaBitmap {
             copy: Identity {
                 disk: 1,
                 id: Uuid::from_u128(copy.name),
@@ -179,11 +181,11 @@ impl Copies for SimulatedDisks {
         }]
     }
 
-    fn send(&self, theirs: Vec<Marked>) {
+    fn send(&self, theirs: Vec<ReplicaBitmap>) {
         self.copying.borrow_mut().sending = theirs.into_iter().next().map(|theirs| Sending {
             theirs: Some(theirs),
             begun: false,
-            lacking: [false; BLOCKS],
+            unsent_bytes: [false; BLOCKS],
             ready: None,
             unconfirmed: VecDeque::new(),
         });
@@ -215,7 +217,7 @@ impl Copies for SimulatedDisks {
         if self.world.one_in(8) {
             return Ok(Rest::Awaited);
         }
-        if sending.ready.is_none() && !makes(Fault::ForgetRest) {
+        if sending.ready.is_none() && !is_injected(Fault::ForgetRest) {
             sending.ready = self.read_pending(sending, BLOCKS);
         }
         let Some((blocks, writes)) = sending.ready.take() else {
@@ -225,13 +227,17 @@ impl Copies for SimulatedDisks {
         Ok(Rest::Batch(writes))
     }
 
-    fn lacking(&self) -> Option<u64> {
+    fn unsent_bytes(&self) -> Option<u64> {
         let copying = self.copying.borrow();
         let sending = copying.sending.as_ref()?;
         // Report a count even before the bitmaps are merged.
         (sending.begun || sending.theirs.is_some()).then(|| {
-            let lacking = sending.lacking.iter().filter(|lacking| **lacking).count();
-            (lacking * BLOCK_BYTES) as u64
+            let unsent_bytes = sending
+                .unsent_bytes
+                .iter()
+                .filter(|unsent_bytes| **unsent_bytes)
+                .count();
+            (unsent_bytes * BLOCK_BYTES) as u64
         })
     }
 
@@ -244,7 +250,7 @@ impl Copies for SimulatedDisks {
             let read = sending.ready.iter().map(|(blocks, _)| blocks);
             let mut later = read.chain(&sending.unconfirmed);
             let is_sent_again = later.any(|blocks| blocks.contains(&block));
-            if !sending.lacking[block] && !is_sent_again {
+            if !sending.unsent_bytes[block] && !is_sent_again {
                 self.copy().marks[block] = false;
             }
         }
@@ -254,7 +260,7 @@ impl Copies for SimulatedDisks {
         self.copying.borrow_mut().sending = None;
     }
 
-    fn agree(&self) {
+    fn mark_clean(&self) {
         self.copy().marks = [false; BLOCKS];
         let copies = || self.world.copies.iter().enumerate();
         let ours = self.copy().bytes;
@@ -271,19 +277,19 @@ impl Copies for SimulatedDisks {
         self.copying.borrow_mut().queue.extend(become_);
     }
 
-    fn take_parts(&self, parts: Writes) {
+    fn queue_batch(&self, parts: Writes) {
         self.copying
             .borrow_mut()
             .queue
             .push_back(Item::Parts(parts));
     }
 
-    fn take_epoch(&self, epoch: u64, writes: &Arc<Writes>) {
+    fn queue_epoch(&self, epoch: u64, writes: &Arc<Writes>) {
         let item = Item::Epoch(epoch, Arc::clone(writes));
         self.copying.borrow_mut().queue.push_back(item);
     }
 
-    fn stored(&self) -> Result<Stored, LostWrite> {
+    fn stored(&self) -> Result<Stored, WritebackError> {
         let mut stored = Stored::default();
         while self.world.one_in(2) {
             let next = self.copying.borrow_mut().queue.pop_front();

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use super::copies::Copying;
 use crate::disk::{
-    Backlog, Extents, LostWrite, Others, Part, Storage, StoreError, TakeOverError, Writes,
+    Extents, OtherHolders, Part, Storage, StoreError, TakeOverError, WriteBuffer, WritebackError,
+    Writes,
 };
 use crate::limits::{DISK_ENTRY_BYTES, PAGE_BYTES};
 use crate::release::{Acked, Solo};
@@ -40,7 +41,7 @@ pub(in super::super) struct SimulatedDisks {
 }
 
 struct State {
-    backlog: Backlog,
+    backlog: WriteBuffer,
     is_held: bool,
     is_open: bool,
     is_unbounded: bool,
@@ -53,7 +54,7 @@ impl SimulatedDisks {
             node,
             copying: RefCell::default(),
             state: RefCell::new(State {
-                backlog: Backlog::new(DISKS),
+                backlog: WriteBuffer::new(DISKS),
                 is_held: false,
                 is_open,
                 is_unbounded: false,
@@ -74,7 +75,7 @@ impl SimulatedDisks {
         let state = self.state.borrow();
         for (disk, contents) in contents.iter_mut().enumerate() {
             let all = 0..contents.len() as u64;
-            state.backlog.find(disk, &all).lay_over(0, contents);
+            state.backlog.find(disk, &all).overlay(0, contents);
         }
         contents
     }
@@ -153,7 +154,7 @@ pub(super) fn put(
     reaches: impl Fn(&Range<u64>) -> bool,
 ) {
     let mut all = *store;
-    written.lay_over(0, &mut all);
+    written.overlay(0, &mut all);
     for (range, _) in written.iter().filter(|(range, _)| reaches(range)) {
         let place = |at: u64| usize::try_from(at).expect("the value fits the integer type");
         let place = place(range.start)..place(range.end);
@@ -166,22 +167,22 @@ impl Storage for SimulatedDisks {
         vec![DISK_BYTES as u64; DISKS]
     }
 
-    fn are_whole(&self) -> bool {
-        self.world.copies[self.node].borrow().is_whole
+    fn are_consistent(&self) -> bool {
+        self.world.copies[self.node].borrow().is_consistent
     }
 
-    fn take_over(&self, last: &Writes, _: Others) -> Result<(), TakeOverError> {
+    fn take_over(&self, last: &Writes, _: OtherHolders) -> Result<(), TakeOverError> {
         self.store_all();
-        if !self.are_whole() {
+        if !self.are_consistent() {
             let (store, bitmap) = ("disk-1".to_owned(), PathBuf::from("marks-1"));
-            return Err(StoreError::Half { store, bitmap }.into());
+            return Err(StoreError::Inconsistent { store, bitmap }.into());
         }
         self.state.borrow_mut().is_open = true;
         self.carry_out(last);
         Ok(())
     }
 
-    fn leave(&self) {
+    fn close(&self) {
         self.state.borrow_mut().is_open = false;
     }
 
@@ -201,7 +202,7 @@ impl Storage for SimulatedDisks {
         self.state.borrow_mut().backlog.settle(permit);
     }
 
-    fn let_through(&self, permit: &Solo) {
+    fn enable_write_through(&self, permit: &Solo) {
         let mut state = self.state.borrow_mut();
         state.is_held = false;
         state.backlog.settle_all(permit);
@@ -218,14 +219,14 @@ impl Storage for SimulatedDisks {
                 self.has_refused.set(true);
             } else {
                 self.carry_out(&writes);
-                state.backlog.carried_out();
+                state.backlog.complete_writeback();
             }
         }
         state.backlog.is_settled()
     }
 
-    fn lost(&self) -> Option<LostWrite> {
-        self.has_refused.take().then(|| LostWrite::Refused {
+    fn lost(&self) -> Option<WritebackError> {
+        self.has_refused.take().then(|| WritebackError::Io {
             store: "a disk".to_owned(),
             source: io::ErrorKind::StorageFull.into(),
         })

@@ -15,7 +15,7 @@ use crate::fault::{Fault, rarely};
 use crate::guest::clock::{CapturedAt, GuestTime};
 use crate::guest::dirty::TrackerError;
 use crate::guest::pages::PageSet;
-use crate::guest::{AfterSave, GuestError, Meanwhile, Ram, RunState, Start, Vm};
+use crate::guest::{AfterSave, GuestError, ProgressCallback, Ram, RunState, Start, Vm};
 use crate::qmp::GuestEvent;
 use crate::simulation::invariant::Invariant;
 use crate::simulation::stamp::Stamp;
@@ -152,7 +152,7 @@ impl Vm for SimulatedVm {
             machine.act(&self.world);
         }
         self.world.pass(Duration::from_micros(300));
-        let fails = rarely(128, Fault::EndTheOnlyCopy, 16);
+        let fails = rarely(128, Fault::KillOnFailedCheckpoint, 16);
         let failure = (machine.chain % fails).wrapping_sub(2);
         if !self.world.fault_free.get() && failure == 0 {
             self.world
@@ -160,10 +160,10 @@ impl Vm for SimulatedVm {
             return Err(save_error("xen-save-devices-state", io::ErrorKind::Other));
         }
         machine.too_long = !self.world.fault_free.get() && failure == 1;
-        machine.runs_on = machine.running && after == AfterSave::RunOn;
+        machine.runs_on = machine.running && after == AfterSave::Resume;
         machine.running = false;
         machine.save(&self.world);
-        let runs_on = rarely(256, Fault::SendAlthoughItRanOn, 16);
+        let runs_on = rarely(256, Fault::SendUnpausedCapture, 16);
         let dies = rarely(1024, Fault::CommitUnconfirmed, 128);
         machine.ran_on = machine.runs_on
             && !self.world.fault_free.get()
@@ -186,7 +186,7 @@ impl Vm for SimulatedVm {
             if std::mem::take(&mut machine.ran_on) {
                 self.world
                     .trace(|| format!("the guest on n{} ran during the capture", machine.node));
-                return Err(GuestError::RanOn { pid: 1 });
+                return Err(GuestError::ResumedEarly { pid: 1 });
             }
             machine.writing = machine.saved.len() > PIPE_BYTES;
             !machine.writing && !machine.dying && std::mem::take(&mut machine.runs_on)
@@ -224,14 +224,14 @@ impl Vm for SimulatedVm {
 
     fn confirm_state(&mut self) -> Result<(), GuestError> {
         if self.ram.0.borrow().dying {
-            return Err(self.obituary());
+            return Err(self.exit_error());
         }
         Ok(())
     }
 
-    fn give_up_save(&mut self) -> Result<(), GuestError> {
+    fn abort_save(&mut self) -> Result<(), GuestError> {
         if self.ram.0.borrow().dying {
-            return Err(self.obituary());
+            return Err(self.exit_error());
         }
         let runs_on = {
             let machine = &mut *self.ram.0.borrow_mut();
@@ -258,7 +258,7 @@ impl Vm for SimulatedVm {
         machine.running = true;
         machine.is_incoming = false;
         let now = self.wall();
-        machine.news.push_back(GuestEvent::Resumed(now));
+        machine.qmp_events.push_back(GuestEvent::Resumed(now));
         machine.check_disks(&self.world);
         let mut oracle = self.world.oracle.borrow_mut();
         if machine.ended {
@@ -305,13 +305,13 @@ impl Vm for SimulatedVm {
         Ok(())
     }
 
-    fn look_for_dirty(
+    fn scan_dirty(
         &mut self,
         pages: &mut PageSet,
-        meanwhile: &mut Meanwhile<'_>,
+        meanwhile: &mut ProgressCallback<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
         // Occasionally simulate a full RAM comparison, during which the guest sends more packets than the socket holds.
-        let usually = rarely(8, Fault::NoDrainWhileLooking, 1);
+        let usually = rarely(8, Fault::NoDrainDuringScan, 1);
         if !self.world.fault_free.get() && self.world.one_in(usually) {
             for _ in 0..self.world.below(8) {
                 if meanwhile(&|into| self.receive(into)).is_break() {
@@ -358,15 +358,15 @@ impl Vm for SimulatedVm {
     }
 
     fn run_state(&mut self) -> Result<RunState, GuestError> {
-        Ok(RunState::Sound)
+        Ok(RunState::Healthy)
     }
 
-    fn knock(&mut self) -> Result<(), GuestError> {
+    fn send_probe(&mut self) -> Result<(), GuestError> {
         Ok(())
     }
 
     /// The reply arrives after a random number of polls.
-    fn answers(&mut self) -> Result<bool, GuestError> {
+    fn probe_answered(&mut self) -> Result<bool, GuestError> {
         Ok(self.world.one_in(3))
     }
 
@@ -379,10 +379,10 @@ impl Vm for SimulatedVm {
     }
 
     fn next_event(&mut self) -> Option<GuestEvent> {
-        self.ram.0.borrow_mut().news.pop_front()
+        self.ram.0.borrow_mut().qmp_events.pop_front()
     }
 
-    fn obituary(&mut self) -> GuestError {
+    fn exit_error(&mut self) -> GuestError {
         GuestError::Gone {
             pid: 1,
             how: "was killed by the simulator".to_owned(),

@@ -32,9 +32,9 @@ fn protected() -> (Scenario, usize) {
 impl Scenario {
     fn step_switchover(&mut self, number: usize, owner: usize, target: usize) {
         match number % 4 {
-            0 => self.cluster.turn(owner),
+            0 => self.cluster.step(owner),
             2 => {
-                self.cluster.turn(target);
+                self.cluster.step(target);
                 self.cluster.take_over();
             }
             _ => self.world.network.borrow_mut().deliver_all(),
@@ -56,7 +56,7 @@ fn source_keeps_a_copy_if_the_target_crashes_at_any_step() {
         let has_arrived = scenario.cluster.state(target) == Some(State::Protected);
         scenario.cluster.crash(target);
         while scenario.cluster.is_waiting() {
-            scenario.cluster.turn(owner);
+            scenario.cluster.step(owner);
             scenario.cluster.peers_fenced(owner);
             scenario.world.pass(Duration::from_millis(20));
             scenario.world.network.borrow_mut().deliver_all();

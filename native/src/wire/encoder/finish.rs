@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
+use super::super::compression::Codec;
 use super::super::frame::{FrameKind, Header};
 use super::super::limits::{HEADER_BYTES, MAX_PAYLOAD};
-use super::super::packing::Codec;
 use super::{Encoder, EpochId};
 
 impl Encoder<'_> {
@@ -123,7 +123,7 @@ impl Encoder<'_> {
     fn finish(
         &mut self,
         kind: FrameKind,
-        packing: Option<Codec>,
+        compression: Option<Codec>,
         epoch_id: EpochId,
         header_at: usize,
         payload_bytes: usize,
@@ -135,7 +135,7 @@ impl Encoder<'_> {
         );
         let header = Header {
             kind,
-            packing,
+            compression,
             payload_len: u32::try_from(payload_bytes).expect("bounded above"),
             generation: epoch_id.generation,
             epoch: epoch_id.epoch,

@@ -6,6 +6,7 @@ mod pages;
 
 use std::ops::Range;
 
+use super::compression::{Codec, PayloadCompressor, PayloadDecompressor};
 use super::deltas::{Base, DeltaFrame};
 use super::device_delta::{self, DeviceBase};
 use super::frame::FrameKind;
@@ -13,15 +14,14 @@ use super::limits::{
     HEADER_BYTES, MAX_DEVICE_STATE_PER_FRAME, MAX_HELLO, MAX_PACKET, MAX_PAYLOAD,
     MAX_RAW_PAGES_PER_FRAME, MAX_RUNS_PER_FRAME, OUTPUTS_PER_FRAME, PAGE_BYTES,
 };
-use super::opening::Opening;
 use super::outgoing::Outgoing;
-use super::packing::{Codec, PayloadCompressor, PayloadDecompressor};
 use super::page_frame::PageFrame;
 use super::session::NO_SESSION;
 use super::tally::Tally;
 use super::transaction::Acknowledgement;
+use super::transaction_header::TransactionHeader;
 use super::{disk_copies, disk_writes};
-use crate::disk::{Marked, Writes};
+use crate::disk::{ReplicaBitmap, Writes};
 
 pub use control::ControlKind;
 
@@ -49,7 +49,7 @@ struct EpochId {
 
 /// The send state of one connection: frame sequence numbers and transaction totals. Each connection needs a new one.
 #[derive(Debug)]
-pub struct Direction {
+pub struct SendState {
     session: u64,
     next_sequence: u64,
     open: Option<EpochId>,
@@ -62,13 +62,13 @@ pub struct Direction {
     plain_page_bytes: u64,
 }
 
-impl Default for Direction {
+impl Default for SendState {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl Direction {
+impl SendState {
     /// Creates the state for a new connection. The first sequence number is 0.
     pub fn new() -> Self {
         Self {
@@ -104,7 +104,7 @@ impl Direction {
 /// The methods panic if the caller violates the protocol's frame order or size limits. Both are programming errors.
 #[derive(Debug)]
 pub struct Encoder<'a> {
-    direction: &'a mut Direction,
+    direction: &'a mut SendState,
     outgoing: &'a mut Outgoing,
 }
 
@@ -143,7 +143,7 @@ impl Encoder<'_> {
     }
 
     /// Starts a transaction.
-    pub fn begin(&mut self, generation: u64, epoch: u64, opening: &Opening) {
+    pub fn begin(&mut self, generation: u64, epoch: u64, opening: &TransactionHeader) {
         assert!(
             self.direction.open.is_none(),
             "a transaction is already open"
@@ -206,7 +206,7 @@ impl Encoder<'_> {
     }
 
     /// Encodes the dirty bitmap of a disk replica.
-    pub fn disk_marks(&mut self, generation: u64, marked: &Marked) {
+    pub fn disk_marks(&mut self, generation: u64, marked: &ReplicaBitmap) {
         let epoch_id = EpochId {
             generation,
             epoch: 0,
@@ -306,23 +306,23 @@ impl Encoder<'_> {
     }
 
     /// Selects the codec for subsequent bulk payloads. `None` disables compression.
-    pub fn pack_by(&mut self, codec: Option<Codec>) {
+    pub fn set_codec(&mut self, codec: Option<Codec>) {
         self.direction.compressor.choose(codec);
     }
 
-    /// Starts collecting a payload sample for [`Encoder::try_out`].
+    /// Starts collecting a payload sample for [`Encoder::probe_codec`].
     pub fn take_sample(&mut self) {
         self.direction.compressor.take_sample();
     }
 
     /// Compresses and decompresses the sample, consuming it. Returns its uncompressed and compressed sizes in bytes, or
     /// `None` without a sample. The caller measures the duration.
-    pub fn try_out(&mut self, codec: Codec) -> Option<(u64, u64)> {
-        let Direction {
+    pub fn probe_codec(&mut self, codec: Codec) -> Option<(u64, u64)> {
+        let SendState {
             compressor,
             decompressor,
             ..
         } = &mut *self.direction;
-        compressor.try_out(codec, decompressor)
+        compressor.probe_codec(codec, decompressor)
     }
 }

@@ -2,7 +2,7 @@ use super::*;
 
 const HEADER: Header = Header {
     kind: FrameKind::Pages,
-    packing: None,
+    compression: None,
     payload_len: 4096,
     generation: 2,
     epoch: 4711,
@@ -29,10 +29,10 @@ fn header_round_trips_for_every_kind() {
 fn compression_requires_bulk_kind_and_known_codec() {
     for kind in (0..=u16::MAX).filter_map(FrameKind::from_wire) {
         for codec in Codec::ALL {
-            let packing = Some(codec);
+            let compression = Some(codec);
             let header = Header {
                 kind,
-                packing,
+                compression,
                 ..HEADER
             };
             let found = codec as u32;

@@ -16,7 +16,7 @@ use crate::wire::*;
 #[test]
 fn a_flipped_bit_anywhere_never_completes() {
     proptest!(config(256), |(captured in captured(), at in any::<prop::sample::Index>(), bit in 0..8u32)| {
-        let mut wire = captured.wire(&mut Direction::new(), WHOLE);
+        let mut wire = captured.wire(&mut SendState::new(), WHOLE);
         let at = at.index(wire.len());
         wire[at] ^= 1 << bit;
         prop_assert_eq!(receive(&mut assembly_for(&captured), &wire, WHOLE), []);
@@ -26,12 +26,12 @@ fn a_flipped_bit_anywhere_never_completes() {
 #[test]
 fn a_torn_transaction_changes_nothing_and_the_next_connection_completes() {
     proptest!(config(128), |(captured in captured(), next in captured(), at in any::<prop::sample::Index>())| {
-        let wire = captured.wire(&mut Direction::new(), WHOLE);
+        let wire = captured.wire(&mut SendState::new(), WHOLE);
         let mut assembly = assembly_for(&captured);
         prop_assert_eq!(receive(&mut assembly, &wire[..at.index(wire.len())], WHOLE), []);
         prop_assert!(assembly.transaction().is_none());
         assembly.expect(next.generation, next.epoch);
-        let wire = next.wire(&mut Direction::new(), WHOLE);
+        let wire = next.wire(&mut SendState::new(), WHOLE);
         prop_assert_eq!(receive(&mut assembly, &wire, WHOLE), [next.applied()]);
     });
 }
@@ -40,7 +40,7 @@ fn a_torn_transaction_changes_nothing_and_the_next_connection_completes() {
 fn a_lost_repeated_or_swapped_frame_never_completes() {
     let places = any::<(prop::sample::Index, prop::sample::Index)>();
     proptest!(config(256), |(captured in captured(), (from, to) in places, what in 0..3, hidden in any::<bool>())| {
-        let mut frames = split(&captured.wire(&mut Direction::new(), WHOLE));
+        let mut frames = split(&captured.wire(&mut SendState::new(), WHOLE));
         let (from, to) = (from.index(frames.len()), to.index(frames.len()));
         prop_assume!(what != 2 || from != to);
         match what {
@@ -69,7 +69,7 @@ fn a_frame_of_another_generation_or_epoch_never_completes() {
         0..2000u64,
     );
     proptest!(config(128), |((captured, at, epoch, foreign) in strategy)| {
-        let mut frames = split(&captured.wire(&mut Direction::new(), WHOLE));
+        let mut frames = split(&captured.wire(&mut SendState::new(), WHOLE));
         let at = at.index(frames.len());
         let field = if epoch { &mut frames[at].0.epoch } else { &mut frames[at].0.generation };
         prop_assume!(*field != foreign);
@@ -84,7 +84,7 @@ fn a_wholly_foreign_transaction_never_completes() {
         let mut foreign = captured.clone();
         let field = if generation { &mut foreign.generation } else { &mut foreign.epoch };
         *field = if up { *field + 1 } else { *field - 1 };
-        let wire = foreign.wire(&mut Direction::new(), WHOLE);
+        let wire = foreign.wire(&mut SendState::new(), WHOLE);
         prop_assert_eq!(receive(&mut assembly_for(&captured), &wire, WHOLE), []);
     });
 }
@@ -96,8 +96,8 @@ fn a_frame_of_the_same_shape_from_another_transaction_never_completes() {
         prop_assume!(ours != theirs);
         let ours = Captured { runs: vec![(0, vec![ours])], device_state: vec![ours], ..captured.clone() };
         let theirs = Captured { runs: vec![(0, vec![theirs])], device_state: vec![theirs], ..captured };
-        let mut frames = split(&ours.wire(&mut Direction::new(), WHOLE));
-        let foreign = split(&theirs.wire(&mut Direction::new(), WHOLE));
+        let mut frames = split(&ours.wire(&mut SendState::new(), WHOLE));
+        let foreign = split(&theirs.wire(&mut SendState::new(), WHOLE));
         let at = if device { 2 } else { 1 };
         prop_assert_eq!(frames[at].0.kind, foreign[at].0.kind);
         frames[at] = foreign[at].clone();
@@ -136,7 +136,7 @@ fn no_decoder_panics_on_random_bytes() {
         if let Some(header) = bytes.first_chunk::<HEADER_BYTES>() {
             prop_assert!(Header::decode(header).is_err());
         }
-        let mut assembly = Assembly::new(guest_pages, LIMIT_BYTES);
+        let mut assembly = Assembler::new(guest_pages, LIMIT_BYTES);
         assembly.expect(1, 1);
         prop_assert_eq!(receive(&mut assembly, &bytes, WHOLE), []);
         for kind in PARTS {
@@ -162,7 +162,7 @@ const PARTS: [FrameKind; 6] = [
 fn header_of(kind: FrameKind) -> Header {
     Header {
         kind,
-        packing: None,
+        compression: None,
         payload_len: 0,
         generation: 1,
         epoch: 1,
@@ -173,9 +173,9 @@ fn header_of(kind: FrameKind) -> Header {
 }
 
 /// Advances a new transaction to a phase that accepts `kind`.
-fn open(assembly: &mut Assembly, kind: FrameKind) {
+fn open(assembly: &mut Assembler, kind: FrameKind) {
     assembly.expect(1, 1);
-    let opening = Opening::default().encode();
+    let opening = TransactionHeader::default().encode();
     let began = assembly.feed(&header_of(FrameKind::Begin), &opening);
     assert_eq!(began, Ok(Step::Incomplete));
     if matches!(kind, FrameKind::Outputs | FrameKind::Commit) {
@@ -213,7 +213,7 @@ fn random_frame_orders_complete_only_by_the_grammar() {
         packets: vec![vec![1]],
         ..Captured::first()
     };
-    let frames = split(&model.wire(&mut Direction::new(), WHOLE));
+    let frames = split(&model.wire(&mut SendState::new(), WHOLE));
     proptest!(config(512), |(kinds in kinds)| {
         let mut sent: Vec<_> = kinds.iter().map(|kind| {
             let found = frames.iter().find(|(header, _)| header.kind == *kind);
@@ -232,12 +232,12 @@ fn random_frame_orders_complete_only_by_the_grammar() {
 fn rejected_transaction_is_discarded() {
     let model = Captured::first();
     let mut assembly = assembly_for(&model);
-    for (header, payload) in split(&model.wire(&mut Direction::new(), WHOLE)) {
+    for (header, payload) in split(&model.wire(&mut SendState::new(), WHOLE)) {
         assembly.feed(&header, &payload).expect("valid frame");
     }
     assembly.reject();
     assert!(assembly.transaction().is_none());
-    let wire = model.wire(&mut Direction::new(), WHOLE);
+    let wire = model.wire(&mut SendState::new(), WHOLE);
     assert_eq!(receive(&mut assembly, &wire, WHOLE), []);
     assembly.expect(1, 1);
     assert_eq!(receive(&mut assembly, &wire, WHOLE), [model.applied()]);
@@ -249,8 +249,8 @@ fn oversized_transaction_is_rejected_and_freed() {
         runs: vec![(0, vec![1; 40]), (0, vec![2; 40])],
         ..Captured::first()
     };
-    let wire = model.wire(&mut Direction::new(), WHOLE);
-    let mut assembly = Assembly::new(GUEST_PAGES, 64 * PAGE_BYTES);
+    let wire = model.wire(&mut SendState::new(), WHOLE);
+    let mut assembly = Assembler::new(GUEST_PAGES, 64 * PAGE_BYTES);
     assembly.expect(1, 1);
     assert_eq!(receive(&mut assembly, &wire, WHOLE), []);
     assembly.expect(1, 1);
@@ -261,7 +261,7 @@ fn oversized_transaction_is_rejected_and_freed() {
     assert_eq!(
         receive(
             &mut assembly,
-            &small.wire(&mut Direction::new(), WHOLE),
+            &small.wire(&mut SendState::new(), WHOLE),
             WHOLE
         ),
         [small.applied()]

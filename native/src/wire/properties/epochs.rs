@@ -52,8 +52,8 @@ fn whole_pages_and_deltas_reproduce_guest_ram() {
     proptest!(config(48), |(epochs in vec((vec(write, 0..24), device_state(), any::<bool>(), codec()), 1..6))| {
         let (mut primary, mut secondary) = (Memory::new(), Memory::new());
         let mut committed = committed_state();
-        let mut direction = Direction::new();
-        let mut assembly = Assembly::new(GUEST_PAGES, LIMIT_BYTES);
+        let mut direction = SendState::new();
+        let mut assembly = Assembler::new(GUEST_PAGES, LIMIT_BYTES);
         assembly.expect(1, 1);
         let (mut reader, mut wire) = (FrameReader::new(), Vec::new());
         for (epoch, (writes, device_state, based, codec)) in (1..).zip(&epochs) {
@@ -74,8 +74,8 @@ fn whole_pages_and_deltas_reproduce_guest_ram() {
             body.extend_from_slice(device_state);
             let mut outgoing = Outgoing::new();
             let mut encoder = direction.encoder(&mut outgoing);
-            encoder.pack_by(*codec);
-            encoder.begin(1, epoch, &Opening::default());
+            encoder.set_codec(*codec);
+            encoder.begin(1, epoch, &TransactionHeader::default());
             encoder.pages(&body, &runs, |number| has_base[&number].then(|| {
                 let bytes = secondary.page(number);
                 Base { bytes, hash: page_hash(bytes) }

@@ -12,7 +12,7 @@ use crate::wire::*;
 #[test]
 fn a_transaction_survives_any_chunking_of_writes_and_reads() {
     proptest!(config(96), |(captured in captured(), writes in pieces(), reads in pieces(), follow in any::<bool>())| {
-        let mut direction = Direction::new();
+        let mut direction = SendState::new();
         let mut wire = captured.wire(&mut direction, &writes);
         let mut expected = vec![captured.applied()];
         if follow {
@@ -43,15 +43,15 @@ fn large_checkpoints_are_split_and_reassembled() {
         })
         .collect();
     let packets: Vec<Vec<u8>> = (0..20).map(|seed| vec![seed; MAX_PACKET]).collect();
-    let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
+    let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
     let mut encoder = direction.encoder(&mut outgoing);
-    encoder.begin(1, 1, &Opening::default());
+    encoder.begin(1, 1, &TransactionHeader::default());
     encoder.pages(&body, &runs, |_| None);
     encoder.device_state(&body, state, None);
     encoder.outputs(packets.iter().map(Vec::as_slice));
     encoder.commit();
     let wire = written(outgoing, &body, &[1_000_003]);
-    let mut assembly = Assembly::new(guest_pages, 64 << 20);
+    let mut assembly = Assembler::new(guest_pages, 64 << 20);
     assembly.expect(1, 1);
     let applied = receive(&mut assembly, &wire, &[700_001]);
     assert_eq!(applied.len(), 1);
@@ -74,7 +74,7 @@ fn an_alternation_of_zero_and_other_pages_fits_the_table() {
         pages,
         body_offset: 0,
     }];
-    let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
+    let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
     direction
         .encoder(&mut outgoing)
         .sync_pages(1, 1, &body, &runs);
@@ -94,7 +94,7 @@ fn an_alternation_of_zero_and_other_pages_fits_the_table() {
 #[test]
 fn a_large_zero_area_costs_one_frame() {
     let body = vec![0; 4096 * PAGE_BYTES];
-    let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
+    let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
     let runs = [CapturedRun {
         first_page: 0,
         pages: 4096,
@@ -116,7 +116,7 @@ fn an_ack_names_the_complete_transaction() {
         ..Captured::first()
     };
     let mut assembly = assembly_for(&model);
-    for (header, payload) in split(&model.wire(&mut Direction::new(), WHOLE)) {
+    for (header, payload) in split(&model.wire(&mut SendState::new(), WHOLE)) {
         assembly.feed(&header, &payload).expect("valid frame");
     }
     let proof = assembly
@@ -124,7 +124,7 @@ fn an_ack_names_the_complete_transaction() {
         .expect("complete")
         .acknowledgement(|_| false)
         .expect("transaction has no deltas");
-    let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
+    let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
     direction.encoder(&mut outgoing).ack(proof);
     let frames = split(&written(outgoing, &[], WHOLE));
     let (header, _) = &frames[0];

@@ -90,7 +90,7 @@ impl Read for Trickle<'_> {
 }
 
 /// Receives transactions as a secondary does, until EOF or the first error.
-pub(super) fn receive(assembly: &mut Assembly, bytes: &[u8], pieces: &[usize]) -> Vec<Applied> {
+pub(super) fn receive(assembly: &mut Assembler, bytes: &[u8], pieces: &[usize]) -> Vec<Applied> {
     let mut socket = Trickle {
         bytes,
         pieces: pieces.iter().cycle(),

@@ -20,7 +20,7 @@ pub(super) const DISKS: [u64; 2] = [8192, 4096];
 pub(super) struct Captured {
     pub(super) generation: u64,
     pub(super) epoch: u64,
-    pub(super) opening: Opening,
+    pub(super) opening: TransactionHeader,
     pub(super) runs: Vec<(u64, Vec<u8>)>,
     pub(super) device_state: Vec<u8>,
     /// Whether the secondary has [`committed_state`] as a delta base.
@@ -41,15 +41,15 @@ pub(super) fn committed_state() -> Vec<u8> {
 pub(super) struct Applied {
     generation: u64,
     epoch: u64,
-    opening: Opening,
+    opening: TransactionHeader,
     pub(super) pages: BTreeMap<u64, Vec<u8>>,
     pub(super) device_state: Vec<u8>,
     pub(super) writes: Vec<Segment>,
     pub(super) packets: Vec<Vec<u8>>,
 }
 
-pub(super) fn opening_of([released_epoch, captured_ns, lag_ns]: [u64; 3]) -> Opening {
-    Opening {
+pub(super) fn opening_of([released_epoch, captured_ns, lag_ns]: [u64; 3]) -> TransactionHeader {
+    TransactionHeader {
         released_epoch,
         captured_ns,
         lag_ns,
@@ -117,7 +117,7 @@ impl Captured {
         Self {
             generation: 1,
             epoch: 1,
-            opening: Opening::default(),
+            opening: TransactionHeader::default(),
             runs: vec![(0, vec![1])],
             device_state: vec![1],
             based: false,
@@ -178,13 +178,13 @@ impl Captured {
     }
 
     /// Encodes the transaction and writes it in chunks of the given sizes.
-    pub(super) fn wire(&self, direction: &mut Direction, pieces: &[usize]) -> Vec<u8> {
+    pub(super) fn wire(&self, direction: &mut SendState, pieces: &[usize]) -> Vec<u8> {
         let (mut body, runs) = self.body();
         let state = body.len()..body.len() + self.device_state.len();
         body.extend_from_slice(&self.device_state);
         let mut outgoing = Outgoing::new();
         let mut encoder = direction.encoder(&mut outgoing);
-        encoder.pack_by(self.codec);
+        encoder.set_codec(self.codec);
         encoder.begin(self.generation, self.epoch, &self.opening);
         encoder.pages(&body, &runs, |_| None);
         let committed = committed_state();
@@ -221,7 +221,7 @@ pub(super) fn apply(transaction: CompleteTransaction<'_>) -> Applied {
         opening: *transaction.opening(),
         pages: pages_of(transaction),
         device_state: device_state_after(transaction, committed_state()),
-        // The caller fills this in from `Assembly::reset`.
+        // The caller fills this in from `Assembler::reset`.
         writes: Vec::new(),
         packets: transaction.packets().map(<[u8]>::to_vec).collect(),
     }
@@ -241,8 +241,8 @@ pub(super) fn device_state_after(
     }
 }
 
-pub(super) fn assembly_for(captured: &Captured) -> Assembly {
-    let mut assembly = Assembly::new(GUEST_PAGES, LIMIT_BYTES).with_disks(DISKS.to_vec());
+pub(super) fn assembly_for(captured: &Captured) -> Assembler {
+    let mut assembly = Assembler::new(GUEST_PAGES, LIMIT_BYTES).with_disks(DISKS.to_vec());
     assembly.expect(captured.generation, captured.epoch);
     assembly
 }

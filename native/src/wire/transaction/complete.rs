@@ -4,11 +4,11 @@ use std::fmt;
 
 use super::super::deltas::Deltas;
 use super::super::device_delta::DeviceDelta;
-use super::super::opening::Opening;
 use super::super::outputs::Packets;
 use super::super::pages::{PageRun, PageRuns};
 use super::super::tally::Totals;
-use super::Assembly;
+use super::super::transaction_header::TransactionHeader;
+use super::Assembler;
 
 /// A delta base that the primary expects the secondary to have committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub enum DeviceState<'a> {
 /// A fully received and validated transaction. Only this type can produce an ack.
 #[derive(Debug, Clone, Copy)]
 pub struct CompleteTransaction<'a> {
-    pub(super) assembly: &'a Assembly,
+    pub(super) assembly: &'a Assembler,
 }
 
 impl<'a> CompleteTransaction<'a> {
@@ -63,7 +63,7 @@ impl<'a> CompleteTransaction<'a> {
     }
 
     /// The transaction header from the `Begin` frame.
-    pub fn opening(&self) -> &'a Opening {
+    pub fn opening(&self) -> &'a TransactionHeader {
         &self.assembly.opening
     }
 

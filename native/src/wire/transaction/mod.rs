@@ -19,12 +19,12 @@ use super::device_delta::DeviceDelta;
 use super::disk_writes;
 use super::frame::{FrameKind, Header};
 use super::limits::{MAX_DEVICE_STATE, STAGING_RETAINED_BYTES};
-use super::opening::Opening;
 use super::outputs::{Packets, announced};
 use super::pages::PageRuns;
 use super::tally::{Tally, Totals};
+use super::transaction_header::TransactionHeader;
 use crate::disk::Writes;
-use crate::fault::{Fault, makes};
+use crate::fault::{Fault, is_injected};
 
 pub use complete::{Acknowledgement, Committed, CompleteTransaction, DeviceState};
 pub use violation::Violation;
@@ -34,7 +34,7 @@ pub use violation::Violation;
 pub enum Step {
     /// The transaction (if one is open) is not complete.
     Incomplete,
-    /// The transaction is complete: acknowledge and apply [`Assembly::transaction`], then [`Assembly::reset`].
+    /// The transaction is complete: acknowledge and apply [`Assembler::transaction`], then [`Assembler::reset`].
     Complete,
 }
 
@@ -54,14 +54,14 @@ enum Phase {
 /// Assembles and validates a transaction. One reusable staging buffer holds pages, device state and packets, in that order.
 /// Disk writes have separate buffers because they are retained for longer.
 #[derive(Debug)]
-pub struct Assembly {
+pub struct Assembler {
     guest_pages: u64,
     limit_bytes: usize,
     retained_bytes: usize,
     phase: Phase,
     generation: u64,
     next_epoch: u64,
-    opening: Opening,
+    opening: TransactionHeader,
     tally: Tally,
     staged: Vec<u8>,
     page_payloads: Vec<u32>,
@@ -74,7 +74,7 @@ pub struct Assembly {
     writes: Writes,
 }
 
-impl Assembly {
+impl Assembler {
     /// Creates an assembler for a guest of `guest_pages` pages. It rejects transactions larger than `limit_bytes` (see
     /// [`super::limits::default_staging_bytes`]).
     pub fn new(guest_pages: u64, limit_bytes: usize) -> Self {
@@ -85,7 +85,7 @@ impl Assembly {
             phase: Phase::Unready,
             generation: 0,
             next_epoch: 0,
-            opening: Opening::default(),
+            opening: TransactionHeader::default(),
             tally: Tally::new(),
             staged: Vec::new(),
             page_payloads: Vec::new(),
@@ -251,7 +251,7 @@ impl Assembly {
                 found: header.generation,
             });
         }
-        if header.epoch != self.next_epoch && !makes(Fault::AnyEpoch) {
+        if header.epoch != self.next_epoch && !is_injected(Fault::AnyEpoch) {
             return Err(Violation::Epoch {
                 kind,
                 expected: self.next_epoch,
@@ -273,7 +273,7 @@ impl Assembly {
     }
 
     fn take_begin(&mut self, payload: &[u8]) -> Result<(), Violation> {
-        self.opening = Opening::decode(payload).ok_or(Violation::Opening)?;
+        self.opening = TransactionHeader::decode(payload).ok_or(Violation::TransactionHeader)?;
         self.tally.restart();
         self.phase = Phase::Pages;
         Ok(())

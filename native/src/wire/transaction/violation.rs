@@ -50,7 +50,7 @@ pub enum Violation {
     },
     /// The payload of `Begin` is malformed.
     #[error("transaction header is malformed")]
-    Opening,
+    TransactionHeader,
     /// The payload length is invalid for the frame kind.
     #[error("{kind:?} payload has an invalid length of {found} bytes")]
     PayloadLength {

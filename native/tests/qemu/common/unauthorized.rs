@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use kemari_engine::link::Key;
 use kemari_engine::wire::{
-    ControlKind, Direction, Fingerprint, Frame, FrameKind, FrameReader, Half, Hello, HelloRole,
-    Outgoing, Refuse, session,
+    ControlKind, Fingerprint, Frame, FrameKind, FrameReader, Hello, HelloRole, Nonce, Outgoing,
+    Refuse, SendState, session,
 };
 use serde_json::Value;
 use uuid::Uuid;
@@ -40,7 +40,7 @@ pub fn send_plain(words: &[u8]) -> Vec<u8> {
 
 /// Encodes the first frame of an unencrypted connection.
 pub fn frame(kind: ControlKind, payload: &[u8]) -> Vec<u8> {
-    let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
+    let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
     direction
         .encoder(&mut outgoing)
         .control(kind, 1, 1, payload);
@@ -77,7 +77,7 @@ pub fn handshake(key: &Path, hello: &Hello) -> Result<Refuse, String> {
     let mut from = BufReader::with_capacity(1 << 16, &endpoint);
     let mut reader = FrameReader::new();
     let mut read_reply =
-        |reader: &mut FrameReader| -> Result<Option<Half>, Result<Refuse, String>> {
+        |reader: &mut FrameReader| -> Result<Option<Nonce>, Result<Refuse, String>> {
             loop {
                 let taken = reader.next().map_err(|error| Err(error.to_string()))?;
                 if let Some(frame) = taken {
@@ -91,9 +91,9 @@ pub fn handshake(key: &Path, hello: &Hello) -> Result<Refuse, String> {
                 reader.fill(&mut &bytes[..count]).expect("memory");
             }
         };
-    let (mut direction, mut outgoing) = (Direction::new(), Outgoing::new());
-    let call = Half::random();
-    let mut say = |direction: &mut Direction, kind, payload: &[u8]| {
+    let (mut direction, mut outgoing) = (SendState::new(), Outgoing::new());
+    let call = Nonce::random();
+    let mut say = |direction: &mut SendState, kind, payload: &[u8]| {
         direction
             .encoder(&mut outgoing)
             .control(kind, 1, 1, payload);
@@ -117,10 +117,10 @@ pub fn handshake(key: &Path, hello: &Hello) -> Result<Refuse, String> {
     }
 }
 
-fn parse_reply(frame: Frame<'_>) -> Result<Option<Half>, Result<Refuse, String>> {
+fn parse_reply(frame: Frame<'_>) -> Result<Option<Nonce>, Result<Refuse, String>> {
     match frame.header.kind {
         FrameKind::Refuse => Err(Refuse::from_payload(frame.payload).map_err(|e| e.to_string())),
-        FrameKind::Challenge => Half::from_frame(&frame, FrameKind::Challenge)
+        FrameKind::Challenge => Nonce::from_frame(&frame, FrameKind::Challenge)
             .map(Some)
             .map_err(|error| Err(error.to_string())),
         _ => Ok(None),

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kemari_engine::disk::server::serve;
-use kemari_engine::disk::{Image, Others, Place, Store};
+use kemari_engine::disk::{Image, Location, OtherHolders, Store};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -66,7 +66,7 @@ impl Served {
             file.set_len(bytes as u64).expect("sparse");
         }
         let place = match kind {
-            Kind::Raw => Place::Raw(path),
+            Kind::Raw => Location::Raw(path),
             Kind::Device | Kind::LargeBlocks => {
                 let name = path.display().to_string();
                 let block = if kind == Kind::Device { "512" } else { "4096" };
@@ -74,13 +74,13 @@ impl Served {
                 let made = run("losetup", &arguments, "");
                 let made = made.trim().to_owned();
                 device = Some(made.clone());
-                Place::Raw(made.into())
+                Location::Raw(made.into())
             }
             Kind::Iscsi => {
                 let socket = folder.path().join("iscsi").display().to_string();
                 servers = serve_by_iscsi(&path, &socket);
                 let server = json!({"type": "unix", "path": socket});
-                Place::Image(Image {
+                Location::Image(Image {
                     node: json!({"driver": "nbd", "server": server}),
                     file: None,
                     name: "nbd:iscsi".to_owned(),
@@ -96,7 +96,7 @@ impl Served {
                     "",
                 );
                 let file = json!({"driver": "file", "filename": name, "cache": {"direct": true}});
-                Place::Image(Image {
+                Location::Image(Image {
                     node: json!({"driver": "qcow2", "discard": "unmap", "file": file}),
                     file: Some(path),
                     name,
@@ -106,7 +106,7 @@ impl Served {
             }
         };
         let store = Store::find(place, read_only).expect("a store");
-        store.open(Others::Live).expect("opened");
+        store.open(OtherHolders::Live).expect("opened");
         let listener = UnixListener::bind(folder.path().join("socket")).expect("a socket");
         // The thread runs until the test process exits.
         thread::spawn(move || {

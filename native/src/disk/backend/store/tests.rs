@@ -10,12 +10,12 @@ fn reopening_clears_clean_close_timestamp() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let [path, marks] = ["store", "marks"].map(|name| folder.path().join(name));
     fs::write(&path, [0; 16_384]).expect("write");
-    let store = Store::find(Place::Raw(path), false).expect("find the backend");
+    let store = Store::find(Location::Raw(path), false).expect("find the backend");
     let mut known = store.known("a guest").expect("read the identity");
-    let bitmap = Bitmap::create(&marks, 16_384, &known, Contents::Nothing).expect("create");
-    let store = store.marked_by(Arc::new(bitmap));
-    store.leave();
-    store.open(Others::Live).expect("open");
+    let bitmap = Bitmap::create(&marks, 16_384, &known, Contents::Blank).expect("create");
+    let store = store.with_bitmap(Arc::new(bitmap));
+    store.record_clean_close();
+    store.open(OtherHolders::Live).expect("open");
     known.written_ns += 1;
     let is_found = || {
         let found = Bitmap::find(&marks, 16_384, &known).expect("load the bitmap");
@@ -23,10 +23,10 @@ fn reopening_clears_clean_close_timestamp() {
     };
     assert!(is_found());
     // After a switchover, the previous guest instance may release the disk late.
-    store.leave();
+    store.record_clean_close();
     assert!(is_found());
     store.close();
-    store.leave();
+    store.record_clean_close();
     assert!(!is_found());
 }
 
@@ -36,9 +36,9 @@ fn replaced(folder: &Path) -> (PathBuf, Arc<Bitmap>, PathBuf) {
     for path in [&path, &other] {
         fs::write(path, [0; 4096]).expect("write");
     }
-    let store = Store::find(Place::Raw(path.clone()), false).expect("find the backend");
+    let store = Store::find(Location::Raw(path.clone()), false).expect("find the backend");
     let known = store.known("a guest").expect("read the identity");
-    let marks = Bitmap::create(&folder.join("marks"), 4096, &known, Contents::Something);
+    let marks = Bitmap::create(&folder.join("marks"), 4096, &known, Contents::Data);
     (path, Arc::new(marks.expect("create")), other)
 }
 
@@ -53,34 +53,34 @@ fn assert_replaced(refused: &Result<(), StoreError>) {
 fn replica_replaced_at_runtime_is_rejected() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let (path, marks, other) = replaced(folder.path());
-    let find = || Store::find(Place::Raw(path.clone()), false).expect("find the backend");
-    let store = find().marked_by(Arc::clone(&marks));
-    store.open(Others::Live).expect("open the original");
+    let find = || Store::find(Location::Raw(path.clone()), false).expect("find the backend");
+    let store = find().with_bitmap(Arc::clone(&marks));
+    store.open(OtherHolders::Live).expect("open the original");
     fs::rename(&other, &path).expect("replaced");
     // A secondary can detect the replacement before a failover.
     assert_replaced(&store.verify_identity());
     store.close();
-    assert_replaced(&store.open(Others::Live));
+    assert_replaced(&store.open(OtherHolders::Live));
     // After a switchover, the same engine looks up the disk again.
-    assert_replaced(&find().marked_by(marks).open(Others::Live));
+    assert_replaced(&find().with_bitmap(marks).open(OtherHolders::Live));
 }
 
 #[test]
 fn replica_grown_at_runtime_keeps_its_size() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let (path, marks, _) = replaced(folder.path());
-    let store = Store::find(Place::Raw(path.clone()), false).expect("find the backend");
-    let store = store.marked_by(marks);
+    let store = Store::find(Location::Raw(path.clone()), false).expect("find the backend");
+    let store = store.with_bitmap(marks);
     let file = fs::File::options()
         .write(true)
         .open(path)
         .expect("the file exists");
     file.set_len(8192).expect("grow the file");
-    store.open(Others::Live).expect("open the grown file");
+    store.open(OtherHolders::Live).expect("open the grown file");
     assert_eq!(store.export().bytes, 4096);
     store.close();
     file.set_len(2048).expect("shrink the file");
-    let refused = store.open(Others::Live);
+    let refused = store.open(OtherHolders::Live);
     assert!(
         matches!(
             refused,

@@ -3,7 +3,7 @@ use std::fs;
 use tempfile::NamedTempFile;
 
 use super::*;
-use crate::disk::{Others, Place, Store};
+use crate::disk::{Location, OtherHolders, Store};
 use crate::wake::Wake;
 
 const BLOCK: usize = 4096;
@@ -12,8 +12,8 @@ const BLOCK: usize = 4096;
 fn chip() -> (Shared, NamedTempFile) {
     let file = NamedTempFile::new().expect("create a temporary file");
     fs::write(&file, [1; 2 * BLOCK]).expect("write");
-    let store = Store::find(Place::Raw(file.path().into()), false).expect("find the backend");
-    store.open(Others::Live).expect("open");
+    let store = Store::find(Location::Raw(file.path().into()), false).expect("find the backend");
+    store.open(OtherHolders::Live).expect("open");
     let shared = Shared::new(vec![store], 0, Wake::new().expect("create an eventfd"));
     shared.lock().flash = Some(FlashImage::placeholder(0, 2 * BLOCK as u64));
     load(&shared).expect("load");
@@ -45,7 +45,7 @@ fn a_failed_write_is_retried_with_the_next_one() {
     let (shared, file) = chip();
     shared.stores[0].close();
     write(&shared, 0, 2).expect_err("the store is closed");
-    shared.stores[0].open(Others::Live).expect("open");
+    shared.stores[0].open(OtherHolders::Live).expect("open");
     load(&shared).expect("load");
     write(&shared, 1, 2).expect("write");
     assert_eq!(fs::read(&file).expect("read"), [2; 2 * BLOCK]);

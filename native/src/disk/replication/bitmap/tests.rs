@@ -3,7 +3,7 @@ use std::fs;
 use proptest::prelude::*;
 
 use super::*;
-use crate::disk::Former;
+use crate::disk::PreviousState;
 use crate::sys::page_cache::unwritten_pages;
 
 const CHUNKS: usize = 3 * PAGE_BITS - 7;
@@ -11,7 +11,7 @@ const BYTES: u64 = CHUNKS as u64 * CHUNK_BYTES;
 const SECTOR_BYTES: usize = 512;
 
 fn found(path: &Path) -> Bitmap {
-    Bitmap::find(path, BYTES, &Known::default())
+    Bitmap::find(path, BYTES, &StorageIdentity::default())
         .expect("load the bitmap")
         .expect("the bitmap matches the disk")
 }
@@ -19,10 +19,10 @@ fn found(path: &Path) -> Bitmap {
 fn empty(folder: &tempfile::TempDir) -> (PathBuf, Bitmap) {
     let path = folder.path().join("disk-0.bitmap");
     let bitmap =
-        Bitmap::create(&path, BYTES, &Known::default(), Contents::Nothing).expect("create");
+        Bitmap::create(&path, BYTES, &StorageIdentity::default(), Contents::Blank).expect("create");
     assert!(bitmap.marked().is_full());
-    bitmap.agree();
-    bitmap.tidy().expect("write");
+    bitmap.mark_clean();
+    bitmap.save_cleared().expect("write");
     (path, bitmap)
 }
 
@@ -70,10 +70,10 @@ proptest! {
                     }
                 }
                 Step::Agree => {
-                    bitmap.agree();
+                    bitmap.mark_clean();
                     marked.clear();
                 }
-                Step::Tidy => bitmap.tidy().expect("write"),
+                Step::Tidy => bitmap.save_cleared().expect("write"),
             }
             prop_assert!(marked.is_subset(&bitmap.marked()));
         }
@@ -105,8 +105,8 @@ fn concurrent_writes_stay_dirty_while_in_flight() {
             })
             .collect();
         while writers.iter().any(|writer| !writer.is_finished()) {
-            bitmap.agree();
-            bitmap.tidy().expect("write");
+            bitmap.mark_clean();
+            bitmap.save_cleared().expect("write");
         }
     });
 }
@@ -115,11 +115,11 @@ fn concurrent_writes_stay_dirty_while_in_flight() {
 fn corrupt_file_is_ignored() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let path = folder.path().join("disk-0.bitmap");
-    let find = || Bitmap::find(&path, BYTES, &Known::default()).expect("load the bitmap");
+    let find = || Bitmap::find(&path, BYTES, &StorageIdentity::default()).expect("load the bitmap");
     assert!(find().is_none());
     let (path, bitmap) = empty(&folder);
     assert_eq!(found(&path).copy(), bitmap.copy());
-    let other_size = Bitmap::find(&path, BYTES - 1, &Known::default());
+    let other_size = Bitmap::find(&path, BYTES - 1, &StorageIdentity::default());
     assert!(other_size.expect("load the bitmap").is_none());
     let whole = fs::read(&path).expect("read");
     let zeroes = vec![0; whole.len()];
@@ -139,8 +139,8 @@ fn corrupt_file_is_ignored() {
 fn resync_target_records_no_dirty_bits() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let (path, bitmap) = empty(&folder);
-    let [arriving, whole] = [false, true].map(|is_whole| Copy {
-        is_whole,
+    let [arriving, whole] = [false, true].map(|is_consistent| DiskReplicaState {
+        is_consistent,
         ..bitmap.copy()
     });
     bitmap.set_copy(arriving).expect("write");
@@ -159,7 +159,7 @@ fn peer_bitmap_is_merged() {
     drop(bitmap.write(&range(&(CHUNKS - 3..CHUNKS))).expect("write"));
     let encoded = bitmap.to_bytes();
     assert!(encoded.len() <= 1 << 20);
-    bitmap.agree();
+    bitmap.mark_clean();
     drop(bitmap.write(&range(&(0..1))).expect("write"));
     bitmap.add(Some(&encoded)).expect("write");
     let wanted: FixedBitSet = [0, CHUNKS - 3, CHUNKS - 2, CHUNKS - 1]
@@ -186,15 +186,14 @@ fn chunks_cover_the_write_and_scale_with_disk_size() {
 fn other_backend_or_external_write_invalidates_bitmap() {
     let folder = tempfile::tempdir().expect("create or locate the directory");
     let path = folder.path().join("disk-0.bitmap");
-    let known = |name: &str, written_ns| Known {
+    let known = |name: &str, written_ns| StorageIdentity {
         owner: "a guest".to_owned(),
         name: name.to_owned(),
-        is_named: true,
+        has_unique_identity: true,
         written_ns,
     };
-    let bitmap =
-        Bitmap::create(&path, BYTES, &known("this", 5), Contents::Nothing).expect("create");
-    let is_found = |known: &Known| {
+    let bitmap = Bitmap::create(&path, BYTES, &known("this", 5), Contents::Blank).expect("create");
+    let is_found = |known: &StorageIdentity| {
         Bitmap::find(&path, BYTES, known)
             .expect("load the bitmap")
             .is_some()
@@ -202,20 +201,26 @@ fn other_backend_or_external_write_invalidates_bitmap() {
     // After a host crash, the last modification time is unknown.
     assert!(is_found(&known("this", 7)));
     assert!(!is_found(&known("that", 7)));
-    bitmap.leave(8).expect("write");
+    bitmap.record_clean_close(8).expect("write");
     assert!(!is_found(&known("this", 9)));
     assert!(is_found(&known("this", 8)));
     // Loading the bitmap has marked the disk as in use.
     assert!(is_found(&known("this", 9)));
-    assert_eq!(Former::read(&path, &known("that", 9)), Former::New);
+    assert_eq!(
+        PreviousState::read(&path, &known("that", 9)),
+        PreviousState::New
+    );
     bitmap.note_content().expect("write");
-    assert_eq!(Former::read(&path, &known("that", 9)), Former::Used);
+    assert_eq!(
+        PreviousState::read(&path, &known("that", 9)),
+        PreviousState::Used
+    );
     let owner = "another guest".to_owned();
-    let known = Known {
+    let known = StorageIdentity {
         owner,
         ..known("this", 9)
     };
-    assert_eq!(Former::read(&path, &known), Former::New);
+    assert_eq!(PreviousState::read(&path, &known), PreviousState::New);
 }
 
 /// Dirty pages in the page cache would be lost in a power failure.
@@ -258,7 +263,7 @@ fn released_bitmaps_still_load() {
             header.copy.id.to_string(),
             "6a21f4a0-34c9-422f-9d51-802db7936089"
         );
-        assert!(header.copy.is_whole && header.has_content);
+        assert!(header.copy.is_consistent && header.has_content);
         assert_eq!(decode_bits(bits, 256).count_ones(..), dirty_parts);
     }
 }

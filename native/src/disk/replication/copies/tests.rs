@@ -8,10 +8,10 @@ use bytes::Bytes;
 
 use super::*;
 use crate::disk::backend::buffer::Buffer;
-use crate::disk::backend::lock::Others;
+use crate::disk::backend::lock::OtherHolders;
 use crate::disk::frontend::server::Medium;
 use crate::disk::replication::bitmap::Contents;
-use crate::disk::{Bitmap, Disks, Place, Storage, Store, batch_charge_max};
+use crate::disk::{Bitmap, Disks, Location, Storage, Store, batch_charge_max};
 use crate::release::{Acked, Awaited, Solo};
 use crate::wake::Wake;
 use crate::wire::Header;
@@ -51,12 +51,12 @@ impl Host {
         let paths = (0..).map(|disk| path(folder.path(), disk));
         let stores = paths.take_while(|path| path.exists()).map(|path| {
             let marks = path.with_extension("marks");
-            let store = Store::find(Place::Raw(path), false).expect("find the backend");
+            let store = Store::find(Location::Raw(path), false).expect("find the backend");
             let known = store.known("a guest").expect("read the identity");
             let found = Bitmap::find(&marks, BYTES, &known).expect("load the bitmap");
-            let new = || Bitmap::create(&marks, BYTES, &known, Contents::Something);
+            let new = || Bitmap::create(&marks, BYTES, &known, Contents::Data);
             let marks = Arc::new(found.unwrap_or_else(|| new().expect("create")));
-            (store.marked_by(Arc::clone(&marks)), marks)
+            (store.with_bitmap(Arc::clone(&marks)), marks)
         });
         let (stores, marks) = stores.unzip();
         let disks = Disks::new(stores, 1 << 20, Wake::new().expect("create an eventfd"));
@@ -71,7 +71,7 @@ impl Host {
     fn restart(self) -> Self {
         // A running engine does this periodically.
         for marks in &self.marks {
-            marks.tidy().expect("write");
+            marks.save_cleared().expect("write");
         }
         Self::begin(self.folder)
     }
@@ -119,7 +119,7 @@ fn deliver(to: &Host, batch: &Writes) -> u64 {
         assert!(arrived.charged() as u64 <= batch_charge_max(&sizes));
         if arrived.is_flushed() {
             let next = Writes::new(sizes.len());
-            to.disks.take_parts(std::mem::replace(&mut arrived, next));
+            to.disks.queue_batch(std::mem::replace(&mut arrived, next));
             batches += 1;
         }
     });
@@ -153,7 +153,7 @@ fn resync(from: &Host, to: &Host, epoch: u64) -> u64 {
         for _ in 0..to.disks.stored().expect("store the received data").batches {
             from.disks.confirm();
         }
-        (from.disks.lacking()? < 1 << 20).then_some(())
+        (from.disks.unsent_bytes()? < 1 << 20).then_some(())
     });
     sent += deliver_rest(from, to);
     from.disks.hold();
@@ -165,7 +165,7 @@ fn resync(from: &Host, to: &Host, epoch: u64) -> u64 {
 /// Commits an epoch on both hosts.
 fn commit(from: &Host, to: &Host, epoch: u64) {
     let writes = from.disks.seal(epoch);
-    to.disks.take_epoch(epoch, &writes);
+    to.disks.queue_epoch(epoch, &writes);
     let awaited = Awaited {
         generation: 1,
         epoch,
@@ -176,7 +176,7 @@ fn commit(from: &Host, to: &Host, epoch: u64) {
     until(|| {
         (to.disks.stored().expect("store the received data").epoch == Some(epoch)).then_some(())
     });
-    from.disks.agree();
+    from.disks.mark_clean();
 }
 
 fn assert_equal(one: &Host, other: &Host) {
@@ -190,7 +190,7 @@ fn assert_equal(one: &Host, other: &Host) {
 fn replicas_match_after_each_epoch_and_resync_is_incremental() {
     let mut random = fastrand::Rng::with_seed(3);
     let (mut one, mut other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("open");
+    one.disks.open(OtherHolders::Live).expect("open");
     for _ in 0..200 {
         one.write(&mut random, BYTES);
     }
@@ -206,11 +206,11 @@ fn replicas_match_after_each_epoch_and_resync_is_incremental() {
     // The primary fails, so the last write reaches only the secondary.
     one.write(&mut random, PLACE);
     let writes = one.disks.seal(12);
-    other.disks.take_epoch(12, &writes);
+    other.disks.queue_epoch(12, &writes);
     one = one.restart();
     other
         .disks
-        .take_over(&writes, Others::Gone)
+        .take_over(&writes, OtherHolders::Gone)
         .expect("take over the disks");
     for _ in 0..20 {
         other.write(&mut random, PLACE);
@@ -221,7 +221,7 @@ fn replicas_match_after_each_epoch_and_resync_is_incremental() {
     // Fail over in the opposite direction.
     other = other.restart();
     one.disks
-        .take_over(&Writes::default(), Others::Gone)
+        .take_over(&Writes::default(), OtherHolders::Gone)
         .expect("take over the disks");
     one.write(&mut random, PLACE);
     assert!(resync(&one, &other, 1) < whole / 2);
@@ -231,7 +231,7 @@ fn replicas_match_after_each_epoch_and_resync_is_incremental() {
 #[test]
 fn resync_converges_with_concurrent_writes() {
     let (one, other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("open");
+    one.disks.open(OtherHolders::Live).expect("open");
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
         let guest = scope.spawn(|| {
@@ -272,10 +272,10 @@ fn resync_converges_with_concurrent_writes() {
 fn failover_stores_queued_data_after_disk_returns() {
     let mut random = fastrand::Rng::with_seed(6);
     let (one, other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("open");
+    one.disks.open(OtherHolders::Live).expect("open");
     one.write(&mut random, BYTES);
     resync(&one, &other, 1);
-    one.disks.let_through(&Solo::cold_start(2));
+    one.disks.enable_write_through(&Solo::cold_start(2));
     for _ in 0..50 {
         one.write(&mut random, BYTES);
     }
@@ -289,15 +289,15 @@ fn failover_stores_queued_data_after_disk_returns() {
     one.disks.end_sending();
     one.write(&mut random, BYTES);
     let writes = one.disks.seal(2);
-    other.disks.take_epoch(2, &writes);
+    other.disks.queue_epoch(2, &writes);
     for _ in 0..2 {
-        let refused = other.disks.take_over(&writes, Others::Gone);
+        let refused = other.disks.take_over(&writes, OtherHolders::Gone);
         refused.expect_err("the disk is unavailable");
     }
     fs::rename(&away, &path).expect("the file exists");
-    let taken = other.disks.take_over(&writes, Others::Gone);
+    let taken = other.disks.take_over(&writes, OtherHolders::Gone);
     taken.expect("take over the disks");
-    one.disks.let_through(&Solo::cold_start(2));
+    one.disks.enable_write_through(&Solo::cold_start(2));
     until(|| one.disks.is_settled().then_some(()));
     assert_equal(&one, &other);
 }
@@ -305,14 +305,14 @@ fn failover_stores_queued_data_after_disk_returns() {
 #[test]
 fn inconsistent_replica_cannot_be_opened() {
     let (one, other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("open");
-    one.disks.let_through(&Solo::cold_start(1));
+    one.disks.open(OtherHolders::Live).expect("open");
+    one.disks.enable_write_through(&Solo::cold_start(1));
     one.disks.send(other.disks.marks());
     other.disks.receive(until(|| one.disks.begun()));
     other.disks.marks();
     let refused = other
         .disks
-        .open(Others::Live)
+        .open(OtherHolders::Live)
         .expect_err("the replica is inconsistent");
     assert!(refused.to_string().contains("is inconsistent"), "{refused}");
     let marked = &other.disks.marks()[0];
@@ -326,9 +326,9 @@ fn inconsistent_replica_cannot_be_opened() {
 #[test]
 fn batch_spanning_disks_is_confirmed_once() {
     let (one, other) = (Host::with_disks(3), Host::with_disks(3));
-    one.disks.open(Others::Live).expect("open");
+    one.disks.open(OtherHolders::Live).expect("open");
     resync(&one, &other, 1);
-    one.disks.let_through(&Solo::cold_start(2));
+    one.disks.enable_write_through(&Solo::cold_start(2));
     for disk in 0..3 {
         let device = one.disks.device(disk);
         for at in (0..3 << 20).step_by(1 << 20) {
@@ -346,7 +346,7 @@ fn batch_spanning_disks_is_confirmed_once() {
 fn replaced_disk_gets_full_resync() {
     let mut random = fastrand::Rng::with_seed(4);
     let (one, other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("open");
+    one.disks.open(OtherHolders::Live).expect("open");
     for _ in 0..50 {
         one.write(&mut random, BYTES);
     }
@@ -358,7 +358,7 @@ fn replaced_disk_gets_full_resync() {
     let empty = fs::File::create(&path).expect("create");
     empty.set_len(BYTES).expect("set the file size");
     let other = Host::begin(folder);
-    one.disks.let_through(&Solo::cold_start(2));
+    one.disks.enable_write_through(&Solo::cold_start(2));
     resync(&one, &other, 2);
     assert_equal(&one, &other);
 }
@@ -366,7 +366,7 @@ fn replaced_disk_gets_full_resync() {
 #[test]
 fn hot_region_does_not_starve_resync() {
     let (one, other) = (Host::with_disks(2), Host::with_disks(2));
-    one.disks.open(Others::Live).expect("open");
+    one.disks.open(OtherHolders::Live).expect("open");
     one.disks.send(other.disks.marks());
     other.disks.receive(until(|| one.disks.begun()));
     let mut last = [0; 2];
@@ -391,15 +391,15 @@ fn hot_region_does_not_starve_resync() {
 #[test]
 fn hung_bitmap_counts_as_hung_replica() {
     let (one, other) = (Host::new(), Host::new());
-    one.disks.open(Others::Live).expect("open");
+    one.disks.open(OtherHolders::Live).expect("open");
     resync(&one, &other, 1);
     for host in [&one, &other] {
-        host.marks[0].tidy().expect("write");
+        host.marks[0].save_cleared().expect("write");
     }
     let hanging = [&one, &other].map(|host| host.marks[0].hang());
     one.write(&mut fastrand::Rng::with_seed(7), BLOCK as u64);
     let writes = one.disks.seal(2);
-    other.disks.take_epoch(2, &writes);
+    other.disks.queue_epoch(2, &writes);
     let awaited = Awaited {
         generation: 1,
         epoch: 2,
@@ -407,8 +407,8 @@ fn hung_bitmap_counts_as_hung_replica() {
     let ack = Acked::from_frame(&Header::forged_ack(1, 2), awaited);
     one.disks.settle(&ack.expect("the ack matches the epoch"));
     let stuck = until(|| other.disks.stored().err());
-    assert!(matches!(stuck, LostWrite::Stuck { .. }), "{stuck}");
-    assert!(one.disks.are_at_work() && !one.disks.is_settled());
+    assert!(matches!(stuck, WritebackError::Stuck { .. }), "{stuck}");
+    assert!(one.disks.are_busy() && !one.disks.is_settled());
     drop(hanging);
     until(|| one.disks.is_settled().then_some(()));
 }

@@ -4,31 +4,31 @@
 use std::io;
 
 use super::{Capture, EncodingCosts, Mode, OutputCommit};
-use crate::checkpoint::{Compression, Shadow, Staging};
+use crate::checkpoint::{Compression, DeltaCache, Staging};
 use crate::guest::pages::PageSet;
-use crate::hold::Hold;
+use crate::hold::OutputBuffer;
 use crate::limits::{PACKET_MAX_BYTES, Sizes};
 
 /// The buffers of the primary's data path.
-pub struct Provisions {
-    hold: Hold,
+pub struct PrimaryBuffers {
+    hold: OutputBuffer,
     staging: Staging,
-    delta_cache: Shadow,
+    delta_cache: DeltaCache,
     pending: PageSet,
     captured: PageSet,
     packet: Box<[u8]>,
 }
 
-impl Provisions {
+impl PrimaryBuffers {
     /// Allocates the buffers for a guest with `pages` pages of RAM.
     ///
     /// # Errors
     /// If allocation fails.
     pub fn new(sizes: Sizes, hold_bytes: usize, pages: usize) -> io::Result<Self> {
         Ok(Self {
-            hold: Hold::new(hold_bytes),
+            hold: OutputBuffer::new(hold_bytes),
             staging: Staging::new(sizes)?,
-            delta_cache: Shadow::new(sizes)?,
+            delta_cache: DeltaCache::new(sizes)?,
             pending: PageSet::new(pages),
             captured: PageSet::new(pages),
             packet: vec![0; PACKET_MAX_BYTES].into_boxed_slice(),

@@ -13,12 +13,12 @@ use std::time::{Duration, Instant, SystemTime};
 use crate::checkpoint::{Commit, Part, Stopwatch};
 use crate::clock::Clock;
 use crate::disk::Storage;
-use crate::fault::{Fault, makes};
+use crate::fault::{Fault, is_injected};
 use crate::guest::{AfterSave, GuestError, Vm};
 use crate::limits::NET_SOCKET_BYTES;
 use crate::release::{Awaited, Solo};
 use crate::role::primary::{Engine, Fatal, Halt, Mode, Ports, Primary, alive};
-use crate::wire::Opening;
+use crate::wire::TransactionHeader;
 
 impl<P: Ports> Primary<P> {
     /// Whether a checkpoint can be taken now.
@@ -61,7 +61,7 @@ impl<P: Ports> Primary<P> {
         match self.capture_and_send(engine, fallback) {
             // Guest errors occur only before the commit frame is encoded. No complete replica exists then, even in the
             // frozen state, so this guest must survive.
-            Err(Fatal::Guest(error)) if !makes(Fault::EndTheOnlyCopy) => {
+            Err(Fatal::Guest(error)) if !is_injected(Fault::KillOnFailedCheckpoint) => {
                 self.peer.forget_replica();
                 self.fail_save(engine, error)
             }
@@ -100,12 +100,12 @@ impl<P: Ports> Primary<P> {
         let paused_at = engine.clock.wall();
         let mut stopwatch = Stopwatch::start(asked_at);
         let commit = engine.tuning.commit;
-        let continues = self.halt.is_none() || makes(Fault::RunOnAlthoughHalted);
+        let continues = self.halt.is_none() || is_injected(Fault::ResumeAfterHalt);
         let resumes = continues && !self.pause_reasons.any() && commit == Commit::Pipelined;
         if let Err(error) = self.guest.stop_and_save(if resumes {
-            AfterSave::RunOn
+            AfterSave::Resume
         } else {
-            AfterSave::Stay
+            AfterSave::StayPaused
         }) {
             if let Some(permit) = fallback {
                 // Release the output that was buffered for this checkpoint.
@@ -132,7 +132,7 @@ impl<P: Ports> Primary<P> {
         // Output that did not fit in the buffer needs one more checkpoint.
         let last = self.halt.is_some()
             && !self.output.agent_may_send_more()
-            && (all_taken || makes(Fault::LastAlthoughOutputsWait));
+            && (all_taken || is_injected(Fault::LastAlthoughOutputsWait));
         let begins_at = self
             .peer
             .link()
@@ -178,7 +178,7 @@ impl<P: Ports> Primary<P> {
             }
         }
         #[cfg(test)]
-        if makes(Fault::ReleaseWhenSent) {
+        if is_injected(Fault::ReleaseWhenSent) {
             let ack = crate::wire::Header::forged_ack(awaited.generation, awaited.epoch);
             let _ = self.handle_ack(engine, &ack);
         }
@@ -260,7 +260,7 @@ impl<P: Ports> Primary<P> {
         stopwatch: Stopwatch,
     ) -> Result<(), Fatal> {
         let held = self.guest.release();
-        if !makes(Fault::SendAlthoughItRanOn) {
+        if !is_injected(Fault::SendUnpausedCapture) {
             held?;
         }
         if resumes {
@@ -272,11 +272,11 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Builds the transaction header for the paused guest. `requested_at` is the time of the stop request.
-    fn transaction_header(&self, requested_at: SystemTime) -> Opening {
+    fn transaction_header(&self, requested_at: SystemTime) -> TransactionHeader {
         let captured_at = self.guest.stopped_at().unwrap_or(requested_at);
         let since_1970 = captured_at.duration_since(SystemTime::UNIX_EPOCH);
         let lag = self.guest.time().unwrap_or_default().lag;
-        Opening {
+        TransactionHeader {
             // A checkpoint starts only after the previous epoch's output has been released.
             released_epoch: self.epoch,
             captured_ns: nanoseconds(since_1970.unwrap_or_default()),
@@ -293,7 +293,7 @@ impl<P: Ports> Primary<P> {
         engine: &mut Engine<P>,
     ) -> Result<Result<bool, GuestError>, Fatal> {
         let before = self.output.buffer().packets();
-        let drains = !makes(Fault::NoDrainWhileLooking);
+        let drains = !is_injected(Fault::NoDrainDuringScan);
         let runs = drains && self.halt.is_none() && !self.pause_reasons.any();
         let is_stopped_when_full = runs && !self.is_shutting_down_disconnected();
         let Self {
@@ -305,16 +305,16 @@ impl<P: Ports> Primary<P> {
             ..
         } = self;
         let mut failed = None;
-        let found = guest.look_for_dirty(&mut capture.pending, &mut |receive| {
-            engine.board.beat();
+        let found = guest.scan_dirty(&mut capture.pending, &mut |receive| {
+            engine.shared_status.beat();
             if let Some(link) = peer.link_mut() {
-                link.say_alive(engine.clock.now());
+                link.send_heartbeat(engine.clock.now());
             }
             let mut taken = 0;
             while runs && taken < NET_SOCKET_BYTES && !output.buffer().is_above_high_water() {
                 match receive(&mut packet[..]) {
                     Ok(Some(length)) => {
-                        output.push(&mut engine.outlet, &packet[..length]);
+                        output.push(&mut engine.egress, &packet[..length]);
                         taken += length;
                     }
                     Ok(None) => break,

@@ -4,8 +4,10 @@
 use std::time::{Duration, Instant};
 
 use super::InFlight;
-use crate::checkpoint::{Chooser, Compression, DrainRate, LinkRate, UNKNOWN_LINK_NS_PER_BYTE};
-use crate::fault::{Fault, makes};
+use crate::checkpoint::{
+    Compression, DrainRate, EncodingSelector, LinkRate, UNKNOWN_LINK_NS_PER_BYTE,
+};
+use crate::fault::{Fault, is_injected};
 use crate::role::primary::initial_sync::InitialSync;
 use crate::role::primary::{Engine, Ports, Primary};
 use crate::wire::Codec;
@@ -13,7 +15,7 @@ use crate::wire::Codec;
 /// Cost estimates for checkpoint encoding.
 #[derive(Debug)]
 pub struct EncodingCosts {
-    pub chooser: Chooser,
+    pub chooser: EncodingSelector,
     link: LinkRate,
     /// Local cost per byte written, for copying and encryption. The peer pays a similar cost.
     writing: DrainRate,
@@ -22,8 +24,8 @@ pub struct EncodingCosts {
 impl EncodingCosts {
     pub fn new(compression: Compression) -> Self {
         Self {
-            chooser: Chooser::for_epochs(compression),
-            link: LinkRate::believed(UNKNOWN_LINK_NS_PER_BYTE),
+            chooser: EncodingSelector::for_epochs(compression),
+            link: LinkRate::with_prior(UNKNOWN_LINK_NS_PER_BYTE),
             writing: DrainRate::default(),
         }
     }
@@ -43,14 +45,14 @@ impl EncodingCosts {
 
     /// Restarts the link estimate, after a reconnection or with the rate measured by an initial sync.
     pub fn reset_link_rate(&mut self, ns_per_byte: Option<f64>) {
-        self.link = LinkRate::believed(ns_per_byte.unwrap_or(self.link.ns_per_byte()));
+        self.link = LinkRate::with_prior(ns_per_byte.unwrap_or(self.link.ns_per_byte()));
     }
 }
 
 /// Cost estimates for the chunks of an initial sync.
 #[derive(Debug)]
 pub struct ChunkCosts {
-    chooser: Chooser,
+    chooser: EncodingSelector,
     drain: DrainRate,
     /// Size and send time of the chunk in flight.
     sent: Option<(u64, Instant)>,
@@ -59,7 +61,7 @@ pub struct ChunkCosts {
 impl ChunkCosts {
     pub fn new(compression: Compression) -> Self {
         Self {
-            chooser: Chooser::for_baseline(compression),
+            chooser: EncodingSelector::for_initial_sync(compression),
             drain: DrainRate::default(),
             sent: None,
         }
@@ -90,11 +92,11 @@ impl<P: Ports> Primary<P> {
         else {
             return;
         };
-        let (encoding, trial) = (chunks.chooser.next(), chunks.chooser.trial());
+        let (encoding, trial) = (chunks.chooser.next(), chunks.chooser.codec_to_probe());
         let (body, runs) = (self.capture.staging.body(), self.capture.staging.runs());
         let (before, began) = (link.outgoing.bytes_encoded(), engine.now());
         let mut encoder = link.encoder();
-        encoder.pack_by(encoding.codec);
+        encoder.set_codec(encoding.codec);
         if trial.is_some() {
             encoder.take_sample();
         }
@@ -115,9 +117,9 @@ impl<P: Ports> Primary<P> {
             (trial, &mut self.initial_sync, self.peer.link_mut())
         {
             let began = engine.now();
-            if let Some((plain, packed)) = link.encoder().try_out(codec) {
+            if let Some((plain, packed)) = link.encoder().probe_codec(codec) {
                 let chooser = &mut initial_sync.chunks.chooser;
-                chooser.tried(codec, plain, packed, since(began, engine.now()));
+                chooser.record_probe(codec, plain, packed, since(began, engine.now()));
             }
         }
     }
@@ -135,7 +137,7 @@ impl<P: Ports> Primary<P> {
         let chooser = &mut self.capture.costs.chooser;
         let (encoding, began) = (chooser.next(), engine.now());
         let mut encoder = link.encoder();
-        encoder.pack_by(encoding.codec);
+        encoder.set_codec(encoding.codec);
         let base = |page| delta_cache.base(page).filter(|_| encoding.changes);
         let plain_bytes = encoder.pages(body, runs, base);
         let pages = runs.iter().map(|run| u64::from(run.pages)).sum();
@@ -145,7 +147,7 @@ impl<P: Ports> Primary<P> {
     /// Samples the next transaction if a codec benchmark is due.
     pub(super) fn take_sample(&mut self) {
         if let Some(link) = self.peer.link_mut()
-            && self.capture.costs.chooser.trial().is_some()
+            && self.capture.costs.chooser.codec_to_probe().is_some()
         {
             link.encoder().take_sample();
         }
@@ -168,10 +170,10 @@ impl<P: Ports> Primary<P> {
         let ns_per_byte = self.capture.costs.ns_per_byte();
         let chooser = &mut self.capture.costs.chooser;
         chooser.link(ns_per_byte);
-        if let (Some(codec), Some(link)) = (chooser.trial(), self.peer.link_mut()) {
+        if let (Some(codec), Some(link)) = (chooser.codec_to_probe(), self.peer.link_mut()) {
             let began = engine.now();
-            if let Some((plain, packed)) = link.encoder().try_out(codec) {
-                chooser.tried(codec, plain, packed, since(began, engine.now()));
+            if let Some((plain, packed)) = link.encoder().probe_codec(codec) {
+                chooser.record_probe(codec, plain, packed, since(began, engine.now()));
             }
         }
         let before = chooser.settled();
@@ -180,10 +182,10 @@ impl<P: Ports> Primary<P> {
         if settled != before {
             tracing::debug!(?settled, ns_per_byte, "encoding");
             engine
-                .board
+                .shared_status
                 .update(|status| status.encoding = Some(settled.shown()));
         }
-        if makes(Fault::StaleBase) && !self.epoch.is_multiple_of(3) {
+        if is_injected(Fault::StaleBase) && !self.epoch.is_multiple_of(3) {
             return;
         }
         if chooser.next().changes {
@@ -193,13 +195,13 @@ impl<P: Ports> Primary<P> {
                 .delta_cache
                 .note(self.capture.staging.body(), runs);
             let pages = runs.iter().map(|run| u64::from(run.pages)).sum();
-            chooser.noted(pages, since(began, engine.now()));
+            chooser.record_cache_update(pages, since(began, engine.now()));
         } else {
-            self.capture.delta_cache.forget_pages();
+            self.capture.delta_cache.clear_pages();
         }
         self.capture
             .delta_cache
-            .note_device_state(self.capture.staging.device_state());
+            .store_device_state(self.capture.staging.device_state());
     }
 }
 

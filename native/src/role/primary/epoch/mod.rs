@@ -9,13 +9,13 @@ mod send;
 
 use std::ops::Range;
 
-pub use self::buffers::Provisions;
+pub use self::buffers::PrimaryBuffers;
 pub(super) use self::encoding::ChunkCosts;
 use self::encoding::EncodingCosts;
 pub(super) use self::output_commit::{InFlight, Mode, OutputCommit};
 pub(super) use self::send::pages_in;
-use crate::checkpoint::{Chooser, Compression, Shadow, Staging};
-use crate::fault::{Fault, makes};
+use crate::checkpoint::{Compression, DeltaCache, EncodingSelector, Staging};
+use crate::fault::{Fault, is_injected};
 use crate::guest::pages::PageSet;
 use crate::guest::{GuestError, Vm};
 
@@ -23,7 +23,7 @@ use crate::guest::{GuestError, Vm};
 pub(super) struct Capture {
     staging: Staging,
     /// The secondary's committed contents of frequently written pages.
-    delta_cache: Shadow,
+    delta_cache: DeltaCache,
     costs: EncodingCosts,
     /// Pages still to send, in addition to those dirtied since the last scan (I5).
     pending: PageSet,
@@ -40,12 +40,12 @@ impl Capture {
         &self.pending
     }
 
-    pub(super) fn chooser(&self) -> &Chooser {
+    pub(super) fn chooser(&self) -> &EncodingSelector {
         &self.costs.chooser
     }
 
     pub(super) fn set_compression(&mut self, compression: Compression) {
-        self.costs.chooser.wish(compression);
+        self.costs.chooser.set_compression(compression);
     }
 
     /// Restarts the link estimate from the rate that an initial sync measured.
@@ -55,7 +55,7 @@ impl Capture {
 
     pub(super) fn reset_for_new_link(&mut self) {
         // It is unknown which transactions of the previous connection the secondary applied.
-        if !makes(Fault::StaleBase) {
+        if !is_injected(Fault::StaleBase) {
             self.delta_cache.forget();
         }
         self.costs.reset_link_rate(None);
@@ -123,7 +123,7 @@ impl Capture {
 
     /// Makes the pages of a failed transaction pending again (I5).
     fn roll_back(&mut self) {
-        if !makes(Fault::ForgetOwedPages) {
+        if !is_injected(Fault::DropPendingPages) {
             self.pending.union_with(&self.captured);
         }
         self.captured.clear();

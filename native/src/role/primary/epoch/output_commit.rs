@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 
 use crate::checkpoint::Flush;
 use crate::clock::Clock;
-use crate::disk::{Copies, Storage, Writes};
-use crate::fault::{Fault, makes};
+use crate::disk::{DiskReplicas, Storage, Writes};
+use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
-use crate::hold::Hold;
+use crate::hold::OutputBuffer;
 use crate::interfaces::agent_bytes;
 use crate::link::LinkError;
-use crate::release::{Acked, Awaited, Device, Outlet, Solo};
+use crate::release::{Acked, Awaited, Device, Egress, Solo};
 use crate::role::primary::{Engine, Ports, Primary};
 use crate::wire::{FrameKind, Header};
 
@@ -27,7 +27,7 @@ use crate::wire::{FrameKind, Header};
 #[derive(Debug)]
 pub struct OutputCommit {
     mode: Mode,
-    hold: Hold,
+    hold: OutputBuffer,
     in_flight: Option<InFlight>,
     write_back: Option<WriteBack>,
     peer_disks: PeerDisks,
@@ -113,7 +113,7 @@ enum PeerDisks {
 }
 
 impl OutputCommit {
-    pub fn new(mode: Mode, hold: Hold) -> Self {
+    pub fn new(mode: Mode, hold: OutputBuffer) -> Self {
         Self {
             mode,
             hold,
@@ -127,7 +127,7 @@ impl OutputCommit {
         &self.mode
     }
 
-    pub fn buffer(&self) -> &Hold {
+    pub fn buffer(&self) -> &OutputBuffer {
         &self.hold
     }
 
@@ -172,9 +172,9 @@ impl OutputCommit {
     }
 
     /// Buffers an outgoing packet, or releases it immediately in solo mode.
-    pub fn push<D: Device>(&mut self, outlet: &mut Outlet<D>, packet: &[u8]) {
+    pub fn push<D: Device>(&mut self, egress: &mut Egress<D>, packet: &[u8]) {
         match &self.mode {
-            Mode::Solo(permit) => outlet.release_packet(permit, packet),
+            Mode::Solo(permit) => egress.release_packet(permit, packet),
             Mode::Replicated | Mode::EnteringSolo(_) => self.hold.push(packet),
             Mode::Parked | Mode::Ended => {}
         }
@@ -188,7 +188,7 @@ impl OutputCommit {
             disks.hold();
         }
         let writes = disks.seal(epoch);
-        let has_disk_data = disks.lacking().is_some() || !writes.is_empty();
+        let has_disk_data = disks.unsent_bytes().is_some() || !writes.is_empty();
         if disks.copies() > 0 && has_disk_data {
             self.peer_disks = PeerDisks::Awaited(epoch);
         }
@@ -259,7 +259,7 @@ impl<P: Ports> Primary<P> {
         engine: &mut Engine<P>,
         header: &Header,
     ) -> Result<(), LinkError> {
-        let out_of_turn = LinkError::Turn {
+        let out_of_turn = LinkError::UnexpectedFrame {
             found: FrameKind::Ack,
             state: "no matching transaction is in flight",
         };
@@ -275,7 +275,7 @@ impl<P: Ports> Primary<P> {
             .link()
             .map_or(0, |link| link.outgoing.bytes_written());
         if !in_flight.may_be_delivered(written) {
-            return Err(LinkError::Turn {
+            return Err(LinkError::UnexpectedFrame {
                 found: FrameKind::Ack,
                 state: "the transaction has not been fully sent",
             });
@@ -293,7 +293,7 @@ impl<P: Ports> Primary<P> {
             && !link.confirmed
         {
             link.confirmed = true;
-            self.show(engine);
+            self.publish_status(engine);
         }
         Ok(())
     }
@@ -327,13 +327,15 @@ impl<P: Ports> Primary<P> {
 
     /// Releases the output whose disk writes have become durable.
     pub(in crate::role::primary) fn release_if_durable(&mut self, engine: &mut Engine<P>) {
-        if !self.guest.disks().is_settled() && !makes(Fault::ReleaseBeforeStored) {
+        if !self.guest.disks().is_settled() && !is_injected(Fault::ReleaseBeforeStored) {
             return;
         }
         let is_stored = !matches!(self.output.peer_disks, PeerDisks::Awaited(_));
         if let Some(stored) = self.output.write_back.take_if(|_| is_stored) {
-            if self.output.peer_disks == PeerDisks::UpToDate || makes(Fault::AgreeWithNobody) {
-                self.guest.disks().agree();
+            if self.output.peer_disks == PeerDisks::UpToDate
+                || is_injected(Fault::ClearBitmapWithoutPeer)
+            {
+                self.guest.disks().mark_clean();
             }
             if !stored.is_released {
                 self.release_acked(engine, &stored.permit);
@@ -342,7 +344,7 @@ impl<P: Ports> Primary<P> {
             self.last_acked = stored.last && self.initial_sync.is_none();
         }
         if let Mode::EnteringSolo(permit) = &self.output.mode {
-            engine.outlet.release_all(permit, &mut self.output.hold);
+            engine.egress.release_all(permit, &mut self.output.hold);
             let settled = std::mem::replace(&mut self.output.mode, Mode::Replicated);
             if let Mode::EnteringSolo(permit) = settled {
                 self.output.mode = Mode::Solo(permit);
@@ -352,7 +354,7 @@ impl<P: Ports> Primary<P> {
     }
 
     fn release_acked(&mut self, engine: &mut Engine<P>, permit: &Acked) {
-        engine.outlet.release_epoch(permit, &mut self.output.hold);
+        engine.egress.release_epoch(permit, &mut self.output.hold);
         self.policy.released();
     }
 
@@ -366,7 +368,8 @@ impl<P: Ports> Primary<P> {
         self.output.hold.unseal();
         self.guest.disks().unseal();
         self.policy.unsealed(engine.now());
-        let may_be_delivered = in_flight.may_be_delivered(sent) && !makes(Fault::SoloAlthoughSent);
+        let may_be_delivered =
+            in_flight.may_be_delivered(sent) && !is_injected(Fault::SoloAlthoughSent);
         if let Some(permit) = in_flight.fallback
             && !may_be_delivered
         {
@@ -380,7 +383,7 @@ impl<P: Ports> Primary<P> {
         engine: &mut Engine<P>,
         permit: Solo,
     ) {
-        self.guest.disks().let_through(&permit);
+        self.guest.disks().enable_write_through(&permit);
         self.output.forget_peer_disks();
         self.output.mode = Mode::EnteringSolo(permit);
         self.release_if_durable(engine);

@@ -1,12 +1,12 @@
 //! Encodes a captured checkpoint as the frames of one transaction and sends them.
 
 use super::encoding::since;
-use crate::fault::{Fault, makes};
+use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
 use crate::link::LinkError;
 use crate::release::Awaited;
 use crate::role::primary::{Engine, Fatal, PeerLink, Ports, Primary};
-use crate::wire::{CapturedRun, Opening};
+use crate::wire::{CapturedRun, TransactionHeader};
 
 /// Total number of pages in `runs`.
 pub fn pages_in(runs: &[CapturedRun]) -> usize {
@@ -19,7 +19,7 @@ impl<P: Ports> Primary<P> {
         self.take_sample();
         let codec = self.capture.costs.chooser.next().codec;
         if let Some(link) = self.peer.link_mut() {
-            link.encoder().pack_by(codec);
+            link.encoder().set_codec(codec);
         }
         self.reserve_parts(engine);
     }
@@ -27,7 +27,7 @@ impl<P: Ports> Primary<P> {
     /// Reserves the memory needed to encode one chunk of pages with the current codec.
     pub(in crate::role::primary) fn reserve_parts(&mut self, engine: &Engine<P>) {
         if let Some(link) = self.peer.link_mut() {
-            let pages = engine.sizes.baseline_chunk_pages;
+            let pages = engine.sizes.initial_sync_chunk_pages;
             link.encoder().reserve_pages(pages);
         }
     }
@@ -38,7 +38,7 @@ impl<P: Ports> Primary<P> {
         &mut self,
         engine: &Engine<P>,
         awaited: Awaited,
-        opening: &Opening,
+        opening: &TransactionHeader,
     ) -> Result<Option<usize>, LinkError> {
         let mut excess =
             (self.capture.captured.count()).saturating_sub(self.capture.staging.pages());
@@ -46,7 +46,7 @@ impl<P: Ports> Primary<P> {
             return Ok(None);
         }
         // These pages are no longer staged when the ack arrives, so their delta bases cannot be updated.
-        if !makes(Fault::KeepBasesOfParts) {
+        if !is_injected(Fault::KeepBasesOfParts) {
             self.capture.delta_cache.forget();
         }
         self.encode_begin(awaited, opening);
@@ -55,7 +55,7 @@ impl<P: Ports> Primary<P> {
             && let Some(next) = self.capture.stage_captured(
                 &mut self.guest,
                 from,
-                excess.min(engine.sizes.baseline_chunk_pages),
+                excess.min(engine.sizes.initial_sync_chunk_pages),
             )
         {
             self.encode_pages(engine);
@@ -66,7 +66,7 @@ impl<P: Ports> Primary<P> {
         Ok(Some(from))
     }
 
-    pub(super) fn encode_begin(&mut self, awaited: Awaited, opening: &Opening) {
+    pub(super) fn encode_begin(&mut self, awaited: Awaited, opening: &TransactionHeader) {
         if let Some(link) = self.peer.link_mut() {
             link.encoder()
                 .begin(awaited.generation, awaited.epoch, opening);
@@ -109,7 +109,7 @@ impl<P: Ports> Primary<P> {
     /// Encodes the commit frame. The secondary ignores a transaction without it.
     pub(super) fn encode_commit(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
         // End of file does not prove that the device state is complete: QEMU may have died while writing it.
-        if !makes(Fault::CommitUnconfirmed) {
+        if !is_injected(Fault::CommitUnconfirmed) {
             self.guest.confirm_state()?;
         }
         if let Some(link) = self.peer.link_mut() {

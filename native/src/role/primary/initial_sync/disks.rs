@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::throttle::Round;
 use super::{InitialSync, as_f64};
-use crate::disk::{Copies, Marked, Rest};
+use crate::disk::{DiskReplicas, ReplicaBitmap, Rest};
 use crate::guest::Vm;
 use crate::limits::{COPY_REST_BYTES, PAGE_BYTES};
 use crate::link::LinkError;
@@ -61,7 +61,7 @@ impl<P: Ports> Primary<P> {
         else {
             return false;
         };
-        let Some(disk_pending) = disks.lacking() else {
+        let Some(disk_pending) = disks.unsent_bytes() else {
             initial_sync.awaits_disk_batch = true;
             return false;
         };
@@ -105,7 +105,7 @@ impl<P: Ports> Primary<P> {
             } else {
                 "the guest is unprotected until it writes less"
             };
-            engine.complain(format!(
+            engine.report_error(format!(
                 "guest disk writes exceed {speed} to {}; {then}",
                 self.peer_name(engine)
             ));
@@ -130,11 +130,11 @@ impl<P: Ports> Primary<P> {
                     began = Instant::now();
                 }
                 // There is no replica to fail over to, so keep the guest paused until the disk responds.
-                Rest::Awaited => engine.board.beat_at_disks(began.elapsed()),
+                Rest::Awaited => engine.shared_status.beat_at_disks(began.elapsed()),
                 Rest::Nothing => break,
             }
         }
-        engine.board.beat();
+        engine.shared_status.beat();
         self.guest.disks().end_sending();
         Ok(())
     }
@@ -142,13 +142,13 @@ impl<P: Ports> Primary<P> {
     /// Handles the dirty bitmap of one of the secondary's disk replicas.
     pub(in crate::role::primary) fn handle_dirty_bitmap(
         &mut self,
-        marked: Option<Marked>,
+        marked: Option<ReplicaBitmap>,
     ) -> Result<(), LinkError> {
         let copies = self.guest.disks().copies();
         let initial_sync = self.initial_sync.as_mut();
         let wanted = initial_sync.filter(|initial_sync| initial_sync.marked.len() < copies);
         let (Some(initial_sync), Some(marked)) = (wanted, marked) else {
-            return Err(LinkError::Turn {
+            return Err(LinkError::UnexpectedFrame {
                 found: FrameKind::DiskMarks,
                 state: "no disk resync is waiting for a bitmap",
             });

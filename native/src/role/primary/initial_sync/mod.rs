@@ -12,11 +12,11 @@ use super::epoch::ChunkCosts;
 use super::{Engine, Fatal, Ports, Primary};
 use crate::checkpoint::Compression;
 use crate::control::messages::SyncProgress;
-use crate::disk::{Marked, Storage};
-use crate::fault::{Fault, makes};
+use crate::disk::{ReplicaBitmap, Storage};
+use crate::fault::{Fault, is_injected};
 use crate::guest::pages::PageSet;
 use crate::guest::{GuestError, Vm};
-use crate::limits::{PAGE_BYTES, TRIALS_APART};
+use crate::limits::{PAGE_BYTES, TEST_RESTORE_BACKOFF};
 use crate::report;
 use crate::wire::CapturedRun;
 
@@ -44,7 +44,7 @@ pub(super) struct InitialSync {
     /// The supervisor has persisted that the peer may hold a replica, so this node can no longer cold-start on its own.
     is_admitted: bool,
     /// Dirty bitmaps of the secondary's disks, collected until there is one for each replicated disk.
-    marked: Vec<Marked>,
+    marked: Vec<ReplicaBitmap>,
     /// Disk bytes still to send.
     disk_pending: u64,
     /// Peak number of disk bytes still to send.
@@ -279,12 +279,12 @@ impl<P: Ports> Primary<P> {
             // The disk writes of an earlier epoch are still being written back. The new replica would miss them.
             return Ok(());
         }
-        if self.guest.disks().refuse() {
+        if self.guest.disks().are_failing() {
             // The first checkpoint would pause the guest until the disk recovers. A running guest can still serve
             // clients or free space.
             return Ok(());
         }
-        if !initial_sync.is_tracked && !makes(Fault::CaptureUntracked) {
+        if !initial_sync.is_tracked && !is_injected(Fault::CaptureUntracked) {
             // Enable tracking in steps, so that the event loop keeps handling the traffic of a large guest.
             match self.guest.track_more() {
                 Ok(is_all) => initial_sync.is_tracked = is_all,
@@ -302,7 +302,7 @@ impl<P: Ports> Primary<P> {
         if let Some(next) = self.capture.stage_pending(
             &mut self.guest,
             initial_sync.cursor,
-            engine.sizes.baseline_chunk_pages,
+            engine.sizes.initial_sync_chunk_pages,
         ) {
             self.capture.mark_staged_sent();
             initial_sync.note_sent(self.capture.staging().runs());
@@ -375,11 +375,12 @@ impl<P: Ports> Primary<P> {
 
     /// Aborts the initial sync and backs off before reconnecting. The guest keeps running.
     fn abort_initial_sync(&mut self, engine: &mut Engine<P>, why: &str) {
-        let message = format!("{why} (retrying in {} s)", TRIALS_APART.as_secs());
+        let message = format!("{why} (retrying in {} s)", TEST_RESTORE_BACKOFF.as_secs());
         self.drop_link(engine);
-        engine.complain(message);
+        engine.report_error(message);
         let is_solo = self.may_dial_others();
-        self.peer.back_off(engine.now() + TRIALS_APART, is_solo);
-        self.show(engine);
+        self.peer
+            .back_off(engine.now() + TEST_RESTORE_BACKOFF, is_solo);
+        self.publish_status(engine);
     }
 }

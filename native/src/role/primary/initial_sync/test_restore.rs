@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::checkpoint::{Part, Stopwatch};
 use crate::clock::Clock;
 use crate::guest::{AfterSave, GuestError, Vm};
-use crate::limits::TRIAL_TIMEOUT;
+use crate::limits::TEST_RESTORE_TIMEOUT;
 use crate::link::LinkError;
 use crate::report;
 use crate::role::primary::epoch::pages_in;
@@ -36,7 +36,7 @@ impl TestRestoreStage {
             return None;
         };
         let waited = now.saturating_duration_since(since);
-        (waited >= TRIAL_TIMEOUT).then_some(waited)
+        (waited >= TEST_RESTORE_TIMEOUT).then_some(waited)
     }
 }
 
@@ -48,9 +48,9 @@ impl<P: Ports> Primary<P> {
         let (asked_at, paused_at) = (engine.now(), engine.clock.wall());
         let mut stopwatch = Stopwatch::start(asked_at);
         if let Err(error) = self.guest.stop_and_save(if resumes {
-            AfterSave::RunOn
+            AfterSave::Resume
         } else {
-            AfterSave::Stay
+            AfterSave::StayPaused
         }) {
             return self.fail_save(engine, error);
         }
@@ -110,7 +110,7 @@ impl<P: Ports> Primary<P> {
         engine: &mut Engine<P>,
         error: GuestError,
     ) -> Result<(), Fatal> {
-        if self.guest.give_up_save().is_err() {
+        if self.guest.abort_save().is_err() {
             return Err(error.into());
         }
         self.handle_events(engine);
@@ -135,7 +135,7 @@ impl<P: Ports> Primary<P> {
         found?;
         let (limit, chunk) = (
             self.capture.staging().pages(),
-            engine.sizes.baseline_chunk_pages,
+            engine.sizes.initial_sync_chunk_pages,
         );
         let mut excess = self.capture.pending().count().saturating_sub(limit);
         let mut from = 0;
@@ -189,7 +189,7 @@ impl<P: Ports> Primary<P> {
                 initial_sync.pass_test_restore(link.outgoing.bytes_encoded(), engine.now());
                 Ok(())
             }
-            _ => Err(LinkError::Turn {
+            _ => Err(LinkError::UnexpectedFrame {
                 found: FrameKind::TrialResult,
                 state: "no test restore is in progress",
             }),
@@ -222,10 +222,10 @@ mod tests {
     #[test]
     fn only_a_running_test_restore_times_out() {
         let began = Instant::now();
-        let late = began + TRIAL_TIMEOUT;
+        let late = began + TEST_RESTORE_TIMEOUT;
         let stage = TestRestoreStage::Running { since: began };
-        assert_eq!(stage.overdue(late), Some(TRIAL_TIMEOUT));
-        assert_eq!(stage.overdue(began + TRIAL_TIMEOUT / 2), None);
+        assert_eq!(stage.overdue(late), Some(TEST_RESTORE_TIMEOUT));
+        assert_eq!(stage.overdue(began + TEST_RESTORE_TIMEOUT / 2), None);
         assert_eq!(TestRestoreStage::NotStarted.overdue(late), None);
         assert_eq!(TestRestoreStage::Passed.overdue(late), None);
     }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::ack_timeout::AckTimeout;
 use crate::control::Event;
-use crate::disk::Copies;
-use crate::fault::{Fault, makes};
+use crate::disk::DiskReplicas;
+use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
-use crate::limits::{PEER_QUIET, STRANGER_REST};
-use crate::link::complaints::Complaints;
+use crate::limits::{PEER_QUIET, WRONG_PEER_BACKOFF};
+use crate::link::log_limiter::LogLimiter;
 use crate::link::{Dial, DialError, LinkError};
 use crate::release::PeerOutdated;
 use crate::report;
@@ -45,7 +45,9 @@ impl<P: Ports> Primary<P> {
                 (Some(error), _) => Err(error),
                 (None, Some(link)) => {
                     let kept = link.keep_alive(engine.now());
-                    engine.board.note_heard(link.heard_at());
+                    engine
+                        .shared_status
+                        .record_peer_activity(link.last_received_at());
                     kept
                 }
                 (None, None) => Ok(()),
@@ -82,7 +84,7 @@ impl<P: Ports> Primary<P> {
 
     /// Whether other peers may be dialed. This requires that no replica of this generation can exist.
     pub(in crate::role::primary) fn may_dial_others(&self) -> bool {
-        matches!(self.output.mode(), Mode::Solo(_)) || makes(Fault::CallOthers)
+        matches!(self.output.mode(), Mode::Solo(_)) || is_injected(Fault::DialOtherPeers)
     }
 
     /// Reports an unresponsive secondary to the supervisor. The cluster may confirm the node's failure well before the
@@ -91,7 +93,7 @@ impl<P: Ports> Primary<P> {
         let silent = self.is_peer_silent();
         let mut was_silent = silent;
         engine
-            .board
+            .shared_status
             .update(|status| was_silent = mem::replace(&mut status.peer.silent, silent));
         if silent && !was_silent && matches!(self.output.mode(), Mode::Replicated) {
             self.probe_disks();
@@ -139,7 +141,7 @@ impl<P: Ports> Primary<P> {
         let now = engine.now();
         self.peer.dial_errors.due(now);
         if self.peer.dial_errors.note(message.clone(), now) {
-            engine.complain(message);
+            engine.report_error(message);
         }
         self.peer.reconnect.failed(self.may_dial_others());
     }
@@ -151,7 +153,7 @@ impl<P: Ports> Primary<P> {
         }
         let expected = self.peer_name(engine);
         if welcome.node != expected {
-            engine.complain(format!(
+            engine.report_error(format!(
                 "dialed {expected} but reached {}; check the sync addresses",
                 welcome.node
             ));
@@ -160,11 +162,11 @@ impl<P: Ports> Primary<P> {
             return self
                 .peer
                 .reconnect
-                .back_off(engine.now() + STRANGER_REST, is_solo);
+                .back_off(engine.now() + WRONG_PEER_BACKOFF, is_solo);
         }
         self.peer.reconnect.connected();
         self.peer.kernel.clone_from(&welcome.kernel);
-        self.peer.dial_errors = Complaints::default();
+        self.peer.dial_errors = LogLimiter::default();
         self.capture.reset_for_new_link();
         self.peer.link = Some(link);
         self.peer.ack_timeout = AckTimeout::default();
@@ -183,12 +185,15 @@ impl<P: Ports> Primary<P> {
             }
             // The `EndAck` was lost, or the secondary restarted. No replica remains that could resume the powered-off
             // guest.
-            None if self.is_over() && welcome.replica.is_none() && !makes(Fault::CopyTheEnded) => {
+            None if self.is_over()
+                && welcome.replica.is_none()
+                && !is_injected(Fault::SyncPoweredOffGuest) =>
+            {
                 return self.finish_shutdown(engine);
             }
             None => self.begin_initial_sync(engine, welcome),
         }
-        self.show(engine);
+        self.publish_status(engine);
     }
 
     /// Returns the secondary's last epoch if replication can continue from it without an initial sync.
@@ -217,7 +222,7 @@ impl<P: Ports> Primary<P> {
         self.capture.mark_all_pending();
         self.output.forget_peer_disks();
         self.peer.replica_holder = Some(welcome.engine_id);
-        if !makes(Fault::OldFarewell) {
+        if !is_injected(Fault::StaleOutdateNotice) {
             self.peer.outdated = None;
         }
         self.last_acked = false;
@@ -258,7 +263,7 @@ impl<P: Ports> Primary<P> {
             timeout,
             &engine.clock,
             || {
-                engine.board.beat();
+                engine.shared_status.beat();
             },
         )
     }
@@ -329,7 +334,7 @@ impl<P: Ports> Primary<P> {
                 }
             }
             found => {
-                return Err(LinkError::Turn {
+                return Err(LinkError::UnexpectedFrame {
                     found,
                     state: "this side is a primary",
                 });
@@ -364,12 +369,12 @@ impl<P: Ports> Primary<P> {
     pub(in crate::role::primary) fn lose_link(&mut self, engine: &mut Engine<P>, why: &LinkError) {
         if self.drop_link(engine) {
             self.probe_disks();
-            engine.complain(format!(
+            engine.report_error(format!(
                 "the link to {} was lost: {}",
                 self.peer_name(engine),
                 report::chain(why)
             ));
-            self.show(engine);
+            self.publish_status(engine);
         }
     }
 

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use self::ack_timeout::AckTimeout;
 use self::reconnect::Reconnect;
 use super::{PeerLink, PeerReplica, Ports};
-use crate::link::complaints::Complaints;
+use crate::link::log_limiter::LogLimiter;
 use crate::release::PeerOutdated;
 
 /// The primary's view of its secondary.
@@ -25,7 +25,7 @@ pub(super) struct Peer<P: Ports> {
     replica_holder: Option<Uuid>,
     /// The secondary's outdate notice, until it is used or invalidated.
     outdated: Option<PeerOutdated>,
-    dial_errors: Complaints<String>,
+    dial_errors: LogLimiter<String>,
 }
 
 impl<P: Ports> Peer<P> {
@@ -38,7 +38,7 @@ impl<P: Ports> Peer<P> {
             kernel: None,
             replica_holder: None,
             outdated: None,
-            dial_errors: Complaints::default(),
+            dial_errors: LogLimiter::default(),
         }
     }
 

@@ -31,7 +31,7 @@ pub struct Demotion<P: Ports> {
     reply: Option<ReplyHandle>,
     pub deadline: Instant,
     stage: Stage,
-    pub role_reversal: RoleReversal<P::Successor>,
+    pub role_reversal: RoleReversal<P::Standby>,
 }
 
 /// Status after a demotion that leaves no replica on this host.
@@ -132,7 +132,7 @@ impl<P: Ports> Primary<P> {
     /// Offers the guest to the secondary. The final checkpoint is acknowledged and its output released.
     fn offer(&mut self, engine: &mut Engine<P>) {
         // Close the disks before the target writes to them. All writes are durable.
-        self.guest.disks().leave();
+        self.guest.disks().close();
         if let (Some(demotion), Some(link)) = (&mut self.demotion, self.peer.link_mut()) {
             demotion.stage = Stage::Offered;
             let keeps = demotion.role_reversal.generation().map(u64::to_le_bytes);
@@ -159,7 +159,7 @@ impl<P: Ports> Primary<P> {
                 demotion.stage = Stage::Accepted;
                 Ok(())
             }
-            _ => Err(LinkError::Turn {
+            _ => Err(LinkError::UnexpectedFrame {
                 found: FrameKind::HandoverAck,
                 state: "no guest was offered",
             }),
@@ -192,7 +192,7 @@ impl<P: Ports> Primary<P> {
     /// Discards the local guest. The cluster decides whether another node resumes it.
     fn discard(&mut self, engine: &mut Engine<P>) -> Next<P> {
         // Another node may write to the disks as soon as the reply is sent.
-        self.guest.disks().leave();
+        self.guest.disks().close();
         self.report_demoted(engine, DemoteOutcome::Discarded, EMPTY_SECONDARY);
         Next::Secondary(None)
     }
@@ -210,7 +210,7 @@ impl<P: Ports> Primary<P> {
             "demoted"
         );
         // Publish first, because the supervisor may query the status immediately after the reply.
-        engine.show(role_status);
+        engine.publish_status(role_status);
         if let Some(mut demotion) = self.demotion.take() {
             demotion.answer(outcome);
         }
@@ -227,7 +227,7 @@ impl<P: Ports> Primary<P> {
             .forwarding_until
             .is_some_and(|until| engine.now() < until);
         let continues = in_time
-            && !ready.orders
+            && !ready.commands
             && self.peer.link_mut().is_some_and(is_link_idle)
             && self.forward_waiting(engine);
         (!continues).then_some(Next::Secondary(None))
@@ -237,7 +237,7 @@ impl<P: Ports> Primary<P> {
     fn forward_waiting(&mut self, engine: &Engine<P>) -> bool {
         for _ in 0..PACKETS_PER_TURN {
             // Disable offloads, because oversized frames are not mirrored.
-            match engine.outlet.receive(&mut self.packet[..], &|_| 0) {
+            match engine.egress.receive(&mut self.packet[..], &|_| 0) {
                 Ok(Some(length)) => self.mirror(length),
                 Ok(None) => break,
                 Err(_) => return false,
@@ -261,10 +261,10 @@ impl<P: Ports> Primary<P> {
         }
         self.drain_outputs(engine)?;
         self.close_link(engine);
-        self.guest.disks().leave();
+        self.guest.disks().close();
         self.halt = Some(Halt::Demoted);
         self.output.park();
-        self.show(engine);
+        self.publish_status(engine);
         if let Some(mut demotion) = self.demotion.take() {
             demotion.answer(DemoteOutcome::Parked);
         }

@@ -19,11 +19,11 @@ use crate::control::messages::GuestState;
 use crate::control::{DemoteOutcome, Role, State};
 use crate::disk::Storage;
 use crate::guest::clock::CapturedAt;
-use crate::guest::{Successor, Vm};
+use crate::guest::{Standby, Vm};
 use crate::limits::SWAP_PREPARATION_MAX;
 use crate::report;
 use crate::role::primary::{Engine, Mode, Next, PeerLink, Ports, Primary, RoleStatus};
-use crate::role::{Kit, Measures};
+use crate::role::{BufferSizes, SecondaryBuffers};
 use crate::wire::{ControlKind, Fingerprint};
 
 /// Progress of the preparation.
@@ -83,7 +83,7 @@ impl<S> RoleReversal<S> {
 /// The guest state that the old primary retains as a replica. It is identical to the target's.
 pub struct RetainedReplica<P: Ports> {
     pub(in crate::role) guest: P::Vm,
-    pub(in crate::role) kit: Kit,
+    pub(in crate::role) secondary_buffers: SecondaryBuffers,
     pub(in crate::role) fingerprint: Fingerprint,
     pub(in crate::role) device_state: Vec<u8>,
     pub(in crate::role) captured: CapturedAt,
@@ -106,7 +106,7 @@ impl<P: Ports> Primary<P> {
             matches!(self.output.mode(), Mode::Replicated) && self.peer.is_confirmed();
         let failure = match std::mem::replace(&mut demotion.role_reversal, RoleReversal::Off) {
             // Tracking by comparison already keeps a copy of RAM, which leaves no memory for another.
-            RoleReversal::Wanted { .. } if !self.guest.knows_first_writes() => return,
+            RoleReversal::Wanted { .. } if !self.guest.tracks_without_full_capture() => return,
             // The test restore covered only one direction. With different kernels, the reverse needs its own.
             RoleReversal::Wanted { .. }
                 if is_protected && self.peer.kernel() != Some(engine.kernel.as_str()) =>
@@ -115,9 +115,9 @@ impl<P: Ports> Primary<P> {
             }
             RoleReversal::Wanted { generation } if is_protected => {
                 let disk_bytes = self.guest.disks().sizes();
-                let measures = Measures::new(engine, self.guest.pages(), disk_bytes);
+                let measures = BufferSizes::new(engine, self.guest.pages(), disk_bytes);
                 let (ports, wanted) = (&engine.ports, &self.fingerprint);
-                match ports.begin_successor(&engine.spec, &self.guest, wanted, measures) {
+                match ports.start_standby(&engine.spec, &self.guest, wanted, measures) {
                     Ok(standby) => {
                         let budget = demotion.deadline.saturating_duration_since(now) / 4;
                         demotion.role_reversal = RoleReversal::Preparing {
@@ -169,7 +169,7 @@ impl<P: Ports> Primary<P> {
                 return;
             }
         };
-        engine.complain(format!(
+        engine.report_error(format!(
             "role reversal is not possible; the switchover will need a new initial sync: {failure}"
         ));
     }
@@ -184,10 +184,10 @@ impl<P: Ports> Primary<P> {
         else {
             return None;
         };
-        let (guest, kit) = standby.into_parts();
+        let (guest, secondary_buffers) = standby.into_parts();
         let retained = RetainedReplica {
             guest,
-            kit,
+            secondary_buffers,
             fingerprint: self.fingerprint.clone(),
             device_state: self.capture.staging().device_state().to_vec(),
             captured: self.halted_at(engine),
@@ -210,12 +210,12 @@ impl<P: Ports> Primary<P> {
 
     /// When the halted guest was stopped.
     fn halted_at(&self, engine: &Engine<P>) -> CapturedAt {
-        let stood = (self.guest.stopped_at())
+        let paused = (self.guest.stopped_at())
             .and_then(|at| engine.wall().duration_since(at).ok())
             .unwrap_or(Duration::ZERO);
         let now = engine.now();
         CapturedAt {
-            at: now.checked_sub(stood).unwrap_or(now),
+            at: now.checked_sub(paused).unwrap_or(now),
             lag: self.guest.time().unwrap_or_default().lag,
         }
     }

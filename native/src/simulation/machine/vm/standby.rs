@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use super::{SimulatedVm, verdict};
-use crate::guest::{Start, Successor};
-use crate::role::Kit;
+use crate::guest::{Standby, Start};
+use crate::role::SecondaryBuffers;
 use crate::simulation::machine::Machine;
 use crate::simulation::world::World;
 
@@ -13,25 +13,28 @@ use crate::simulation::world::World;
 pub(in crate::simulation) struct SimulatedStandby {
     world: Rc<World>,
     machine: Rc<RefCell<Machine>>,
-    kit: Kit,
+    secondary_buffers: SecondaryBuffers,
 }
 
 impl SimulatedStandby {
-    pub(in crate::simulation) fn new(vm: &SimulatedVm, kit: Kit) -> Self {
+    pub(in crate::simulation) fn new(
+        vm: &SimulatedVm,
+        secondary_buffers: SecondaryBuffers,
+    ) -> Self {
         Self {
             world: Rc::clone(&vm.world),
             machine: Rc::clone(&vm.ram.0),
-            kit,
+            secondary_buffers,
         }
     }
 }
 
-impl Successor<SimulatedVm, Kit> for SimulatedStandby {
+impl Standby<SimulatedVm, SecondaryBuffers> for SimulatedStandby {
     fn outcome(&mut self) -> Option<Result<(), String>> {
         verdict(&self.world, true)
     }
 
-    fn into_parts(self) -> (SimulatedVm, Kit) {
+    fn into_parts(self) -> (SimulatedVm, SecondaryBuffers) {
         let before = self.machine.borrow();
         assert!(!before.running, "the standby QEMU replaced a running guest");
         let mut oracle = self.world.oracle.borrow_mut();
@@ -40,6 +43,6 @@ impl Successor<SimulatedVm, Kit> for SimulatedStandby {
         drop(oracle);
         let vm = SimulatedVm::start(&self.world, before.node, Start::Incoming);
         vm.ram.0.borrow_mut().ram.clone_from(&before.ram);
-        (vm, self.kit)
+        (vm, self.secondary_buffers)
     }
 }

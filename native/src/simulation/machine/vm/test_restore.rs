@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use super::{SimulatedVm, verdict};
-use crate::guest::Trial;
+use crate::guest::TestRestore;
 use crate::simulation::machine::Machine;
 use crate::simulation::world::World;
 
@@ -24,7 +24,7 @@ impl SimulatedTestRestore {
     }
 }
 
-impl Trial for SimulatedTestRestore {
+impl TestRestore for SimulatedTestRestore {
     fn load(&mut self, device_state: Vec<u8>) {
         let mut oracle = self.world.oracle.borrow_mut();
         oracle.check_test_restore(&device_state, &self.machine.borrow().ram);

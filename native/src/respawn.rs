@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::control::server::Attended;
-use crate::limits::{SUPERVISOR_ABSENCE_MAX, SUPERVISORS_APART};
+use crate::control::server::SubscriberObserver;
+use crate::limits::{RESPAWN_BACKOFF, SUPERVISOR_ABSENCE_MAX};
 use crate::spec::SupervisorCommand;
 
 /// The supervisor respawner. Clones share the same state.
 #[derive(Clone)]
-pub struct Guardian {
+pub struct Respawner {
     command: Option<SupervisorCommand>,
     watch: Arc<Watch>,
 }
@@ -32,10 +32,10 @@ struct Watch {
     respawning: AtomicBool,
 }
 
-impl Guardian {
+impl Respawner {
     /// Creates a respawner that runs `command`. `None` disables respawning.
     pub fn new(command: Option<SupervisorCommand>) -> Self {
-        Self::with_delays(command, SUPERVISOR_ABSENCE_MAX, SUPERVISORS_APART)
+        Self::with_delays(command, SUPERVISOR_ABSENCE_MAX, RESPAWN_BACKOFF)
     }
 
     fn with_delays(
@@ -56,7 +56,7 @@ impl Guardian {
     }
 
     /// On an unrequested engine exit, starts a supervisor if none is connected, so that the cluster is notified immediately.
-    pub fn leave(&self) {
+    pub fn on_fatal_exit(&self) {
         let Some(command) = &self.command else {
             return;
         };
@@ -72,7 +72,7 @@ impl Guardian {
     }
 }
 
-impl Attended for Guardian {
+impl SubscriberObserver for Respawner {
     fn changed(&mut self, connected: bool) {
         self.watch.connected.store(connected, Ordering::SeqCst);
         let Some(command) = self.command.clone().filter(|_| !connected) else {
@@ -175,41 +175,41 @@ mod tests {
     fn respawns_until_a_supervisor_connects() {
         let folder = tempfile::tempdir().expect("create or locate the directory");
         let [grace_period, backoff] = [50, 500].map(Duration::from_millis);
-        let mut guardian =
-            Guardian::with_delays(Some(command(folder.path())), grace_period, backoff);
-        guardian.changed(true);
-        guardian.changed(false);
+        let mut respawner =
+            Respawner::with_delays(Some(command(folder.path())), grace_period, backoff);
+        respawner.changed(true);
+        respawner.changed(false);
         // The first supervisor exits immediately, so a second one must start.
         await_starts(folder.path(), 2);
-        guardian.changed(true);
-        while guardian.watch.respawning.load(Ordering::SeqCst) {
+        respawner.changed(true);
+        while respawner.watch.respawning.load(Ordering::SeqCst) {
             thread::sleep(Duration::from_millis(20));
         }
         let count = started(folder.path());
-        guardian.changed(false);
+        respawner.changed(false);
         await_starts(folder.path(), count + 1);
     }
 
     #[test]
     fn fatal_exit_starts_supervisor_only_if_disconnected() {
         let folder = tempfile::tempdir().expect("create or locate the directory");
-        let mut guardian = Guardian::new(Some(command(folder.path())));
-        guardian.changed(true);
-        guardian.leave();
+        let mut respawner = Respawner::new(Some(command(folder.path())));
+        respawner.changed(true);
+        respawner.on_fatal_exit();
         thread::sleep(SUPERVISOR_ABSENCE_MAX);
         assert_eq!(started(folder.path()), 0);
-        guardian.changed(false);
-        guardian.leave();
+        respawner.changed(false);
+        respawner.on_fatal_exit();
         await_starts(folder.path(), 1);
     }
 
     #[test]
     fn reconnect_prevents_respawn() {
         let folder = tempfile::tempdir().expect("create or locate the directory");
-        let mut guardian = Guardian::new(Some(command(folder.path())));
-        guardian.changed(true);
-        guardian.changed(false);
-        guardian.changed(true);
+        let mut respawner = Respawner::new(Some(command(folder.path())));
+        respawner.changed(true);
+        respawner.changed(false);
+        respawner.changed(true);
         thread::sleep(2 * SUPERVISOR_ABSENCE_MAX);
         assert_eq!(started(folder.path()), 0);
     }

@@ -66,7 +66,7 @@ impl PayloadCompressor {
         sampling || (self.codec.is_some() && plain_bytes >= COMPRESS_MIN_BYTES)
     }
 
-    /// Starts collecting a sample of subsequent payloads for [`PayloadCompressor::try_out`].
+    /// Starts collecting a sample of subsequent payloads for [`PayloadCompressor::probe_codec`].
     pub(in super::super) fn take_sample(&mut self) {
         let mut sample = self.sample.take().unwrap_or_default();
         sample.clear();
@@ -125,7 +125,7 @@ impl PayloadCompressor {
 
     /// Compresses and decompresses the sample. Returns its uncompressed and compressed sizes, or `None` without a sample.
     /// The caller measures the duration.
-    pub(in super::super) fn try_out(
+    pub(in super::super) fn probe_codec(
         &mut self,
         codec: Codec,
         decompressor: &mut PayloadDecompressor,

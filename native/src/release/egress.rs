@@ -4,7 +4,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 
 use super::permit::{Acked, Promoted, Solo};
-use crate::hold::{Hold, PacketLog};
+use crate::hold::{OutputBuffer, PacketLog};
 
 /// A non-blocking packet device: the TAP devices or a simulation. See [`crate::interfaces`] for the packet format.
 pub trait Device {
@@ -34,13 +34,13 @@ pub trait Device {
 
 /// The guest's connection to the network.
 #[derive(Debug)]
-pub struct Outlet<D> {
+pub struct Egress<D> {
     device: D,
     released: u64,
     refused: u64,
 }
 
-impl<D: Device> Outlet<D> {
+impl<D: Device> Egress<D> {
     /// Takes over an open device.
     pub fn new(device: D) -> Self {
         Self {
@@ -51,12 +51,12 @@ impl<D: Device> Outlet<D> {
     }
 
     /// Releases the output of an acknowledged epoch, in order.
-    pub fn release_epoch(&mut self, permit: &Acked, hold: &mut Hold) {
+    pub fn release_epoch(&mut self, permit: &Acked, hold: &mut OutputBuffer) {
         hold.settle(permit.epoch(), |log| self.emit_all(log));
     }
 
     /// Releases all buffered output on entering solo mode.
-    pub fn release_all(&mut self, _permit: &Solo, hold: &mut Hold) {
+    pub fn release_all(&mut self, _permit: &Solo, hold: &mut OutputBuffer) {
         hold.settle_all(|log| self.emit_all(log));
     }
 
@@ -108,7 +108,7 @@ impl<D: Device> Outlet<D> {
     }
 }
 
-impl<D: AsFd> AsFd for Outlet<D> {
+impl<D: AsFd> AsFd for Egress<D> {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.device.as_fd()
     }

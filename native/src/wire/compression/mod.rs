@@ -212,16 +212,16 @@ mod tests {
         let (mut compressor, mut decompressor) =
             (PayloadCompressor::default(), PayloadDecompressor::default());
         assert!(!compressor.wants(1 << 20));
-        assert_eq!(compressor.try_out(Codec::Lz4, &mut decompressor), None);
+        assert_eq!(compressor.probe_codec(Codec::Lz4, &mut decompressor), None);
         compressor.take_sample();
         while compressor.wants(1) {
             assert_eq!(compressor.compress(&[3; 5000]), None, "no codec is chosen");
         }
         let (before, after) = compressor
-            .try_out(Codec::Zstd, &mut decompressor)
+            .probe_codec(Codec::Zstd, &mut decompressor)
             .expect("a sample");
         assert_eq!(before, SAMPLE_BYTES as u64);
         assert!(after < 100);
-        assert_eq!(compressor.try_out(Codec::Zstd, &mut decompressor), None);
+        assert_eq!(compressor.probe_codec(Codec::Zstd, &mut decompressor), None);
     }
 }

@@ -23,7 +23,7 @@ struct Entry {
 
 /// A set-associative page cache that evicts the least recently written page.
 #[derive(Debug)]
-pub struct Shadow {
+pub struct DeltaCache {
     contents: PrefaultedBuffer,
     entries: Box<[Entry]>,
     now: u64,
@@ -31,13 +31,13 @@ pub struct Shadow {
     device_state_hash: Option<u64>,
 }
 
-impl Shadow {
+impl DeltaCache {
     /// Allocates the cache.
     ///
     /// # Errors
     /// If the allocation fails.
     pub fn new(sizes: Sizes) -> io::Result<Self> {
-        let pages = sizes.shadow_pages;
+        let pages = sizes.delta_cache_pages;
         Ok(Self {
             contents: PrefaultedBuffer::new(pages * PAGE_BYTES)?,
             entries: vec![Entry::default(); pages].into_boxed_slice(),
@@ -49,12 +49,12 @@ impl Shadow {
 
     /// Clears the cache. Call this whenever the secondary's contents may differ from it.
     pub fn forget(&mut self) {
-        self.forget_pages();
+        self.clear_pages();
         self.device_state_hash = None;
     }
 
     /// Clears the cached pages.
-    pub fn forget_pages(&mut self) {
+    pub fn clear_pages(&mut self) {
         if self.now > 0 {
             self.entries.fill(Entry::default());
             self.now = 0;
@@ -70,7 +70,7 @@ impl Shadow {
     }
 
     /// Caches the device state of the transaction that was just acknowledged.
-    pub fn note_device_state(&mut self, state: &[u8]) {
+    pub fn store_device_state(&mut self, state: &[u8]) {
         self.device_state.clear();
         self.device_state.extend_from_slice(state);
         self.device_state_hash = Some(device_state_hash(state));
@@ -141,7 +141,7 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeMap;
 
-    fn note(shadow: &mut Shadow, pages: &[(u64, u8)]) {
+    fn note(delta_cache: &mut DeltaCache, pages: &[(u64, u8)]) {
         let body: Vec<u8> = pages
             .iter()
             .flat_map(|&(_, value)| [value; PAGE_BYTES])
@@ -152,7 +152,7 @@ mod tests {
             body_offset: index * PAGE_BYTES,
         };
         let runs: Vec<_> = pages.iter().enumerate().map(run).collect();
-        shadow.note(&body, &runs);
+        delta_cache.note(&body, &runs);
     }
 
     proptest! {
@@ -160,14 +160,14 @@ mod tests {
         /// A lookup returns the latest contents or nothing.
         #[test]
         fn cached_base_is_never_stale(epochs in vec(vec((0..6000u64, any::<u8>()), 1..40), 1..40)) {
-            let (mut shadow, mut model) = (Shadow::new(Sizes::FULL).expect("allocate the delta cache"), BTreeMap::new());
+            let (mut delta_cache, mut model) = (DeltaCache::new(Sizes::FULL).expect("allocate the delta cache"), BTreeMap::new());
             for epoch in epochs {
                 let epoch: BTreeMap<u64, u8> = epoch.into_iter().collect();
                 let pages: Vec<_> = epoch.into_iter().collect();
-                note(&mut shadow, &pages);
+                note(&mut delta_cache, &pages);
                 model.extend(pages);
                 for (page, value) in &model {
-                    if let Some(base) = shadow.base(*page) {
+                    if let Some(base) = delta_cache.base(*page) {
                         prop_assert_eq!(base.bytes, &[*value; PAGE_BYTES]);
                         prop_assert_eq!(base.hash, page_hash(base.bytes));
                     }
@@ -178,40 +178,40 @@ mod tests {
 
     #[test]
     fn hot_pages_are_not_evicted() {
-        let mut shadow = Shadow::new(Sizes::FULL).expect("allocate the delta cache");
+        let mut delta_cache = DeltaCache::new(Sizes::FULL).expect("allocate the delta cache");
         for epoch in 0..100u8 {
             let other = 10_000 + u64::from(epoch) * 200;
             let mut pages = vec![(5, epoch), (6, epoch)];
             pages.extend((other..other + 200).map(|page| (page, 1)));
-            note(&mut shadow, &pages);
-            assert!(shadow.base(5).is_some() && shadow.base(6).is_some());
+            note(&mut delta_cache, &pages);
+            assert!(delta_cache.base(5).is_some() && delta_cache.base(6).is_some());
         }
-        shadow.forget();
-        assert!(shadow.base(5).is_none());
+        delta_cache.forget();
+        assert!(delta_cache.base(5).is_none());
     }
 
     #[test]
     fn device_state_is_cached_until_cleared() {
-        let mut shadow = Shadow::new(Sizes::FULL).expect("allocate the delta cache");
-        assert!(shadow.device_state().is_none());
+        let mut delta_cache = DeltaCache::new(Sizes::FULL).expect("allocate the delta cache");
+        assert!(delta_cache.device_state().is_none());
         for state in [&[1; 900][..], &[2; 300]] {
-            shadow.note_device_state(state);
-            let base = shadow.device_state().expect("cached device state");
+            delta_cache.store_device_state(state);
+            let base = delta_cache.device_state().expect("cached device state");
             assert_eq!((base.bytes, base.hash), (state, device_state_hash(state)));
         }
-        shadow.forget();
-        assert!(shadow.device_state().is_none());
+        delta_cache.forget();
+        assert!(delta_cache.device_state().is_none());
     }
 
     #[test]
     fn large_epoch_invalidates_its_cached_pages() {
-        let mut shadow = Shadow::new(Sizes::FULL).expect("allocate the delta cache");
-        note(&mut shadow, &[(5, 1), (60_000, 1)]);
-        let large: Vec<_> = (0..Sizes::FULL.shadow_pages as u64)
+        let mut delta_cache = DeltaCache::new(Sizes::FULL).expect("allocate the delta cache");
+        note(&mut delta_cache, &[(5, 1), (60_000, 1)]);
+        let large: Vec<_> = (0..Sizes::FULL.delta_cache_pages as u64)
             .map(|page| (page, 2))
             .collect();
-        note(&mut shadow, &large);
-        assert!(shadow.base(5).is_none());
-        assert!(shadow.base(60_000).is_some());
+        note(&mut delta_cache, &large);
+        assert!(delta_cache.base(5).is_none());
+        assert!(delta_cache.base(60_000).is_some());
     }
 }

@@ -9,7 +9,7 @@ use crate::alive::{Alive, millis};
 
 /// Written by the data thread, read by the control thread. Clones share it.
 #[derive(Debug, Clone)]
-pub struct StatusBoard {
+pub struct SharedStatus {
     shared: Arc<Shared>,
 }
 
@@ -22,7 +22,7 @@ struct Shared {
     heard_ms: AtomicU64,
 }
 
-impl StatusBoard {
+impl SharedStatus {
     /// Creates a snapshot with the initial `status`. `alive` is the data thread's heartbeat.
     pub fn new(status: Status, alive: Alive) -> Self {
         let shared = Shared {
@@ -52,7 +52,7 @@ impl StatusBoard {
     }
 
     /// Records the time of the last message from a peer. This is as cheap as `beat`.
-    pub fn note_heard(&self, at: Instant) {
+    pub fn record_peer_activity(&self, at: Instant) {
         let since_creation = at.saturating_duration_since(self.shared.created);
         self.shared
             .heard_ms

@@ -31,7 +31,7 @@ use crate::sys::process::spawn_bound;
 use crate::wake::Wake;
 
 /// A real or simulated test restore.
-pub trait Trial {
+pub trait TestRestore {
     /// Loads `device_state`, which must match the current RAM. Call this once. RAM must not change until the result is
     /// ready.
     fn load(&mut self, device_state: Vec<u8>);
@@ -42,13 +42,13 @@ pub trait Trial {
 
 /// The temporary QEMU of a test restore. It runs asynchronously and signals the caller when the result is ready.
 #[derive(Debug)]
-pub struct Scratch {
+pub struct QemuTestRestore {
     child: Option<Child>,
     states: Sender<Vec<u8>>,
     verdicts: Receiver<Result<(), String>>,
 }
 
-impl Scratch {
+impl QemuTestRestore {
     /// Starts QEMU on `ram` without waiting for it to initialise.
     ///
     /// # Errors
@@ -101,7 +101,7 @@ impl Scratch {
         })?;
         let (states, state) = channel();
         let (verdict, verdicts) = channel();
-        let scratch = Self {
+        let test_restore = Self {
             child: Some(child),
             states,
             verdicts,
@@ -117,15 +117,15 @@ impl Scratch {
                 // No state arrives if the test restore was cancelled.
                 if let Some(outcome) = sockets.serve(&state) {
                     let _ = verdict.send(outcome);
-                    wake.ring();
+                    wake.signal();
                 }
             })
             .map_err(call("starting a thread"))?;
-        Ok(scratch)
+        Ok(test_restore)
     }
 }
 
-impl Trial for Scratch {
+impl TestRestore for QemuTestRestore {
     fn load(&mut self, device_state: Vec<u8>) {
         // If the thread has exited, `verdict` reports the result.
         let _ = self.states.send(device_state);
@@ -140,7 +140,7 @@ impl Trial for Scratch {
     }
 }
 
-impl Drop for Scratch {
+impl Drop for QemuTestRestore {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();

@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use crate::limits::{COMPLAINTS_APART, COMPLAINTS_MAX};
+use crate::limits::{ERROR_KINDS_MAX, ERROR_LOG_INTERVAL};
 
 /// Tracks when each kind of error was last logged.
 #[derive(Debug)]
-pub(crate) struct Complaints<K> {
+pub(crate) struct LogLimiter<K> {
     kinds: BTreeMap<K, Logged>,
 }
 
-impl<K> Default for Complaints<K> {
+impl<K> Default for LogLimiter<K> {
     fn default() -> Self {
         Self {
             kinds: BTreeMap::new(),
@@ -27,10 +27,10 @@ struct Logged {
     suppressed: u64,
 }
 
-impl<K: Ord + Clone> Complaints<K> {
-    /// Records an error and returns whether to log it now. At most [`COMPLAINTS_MAX`] kinds are tracked and logged.
+impl<K: Ord + Clone> LogLimiter<K> {
+    /// Records an error and returns whether to log it now. At most [`ERROR_KINDS_MAX`] kinds are tracked and logged.
     pub(crate) fn note(&mut self, kind: K, now: Instant) -> bool {
-        if self.kinds.len() >= COMPLAINTS_MAX && !self.kinds.contains_key(&kind) {
+        if self.kinds.len() >= ERROR_KINDS_MAX && !self.kinds.contains_key(&kind) {
             return false;
         }
         let mut is_new = false;
@@ -50,7 +50,7 @@ impl<K: Ord + Clone> Complaints<K> {
     pub(crate) fn due(&mut self, now: Instant) -> Vec<(K, u64)> {
         let mut due = Vec::new();
         self.kinds.retain(|kind, logged| {
-            if now.saturating_duration_since(logged.at) < COMPLAINTS_APART {
+            if now.saturating_duration_since(logged.at) < ERROR_LOG_INTERVAL {
                 return true;
             }
             let has_recurred = logged.suppressed > 0;
@@ -74,39 +74,39 @@ mod tests {
     #[test]
     fn logs_first_error_and_counts_repeats() {
         let start = Instant::now();
-        let mut complaints = Complaints::default();
-        assert!(complaints.note("key", start));
-        assert!(complaints.note("version", start));
+        let mut log_limiter = LogLimiter::default();
+        assert!(log_limiter.note("key", start));
+        assert!(log_limiter.note("version", start));
         for _ in 0..1000 {
-            assert!(!complaints.note("key", start));
+            assert!(!log_limiter.note("key", start));
         }
-        assert!(complaints.due(start).is_empty());
-        let later = start + COMPLAINTS_APART;
-        assert_eq!(complaints.due(later), [("key", 1000)]);
-        assert!(complaints.due(later).is_empty());
+        assert!(log_limiter.due(start).is_empty());
+        let later = start + ERROR_LOG_INTERVAL;
+        assert_eq!(log_limiter.due(later), [("key", 1000)]);
+        assert!(log_limiter.due(later).is_empty());
         assert!(
-            !complaints.note("a recurring error must stay suppressed", later),
+            !log_limiter.note("a recurring error must stay suppressed", later),
             "it has not been away"
         );
         assert!(
-            complaints.note("an expired error must be logged again", later),
+            log_limiter.note("an expired error must be logged again", later),
             "it has"
         );
-        assert_eq!(complaints.due(later + COMPLAINTS_APART), [("key", 1)]);
-        assert!(complaints.due(later + 2 * COMPLAINTS_APART).is_empty());
-        assert!(complaints.note("key", later + 2 * COMPLAINTS_APART));
+        assert_eq!(log_limiter.due(later + ERROR_LOG_INTERVAL), [("key", 1)]);
+        assert!(log_limiter.due(later + 2 * ERROR_LOG_INTERVAL).is_empty());
+        assert!(log_limiter.note("key", later + 2 * ERROR_LOG_INTERVAL));
     }
 
     #[test]
     fn limits_number_of_distinct_errors() {
         let start = Instant::now();
-        let mut complaints = Complaints::default();
-        let logged = (0..1000).filter(|number| complaints.note(*number, start));
-        assert_eq!(logged.count(), COMPLAINTS_MAX);
-        let later = start + COMPLAINTS_APART;
-        complaints.due(later);
+        let mut log_limiter = LogLimiter::default();
+        let logged = (0..1000).filter(|number| log_limiter.note(*number, start));
+        assert_eq!(logged.count(), ERROR_KINDS_MAX);
+        let later = start + ERROR_LOG_INTERVAL;
+        log_limiter.due(later);
         assert!(
-            complaints.note(1000, later),
+            log_limiter.note(1000, later),
             "expiry must make room for a new kind"
         );
     }

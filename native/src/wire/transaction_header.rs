@@ -7,7 +7,7 @@ pub(super) const BEGIN_BYTES: usize = 25;
 
 /// The payload of `Begin`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Opening {
+pub struct TransactionHeader {
     /// The last epoch whose output the primary has released.
     pub released_epoch: u64,
     /// When the guest was paused, by the primary's wall clock, in nanoseconds since the Unix epoch.
@@ -18,7 +18,7 @@ pub struct Opening {
     pub ended: bool,
 }
 
-impl Opening {
+impl TransactionHeader {
     pub(super) fn encode(&self) -> [u8; BEGIN_BYTES] {
         let mut bytes = [0; BEGIN_BYTES];
         bytes[0..8].copy_from_slice(&self.released_epoch.to_le_bytes());

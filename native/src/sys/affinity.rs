@@ -10,7 +10,7 @@ const PINNING_MAX_CPUS: u32 = 4;
 
 /// Keeps the calling thread and another process on disjoint CPUs until dropped.
 #[derive(Debug)]
-pub struct Apart {
+pub struct CpuIsolation {
     process: u32,
     /// The original affinity of both.
     original: CpuSet,
@@ -18,7 +18,7 @@ pub struct Apart {
     theirs: CpuSet,
 }
 
-impl Apart {
+impl CpuIsolation {
     /// Pins the calling thread to its current CPU and excludes `process` from that CPU. Returns `None` if fewer than `busy`
     /// CPUs would remain, if the host has many CPUs, or if the threads already have a custom affinity.
     ///
@@ -53,7 +53,7 @@ impl Apart {
     }
 }
 
-impl Drop for Apart {
+impl Drop for CpuIsolation {
     fn drop(&mut self) {
         // Ignore errors: a thread or the process may have exited.
         let _ = sched_setaffinity(None, &self.original);
@@ -95,11 +95,11 @@ mod tests {
             let mut sleeper = Command::new("sleep").arg("60").spawn().expect("sleep");
             let other = sleeper.id();
             assert!(
-                Apart::keep(other, original.count())
+                CpuIsolation::keep(other, original.count())
                     .expect("check the CPU count")
                     .is_none()
             );
-            if let Some(apart) = Apart::keep(other, 1).expect("set the affinities") {
+            if let Some(apart) = CpuIsolation::keep(other, 1).expect("set the affinities") {
                 let ours = sched_getaffinity(None).expect("read the affinity");
                 assert_eq!(ours.count(), 1);
                 for theirs in affinities(other) {
@@ -110,7 +110,7 @@ mod tests {
                 }
                 // The process now has a custom affinity.
                 assert!(
-                    Apart::keep(other, 1)
+                    CpuIsolation::keep(other, 1)
                         .expect("check the affinities")
                         .is_none()
                 );

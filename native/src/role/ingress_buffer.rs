@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::hold::PacketLog;
 use crate::interfaces::frame_of;
-use crate::limits::{MIRRORED_INPUTS_MAX_BYTES, SILENCES_APART, STRAYS_AGE};
+use crate::limits::{FDB_FLUSH_INTERVAL, INGRESS_BUFFER_AGE, MIRRORED_INPUTS_MAX_BYTES};
 
 const BROADCAST: [u8; 6] = [0xff; 6];
 /// MAC prefix of IPv6 solicited-node multicast groups (RFC 4291, RFC 2464).
@@ -17,11 +17,11 @@ const SOLICITED_NODE: [u8; 3] = [0x33, 0x33, 0xff];
 
 /// Recent inbound frames for one guest.
 #[derive(Debug)]
-pub struct Strays {
+pub struct IngressBuffer {
     /// The guest's MAC addresses, by interface number.
     addresses: Vec<[u8; 6]>,
     silence: Duration,
-    heard_at: Instant,
+    last_received_at: Instant,
     listening: bool,
     began_at: Option<Instant>,
     /// The current log and the previous one.
@@ -30,13 +30,13 @@ pub struct Strays {
     rotated_at: Instant,
 }
 
-impl Strays {
+impl IngressBuffer {
     /// Buffers frames for the MAC `addresses` once the primary has been unresponsive for `silence`.
     pub fn new(addresses: Vec<[u8; 6]>, silence: Duration, now: Instant) -> Self {
         Self {
             addresses,
             silence,
-            heard_at: now,
+            last_received_at: now,
             listening: false,
             began_at: None,
             frames: Default::default(),
@@ -46,7 +46,7 @@ impl Strays {
 
     /// Records traffic from the primary. Drops the buffered frames, because senders can retransmit to the primary.
     pub fn heard(&mut self, now: Instant) {
-        self.heard_at = now;
+        self.last_received_at = now;
         if self.listening {
             self.listening = false;
             self.frames.iter_mut().for_each(PacketLog::clear);
@@ -54,19 +54,19 @@ impl Strays {
     }
 
     /// Time until buffering starts, or `None` if it is active.
-    pub fn patience(&self, now: Instant) -> Option<Duration> {
+    pub fn time_until_start(&self, now: Instant) -> Option<Duration> {
         let left = |span: Duration, since: Instant| {
             span.saturating_sub(now.saturating_duration_since(since))
         };
         let apart = self
             .began_at
-            .map_or(Duration::ZERO, |at| left(SILENCES_APART, at));
-        (!self.listening).then(|| left(self.silence, self.heard_at).max(apart))
+            .map_or(Duration::ZERO, |at| left(FDB_FLUSH_INTERVAL, at));
+        (!self.listening).then(|| left(self.silence, self.last_received_at).max(apart))
     }
 
     /// Starts buffering if it is due. Returns true only on that transition.
     pub fn begins(&mut self, now: Instant) -> bool {
-        let begins = self.patience(now) == Some(Duration::ZERO);
+        let begins = self.time_until_start(now) == Some(Duration::ZERO);
         if begins {
             self.listening = true;
             (self.began_at, self.rotated_at) = (Some(now), now);
@@ -110,10 +110,10 @@ impl Strays {
     /// Expires old frames, because protocols tolerate duplicates only for a limited time.
     fn drop_old(&mut self, now: Instant) {
         let age = now.saturating_duration_since(self.rotated_at);
-        if age >= 2 * STRAYS_AGE {
+        if age >= 2 * INGRESS_BUFFER_AGE {
             self.rotate(now);
         }
-        if age >= STRAYS_AGE {
+        if age >= INGRESS_BUFFER_AGE {
             self.rotate(now);
         }
     }
@@ -146,11 +146,11 @@ mod tests {
     #[test]
     fn the_guests_frames_are_kept_while_the_primary_is_silent() {
         let now = Instant::now();
-        let mut strays = Strays::new(vec![GUEST; 2], Duration::ZERO, now);
+        let mut strays = IngressBuffer::new(vec![GUEST; 2], Duration::ZERO, now);
         strays.take(&frame(GUEST, 0), now);
         assert_eq!(strays.recent(now).count(), 0, "not silent yet");
         assert!(strays.begins(now) && !strays.begins(now));
-        assert_eq!(strays.patience(now), None);
+        assert_eq!(strays.time_until_start(now), None);
         strays.take(&frame(GUEST, 1), now);
         strays.take(&frame([2, 0, 0, 0, 0, 9], 2), now);
         strays.take(&frame(BROADCAST, 3), now);
@@ -169,31 +169,31 @@ mod tests {
     #[test]
     fn old_frames_expire() {
         let now = Instant::now();
-        let mut strays = Strays::new(vec![GUEST; 2], Duration::ZERO, now);
+        let mut strays = IngressBuffer::new(vec![GUEST; 2], Duration::ZERO, now);
         assert!(strays.begins(now));
         strays.take(&frame(GUEST, 1), now);
-        let later = now + STRAYS_AGE;
+        let later = now + INGRESS_BUFFER_AGE;
         strays.take(&frame(GUEST, 2), later);
         assert_eq!(strays.recent(later).count(), 2);
-        let later = later + STRAYS_AGE;
+        let later = later + INGRESS_BUFFER_AGE;
         assert_eq!(strays.recent(later).count(), 1);
-        assert_eq!(strays.recent(later + STRAYS_AGE).count(), 0);
+        assert_eq!(strays.recent(later + INGRESS_BUFFER_AGE).count(), 0);
     }
 
     #[test]
     fn buffering_starts_only_after_the_silence_timeout() {
         let (now, hour) = (Instant::now(), Duration::from_secs(3600));
-        let mut strays = Strays::new(vec![GUEST; 2], hour, now);
+        let mut strays = IngressBuffer::new(vec![GUEST; 2], hour, now);
         strays.heard(now);
         assert!(!strays.begins(now));
-        assert_eq!(strays.patience(now + hour / 2), Some(hour / 2));
+        assert_eq!(strays.time_until_start(now + hour / 2), Some(hour / 2));
         assert!(strays.begins(now + hour));
     }
 
     #[test]
     fn the_last_frames_are_kept_in_order_and_in_bounds() {
         let now = Instant::now();
-        let mut strays = Strays::new(vec![GUEST; 2], Duration::ZERO, now);
+        let mut strays = IngressBuffer::new(vec![GUEST; 2], Duration::ZERO, now);
         assert!(strays.begins(now));
         for number in 0..2000 {
             strays.take(&frame(GUEST, number), now);

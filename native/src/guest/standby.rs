@@ -14,7 +14,7 @@ use crate::report;
 use crate::wake::Wake;
 
 /// A real or simulated standby VM `V`, with its preallocated resources `T`.
-pub trait Successor<V, T> {
+pub trait Standby<V, T> {
     /// Returns the result of the startup, or `None` while it is in progress.
     fn outcome(&mut self) -> Option<Result<(), String>>;
 
@@ -26,12 +26,12 @@ pub trait Successor<V, T> {
 }
 
 /// A standby QEMU that starts in the background.
-pub struct NextGuest<T> {
+pub struct StandbyQemu<T> {
     started: Receiver<Result<(Guest, T), GuestError>>,
     parts: Option<(Guest, T)>,
 }
 
-impl<T: Send + 'static> NextGuest<T> {
+impl<T: Send + 'static> StandbyQemu<T> {
     /// Runs `begin` in a new thread and signals `wake` when it returns.
     pub(super) fn start(
         wake: Wake,
@@ -46,7 +46,7 @@ impl<T: Send + 'static> NextGuest<T> {
                 let end = guest.and_then(|guest| guest.pidfd().try_clone_to_owned().ok());
                 // The switchover may have been cancelled.
                 let _ = sender.send(parts);
-                wake.ring();
+                wake.signal();
                 // Keep this thread alive, because the kernel kills QEMU when its parent thread exits.
                 if let Some(end) = end {
                     while poll(&mut [PollFd::new(&end, PollFlags::IN)], None).is_err() {}
@@ -60,7 +60,7 @@ impl<T: Send + 'static> NextGuest<T> {
     }
 }
 
-impl<T> Successor<Guest, T> for NextGuest<T> {
+impl<T> Standby<Guest, T> for StandbyQemu<T> {
     fn outcome(&mut self) -> Option<Result<(), String>> {
         if self.parts.is_some() {
             return Some(Ok(()));
