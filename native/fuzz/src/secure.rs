@@ -52,7 +52,7 @@ pub fn run(data: &[u8]) {
 fn streams() -> (SecureStream, SecureStream) {
     static KEY: OnceLock<Key> = OnceLock::new();
     let key = KEY.get_or_init(|| Key::read(&key::path()).expect("read the key"));
-    let (ours, theirs) = transaction_header::sockets();
+    let (ours, theirs) = opening::sockets();
     let deadline = Instant::now() + Duration::from_secs(60);
     thread::scope(|scope| {
         let called = scope
