@@ -85,12 +85,12 @@ mod tests {
         assert_eq!(log_limiter.due(later), [("key", 1000)]);
         assert!(log_limiter.due(later).is_empty());
         assert!(
-            !log_limiter.note("a recurring error must stay suppressed", later),
-            "it has not been away"
+            !log_limiter.note("key", later),
+            "a recurring error must stay suppressed"
         );
         assert!(
-            log_limiter.note("an expired error must be logged again", later),
-            "it has"
+            log_limiter.note("version", later),
+            "an expired error must be logged again"
         );
         assert_eq!(log_limiter.due(later + ERROR_LOG_INTERVAL), [("key", 1)]);
         assert!(log_limiter.due(later + 2 * ERROR_LOG_INTERVAL).is_empty());
