@@ -31,10 +31,7 @@ fn floor_benchmark_serves_traffic_and_reports_pause_times() {
             .read_line(&mut line)
             .expect("answered");
         let found: Value = serde_json::from_str(&line).expect("JSON");
-        assert!(
-            found["confirm the device state"]["p50_us"].as_u64() > Some(0),
-            "{found}"
-        );
+        assert!(found["whole"]["p50_us"].as_u64() > Some(0), "{found}");
         for part in ["stop", "save", "cont"] {
             assert!(found["parts"][part]["p99_us"].is_u64(), "{found}");
         }
