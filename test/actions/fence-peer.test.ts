@@ -14,7 +14,7 @@ test('a dry run prints the state and the next step without waiting', async () =>
   expect(code).toBe(5);
   expect(stdout).toContain('engine on n1: primary, frozen, generation 4, without a link for');
   expect(stdout).toContain(
-    'n2 (has the replica): a member, the resource there is unpromoted, not proven to be gone',
+    'n2 (has the replica): online, the resource there is unpromoted, not confirmed down',
   );
   expect(stdout).toMatch(/\nnext: .+\n/);
 });
@@ -61,7 +61,7 @@ test('a dry run on the secondary shows whether it may be promoted', async () => 
     cib.replace('name="stonith-enabled" value="true"', 'name="stonith-enabled" value="false"'),
   );
   await eventually('the reason', async () =>
-    (await may()).includes('n1 may not be promoted: nothing proves that the guest of vm1 does not run on n2'),
+    (await may()).includes('n1 may not be promoted: n2 is offline and may still run vm1'),
   );
 });
 

@@ -103,7 +103,7 @@ test('promote rejects an incomplete replica without an engine command', async ()
   const promoted = await host.run('promote');
   expect(promoted.code).toBe(1);
   expect(promoted.reason).toBe(
-    'the replica on n1 is not complete (43%): promoting it would start a broken guest',
+    'the replica on n1 is not complete (43%): wait for the initial sync, or start the former primary',
   );
   expect(await host.journal()).toEqual(['start']);
   expect(await host.state()).toEqual(before);
@@ -113,7 +113,12 @@ test('promote rejects an incomplete replica without an engine command', async ()
 test.each([
   ['has no complete replica', 'promote', 'replica-incomplete', 'the replica of vm1 on n1 is not complete'],
   // The disks are taken over before the generation changes.
-  ['cannot write to its disks', 'take-over-disks', 'engine-failed', 'a write to /srv/vm1.img failed: EIO'],
+  [
+    'cannot write to its disks',
+    'take-over-disks',
+    'engine-failed',
+    'failed to write buffered guest data to /srv/vm1.img: EIO',
+  ],
 ])('an engine that %s leaves the generation in state.json as it was', async (_, command, code, message) => {
   const host = await Host.create({
     status: { role: 'secondary', state: 'in-sync', generation: 2 },
@@ -172,7 +177,7 @@ test('after a switchover, the source has no score and refuses to boot', async ()
   // Pacemaker may already have scheduled a promote.
   expect(await host.run('promote')).toMatchObject({
     code: 1,
-    reason: 'n2 has the newer guest of vm1 (generation 2, here 2): promote n2',
+    reason: 'n2 has newer state of vm1 (generation 2, here 2): promote n2',
   });
   expect((await host.journal()).filter((line) => line.includes('"promote"'))).toEqual([]);
 });
@@ -268,7 +273,7 @@ test('a cold start with three nodes needs the state of both peers', async () => 
   expect(await host.run('start', three)).toMatchObject({ code: 0 });
   const refused = await host.run('promote', three);
   expect(refused).toMatchObject({ code: 1 });
-  expect(refused.reason).toContain('n3 is away: start n3');
+  expect(refused.reason).toContain('an absent node may have newer state: start n3');
   expect(await host.attribute('master-vm1')).toBeUndefined();
   await host.setAttribute('kemari-vm1-disk', 'n3', '0:-:none:secondary');
   await host.awaitScore('5');

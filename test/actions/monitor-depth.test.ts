@@ -74,7 +74,7 @@ test('level 10 queries QEMU in both roles, and level 0 does not', async () => {
 });
 
 test('a guest that QEMU stopped fails the monitor, and demote shuts it down', async () => {
-  const message = 'QEMU has stopped the guest for good (internal-error): see its log';
+  const message = 'QEMU stopped the guest in state internal-error; see the QEMU log';
   const host = await started(protectedPrimary, {
     refuse: { 'check-guest': { code: 'guest-broken', message } },
   });

@@ -25,7 +25,7 @@ describe('what is not XML, or more than XML', () => {
     ['<!DOCTYPE domain SYSTEM "file:///etc/shadow"><domain/>', 'it has a document type'],
     ['<domain>&a;</domain>', 'entity not found'],
     ['<domain a="1" a="2"/>', 'redefined'],
-    [`${'<a>'.repeat(30)}${'</a>'.repeat(30)}`, 'more than 24 elements within each other'],
+    [`${'<a>'.repeat(30)}${'</a>'.repeat(30)}`, 'more than 24 levels of nested elements'],
     ['\0', 'is not text'],
   ])('%s', (text, expected) => {
     expect(refusalOf(text)).toContain(expected);

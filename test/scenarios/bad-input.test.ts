@@ -55,15 +55,13 @@ test('reports a misspelt element', async () => {
 test('reports a missing disk', async () => {
   const disk = "<disk type='file' device='disk'><source file='/d.img'/><target dev='vda'/></disk>";
   await writeDomain(hosts.lab, 'diskful', domainXml().replace('<devices>', `<devices>${disk}`));
-  expect((await failureOf('diskful')).exit_reason).toMatch(
-    /disk vda, \/d\.img, cannot be found on this host \(ENOENT\)/,
-  );
+  expect((await failureOf('diskful')).exit_reason).toMatch(/disk vda: \/d\.img was not found \(ENOENT\)/);
 });
 
 test('reports a disk that is not known to be shared', async () => {
   await writeDomain(hosts.lab, 'unproven', domainXml({ disk: { source: 10_809 } }));
   expect((await failureOf('unproven')).exit_reason).toMatch(
-    /nothing tells whether nbd:\/\/127\.0\.0\.1:10809\/ is the same disk on both nodes: set disk_mode to shared/,
+    /cannot verify that nbd:\/\/127\.0\.0\.1:10809\/ is shared: set disk_mode to shared/,
   );
 });
 
@@ -75,7 +73,7 @@ test('reports a missing kernel', async () => {
 test('reports a sync_address that omits the local node', async () => {
   await writeDomain(hosts.lab, 'placeless', domainXml());
   const { exit_reason } = await failureOf('placeless', { sync_address: 'a:10.0.0.1;b:10.0.0.2' });
-  expect(exit_reason).toMatch(/sync_address names a and b, but this node is n\d/);
+  expect(exit_reason).toMatch(/sync_address does not list this node, n\d: .*\(found a, b\)/);
 });
 
 test('reports a sync address attribute on only one node', async () => {

@@ -160,7 +160,7 @@ test('promotion of an incomplete replica fails with an exit reason', async () =>
     { timeout_ms: 30_000 },
   );
   expect(failure.exit_code).not.toBe(0);
-  expect(failure.exit_reason).toMatch(/replica|runs the guest|newer guest/);
+  expect(failure.exit_reason).toMatch(/replica|runs the guest|newer state/);
   // Remove the forced score, or this node would boot the guest as soon as its peer rejoins.
   await lab.node(secondary).run([...score, '--delete']);
   await lab.power.uncut(secondary, 'sync');

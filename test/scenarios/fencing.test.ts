@@ -108,9 +108,7 @@ test('while fencing fails, output stays suspended and the replica is not promote
   expect(await guest.hotPromotions()).toBe(before);
   const why = await guest.lab.exec(primary, ['kemari', 'fence-peer', RESOURCE, '--dry-run']);
   expect(why).toMatchObject({ exit_code: 5 });
-  expect(why.stdout).toContain(
-    `${secondary} has neither said that its replica is outdated nor is proven to be down`,
-  );
+  expect(why.stdout).toContain(`${secondary} is neither outdated nor confirmed down`);
   await uncut(primary, 'mgmt');
   await traffic.answered(100, 120_000);
   await uncut(secondary, 'mgmt', 'ring', 'sync');

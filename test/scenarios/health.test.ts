@@ -96,7 +96,7 @@ test('freeze_timeout pauses the guest and reports it as degraded until the link 
   expect(monitored).toMatchObject({ exit_code: 191 });
   expect(monitored.stderr).toContain('the guest is paused');
   expect(await lab.exec(primary, ['test', '-e', RAN_FLAG])).toMatchObject({ exit_code: 1 });
-  expect(await guest.supervisorLogs()).not.toContain('the guest is sick');
+  expect(await guest.supervisorLogs()).not.toContain('the guest is unhealthy');
   await lab.node(primary).run(['rm', UNHEALTHY_FLAG]);
   expect(await guest.primary()).toBe(primary);
   await lab.power.uncut(guest.other(primary), 'sync');

@@ -180,7 +180,7 @@ describe.each(SHELLS)('with $name', (shell) => {
     );
     expect(states.some((text) => (JSON.parse(text) as { sync: string }).sync === 'clean')).toBe(true);
     const logs = await guest.supervisorLogs();
-    expect(logs).not.toContain('like by a power cut');
+    expect(logs).not.toContain('forcing power off');
     expect(logs.split('"the guest has powered itself off"').length - 1).toBe(await powerButtons());
   }
 

@@ -139,7 +139,10 @@ test('a guest that is already unprotected waits on ENOSPC and loses no writes', 
   await runCommand(primary, `touch ${WRITES_FAIL}`);
   await waitFor(
     'the error in the status',
-    async () => (await guest.engine(primary)).last_error?.startsWith('the guest waits for room on nbd://'),
+    async () =>
+      (await guest.engine(primary)).last_error?.startsWith(
+        'guest writes are waiting for free space on nbd://',
+      ),
     WAIT,
   );
   await runCommand(primary, `rm -f ${WRITES_FAIL}`);
@@ -213,7 +216,7 @@ test('a read error is reported to the guest and in the status', async () => {
     'the error in the status',
     async () =>
       (await guest.engine(primary)).last_error?.startsWith(
-        'the guest was told that nbd://127.0.0.1:10809/ cannot be read',
+        'returned a read error on nbd://127.0.0.1:10809/ to the guest',
       ),
     WAIT,
   );

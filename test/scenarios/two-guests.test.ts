@@ -74,6 +74,6 @@ test('stopping the cluster on both hosts shuts both guests down gracefully', asy
     const { buttons, log } = await shutdownEvidence(guest);
     expect(buttons).toBe(1);
     expect(log).toContain('"the guest has powered itself off"');
-    expect(log).not.toContain('like by a power cut');
+    expect(log).not.toContain('forcing power off');
   }
 });

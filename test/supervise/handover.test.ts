@@ -171,7 +171,10 @@ describe('a guest that was handed over', () => {
   });
 
   test('waits for the promote if the engine refuses the early resume', async () => {
-    const refusal = { code: 'peer-is-primary', message: 'another primary of vm1 has connected meanwhile' };
+    const refusal = {
+      code: 'peer-is-primary',
+      message: 'promotion cancelled: a primary of vm1 has connected since the request',
+    };
     const host = await handedOver({ refuse: { promote: refusal } });
     await eventually('a resume attempt', async () => (await commands(host, 'promote')).length === 1);
     await host.awaitState('protected', 2);

@@ -20,7 +20,7 @@ test('a promoted engine that is killed loses its score, and its QEMU; demote and
   await eventually('QEMU is gone', () => qemu !== undefined && !isAlive(qemu));
   const monitored = await host.run('monitor');
   expect(monitored.code).toBe(9);
-  expect(monitored.reason).toContain('engine ended');
+  expect(monitored.reason).toContain('engine exited');
   expect(await host.run('demote')).toMatchObject({ code: 0 });
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
   expect(await host.run('stop')).toMatchObject({ code: 0 });
@@ -174,7 +174,7 @@ test('monitor reports the exit reason of the engine', async () => {
   const host = await Host.create({ status: protectedPrimary });
   await host.run('start');
   await host.awaitScore('10000');
-  const exit = { name: 'guest-lost', code: 4, message: 'QEMU (pid 4242) was ended by signal 9' };
+  const exit = { name: 'guest-lost', code: 4, message: 'QEMU (pid 4242) was killed by signal 9' };
   await host.direct({ status: protectedPrimary, exit });
   await host.awaitScore(undefined);
   expect(await host.run('monitor')).toMatchObject({ code: 9, reason: exit.message });

@@ -13,7 +13,7 @@ test('a guest resumed by an abandoned promote is still shut down', async () => {
   const session = {
     status: () => Promise.resolve({ state: states.shift() ?? 'ended', generation: 3, swap_generation: null }),
     takeOverDisks: () => Promise.resolve(),
-    promote: () => Promise.reject(new EngineRefusal('wrong-role', 'this engine holds the guest already')),
+    promote: () => Promise.reject(new EngineRefusal('wrong-role', 'this engine already has the guest')),
     pressPowerButton,
   };
   const stateStore = {

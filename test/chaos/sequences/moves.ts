@@ -33,7 +33,7 @@ async function shutDown({ guest }: FaultContext, stop: () => Promise<unknown>): 
   const countShutdowns = async () => {
     const log = await guest.supervisorLogs();
     const count = (text: string) => log.split(text).length - 1;
-    return { graceful: count('"the guest has powered itself off"'), forced: count('like by a power cut') };
+    return { graceful: count('"the guest has powered itself off"'), forced: count('forcing power off') };
   };
   const before = await countShutdowns();
   await stop();
