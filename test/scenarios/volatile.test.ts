@@ -1,5 +1,5 @@
 // Tests disks with a volatile write cache. Only flushed data survives a power failure.
-import { beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WriteVerifier } from '../lab/traffic/write-verifier.js';
 import { Traffic } from '../lab/traffic/traffic.js';
 import { ProtectedGuest } from './protected-guest.js';
@@ -35,6 +35,7 @@ describe.each([
       await serve(node);
     }
   });
+  afterAll(() => guest.lab.down());
 
   test('the test backend loses unflushed writes', async () => {
     const [node = ''] = guest.lab.nodes;
