@@ -6,7 +6,8 @@ import type { ShutdownMode } from '../engine/power-off.js';
 import { readAnswer, readStatus, type SupervisorStatus } from './read-status.js';
 
 type Command =
-  | { readonly command: 'ping' | 'status' | 'fencing' }
+  | { readonly command: 'ping' | 'fencing' }
+  | { readonly command: 'status'; readonly probe?: boolean }
   | { readonly command: 'stop'; readonly shutdown_ms: number; readonly shutdown_mode?: ShutdownMode }
   | { readonly command: 'promote' | 'check'; readonly timeout_ms: number }
   | {
@@ -26,10 +27,7 @@ export async function askSupervisor(socket: string, command: Command, timeoutMs:
   try {
     return readAnswer(await channel.request(command, timeoutMs));
   } finally {
-    // Defer the close. A monitor exits first and avoids its cost.
-    setImmediate(() => {
-      channel.close();
-    });
+    channel.close();
   }
 }
 
