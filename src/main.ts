@@ -1,4 +1,4 @@
-import { answer } from './cli/answer.js';
+import { reportErrors } from './cli/answer.js';
 import type { Program } from './program.js';
 
 /**
@@ -14,7 +14,7 @@ async function main(argv: readonly string[]): Promise<number> {
   if (rest.includes('--help')) return await (await program()).run(argv, process.env);
   switch (name) {
     case 'monitor':
-      return await answer(async () =>
+      return await reportErrors(async () =>
         (await import('./actions/monitor.js')).monitor(process.env, {
           monitorFallback: async (...known) => await (await program()).monitorFallback(...known),
           monitorDeep: async (env) => await (await program()).monitorDeep(env),
@@ -22,7 +22,7 @@ async function main(argv: readonly string[]): Promise<number> {
         }),
       );
     case 'meta-data':
-      return await answer(async () => (await import('./actions/meta-data.js')).metaData());
+      return await reportErrors(async () => (await import('./actions/meta-data.js')).metaData());
     default:
       return await (await program()).run(argv, process.env);
   }

@@ -1,5 +1,5 @@
 import type { MonitorHandlers } from './actions/monitor.js';
-import { answer } from './cli/answer.js';
+import { reportErrors } from './cli/answer.js';
 import { commands } from './cli/commands.js';
 import { AgentError } from './common/error.js';
 import type { Environment } from './common/paths.js';
@@ -33,10 +33,11 @@ function hasOwnCodes(argv: readonly string[]): boolean {
 }
 
 export const program: Program = {
-  run: (argv, env) => answer(() => run(argv, env), hasOwnCodes(argv)),
+  run: (argv, env) => reportErrors(() => run(argv, env), hasOwnCodes(argv)),
   monitorFallback: (env, why) =>
-    answer(async () => (await import('./actions/monitor-alone.js')).monitorFallback(env, why)),
-  monitorDeep: (env) => answer(async () => (await import('./actions/monitor-deeply.js')).monitorDeep(env)),
+    reportErrors(async () => (await import('./actions/monitor-alone.js')).monitorFallback(env, why)),
+  monitorDeep: (env) =>
+    reportErrors(async () => (await import('./actions/monitor-deeply.js')).monitorDeep(env)),
   monitorUnstarted: (env) =>
-    answer(async () => (await import('./actions/monitor-alone.js')).monitorUnstarted(env)),
+    reportErrors(async () => (await import('./actions/monitor-alone.js')).monitorUnstarted(env)),
 };

@@ -26,7 +26,7 @@ export async function awaitBoot(paths: ResourcePaths, env: Environment, deadline
     if (monotonic() + limits.script_retry_ms >= deadline) {
       const sick = `the guest did not come up in time: ${result.message}`.slice(
         0,
-        limits.sickness_characters,
+        limits.health_message_characters,
       );
       await askSupervisor(paths.supervisor_socket, { command: 'health', sick }, limits.status_ms).catch(
         (error: unknown) => {

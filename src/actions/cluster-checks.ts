@@ -8,7 +8,7 @@ import { isUnfenced, isYes } from '../pacemaker/cib.js';
 import { isRunByPacemaker, metaAttribute, resourceName } from '../pacemaker/environment.js';
 import { makePromotableCommand, vmResources } from '../pacemaker/resources.js';
 import { cib } from '../pacemaker/tools.js';
-import { fencingBar, nonPowerFenceAgent } from '../pacemaker/unfit-fencing.js';
+import { fencingProblem, nonPowerFenceAgent } from '../pacemaker/unfit-fencing.js';
 import { retryUntil } from './patiently.js';
 
 /**
@@ -22,7 +22,7 @@ export async function cibIfAvailable(env: Environment, deadline: number): Promis
 
 /** @throws AgentError bad-parameter: the cluster cannot power off a failed node */
 export function requireFencing(root: Element): void {
-  const reason = fencingBar(!descendants(root, 'crm_config').some(isUnfenced), nonPowerFenceAgent(root));
+  const reason = fencingProblem(!descendants(root, 'crm_config').some(isUnfenced), nonPowerFenceAgent(root));
   if (reason !== undefined)
     throw new AgentError('bad-parameter', `${reason}, or set allow_unfenced=true for a test`);
 }

@@ -38,7 +38,7 @@ export async function demote(env: Environment): Promise<number> {
 /** Whether the supervisor exited while the engine still runs. In a normal stop, the engine exits first. */
 async function isOrphaned(paths: ResourcePaths): Promise<boolean> {
   const record = await readProcessRecord(paths);
-  const left = record.supervisor ? await awaitExit([record.supervisor], limits.patience_ms) : [];
+  const left = record.supervisor ? await awaitExit([record.supervisor], limits.slow_request_ms) : [];
   return left.length === 0 && (await isEngineAlive(paths, record));
 }
 

@@ -33,7 +33,7 @@ export async function fencePeer({ resource, dry_run }: FencePeerOptions, env: En
       writeAll(1, `${outcomeMeanings[end]}\n`);
       return outcomeCode[end];
     }
-    await sleep(limits.guard_poll_ms);
+    await sleep(limits.fencing_poll_ms);
   }
 }
 

@@ -20,7 +20,7 @@ export async function checkHostHealth(
   if (trouble === undefined || (trouble === null && indicators.failing_disks === undefined)) return;
   const request = {
     command: 'host',
-    trouble: trouble?.slice(0, limits.sickness_characters) ?? null,
+    trouble: trouble?.slice(0, limits.health_message_characters) ?? null,
   } as const;
   await askSupervisor(paths.supervisor_socket, request, limits.status_ms).catch((error: unknown) => {
     writeAll(2, `failed to report the host's health to the supervisor: ${messageOf(error)}\n`);

@@ -70,7 +70,7 @@ export async function fallbackVerdict(
     phase: 'running',
     engine: status,
     was_promoted: record.promoted,
-    is_ahead: record.ahead_since !== undefined,
+    promotion_pending: record.ahead_since !== undefined,
     failure: `neither the supervisor nor the engine answered within ${limits.status_ms} ms: see ${paths.log}`,
   });
 }

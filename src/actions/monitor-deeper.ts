@@ -8,7 +8,7 @@ import { exitCode } from '../pacemaker/exit-codes.js';
 import { parameters } from '../pacemaker/parameters.js';
 import { askSupervisor, supervisorStatus } from '../supervise/client.js';
 import type { MonitorVerdict } from '../supervise/decide-monitor.js';
-import { canBeAsked, isGuestsFault } from '../supervise/decide-sickness.js';
+import { canCheckGuest, isGuestFailure } from '../supervise/decide-sickness.js';
 import type { SupervisorStatus } from '../supervise/read-status.js';
 import { GUEST_LEVEL } from './monitor.js';
 import { runMonitorScripts } from './monitor-scripts.js';
@@ -46,7 +46,7 @@ export async function checkGuestHealth(
     if (promoted) await reportHealth(context, broken);
     return failed(broken);
   }
-  if (scripts.length > 0 && canBeAsked(before.flow)) {
+  if (scripts.length > 0 && canCheckGuest(before.flow)) {
     const began = monotonic();
     const hadEnoughTime = context.deadline - began >= context.budget_ms / 2;
     const result = await runMonitorScripts(scripts, context.env, context.deadline);
@@ -59,7 +59,7 @@ export async function checkGuestHealth(
       );
     if (result.outcome !== 'passed') {
       const after = await supervisorStatus(context.paths.supervisor_socket, limits.status_ms);
-      if (!isGuestsFault(before.flow, after.flow, monotonic() - began)) {
+      if (!isGuestFailure(before.flow, after.flow, monotonic() - began)) {
         writeAll(2, `${result.message}; ignored, because guest output was delayed during the check\n`);
         return healthy;
       }
@@ -103,7 +103,10 @@ const NO_RESTART: readonly (string | undefined)[] = ['ignore', 'block'];
 /** Reports the result to the supervisor, unless this monitor is not recurring or has recovery disabled. */
 async function reportHealth({ env, paths }: CheckContext, sick: string | null): Promise<void> {
   if (!isRecurring(env) || NO_RESTART.includes(env['OCF_RESKEY_CRM_meta_on_fail'])) return;
-  const request = { command: 'health', sick: sick?.slice(0, limits.sickness_characters) ?? null } as const;
+  const request = {
+    command: 'health',
+    sick: sick?.slice(0, limits.health_message_characters) ?? null,
+  } as const;
   await askSupervisor(paths.supervisor_socket, request, limits.status_ms).catch((error: unknown) => {
     writeAll(2, `failed to report the guest's health to the supervisor: ${messageOf(error)}\n`);
   });

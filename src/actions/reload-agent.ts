@@ -37,7 +37,7 @@ export async function reloadAgent(env: Environment): Promise<number> {
   } catch (error) {
     const why = `${messageOf(error)}: the previous values remain in effect`;
     writeExitReason(why);
-    await ask({ command: 'unheeded', why: why.slice(0, limits.sickness_characters) });
+    await ask({ command: 'unheeded', why: why.slice(0, limits.health_message_characters) });
   }
   // Pacemaker restarts the monitors after a reload. Their first result is then the only record of this node's role.
   forgetDegraded(paths.run_dir);

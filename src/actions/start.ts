@@ -19,7 +19,7 @@ import { DurableStore } from '../supervise/durable-state.js';
 import { createRunDir, type Launch } from '../supervise/launch.js';
 import { readProcessRecord } from '../supervise/process-record.js';
 import { startSupervisor, supervisorCommand } from '../supervise/start-supervisor.js';
-import { sweep } from '../supervise/sweep.js';
+import { killAll } from '../supervise/sweep.js';
 import { isEngineAlive, orphanReason, findOrphans } from './absence.js';
 import { awaitSupervisor, ensureSupervisor } from './await-supervisor.js';
 import { cibIfAvailable, notPromotableReason, requireFencing } from './cluster-checks.js';
@@ -29,7 +29,7 @@ import { retryUntil } from './patiently.js';
 import { chooseEndpoints } from './sync-endpoints.js';
 import { writeSyncRecord } from './sync-record.js';
 import { publishStoppedState } from './tell-disk.js';
-import { awaitTeller } from './teller.js';
+import { awaitPublisher } from './teller.js';
 import { publishUtilization } from './utilization.js';
 
 /** Starts supervisor and engine, as a secondary with an empty replica. Never waits for a sync. */
@@ -38,7 +38,7 @@ export async function start(env: Environment): Promise<number> {
   const values = readParameters(env);
   requireRoot();
   const deadline = monotonic() + actionBudget(env);
-  await awaitTeller(paths, env);
+  await awaitPublisher(paths, env);
 
   if (wasStarted(paths)) {
     if (await runsAlready(paths, env, deadline)) return exitCode.ok;
@@ -107,7 +107,7 @@ export async function start(env: Environment): Promise<number> {
       ? new AgentError(status.failure.code, status.failure.message)
       : new AgentError('engine-failed', `the supervisor is ${status.phase}: see ${paths.log}`);
   } catch (error) {
-    await sweep(paths, node);
+    await killAll(paths, node);
     await publishStoppedState(paths, env, 'stop', deadline);
     throw error;
   }
@@ -132,7 +132,7 @@ async function runsAlready(paths: ResourcePaths, env: Environment, deadline: num
   if (status?.phase === 'running' && status.monitor.code !== exitCode.not_running) return true;
   if (status?.phase === 'stopping')
     throw new AgentError('refused', `${paths.resource} is being stopped: start it when that is done`);
-  await sweep(paths, undefined);
+  await killAll(paths, undefined);
   return false;
 }
 

@@ -5,7 +5,7 @@ import { limits } from '../common/limits.js';
 import { pathsOf, runRoot, type Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { supervisorStatus } from '../supervise/client.js';
-import { shownMoment } from '../supervise/decide-shown.js';
+import { formatTimestamp } from '../supervise/decide-shown.js';
 import { resourceOfArgument } from './context.js';
 import { readSyncRecord } from './sync-record.js';
 
@@ -92,7 +92,7 @@ export function describe(one: Fields): string {
     const progress = fieldsOf(engine['sync_progress']);
     const since = one['frozen_since_ms'];
     const moment =
-      typeof since === 'number' && Number.isSafeInteger(since) ? ` since ${shownMoment(since)}` : '';
+      typeof since === 'number' && Number.isSafeInteger(since) ? ` since ${formatTimestamp(since)}` : '';
     rows.push(['state', `${show(engine['role'])}, ${show(engine['state'])}${moment}`]);
     if (progress) rows.push(['sync', describeProgress(progress)]);
     rows.push(['generation', `${show(engine['generation'])}, epoch ${show(engine['epoch'])}`]);

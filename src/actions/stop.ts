@@ -11,7 +11,7 @@ import { awaitExit, isAlive, killAndWait } from '../common/process-identity.js';
 import { writeAll } from '../common/write-all.js';
 import { askSupervisor } from '../supervise/client.js';
 import { findProcesses, readProcessRecord } from '../supervise/process-record.js';
-import { sweep } from '../supervise/sweep.js';
+import { killAll } from '../supervise/sweep.js';
 import { ensureSupervisor } from './await-supervisor.js';
 import { pathsIfStartable, wasStarted } from './context.js';
 import { isForced } from './force-stop.js';
@@ -44,7 +44,7 @@ export async function stop(env: Environment): Promise<number> {
       writeAll(2, `failed to stop the engine gracefully; killing it: ${messageOf(error)}\n`);
     });
   }
-  await sweep(paths, await node, began + plan.exit_until_ms);
+  await killAll(paths, await node, began + plan.exit_until_ms);
   await publishStoppedState(paths, env, 'stop', began + budget);
   return exitCode.ok;
 }

@@ -2,7 +2,7 @@
 import { AgentError, messageOf } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import type { Element } from '../common/xml.js';
-import { syncEnds, type SyncEndpoints } from '../config/sync-ends.js';
+import { syncEndpoints, type SyncEndpoints } from '../config/sync-ends.js';
 import { isCloneInstance, isRunByPacemaker, metaAttribute, resourceName } from '../pacemaker/environment.js';
 import {
   FIRST_SYNC_PORT,
@@ -48,10 +48,10 @@ export async function chooseEndpoints(
   if (port === undefined && [...known.addresses.values()].some((one) => one.port === undefined)) {
     // ocf-tester and manual calls reserve nothing, and also work without a cluster.
     port = isAutomatic
-      ? await reservePort(resource, node, syncEnds(known, undefined, node), running?.port)
+      ? await reservePort(resource, node, syncEndpoints(known, undefined, node), running?.port)
       : snapshot && (reservedPort(findVm(snapshot, resource)) ?? choosePort(snapshot, resource, []));
   }
-  const ends = syncEnds(known, port, node);
+  const ends = syncEndpoints(known, port, node);
   if (isAutomatic) await publishReport(resource, node, { port, link: known.corosync_link });
   return { node, ends, corosync_link: known.corosync_link };
 }
@@ -63,7 +63,7 @@ export async function reportPortsAfterProbe(env: Environment): Promise<void> {
     // Report for a plain primitive too: Pacemaker does not probe again when it becomes a clone.
     if (!isRunByPacemaker(env) || knownPort(env, values) !== undefined) return;
     const node = await nodeOf(env);
-    const { listen } = syncEnds(await addressesOf(values), undefined, node);
+    const { listen } = syncEndpoints(await addressesOf(values), undefined, node);
     await publishBusyPorts(resourceName(env), node, listen.address);
   } catch {
     // The start action reports configuration errors.

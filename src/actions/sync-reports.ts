@@ -6,7 +6,7 @@ import { limits } from '../common/limits.js';
 import { listeningPorts } from '../host/listening-ports.js';
 import { FIRST_SYNC_PORT, LAST_SYNC_PORT } from '../pacemaker/parameters.js';
 import { queryAttributes, setPrivateAttribute } from '../pacemaker/tools.js';
-import { diskAttribute, parseDiskWord } from '../supervise/disk-word.js';
+import { nodeStateAttribute, parseNodeState } from '../supervise/disk-word.js';
 
 const portNumber = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535));
 const syncReport = v.object({
@@ -39,8 +39,8 @@ export async function runningInstanceReport(
   resource: string,
   exceptNode?: string,
 ): Promise<SyncReport | undefined> {
-  const running = [...(await queryAttributes(diskAttribute(resource)))].filter(
-    ([peer, state]) => peer !== exceptNode && (parseDiskWord(state)?.role ?? 'stopped') !== 'stopped',
+  const running = [...(await queryAttributes(nodeStateAttribute(resource)))].filter(
+    ([peer, state]) => peer !== exceptNode && (parseNodeState(state)?.role ?? 'stopped') !== 'stopped',
   );
   if (running.length === 0) return undefined;
   const reports = await readReports(resource);

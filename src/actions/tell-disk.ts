@@ -5,17 +5,17 @@ import { deleteAttribute, queryAttributes, setAttribute, setPrivateAttribute } f
 import { bounded } from '../common/bounded.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
-import { replicatedDisks, inspectDiskReplicas, type OwnCopies } from '../config/copied-disks.js';
+import { replicatedDisks, inspectDiskReplicas, type DiskReplicaState } from '../config/copied-disks.js';
 import { summarizeNvram, type NvramSummary } from '../config/nvram-file.js';
 import { locateNvram } from '../config/nvram.js';
 import { readVm } from '../config/read-config.js';
 import { decideScore } from '../supervise/decide-score.js';
 import {
-  diskAttribute,
-  formatDiskWord,
-  parseDiskWord,
+  nodeStateAttribute,
+  formatNodeState,
+  parseNodeState,
   scoreAttribute,
-  type DiskWord,
+  type NodeState,
 } from '../supervise/disk-word.js';
 import { initialState, type DurableState } from '../supervise/durable-state.js';
 import { isNew } from '../supervise/durable-transition.js';
@@ -59,7 +59,7 @@ async function publish(
   if (!(await isStopped())) return;
   // Withdraw the attribute if state.json is unreadable.
   if (durable === null) {
-    await deleteAttribute(diskAttribute(paths.resource), node);
+    await deleteAttribute(nodeStateAttribute(paths.resource), node);
     return;
   }
   // If the configuration or the disks are unavailable, assume that disk replicas hold data.
@@ -67,9 +67,9 @@ async function publish(
   // After a guest has run, a stop must not touch its storage, which may hang.
   const nvram = when === 'probe' || isNew(known) ? await nvramHere(env).catch(() => undefined) : undefined;
   await setPrivateAttribute(
-    diskAttribute(paths.resource),
+    nodeStateAttribute(paths.resource),
     node,
-    formatDiskWord(known, 'stopped', false, nvram),
+    formatNodeState(known, 'stopped', false, nvram),
   );
   if (isNew(known)) return;
   const parameters = readParameters(env);
@@ -84,7 +84,7 @@ async function publish(
 }
 
 /** @throws AgentError if the domain XML or a file that it names is missing */
-async function copiesHere(env: Environment): Promise<OwnCopies> {
+async function copiesHere(env: Environment): Promise<DiskReplicaState> {
   const values = readParameters(env);
   const modes = typeof values.disk_mode === 'string' ? [values.disk_mode] : [...values.disk_mode.values()];
   if (!modes.includes('replicated')) return 'none';
@@ -114,8 +114,8 @@ async function isWantedHere(
   const engine = { role: 'secondary', state: 'empty' } as const;
   const deadline = monotonic() + limits.peer_states_ms;
   for (;;) {
-    const values = await queryAttributes(diskAttribute(paths.resource));
-    const peer_disks = new Map(peers.map((peer) => [peer, parseDiskWord(values.get(peer))]));
+    const values = await queryAttributes(nodeStateAttribute(paths.resource));
+    const peer_disks = new Map(peers.map((peer) => [peer, parseNodeState(values.get(peer))]));
     const runs = [...peer_disks].find(([, disk]) => disk?.role === 'primary');
     if (runs) return isAwaited(me, durable, runs);
     const evidence = { me, engine, durable, peer_disks, disk_writable: true, boot_elsewhere };
@@ -126,7 +126,11 @@ async function isWantedHere(
 }
 
 /** Whether the primary had its replica on this node. It contacts no other node until that replica is resolved. */
-function isAwaited(me: string, durable: DurableState, [node, disk]: [string, DiskWord | undefined]): boolean {
+function isAwaited(
+  me: string,
+  durable: DurableState,
+  [node, disk]: [string, NodeState | undefined],
+): boolean {
   return (
     durable.sync === 'protected' &&
     durable.owner === node &&

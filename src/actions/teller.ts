@@ -49,7 +49,7 @@ export async function publishStateCommand(env: Environment): Promise<number> {
 }
 
 /** Waits for the publisher of a preceding probe, which could overwrite the attributes that `start` sets. */
-export async function awaitTeller(paths: ResourcePaths, env: Environment): Promise<void> {
+export async function awaitPublisher(paths: ResourcePaths, env: Environment): Promise<void> {
   const text = await readFile(recordOf(paths, env), 'utf8').catch(() => '');
   const publisher = v.safeParse(v.pipe(v.string(), v.parseJson(), identity), text);
   if (publisher.success) await awaitExit([publisher.output], limits.publisher_ms);

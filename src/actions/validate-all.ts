@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { checkHostSupport } from '../config/host-support.js';
 import { readVm } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
-import { syncEnds } from '../config/sync-ends.js';
+import { syncEndpoints } from '../config/sync-ends.js';
 import { hostProbes } from '../host/probes.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
@@ -47,7 +47,7 @@ async function validate(env: Environment): Promise<number> {
   }
   const node = env['OCF_RESKEY_CRM_meta_on_node'];
   if (node !== undefined && node !== '') {
-    syncEnds(await addressesOf(values), values.sync_port, node);
+    syncEndpoints(await addressesOf(values), values.sync_port, node);
   }
   return exitCode.ok;
 }

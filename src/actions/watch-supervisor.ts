@@ -27,7 +27,7 @@ export function watchSupervisor(paths: ResourcePaths): Watch {
   };
   void (async () => {
     for (;;) {
-      await sleep(limits.patience_ms, undefined, { ref: false });
+      await sleep(limits.slow_request_ms, undefined, { ref: false });
       if (stopped) return;
       await ping();
     }

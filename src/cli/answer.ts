@@ -8,7 +8,7 @@ import { writeExitReason } from '../pacemaker/exit-reason.js';
  *
  * @param hasOwnCodes the command does not use OCF exit codes, so every error exits with 1
  */
-export async function answer(work: () => Promise<number>, hasOwnCodes = false): Promise<number> {
+export async function reportErrors(work: () => Promise<number>, hasOwnCodes = false): Promise<number> {
   try {
     return await work();
   } catch (error) {

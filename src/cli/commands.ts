@@ -20,10 +20,10 @@ export interface Command {
   readonly examples?: readonly (readonly [command: string, meaning: string])[];
   /** Exit codes that replace OCF's. Any error of such a command exits with 1. */
   readonly codes?: readonly (readonly [code: number, meaning: string])[];
-  run(env: Environment, given: Given): Promise<number>;
+  run(env: Environment, given: ParsedArguments): Promise<number>;
 }
 
-export interface Given {
+export interface ParsedArguments {
   readonly arguments: readonly string[];
   readonly switches: ReadonlySet<string>;
   readonly options: ReadonlyMap<string, readonly string[]>;

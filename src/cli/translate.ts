@@ -3,7 +3,7 @@ import { AgentError } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import { version } from '../common/version.js';
 import { writeAll } from '../common/write-all.js';
-import type { Command, Given } from './commands.js';
+import type { Command, ParsedArguments } from './commands.js';
 import { overview, usageOf } from './help.js';
 
 function declare(parser: Argv, command: Command): void {
@@ -22,7 +22,7 @@ function declare(parser: Argv, command: Command): void {
     if (lines) parser.epilogue([title, ...lines].join('\n'));
 }
 
-function givenOf(command: Command, parsed: Readonly<Record<string, unknown>>): Given {
+function givenOf(command: Command, parsed: Readonly<Record<string, unknown>>): ParsedArguments {
   const strings = (name: string) => [parsed[name]].flat().filter((value) => typeof value === 'string');
   return {
     arguments: (command.arguments ?? []).flatMap(({ name }) => strings(name)),

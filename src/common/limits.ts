@@ -54,13 +54,13 @@ export const limits = {
   /** How long a restarted supervisor delays replies while it attaches to the engine. Must be below `ping_ms`. */
   attach_ms: 300,
   /** How long a request may be pending before the action checks that the supervisor is alive. */
-  patience_ms: 500,
+  slow_request_ms: 500,
   /** Wait for an exit after SIGKILL. Uninterruptible I/O can exceed it. */
   kill_ms: 10_000,
   /** Wait for an exiting process to release the memory of a very large guest. */
   exit_ms: 90_000,
   /** Minimum wait after SIGKILL, even past the deadline. */
-  kill_least_ms: 500,
+  kill_min_ms: 500,
   /** Inactivity after which the engine's data thread is considered hung. */
   data_thread_stuck_ms: 15_000,
   /** Retry interval for monitor scripts while the guest boots. */
@@ -72,7 +72,7 @@ export const limits = {
   /** Captured output of a monitor script. */
   script_output_bytes: 4_096,
   /** Length of a health check's failure message. */
-  sickness_characters: 2_048,
+  health_message_characters: 2_048,
   /** Demote time reserved for forcing an unhealthy guest off. */
   end_guest_reserve_ms: 10_000,
   /** Resolution of the host names on the replication network. */
@@ -84,9 +84,9 @@ export const limits = {
   /** One call of a cluster tool. A healthy attrd or Corosync answers within 10 ms. */
   cluster_tool_ms: 2_000,
   /** Initial timeout for a query to the DC, which may be the failed node. It grows with each retry. */
-  dc_haste_ms: 400,
+  dc_initial_ms: 400,
   /** Validity of a node's liveness check. Shorter than the failure detection time of any cluster. */
-  answer_holds_ms: 500,
+  liveness_valid_ms: 500,
   /** Interval of the supervisor's periodic checks. */
   tick_ms: 1_000,
   /** Wait for an idle cluster before reporting a lost replica. After that, the next monitor reports it. */
@@ -98,9 +98,9 @@ export const limits = {
   /** How long guest disk I/O may stall before the host tries to hand the guest to another node. */
   guest_disks_ms: 60_000,
   /** The same limit for disks that return I/O errors. It allows the cluster membership to settle. */
-  refusing_disks_ms: 10_000,
+  disk_errors_ms: 10_000,
   /** After guest disk I/O has stalled this long, the primary sends no outdate request. */
-  disks_doubt_ms: 1_000,
+  disk_stall_ms: 1_000,
   /** A write of state.json that takes longer counts as failed until it is done. */
   disk_stuck_ms: 5_000,
   /** Wait for the peers' node state attributes while the resource is stopped. */
@@ -112,12 +112,12 @@ export const limits = {
   /** Time for a lost link to reconnect before the primary prepares to run unprotected. */
   reconnect_grace_ms: 300,
   /** Attempts, one per tick, to transfer the fencing constraint. The cluster may still be busy with the switchover. */
-  succession_tries: 10,
+  constraint_transfer_tries: 10,
   /** Poll interval while guest output is suspended, and the duration of this fast polling. */
-  guard_poll_ms: 250,
-  guard_haste_ms: 30_000,
+  fencing_poll_ms: 250,
+  fencing_fast_poll_for_ms: 30_000,
   /** Interval for checking that the replica's QEMU responds. */
-  replica_look_ms: 15_000,
+  replica_check_ms: 15_000,
   /** One smartctl call. A failing disk may never answer. */
   smart_ms: 5_000,
   /** One query of the mounted file systems. */
@@ -126,15 +126,15 @@ export const limits = {
   host_probe_ms: 15_000,
   host_probe_bytes: 16 * 1024 * 1024,
   /** Interval for detecting an orphaned fencing constraint while no guest runs. */
-  tidy_ms: 10_000,
+  orphan_check_ms: 10_000,
   /** Maximum consecutive fencing steps. Four lead from creating the constraint to running unprotected. */
-  guard_steps: 8,
+  fencing_steps: 8,
   /** How long `kemari fence-peer` waits for an outcome. */
   fence_peer_ms: 60_000,
   /** Duration of the CPU priority boost after a promotion. */
   priority_boost_ms: 1_000,
   /** Poll interval while a promotion waits for fencing confirmation. */
-  proof_poll_ms: 100,
+  confirmation_poll_ms: 100,
   /** Default timeout of an action. */
   action_ms: 60_000,
   /** Time reserved for an action to clean up and exit before Pacemaker kills it. */

@@ -59,12 +59,12 @@ export function sharedDisks({ disks }: Pick<Vm, 'disks'>, copied: ReadonlySet<st
 const BEGINNING_BYTES = 1 << 20;
 
 /** The state of this node's replicated disks. `blank`: none of them has ever been written. */
-export type OwnCopies = 'none' | 'blank' | 'written';
+export type DiskReplicaState = 'none' | 'blank' | 'written';
 
 export async function inspectDiskReplicas(
   { disks }: Pick<Vm, 'disks'>,
   copied: ReadonlySet<string>,
-): Promise<OwnCopies> {
+): Promise<DiskReplicaState> {
   const copies = disks.filter(({ name }) => copied.has(name));
   if (copies.length === 0) return 'none';
   return (await Promise.all(copies.map(isBlank))).every(Boolean) ? 'blank' : 'written';

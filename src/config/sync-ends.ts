@@ -28,7 +28,7 @@ export interface KnownAddresses {
  * @param port undefined selects the first port of the automatic range
  * @throws AgentError bad-config: this node has no address, there is no peer, or two nodes share an endpoint
  */
-export function syncEnds(
+export function syncEndpoints(
   { addresses, from }: KnownAddresses,
   port: number | undefined,
   node: string,

@@ -1,4 +1,4 @@
-import { shownAttribute, type FailedOperation } from '../pacemaker/cluster-status.js';
+import { statusAttribute, type FailedOperation } from '../pacemaker/cluster-status.js';
 import type { DoctorEvidence, Finding } from './finding.js';
 import type { VmSettings } from './settings.js';
 
@@ -8,7 +8,7 @@ export function examineVm(vm: VmSettings, { status, default_links }: DoctorEvide
   const problems: Omit<Finding, 'about'>[] = status.failures
     .filter((one) => isOf(one, id))
     .map(failureFinding);
-  const shown = status.attributes.filter(({ name }) => name === shownAttribute(id));
+  const shown = status.attributes.filter(({ name }) => name === statusAttribute(id));
   for (const { node, value } of shown.filter((one) => one.value.startsWith('frozen')))
     problems.push({
       verdict: 'bad',

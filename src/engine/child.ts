@@ -9,7 +9,7 @@ import { openLog } from '../common/open-log.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { identify, type ProcessIdentity } from '../common/process-identity.js';
 import { EngineClient } from './client.js';
-import { engineEndError, readLastWords } from './last-words.js';
+import { engineExitError, readExitReason } from './last-words.js';
 
 export interface EngineChild {
   readonly identity: ProcessIdentity;
@@ -45,7 +45,7 @@ export async function startEngine(
       stdout: log as 3,
       stderr: log as 3,
     });
-    const ended = child.then((result) => engineEndError(result, readLastWords(paths.engine_log, offset)));
+    const ended = child.then((result) => engineExitError(result, readExitReason(paths.engine_log, offset)));
     const identity = child.pid === undefined ? undefined : identify(child.pid);
     if (!identity) {
       const { code } = await child;

@@ -22,7 +22,7 @@ export function logSize(log: string): number {
 }
 
 /** Returns the last ERROR entry after `offset`, which is the engine's exit reason. */
-export function readLastWords(log: string, offset: number): ExitReason | undefined {
+export function readExitReason(log: string, offset: number): ExitReason | undefined {
   let text: string;
   try {
     const file = openSync(log, 'r');
@@ -55,7 +55,7 @@ export function readLastWords(log: string, offset: number): ExitReason | undefin
 }
 
 /** Maps an engine exit to an error. A busy port is a soft failure, because a retry may succeed. */
-export function engineEndError(
+export function engineExitError(
   exit: { readonly exitCode?: number | undefined; readonly signal?: string | undefined },
   reason: ExitReason | undefined,
 ): AgentError {

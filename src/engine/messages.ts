@@ -106,7 +106,7 @@ export const engineStatus = v.object({
 export type EngineStatus = v.InferOutput<typeof engineStatus>;
 
 /** Whether an unreachable peer has paused the guest, after `freeze_timeout` or with commit=sync. */
-export function standsFrozen({ state, paused_for }: Pick<EngineStatus, 'state' | 'paused_for'>): boolean {
+export function isPausedForPeer({ state, paused_for }: Pick<EngineStatus, 'state' | 'paused_for'>): boolean {
   return state === 'frozen' && (paused_for === 'freeze' || paused_for === 'ack');
 }
 

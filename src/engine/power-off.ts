@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
 import { EngineRefusal } from './client.js';
-import { standsFrozen, type EngineState, type EngineStatus, type TuningChange } from './messages.js';
+import { isPausedForPeer, type EngineState, type EngineStatus, type TuningChange } from './messages.js';
 
 export type ShutdownMode = 'acpi' | 'agent';
 
@@ -37,7 +37,7 @@ export async function askToPowerOff(owner: GuestOwner, mode: ShutdownMode): Prom
   const engine = await owner.status();
   if (!RUNNING.includes(engine.state)) return false;
   // Resume a paused guest, so that it can handle the request.
-  if (standsFrozen(engine)) await owner.configure({ freeze_timeout_ms: 0, commit: 'pipelined' });
+  if (isPausedForPeer(engine)) await owner.configure({ freeze_timeout_ms: 0, commit: 'pipelined' });
   await requestShutdown(owner, mode);
   return true;
 }

@@ -24,7 +24,7 @@ function setAutogroupNice(engine: ProcessIdentity, nice: number): void {
  * Boosts the priority until shortly after `work` completes. A resumed guest has cold caches and competes with the
  * cluster daemons. A permanent boost would let a busy guest starve the monitors.
  */
-export async function withPrecedence<Result>(
+export async function withPriorityBoost<Result>(
   engine: ProcessIdentity,
   work: () => Promise<Result>,
 ): Promise<Result> {
@@ -32,11 +32,11 @@ export async function withPrecedence<Result>(
   try {
     return await work();
   } finally {
-    setTimeout(endPrecedence, limits.priority_boost_ms, engine).unref();
+    setTimeout(endPriorityBoost, limits.priority_boost_ms, engine).unref();
   }
 }
 
 /** Resets the priority. A new supervisor also calls this, in case its predecessor died during a boost. */
-export function endPrecedence(engine: ProcessIdentity): void {
+export function endPriorityBoost(engine: ProcessIdentity): void {
   setAutogroupNice(engine, DEFAULT_NICE);
 }

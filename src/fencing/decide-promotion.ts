@@ -1,4 +1,4 @@
-import { sameClaim, type Claim } from '../pacemaker/claim.js';
+import { sameConstraint, type FencingConstraint } from '../pacemaker/claim.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { isComplete, isOwn, mayTakeOver, whyNoQuorum, type Decision, type Replacement } from './decide.js';
 import { mayRunOn } from './elsewhere.js';
@@ -71,24 +71,28 @@ export function decideHotPromotion(evidence: Evidence, resource: string): Promot
       ? { kind: 'allow', generation }
       : retry(`${resource} is not in the CIB: configure it as a promotable clone`);
   }
-  const { claim } = cluster;
-  if (claim === null)
+  const { constraint } = cluster;
+  if (constraint === null)
     return refuse(`the fencing constraint of ${resource} is malformed: check the constraints in the CIB`);
-  const isForeign = claim !== undefined && claim.owner !== me;
-  if (isForeign && claim.generation > engine.generation && !mayTakeOver(evidence, cluster, engine, claim)) {
+  const isForeign = constraint !== undefined && constraint.owner !== me;
+  if (
+    isForeign &&
+    constraint.generation > engine.generation &&
+    !mayTakeOver(evidence, cluster, engine, constraint)
+  ) {
     return refuse(
-      `${claim.owner} has claimed generation ${claim.generation}, but the local replica has generation ${engine.generation}: start ${claim.owner}`,
+      `${constraint.owner} has claimed generation ${constraint.generation}, but the local replica has generation ${engine.generation}: start ${constraint.owner}`,
     );
   }
   const owner = disk.owner === me || disk.owner === null ? undefined : disk.owner;
   const owners = owner === undefined ? evidence.peers : [owner];
   const obstacle = runningElsewhere(owners, evidence, cluster, resource);
   if (obstacle) return obstacle;
-  if (!claim || isOwn(claim, evidence, engine)) return { kind: 'allow', generation };
+  if (!constraint || isOwn(constraint, evidence, engine)) return { kind: 'allow', generation };
   return {
     kind: 'replace-claim',
-    stale: claim,
-    claim: { owner: me, generation, engine_id: engine.engine_id },
+    stale: constraint,
+    constraint: { owner: me, generation, engine_id: engine.engine_id },
     target,
   };
 }
@@ -106,19 +110,19 @@ export function decideColdStart(evidence: Evidence, resource: string, generation
   }
   const unquorate = whyNoQuorum(evidence);
   if (unquorate !== undefined) return { kind: 'retry', reason: unquorate };
-  const { claim, target } = cluster;
-  if (claim === null) {
+  const { constraint, target } = cluster;
+  if (constraint === null) {
     const reason = `the fencing constraint of ${resource} is malformed: check the constraints in the CIB`;
     return { kind: 'refuse', reason };
   }
-  if (claim && claim.owner !== me) {
-    if (evidence.others.get(claim.owner)?.state_lost === true) {
-      const reason = `${claim.owner} has claimed generation ${claim.generation} of ${resource} but lost its state.json: see docs/troubleshooting.md`;
+  if (constraint && constraint.owner !== me) {
+    if (evidence.others.get(constraint.owner)?.state_lost === true) {
+      const reason = `${constraint.owner} has claimed generation ${constraint.generation} of ${resource} but lost its state.json: see docs/troubleshooting.md`;
       return { kind: 'refuse', reason };
     }
     return {
       kind: 'refuse',
-      reason: `${claim.owner} has claimed generation ${claim.generation} of ${resource}, and this node has no replica: start ${claim.owner}`,
+      reason: `${constraint.owner} has claimed generation ${constraint.generation} of ${resource}, and this node has no replica: start ${constraint.owner}`,
     };
   }
   const holder = evidence.peers.find((peer) => evidence.others.get(peer)?.has_copy);
@@ -131,10 +135,10 @@ export function decideColdStart(evidence: Evidence, resource: string, generation
   const suspects = evidence.boot_elsewhere ? evidence.peers : [];
   const obstacle = runningElsewhere(suspects, evidence, cluster, resource);
   if (obstacle) return obstacle;
-  const wanted: Claim = { owner: me, generation, engine_id: engine.engine_id };
+  const wanted: FencingConstraint = { owner: me, generation, engine_id: engine.engine_id };
   // Without a target this is a manual run or ocf-tester, and no other node boots the guest.
-  if (target === undefined || (claim && sameClaim(claim, wanted))) return { kind: 'allow' };
-  return claim
-    ? { kind: 'replace-claim', stale: claim, claim: wanted, target }
-    : { kind: 'place-claim', claim: wanted, target };
+  if (target === undefined || (constraint && sameConstraint(constraint, wanted))) return { kind: 'allow' };
+  return constraint
+    ? { kind: 'replace-claim', stale: constraint, constraint: wanted, target }
+    : { kind: 'place-claim', constraint: wanted, target };
 }

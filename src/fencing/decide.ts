@@ -1,9 +1,9 @@
-import type { Claim } from '../pacemaker/claim.js';
+import type { FencingConstraint } from '../pacemaker/claim.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { limits } from '../common/limits.js';
 import { mayHaveCopy } from './elsewhere.js';
 import type { Evidence, EngineEvidence } from './evidence.js';
-import { manualConfirmation, whyFencingIsUnreliable, whyGone } from './proof.js';
+import { manualConfirmation, whyFencingIsUnreliable, downReason } from './proof.js';
 import { sameToken, type OutdateToken, type OutdateTokens } from './words.js';
 
 /**
@@ -19,10 +19,10 @@ export type SoloProof = 'farewell' | 'said' | 'fenced' | 'stopped';
 export type Decision =
   | { readonly kind: 'nothing' }
   | { readonly kind: 'wait'; readonly reason: string }
-  | { readonly kind: 'place-claim'; readonly claim: Claim; readonly target: string }
+  | { readonly kind: 'place-claim'; readonly constraint: FencingConstraint; readonly target: string }
   | ({ readonly kind: 'replace-claim' | 'take-over-claim' } & Replacement)
   /** `is_used`: the owner may have started that generation. */
-  | { readonly kind: 'remove-claim'; readonly claim: Claim; readonly is_used?: true }
+  | { readonly kind: 'remove-claim'; readonly constraint: FencingConstraint; readonly is_used?: true }
   | { readonly kind: 'ask-peer'; readonly request: OutdateToken }
   | { readonly kind: 'withdraw-ask' }
   /**
@@ -81,12 +81,13 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
     return { kind: 'enter-solo', generation, proof: 'farewell' };
   }
   if (cluster?.dc === undefined) return wait('the cluster does not answer: no DC, or the CIB is unreadable');
-  const { claim, target } = cluster;
-  if (claim === null) return wait('the fencing constraint is malformed: check the constraints in the CIB');
-  if (claim && claim.owner !== me && claim.generation > engine.generation) {
+  const { constraint, target } = cluster;
+  if (constraint === null)
+    return wait('the fencing constraint is malformed: check the constraints in the CIB');
+  if (constraint && constraint.owner !== me && constraint.generation > engine.generation) {
     return {
       kind: 'give-up',
-      reason: `${claim.owner} took over the guest in generation ${claim.generation} (local: ${engine.generation}): clean up the resource to resync this node`,
+      reason: `${constraint.owner} took over the guest in generation ${constraint.generation} (local: ${engine.generation}): clean up the resource to resync this node`,
     };
   }
   const successor = successorOf(evidence, engine);
@@ -104,14 +105,16 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
     return wait(
       `the guest's disks are unresponsive on this node, and the replica on ${secondary} may reach them`,
     );
-  const wanted: Claim = { owner: me, generation, engine_id: engine.engine_id };
+  const wanted: FencingConstraint = { owner: me, generation, engine_id: engine.engine_id };
   const isOurs =
-    claim !== undefined && isOwn(claim, evidence, engine) && claim.generation > engine.generation;
+    constraint !== undefined &&
+    isOwn(constraint, evidence, engine) &&
+    constraint.generation > engine.generation;
   if (!isOurs) {
     if (target === undefined) return wait('the resource is not in the CIB');
-    return claim
-      ? { kind: 'replace-claim', stale: claim, claim: wanted, target }
-      : { kind: 'place-claim', claim: wanted, target };
+    return constraint
+      ? { kind: 'replace-claim', stale: constraint, constraint: wanted, target }
+      : { kind: 'place-claim', constraint: wanted, target };
   }
   if (!sameToken(evidence.requests.get(me), request)) return { kind: 'ask-peer', request };
   if (proof) return { kind: 'enter-solo', generation, proof };
@@ -133,12 +136,16 @@ function isPeerGone(evidence: Evidence): boolean {
   const { cluster, allow_unfenced } = evidence;
   return (
     cluster !== undefined &&
-    holders(evidence).every((node) => whyGone(cluster, node, allow_unfenced) === 'fenced')
+    holders(evidence).every((node) => downReason(cluster, node, allow_unfenced) === 'fenced')
   );
 }
 
-export function isOwn(claim: Claim, { me }: Evidence, { engine_id }: EngineEvidence): boolean {
-  return claim.owner === me && claim.engine_id === engine_id;
+export function isOwn(
+  constraint: FencingConstraint,
+  { me }: Evidence,
+  { engine_id }: EngineEvidence,
+): boolean {
+  return constraint.owner === me && constraint.engine_id === engine_id;
 }
 
 /** The nodes that may hold the replica: all peers if the holder is unknown. */
@@ -150,7 +157,7 @@ function holders({ holder, peers }: Evidence): readonly string[] {
 function proofOf(evidence: Evidence, cluster: ClusterView, request: OutdateToken): SoloProof | undefined {
   const { acks, allow_unfenced } = evidence;
   const proofs = holders(evidence).map((node): SoloProof | undefined => {
-    return sameToken(acks.get(node), request) ? 'said' : whyGone(cluster, node, allow_unfenced);
+    return sameToken(acks.get(node), request) ? 'said' : downReason(cluster, node, allow_unfenced);
   });
   const weakest = (['stopped', 'fenced', 'said'] as const).find((one) => proofs.includes(one));
   return proofs.includes(undefined) ? undefined : weakest;
@@ -160,12 +167,12 @@ function decideProtected(evidence: Evidence, engine: EngineEvidence): Decision {
   const { me, cluster, requests, quorate } = evidence;
   if (engine.silent) return wait(`${holders(evidence).join(' and ')} is unresponsive but not confirmed down`);
   if (requests.has(me)) return { kind: 'withdraw-ask' };
-  const claim = cluster?.claim;
-  if (!claim || !quorate) return NOTHING;
+  const constraint = cluster?.constraint;
+  if (!constraint || !quorate) return NOTHING;
   // The replica has the current generation, so no node needs to be banned. A later constraint of this node is either
   // unused or left by an earlier engine whose persistent state is lost.
-  const isDone = claim.generation <= engine.generation || claim.owner === me;
-  return isDone ? { kind: 'remove-claim', claim } : NOTHING;
+  const isDone = constraint.generation <= engine.generation || constraint.owner === me;
+  return isDone ? { kind: 'remove-claim', constraint } : NOTHING;
 }
 
 function decideSecondary(evidence: Evidence, engine: EngineEvidence | undefined): Decision {
@@ -227,18 +234,18 @@ function decideUnusedConstraint({
   others,
   promoting,
 }: Evidence): Decision | undefined {
-  const claim = cluster?.claim;
-  if (!claim || !quorate || !cluster.quorate) return undefined;
-  const view = cluster.nodes.get(claim.owner);
+  const constraint = cluster?.constraint;
+  if (!constraint || !quorate || !cluster.quorate) return undefined;
+  const view = cluster.nodes.get(constraint.owner);
   // Only the owner knows whether it is about to boot the guest. No node boots it while a replica exists.
-  const isIdle = claim.owner === me ? !promoting : engine !== undefined && isComplete(engine);
+  const isIdle = constraint.owner === me ? !promoting : engine !== undefined && isComplete(engine);
   const isDown =
     view?.membership === 'online' && (view.role === 'stopped' || (view.role === 'unpromoted' && isIdle));
-  const owner = claim.owner === me ? { runs: false, ...disk } : others.get(claim.owner);
+  const owner = constraint.owner === me ? { runs: false, ...disk } : others.get(constraint.owner);
   // An owner that lost its state may have started the generation. The constraint is then the only record of it.
   const isKnown = owner !== undefined && owner.state_lost !== true;
-  const isUnused = isDown && isKnown && !owner.runs && owner.generation < claim.generation;
-  return isUnused ? { kind: 'remove-claim', claim } : undefined;
+  const isUnused = isDown && isKnown && !owner.runs && owner.generation < constraint.generation;
+  return isUnused ? { kind: 'remove-claim', constraint } : undefined;
 }
 
 /**
@@ -250,11 +257,12 @@ function decideOrphanedConstraint(
   engine: EngineEvidence | undefined,
 ): Decision | undefined {
   const { me, peers, cluster, quorate, boot_elsewhere, allow_unfenced } = evidence;
-  const claim = cluster?.claim;
-  if (!boot_elsewhere || !claim || claim.owner === me || !quorate || !cluster.quorate) return undefined;
-  if (engine?.state !== 'empty' || !whyGone(cluster, claim.owner, allow_unfenced)) return undefined;
+  const constraint = cluster?.constraint;
+  if (!boot_elsewhere || !constraint || constraint.owner === me || !quorate || !cluster.quorate)
+    return undefined;
+  if (engine?.state !== 'empty' || !downReason(cluster, constraint.owner, allow_unfenced)) return undefined;
   if (peers.some((peer) => mayHaveCopy(peer, evidence, cluster))) return undefined;
-  return { kind: 'remove-claim', claim, is_used: true };
+  return { kind: 'remove-claim', constraint, is_used: true };
 }
 
 /**
@@ -263,15 +271,15 @@ function decideOrphanedConstraint(
  */
 function decideTakeOver(evidence: Evidence, engine: EngineEvidence): Decision | undefined {
   const { me, cluster, quorate, disk } = evidence;
-  const claim = cluster?.claim;
-  if (!claim || claim.owner === me || !quorate || !cluster.quorate || cluster.target === undefined)
+  const constraint = cluster?.constraint;
+  if (!constraint || constraint.owner === me || !quorate || !cluster.quorate || cluster.target === undefined)
     return undefined;
-  if (!mayTakeOver(evidence, cluster, engine, claim)) return undefined;
+  if (!mayTakeOver(evidence, cluster, engine, constraint)) return undefined;
   const generation = Math.max(engine.generation, disk.generation) + 1;
   return {
     kind: 'take-over-claim',
-    stale: claim,
-    claim: { owner: me, generation, engine_id: engine.engine_id },
+    stale: constraint,
+    constraint: { owner: me, generation, engine_id: engine.engine_id },
     target: cluster.target,
   };
 }
@@ -280,21 +288,21 @@ export function mayTakeOver(
   { disk, allow_unfenced }: Evidence,
   cluster: ClusterView,
   engine: EngineEvidence,
-  claim: Claim,
+  constraint: FencingConstraint,
 ): boolean {
   return (
     isComplete(engine) &&
     !engine.connected &&
     engine.generation > disk.outdated_through &&
-    claim.generation === engine.generation + 1 &&
-    whyGone(cluster, claim.owner, allow_unfenced) === 'fenced'
+    constraint.generation === engine.generation + 1 &&
+    downReason(cluster, constraint.owner, allow_unfenced) === 'fenced'
   );
 }
 
 /** Replaces a stale fencing constraint with one that this node owns. */
 export interface Replacement {
-  readonly stale: Claim;
-  readonly claim: Claim;
+  readonly stale: FencingConstraint;
+  readonly constraint: FencingConstraint;
   readonly target: string;
 }
 
@@ -303,10 +311,14 @@ export interface Replacement {
  * a replica exists. Pure.
  */
 export function decideConstraintTransfer({ me, engine, cluster }: Evidence): Replacement | undefined {
-  const { claim: stale, target } = cluster ?? {};
+  const { constraint: stale, target } = cluster ?? {};
   if (!engine || !stale || target === undefined || stale.owner === me) return undefined;
   if (stale.generation > engine.generation) return undefined;
-  return { stale, claim: { owner: me, generation: engine.generation, engine_id: engine.engine_id }, target };
+  return {
+    stale,
+    constraint: { owner: me, generation: engine.generation, engine_id: engine.engine_id },
+    target,
+  };
 }
 
 /** Returns the reason if this partition lacks quorum. */

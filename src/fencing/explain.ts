@@ -5,7 +5,7 @@ import type { NodeView } from '../pacemaker/cluster-view.js';
 import type { Decision } from './decide.js';
 import type { Promotion } from './decide-promotion.js';
 import type { Evidence } from './evidence.js';
-import { whyGone } from './proof.js';
+import { downReason } from './proof.js';
 
 /** Formats the evidence for the operator, one fact per line. Pure. */
 export function explainEvidence(evidence: Evidence, fencings: ReadonlyMap<string, FencingRecord>): string[] {
@@ -18,17 +18,17 @@ export function explainEvidence(evidence: Evidence, fencings: ReadonlyMap<string
     `quorum on ${me}: ${quorate ? 'yes' : 'no'}`,
   ];
   if (!cluster) return [...lines, 'cluster: no answer (no DC, or the CIB is unreadable)'];
-  const { claim } = cluster;
+  const { constraint } = cluster;
   lines.push(
     `cluster: DC ${cluster.dc ?? 'none'}, ${cluster.quorate ? 'with' : 'without'} quorum, fencing is ${cluster.fencing ? 'on' : 'off'}`,
-    claim
-      ? `fencing constraint: ${claim.owner}, generation ${claim.generation}${claim.engine_id === engine?.engine_id ? ' (ours)' : ''}`
-      : `fencing constraint: ${claim === null ? 'malformed' : 'none'}`,
+    constraint
+      ? `fencing constraint: ${constraint.owner}, generation ${constraint.generation}${constraint.engine_id === engine?.engine_id ? ' (ours)' : ''}`
+      : `fencing constraint: ${constraint === null ? 'malformed' : 'none'}`,
   );
   // In other states, `holder` is the former secondary or the current primary.
   const isCopied = engine?.state === 'protected' || engine?.state === 'frozen';
   for (const peer of peers) {
-    const gone = whyGone(cluster, peer, evidence.allow_unfenced);
+    const gone = downReason(cluster, peer, evidence.allow_unfenced);
     const value = acks.get(peer);
     const acknowledged =
       value &&
@@ -74,7 +74,7 @@ export function explainPromotion(me: string, promotion: Promotion): string {
   switch (promotion.kind) {
     case 'allow':
     case 'replace-claim':
-      return `${me} may be promoted, into generation ${promotion.kind === 'allow' ? promotion.generation : promotion.claim.generation}`;
+      return `${me} may be promoted, into generation ${promotion.kind === 'allow' ? promotion.generation : promotion.constraint.generation}`;
     case 'retry':
       return `${me} may not be promoted yet: ${promotion.reason}`;
     case 'refuse':
@@ -90,13 +90,13 @@ export function explainDecision(decision: Decision): string {
     case 'wait':
       return `wait: ${decision.reason}`;
     case 'place-claim':
-      return `create the fencing constraint for generation ${decision.claim.generation}`;
+      return `create the fencing constraint for generation ${decision.constraint.generation}`;
     case 'replace-claim':
-      return `replace the stale fencing constraint of ${decision.stale.owner} (generation ${decision.stale.generation}) with one for generation ${decision.claim.generation}`;
+      return `replace the stale fencing constraint of ${decision.stale.owner} (generation ${decision.stale.generation}) with one for generation ${decision.constraint.generation}`;
     case 'take-over-claim':
       return `take over the fencing constraint of ${decision.stale.owner}, which was fenced before it outdated this replica`;
     case 'remove-claim':
-      return `remove the obsolete fencing constraint of ${decision.claim.owner}`;
+      return `remove the obsolete fencing constraint of ${decision.constraint.owner}`;
     case 'ask-peer':
       return `ask the peer to mark its replica outdated through generation ${decision.request.through}`;
     case 'withdraw-ask':

@@ -37,7 +37,7 @@ const BY_PROOF: Readonly<Record<SoloProof, Outcome>> = {
 };
 
 /** The outcome that the next step would produce, if it is the final step. Pure. */
-export function prospectOf(decision: Decision): Outcome | undefined {
+export function expectedOutcome(decision: Decision): Outcome | undefined {
   if (decision.kind === 'give-up') return 'primary';
   return decision.kind === 'enter-solo' ? BY_PROOF[decision.proof] : undefined;
 }

@@ -1,8 +1,8 @@
 import type { ClusterView } from '../pacemaker/cluster-view.js';
-import { fencingBar } from '../pacemaker/unfit-fencing.js';
+import { fencingProblem } from '../pacemaker/unfit-fencing.js';
 
 /** Why a node cannot resume the guest. */
-export type Gone =
+export type DownReason =
   /** The node was fenced, or it stopped the resource and left the cluster cleanly. */
   | 'fenced'
   /** The node is online and has stopped the resource. */
@@ -15,7 +15,11 @@ export type Gone =
  * the stop may have failed, or the history may be lost. If fencing is disabled or does not power nodes off, only an
  * online node can provide proof.
  */
-export function whyGone(cluster: ClusterView, node: string, allowUnfenced: boolean): Gone | undefined {
+export function downReason(
+  cluster: ClusterView,
+  node: string,
+  allowUnfenced: boolean,
+): DownReason | undefined {
   const { nodes, managed, fencing } = cluster;
   const view = nodes.get(node);
   if (!view) return undefined;
@@ -37,7 +41,7 @@ export function whyFencingIsUnreliable(
   { fencing, unfit_fencing }: ClusterView,
   allowUnfenced: boolean,
 ): string | undefined {
-  return allowUnfenced ? undefined : fencingBar(fencing, unfit_fencing);
+  return allowUnfenced ? undefined : fencingProblem(fencing, unfit_fencing);
 }
 
 /** Whether `node` is fenced or about to be fenced. A switchover to such a node would lose the guest. Pure. */
@@ -52,8 +56,8 @@ export function whyNotPromoted(
   cluster: ClusterView,
   node: string,
   allowUnfenced: boolean,
-): Gone | 'demoted' | undefined {
+): DownReason | 'demoted' | undefined {
   const view = cluster.nodes.get(node);
   if (view?.membership === 'online' && view.role === 'unpromoted') return 'demoted';
-  return whyGone(cluster, node, allowUnfenced);
+  return downReason(cluster, node, allowUnfenced);
 }

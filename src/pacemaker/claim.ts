@@ -4,7 +4,7 @@ import { descendants, type Element } from '../common/xml.js';
  * The fencing constraint: a location constraint that bans promotion on every node with an older generation, except the
  * owner.
  */
-export interface Claim {
+export interface FencingConstraint {
   readonly owner: string;
   /** The generation that the owner has started or is about to start. */
   readonly generation: number;
@@ -12,7 +12,7 @@ export interface Claim {
   readonly engine_id: string;
 }
 
-export function claimId(resource: string): string {
+export function constraintId(resource: string): string {
   return `kemari-claim-${resource}`;
 }
 
@@ -21,34 +21,37 @@ export function generationAttribute(resource: string): string {
   return `kemari-generation-${resource}`;
 }
 
-function ruleId(resource: string, { generation, engine_id }: Claim): string {
-  return `${claimId(resource)}-${generation}-${engine_id}`;
+function ruleId(resource: string, { generation, engine_id }: FencingConstraint): string {
+  return `${constraintId(resource)}-${generation}-${engine_id}`;
 }
 
 /** Formats the constraint as XML. `target` is the id of the clone. */
-export function formatClaim(resource: string, target: string, claim: Claim): string {
-  const rule = ruleId(resource, claim);
+export function formatConstraint(resource: string, target: string, constraint: FencingConstraint): string {
+  const rule = ruleId(resource, constraint);
   const attribute = generationAttribute(resource);
   // Node names may contain XML metacharacters.
-  return `<rsc_location id="${claimId(resource)}" rsc="${escape(target)}">
+  return `<rsc_location id="${constraintId(resource)}" rsc="${escape(target)}">
   <rule id="${rule}" role="Promoted" score="-INFINITY" boolean-op="and">
-    <expression id="${rule}-owner" attribute="#uname" operation="ne" value="${escape(claim.owner)}"/>
+    <expression id="${rule}-owner" attribute="#uname" operation="ne" value="${escape(constraint.owner)}"/>
     <rule id="${rule}-older" boolean-op="or" score="0">
       <expression id="${rule}-unknown" attribute="${attribute}" operation="not_defined"/>
-      <expression id="${rule}-less" attribute="${attribute}" operation="lt" type="number" value="${claim.generation}"/>
+      <expression id="${rule}-less" attribute="${attribute}" operation="lt" type="number" value="${constraint.generation}"/>
     </rule>
   </rule>
 </rsc_location>`;
 }
 
 /** An XPath that matches this constraint, but not a newer one with the same id. */
-export function claimPath(resource: string, claim: Claim): string {
-  return `//rsc_location[@id='${claimId(resource)}' and rule/@id='${ruleId(resource, claim)}']`;
+export function constraintPath(resource: string, constraint: FencingConstraint): string {
+  return `//rsc_location[@id='${constraintId(resource)}' and rule/@id='${ruleId(resource, constraint)}']`;
 }
 
 /** @returns undefined if the constraint does not exist, or null if it has an unknown format */
-export function parseClaim(resource: string, constraints: Element): Claim | null | undefined {
-  const id = claimId(resource);
+export function parseConstraint(
+  resource: string,
+  constraints: Element,
+): FencingConstraint | null | undefined {
+  const id = constraintId(resource);
   const found = descendants(constraints, 'rsc_location').find((one) => one.attributes.get('id') === id);
   if (!found) return undefined;
   const [rule] = found.children;
@@ -60,7 +63,7 @@ export function parseClaim(resource: string, constraints: Element): Claim | null
   return { owner: name, generation: Number(generation), engine_id };
 }
 
-export function sameClaim(one: Claim, other: Claim): boolean {
+export function sameConstraint(one: FencingConstraint, other: FencingConstraint): boolean {
   return (
     one.owner === other.owner && one.generation === other.generation && one.engine_id === other.engine_id
   );

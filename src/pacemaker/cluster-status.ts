@@ -45,7 +45,7 @@ export interface ClusterStatus {
 }
 
 /** The status attribute that `crm_mon -A` displays. */
-export function shownAttribute(resource: string): string {
+export function statusAttribute(resource: string): string {
   return `kemari-${resource}`;
 }
 

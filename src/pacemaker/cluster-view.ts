@@ -1,5 +1,5 @@
 import { descendants, type Element } from '../common/xml.js';
-import { parseClaim, type Claim } from './claim.js';
+import { parseConstraint, type FencingConstraint } from './claim.js';
 import { isNo, isUnfenced, isYes } from './cib.js';
 import { nonPowerFenceAgent } from './unfit-fencing.js';
 
@@ -48,7 +48,7 @@ export interface ClusterView {
   /** The resource id for the fencing constraint. Undefined if the resource is not in the CIB. */
   readonly target: string | undefined;
   /** Null if the fencing constraint has an unknown format. */
-  readonly claim: Claim | null | undefined;
+  readonly constraint: FencingConstraint | null | undefined;
   readonly nodes: ReadonlyMap<string, NodeView>;
   /** The last fencing time of each node, in Unix milliseconds. Absent if the fencer was not queried. */
   readonly fencings?: ReadonlyMap<string, number>;
@@ -72,7 +72,7 @@ export function viewCluster(cib: Element, resource: string): ClusterView {
     unfit_fencing: nonPowerFenceAgent(cib),
     managed: places.every((place) => place === undefined || isManaged(place)),
     target: (clone ?? primitive)?.attributes.get('id'),
-    claim: constraints ? parseClaim(resource, constraints) : undefined,
+    constraint: constraints ? parseConstraint(resource, constraints) : undefined,
     nodes: new Map(
       descendants(cib, 'node_state').flatMap((state) => {
         const name = state.attributes.get('uname');
@@ -174,7 +174,7 @@ export function confirmFenced(view: ClusterView, fenced: ReadonlyMap<string, num
  * @param now_ms Unix time; later records result from a clock step and are ignored
  * @param had_guest only the former peer's guest matters; a guest resumed there since would own the fencing constraint
  */
-export function recallFenced(
+export function markRecentlyFenced(
   view: ClusterView,
   now_ms: number,
   silence_ms: number,
@@ -182,7 +182,7 @@ export function recallFenced(
 ): ClusterView {
   const isForgotten = (name: string): boolean => {
     const node = view.nodes.get(name);
-    return node === undefined || (had_guest && node.role === 'unknown' && view.claim?.owner !== name);
+    return node === undefined || (had_guest && node.role === 'unknown' && view.constraint?.owner !== name);
   };
   const fenced = [...(view.fencings ?? [])].filter(
     ([name, at_ms]) => at_ms > now_ms - silence_ms && at_ms <= now_ms && isForgotten(name),

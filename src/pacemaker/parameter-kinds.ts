@@ -1,7 +1,7 @@
 // Parsers for parameter values. All ignore surrounding white space. Keywords and units are case-insensitive.
 
 /** A value, or an error text that completes the sentence "parameter NAME ...". */
-export type Parsed<T> = { readonly value: T } | { readonly complaint: string };
+export type Parsed<T> = { readonly value: T } | { readonly error: string };
 
 /** The syntax of a parameter. */
 export interface Kind<T> {
@@ -14,8 +14,8 @@ export interface Kind<T> {
   parse(text: string): Parsed<T>;
 }
 
-export function refused(expected: string, text: string): { readonly complaint: string } {
-  return { complaint: `must be ${expected}, not "${text.length <= 80 ? text : `${text.slice(0, 80)}…`}"` };
+export function refused(expected: string, text: string): { readonly error: string } {
+  return { error: `must be ${expected}, not "${text.length <= 80 ? text : `${text.slice(0, 80)}…`}"` };
 }
 
 function keyword(text: string): string {
@@ -60,7 +60,7 @@ export function paths(example: string, max: number): Kind<readonly string[]> {
         return refused(`absolute paths separated by spaces, such as ${example}`, invalid);
       return value.length <= max
         ? { value }
-        : { complaint: `names ${value.length} scripts: at most ${max} are allowed` };
+        : { error: `names ${value.length} scripts: at most ${max} are allowed` };
     },
   };
 }
@@ -86,9 +86,7 @@ export function oneOfKnown<const T extends string>(
   return {
     ...kind,
     parse: (text) =>
-      unsupported.includes(keyword(text))
-        ? { complaint: `is ${keyword(text)}, ${remedy}` }
-        : kind.parse(text),
+      unsupported.includes(keyword(text)) ? { error: `is ${keyword(text)}, ${remedy}` } : kind.parse(text),
   };
 }
 
@@ -108,12 +106,12 @@ export const diskModes: Kind<DiskModes> = {
     for (const entry of listEntries(text)) {
       const [, name, word = ''] = /^([a-z]{3,5})[:=]([a-z]+)$/.exec(keyword(entry)) ?? [];
       const mode = diskMode.parse(word);
-      if (name === undefined || 'complaint' in mode)
+      if (name === undefined || 'error' in mode)
         return refused(
           'shared, replicated, or disks and their modes such as "vda:replicated;vdb:shared"',
           entry,
         );
-      if (found.has(name)) return { complaint: `names ${name} twice: remove one` };
+      if (found.has(name)) return { error: `names ${name} twice: remove one` };
       found.set(name, mode.value);
     }
     return { value: found };

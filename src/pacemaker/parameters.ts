@@ -340,6 +340,6 @@ export function readParameters(env: Environment): ParameterValues {
 
 function valueOf(name: string, { kind, fallback }: Parameter, given: string): unknown {
   const parsed = kind.parse(given.trim() === '' ? fallback : given);
-  if ('complaint' in parsed) throw new AgentError('bad-parameter', `parameter ${name} ${parsed.complaint}`);
+  if ('error' in parsed) throw new AgentError('bad-parameter', `parameter ${name} ${parsed.error}`);
   return parsed.value;
 }

@@ -58,9 +58,9 @@ export const syncAddresses: Kind<SyncAddresses | undefined> = {
         return refused(`nodes and addresses such as ${EXAMPLE}`, entry);
       if (isWildcard(parsed.address))
         return {
-          complaint: `gives ${node} the wildcard address ${parsed.address}: use an address that the other nodes can reach`,
+          error: `gives ${node} the wildcard address ${parsed.address}: use an address that the other nodes can reach`,
         };
-      if (found.has(node)) return { complaint: `names ${node} twice: remove one` };
+      if (found.has(node)) return { error: `names ${node} twice: remove one` };
       found.set(node, parsed);
     }
     return found.size >= 2

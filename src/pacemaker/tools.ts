@@ -141,7 +141,7 @@ export async function fencingRecords(): Promise<ReadonlyMap<string, FencingRecor
  * Queries another node directly, because the local membership may be stale.
  * @throws AgentError unavailable: the node does not answer
  */
-export async function checkAnswers(node: string): Promise<void> {
+export async function checkNodeResponds(node: string): Promise<void> {
   await tool('cibadmin', ['--query', '--scope', 'crm_config', '--node', node]);
 }
 

@@ -34,7 +34,7 @@ function levelsOf(cib: Element, node: string): readonly (readonly string[])[] {
 }
 
 /** Returns the cause and the remedy if fencing cannot guarantee that a node is off. Pure. */
-export function fencingBar(fencing: boolean, unfit: string | undefined): string | undefined {
+export function fencingProblem(fencing: boolean, unfit: string | undefined): string | undefined {
   if (!fencing)
     return 'fencing is turned off in this cluster: run pcs property set stonith-enabled=true (or fencing-enabled=true, if that is in use)';
   return unfit === undefined

@@ -1,5 +1,5 @@
 import { queryAttributes } from '../pacemaker/tools.js';
-import { diskAttribute, parseDiskWord } from './disk-word.js';
+import { nodeStateAttribute, parseNodeState } from './disk-word.js';
 
 /**
  * Chooses the generation that the switchover target starts after a role reversal. The target must already publish its
@@ -12,7 +12,9 @@ export async function chooseSwapGeneration(
   secondary: string | null,
   known: number,
 ): Promise<number | undefined> {
-  const attributes = await queryAttributes(diskAttribute(resource)).catch(() => new Map<string, string>());
-  const published = parseDiskWord(attributes.get(secondary ?? ''));
+  const attributes = await queryAttributes(nodeStateAttribute(resource)).catch(
+    () => new Map<string, string>(),
+  );
+  const published = parseNodeState(attributes.get(secondary ?? ''));
   return published?.role === 'replica' ? Math.max(published.generation, known) + 1 : undefined;
 }

@@ -12,7 +12,7 @@ export interface AttributeWriter {
  * Keeps one node attribute at its desired value. Writes happen only on change, one at a time, and are retried until
  * they succeed. They run in the background, because a hung cluster daemon must not fail the guest.
  */
-export class AttributeKeeper {
+export class AttributeReconciler {
   readonly #writer: AttributeWriter;
   readonly #onError: (message: string) => void;
   /** Undefined until the first `want`. The existing value is left alone until then. */
@@ -92,10 +92,10 @@ export class AttributeKeeper {
  * Attributes disappear together, so one mismatch triggers a check of all.
  */
 export class AttributeVerifier {
-  readonly #keepers: readonly [score: AttributeKeeper, ...others: AttributeKeeper[]];
+  readonly #keepers: readonly [score: AttributeReconciler, ...others: AttributeReconciler[]];
   #turn = 0;
 
-  constructor(score: AttributeKeeper, ...others: AttributeKeeper[]) {
+  constructor(score: AttributeReconciler, ...others: AttributeReconciler[]) {
     this.#keepers = [score, ...others];
   }
 

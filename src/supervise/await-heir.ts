@@ -26,6 +26,6 @@ export async function awaitTarget(
         `switchover refused: ${peer.node} is lost and not yet fenced; check the fencing devices`,
       );
     }
-    await sleep(limits.guard_poll_ms);
+    await sleep(limits.fencing_poll_ms);
   }
 }

@@ -1,7 +1,7 @@
-import { standsFrozen, type EngineStatus } from '../engine/messages.js';
+import { isPausedForPeer, type EngineStatus } from '../engine/messages.js';
 import { exitCode, type ExitCode } from '../pacemaker/exit-codes.js';
 import { limits } from '../common/limits.js';
-import type { SyncWord } from './durable-state.js';
+import type { ReplicationState } from './durable-state.js';
 
 export type Phase = 'starting' | 'running' | 'failed' | 'lost' | 'stopping';
 
@@ -17,11 +17,11 @@ export interface MonitorEvidence {
   /** The guest ran on this node at the last engine status. */
   readonly was_promoted: boolean;
   /** The guest resumed here after a switchover, and Pacemaker's promote is pending. */
-  readonly is_ahead?: boolean;
+  readonly promotion_pending?: boolean;
   /** Pacemaker has demoted this node since the guest ran here. */
   readonly is_demoted?: boolean;
   /** The replication state in state.json, if it was read. */
-  readonly sync?: SyncWord | undefined;
+  readonly sync?: ReplicationState | undefined;
   /** An engine failure will be reported to Pacemaker once the cluster is idle. */
   readonly report_due?: boolean;
   /** Why the last parameter change could not be applied. */
@@ -86,7 +86,7 @@ function baseVerdict(evidence: MonitorEvidence): MonitorVerdict {
       `the engine's data thread has been stuck for ${seconds} s`,
     );
   }
-  if (evidence.is_ahead === true && engine.role === 'primary' && engine.state !== 'ended')
+  if (evidence.promotion_pending === true && engine.role === 'primary' && engine.state !== 'ended')
     return plain(
       exitCode.ok,
       'the guest was handed over and runs here: the cluster has yet to promote this node',
@@ -95,7 +95,7 @@ function baseVerdict(evidence: MonitorEvidence): MonitorVerdict {
     case 'protected':
       return plain(exitCode.promoted);
     case 'frozen':
-      return standsFrozen(engine)
+      return isPausedForPeer(engine)
         ? {
             code: exitCode.promoted,
             recurring: exitCode.degraded_promoted,

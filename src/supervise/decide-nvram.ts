@@ -1,5 +1,5 @@
 import { NVRAM_CONTENTS, type NvramSummary } from '../config/nvram-file.js';
-import type { DiskWord, DiskWords } from './disk-word.js';
+import type { NodeState, NodeStates } from './disk-word.js';
 import type { DurableState } from './durable-state.js';
 import { isNew } from './durable-transition.js';
 import type { Launch } from './launch.js';
@@ -8,7 +8,7 @@ export interface NvramEvidence {
   /** This node's copy of the UEFI variables; see `currentNvram`. */
   readonly nvram?: NvramSummary | undefined;
   readonly durable: DurableState;
-  readonly peer_disks: DiskWords;
+  readonly peer_disks: NodeStates;
 }
 
 /** The summary taken at start, until this node runs the guest or receives a replica. From then on generations decide alone. */
@@ -28,7 +28,7 @@ export function peerWithBetterNvram({ nvram, durable, peer_disks }: NvramEvidenc
   return [...peer_disks].find(([, peer]) => mayBeBetter(peer, nvram, durable))?.[0];
 }
 
-function mayBeBetter(peer: DiskWord | undefined, own: NvramSummary, durable: DurableState): boolean {
+function mayBeBetter(peer: NodeState | undefined, own: NvramSummary, durable: DurableState): boolean {
   if (!peer) return true;
   if (!peer.nvram) return own.contents === 'template' || peer.generation > 0;
   if (peer.nvram.digest === own.digest) return false;

@@ -1,6 +1,6 @@
 import type { EngineStatus } from '../engine/messages.js';
 import { nvramRefusal, type NvramEvidence } from './decide-nvram.js';
-import type { DiskWords } from './disk-word.js';
+import type { NodeStates } from './disk-word.js';
 import { decideScore, isNewer, mayHaveLostState, mayLackTheGuest } from './decide-score.js';
 import type { DurableState } from './durable-state.js';
 
@@ -9,7 +9,7 @@ export interface PromotionEvidence extends NvramEvidence {
   readonly me: string;
   readonly engine: EngineStatus;
   readonly durable: DurableState;
-  readonly peer_disks: DiskWords;
+  readonly peer_disks: NodeStates;
   /** See [`ScoreEvidence`]. */
   readonly boot_elsewhere?: boolean;
   readonly blank_disks?: boolean;

@@ -1,6 +1,6 @@
 import type { EngineRole, EngineState } from '../engine/messages.js';
 import { peerWithBetterNvram, type NvramEvidence } from './decide-nvram.js';
-import type { DiskWord, DiskWords } from './disk-word.js';
+import type { NodeState, NodeStates } from './disk-word.js';
 import type { DurableState } from './durable-state.js';
 import { isNew } from './durable-transition.js';
 
@@ -17,7 +17,7 @@ export interface ScoreEvidence extends NvramEvidence {
     | undefined;
   readonly durable: DurableState;
   /** The state of every peer that may have run the guest. A value is undefined if the peer has published none. */
-  readonly peer_disks: DiskWords;
+  readonly peer_disks: NodeStates;
   /** The last write of state.json succeeded. A promotion starts with such a write. */
   readonly disk_writable: boolean;
   /** This host may be about to fail. */
@@ -97,7 +97,7 @@ export function mayLackTheGuest({
  * state proves it. The local state suffices only with a single peer. Several peers may have started a newer
  * generation among themselves while this node was offline.
  */
-function newestDiskScore(me: string, durable: DurableState, peers: DiskWords): Score {
+function newestDiskScore(me: string, durable: DurableState, peers: NodeStates): Score {
   const iAmOwner = durable.owner === me;
   const isUnknown = [...peers].some(([peer, one]) => !one || mayHaveLostState(peer, me, durable, peers));
   const mayBeAlone = peers.size === 1 && iAmOwner && (durable.sync === 'solo' || durable.sync === 'clean');
@@ -119,7 +119,12 @@ function newestDiskScore(me: string, durable: DurableState, peers: DiskWords): S
  * it last, or if another node has the same generation. Those two nodes were then the pair, because a primary that
  * loses its replica starts a new generation.
  */
-export function mayHaveLostState(peer: string, me: string, durable: DurableState, disks: DiskWords): boolean {
+export function mayHaveLostState(
+  peer: string,
+  me: string,
+  durable: DurableState,
+  disks: NodeStates,
+): boolean {
   if (disks.get(peer)?.sync !== 'unknown' || isNew(durable)) return false;
   if (disks.size === 1 || durable.owner === peer) return true;
   const wasLast = durable.owner === me && (durable.sync === 'solo' || durable.sync === 'clean');
@@ -128,7 +133,7 @@ export function mayHaveLostState(peer: string, me: string, durable: DurableState
 }
 
 /** Whether a peer's state is newer. After a switchover, the target is newer even within the same generation. */
-export function isNewer(other: DiskWord, { generation, sync, owner }: DurableState, me: string): boolean {
+export function isNewer(other: NodeState, { generation, sync, owner }: DurableState, me: string): boolean {
   if (other.generation !== generation) return other.generation > generation;
   return owner === me && sync === 'outdated' && other.sync !== 'outdated';
 }

@@ -1,12 +1,12 @@
-import { standsFrozen, type EngineState, type EngineStatus } from '../engine/messages.js';
+import { isPausedForPeer, type EngineState, type EngineStatus } from '../engine/messages.js';
 import type { Phase } from './decide-monitor.js';
-import type { SyncWord } from './durable-state.js';
+import type { ReplicationState } from './durable-state.js';
 
 export interface StatusEvidence {
   readonly phase: Phase;
   /** Undefined if the engine is absent or unresponsive. */
   readonly engine: Pick<EngineStatus, 'state' | 'sync_progress' | 'guest_lag_ms' | 'paused_for'> | undefined;
-  readonly sync: SyncWord;
+  readonly sync: ReplicationState;
   /** The guest's disks are unreachable from this node. */
   readonly lacks_disks?: boolean;
   /** When the output was suspended, in Unix milliseconds, if known. */
@@ -48,7 +48,7 @@ export function statusAttributeValue(evidence: StatusEvidence): string | null {
       return `${engine.state}${lag}`;
     case 'frozen':
       // Omit the lag of a paused guest. It grows every second, and the operator cannot act on it.
-      return `frozen${since(frozen_since)}${standsFrozen(engine) ? ', paused' : lag}`;
+      return `frozen${since(frozen_since)}${isPausedForPeer(engine) ? ', paused' : lag}`;
     case 'syncing':
       return `syncing ${percent}%${lag}`;
     case 'receiving':
@@ -68,10 +68,10 @@ export function statusAttributeValue(evidence: StatusEvidence): string | null {
 
 /** Uses a timestamp, as crm_mon does. An elapsed time would need a CIB write every second. */
 function since(moment: number | undefined): string {
-  return moment === undefined ? '' : ` since ${shownMoment(moment)}`;
+  return moment === undefined ? '' : ` since ${formatTimestamp(moment)}`;
 }
 
 /** Formats Unix milliseconds as `2026-01-02 03:04:05Z`. */
-export function shownMoment(moment: number): string {
+export function formatTimestamp(moment: number): string {
   return new Date(moment).toISOString().replace('T', ' ').replace(/\.\d+/, '');
 }

@@ -26,7 +26,7 @@ export class OutputFlow {
 }
 
 /** Whether a health check can reach the guest. That requires flowing output and no throttling. Pure. */
-export function canBeAsked(flow: Flow): boolean {
+export function canCheckGuest(flow: Flow): boolean {
   return flow.flowing_ms !== null && !flow.braked;
 }
 
@@ -34,10 +34,10 @@ export function canBeAsked(flow: Flow): boolean {
  * Whether a failed health check counts against the guest. It does not if output was suspended during the check. Such
  * a guest may be healthy, and may be the only copy. Pure.
  */
-export function isGuestsFault(before: Flow, after: Flow, tookMs: number): boolean {
+export function isGuestFailure(before: Flow, after: Flow, tookMs: number): boolean {
   return (
-    canBeAsked(before) &&
-    canBeAsked(after) &&
+    canCheckGuest(before) &&
+    canCheckGuest(after) &&
     before.generation === after.generation &&
     (after.flowing_ms ?? 0) >= tookMs + limits.flow_settle_ms
   );

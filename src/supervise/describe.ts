@@ -4,7 +4,7 @@ import type { MonitorVerdict, Phase } from './decide-monitor.js';
 import type { GuestHealth } from './guest-health.js';
 import type { Publisher, PublisherParts } from './publisher.js';
 
-export interface Seen {
+export interface StatusInputs {
   readonly phase: Phase;
   readonly engine: EngineStatus | undefined;
   readonly verdict: MonitorVerdict;
@@ -16,7 +16,7 @@ export function describe(
   { launch, stateStore, score }: PublisherParts,
   publisher: Publisher,
   health: GuestHealth,
-  { phase, engine, verdict, failure = stateStore.failure }: Seen,
+  { phase, engine, verdict, failure = stateStore.failure }: StatusInputs,
 ): Record<string, unknown> {
   return {
     phase,

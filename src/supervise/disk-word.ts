@@ -1,12 +1,12 @@
 import type { NvramSummary } from '../config/nvram-file.js';
-import type { DurableState, SyncWord } from './durable-state.js';
+import type { DurableState, ReplicationState } from './durable-state.js';
 
 /** The node state attribute: `GENERATION:OWNER|-:SYNC:ROLE[:NVRAM]`. */
-export interface DiskWord {
+export interface NodeState {
   readonly generation: number;
   readonly owner: string | null;
   /** `blank`: no guest has run, and the node's replicated disks are empty. */
-  readonly sync: SyncWord | 'blank';
+  readonly sync: ReplicationState | 'blank';
   /**
    * - `primary`: the node runs the guest.
    * - `replica`: the node has a complete copy in memory.
@@ -17,7 +17,7 @@ export interface DiskWord {
   readonly nvram?: NvramSummary;
 }
 
-export function diskAttribute(resource: string): string {
+export function nodeStateAttribute(resource: string): string {
   return `kemari-${resource}-disk`;
 }
 
@@ -26,9 +26,9 @@ export function scoreAttribute(resource: string): string {
   return `master-${resource}`;
 }
 
-export function formatDiskWord(
+export function formatNodeState(
   { generation, owner, sync }: DurableState,
-  role: DiskWord['role'],
+  role: NodeState['role'],
   blank_disks = false,
   nvram?: NvramSummary,
 ): string {
@@ -37,10 +37,10 @@ export function formatDiskWord(
 }
 
 /** The published state of each peer, or undefined if it is unknown. */
-export type DiskWords = ReadonlyMap<string, DiskWord | undefined>;
+export type NodeStates = ReadonlyMap<string, NodeState | undefined>;
 
 /** @returns undefined if the attribute is missing or malformed */
-export function parseDiskWord(text: string | undefined): DiskWord | undefined {
+export function parseNodeState(text: string | undefined): NodeState | undefined {
   const match =
     /^(\d{1,15}):([^:]+):(none|blank|unknown|protected|solo|outdated|clean):(primary|replica|secondary|stopped)(?::(template|variables|boot-entries),(\d{1,15}),([0-9a-f]{1,16}))?$/.exec(
       text ?? '',
@@ -50,8 +50,8 @@ export function parseDiskWord(text: string | undefined): DiskWord | undefined {
   return {
     generation: Number(match[1]),
     owner: match[2] === '-' ? null : (match[2] ?? null),
-    sync: match[3] as DiskWord['sync'],
-    role: match[4] as DiskWord['role'],
+    sync: match[3] as NodeState['sync'],
+    role: match[4] as NodeState['role'],
     ...(digest !== undefined && {
       nvram: { contents: contents as NvramSummary['contents'], modified_s: Number(modified), digest },
     }),

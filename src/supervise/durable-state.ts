@@ -5,7 +5,7 @@ import { writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { ResourcePaths } from '../common/paths.js';
-import type { OwnCopies } from '../config/copied-disks.js';
+import type { DiskReplicaState } from '../config/copied-disks.js';
 
 /**
  * The guest's history as this node persists it. Scores, promotion and running unprotected depend on it.
@@ -31,7 +31,7 @@ export const durableState = v.strictObject({
   outdated_through: v.pipe(v.number(), v.integer(), v.minValue(0)),
 });
 export type DurableState = v.InferOutput<typeof durableState>;
-export type SyncWord = DurableState['sync'];
+export type ReplicationState = DurableState['sync'];
 
 function bootId(): string {
   try {
@@ -42,7 +42,7 @@ function bootId(): string {
 }
 
 /** The state of a node without state.json. Its replicated disks may still have data. */
-export function initialState(vmUuid: string, copies: OwnCopies = 'none'): DurableState {
+export function initialState(vmUuid: string, copies: DiskReplicaState = 'none'): DurableState {
   return {
     version: 2,
     vm_uuid: vmUuid,
@@ -122,7 +122,7 @@ export class DurableStore {
    * Loads and rewrites the state, which proves that the directory is writable before the engine starts.
    * @throws AgentError state-unusable
    */
-  async open(vmUuid: string, copies: OwnCopies = 'none'): Promise<DurableState> {
+  async open(vmUuid: string, copies: DiskReplicaState = 'none'): Promise<DurableState> {
     const found = await this.load();
     if (found && found.vm_uuid !== vmUuid) {
       throw new AgentError(

@@ -3,9 +3,9 @@ import type { Logger } from 'pino';
 import { monotonic } from '../common/clock.js';
 import { awaitReady, startEngine } from '../engine/child.js';
 import { EngineClient, withEngine } from '../engine/client.js';
-import { engineEndError, logSize, readLastWords } from '../engine/last-words.js';
+import { engineExitError, logSize, readExitReason } from '../engine/last-words.js';
 import type { DemoteOutcome, EngineEvent, EngineStatus, TuningChange } from '../engine/messages.js';
-import { endPrecedence, withPrecedence } from '../engine/precedence.js';
+import { endPriorityBoost, withPriorityBoost } from '../engine/precedence.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { LogLevel } from '../common/log-level.js';
@@ -93,7 +93,7 @@ export class EngineSession {
   ): Promise<EngineSession> {
     const session = new EngineSession(engine, logSize(paths.engine_log), paths, owner, log);
     session.#qemu = qemu;
-    endPrecedence(engine);
+    endPriorityBoost(engine);
     await session.#use(await EngineClient.open(paths.engine_socket));
     log.info({ engine_pid: engine.pid }, 'attached to the engine of an earlier supervisor');
     return session;
@@ -115,11 +115,11 @@ export class EngineSession {
 
   /** See {@link EngineClient.takeOverDisks}. */
   takeOverDisks(...args: Parameters<EngineClient['takeOverDisks']>): Promise<void> {
-    return withPrecedence(this.engine, () => this.#run((engine) => engine.takeOverDisks(...args)));
+    return withPriorityBoost(this.engine, () => this.#run((engine) => engine.takeOverDisks(...args)));
   }
 
   promote(...args: Parameters<EngineClient['promote']>): Promise<void> {
-    return withPrecedence(this.engine, () => this.#run((engine) => engine.promote(...args)));
+    return withPriorityBoost(this.engine, () => this.#run((engine) => engine.promote(...args)));
   }
 
   demote(...args: Parameters<EngineClient['demote']>): Promise<DemoteOutcome> {
@@ -246,7 +246,7 @@ export class EngineSession {
       if (!isAlive(this.engine)) {
         // Wait briefly for the exit code, which is more precise than the log.
         await sleep(limits.exit_code_ms);
-        this.#lose(engineEndError({}, readLastWords(this.#paths.engine_log, this.#logOffset)));
+        this.#lose(engineExitError({}, readExitReason(this.#paths.engine_log, this.#logOffset)));
         return;
       }
       if (monotonic() >= deadline) {

@@ -5,7 +5,7 @@ import type { EngineSession } from './engine-session.js';
 import type { PublisherParts } from './publisher.js';
 
 /** The parameters for running unprotected. */
-export interface Solo {
+export interface UnprotectedParameters {
   readonly generation: number;
   /** The engine's connection count when the proof was collected. Undefined for an outdate notice. */
   readonly connections: number | undefined;
@@ -20,7 +20,7 @@ export interface Solo {
 export async function runUnprotected(
   session: EngineSession,
   { stateStore, log }: Pick<PublisherParts, 'stateStore' | 'log'>,
-  { generation, connections, proof }: Solo,
+  { generation, connections, proof }: UnprotectedParameters,
 ): Promise<void> {
   const { state, peer } = await session.status();
   const isProven = connections === undefined || peer.connections === connections;

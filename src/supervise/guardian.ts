@@ -22,13 +22,13 @@ import {
 import { decideWatch, type Watch } from '../fencing/decide-watch.js';
 import type { EngineEvidence, Evidence } from '../fencing/evidence.js';
 import { explainDecision, explainEvidence, explainPromotion } from '../fencing/explain.js';
-import { outcomeOf, prospectOf, type Outcome } from '../fencing/outcome.js';
+import { outcomeOf, expectedOutcome, type Outcome } from '../fencing/outcome.js';
 import { isLost } from '../fencing/proof.js';
 import { formatToken, outdatedAttribute } from '../fencing/words.js';
-import { placeClaim, removeClaim } from '../pacemaker/claims.js';
-import { recallFenced } from '../pacemaker/cluster-view.js';
-import { checkAnswers, clusterView, fencingRecords, setPrivateAttribute } from '../pacemaker/tools.js';
-import { runUnprotected, type Solo } from './go-on-alone.js';
+import { placeConstraint, removeConstraint } from '../pacemaker/claims.js';
+import { markRecentlyFenced } from '../pacemaker/cluster-view.js';
+import { checkNodeResponds, clusterView, fencingRecords, setPrivateAttribute } from '../pacemaker/tools.js';
+import { runUnprotected, type UnprotectedParameters } from './go-on-alone.js';
 import type { Launch } from './launch.js';
 import type { StateStore } from './ledger.js';
 import { queryCluster, type ClusterSnapshot } from './look.js';
@@ -66,7 +66,7 @@ export class FencingCoordinator {
   #needsCleanup = true;
   /** The monotonic time of the last check that found nothing stale. */
   #cleanedAt = 0;
-  #dc_ms: number = limits.dc_haste_ms;
+  #dc_ms: number = limits.dc_initial_ms;
   #isWatching = false;
   #isPromoting = false;
   #lastMessage = '';
@@ -104,8 +104,10 @@ export class FencingCoordinator {
       for (let steps = 0; ; steps += 1) {
         const pace = await this.#step();
         if (pace === 'rest') return;
-        if (pace === 'later' || steps % limits.guard_steps === limits.guard_steps - 1)
-          await sleep(this.#link_down_ms < limits.guard_haste_ms ? limits.guard_poll_ms : limits.tick_ms);
+        if (pace === 'later' || steps % limits.fencing_steps === limits.fencing_steps - 1)
+          await sleep(
+            this.#link_down_ms < limits.fencing_fast_poll_for_ms ? limits.fencing_poll_ms : limits.tick_ms,
+          );
       }
     } catch (error) {
       // The next tick retries.
@@ -139,7 +141,7 @@ export class FencingCoordinator {
     const isGivenUp =
       this.#givenUp !== undefined && (status?.role !== 'primary' || status.generation <= this.#givenUp);
     const outcome = isGivenUp ? 'primary' : (outcomeOf(decision, evidence.engine, proof) ?? null);
-    return { seen, next, outcome, prospect: prospectOf(decision) ?? null };
+    return { seen, next, outcome, prospect: expectedOutcome(decision) ?? null };
   }
 
   /** Runs a promotion and protects its constraint from cleanup meanwhile. */
@@ -189,7 +191,7 @@ export class FencingCoordinator {
     let seen = await snapshot;
     for (
       let tries = 1;
-      !(await this.#tryTransfer(status, seen)) && tries < limits.succession_tries;
+      !(await this.#tryTransfer(status, seen)) && tries < limits.constraint_transfer_tries;
       tries += 1
     ) {
       await sleep(limits.tick_ms);
@@ -201,7 +203,7 @@ export class FencingCoordinator {
   async #tryTransfer(status: EngineStatus, snapshot: ClusterSnapshot): Promise<boolean> {
     try {
       const replacement = decideConstraintTransfer(this.#evidence(status, snapshot));
-      if (replacement) await this.#replaceClaim(replacement);
+      if (replacement) await this.#replaceConstraint(replacement);
       return snapshot.cluster !== undefined;
     } catch (error) {
       this.#logOnce(messageOf(error));
@@ -209,16 +211,16 @@ export class FencingCoordinator {
     }
   }
 
-  async #replaceClaim({ stale, claim, target }: Replacement): Promise<void> {
+  async #replaceConstraint({ stale, constraint, target }: Replacement): Promise<void> {
     const { resource } = this.#launch;
-    await removeClaim(resource, stale);
-    await placeClaim(resource, target, claim);
+    await removeConstraint(resource, stale);
+    await placeConstraint(resource, target, constraint);
   }
 
   /** Whether the switchover target is fenced or about to be fenced. */
   async isTargetLost(secondary: string): Promise<boolean> {
     const { resource, node } = this.#launch;
-    const cluster = await clusterView(resource, node, limits.dc_haste_ms).catch(() => undefined);
+    const cluster = await clusterView(resource, node, limits.dc_initial_ms).catch(() => undefined);
     return cluster !== undefined && isLost(cluster, secondary);
   }
 
@@ -232,7 +234,7 @@ export class FencingCoordinator {
     // An earlier outdate notice does not apply to a new replica.
     if (status?.state === 'protected' && status.peer.connected) this.#outdateNotice = undefined;
     // A node without a guest periodically checks for an orphaned constraint that bans it.
-    const isBarred = status?.role !== 'primary' && monotonic() - this.#cleanedAt >= limits.tidy_ms;
+    const isBarred = status?.role !== 'primary' && monotonic() - this.#cleanedAt >= limits.orphan_check_ms;
     if (isBarred || (status?.role === 'primary' && status.state !== 'protected')) this.#needsCleanup = true;
     const engine = status && { state: status.state, ...status.peer };
     const has_outdate_notice = status !== undefined && this.hasOutdateNotice(status.generation);
@@ -244,7 +246,7 @@ export class FencingCoordinator {
     const watch = this.#watchOf(status);
     if (watch === 'nothing') return 'rest';
     const snapshot = await queryCluster(this.#launch, watch, this.#dc_ms);
-    this.#dc_ms = snapshot.cluster ? limits.dc_haste_ms : Math.min(2 * this.#dc_ms, limits.cluster_tool_ms);
+    this.#dc_ms = snapshot.cluster ? limits.dc_initial_ms : Math.min(2 * this.#dc_ms, limits.cluster_tool_ms);
     const evidence = this.#evidence(status, snapshot);
     const decision = decide(evidence);
     if (decision.kind === 'nothing') {
@@ -269,16 +271,16 @@ export class FencingCoordinator {
     const { resource } = this.#launch;
     switch (decision.kind) {
       case 'place-claim':
-        await placeClaim(resource, decision.target, decision.claim);
+        await placeConstraint(resource, decision.target, decision.constraint);
         return;
       case 'replace-claim':
       case 'take-over-claim':
-        await this.#replaceClaim(decision);
+        await this.#replaceConstraint(decision);
         return;
       case 'remove-claim':
         // Never reuse a generation, even one that another node started.
-        if (decision.is_used) await this.#stateStore.noteUsed(decision.claim.generation);
-        await removeClaim(resource, decision.claim);
+        if (decision.is_used) await this.#stateStore.noteUsed(decision.constraint.generation);
+        await removeConstraint(resource, decision.constraint);
         return;
       case 'ask-peer':
         await this.#state.outdateRequest.send(decision.request);
@@ -305,8 +307,8 @@ export class FencingCoordinator {
     const { resource, node } = this.#launch;
     // Verify that the requester is alive after reading its request. If it is dead, this replica is needed for the
     // failover.
-    if (last_copy) await checkAnswers(requester);
-    const until = last_copy ? monotonic() + limits.answer_holds_ms : Infinity;
+    if (last_copy) await checkNodeResponds(requester);
+    const until = last_copy ? monotonic() + limits.liveness_valid_ms : Infinity;
     await this.#state.exclusively(() => this.#outdate(token.through, until));
     await setPrivateAttribute(outdatedAttribute(resource), node, formatToken(token));
   }
@@ -341,7 +343,7 @@ export class FencingCoordinator {
     await this.#stateStore.outdate(through);
   }
 
-  async #runUnprotected(solo: Solo): Promise<void> {
+  async #runUnprotected(solo: UnprotectedParameters): Promise<void> {
     if (this.#state.isStopRequested) throw new AgentError('refused', 'the guest is being shut down');
     await runUnprotected(
       this.#state.requireSession(),
@@ -357,7 +359,8 @@ export class FencingCoordinator {
     const silence_ms = status?.peer.silence_ms ?? 0;
     return {
       ...snapshot,
-      cluster: snapshot.cluster && recallFenced(snapshot.cluster, wallClock(), silence_ms, hasGuest(status)),
+      cluster:
+        snapshot.cluster && markRecentlyFenced(snapshot.cluster, wallClock(), silence_ms, hasGuest(status)),
       me: launch.node,
       peers: launch.peers,
       holder: status?.peer.node ?? undefined,
@@ -393,7 +396,7 @@ function engineEvidence(
   { engine_id, role, state, generation, peer, swap_generation, disks_wait_ms, disks_refuse }: EngineStatus,
   link_down_ms: number,
 ): EngineEvidence {
-  const disks_stalled = disks_refuse || disks_wait_ms >= limits.disks_doubt_ms;
+  const disks_stalled = disks_refuse || disks_wait_ms >= limits.disk_stall_ms;
   const { connected, silent } = peer;
   const role_reversal = swap_generation !== null;
   return {

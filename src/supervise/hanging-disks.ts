@@ -12,7 +12,7 @@ export function disksHang({
   disks_wait_ms,
   disks_refuse,
 }: Pick<EngineStatus, 'role' | 'disks_wait_ms' | 'disks_refuse'>): boolean {
-  return role === 'primary' && !disks_refuse && disks_wait_ms >= limits.disks_doubt_ms;
+  return role === 'primary' && !disks_refuse && disks_wait_ms >= limits.disk_stall_ms;
 }
 
 /**
@@ -25,7 +25,7 @@ export async function diskFailoverTarget(
 ): Promise<string | undefined> {
   // An unprotected guest has no replica.
   if (state !== 'protected' && state !== 'frozen') return undefined;
-  if (disks_wait_ms < (disks_refuse ? limits.refusing_disks_ms : limits.guest_disks_ms)) return undefined;
+  if (disks_wait_ms < (disks_refuse ? limits.disk_errors_ms : limits.guest_disks_ms)) return undefined;
   const scores = await queryAttributes(scoreAttribute(resource));
   return [...scores].find(([other, score]) => other !== node && Number(score) >= READY)?.[0];
 }

@@ -9,7 +9,7 @@ import {
   type OutdateTokens,
 } from '../fencing/words.js';
 import { clusterView, hasQuorum, queryAttributes } from '../pacemaker/tools.js';
-import { diskAttribute, parseDiskWord } from './disk-word.js';
+import { nodeStateAttribute, parseNodeState } from './disk-word.js';
 import type { Launch } from './launch.js';
 
 /** The queried part of the cluster state. */
@@ -47,8 +47,8 @@ async function queryTokens(attribute: string): Promise<OutdateTokens> {
 
 async function queryNodeStates(resource: string): Promise<Evidence['others']> {
   const found = new Map<string, PeerEvidence>();
-  for (const [node, text] of await queryAttributes(diskAttribute(resource))) {
-    const disk = parseDiskWord(text);
+  for (const [node, text] of await queryAttributes(nodeStateAttribute(resource))) {
+    const disk = parseNodeState(text);
     if (!disk) continue;
     const { role, generation, sync } = disk;
     const state_lost = sync === 'unknown';

@@ -18,7 +18,7 @@ export type Promoted = 'hot' | 'cold' | 'already';
 /** The retry delay for each transient error code. */
 const RETRY_DELAYS = new Map<string | undefined, number>([
   ['state-unusable', limits.tick_ms],
-  ['unavailable', limits.proof_poll_ms],
+  ['unavailable', limits.confirmation_poll_ms],
 ]);
 
 /** Runs the promote operation, from the cluster query until the guest runs. */

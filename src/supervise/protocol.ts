@@ -32,19 +32,19 @@ export const supervisorRequest = v.variant('command', [
   v.strictObject({
     ...envelope,
     command: v.literal('health'),
-    sick: v.nullable(v.pipe(v.string(), v.maxLength(limits.sickness_characters))),
+    sick: v.nullable(v.pipe(v.string(), v.maxLength(limits.health_message_characters))),
   }),
   /** Sets the host health warning. Null clears it. */
   v.strictObject({
     ...envelope,
     command: v.literal('host'),
-    trouble: v.nullable(v.pipe(v.string(), v.maxLength(limits.sickness_characters))),
+    trouble: v.nullable(v.pipe(v.string(), v.maxLength(limits.health_message_characters))),
   }),
   /** Reports why a parameter change could not be applied. */
   v.strictObject({
     ...envelope,
     command: v.literal('unheeded'),
-    why: v.pipe(v.string(), v.maxLength(limits.sickness_characters)),
+    why: v.pipe(v.string(), v.maxLength(limits.health_message_characters)),
   }),
   /** Applies settings to the running VM. */
   v.strictObject({

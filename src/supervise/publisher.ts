@@ -4,24 +4,30 @@ import { wallClock } from '../common/clock.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { queryAttributes } from '../pacemaker/tools.js';
 import { limits } from '../common/limits.js';
-import type { AttributeKeeper } from './attribute-keeper.js';
+import type { AttributeReconciler } from './attribute-keeper.js';
 import type { Phase } from './decide-monitor.js';
 import { currentNvram } from './decide-nvram.js';
 import { decideScore } from './decide-score.js';
 import { statusAttributeValue, FrozenSince } from './decide-shown.js';
-import { diskAttribute, formatDiskWord, parseDiskWord, type DiskWord, type DiskWords } from './disk-word.js';
+import {
+  nodeStateAttribute,
+  formatNodeState,
+  parseNodeState,
+  type NodeState,
+  type NodeStates,
+} from './disk-word.js';
 import type { Launch } from './launch.js';
 import type { StateStore } from './ledger.js';
 
 export interface PublisherParts {
   readonly launch: Launch;
   readonly stateStore: StateStore;
-  readonly score: AttributeKeeper;
-  readonly disk: AttributeKeeper;
+  readonly score: AttributeReconciler;
+  readonly disk: AttributeReconciler;
   /** The attribute that the fencing constraint's rule tests. */
-  readonly generation: AttributeKeeper;
+  readonly generation: AttributeReconciler;
   /** The status attribute for `crm_mon -A`. */
-  readonly shown: AttributeKeeper;
+  readonly shown: AttributeReconciler;
   readonly log: Logger;
 }
 
@@ -29,7 +35,7 @@ export interface PublisherParts {
 export class Publisher {
   readonly #parts: PublisherParts;
   readonly #frozen = new FrozenSince();
-  #peerStates: DiskWords;
+  #peerStates: NodeStates;
   #hostWarning: string | null = null;
   #diskError: string | null = null;
 
@@ -39,12 +45,12 @@ export class Publisher {
   }
 
   /** The peers' states at the last query. */
-  get peerStates(): DiskWords {
+  get peerStates(): NodeStates {
     return this.#peerStates;
   }
 
   /** The peers' states for the status reply. Null means unknown. */
-  get peerStatesForStatus(): Readonly<Record<string, DiskWord | null>> {
+  get peerStatesForStatus(): Readonly<Record<string, NodeState | null>> {
     return Object.fromEntries([...this.#peerStates].map(([node, disk]) => [node, disk ?? null]));
   }
 
@@ -87,8 +93,8 @@ export class Publisher {
   /** @returns whether the query worked, as shown by the presence of this node's own attribute */
   async queryPeerStates(): Promise<boolean> {
     const { resource, node: me, peers } = this.#parts.launch;
-    const attributes = await queryAttributes(diskAttribute(resource));
-    this.#peerStates = new Map(peers.map((node) => [node, parseDiskWord(attributes.get(node))]));
+    const attributes = await queryAttributes(nodeStateAttribute(resource));
+    this.#peerStates = new Map(peers.map((node) => [node, parseNodeState(attributes.get(node))]));
     return attributes.has(me);
   }
 
@@ -117,7 +123,7 @@ export class Publisher {
     });
     score.want(wanted === null ? null : String(wanted));
     const role = mayRun ? 'primary' : roleOf(alive);
-    disk.want(formatDiskWord(durable, role, blank_disks, nvram));
+    disk.want(formatNodeState(durable, role, blank_disks, nvram));
     generation.want(alive && role !== 'secondary' ? String(alive.generation) : null);
     const lacks_disks = this.#diskError !== null;
     const { since: frozen_since } = this.#frozen;
@@ -143,7 +149,7 @@ export class Publisher {
     await Promise.all(this.#keepers.map((keeper) => keeper.settle(limits.cluster_tool_ms)));
   }
 
-  get #keepers(): readonly AttributeKeeper[] {
+  get #keepers(): readonly AttributeReconciler[] {
     const { score, disk, generation, shown } = this.#parts;
     return [score, disk, generation, shown];
   }

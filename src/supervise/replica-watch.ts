@@ -29,7 +29,7 @@ export class ReplicaWatch {
       this.#report(null);
       return;
     }
-    if (monotonic() - this.#checkedAt < limits.replica_look_ms) return;
+    if (monotonic() - this.#checkedAt < limits.replica_check_ms) return;
     this.#checkedAt = monotonic();
     // The engine reports a failed check by exiting.
     void session.checkGuest(limits.engine_command_ms).catch(() => undefined);

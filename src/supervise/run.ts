@@ -13,9 +13,9 @@ import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { openLog } from '../common/open-log.js';
 import { libraryDir, pathsOf, type Environment } from '../common/paths.js';
-import { AttributeKeeper, AttributeVerifier } from './attribute-keeper.js';
-import { shownAttribute } from '../pacemaker/cluster-status.js';
-import { diskAttribute, scoreAttribute } from './disk-word.js';
+import { AttributeReconciler, AttributeVerifier } from './attribute-keeper.js';
+import { statusAttribute } from '../pacemaker/cluster-status.js';
+import { nodeStateAttribute, scoreAttribute } from './disk-word.js';
 import { DurableStore } from './durable-state.js';
 import { readLaunch } from './launch.js';
 import { StateStore } from './ledger.js';
@@ -39,7 +39,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   lines.on('error', () => undefined);
   const log = pino({ level: launch.log_level, base: { resource: launch.resource, pid: process.pid } }, lines);
   const keeper = (name: string, set: typeof setAttribute) =>
-    new AttributeKeeper(
+    new AttributeReconciler(
       {
         read: () => queryAttribute(name, launch.node),
         set: (value) => set(name, launch.node, value),
@@ -50,9 +50,9 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
       },
     );
   const score = keeper(scoreAttribute(launch.resource), setAttribute);
-  const disk = keeper(diskAttribute(launch.resource), setPrivateAttribute);
+  const disk = keeper(nodeStateAttribute(launch.resource), setPrivateAttribute);
   const generation = keeper(generationAttribute(launch.resource), setDampenedAttribute);
-  const shown = keeper(shownAttribute(launch.resource), setDampenedAttribute);
+  const shown = keeper(statusAttribute(launch.resource), setDampenedAttribute);
   const supervisor = new Supervisor({
     launch,
     paths,

@@ -40,7 +40,7 @@ export class Stopper {
       const { session } = this.#state.local;
       if (this.#state.phase === 'running' && session && shutdownMs > 0)
         asked = requestEarlyShutdown(session, this.#parts.log, mode);
-    }, limits.patience_ms);
+    }, limits.slow_request_ms);
     return this.#state.queue.run(async () => {
       clearTimeout(early);
       const isAsked = await asked;

@@ -200,7 +200,7 @@ export class Supervisor {
       phase: this.#state.phase,
       engine,
       was_promoted: this.#state.local.wasPromoted,
-      is_ahead: this.#state.earlyResume.isPending,
+      promotion_pending: this.#state.earlyResume.isPending,
       is_demoted: this.#state.local.isDemoted,
       sync: this.#parts.stateStore.durable?.sync,
       report_due: this.#state.isReportDue,

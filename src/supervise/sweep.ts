@@ -24,7 +24,7 @@ export async function allProcesses(paths: ResourcePaths): Promise<readonly Proce
  * Kills all remaining processes and removes the run directory. Works without a configuration or a responsive cluster.
  * @throws AgentError survivor: a process or a pending write remains, so the node must be fenced
  */
-export async function sweep(
+export async function killAll(
   paths: ResourcePaths,
   node: string | undefined,
   deadline: number = monotonic() + limits.kill_ms,
@@ -35,7 +35,7 @@ export async function sweep(
   const until = promoted ? Math.min(deadline, monotonic() + limits.kill_ms) : deadline;
   // Repeat until no process is left, because the engine may have just respawned the supervisor.
   for (let found = await allProcesses(paths); found.length > 0; found = await allProcesses(paths)) {
-    const [left, exiting] = [until, deadline].map((end) => Math.max(end - monotonic(), limits.kill_least_ms));
+    const [left, exiting] = [until, deadline].map((end) => Math.max(end - monotonic(), limits.kill_min_ms));
     const survivors = await killAndWait(found, left, exiting);
     if (survivors.length > 0) throw survivorError(paths.resource, survivors);
   }

@@ -42,7 +42,7 @@ test('monitor reports a guest as running during a slow shutdown', async () => {
   );
   expect(await host.run('monitor')).toMatchObject({ code: 8 });
   expect(await host.run('monitor', { OCF_RESKEY_CRM_meta_interval: '5000' })).toMatchObject({ code: 8 });
-  await host.direct({ status: { state: 'ended' } });
+  await host.setEngineScript({ status: { state: 'ended' } });
   expect(await stopping).toMatchObject({ code: 0 });
 });
 
@@ -88,7 +88,7 @@ test('demote completes after a supervisor crash', async () => {
   await eventually('the engine receives the command', async () =>
     (await host.journal()).some((line) => line.includes('demote')),
   );
-  await host.direct({ status: protectedPrimary });
+  await host.setEngineScript({ status: protectedPrimary });
   send('SIGKILL', (await host.record()).supervisor);
   expect(await demoting).toMatchObject({ code: 0, reason: undefined });
   expect((await host.journal()).filter((line) => line.includes('"demote"'))).toHaveLength(2);
@@ -149,7 +149,7 @@ test('start does not interrupt a guest shutdown', async () => {
   const refused = await host.run('start');
   expect(refused).toMatchObject({ code: 1, reason: 'vm1 is being stopped: start it when that is done' });
   expect(engine && isAlive(engine)).toBe(true);
-  await host.direct({ status: { state: 'ended' } });
+  await host.setEngineScript({ status: { state: 'ended' } });
   expect(await stopping).toMatchObject({ code: 0 });
   expect((await host.journal()).filter((line) => line === 'start')).toHaveLength(1);
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
@@ -158,7 +158,7 @@ test('start does not interrupt a guest shutdown', async () => {
 test('a concurrent demote and promote are serialized', async () => {
   const host = await started(inSync);
   await host.awaitState('protected', 2);
-  await host.direct({});
+  await host.setEngineScript({});
   expect(codes(await Promise.all([host.run('promote'), host.run('demote')]))).toEqual([0, 0]);
   const commands = (await host.journal()).filter((line) => /"(promote|demote)"/.test(line));
   expect(commands.filter((line) => line.includes('"promote"'))).toHaveLength(1);

@@ -27,7 +27,7 @@ test('check-config describes the VM', async () => {
 
 test('check-config lists every notice and refusal with its line', async () => {
   const host = await Host.create();
-  await host.describe({ devices: "<tpm/>\n<sound model='ich9'/>\n<hostdev/>" });
+  await host.writeDomain({ devices: "<tpm/>\n<sound model='ich9'/>\n<hostdev/>" });
   const line = lineOf(await readFile(host.config, 'utf8'), '<tpm');
   const { code, stdout } = await host.run(`check-config ${host.config}`);
   expect(code).toBe(2);
@@ -43,7 +43,7 @@ test('check-config lists every notice and refusal with its line', async () => {
 
 test('start resolves host-model in memory and logs the notices of check-config', async () => {
   const host = await Host.create();
-  await host.describe({ devices: "<sound model='ich9'/>" });
+  await host.writeDomain({ devices: "<sound model='ich9'/>" });
   const text = (await readFile(host.config, 'utf8')).replace('<os>', "<cpu mode='host-model'/><os>");
   await writeFile(host.config, text);
   const { stdout } = await host.run(`check-config ${host.config} --json`);

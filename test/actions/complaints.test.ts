@@ -32,7 +32,7 @@ describe('stale data', () => {
     const host = await started(receiving);
     await host.setAttribute('kemari-vm1-disk', 'n2', '9:n2:solo:secondary');
     for (const status of [receiving, { role: 'secondary', state: 'empty', generation: 0 }]) {
-      await host.direct({ status });
+      await host.setEngineScript({ status });
       await eventually('the supervisor reports the new state', async () => {
         const { engine } = await host.status();
         return (engine as { state: string }).state === status.state;
@@ -60,7 +60,7 @@ describe('stale scores', () => {
 describe('hung cluster tools', () => {
   test('monitor, reload and demote succeed', async () => {
     const host = await started(inSync);
-    await host.direct({});
+    await host.setEngineScript({});
     // Promote needs the cluster to confirm that no other node runs the guest.
     expect(await host.run('promote')).toMatchObject({ code: 0 });
     await writeFile(join(host.folder, 'cluster', 'hangs'), '');
@@ -81,7 +81,7 @@ describe('a hung engine', () => {
   test('monitor fails in time with a reason, and stop succeeds', async () => {
     const host = await started(protectedPrimary);
     await host.awaitScore('10000');
-    await host.direct({ status: protectedPrimary, mute: 'status' });
+    await host.setEngineScript({ status: protectedPrimary, mute: 'status' });
     const monitored = await host.run('monitor', { OCF_RESKEY_CRM_meta_timeout: '20000' });
     expect(monitored.code).toBe(9);
     expect(monitored.reason).toMatch(/did not answer within/);
@@ -125,7 +125,7 @@ describe('missing start-up files', () => {
       join(host.folder, 'lib', 'kemari-engine'),
     ])
       await rm(file);
-    await host.direct({});
+    await host.setEngineScript({});
     for (const [action, code] of [
       ['monitor', 0],
       ['promote', 0],
@@ -230,7 +230,7 @@ describe('transition aborts', () => {
     await sleep(3000);
     expect(await writes(host, 'master-vm1')).toEqual(before);
     expect(await writes(host, 'kemari-vm1-disk')).toEqual(shown);
-    await host.direct({});
+    await host.setEngineScript({});
     await host.run('promote');
     await host.run('promote');
     await host.awaitScore('10000');

@@ -8,7 +8,7 @@ const MIB = 1 << 20;
 
 async function describeDisk(host: Host, path: string, inside = ''): Promise<void> {
   const source = `<source file='${path}'/><target dev='vda' bus='virtio'/>`;
-  await host.describe({ devices: `<disk type='file' device='disk'>${source}${inside}</disk>` });
+  await host.writeDomain({ devices: `<disk type='file' device='disk'>${source}${inside}</disk>` });
 }
 
 async function image(host: Host, name: string): Promise<string> {

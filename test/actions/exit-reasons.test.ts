@@ -10,7 +10,7 @@ import { pathsOf } from '../../src/common/paths.js';
 import { parseXml } from '../../src/common/xml.js';
 import { readVm } from '../../src/config/read-config.js';
 import { checkRequirements } from '../../src/config/requirements.js';
-import { syncEnds } from '../../src/config/sync-ends.js';
+import { syncEndpoints } from '../../src/config/sync-ends.js';
 import { exitReasonLine } from '../../src/pacemaker/exit-reason.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
 
@@ -35,7 +35,7 @@ const fencing = (content: string) => () => {
 };
 const endpoints = (node: string) => () => {
   const addresses = new Map([A, B].map((name) => [name, { address: '192.168.100.11', port: undefined }]));
-  return syncEnds({ addresses, from: 'node attribute kemari-sync-address' }, 7900, node);
+  return syncEndpoints({ addresses, from: 'node attribute kemari-sync-address' }, 7900, node);
 };
 
 test.each<[cause: string, remedy: string, produce: () => unknown]>([

@@ -1,6 +1,6 @@
 // The output and exit codes of `kemari fence-peer`.
 import { expect, test } from 'vitest';
-import { formatClaim } from '../../src/pacemaker/claim.js';
+import { formatConstraint } from '../../src/pacemaker/claim.js';
 import { eventually } from '../fixtures/eventually.js';
 import { Host } from '../fixtures/host.js';
 
@@ -42,8 +42,8 @@ test('exits with 4 once the peer is outdated', async () => {
 test('exits with 6 on every call after the peer has taken over', async () => {
   const host = await Host.create({ status: frozen });
   await host.run('start');
-  const claim = formatClaim('vm1', 'vm1-clone', { owner: 'n2', generation: 6, engine_id: ENGINE });
-  await host.setCib('protected', (cib) => cib.replace('</constraints>', `${claim}</constraints>`));
+  const constraint = formatConstraint('vm1', 'vm1-clone', { owner: 'n2', generation: 6, engine_id: ENGINE });
+  await host.setCib('protected', (cib) => cib.replace('</constraints>', `${constraint}</constraints>`));
   expect(await host.run('fence-peer vm1')).toMatchObject({ code: 6 });
   expect(await host.run('fence-peer vm1')).toMatchObject({ code: 6 });
 });

@@ -34,11 +34,11 @@ test('a cold start, a promotion, a demotion and a stop', async () => {
     async () => (await host.attribute('kemari-vm1-disk')) === '1:n1:solo:primary',
   );
 
-  await host.direct({ status: { role: 'primary', state: 'protected', generation: 1 } });
+  await host.setEngineScript({ status: { role: 'primary', state: 'protected', generation: 1 } });
   await host.awaitState('protected', 1);
   expect(await host.run('monitor', { OCF_RESKEY_CRM_meta_interval: '5000' })).toMatchObject({ code: 8 });
 
-  await host.direct({ demoted: 'handed-over' });
+  await host.setEngineScript({ demoted: 'handed-over' });
   expect(await host.run('demote')).toMatchObject({ code: 0, reason: undefined });
   expect(await host.run('demote')).toMatchObject({ code: 0 });
   expect(await host.state()).toMatchObject({
@@ -71,7 +71,7 @@ test('promoting a synchronized replica starts a new generation', async () => {
   await host.awaitScore('1000');
   await host.awaitState('protected', 6);
   expect(await host.state()).toMatchObject({ owner: 'n2', role: 'secondary' });
-  await host.direct({});
+  await host.setEngineScript({});
   expect(await host.run('promote')).toMatchObject({ code: 0, reason: undefined });
   expect(await host.journal()).toContain('{"command":"promote","mode":"hot","generation":7}');
   expect(await host.state()).toMatchObject({ generation: 7, owner: 'n1', role: 'primary', sync: 'solo' });
@@ -142,7 +142,7 @@ test('promote retries while another host holds the disk lock', async () => {
     const tries = (await host.journal()).filter((line) => line === 'refused promote');
     return tries.length > 1;
   });
-  await host.direct({});
+  await host.setEngineScript({});
   expect(await promotion).toMatchObject({ code: 0 });
 });
 
@@ -171,7 +171,7 @@ test('after a switchover, the source has no score and refuses to boot', async ()
   await host.setAttribute('kemari-vm1-disk', 'n2', '2:n1:protected:secondary');
   await host.run('start');
   await host.awaitScore('10000');
-  await host.direct({ demoted: 'handed-over' });
+  await host.setEngineScript({ demoted: 'handed-over' });
   expect(await host.run('demote')).toMatchObject({ code: 0 });
   expect(await host.attribute('master-vm1')).toBeUndefined();
   // Pacemaker may already have scheduled a promote.
@@ -207,7 +207,7 @@ test('stop marks a replica outdated before the engine sends the outdate notice',
 test('a frozen primary with quorum runs unprotected in a new generation after an outdate notice', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'frozen', generation: 4 } });
   await host.run('start');
-  await host.direct({
+  await host.setEngineScript({
     status: { role: 'primary', state: 'frozen', generation: 4 },
     events: [{ event: 'peer-outdated', generation: 4 }],
   });
@@ -220,7 +220,7 @@ test('a frozen primary with quorum runs unprotected in a new generation after an
 test('two promotions and a monitor at once do not disturb each other', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   await host.run('start');
-  await host.direct({});
+  await host.setEngineScript({});
   const results = await Promise.all([host.run('promote'), host.run('promote'), host.run('monitor')]);
   expect(results.slice(0, 2).map(({ code }) => code)).toEqual([0, 0]);
   const promotions = (await host.journal()).filter((line) => line.includes('promote'));
@@ -237,7 +237,7 @@ test('two starts at once start one engine', async () => {
 test('a probe publishes the persistent state, or withdraws it if it is unreadable', async () => {
   const host = await Host.create();
   const disk = async () => {
-    await host.told();
+    await host.awaitStatePublisher();
     return await host.attribute('kemari-vm1-disk');
   };
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
@@ -290,7 +290,7 @@ test('with three stopped nodes, the node with the newest state gets a score', as
     await host.setAttribute('kemari-vm1-disk', 'n2', n2);
     await host.setAttribute('kemari-vm1-disk', 'n3', n3);
     expect(await host.run('monitor', env)).toMatchObject({ code: 7, reason: undefined });
-    await host.told();
+    await host.awaitStatePublisher();
     return await host.attribute('master-vm1');
   };
   expect(await probed('4:n1:outdated:stopped', '2:n2:outdated:stopped')).toBe('900');

@@ -23,7 +23,7 @@ test.each([
   const { supervisor } = await host.record();
   send('SIGKILL', supervisor);
   await eventually('the supervisor is gone', () => supervisor !== undefined && !isAlive(supervisor));
-  await host.direct({});
+  await host.setEngineScript({});
   expect(await host.run('promote')).toMatchObject({ code: 0 });
   expect(await host.run('monitor')).toMatchObject({ code: 8 });
   expect(await host.run('stop')).toMatchObject({ code: 0 });

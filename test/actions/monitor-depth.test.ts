@@ -107,7 +107,7 @@ test("level 20 runs the scripts in sequence on the primary, with the action's en
   expect(await runs(host)).toBe(0);
   expect(await host.run('monitor', env)).toMatchObject({ code: 8, reason: undefined });
   expect(await readFile(join(host.folder, 'ran'), 'utf8')).toBe(`run\nvm1 ${host.config} ${second}\n`);
-  await host.direct({ status: inSync });
+  await host.setEngineScript({ status: inSync });
   await eventually('a secondary', async () => (await host.run('monitor', env)).code === 0);
   const before = await runs(host);
   expect(await host.run('monitor', env)).toMatchObject({ code: 0 });
@@ -129,7 +129,7 @@ test('an unhealthy guest fails the monitor, is shut down by demote, and boots ag
   await host.awaitScore(undefined);
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
   expect(await host.run('stop')).toMatchObject({ code: 0 });
-  await host.direct({});
+  await host.setEngineScript({});
   expect(await host.run('start')).toMatchObject({ code: 0 });
   await host.awaitScore('10');
   expect(await host.run('promote')).toMatchObject({ code: 0 });
@@ -259,7 +259,7 @@ test('scripts are skipped or ignored while guest output is suspended', async () 
   const env = { ...level20, OCF_RESKEY_monitor_scripts: sick };
   expect(await host.run('monitor', env)).toMatchObject({ code: 8 });
   expect(await runs(host)).toBe(0);
-  await host.direct({ status: protectedPrimary });
+  await host.setEngineScript({ status: protectedPrimary });
   await eventually('protected', async () => (await host.status())['promotion_score'] === '10000');
   await eventually('the script runs', async () => {
     await host.run('monitor', env);
@@ -292,7 +292,7 @@ test('promote waits for the scripts after a boot, but not after a failover', asy
   expect(await runs(cold)).toBe(3);
 
   const hot = await started(inSync);
-  await hot.direct({});
+  await hot.setEngineScript({});
   expect(
     await hot.run('promote', { OCF_RESKEY_monitor_scripts: await script(hot, 'sick', FAILING) }),
   ).toMatchObject({ code: 0 });
@@ -346,11 +346,11 @@ test('a host health warning lowers the score of a protected guest until it clear
   expect(await host.run('monitor', env)).toMatchObject({ code: 8 });
   await host.awaitScore('500');
   expect((await host.status())['host_trouble']).toMatch(/disks failed \(exit 1\): sda is failing$/);
-  await host.direct({ status: inSync });
+  await host.setEngineScript({ status: inSync });
   await host.awaitScore('100');
-  await host.direct({ status: { ...protectedPrimary, state: 'solo' } });
+  await host.setEngineScript({ status: { ...protectedPrimary, state: 'solo' } });
   await host.awaitScore('10000');
-  await host.direct({ status: protectedPrimary });
+  await host.setEngineScript({ status: protectedPrimary });
   await host.awaitScore('500');
   await script(host, 'disks', PASSING);
   expect(await host.run('monitor', env)).toMatchObject({ code: 8 });

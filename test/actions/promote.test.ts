@@ -13,7 +13,7 @@ test('promote replaces a hung supervisor', async () => {
   await host.awaitState('protected', 2);
   await host.awaitScore('1000');
   const { supervisor, engine } = await host.record();
-  await host.direct({});
+  await host.setEngineScript({});
   send('SIGSTOP', supervisor);
   expect(await host.run('promote')).toMatchObject({ code: 0, reason: undefined });
   expect(supervisor && isAlive(supervisor)).toBe(false);
@@ -57,7 +57,7 @@ test.each([
   // Wait for the reply to the concurrent status request.
   await sleep(300);
   send('SIGKILL', (await host.record()).supervisor);
-  await host.direct({ status: { role: 'primary', state: 'solo', generation: 3 } });
+  await host.setEngineScript({ status: { role: 'primary', state: 'solo', generation: 3 } });
   expect(await promoting).toMatchObject({ code: 0, reason: undefined });
   const runs = await readFile(`${script}.runs`, 'utf8').catch(() => '');
   expect(runs.split('\n').length - 1).toBe(expected);
@@ -76,7 +76,7 @@ test('a guest that powered off before its host failed is booted again', async ()
   // Simulate Pacemaker's recovery.
   await host.run('demote');
   await host.run('stop');
-  await host.direct({ status: { role: 'secondary', state: 'empty', generation: 0 } });
+  await host.setEngineScript({ status: { role: 'secondary', state: 'empty', generation: 0 } });
   await host.run('start');
   await host.awaitScore('10');
   expect(await host.run('promote')).toMatchObject({ code: 0 });
@@ -93,7 +93,7 @@ test('promote fails immediately if the guest powers off during boot', async () =
   await host.run('start', env);
   const promoting = host.run('promote', env);
   await host.awaitScore('10000');
-  await host.direct({ status: { state: 'ended' } });
+  await host.setEngineScript({ status: { state: 'ended' } });
   const promoted = await promoting;
   expect(promoted).toMatchObject({ code: 1 });
   expect(promoted.reason).toContain('the guest stopped during boot: the guest has powered itself off');

@@ -79,7 +79,7 @@ test('reload sets the utilization from the running VM', async () => {
   expect(await host.run('reload-agent', wanted('no'))).toMatchObject({ code: 0 });
   expect(await calls()).toEqual([]);
   // An edit to the domain XML must not affect the result.
-  await host.describe({ memory: '512' });
+  await host.writeDomain({ memory: '512' });
   expect(await host.run('reload-agent', wanted('yes'))).toMatchObject({ code: 0, reason: undefined });
   expect(await calls()).toEqual(['utilization-cpu=1', 'utilization-hv_memory=256']);
   await rm(join(host.folder, 'bin', 'crm_resource'));

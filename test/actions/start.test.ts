@@ -103,7 +103,7 @@ test('start keeps an existing console log, and fails early if it cannot create o
   expect(await host.run('start')).toMatchObject({ code: 0 });
   expect(await readFile(host.paths.console_log, 'utf8')).toBe('what the guest said before\n');
   expect(await host.run('stop')).toMatchObject({ code: 0 });
-  await host.describe({ console_log: '/nowhere/vm1.console' });
+  await host.writeDomain({ console_log: '/nowhere/vm1.console' });
   const started = await host.run('start');
   expect(started.code).toBe(1);
   expect(started.reason).toContain('the console log /nowhere/vm1.console cannot be created');

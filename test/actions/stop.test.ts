@@ -209,7 +209,7 @@ test('stop requests a shutdown even if the supervisor is blocked on state.json',
   await host.awaitScore('10000');
   await hangingFile(`${host.paths.state}.new`);
   // The next write blocks forever, and so does the supervisor's queue.
-  await host.direct({ status: { ...protectedPrimary, generation: 3 } });
+  await host.setEngineScript({ status: { ...protectedPrimary, generation: 3 } });
   // The engine's state event triggers the write.
   await eventually('the engine reports generation 3', async () =>
     JSON.stringify((await host.status())['engine']).includes('"generation":3'),

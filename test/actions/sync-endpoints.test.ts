@@ -46,7 +46,7 @@ test.each([
 test('a probe reports busy ports even before the resource is a clone', async () => {
   const host = await Host.create();
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
-  await host.told();
+  await host.awaitStatePublisher();
   expect(await host.attribute('kemari-endpoint-vm1')).toMatch(/^\{"busy":\[[\d,]*\]\}$/);
 });
 

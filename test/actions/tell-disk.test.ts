@@ -27,7 +27,7 @@ test.each([
   await writeFile(join(host.folder, 'cluster', 'slow'), '1500');
   const env = { ...three, OCF_RESKEY_CRM_meta_timeout: '1500' };
   expect(await host.run(action, env)).toMatchObject({ code, reason: undefined });
-  await host.told();
+  await host.awaitStatePublisher();
   const calls = await readFile(join(host.folder, 'cluster', 'calls'), 'utf8').catch(() => '');
   expect(calls).not.toContain('master-vm1=');
 });
@@ -41,6 +41,6 @@ test.each([
   await hangingFile(host.paths.state);
   const env = { ...three, OCF_RESKEY_CRM_meta_timeout: '20000' };
   expect(await host.run(action, env)).toMatchObject({ code, reason: undefined });
-  await host.told();
+  await host.awaitStatePublisher();
   expect(await host.attribute('kemari-vm1-disk')).toBeUndefined();
 });

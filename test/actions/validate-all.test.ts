@@ -39,13 +39,13 @@ test('level 10 checks the domain XML, files and programs on this host', async ()
   const host = await Host.create();
   const level10 = { OCF_CHECK_LEVEL: '10' };
   expect(await host.run('validate-all', level10)).toMatchObject({ code: 0, reason: undefined });
-  await host.describe({ memory: '1' });
+  await host.writeDomain({ memory: '1' });
   expect(await host.run('validate-all', level10)).toMatchObject({ code: 2 });
-  await host.describe({ kernel: '/nowhere/vmlinuz' });
+  await host.writeDomain({ kernel: '/nowhere/vmlinuz' });
   expect(await host.run('validate-all', level10)).toMatchObject({ code: 5 });
-  await host.describe({ emulator: '/nowhere/qemu' });
+  await host.writeDomain({ emulator: '/nowhere/qemu' });
   expect(await host.run('validate-all', level10)).toMatchObject({ code: 5 });
-  await host.describe();
+  await host.writeDomain();
   await rm(join(host.folder, 'lib', 'libkemari_preload.so'));
   expect(await host.run('validate-all', level10)).toMatchObject({ code: 5 });
 });

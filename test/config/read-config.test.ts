@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { tapName } from '../../src/config/engine-spec.js';
 import { readVm } from '../../src/config/read-config.js';
 import { checkRequirements } from '../../src/config/requirements.js';
-import { syncEnds } from '../../src/config/sync-ends.js';
+import { syncEndpoints } from '../../src/config/sync-ends.js';
 import type { AgentError } from '../../src/common/error.js';
 import { hangingFile } from '../fixtures/fifo.js';
 import type { SyncAddress } from '../../src/pacemaker/sync-address.js';
@@ -65,7 +65,7 @@ test("a per-node port overrides the resource's port", () => {
     ['n1', { address: '10.0.0.1', port: 7901 }],
     ['n2', address('fd00::2')],
   ]);
-  expect(syncEnds({ addresses, from }, 7900, 'n1')).toEqual({
+  expect(syncEndpoints({ addresses, from }, 7900, 'n1')).toEqual({
     listen: { address: '10.0.0.1', port: 7901 },
     peers: [{ node: 'n2', address: 'fd00::2', port: 7900 }],
   });
@@ -76,24 +76,24 @@ test('missing, duplicate and too many addresses are rejected', () => {
     ['n1', address('10.0.0.1')],
     ['n2', address('10.0.0.2')],
   ]);
-  expect(() => syncEnds({ addresses: two, from }, 7900, 'n3')).toThrow(
+  expect(() => syncEndpoints({ addresses: two, from }, 7900, 'n3')).toThrow(
     'parameter sync_address does not list this node, n3: use the names that crm_node -l shows (found n1, n2)',
   );
   const one = new Map([['n1', address('10.0.0.1')]]);
-  expect(() => syncEnds({ addresses: one, from }, 7900, 'n1')).toThrow('only n1 has a sync address');
+  expect(() => syncEndpoints({ addresses: one, from }, 7900, 'n1')).toThrow('only n1 has a sync address');
   const same = new Map([...two, ['n3', address('10.0.0.2')]]);
-  expect(() => syncEnds({ addresses: same, from }, 7900, 'n1')).toThrow(
+  expect(() => syncEndpoints({ addresses: same, from }, 7900, 'n1')).toThrow(
     'n2 and n3 have the same sync address 10.0.0.2, port 7900',
   );
   const many = new Map(Array.from({ length: 33 }, (_, i) => [`n${i}`, address(`10.0.0.${i}`)] as const));
-  expect(() => syncEnds({ addresses: many, from }, 7900, 'n1')).toThrow(
+  expect(() => syncEndpoints({ addresses: many, from }, 7900, 'n1')).toThrow(
     '33 nodes have a sync address: 32 at most',
   );
 });
 
 test('with three nodes, both other nodes are peers', () => {
   const three = new Map(['n1', 'n2', 'n3'].map((node, i) => [node, address(`10.0.0.${i + 1}`)] as const));
-  const { listen, peers } = syncEnds({ addresses: three, from }, 7900, 'n2');
+  const { listen, peers } = syncEndpoints({ addresses: three, from }, 7900, 'n2');
   expect(listen).toEqual({ address: '10.0.0.2', port: 7900 });
   expect(peers.map(({ node }) => node)).toEqual(['n1', 'n3']);
 });

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import * as v from 'valibot';
 import { describe, expect, test } from 'vitest';
 import { engineSpec, translate } from '../../src/config/engine-spec.js';
-import { syncEnds } from '../../src/config/sync-ends.js';
+import { syncEndpoints } from '../../src/config/sync-ends.js';
 import { pathsOf } from '../../src/common/paths.js';
 import { readDomain } from '../../src/domain/read-domain.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
@@ -25,7 +25,7 @@ describe.each([
       OCF_RESKEY_disk_mode: disk_mode,
       OCF_RESKEY_sync_address: 'n2:10.77.2.2;n1:10.77.2.1',
     });
-    const ends = syncEnds(
+    const ends = syncEndpoints(
       { addresses: values.sync_address ?? new Map(), from: 'parameter sync_address' },
       values.sync_port,
       'n1',

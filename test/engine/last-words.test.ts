@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { logSize, readLastWords } from '../../src/engine/last-words.js';
+import { logSize, readExitReason } from '../../src/engine/last-words.js';
 
 function line(message: string): string {
   return `${JSON.stringify({ level: 'ERROR', message, code: 'guest-lost' })}\n`;
@@ -17,9 +17,9 @@ test('the exit reason of an earlier engine is ignored', async () => {
   const log = await emptyLog();
   await writeFile(log, line('an earlier end'));
   const offset = logSize(log);
-  expect(readLastWords(log, offset)).toBeUndefined();
+  expect(readExitReason(log, offset)).toBeUndefined();
   await writeFile(log, line('this end'), { flag: 'a' });
-  expect(readLastWords(log, offset)).toEqual({ message: 'this end', code: 'guest-lost' });
+  expect(readExitReason(log, offset)).toEqual({ message: 'this end', code: 'guest-lost' });
 });
 
 test('the exit reason is found after a copytruncate rotation', async () => {
@@ -27,5 +27,5 @@ test('the exit reason is found after a copytruncate rotation', async () => {
   await writeFile(log, line('an earlier end').repeat(10));
   const offset = logSize(log);
   await writeFile(log, line('this end'));
-  expect(readLastWords(log, offset)).toEqual({ message: 'this end', code: 'guest-lost' });
+  expect(readExitReason(log, offset)).toEqual({ message: 'this end', code: 'guest-lost' });
 });

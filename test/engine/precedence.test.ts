@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { identify } from '../../src/common/process-identity.js';
-import { withPrecedence } from '../../src/engine/precedence.js';
+import { withPriorityBoost } from '../../src/engine/precedence.js';
 import { waitFor } from '../lab/wait-for.js';
 
 const TIMEOUT = { timeout_ms: 60_000 };
@@ -17,9 +17,9 @@ test('a promotion raises the CPU priority temporarily', async () => {
     const share = () =>
       existsSync(file) ? readFileSync(file, 'utf8').replace(/^.* /, '').trim() : undefined;
     const [first, equal] = existsSync(file) ? ['-15', '0'] : [undefined, undefined];
-    expect(await withPrecedence(engine, () => Promise.resolve(share()))).toBe(first);
+    expect(await withPriorityBoost(engine, () => Promise.resolve(share()))).toBe(first);
     await waitFor('the priority to be reset', () => share() === equal, TIMEOUT);
-    await expect(withPrecedence(engine, () => Promise.reject(new Error('refused')))).rejects.toThrow(
+    await expect(withPriorityBoost(engine, () => Promise.reject(new Error('refused')))).rejects.toThrow(
       'refused',
     );
     await waitFor('the priority to be reset after a failed promotion', () => share() === equal, TIMEOUT);

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { decideColdStart, decideHotPromotion } from '../../src/fencing/decide-promotion.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
-import type { Claim } from '../../src/pacemaker/claim.js';
+import type { FencingConstraint } from '../../src/pacemaker/claim.js';
 import type { NodeView } from '../../src/pacemaker/cluster-view.js';
 import {
-  claimedByPrimary,
-  claimOf,
+  constraintOfPrimary,
+  constraintOf,
   cluster,
   engine,
   fenced,
@@ -23,7 +23,7 @@ import {
 } from './evidence.js';
 
 const primaryIs = (peer: typeof online, change = {}) =>
-  claimedByPrimary(8, peer, { claim: undefined, ...change });
+  constraintOfPrimary(8, peer, { constraint: undefined, ...change });
 test.each<[string, Partial<Evidence>, string]>([
   ['the primary is fenced', {}, 'allow'],
   ['the primary is demoted', primaryIs({ ...online, role: 'unpromoted' }), 'allow'],
@@ -73,19 +73,19 @@ test.each<[string, Partial<Evidence>, string]>([
     'refuse',
   ],
   ['there is no replica', { engine: engine({ role: 'secondary', state: 'empty' }) }, 'refuse'],
-  ['the primary has a later generation', claimedByPrimary(9), 'refuse'],
+  ['the primary has a later generation', constraintOfPrimary(9), 'refuse'],
   [
     'the primary was fenced between its constraint and its outdate request',
-    claimedByPrimary(),
+    constraintOfPrimary(),
     'replace-claim',
   ],
-  ['a stale constraint', claimedByPrimary(6), 'replace-claim'],
+  ['a stale constraint', constraintOfPrimary(6), 'replace-claim'],
   [
     'it says that it runs the guest',
     { others: new Map([['n1', { runs: true, has_copy: false, generation: 7 }]]) },
     'retry',
   ],
-  ['a malformed constraint', { cluster: cluster({ claim: null }) }, 'refuse'],
+  ['a malformed constraint', { cluster: cluster({ constraint: null }) }, 'refuse'],
   ['fencing is turned off, and it is demoted', primaryIs(online, { fencing: false }), 'allow'],
   ['fencing is turned off, and it is stopped', primaryIs(stopped, { fencing: false }), 'allow'],
   [
@@ -102,7 +102,7 @@ test.each<[string, Partial<Evidence>, string]>([
   ['fencing leaves hosts running', primaryIs(fenced, { unfit_fencing: 'fence_scsi' }), 'refuse'],
   [
     'fencing leaves hosts running, and the primary holds the constraint',
-    claimedByPrimary(8, fenced, { unfit_fencing: 'fence_scsi' }),
+    constraintOfPrimary(8, fenced, { unfit_fencing: 'fence_scsi' }),
     'refuse',
   ],
   ['the resource is not in the CIB', { cluster: cluster({ target: undefined }) }, 'retry'],
@@ -128,30 +128,30 @@ const NEXT = GENERATION + 1;
 const boot = (change: Partial<Evidence>) => decideColdStart(frozen(change), 'vm1', NEXT);
 
 test('a cold start requires a constraint for this node, engine and generation', () => {
-  const bootWith = (claim: Claim | undefined) => boot({ cluster: cluster({ claim }) });
-  const [claim, target] = [claimOf('n1', NEXT), 'vm1-clone'];
-  expect(bootWith(undefined)).toEqual({ kind: 'place-claim', claim, target });
-  expect(bootWith(claim)).toEqual({ kind: 'allow' });
-  for (const stale of [claimOf('n1', GENERATION), claimOf('n1', NEXT, OTHER_ENGINE_ID)])
-    expect(bootWith(stale)).toEqual({ kind: 'replace-claim', stale, claim, target });
+  const bootWith = (constraint: FencingConstraint | undefined) => boot({ cluster: cluster({ constraint }) });
+  const [constraint, target] = [constraintOf('n1', NEXT), 'vm1-clone'];
+  expect(bootWith(undefined)).toEqual({ kind: 'place-claim', constraint, target });
+  expect(bootWith(constraint)).toEqual({ kind: 'allow' });
+  for (const stale of [constraintOf('n1', GENERATION), constraintOf('n1', NEXT, OTHER_ENGINE_ID)])
+    expect(bootWith(stale)).toEqual({ kind: 'replace-claim', stale, constraint, target });
   const reason = expect.stringContaining('start n2') as string;
   for (const generation of [GENERATION, NEXT])
-    expect(bootWith(claimOf('n2', generation))).toEqual({ kind: 'refuse', reason });
+    expect(bootWith(constraintOf('n2', generation))).toEqual({ kind: 'refuse', reason });
   const others = new Map([['n2', { ...emptyPeer, state_lost: true }]]);
-  expect(boot({ cluster: cluster({ claim: claimOf('n2', NEXT) }), others })).toMatchObject({
+  expect(boot({ cluster: cluster({ constraint: constraintOf('n2', NEXT) }), others })).toMatchObject({
     kind: 'refuse',
     reason: expect.stringContaining('n2 has claimed generation 8 of vm1 but lost its state.json') as string,
   });
   // An unreadable CIB may contain a constraint.
   expect(boot({ cluster: undefined }).kind).toBe('retry');
   expect(boot({ cluster: cluster({ dc: undefined }) }).kind).toBe('retry');
-  expect(boot({ cluster: cluster({ claim: null }) }).kind).toBe('refuse');
+  expect(boot({ cluster: cluster({ constraint: null }) }).kind).toBe('refuse');
   // A manual run, outside the cluster configuration.
   expect(boot({ cluster: cluster({ target: undefined }) }).kind).toBe('allow');
 });
 
 test('a cold start requires quorum and no copy in memory on any peer', () => {
-  const claimed = cluster({ claim: claimOf('n1', NEXT) });
+  const claimed = cluster({ constraint: constraintOf('n1', NEXT) });
   const others = new Map([['n2', emptyPeer]]);
   expect(boot({ cluster: claimed, others }).kind).toBe('allow');
   expect(boot({ cluster: claimed, others, quorate: false }).kind).toBe('retry');
@@ -165,7 +165,7 @@ test('a cold start requires quorum and no copy in memory on any peer', () => {
   const elsewhere = { cluster: claimed, boot_elsewhere: true };
   expect(boot({ ...elsewhere, others: new Map() }).kind).toBe('retry');
   expect(boot({ ...elsewhere, others }).kind).toBe('allow');
-  const alone = cluster({ claim: claimOf('n1', NEXT) }, fenced);
+  const alone = cluster({ constraint: constraintOf('n1', NEXT) }, fenced);
   expect(boot({ ...elsewhere, cluster: alone, others: new Map() }).kind).toBe('allow');
 });
 
@@ -180,7 +180,7 @@ test.each<[string, NodeView, Partial<Evidence>, string]>([
   const others = new Map(['n1', 'n2'].map((node) => [node, emptyPeer]));
   const evidence = frozen({
     others,
-    cluster: cluster({ fencing: false, claim: claimOf('n1', NEXT) }, peer),
+    cluster: cluster({ fencing: false, constraint: constraintOf('n1', NEXT) }, peer),
     ...change,
   });
   const start = decideColdStart(evidence, 'vm1', NEXT);
@@ -188,5 +188,7 @@ test.each<[string, NodeView, Partial<Evidence>, string]>([
   if (start.kind === 'refuse')
     expect(start.reason).toMatch(/^n2 is offline and may still run vm1; .*: fencing is/);
   // With fencing enabled, Pacemaker fences a lost peer before the promote.
-  expect(boot({ others, cluster: cluster({ claim: claimOf('n1', NEXT) }, peer) }).kind).toBe('allow');
+  expect(boot({ others, cluster: cluster({ constraint: constraintOf('n1', NEXT) }, peer) }).kind).toBe(
+    'allow',
+  );
 });

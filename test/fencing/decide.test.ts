@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { decide, type Decision } from '../../src/fencing/decide.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
-import type { Claim } from '../../src/pacemaker/claim.js';
+import type { FencingConstraint } from '../../src/pacemaker/claim.js';
 import type { NodeView } from '../../src/pacemaker/cluster-view.js';
 import {
-  claimedByPrimary,
-  claimOf,
+  constraintOfPrimary,
+  constraintOf,
   cluster,
   fenced,
   forgotten,
@@ -23,7 +23,7 @@ import {
   unclear,
 } from './evidence.js';
 
-const own = claimOf('n1', GENERATION + 1);
+const own = constraintOf('n1', GENERATION + 1);
 const request = { through: GENERATION, engine_id: ENGINE_ID };
 const asked = { requests: new Map([['n1', request]]) };
 const acknowledged = { acks: new Map([['n2', request]]) };
@@ -33,7 +33,7 @@ const lostPrimary = cluster({
     ['n2', online],
   ]),
 });
-const claimed = (peer = online, change = {}) => ({ cluster: cluster({ claim: own, ...change }, peer) });
+const claimed = (peer = online, change = {}) => ({ cluster: cluster({ constraint: own, ...change }, peer) });
 
 const diskless = { engine: engine({ disks_stalled: true }) };
 const peerHasCopy = { others: new Map([['n2', { runs: false, has_copy: true, generation: GENERATION }]]) };
@@ -55,7 +55,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     { ...diskless, ...peerHasCopy, cluster: cluster({}, fenced) },
     'place-claim',
   ],
-  ['a malformed constraint', { cluster: cluster({ claim: null }) }, 'wait'],
+  ['a malformed constraint', { cluster: cluster({ constraint: null }) }, 'wait'],
   [
     'a peer reports running a later generation',
     { others: new Map([['n2', { runs: true, has_copy: false, generation: GENERATION + 1 }]]) },
@@ -69,16 +69,24 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   ['no resource in the CIB', { cluster: cluster({ target: undefined }) }, 'wait'],
   [
     'own constraint from an earlier generation',
-    { cluster: cluster({ claim: claimOf('n1', 7) }) },
+    { cluster: cluster({ constraint: constraintOf('n1', 7) }) },
     'replace-claim',
   ],
   [
     'own constraint from an earlier engine',
-    { cluster: cluster({ claim: claimOf('n1', 8, OTHER_ENGINE_ID) }) },
+    { cluster: cluster({ constraint: constraintOf('n1', 8, OTHER_ENGINE_ID) }) },
     'replace-claim',
   ],
-  ['a stale constraint of the peer', { cluster: cluster({ claim: claimOf('n2', 7) }) }, 'replace-claim'],
-  ['the peer has taken over', { cluster: cluster({ claim: claimOf('n2', 8, OTHER_ENGINE_ID) }) }, 'give-up'],
+  [
+    'a stale constraint of the peer',
+    { cluster: cluster({ constraint: constraintOf('n2', 7) }) },
+    'replace-claim',
+  ],
+  [
+    'the peer has taken over',
+    { cluster: cluster({ constraint: constraintOf('n2', 8, OTHER_ENGINE_ID) }) },
+    'give-up',
+  ],
   ['own constraint exists', claimed(), 'ask-peer'],
   [
     'an outdate request from an earlier generation',
@@ -218,9 +226,9 @@ test.each<[string, Partial<Evidence>, Partial<Record<string, unknown>>]>([
 
 test('the constraint and enter-solo use a generation above all used ones', () => {
   const disk = { generation: 9, owner: 'n1', outdated_through: 0, writable: true };
-  expect(decide(frozen({ disk }))).toMatchObject({ claim: { generation: 10 } });
-  const claim = claimOf('n1', 10);
-  expect(decide(frozen({ ...asked, disk, cluster: cluster({ claim }, fenced) }))).toEqual({
+  expect(decide(frozen({ disk }))).toMatchObject({ constraint: { generation: 10 } });
+  const constraint = constraintOf('n1', 10);
+  expect(decide(frozen({ ...asked, disk, cluster: cluster({ constraint }, fenced) }))).toEqual({
     kind: 'enter-solo',
     generation: 10,
     proof: 'fenced',
@@ -237,24 +245,32 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   ['a stale outdate request', asked, 'withdraw-ask'],
   [
     'the constraint of this generation',
-    { cluster: cluster({ claim: claimOf('n1', GENERATION) }) },
+    { cluster: cluster({ constraint: constraintOf('n1', GENERATION) }) },
     'remove-claim',
   ],
-  ['an older constraint of the peer', { cluster: cluster({ claim: claimOf('n2', 3) }) }, 'remove-claim'],
-  ['an unused constraint after the link recovered', { cluster: cluster({ claim: own }) }, 'remove-claim'],
+  [
+    'an older constraint of the peer',
+    { cluster: cluster({ constraint: constraintOf('n2', 3) }) },
+    'remove-claim',
+  ],
+  [
+    'an unused constraint after the link recovered',
+    { cluster: cluster({ constraint: own }) },
+    'remove-claim',
+  ],
   [
     'a later constraint of an earlier local engine whose state is lost',
-    { cluster: cluster({ claim: claimOf('n1', 9, OTHER_ENGINE_ID) }) },
+    { cluster: cluster({ constraint: constraintOf('n1', 9, OTHER_ENGINE_ID) }) },
     'remove-claim',
   ],
-  ['a later constraint of the peer', { cluster: cluster({ claim: claimOf('n2', 9) }) }, 'nothing'],
-  ['no quorum', { quorate: false, cluster: cluster({ claim: own }) }, 'nothing'],
+  ['a later constraint of the peer', { cluster: cluster({ constraint: constraintOf('n2', 9) }) }, 'nothing'],
+  ['no quorum', { quorate: false, cluster: cluster({ constraint: own }) }, 'nothing'],
   ['the peer is unresponsive but online', silent(online), 'wait'],
   ['the peer is unresponsive and lost, but not fenced', silent(unclear), 'wait'],
   ['the peer is unresponsive and fenced', silent(fenced), 'place-claim'],
   [
     'the peer is unresponsive and fenced, and the constraint exists',
-    { ...asked, ...silent(fenced, { claim: own }) },
+    { ...asked, ...silent(fenced, { constraint: own }) },
     'enter-solo',
   ],
   ['the peer is recorded as fenced but responds', { cluster: cluster({}, fenced) }, 'nothing'],
@@ -273,20 +289,20 @@ test('the constraint and the request remain until the first checkpoint of a gene
     const evidence = frozen({
       ...asked,
       engine: engine({ state }),
-      cluster: cluster({ claim: claimOf('n1', 7) }),
+      cluster: cluster({ constraint: constraintOf('n1', 7) }),
     });
     expect(kindOf(evidence)).toBe('nothing');
   }
 });
 
-const endedAfterClaim = (generation: number, runs = false, state_lost = false): Partial<Evidence> => ({
-  ...claimedByPrimary(8, online),
+const endedAfterConstraint = (generation: number, runs = false, state_lost = false): Partial<Evidence> => ({
+  ...constraintOfPrimary(8, online),
   others: new Map([['n1', { runs, has_copy: false, generation, state_lost }]]),
 });
 
 /** The primary ran unprotected and was then fenced. The local replica is outdated. */
 const orphaned: Partial<Evidence> = {
-  ...claimedByPrimary(9),
+  ...constraintOfPrimary(9),
   engine: engine({ role: 'secondary', state: 'empty' }),
   others: new Map(),
   boot_elsewhere: true,
@@ -323,12 +339,12 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     { ...asked, disk: { generation: 7, owner: 'n1', outdated_through: 0, writable: false } },
     'wait',
   ],
-  ['the primary was fenced after it created its constraint', claimedByPrimary(), 'take-over-claim'],
+  ['the primary was fenced after it created its constraint', constraintOfPrimary(), 'take-over-claim'],
   ['an orphaned constraint with boot_elsewhere', orphaned, 'remove-claim'],
   ['an orphaned constraint without boot_elsewhere', { ...orphaned, boot_elsewhere: false }, 'nothing'],
   [
     'an orphaned constraint whose owner is not fenced',
-    { ...orphaned, ...claimedByPrimary(9, unclear) },
+    { ...orphaned, ...constraintOfPrimary(9, unclear) },
     'nothing',
   ],
   [
@@ -346,26 +362,34 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     { ...orphaned, ...third(undefined) },
     'nothing',
   ],
-  ['the constraint owner is online', { ...claimedByPrimary(8, online), others: new Map() }, 'nothing'],
-  ['the constraint owner is lost', claimedByPrimary(8, unclear), 'nothing'],
-  ['the constraint is more than one generation ahead', claimedByPrimary(9), 'nothing'],
+  ['the constraint owner is online', { ...constraintOfPrimary(8, online), others: new Map() }, 'nothing'],
+  ['the constraint owner is lost', constraintOfPrimary(8, unclear), 'nothing'],
+  ['the constraint is more than one generation ahead', constraintOfPrimary(9), 'nothing'],
   [
     'the local replica is outdated',
-    { ...claimedByPrimary(), disk: { generation: 7, owner: 'n1', outdated_through: 7, writable: true } },
+    { ...constraintOfPrimary(), disk: { generation: 7, owner: 'n1', outdated_through: 7, writable: true } },
     'nothing',
   ],
   [
     'the replica is not complete',
-    { ...claimedByPrimary(), engine: engine({ role: 'secondary', state: 'receiving' }) },
+    { ...constraintOfPrimary(), engine: engine({ role: 'secondary', state: 'receiving' }) },
     'nothing',
   ],
-  ['the constraint owner left in maintenance', claimedByPrimary(8, { ...left, role: 'promoted' }), 'nothing'],
-  ['the constraint owner is offline without a fencing record', claimedByPrimary(8, forgotten), 'nothing'],
-  ['no quorum', { ...claimedByPrimary(), quorate: false }, 'nothing'],
-  ['the constraint owner stopped before it ran unprotected', endedAfterClaim(7), 'remove-claim'],
-  ['the constraint owner stopped after it ran unprotected', endedAfterClaim(8), 'nothing'],
-  ['the constraint owner lost its state', endedAfterClaim(0, false, true), 'nothing'],
-  ['the constraint owner reports a running guest despite its history', endedAfterClaim(7, true), 'nothing'],
+  [
+    'the constraint owner left in maintenance',
+    constraintOfPrimary(8, { ...left, role: 'promoted' }),
+    'nothing',
+  ],
+  ['the constraint owner is offline without a fencing record', constraintOfPrimary(8, forgotten), 'nothing'],
+  ['no quorum', { ...constraintOfPrimary(), quorate: false }, 'nothing'],
+  ['the constraint owner stopped before it ran unprotected', endedAfterConstraint(7), 'remove-claim'],
+  ['the constraint owner stopped after it ran unprotected', endedAfterConstraint(8), 'nothing'],
+  ['the constraint owner lost its state', endedAfterConstraint(0, false, true), 'nothing'],
+  [
+    'the constraint owner reports a running guest despite its history',
+    endedAfterConstraint(7, true),
+    'nothing',
+  ],
   [
     'a request for an earlier generation',
     { requests: new Map([['n1', { ...request, through: GENERATION - 1 }]]) },
@@ -383,18 +407,24 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
 
 test('an unused constraint is removed unless its owner may be about to boot the guest', () => {
   const idle = engine({ role: 'secondary', state: 'empty' });
-  const decideWith = (claim: Claim, role: NodeView['role'], promoting = false, state_lost = false) => {
+  const decideWith = (
+    constraint: FencingConstraint,
+    role: NodeView['role'],
+    promoting = false,
+    state_lost = false,
+  ) => {
     const nodes = new Map<string, NodeView>([
       ['n1', { ...online, role }],
       ['n2', { ...online, role }],
     ]);
     const others = new Map([['n2', { runs: false, has_copy: false, generation: GENERATION }]]);
     const disk = { generation: GENERATION, owner: 'n1', outdated_through: 0, writable: true, state_lost };
-    return decide(frozen({ engine: idle, disk, others, promoting, cluster: cluster({ claim, nodes }) })).kind;
+    return decide(frozen({ engine: idle, disk, others, promoting, cluster: cluster({ constraint, nodes }) }))
+      .kind;
   };
-  expect(decideWith(claimOf('n1', GENERATION + 1), 'unpromoted')).toBe('remove-claim');
-  expect(decideWith(claimOf('n1', GENERATION + 1), 'unpromoted', true)).toBe('nothing');
-  expect(decideWith(claimOf('n1', GENERATION + 1), 'unpromoted', false, true)).toBe('nothing');
-  expect(decideWith(claimOf('n2', GENERATION + 1), 'unpromoted')).toBe('nothing');
-  expect(decideWith(claimOf('n2', GENERATION + 1), 'stopped')).toBe('remove-claim');
+  expect(decideWith(constraintOf('n1', GENERATION + 1), 'unpromoted')).toBe('remove-claim');
+  expect(decideWith(constraintOf('n1', GENERATION + 1), 'unpromoted', true)).toBe('nothing');
+  expect(decideWith(constraintOf('n1', GENERATION + 1), 'unpromoted', false, true)).toBe('nothing');
+  expect(decideWith(constraintOf('n2', GENERATION + 1), 'unpromoted')).toBe('nothing');
+  expect(decideWith(constraintOf('n2', GENERATION + 1), 'stopped')).toBe('remove-claim');
 });

@@ -1,5 +1,5 @@
 // Builders for fencing evidence. The default is a frozen primary n1 with the secondary n2.
-import type { Claim } from '../../src/pacemaker/claim.js';
+import type { FencingConstraint } from '../../src/pacemaker/claim.js';
 import type { ClusterView, NodeView } from '../../src/pacemaker/cluster-view.js';
 import type { EngineEvidence, Evidence, PeerEvidence } from '../../src/fencing/evidence.js';
 
@@ -17,7 +17,7 @@ export const unclear: NodeView = { membership: 'unclear', maintenance: false, ro
 /** The published state of a node with neither the guest nor a replica. */
 export const emptyPeer: PeerEvidence = { runs: false, has_copy: false, generation: GENERATION };
 
-export function claimOf(owner: string, generation: number, engine_id = ENGINE_ID): Claim {
+export function constraintOf(owner: string, generation: number, engine_id = ENGINE_ID): FencingConstraint {
   return { owner, generation, engine_id };
 }
 
@@ -29,7 +29,7 @@ export function cluster(change: Partial<ClusterView> = {}, peer: NodeView = onli
     unfit_fencing: undefined,
     managed: true,
     target: 'vm1-clone',
-    claim: undefined,
+    constraint: undefined,
     nodes: new Map([
       ['n1', { ...online, role: 'promoted' }],
       ['n2', peer],
@@ -96,9 +96,9 @@ export function replica(change: Partial<Evidence> = {}): Evidence {
 export const stopped = { ...online, role: 'stopped' } as const;
 
 /** The primary has claimed this generation. */
-export const claimedByPrimary = (generation = GENERATION + 1, peer = fenced, change = {}) => ({
+export const constraintOfPrimary = (generation = GENERATION + 1, peer = fenced, change = {}) => ({
   cluster: cluster({
-    claim: claimOf('n1', generation),
+    constraint: constraintOf('n1', generation),
     nodes: new Map([
       ['n1', peer],
       ['n2', online],
@@ -111,7 +111,7 @@ export const claimedByPrimary = (generation = GENERATION + 1, peer = fenced, cha
 export const third = (state: PeerEvidence | undefined): Partial<Evidence> => ({
   peers: ['n1', 'n3'],
   cluster: cluster({
-    claim: claimOf('n1', 9),
+    constraint: constraintOf('n1', 9),
     nodes: new Map([
       ['n1', fenced],
       ['n2', online],

@@ -17,7 +17,7 @@ const mostly = (usual: boolean) => fc.integer({ min: 0, max: 9 }).map((dice) => 
 const generation = fc.integer({ min: 1, max: 3 });
 const node = fc.constantFrom('n1', 'n1', 'n2', 'n2', 'n3');
 const engineId = fc.constantFrom(ENGINE_ID, ENGINE_ID, ENGINE_ID, OTHER_ENGINE_ID);
-const claim = fc.record({ owner: node, generation, engine_id: engineId });
+const constraint = fc.record({ owner: node, generation, engine_id: engineId });
 const acks = fc
   .array(fc.tuple(node, fc.record({ through: generation, engine_id: engineId })), { maxLength: 3 })
   .map((pairs) => new Map(pairs));
@@ -63,7 +63,7 @@ const evidence: fc.Arbitrary<Evidence> = fc.record({
       unfit_fencing: fc.option(fc.constant('fence_scsi'), { nil: undefined, freq: 9 }).map((unfit) => unfit),
       managed: mostly(true),
       target: fc.constantFrom('vm1-clone', 'vm1-clone', 'vm1-clone', undefined),
-      claim: fc.oneof({ weight: 12, arbitrary: claim }, fc.constant(undefined), fc.constant(null)),
+      constraint: fc.oneof({ weight: 12, arbitrary: constraint }, fc.constant(undefined), fc.constant(null)),
       nodes: fc.record({ n1: view, n2: view, n3: view }).map((nodes) => new Map(Object.entries(nodes))),
     }),
     { nil: undefined, freq: 9 },
@@ -129,8 +129,8 @@ test('solo requires quorum, the constraint, writable state, and every replica ou
       expect(decision.proof === 'farewell').toBe(all.outdate_notice === primary?.generation);
       if (decision.proof === 'farewell') return;
       expect(cluster?.quorate).toBe(true);
-      expect(cluster?.claim).toMatchObject({ owner: me, engine_id: primary?.engine_id });
-      expect(cluster?.claim?.generation).toBeGreaterThan(primary?.generation ?? Infinity);
+      expect(cluster?.constraint).toMatchObject({ owner: me, engine_id: primary?.engine_id });
+      expect(cluster?.constraint?.generation).toBeGreaterThan(primary?.generation ?? Infinity);
       expect(mayHaveReplica(all).every(isSafe)).toBe(true);
       if (decision.proof === 'fenced') expect(isFencingProof(all)).toBe(true);
     }),
@@ -150,7 +150,7 @@ test('promotion requires proof that the primary is down, and a replica that is n
       expect(['in-sync', 'handed-over', 'parked']).toContain(secondary?.state);
       expect(secondary?.generation).toBeGreaterThan(disk.outdated_through);
       expect(all.quorate).toBe(true);
-      const begins = promotion.kind === 'allow' ? promotion.generation : promotion.claim.generation;
+      const begins = promotion.kind === 'allow' ? promotion.generation : promotion.constraint.generation;
       expect(begins).toBeGreaterThan(Math.max(secondary?.generation ?? Infinity, disk.generation));
       if (cluster?.target === undefined) {
         // A manual run may resume only a parked guest, which has no other copy.
@@ -162,7 +162,7 @@ test('promotion requires proof that the primary is down, and a replica that is n
       for (const owner of suspects) expectNoGuest(all, owner);
       expect(all.peers.some((peer) => all.others.get(peer)?.runs)).toBe(false);
       expect(cluster.quorate).toBe(true);
-      const claimed = cluster.claim;
+      const claimed = cluster.constraint;
       if (claimed && claimed.owner !== me && claimed.generation > (secondary?.generation ?? Infinity)) {
         // Only an unused constraint may be taken over.
         expect(claimed.generation).toBe((secondary?.generation ?? NaN) + 1);
@@ -179,14 +179,14 @@ test('a cold start requires no foreign constraint and, without fencing, online p
   fc.assert(
     fc.property(evidence, (all) => {
       const { cluster, me, peers } = all;
-      const generation = cluster?.claim?.generation ?? 1;
+      const generation = cluster?.constraint?.generation ?? 1;
       const start = decideColdStart(all, 'vm1', generation);
       if (start.kind === 'retry' || start.kind === 'refuse') return;
       decided[isFencingProof(all) ? 'fenced' : 'unfenced'] += 1;
       expect(cluster?.dc).toBeDefined();
-      expect(cluster?.claim?.owner ?? me).toBe(me);
+      expect(cluster?.constraint?.owner ?? me).toBe(me);
       if (start.kind === 'allow' && cluster?.target !== undefined)
-        expect(cluster.claim).toEqual({ owner: me, generation, engine_id: all.engine?.engine_id });
+        expect(cluster.constraint).toEqual({ owner: me, generation, engine_id: all.engine?.engine_id });
       expect(all.quorate && cluster?.quorate).toBe(true);
       expect(peers.some((peer) => all.others.get(peer)?.has_copy)).toBe(false);
       if (!isFencingProof(all) || all.boot_elsewhere) for (const peer of peers) expectNoGuest(all, peer);
@@ -201,7 +201,7 @@ test('a switchover target replaces only a foreign constraint that its generation
   fc.assert(
     fc.property(evidence, (all) => {
       const { engine: secondary, cluster, me } = all;
-      const current = cluster?.claim;
+      const current = cluster?.constraint;
       const isOver =
         current && secondary && current.owner !== me && current.generation <= secondary.generation;
       const replacement = decideConstraintTransfer(all);
@@ -212,7 +212,7 @@ test('a switchover target replaces only a foreign constraint that its generation
       decided += 1;
       const { generation: begun, engine_id } = secondary;
       const own = { owner: me, generation: begun, engine_id };
-      expect(replacement).toEqual({ stale: current, claim: own, target: cluster.target });
+      expect(replacement).toEqual({ stale: current, constraint: own, target: cluster.target });
     }),
     { numRuns: RUNS },
   );
@@ -250,7 +250,7 @@ test('a guest is killed only for a later generation, and only obsolete constrain
     fc.property(evidence, (all) => {
       const decision = decide(all);
       kinds.set(decision.kind, (kinds.get(decision.kind) ?? 0) + 1);
-      const current = all.cluster?.claim;
+      const current = all.cluster?.constraint;
       if (decision.kind === 'give-up') {
         const claimed = current && current.owner !== all.me ? [current.generation] : [];
         const running = all.peers.flatMap((peer) => {
@@ -260,25 +260,25 @@ test('a guest is killed only for a later generation, and only obsolete constrain
         expect(Math.max(...claimed, ...running)).toBeGreaterThan(all.engine?.generation ?? Infinity);
       }
       if (decision.kind === 'remove-claim') {
-        const owner = all.others.get(decision.claim.owner);
+        const owner = all.others.get(decision.constraint.owner);
         if (all.engine?.role !== 'primary') {
           if (decision.is_used) {
             // The guest was lost with its node and no copy exists, so boot_elsewhere makes the constraint obsolete.
             expect(all.boot_elsewhere && all.engine?.state === 'empty').toBe(true);
-            expect(isGone(all, decision.claim.owner)).toBe(true);
+            expect(isGone(all, decision.constraint.owner)).toBe(true);
             expect(all.peers.some((peer) => all.others.get(peer)?.has_copy)).toBe(false);
             for (const peer of all.peers) expectNoGuest(all, peer);
             return;
           }
           // The guest stopped before that generation started.
-          const known = decision.claim.owner === all.me ? all.disk : owner;
-          expect(known?.generation).toBeLessThan(decision.claim.generation);
-          expect(owner?.runs === true && decision.claim.owner !== all.me).toBe(false);
+          const known = decision.constraint.owner === all.me ? all.disk : owner;
+          expect(known?.generation).toBeLessThan(decision.constraint.generation);
+          expect(owner?.runs === true && decision.constraint.owner !== all.me).toBe(false);
           return;
         }
         expect(all.engine.state).toBe('protected');
-        const isOwn = decision.claim.owner === all.me;
-        expect(isOwn || decision.claim.generation <= all.engine.generation).toBe(true);
+        const isOwn = decision.constraint.owner === all.me;
+        expect(isOwn || decision.constraint.generation <= all.engine.generation).toBe(true);
       }
       if (decision.kind === 'replace-claim' || decision.kind === 'take-over-claim')
         expect(decision.stale).toEqual(current);

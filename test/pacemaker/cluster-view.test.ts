@@ -2,13 +2,18 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parseCib } from '../../src/pacemaker/cib.js';
-import { claimPath, formatClaim, parseClaim } from '../../src/pacemaker/claim.js';
-import { confirmFenced, recallFenced, recordedRole, viewCluster } from '../../src/pacemaker/cluster-view.js';
+import { constraintPath, formatConstraint, parseConstraint } from '../../src/pacemaker/claim.js';
+import {
+  confirmFenced,
+  markRecentlyFenced,
+  recordedRole,
+  viewCluster,
+} from '../../src/pacemaker/cluster-view.js';
 import { parseXml } from '../../src/common/xml.js';
 
 const text = (name: string) => readFileSync(new URL(`../fixtures/cib/${name}.xml`, import.meta.url), 'utf8');
 const view = (xml: string) => viewCluster(parseCib(xml), 'vm1');
-const claim = { owner: 'n1', generation: 8, engine_id: '0d6c2a54-88c3-4a5e-9e5a-3d1f0c2b7a11' };
+const constraint = { owner: 'n1', generation: 8, engine_id: '0d6c2a54-88c3-4a5e-9e5a-3d1f0c2b7a11' };
 
 test('a protected guest', () => {
   expect(view(text('protected'))).toEqual({
@@ -18,7 +23,7 @@ test('a protected guest', () => {
     unfit_fencing: undefined,
     managed: true,
     target: 'vm1-clone',
-    claim: undefined,
+    constraint: undefined,
     nodes: new Map([
       ['n1', { membership: 'online', maintenance: false, role: 'promoted' }],
       ['n2', { membership: 'online', maintenance: false, role: 'unpromoted' }],
@@ -94,23 +99,23 @@ test('a node that was removed and then fenced is offline', () => {
 test('a removed node counts as fenced only if the fencing followed its last message', () => {
   const seen = view(text('protected'));
   const confirmed = confirmFenced(seen, new Map([['n9', 1000]]));
-  expect(recallFenced(confirmed, 5000, 4001, false).nodes.get('n9')?.membership).toBe('fenced');
-  expect(recallFenced(confirmed, 5000, 4000, false).nodes).toEqual(seen.nodes);
-  expect(recallFenced(confirmed, 999, 4001, false).nodes).toEqual(seen.nodes);
-  expect(recallFenced(seen, 5000, 5000, false).nodes).toEqual(seen.nodes);
+  expect(markRecentlyFenced(confirmed, 5000, 4001, false).nodes.get('n9')?.membership).toBe('fenced');
+  expect(markRecentlyFenced(confirmed, 5000, 4000, false).nodes).toEqual(seen.nodes);
+  expect(markRecentlyFenced(confirmed, 999, 4001, false).nodes).toEqual(seen.nodes);
+  expect(markRecentlyFenced(seen, 5000, 5000, false).nodes).toEqual(seen.nodes);
 });
 
 test('a fenced node that rejoined counts as fenced until it is probed', () => {
   const back = text('protected').replace(/<lrm_resource id="vm1"[^]*?<\/lrm_resource>/g, '');
   const confirmed = confirmFenced(view(back), new Map([['n1', 1000]]));
   expect(confirmed.nodes.get('n1')).toMatchObject({ membership: 'online', role: 'unknown' });
-  expect(recallFenced(confirmed, 5000, 4001, true).nodes.get('n1')?.membership).toBe('fenced');
+  expect(markRecentlyFenced(confirmed, 5000, 4001, true).nodes.get('n1')?.membership).toBe('fenced');
   // Exceptions: it owns the constraint, it has sent a message since, it was not the peer, or it has a history.
-  expect(recallFenced({ ...confirmed, claim }, 5000, 4001, true).nodes).toEqual(confirmed.nodes);
-  expect(recallFenced(confirmed, 5000, 4000, true).nodes).toEqual(confirmed.nodes);
-  expect(recallFenced(confirmed, 5000, 4001, false).nodes).toEqual(confirmed.nodes);
+  expect(markRecentlyFenced({ ...confirmed, constraint }, 5000, 4001, true).nodes).toEqual(confirmed.nodes);
+  expect(markRecentlyFenced(confirmed, 5000, 4000, true).nodes).toEqual(confirmed.nodes);
+  expect(markRecentlyFenced(confirmed, 5000, 4001, false).nodes).toEqual(confirmed.nodes);
   const probed = confirmFenced(view(text('protected')), new Map([['n1', 1000]]));
-  expect(recallFenced(probed, 5000, 4001, true).nodes).toEqual(probed.nodes);
+  expect(markRecentlyFenced(probed, 5000, 4001, true).nodes).toEqual(probed.nodes);
 });
 
 const pair = (name: string, value: string) => `<nvpair id="x-${name}" name="${name}" value="${value}"/>`;
@@ -168,14 +173,19 @@ test('a node in maintenance, and a cluster without fencing or quorum', () => {
 
 test('a fencing constraint round-trips, and its XPath includes the generation', () => {
   const constraints = (inside: string) => parseXml(`<constraints>${inside}</constraints>`);
-  const named = { ...claim, owner: `n1.<"&'` };
-  expect(parseClaim('vm1', constraints(formatClaim('vm1', 'vm1-clone', named)))).toEqual(named);
-  expect(parseClaim('vm', constraints(formatClaim('vm1', 'vm1-clone', claim)))).toBeUndefined();
-  expect(parseClaim('vm1', constraints(''))).toBeUndefined();
+  const named = { ...constraint, owner: `n1.<"&'` };
+  expect(parseConstraint('vm1', constraints(formatConstraint('vm1', 'vm1-clone', named)))).toEqual(named);
   expect(
-    parseClaim('vm1', constraints('<rsc_location id="kemari-claim-vm1" rsc="vm1" node="n1" score="1"/>')),
+    parseConstraint('vm', constraints(formatConstraint('vm1', 'vm1-clone', constraint))),
+  ).toBeUndefined();
+  expect(parseConstraint('vm1', constraints(''))).toBeUndefined();
+  expect(
+    parseConstraint(
+      'vm1',
+      constraints('<rsc_location id="kemari-claim-vm1" rsc="vm1" node="n1" score="1"/>'),
+    ),
   ).toBeNull();
-  expect(claimPath('vm1', claim)).not.toBe(claimPath('vm1', { ...claim, generation: 9 }));
+  expect(constraintPath('vm1', constraint)).not.toBe(constraintPath('vm1', { ...constraint, generation: 9 }));
 });
 
 const operation = (name: string, call: number, change = {}) => ({

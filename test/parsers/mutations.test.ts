@@ -14,14 +14,14 @@ import { readCorosync } from '../../src/doctor/corosync.js';
 import { examine } from '../../src/doctor/examine.js';
 import { readSettings } from '../../src/doctor/settings.js';
 import { engineSpec } from '../../src/config/engine-spec.js';
-import { engineEndError, readLastWords } from '../../src/engine/last-words.js';
+import { engineExitError, readExitReason } from '../../src/engine/last-words.js';
 import { engineEvent, engineRequest, replyEnvelope, statusReply } from '../../src/engine/messages.js';
 import { readDomain } from '../../src/domain/read-domain.js';
 import { attributesOfNodes, parseCib } from '../../src/pacemaker/cib.js';
 import { readClusterStatus } from '../../src/pacemaker/cluster-status.js';
 import { parameterList, readParameters } from '../../src/pacemaker/parameters.js';
 import { readAttributes, readNodeName } from '../../src/pacemaker/tools.js';
-import { parseDiskWord } from '../../src/supervise/disk-word.js';
+import { parseNodeState } from '../../src/supervise/disk-word.js';
 import { DurableStore, initialState } from '../../src/supervise/durable-state.js';
 import { readLaunch, type Launch } from '../../src/supervise/launch.js';
 import { readProcessRecord } from '../../src/supervise/process-record.js';
@@ -196,7 +196,7 @@ parser('a corrupt processes.json does not block stop', async () => {
 
 parser('the node state attribute', async () => {
   await fuzz(['12:n1:protected:primary', '0:-:blank:secondary'], (mutant) => {
-    const word = parseDiskWord(mutant);
+    const word = parseNodeState(mutant);
     expect(word === undefined || Number.isSafeInteger(word.generation)).toBe(true);
   });
 });
@@ -235,12 +235,12 @@ parser('the exit reason in an engine log', async () => {
   const below = random(seed);
   await fuzz([sample], async (mutant) => {
     await writeFile(log, mutant);
-    const parsed = readLastWords(log, below(sample.length * 2));
+    const parsed = readExitReason(log, below(sample.length * 2));
     if (parsed !== undefined) {
       expect(typeof parsed.message).toBe('string');
       expect(['string', 'undefined']).toContain(typeof parsed.code);
     }
-    const end = engineEndError({ exitCode: 3 }, parsed);
+    const end = engineExitError({ exitCode: 3 }, parsed);
     expect(end.code).toBe(parsed?.code === 'port-taken' ? 'engine-failed' : 'missing-requirement');
   });
 });

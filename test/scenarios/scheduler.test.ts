@@ -1,7 +1,7 @@
 // Checks how Pacemaker schedules our scores and failures, using crm_simulate on modified copies of a live CIB. The
 // resource has the recommended settings. Some tests remove on-fail=demote to show why it is needed.
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { formatClaim, generationAttribute } from '../../src/pacemaker/claim.js';
+import { formatConstraint, generationAttribute } from '../../src/pacemaker/claim.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
 
@@ -156,7 +156,7 @@ test('the fencing constraint blocks promotion only for older generations', async
   const generation = Number(attribute.exec(cib)?.[1]);
   const claimed = (by: number) => {
     const claim = { owner: primary, generation: by, engine_id: '0d6c2a54-88c3-4a5e-9e5a-3d1f0c2b7a11' };
-    const constraint = formatClaim(RESOURCE, `${RESOURCE}-clone`, claim);
+    const constraint = formatConstraint(RESOURCE, `${RESOURCE}-clone`, claim);
     return cib.replace(
       /<constraints\/>|<constraints>([\s\S]*?)<\/constraints>/,
       (_, others: string | undefined) => `<constraints>${others ?? ''}${constraint}</constraints>`,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { AttributeKeeper, AttributeVerifier } from '../../src/supervise/attribute-keeper.js';
+import { AttributeReconciler, AttributeVerifier } from '../../src/supervise/attribute-keeper.js';
 import { eventually } from '../fixtures/eventually.js';
 
 /** An in-memory attrd that fails a configurable number of writes. */
@@ -30,7 +30,7 @@ class Attrd {
 
 test('deletes a stale value and then writes only on change', async () => {
   const attrd = new Attrd();
-  const keeper = new AttributeKeeper(attrd, () => undefined);
+  const keeper = new AttributeReconciler(attrd, () => undefined);
   keeper.want(null);
   await keeper.settle(5_000);
   keeper.want('1000');
@@ -43,7 +43,7 @@ test('deletes a stale value and then writes only on change', async () => {
 
 test('the last of several pending values wins', async () => {
   const attrd = new Attrd();
-  const keeper = new AttributeKeeper(attrd, () => undefined);
+  const keeper = new AttributeReconciler(attrd, () => undefined);
   for (const value of ['5', '10', null, '1000']) keeper.want(value);
   await keeper.settle(5_000);
   expect(attrd.value).toBe('1000');
@@ -52,7 +52,7 @@ test('the last of several pending values wins', async () => {
 
 test('renew deletes and restores the value, even during a write', async () => {
   const attrd = new Attrd();
-  const keeper = new AttributeKeeper(attrd, () => undefined);
+  const keeper = new AttributeReconciler(attrd, () => undefined);
   keeper.want('1000');
   keeper.renew();
   await keeper.settle(5_000);
@@ -70,7 +70,7 @@ test('renew deletes and restores the value, even during a write', async () => {
 
 test('a new value cancels a failed renewal, so a running guest keeps its score', async () => {
   const attrd = new Attrd();
-  const keeper = new AttributeKeeper(attrd, () => undefined);
+  const keeper = new AttributeReconciler(attrd, () => undefined);
   keeper.want('1000');
   await keeper.settle(5_000);
   attrd.failures = 1;
@@ -86,7 +86,7 @@ test('a failed write is reported and retried', async () => {
   const attrd = new Attrd();
   attrd.failures = 1;
   const errors: string[] = [];
-  const keeper = new AttributeKeeper(attrd, (message) => errors.push(message));
+  const keeper = new AttributeReconciler(attrd, (message) => errors.push(message));
   keeper.want(null);
   await eventually('the attribute is gone', () => attrd.value === undefined);
   expect(errors).toEqual(['attrd does not answer']);
@@ -94,7 +94,7 @@ test('a failed write is reported and retried', async () => {
 
 test('verify rewrites only a missing attribute', async () => {
   const attrd = new Attrd();
-  const keeper = new AttributeKeeper(attrd, () => undefined);
+  const keeper = new AttributeReconciler(attrd, () => undefined);
   keeper.want('1000');
   await keeper.settle(5_000);
   await keeper.verify();
@@ -107,13 +107,13 @@ test('verify rewrites only a missing attribute', async () => {
 
 test('attributes are verified in turn, the score most often, and all after a mismatch', async () => {
   const queries: string[] = [];
-  const make = async (name: string): Promise<[Attrd, AttributeKeeper]> => {
+  const make = async (name: string): Promise<[Attrd, AttributeReconciler]> => {
     const attrd = new Attrd();
     const read = (): Promise<string | undefined> => {
       queries.push(name);
       return attrd.read();
     };
-    const keeper = new AttributeKeeper(
+    const keeper = new AttributeReconciler(
       { read, set: (value) => attrd.set(value), remove: () => attrd.remove() },
       () => undefined,
     );

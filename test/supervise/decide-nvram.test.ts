@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { OwnCopies } from '../../src/config/copied-disks.js';
+import type { DiskReplicaState } from '../../src/config/copied-disks.js';
 import type { NvramSummary } from '../../src/config/nvram-file.js';
 import { currentNvram } from '../../src/supervise/decide-nvram.js';
 import { decideScore } from '../../src/supervise/decide-score.js';
-import { formatDiskWord, parseDiskWord } from '../../src/supervise/disk-word.js';
+import { formatNodeState, parseNodeState } from '../../src/supervise/disk-word.js';
 import { initialState, type DurableState } from '../../src/supervise/durable-state.js';
 
 const template: NvramSummary = { contents: 'template', modified_s: 0, digest: '0' };
@@ -15,7 +15,7 @@ const outdated: Partial<DurableState> = { generation: 3, owner: 'n1', sync: 'out
 
 function node(
   nvram: NvramSummary | undefined,
-  copies: OwnCopies = 'none',
+  copies: DiskReplicaState = 'none',
   state: Partial<DurableState> = {},
 ) {
   return { nvram, blank_disks: copies === 'blank', durable: { ...initialState('', copies), ...state } };
@@ -23,8 +23,8 @@ function node(
 type Node = ReturnType<typeof node>;
 
 function mayBoot(me: string, own: Node, peer: Node | undefined, boot_elsewhere = false): boolean {
-  const attribute = peer && formatDiskWord(peer.durable, 'secondary', peer.blank_disks, peer.nvram);
-  const peer_disks = new Map([[me === 'n1' ? 'n2' : 'n1', parseDiskWord(attribute)]]);
+  const attribute = peer && formatNodeState(peer.durable, 'secondary', peer.blank_disks, peer.nvram);
+  const peer_disks = new Map([[me === 'n1' ? 'n2' : 'n1', parseNodeState(attribute)]]);
   const engine = { role: 'secondary', state: 'empty' } as const;
   return decideScore({ ...own, me, engine, peer_disks, boot_elsewhere, disk_writable: true }) !== null;
 }

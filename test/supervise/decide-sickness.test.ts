@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { canBeAsked, isGuestsFault, OutputFlow, type Flow } from '../../src/supervise/decide-sickness.js';
+import { canCheckGuest, isGuestFailure, OutputFlow, type Flow } from '../../src/supervise/decide-sickness.js';
 import { engines } from '../fixtures/evidence.js';
 
 const flow = (change: Partial<Flow> = {}): Flow => ({
@@ -11,7 +11,7 @@ const flow = (change: Partial<Flow> = {}): Flow => ({
 
 describe('a failed health check', () => {
   test('counts if output flowed throughout', () => {
-    expect(isGuestsFault(flow(), flow({ flowing_ms: 65_000 }), 5000)).toBe(true);
+    expect(isGuestFailure(flow(), flow({ flowing_ms: 65_000 }), 5000)).toBe(true);
   });
 
   test.each<[string, Flow, Flow]>([
@@ -23,7 +23,7 @@ describe('a failed health check', () => {
     ['the guest is throttled', flow(), flow({ braked: true })],
     ['the generation changed', flow(), flow({ generation: 4 })],
   ])('is ignored if %s', (_, before, after) => {
-    expect(isGuestsFault(before, after, 5000)).toBe(false);
+    expect(isGuestFailure(before, after, 5000)).toBe(false);
   });
 
   test('never counts if the guest was unreachable, whatever its duration', () => {
@@ -31,8 +31,8 @@ describe('a failed health check', () => {
       for (const braked of [false, true])
         for (const took of [0, 1, 5000, 1e6]) {
           const one = flow({ flowing_ms, braked });
-          if (isGuestsFault(one, one, took)) {
-            expect(canBeAsked(one)).toBe(true);
+          if (isGuestFailure(one, one, took)) {
+            expect(canCheckGuest(one)).toBe(true);
             expect(flowing_ms).toBeGreaterThan(took);
           }
         }

@@ -2,18 +2,18 @@ import { describe, expect, test } from 'vitest';
 import { decideMonitor } from '../../src/supervise/decide-monitor.js';
 import { decidePromotion } from '../../src/supervise/decide-promotion.js';
 import { decideScore, type Score } from '../../src/supervise/decide-score.js';
-import { formatDiskWord } from '../../src/supervise/disk-word.js';
+import { formatNodeState } from '../../src/supervise/disk-word.js';
 import type { DurableState } from '../../src/supervise/durable-state.js';
 import type { EngineView } from '../../src/supervise/durable-transition.js';
 import {
-  allDisks,
-  disk,
+  allStates,
+  persistentState,
   engines,
   onlyPeer,
-  pairsOfDisks,
+  statePairs,
   status,
-  syncWords,
-  word,
+  replicationStates,
+  nodeState,
 } from '../fixtures/evidence.js';
 
 describe('decideScore', () => {
@@ -29,14 +29,14 @@ describe('decideScore', () => {
     ['receiving', null],
   ])('an engine that is %s scores %s, regardless of persistent state', (state, score) => {
     const engine = engines.find((one) => one.state === state);
-    for (const sync of syncWords) {
+    for (const sync of replicationStates) {
       for (const peer of ['-', '9:n2:protected:primary', '0:-:none:secondary']) {
         expect(
           decideScore({
             me: 'n1',
             engine,
-            durable: disk(3, 'n1', sync),
-            peer_disks: onlyPeer(word(peer)),
+            durable: persistentState(3, 'n1', sync),
+            peer_disks: onlyPeer(nodeState(peer)),
             disk_writable: true,
           }),
         ).toBe(score);
@@ -45,46 +45,66 @@ describe('decideScore', () => {
   });
 
   test.each<[string, DurableState, string, Score]>([
-    ['peer unknown, own disk solo and owner', disk(3, 'n1', 'solo'), '-', 10],
-    ['peer unknown, own disk clean and owner', disk(3, 'n1', 'clean'), '-', 10],
-    ['peer unknown, clean but the other owns it', disk(3, 'n2', 'clean'), '-', null],
-    ['peer unknown, own disk protected', disk(3, 'n1', 'protected'), '-', null],
-    ['peer unknown, own disk outdated', disk(3, 'n1', 'outdated'), '-', null],
-    ['peer unknown, never had the guest', disk(0, null, 'none'), '-', null],
-    ['peer runs the guest', disk(9, 'n1', 'solo'), '3:n2:solo:primary', null],
-    ['own generation higher', disk(4, 'n2', 'outdated'), '3:n2:solo:secondary', 10],
-    ['own generation lower', disk(3, 'n1', 'solo'), '4:n2:outdated:secondary', null],
-    ['equal generation, this node is the owner', disk(3, 'n1', 'protected'), '3:n1:protected:secondary', 10],
+    ['peer unknown, own disk solo and owner', persistentState(3, 'n1', 'solo'), '-', 10],
+    ['peer unknown, own disk clean and owner', persistentState(3, 'n1', 'clean'), '-', 10],
+    ['peer unknown, clean but the other owns it', persistentState(3, 'n2', 'clean'), '-', null],
+    ['peer unknown, own disk protected', persistentState(3, 'n1', 'protected'), '-', null],
+    ['peer unknown, own disk outdated', persistentState(3, 'n1', 'outdated'), '-', null],
+    ['peer unknown, never had the guest', persistentState(0, null, 'none'), '-', null],
+    ['peer runs the guest', persistentState(9, 'n1', 'solo'), '3:n2:solo:primary', null],
+    ['own generation higher', persistentState(4, 'n2', 'outdated'), '3:n2:solo:secondary', 10],
+    ['own generation lower', persistentState(3, 'n1', 'solo'), '4:n2:outdated:secondary', null],
+    [
+      'equal generation, this node is the owner',
+      persistentState(3, 'n1', 'protected'),
+      '3:n1:protected:secondary',
+      10,
+    ],
     [
       'equal generation, this node handed the guest over',
-      disk(3, 'n1', 'outdated'),
+      persistentState(3, 'n1', 'outdated'),
       '3:n1:protected:secondary',
       null,
     ],
-    ['equal generation, both nodes are outdated', disk(3, 'n1', 'outdated'), '3:n1:outdated:secondary', 10],
-    ['equal generation, the peer is the owner', disk(3, 'n2', 'protected'), '3:n2:protected:secondary', 5],
-    ['equal generation, no owner', disk(0, null, 'none'), '0:-:none:secondary', 5],
-    ['the other is stopped and may boot alone', disk(3, 'n2', 'protected'), '3:n2:clean:stopped', null],
-    ['the other is stopped and may not', disk(3, 'n2', 'outdated'), '3:n2:protected:stopped', 5],
-    ['the peer attribute is malformed', disk(3, 'n1', 'protected'), '3:n1:fine', null],
-    ['the peer lost its state', disk(3, 'n2', 'outdated'), '0:-:unknown:secondary', null],
+    [
+      'equal generation, both nodes are outdated',
+      persistentState(3, 'n1', 'outdated'),
+      '3:n1:outdated:secondary',
+      10,
+    ],
+    [
+      'equal generation, the peer is the owner',
+      persistentState(3, 'n2', 'protected'),
+      '3:n2:protected:secondary',
+      5,
+    ],
+    ['equal generation, no owner', persistentState(0, null, 'none'), '0:-:none:secondary', 5],
+    [
+      'the other is stopped and may boot alone',
+      persistentState(3, 'n2', 'protected'),
+      '3:n2:clean:stopped',
+      null,
+    ],
+    ['the other is stopped and may not', persistentState(3, 'n2', 'outdated'), '3:n2:protected:stopped', 5],
+    ['the peer attribute is malformed', persistentState(3, 'n1', 'protected'), '3:n1:fine', null],
+    ['the peer lost its state', persistentState(3, 'n2', 'outdated'), '0:-:unknown:secondary', null],
     [
       'the peer lost its state, and this node ran unprotected',
-      disk(3, 'n1', 'solo'),
+      persistentState(3, 'n1', 'solo'),
       '0:-:unknown:secondary',
       10,
     ],
-    ['both nodes lost their state', disk(0, null, 'unknown'), '0:-:unknown:secondary', 5],
+    ['both nodes lost their state', persistentState(0, null, 'unknown'), '0:-:unknown:secondary', 5],
   ])('empty engine, %s', (_, durable, peer, score) => {
     const engine = { role: 'secondary', state: 'empty' } as const;
     expect(
-      decideScore({ me: 'n1', engine, durable, peer_disks: onlyPeer(word(peer)), disk_writable: true }),
+      decideScore({ me: 'n1', engine, durable, peer_disks: onlyPeer(nodeState(peer)), disk_writable: true }),
     ).toBe(score);
   });
 
   test('with boot_elsewhere, only a copy in memory prevents a cold start', () => {
     const engine = { role: 'secondary', state: 'empty' } as const;
-    for (const durable of allDisks)
+    for (const durable of allStates)
       for (const said of [
         '-',
         '9:n2:solo:stopped',
@@ -92,7 +112,13 @@ describe('decideScore', () => {
         '9:n2:solo:primary',
         '9:n2:solo:replica',
       ]) {
-        const evidence = { me: 'n1', engine, durable, peer_disks: onlyPeer(word(said)), disk_writable: true };
+        const evidence = {
+          me: 'n1',
+          engine,
+          durable,
+          peer_disks: onlyPeer(nodeState(said)),
+          disk_writable: true,
+        };
         const score = decideScore({ ...evidence, boot_elsewhere: true });
         if (said.endsWith('primary') || said.endsWith('replica')) expect(score).toBeNull();
         else expect(score).toBe(decideScore(evidence) ?? 5);
@@ -101,8 +127,8 @@ describe('decideScore', () => {
 
   test('an unwritable state.json removes the score unless the guest is running', () => {
     for (const engine of engines) {
-      for (const durable of allDisks) {
-        const evidence = { me: 'n1', engine, durable, peer_disks: onlyPeer(word('0:-:none:secondary')) };
+      for (const durable of allStates) {
+        const evidence = { me: 'n1', engine, durable, peer_disks: onlyPeer(nodeState('0:-:none:secondary')) };
         const score = decideScore({ ...evidence, disk_writable: false });
         expect(score).toBe(engine.role === 'primary' && engine.state !== 'ended' ? 10000 : null);
       }
@@ -114,7 +140,7 @@ describe('decideScore', () => {
       decideScore({
         me: 'n1',
         engine: undefined,
-        durable: disk(3, 'n1', 'solo'),
+        durable: persistentState(3, 'n1', 'solo'),
         peer_disks: onlyPeer(undefined),
         disk_writable: true,
       }),
@@ -123,20 +149,20 @@ describe('decideScore', () => {
 
   test('two empty nodes never both get the preferred score', () => {
     const engine = { role: 'secondary', state: 'empty' } as const;
-    for (const [one, other] of pairsOfDisks()) {
+    for (const [one, other] of statePairs()) {
       const scores = [
         decideScore({
           me: 'n1',
           engine,
           durable: one,
-          peer_disks: onlyPeer(word(formatDiskWord(other, 'secondary'))),
+          peer_disks: onlyPeer(nodeState(formatNodeState(other, 'secondary'))),
           disk_writable: true,
         }),
         decideScore({
           me: 'n2',
           engine,
           durable: other,
-          peer_disks: onlyPeer(word(formatDiskWord(one, 'secondary'))),
+          peer_disks: onlyPeer(nodeState(formatNodeState(one, 'secondary'))),
           disk_writable: true,
         }),
       ];
@@ -156,12 +182,12 @@ describe('a cold start among three nodes', () => {
       me: 'n1',
       engine: empty,
       durable,
-      peer_disks: new Map(said.map((text, index) => [`n${index + 2}`, word(text)])),
+      peer_disks: new Map(said.map((text, index) => [`n${index + 2}`, nodeState(text)])),
       disk_writable: true,
     });
 
   test('requires the state of every peer, regardless of the local state', () => {
-    for (const durable of allDisks)
+    for (const durable of allStates)
       for (const said of words) {
         expect(score(durable, said, '-')).toBeNull();
         expect(score(durable, '-', said)).toBeNull();
@@ -170,17 +196,20 @@ describe('a cold start among three nodes', () => {
 
   test('does not wait for a node that has disk data but never ran the guest', () => {
     const [statelessPeer, replica] = ['0:-:unknown:stopped', '3:n1:protected:secondary'];
-    expect(score(disk(3, 'n1', 'protected'), replica, statelessPeer)).toBe(10);
-    expect(score(disk(3, 'n1', 'clean'), '2:n1:outdated:secondary', statelessPeer)).toBe(10);
-    expect(score(disk(3, 'n3', 'protected'), replica, statelessPeer), 'it had the guest').toBeNull();
+    expect(score(persistentState(3, 'n1', 'protected'), replica, statelessPeer)).toBe(10);
+    expect(score(persistentState(3, 'n1', 'clean'), '2:n1:outdated:secondary', statelessPeer)).toBe(10);
     expect(
-      score(disk(3, 'n1', 'protected'), '0:-:none:secondary', statelessPeer),
+      score(persistentState(3, 'n3', 'protected'), replica, statelessPeer),
+      'it had the guest',
+    ).toBeNull();
+    expect(
+      score(persistentState(3, 'n1', 'protected'), '0:-:none:secondary', statelessPeer),
       'it had a replica',
     ).toBeNull();
   });
 
   test('is permitted only on a node with the newest state', () => {
-    for (const durable of allDisks)
+    for (const durable of allStates)
       for (const one of words.slice(1))
         for (const other of words.slice(1)) {
           const both = score(durable, one, other);
@@ -192,9 +221,14 @@ describe('a cold start among three nodes', () => {
   });
 
   test('names the absent nodes in its refusal', () => {
-    const evidence = { resource: 'vm1', me: 'n1', durable: disk(3, 'n1', 'clean'), engine: status({}) };
+    const evidence = {
+      resource: 'vm1',
+      me: 'n1',
+      durable: persistentState(3, 'n1', 'clean'),
+      engine: status({}),
+    };
     const peer_disks = new Map([
-      ['n2', word('3:n1:outdated:secondary')],
+      ['n2', nodeState('3:n1:outdated:secondary')],
       ['n3', undefined],
     ]);
     const decision = decidePromotion({ ...evidence, peer_disks });
@@ -206,7 +240,7 @@ describe('decidePromotion', () => {
   const base = {
     resource: 'vm1',
     me: 'n2',
-    durable: disk(4, 'n1', 'protected'),
+    durable: persistentState(4, 'n1', 'protected'),
     peer_disks: onlyPeer(undefined, 'n1'),
   };
 
@@ -222,9 +256,9 @@ describe('decidePromotion', () => {
     const engine = status({ state: 'handed-over', generation: 4, swap_generation: 5 });
     expect(decidePromotion({ ...base, engine })).toEqual({ kind: 'hot', generation: 5, sync: 'protected' });
     // An earlier attempt persisted the generation but did not reach the engine.
-    const again = { ...base, durable: disk(5, 'n2', 'protected'), engine };
+    const again = { ...base, durable: persistentState(5, 'n2', 'protected'), engine };
     expect(decidePromotion(again)).toMatchObject({ kind: 'hot', generation: 5 });
-    const later = { ...base, durable: disk(6, 'n1', 'protected'), engine };
+    const later = { ...base, durable: persistentState(6, 'n1', 'protected'), engine };
     expect(decidePromotion(later)).toMatchObject({
       kind: 'refuse',
       reason: expect.stringContaining('is older than generation 6 on n2') as string,
@@ -245,7 +279,7 @@ describe('decidePromotion', () => {
       [7, 7],
     ] as const) {
       const engine = status({ state: 'in-sync', generation: replica });
-      const decision = decidePromotion({ ...base, durable: disk(own, 'n1', 'protected'), engine });
+      const decision = decidePromotion({ ...base, durable: persistentState(own, 'n1', 'protected'), engine });
       expect(decision).toMatchObject({ kind: 'hot', generation: Math.max(own, replica) + 1 });
     }
   });
@@ -273,14 +307,18 @@ describe('decidePromotion', () => {
     ['0:-:unknown:secondary', 'whether the disks on n1 are newer than on n2'],
     ['5:n1:solo:secondary', 'n1 has newer state of vm1 (generation 5, here 4): promote n1'],
   ])('a cold start is refused with peer state %s', (peer, reason) => {
-    const decision = decidePromotion({ ...base, engine: status({}), peer_disks: onlyPeer(word(peer), 'n1') });
+    const decision = decidePromotion({
+      ...base,
+      engine: status({}),
+      peer_disks: onlyPeer(nodeState(peer), 'n1'),
+    });
     expect(decision).toMatchObject({ kind: 'refuse' });
     expect('reason' in decision && decision.reason).toContain(reason);
   });
 
   test('a node that lost its state does not recommend promoting the peer', () => {
     const durable = { ...base.durable, generation: 0, owner: null, sync: 'unknown' as const };
-    const peer_disks = onlyPeer(word('4:n2:outdated:secondary'), 'n1');
+    const peer_disks = onlyPeer(nodeState('4:n2:outdated:secondary'), 'n1');
     expect(decidePromotion({ ...base, durable, engine: status({}), peer_disks })).toMatchObject({
       kind: 'refuse',
       reason: expect.stringContaining('whether the disks on n2 are newer than on n1') as string,
@@ -294,8 +332,8 @@ describe('decidePromotion', () => {
     ['-', 'start it there first'],
   ])('first boot from blank disks with peer state %s', (peer, reason) => {
     const evidence = {
-      ...{ me: 'n2', durable: disk(0, null, 'none'), blank_disks: true },
-      ...{ engine: status({ generation: 0 }), peer_disks: onlyPeer(word(peer), 'n1') },
+      ...{ me: 'n2', durable: persistentState(0, null, 'none'), blank_disks: true },
+      ...{ engine: status({ generation: 0 }), peer_disks: onlyPeer(nodeState(peer), 'n1') },
     };
     const decision = decidePromotion({ ...base, ...evidence });
     expect(decision.kind).toBe(reason === undefined ? 'cold' : 'refuse');
@@ -305,7 +343,7 @@ describe('decidePromotion', () => {
     const ran = {
       ...base,
       ...evidence,
-      durable: disk(3, 'n2', 'solo'),
+      durable: persistentState(3, 'n2', 'solo'),
       peer_disks: onlyPeer(undefined, 'n1'),
     };
     expect(decidePromotion(ran).kind).toBe('cold');
@@ -319,15 +357,15 @@ describe('decidePromotion', () => {
     ['1:n2:outdated:secondary', 'cold'],
   ])('second boot from blank disks with peer state %s: %s', (peer, kind) => {
     const evidence = {
-      ...{ me: 'n2', durable: disk(1, 'n2', 'clean'), blank_disks: true },
-      ...{ engine: status({ generation: 0 }), peer_disks: onlyPeer(word(peer), 'n1') },
+      ...{ me: 'n2', durable: persistentState(1, 'n2', 'clean'), blank_disks: true },
+      ...{ engine: status({ generation: 0 }), peer_disks: onlyPeer(nodeState(peer), 'n1') },
     };
     expect(decidePromotion({ ...base, ...evidence }).kind).toBe(kind);
   });
 
   test('an inconsistent disk prevents a cold start, even on the last owner', () => {
     const engine = status({ half_copies: true });
-    const evidence = { ...base, engine, durable: disk(5, 'n2', 'clean') };
+    const evidence = { ...base, engine, durable: persistentState(5, 'n2', 'clean') };
     const decision = decidePromotion(evidence);
     expect('reason' in decision && decision.reason).toContain('is inconsistent');
     expect(decideScore({ ...evidence, disk_writable: true })).toBeNull();
@@ -336,7 +374,7 @@ describe('decidePromotion', () => {
 
   test('a refusal mentions an outdate request only if it covers the current generation', () => {
     const reasonAfter = (outdated_through: number) => {
-      const durable = { ...disk(4, 'n1', 'outdated'), outdated_through };
+      const durable = { ...persistentState(4, 'n1', 'outdated'), outdated_through };
       const decision = decidePromotion({ ...base, durable, engine: status({}) });
       return 'reason' in decision ? decision.reason : undefined;
     };
@@ -346,11 +384,11 @@ describe('decidePromotion', () => {
   });
 
   test('an empty engine is promoted cold exactly when it has a score', () => {
-    for (const [one, other] of pairsOfDisks()) {
+    for (const [one, other] of statePairs()) {
       for (const said of [
         undefined,
-        word(formatDiskWord(other, 'secondary')),
-        word(formatDiskWord(other, 'primary')),
+        nodeState(formatNodeState(other, 'secondary')),
+        nodeState(formatNodeState(other, 'primary')),
       ]) {
         const peer_disks = onlyPeer(said);
         const engine = status({});

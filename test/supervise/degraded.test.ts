@@ -17,7 +17,7 @@ test('the first result of a monitor is not degraded, because Pacemaker would tre
   // A manual call changes nothing. New monitors start after a probe, promote, demote or reload.
   expect(await codes({ OCF_RESKEY_CRM_meta_on_node: '' }, recurring)).toEqual([8, 191]);
   expect(await codes({}, recurring, recurring)).toEqual([8, 8, 191]);
-  await host.direct({ demoted: 'parked' });
+  await host.setEngineScript({ demoted: 'parked' });
   expect(await host.run('demote')).toMatchObject({ code: 0 });
   expect(await host.run('promote')).toMatchObject({ code: 0 });
   expect(await codes(recurring, recurring)).toEqual([8, 191]);

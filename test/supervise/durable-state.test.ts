@@ -4,7 +4,7 @@ import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { DurableStore, initialState, type DurableState } from '../../src/supervise/durable-state.js';
 import { pathsOf, type ResourcePaths } from '../../src/common/paths.js';
-import type { OwnCopies } from '../../src/config/copied-disks.js';
+import type { DiskReplicaState } from '../../src/config/copied-disks.js';
 import { eventually } from '../fixtures/eventually.js';
 import { Host } from '../fixtures/host.js';
 import { testWith } from '../fixtures/prerequisites.js';
@@ -27,7 +27,7 @@ test('the state round-trips and leaves no temporary file', async () => {
 
 test('disk data without state stays unknown until the disks are wiped', async () => {
   const store = new DurableStore(await emptyFolder());
-  const syncAfterOpen = async (copies: OwnCopies) => (await store.open(uuid, copies)).sync;
+  const syncAfterOpen = async (copies: DiskReplicaState) => (await store.open(uuid, copies)).sync;
   expect([
     await syncAfterOpen('written'),
     await syncAfterOpen('written'),
@@ -165,7 +165,7 @@ testWith('root')('a promotion waits for free space and publishes its score befor
   await host.awaitScore('1000');
   await fill(folder);
   await host.awaitScore(undefined);
-  await host.direct({});
+  await host.setEngineScript({});
   const promoting = host.run('promote');
   await sleep(2_000);
   expect(await commands(host)).toEqual(['start']);
@@ -195,7 +195,7 @@ testWith('root')('a guest that runs keeps its score on a full disk', async () =>
   await host.awaitScore('10000');
   await host.awaitState('solo', 2);
   await fill(folder);
-  await host.direct({ status: { role: 'primary', state: 'protected', generation: 2 } });
+  await host.setEngineScript({ status: { role: 'primary', state: 'protected', generation: 2 } });
   await eventually('the failure is seen', async () => (await host.status())['failure'] !== null);
   expect(await host.attribute('master-vm1')).toBe('10000');
   await rm(`${folder}/ballast`);

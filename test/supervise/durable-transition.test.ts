@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { decideScore } from '../../src/supervise/decide-score.js';
-import { formatDiskWord, parseDiskWord } from '../../src/supervise/disk-word.js';
+import { formatNodeState, parseNodeState } from '../../src/supervise/disk-word.js';
 import type { DurableState } from '../../src/supervise/durable-state.js';
 import { durableAfter, durableAtStop, type EngineView } from '../../src/supervise/durable-transition.js';
-import { allDisks, disk, engines, onlyPeer, word } from '../fixtures/evidence.js';
+import { allStates, persistentState, engines, onlyPeer, nodeState } from '../fixtures/evidence.js';
 
 describe('persistent state transitions', () => {
   test('the generation decreases only if the running guest never started it', () => {
-    for (const durable of allDisks) {
+    for (const durable of allStates) {
       for (const engine of engines) {
         for (const generation of [0, 1, 2, 3]) {
           const after = durableAfter(durable, { ...engine, generation }, 'n1', 'n2');
@@ -21,7 +21,7 @@ describe('persistent state transitions', () => {
   });
 
   test('a node with a complete or partial replica cannot boot alone after a stop or crash', () => {
-    for (const durable of allDisks.filter(({ sync }) => sync !== 'none')) {
+    for (const durable of allStates.filter(({ sync }) => sync !== 'none')) {
       for (const state of ['receiving', 'in-sync', 'handed-over'] as const) {
         const view: EngineView = { role: 'secondary', state, generation: 3 };
         const after = durableAfter(durable, view, 'n1', 'n2');
@@ -43,13 +43,13 @@ describe('persistent state transitions', () => {
 
   test('a guest that ran without a replica may boot alone after a stop', () => {
     const view: EngineView = { role: 'primary', state: 'solo', generation: 3 };
-    const after = durableAtStop(durableAfter(disk(3, 'n1', 'protected'), view, 'n1', 'n2'), view);
+    const after = durableAtStop(durableAfter(persistentState(3, 'n1', 'protected'), view, 'n1', 'n2'), view);
     expect(after).toMatchObject({ sync: 'clean', owner: 'n1', generation: 3 });
   });
 
   test('a guest that had a replica, or may have had one, never boots alone after a stop or a crash', () => {
     const empty = { role: 'secondary', state: 'empty' } as const;
-    for (const durable of allDisks) {
+    for (const durable of allStates) {
       for (const state of ['syncing', 'protected', 'frozen'] as const) {
         for (const generation of [0, 1, 2, 3]) {
           const view: EngineView = { role: 'primary', state, generation };
@@ -75,38 +75,62 @@ describe('persistent state transitions', () => {
   });
 
   test.each<[string, DurableState, EngineView['state'], number, Partial<DurableState>]>([
-    ['the initial sync starts', disk(5, 'n1', 'solo'), 'syncing', 5, { generation: 5, sync: 'protected' }],
-    ['the replica is abandoned', disk(5, 'n1', 'protected'), 'solo', 5, { generation: 5, sync: 'solo' }],
-    ['its first ack is lost', disk(5, 'n1', 'solo'), 'frozen', 5, { generation: 5, sync: 'protected' }],
+    [
+      'the initial sync starts',
+      persistentState(5, 'n1', 'solo'),
+      'syncing',
+      5,
+      { generation: 5, sync: 'protected' },
+    ],
+    [
+      'the replica is abandoned',
+      persistentState(5, 'n1', 'protected'),
+      'solo',
+      5,
+      { generation: 5, sync: 'solo' },
+    ],
+    [
+      'its first ack is lost',
+      persistentState(5, 'n1', 'solo'),
+      'frozen',
+      5,
+      { generation: 5, sync: 'protected' },
+    ],
     [
       'solo was persisted but not executed, link up',
-      disk(5, 'n1', 'solo'),
+      persistentState(5, 'n1', 'solo'),
       'protected',
       4,
       { generation: 4, owner: 'n1', sync: 'protected' },
     ],
     [
       'solo was persisted but not executed, link down',
-      disk(5, 'n1', 'solo'),
+      persistentState(5, 'n1', 'solo'),
       'frozen',
       4,
       { generation: 4, owner: 'n1', sync: 'protected' },
     ],
     [
       'a promotion was persisted but not executed',
-      disk(5, 'n1', 'solo'),
+      persistentState(5, 'n1', 'solo'),
       'in-sync',
       4,
       { generation: 5, owner: 'n2', role: 'secondary', sync: 'protected' },
     ],
     [
       'a promotion that came late',
-      disk(5, 'n2', 'protected'),
+      persistentState(5, 'n2', 'protected'),
       'solo',
       5,
       { generation: 5, owner: 'n1', role: 'primary', sync: 'solo' },
     ],
-    ['a solo of an older generation', disk(5, 'n2', 'protected'), 'solo', 4, disk(5, 'n2', 'protected')],
+    [
+      'a solo of an older generation',
+      persistentState(5, 'n2', 'protected'),
+      'solo',
+      4,
+      persistentState(5, 'n2', 'protected'),
+    ],
   ])('%s', (_, durable, state, generation, after) => {
     const role = engines.find((one) => one.state === state)?.role ?? 'primary';
     expect(durableAfter(durable, { role, state, generation }, 'n1', 'n2')).toMatchObject(after);
@@ -115,12 +139,16 @@ describe('persistent state transitions', () => {
   test('a primary that died during the initial sync cold-starts once both nodes are online', () => {
     const empty = { role: 'secondary', state: 'empty' } as const;
     const lost: EngineView = { role: 'primary', state: 'syncing', generation: 3 };
-    const one = durableAtStop(durableAfter(disk(3, 'n1', 'solo'), lost, 'n1', 'n2'), undefined);
-    for (const before of [disk(0, null, 'none'), disk(2, 'n2', 'solo'), disk(2, 'n1', 'outdated')]) {
+    const one = durableAtStop(durableAfter(persistentState(3, 'n1', 'solo'), lost, 'n1', 'n2'), undefined);
+    for (const before of [
+      persistentState(0, null, 'none'),
+      persistentState(2, 'n2', 'solo'),
+      persistentState(2, 'n1', 'outdated'),
+    ]) {
       for (const state of ['receiving', 'in-sync'] as const) {
         const view: EngineView = { role: 'secondary', state, generation: 3 };
         const other = durableAtStop(durableAfter(before, view, 'n2', 'n1'), undefined);
-        const seen = (left: DurableState) => word(formatDiskWord(left, 'secondary'));
+        const seen = (left: DurableState) => nodeState(formatNodeState(left, 'secondary'));
         expect(
           decideScore({
             me: 'n1',
@@ -143,14 +171,14 @@ describe('persistent state transitions', () => {
   });
 
   test('a stop of an empty engine keeps the right to boot', () => {
-    const durable = disk(5, 'n1', 'clean');
+    const durable = persistentState(5, 'n1', 'clean');
     expect(durableAtStop(durable, { role: 'secondary', state: 'empty', generation: 0 })).toBe(durable);
   });
 
   test('the node state attribute round-trips, and malformed values are rejected', () => {
-    for (const durable of allDisks) {
+    for (const durable of allStates) {
       const { generation, owner, sync } = durable;
-      expect(parseDiskWord(formatDiskWord(durable, 'primary'))).toEqual({
+      expect(parseNodeState(formatNodeState(durable, 'primary'))).toEqual({
         generation,
         owner,
         sync,
@@ -166,7 +194,7 @@ describe('persistent state transitions', () => {
       '1:n1:solo:primary:x',
       'x:n1:solo:primary',
     ]) {
-      expect(parseDiskWord(text)).toBeUndefined();
+      expect(parseNodeState(text)).toBeUndefined();
     }
   });
 });

@@ -7,12 +7,12 @@ import { decideColdStart, decideHotPromotion } from '../../src/fencing/decide-pr
 import type { Evidence } from '../../src/fencing/evidence.js';
 import { awaitTarget } from '../../src/supervise/await-heir.js';
 import { decidePromotion, type PromotionEvidence } from '../../src/supervise/decide-promotion.js';
-import { parseDiskWord } from '../../src/supervise/disk-word.js';
+import { parseNodeState } from '../../src/supervise/disk-word.js';
 import type { EngineSession } from '../../src/supervise/engine-session.js';
 import type { FencingCoordinator } from '../../src/supervise/guardian.js';
 import { lateWritesError, survivorError } from '../../src/supervise/survivor-error.js';
-import { claimOf, cluster, emptyPeer, engine, replica, unclear } from '../fencing/evidence.js';
-import { disk, status } from '../fixtures/evidence.js';
+import { constraintOf, cluster, emptyPeer, engine, replica, unclear } from '../fencing/evidence.js';
+import { persistentState, status } from '../fixtures/evidence.js';
 
 const [ME, PEER, RESOURCE] = ['node-a.example.com', 'node-b.example.com', 'customer-db01'];
 const GENERATION = 1000;
@@ -29,7 +29,7 @@ const cib = (change: Parameters<typeof cluster>[0] = {}) => ({
 const peerReports = (change: Partial<typeof emptyPeer>) => ({
   others: new Map([[PEER, { ...emptyPeer, ...change }]]),
 });
-const claimed = cib({ claim: claimOf(PEER, NEXT) });
+const claimed = cib({ constraint: constraintOf(PEER, NEXT) });
 
 function evidence(change: Partial<Evidence>): Evidence {
   const secondary = engine({ role: 'secondary', state: 'in-sync', generation: GENERATION });
@@ -43,8 +43,8 @@ const primary = (change: Partial<Evidence>) =>
 
 /** The refusal that follows from the local state and the peer's node state attribute. */
 function plan(attribute: string | undefined, change: Partial<PromotionEvidence> = {}): string {
-  const durable = disk(GENERATION, PEER, 'protected');
-  const peer_disks = new Map([[PEER, parseDiskWord(attribute)]]);
+  const durable = persistentState(GENERATION, PEER, 'protected');
+  const peer_disks = new Map([[PEER, parseNodeState(attribute)]]);
   return reasonOf(
     decidePromotion({ resource: RESOURCE, me: ME, engine: status({}), durable, peer_disks, ...change }),
   );
@@ -61,7 +61,7 @@ const sync_progress = {
   brake_percent: 0,
 };
 const template = { nvram: { contents: 'template', modified_s: 0, digest: '0' } } as const;
-const outdated = { ...disk(GENERATION, PEER, 'outdated'), outdated_through: GENERATION };
+const outdated = { ...persistentState(GENERATION, PEER, 'outdated'), outdated_through: GENERATION };
 const survivors = [4194301, 4194302, 4194303].map((pid) => ({ pid, start_time: 1 }));
 
 test.each<[cause: string, remedy: string, reason: string]>([
@@ -80,8 +80,8 @@ test.each<[cause: string, remedy: string, reason: string]>([
   ['no DC', 'check crm_mon', hot({ cluster: undefined })],
   ['the CIB is unreadable', 'check crm_mon', cold({ cluster: undefined })],
   ['is not in the CIB', 'configure it as a promotable clone', hot(cib({ target: undefined }))],
-  ['is malformed', 'check the constraints in the CIB', hot(cib({ claim: null }))],
-  ['fencing constraint', 'check the constraints in the CIB', cold(cib({ claim: null }))],
+  ['is malformed', 'check the constraints in the CIB', hot(cib({ constraint: null }))],
+  ['fencing constraint', 'check the constraints in the CIB', cold(cib({ constraint: null }))],
   ['has claimed generation', `start ${PEER}`, hot(claimed)],
   ['this node has no replica', `start ${PEER}`, cold(claimed)],
   ['lost its state.json', MANUAL, cold({ ...claimed, ...peerReports({ state_lost: true }) })],
@@ -107,7 +107,7 @@ test.each<[cause: string, remedy: string, reason: string]>([
   [
     'disks are blank',
     'start it there first',
-    plan(undefined, { durable: disk(0, null, 'none'), blank_disks: true }),
+    plan(undefined, { durable: persistentState(0, null, 'none'), blank_disks: true }),
   ],
   [
     'has newer UEFI variables',

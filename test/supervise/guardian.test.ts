@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.js';
-import { formatClaim } from '../../src/pacemaker/claim.js';
+import { formatConstraint } from '../../src/pacemaker/claim.js';
 import { eventually } from '../fixtures/eventually.js';
 import { Host, type Script } from '../fixtures/host.js';
 
@@ -31,7 +31,7 @@ const cibOf = (host: Host) => readFile(join(host.folder, 'cluster', 'cib.xml'), 
 const claimedBy = (owner: string, generation: number) => (cib: string) =>
   cib.replace(
     '</constraints>',
-    `${formatClaim('vm1', 'vm1-clone', { owner, generation, engine_id: OTHER_ENGINE_ID })}</constraints>`,
+    `${formatConstraint('vm1', 'vm1-clone', { owner, generation, engine_id: OTHER_ENGINE_ID })}</constraints>`,
   );
 
 const lost = (cib: string) =>
@@ -53,7 +53,7 @@ test('a frozen primary creates the constraint, sends a request and runs unprotec
   await eventually('solo', async () => (await commands(host)).includes(SOLO));
   expect(await host.state()).toMatchObject({ generation: 5, owner: 'n1', sync: 'solo' });
 
-  await host.direct({
+  await host.setEngineScript({
     status: {
       role: 'primary',
       state: 'protected',
@@ -89,14 +89,14 @@ test('an outdate notice does not apply to the next replica of the same generatio
     one.setCluster('no-quorum'),
   );
   const events = [{ event: 'peer-outdated', generation: 4 }];
-  await host.direct({ status: { ...frozen, peer: disconnected }, events });
+  await host.setEngineScript({ status: { ...frozen, peer: disconnected }, events });
   await hasLogged(host, 'peer-outdated');
-  await host.direct({
+  await host.setEngineScript({
     status: { ...frozen, state: 'protected', peer: { ...disconnected, connected: true } },
   });
   await awaitClusterCall(host, 'kemari-vm1=protected');
   await host.setCluster('no-quorum', false);
-  await host.direct({ status: { ...frozen, peer: disconnected } });
+  await host.setEngineScript({ status: { ...frozen, peer: disconnected } });
   await awaitClusterCall(host, `kemari-ask-vm1=4:${ENGINE_ID}`);
   expect(await commands(host)).toEqual([]);
 });
@@ -121,7 +121,7 @@ test.each([
 ])('a frozen guest stays frozen %s', async (_, trouble) => {
   const host = await started({ status: replica }, (one) => one.setCib('fenced'));
   await trouble(host);
-  await host.direct({ status: { ...frozen, peer: disconnected } });
+  await host.setEngineScript({ status: { ...frozen, peer: disconnected } });
   await sleep(3000);
   expect(await commands(host)).toEqual([]);
   expect(await cibOf(host)).not.toContain('kemari-claim');
@@ -143,9 +143,9 @@ test('a secondary discards its replica, persists that, and then acknowledges the
   await awaitClusterCall(host, `kemari-outdated-vm1=4:${OTHER_ENGINE_ID}`);
   expect(await commands(host)).toEqual(['{"command":"outdate","through":4}']);
   expect(await host.state()).toMatchObject({ outdated_through: 4, sync: 'outdated' });
-  await host.direct({ status: { role: 'secondary', state: 'empty', generation: 4 } });
+  await host.setEngineScript({ status: { role: 'secondary', state: 'empty', generation: 4 } });
   await host.awaitState('outdated', 4);
-  await host.silenceOther();
+  await host.deletePeerState();
   const promoted = await host.run('promote', { OCF_RESKEY_CRM_meta_timeout: '12000' });
   expect(promoted).toMatchObject({ code: 1 });
   expect(promoted.reason).toContain('outdated since generation 4: start n2');
@@ -167,11 +167,11 @@ test('a secondary keeps its replica if the requester is dead but its request is 
 test('a secondary keeps its replica if the liveness check has expired', async () => {
   const host = await started({ status: replica });
   await host.awaitState('protected', 4);
-  await host.direct({ status: replica, slow: 700 });
+  await host.setEngineScript({ status: replica, slow: 700 });
   await host.setAttribute('kemari-ask-vm1', 'n2', `4:${OTHER_ENGINE_ID}`);
   await hasLogged(host, 'the liveness check of the requesting node has expired');
   expect(await commands(host)).toEqual([]);
-  await host.direct({ status: replica });
+  await host.setEngineScript({ status: replica });
   await awaitClusterCall(host, `kemari-outdated-vm1=4:${OTHER_ENGINE_ID}`);
 });
 
@@ -214,7 +214,7 @@ test('a frozen primary with an unwritable state.json does not outdate the replic
   await mkdir(host.paths.state);
   // The last successful write counts until the next probe.
   await sleep(limits.disk_probe_ms);
-  await host.direct({ status: { ...frozen, peer: disconnected } });
+  await host.setEngineScript({ status: { ...frozen, peer: disconnected } });
   await hasLogged(host, 'wait: state.json cannot be written');
   expect(await host.attribute('kemari-ask-vm1')).toBeUndefined();
   expect(await cibOf(host)).not.toContain('kemari-claim');
@@ -225,7 +225,10 @@ test('a frozen primary with an unwritable state.json does not outdate the replic
 test('an engine failure withdraws the outdate request', async () => {
   const host = await started({ status: { ...frozen, peer: disconnected } });
   await awaitClusterCall(host, `kemari-ask-vm1=4:${ENGINE_ID}`);
-  await host.direct({ status: frozen, exit: { code: 4, name: 'guest-lost', message: 'QEMU was killed' } });
+  await host.setEngineScript({
+    status: frozen,
+    exit: { code: 4, name: 'guest-lost', message: 'QEMU was killed' },
+  });
   await eventually('withdrawn', async () => (await host.attribute('kemari-ask-vm1')) === undefined);
 });
 
@@ -244,7 +247,10 @@ test('the supervisor of a dead engine acknowledges an outdate request immediatel
   const host = await started({ status: replica });
   await host.awaitState('protected', 4);
   await host.setAttribute('kemari-ask-vm1', 'n2', `4:${OTHER_ENGINE_ID}`);
-  await host.direct({ status: replica, exit: { code: 4, name: 'guest-lost', message: 'QEMU was killed' } });
+  await host.setEngineScript({
+    status: replica,
+    exit: { code: 4, name: 'guest-lost', message: 'QEMU was killed' },
+  });
   await awaitClusterCall(host, `kemari-outdated-vm1=4:${OTHER_ENGINE_ID}`);
   expect(await host.state()).toMatchObject({ outdated_through: 4 });
 });
@@ -300,7 +306,7 @@ test('a replica is admitted only after state.json forbids an independent cold st
   // A directory at the file's path makes the rename fail.
   await rm(host.paths.state);
   await mkdir(host.paths.state);
-  await host.direct({ status: { role: 'primary', state: 'syncing', generation: 4 } });
+  await host.setEngineScript({ status: { role: 'primary', state: 'syncing', generation: 4 } });
   await sleep(1500);
   expect(await commands(host)).toEqual([]);
   await rm(host.paths.state, { recursive: true });
@@ -318,7 +324,7 @@ test.each([
   const demoting = host.run('demote', { OCF_RESKEY_CRM_meta_timeout: '15000' });
   await eventually('demoting', async () => (await commands(host)).some((line) => line.includes('demote')));
   // The state is unchanged, so the engine sends no event.
-  await host.direct({ status: { ...frozen, peer: disconnected }, mute: 'demote', quiet: true });
+  await host.setEngineScript({ status: { ...frozen, peer: disconnected }, mute: 'demote', quiet: true });
   await host.setCib('fenced', (cib) => cib);
   await eventually('solo', async () => (await commands(host)).includes(SOLO));
   expect(await host.state()).toMatchObject({ generation: 5, sync: 'solo' });

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { killAndWait } from '../../src/common/process-identity.js';
-import { formatClaim } from '../../src/pacemaker/claim.js';
+import { formatConstraint } from '../../src/pacemaker/claim.js';
 import { eventually } from '../fixtures/eventually.js';
 import { Host } from '../fixtures/host.js';
 
@@ -52,7 +52,11 @@ test('a power-off during the switchover leaves a clean state', async () => {
   const host = await Host.create({ status });
   await host.run('start');
   await host.awaitState('protected', 2);
-  await host.direct({ status, events: [{ event: 'guest-ended', generation: 2 }], demoted: 'discarded' });
+  await host.setEngineScript({
+    status,
+    events: [{ event: 'guest-ended', generation: 2 }],
+    demoted: 'discarded',
+  });
   await eventually('the event', async () => (await readFile(host.paths.log, 'utf8')).includes('guest-ended'));
   expect(await host.run('demote')).toMatchObject({ code: 0 });
   expect(await host.state()).toMatchObject({ role: 'secondary', sync: 'clean', generation: 2 });
@@ -83,7 +87,7 @@ describe('a guest that was handed over', () => {
     const host = await Host.create({ status: { ...replica, state: 'in-sync' }, ...more });
     await host.run('start');
     await host.awaitScore('1000');
-    await host.direct({ status: { ...replica, state: 'handed-over' }, ...more });
+    await host.setEngineScript({ status: { ...replica, state: 'handed-over' }, ...more });
     return host;
   }
 
@@ -112,7 +116,7 @@ describe('a guest that was handed over', () => {
     const host = await Host.create({ status: { ...replica, state: 'in-sync' } });
     await host.run('start');
     await host.awaitScore('1000');
-    await host.direct({ status: { ...replica, state: 'handed-over', swap_generation: 5 } });
+    await host.setEngineScript({ status: { ...replica, state: 'handed-over', swap_generation: 5 } });
     await host.awaitState('protected', 5);
     await host.awaitScore('10000');
     expect(await commands(host, 'promote')).toEqual([
@@ -126,7 +130,9 @@ describe('a guest that was handed over', () => {
   test('gets no replica before the promote', async () => {
     const host = await handedOver();
     await awaitResume(host);
-    await host.direct({ status: { role: 'primary', state: 'syncing', generation: 3, peer: CONNECTED } });
+    await host.setEngineScript({
+      status: { role: 'primary', state: 'syncing', generation: 3, peer: CONNECTED },
+    });
     await eventually('the new state', async () =>
       ((await host.attribute('kemari-vm1')) ?? '').startsWith('syncing'),
     );
@@ -154,7 +160,7 @@ describe('a guest that was handed over', () => {
   test('that powers itself off before the promote is not running', async () => {
     const host = await handedOver();
     await awaitResume(host);
-    await host.direct({ status: { role: 'primary', state: 'ended', generation: 3 } });
+    await host.setEngineScript({ status: { role: 'primary', state: 'ended', generation: 3 } });
     await host.awaitState('clean', 3);
     expect(await host.run('monitor', unpromoted)).toMatchObject({ code: 7 });
   });
@@ -162,8 +168,8 @@ describe('a guest that was handed over', () => {
   test('replaces the constraint of the former primary', async () => {
     const host = await handedOver();
     await awaitResume(host);
-    const claim = formatClaim('vm1', 'vm1-clone', { owner: 'n2', generation: 2, engine_id: OTHER });
-    await host.setCib('protected', (cib) => cib.replace('</constraints>', `${claim}</constraints>`));
+    const constraint = formatConstraint('vm1', 'vm1-clone', { owner: 'n2', generation: 2, engine_id: OTHER });
+    await host.setCib('protected', (cib) => cib.replace('</constraints>', `${constraint}</constraints>`));
     await host.run('promote');
     await eventually('the new claim', async () =>
       (await host.clusterCalls()).join().includes('claim removed,claim placed'),
@@ -179,7 +185,7 @@ describe('a guest that was handed over', () => {
     await eventually('a resume attempt', async () => (await commands(host, 'promote')).length === 1);
     await host.awaitState('protected', 2);
     await host.awaitScore('2000');
-    await host.direct({ status: { ...replica, state: 'handed-over' } });
+    await host.setEngineScript({ status: { ...replica, state: 'handed-over' } });
     expect(await host.run('promote')).toMatchObject({ code: 0 });
     expect(await host.run('monitor')).toMatchObject({ code: 8 });
   });

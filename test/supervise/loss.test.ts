@@ -55,7 +55,7 @@ test.each([
   await host.setAttribute('master-vm1', 'n2', score);
   await host.run('start');
   await host.awaitScore('10000');
-  await host.direct({ status });
+  await host.setEngineScript({ status });
   if (code === 9) await host.awaitScore(undefined);
   // The supervisor checks once a second.
   else await sleep(3000);
@@ -67,10 +67,10 @@ test('a demote does not wait for disks that hang if a replica reaches them', asy
   await host.setAttribute('master-vm1', 'n2', '1000');
   await host.run('start');
   await host.awaitScore('10000');
-  await host.direct({ mute: 'demote', status: protectedPrimary });
+  await host.setEngineScript({ mute: 'demote', status: protectedPrimary });
   const demoted = host.run('demote', { OCF_RESKEY_CRM_meta_timeout: '60000' });
   await host.awaitScore(undefined);
-  await host.direct({ mute: 'demote', status: { ...protectedPrimary, disks_wait_ms: 61_000 } });
+  await host.setEngineScript({ mute: 'demote', status: { ...protectedPrimary, disks_wait_ms: 61_000 } });
   expect(await demoted).toMatchObject({ code: 0 });
   expect(await host.run('monitor')).toMatchObject({ code: 7 });
 });
@@ -87,18 +87,18 @@ test.each([
   const host = await Host.create({ status: protectedPrimary });
   const image = join(host.folder, 'vm1.img');
   await writeFile(image, Buffer.alloc(4096));
-  await host.describe({
+  await host.writeDomain({
     devices: `<disk type='file' device='disk'><driver name='qemu' type='raw'/><source file='${image}'/><target dev='vda' bus='virtio'/></disk>`,
   });
   await host.setAttribute('master-vm1', 'n2', '1000');
   await host.run('start', { OCF_RESKEY_disk_mode: 'shared' });
   await host.awaitScore('10000');
-  await host.direct({ status });
+  await host.setEngineScript({ status });
   if (events.length > 0) {
     await eventually('the pending writes are recorded', async () =>
       (await readFile(host.paths.processes, 'utf8')).includes('late'),
     );
-    await host.direct({ status, events, exit: { code: 4 } });
+    await host.setEngineScript({ status, events, exit: { code: 4 } });
   }
   await host.awaitScore(undefined);
   for (const action of ['demote', 'stop']) {
@@ -175,7 +175,7 @@ test('monitor reports the exit reason of the engine', async () => {
   await host.run('start');
   await host.awaitScore('10000');
   const exit = { name: 'guest-lost', code: 4, message: 'QEMU (pid 4242) was killed by signal 9' };
-  await host.direct({ status: protectedPrimary, exit });
+  await host.setEngineScript({ status: protectedPrimary, exit });
   await host.awaitScore(undefined);
   expect(await host.run('monitor')).toMatchObject({ code: 9, reason: exit.message });
 });
@@ -309,6 +309,6 @@ test('the score is renewed after a failed promote and the following demote', asy
   const renewed = [...before, 'master-vm1 deleted', 'master-vm1=1000'];
   await eventually('the score is renewed', async () => (await offers()).length === renewed.length);
   expect(await offers()).toEqual(renewed);
-  await host.direct({});
+  await host.setEngineScript({});
   expect(await host.run('promote')).toMatchObject({ code: 0 });
 });

@@ -18,12 +18,12 @@ test('QEMU is checked periodically only while in sync, and a failed check does n
     watch.check({ checkGuest }, { state });
     return checkGuest.mock.calls.length;
   };
-  expect(after(limits.replica_look_ms - 1, 'in-sync')).toBe(0);
+  expect(after(limits.replica_check_ms - 1, 'in-sync')).toBe(0);
   expect(after(1, 'protected')).toBe(0);
   expect(after(0, 'empty')).toBe(0);
   expect(after(0, 'in-sync')).toBe(1);
   expect(after(1000, 'in-sync')).toBe(1);
-  expect(after(limits.replica_look_ms, 'in-sync')).toBe(2);
+  expect(after(limits.replica_check_ms, 'in-sync')).toBe(2);
 });
 
 test('a secondary detects the loss and the recovery of a shared disk', async () => {
@@ -36,7 +36,7 @@ test('a secondary detects the loss and the recovery of a shared disk', async () 
   const session = { checkGuest: () => Promise.resolve() };
   const check = async (state: 'in-sync' | 'solo') => {
     report.mockClear();
-    vi.advanceTimersByTime(limits.replica_look_ms);
+    vi.advanceTimersByTime(limits.replica_check_ms);
     watch.check(session, { state });
     await vi.waitFor(() => {
       expect(report).toHaveBeenCalled();

@@ -6,7 +6,7 @@ import { monotonic } from '../../src/common/clock.js';
 import { pathsOf, type ResourcePaths } from '../../src/common/paths.js';
 import { identify, type ProcessIdentity } from '../../src/common/process-identity.js';
 import { storageDaemons, writeProcessRecord } from '../../src/supervise/process-record.js';
-import { sweep } from '../../src/supervise/sweep.js';
+import { killAll } from '../../src/supervise/sweep.js';
 
 vi.mock('../../src/common/limits.js', async (original) => {
   const { limits } = await original<typeof import('../../src/common/limits.js')>();
@@ -40,17 +40,19 @@ async function held(
 
 test('a stop waits until its deadline', async () => {
   const { paths } = await held(1.5);
-  await sweep(paths, undefined, monotonic() + 10_000);
+  await killAll(paths, undefined, monotonic() + 10_000);
 });
 
 test('a stop that times out names the remaining processes', async () => {
   const { paths, qemu } = await held(3);
-  await expect(sweep(paths, undefined, monotonic() + 500)).rejects.toThrow(`processes ${qemu.pid} of vm1`);
+  await expect(killAll(paths, undefined, monotonic() + 500)).rejects.toThrow(`processes ${qemu.pid} of vm1`);
 });
 
 test('a stop on the primary gives up early, because a failover is waiting', async () => {
   const { paths, qemu } = await held(3, true);
-  await expect(sweep(paths, undefined, monotonic() + 10_000)).rejects.toThrow(`processes ${qemu.pid} of vm1`);
+  await expect(killAll(paths, undefined, monotonic() + 10_000)).rejects.toThrow(
+    `processes ${qemu.pid} of vm1`,
+  );
 });
 
 test('finds a storage daemon that outlived its engine, and ignores a reused pid', async () => {
