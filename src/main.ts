@@ -1,4 +1,4 @@
-import { reportErrors } from './cli/answer.js';
+import { reportErrors } from './cli/report-errors.js';
 import type { Program } from './program.js';
 
 /**
@@ -15,7 +15,7 @@ async function main(argv: readonly string[]): Promise<number> {
   switch (name) {
     case 'monitor':
       return await reportErrors(async () =>
-        (await import('./actions/monitor.js')).monitor(process.env, {
+        (await import('./actions/monitor/index.js')).monitor(process.env, {
           monitorFallback: async (...known) => await (await program()).monitorFallback(...known),
           monitorDeep: async (env) => await (await program()).monitorDeep(env),
           monitorUnstarted: async (env) => await (await program()).monitorUnstarted(env),

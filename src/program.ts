@@ -1,5 +1,5 @@
-import type { MonitorHandlers } from './actions/monitor.js';
-import { reportErrors } from './cli/answer.js';
+import type { MonitorHandlers } from './actions/monitor/index.js';
+import { reportErrors } from './cli/report-errors.js';
 import { commands } from './cli/commands.js';
 import { AgentError } from './common/error.js';
 import type { Environment } from './common/paths.js';
@@ -23,7 +23,7 @@ async function run(argv: readonly string[], env: Environment): Promise<number> {
   if (!command && name !== undefined && !name.startsWith('-')) {
     throw new AgentError('unknown-command', `unknown action or command "${name}": see kemari --help`);
   }
-  const { runByYargs } = await import('./cli/translate.js');
+  const { runByYargs } = await import('./cli/parse-arguments.js');
   return await runByYargs(commands, argv, env);
 }
 
@@ -35,9 +35,9 @@ function hasOwnCodes(argv: readonly string[]): boolean {
 export const program: Program = {
   run: (argv, env) => reportErrors(() => run(argv, env), hasOwnCodes(argv)),
   monitorFallback: (env, why) =>
-    reportErrors(async () => (await import('./actions/monitor-alone.js')).monitorFallback(env, why)),
+    reportErrors(async () => (await import('./actions/monitor/fallback.js')).monitorFallback(env, why)),
   monitorDeep: (env) =>
-    reportErrors(async () => (await import('./actions/monitor-deeply.js')).monitorDeep(env)),
+    reportErrors(async () => (await import('./actions/monitor/deep.js')).monitorDeep(env)),
   monitorUnstarted: (env) =>
-    reportErrors(async () => (await import('./actions/monitor-alone.js')).monitorUnstarted(env)),
+    reportErrors(async () => (await import('./actions/monitor/fallback.js')).monitorUnstarted(env)),
 };

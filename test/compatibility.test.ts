@@ -6,7 +6,7 @@ import manifest from '../package.json' with { type: 'json' };
 import { commands } from '../src/cli/commands.js';
 import { pathsOf } from '../src/common/paths.js';
 import { metadataXml } from '../src/pacemaker/metadata.js';
-import { DurableStore } from '../src/supervise/durable-state.js';
+import { DurableStore } from '../src/state/durable-state.js';
 import { RELEASED, lostFields, released } from './fixtures/released.js';
 
 test.for(['n1', 'n2'])('the released state.json of %s loads', async (node) => {

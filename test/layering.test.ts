@@ -14,20 +14,22 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   host: ['common'],
   fencing: ['engine', 'pacemaker', 'common'],
   doctor: ['pacemaker', 'common'],
-  supervise: ['fencing', 'engine', 'pacemaker', 'config', 'host', 'common'],
-  actions: [
+  state: ['engine', 'config', 'common'],
+  supervisor: ['state', 'fencing', 'engine', 'pacemaker', 'config', 'host', 'common'],
+  actions: ['supervisor', 'state', 'engine', 'config', 'host', 'domain', 'pacemaker', 'common'],
+  cli: [
+    'actions',
+    'supervisor',
+    'state',
+    'doctor',
+    'fencing',
+    'config',
     'resolve',
     'host',
-    'doctor',
-    'supervise',
-    'fencing',
-    'engine',
-    'config',
     'domain',
     'pacemaker',
     'common',
   ],
-  cli: ['actions', 'supervise', 'fencing', 'pacemaker', 'common'],
   '.': ['cli', 'actions', 'common'],
 };
 const source = join(dirname(fileURLToPath(import.meta.url)), '..', 'src');
@@ -76,7 +78,11 @@ async function outsideModules(...entries: readonly string[]): Promise<string[]> 
 }
 
 test('monitor and meta-data import only a few built-in modules', async () => {
-  expect(await outsideModules('main.ts', 'actions/monitor.ts')).toEqual(['node:fs', 'node:net', 'node:path']);
+  expect(await outsideModules('main.ts', 'actions/monitor/index.ts')).toEqual([
+    'node:fs',
+    'node:net',
+    'node:path',
+  ]);
   expect(await outsideModules('main.ts', 'actions/meta-data.ts')).toEqual(['node:fs', 'node:net']);
 });
 
@@ -88,9 +94,9 @@ test('only the listed modules spawn processes', async () => {
     if (targets.includes('execa')) starters.push(file);
   }
   expect(starters.sort()).toEqual([
-    'actions/monitor-scripts.ts',
-    'actions/state-process.ts',
-    'actions/teller.ts',
+    'actions/monitor/scripts.ts',
+    'actions/offline/background-publisher.ts',
+    'actions/offline/state-process.ts',
     'engine/child.ts',
     'host/bridges.ts',
     'host/images.ts',
@@ -99,6 +105,6 @@ test('only the listed modules spawn processes', async () => {
     'host/reachable.ts',
     'host/smart.ts',
     'pacemaker/tools.ts',
-    'supervise/start-supervisor.ts',
+    'supervisor/client/start-supervisor.ts',
   ]);
 });

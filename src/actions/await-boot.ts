@@ -5,9 +5,9 @@ import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { askSupervisor, supervisorStatus } from '../supervise/client.js';
-import { scriptsOf } from './monitor-deeper.js';
-import { runMonitorScripts } from './monitor-scripts.js';
+import { askSupervisor, supervisorStatus } from '../supervisor/client/client.js';
+import { scriptsOf } from './monitor/guest.js';
+import { runMonitorScripts } from './monitor/scripts.js';
 
 /**
  * Waits until a booting guest passes its monitor scripts, as ocf:heartbeat:VirtualDomain does. This delays dependent

@@ -8,8 +8,8 @@ import { isUnfenced, isYes } from '../pacemaker/cib.js';
 import { isRunByPacemaker, metaAttribute, resourceName } from '../pacemaker/environment.js';
 import { makePromotableCommand, vmResources } from '../pacemaker/resources.js';
 import { cib } from '../pacemaker/tools.js';
-import { fencingProblem, nonPowerFenceAgent } from '../pacemaker/unfit-fencing.js';
-import { retryUntil } from './patiently.js';
+import { fencingProblem, nonPowerFenceAgent } from '../pacemaker/power-fencing.js';
+import { retryUntil } from './retry.js';
 
 /**
  * Returns undefined if the cluster does not answer; the caller then skips the checks.

@@ -4,15 +4,15 @@ import { exitCode } from '../pacemaker/exit-codes.js';
 import { toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
-import { askSupervisor, supervisorStatus } from '../supervise/client.js';
+import { askSupervisor, supervisorStatus } from '../supervisor/client/client.js';
 import { contextOf, wasStarted } from './context.js';
-import { watchSupervisor } from './watch-supervisor.js';
+import { watchSupervisor } from '../supervisor/client/watch-supervisor.js';
 
 /** This action adds to the failover time, so it sends the request before doing any other work. */
 export async function promote(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   if (!wasStarted(paths)) {
-    const { noRunDirError } = await import('./absence.js');
+    const { noRunDirError } = await import('./orphans.js');
     throw await noRunDirError(paths, ': start it before promoting it');
   }
   const deadline = monotonic() + actionBudget(env);
@@ -33,7 +33,7 @@ export async function promote(env: Environment): Promise<number> {
   } catch (error) {
     await watch.end();
     if (toAgentError(error, 'protocol').code !== 'not-running') throw error;
-    const { ensureSupervisor } = await import('./await-supervisor.js');
+    const { ensureSupervisor } = await import('../supervisor/client/await-supervisor.js');
     await ensureSupervisor(paths, env, deadline - monotonic());
     answer = await ask();
     // The previous supervisor may have booted the guest before it died.

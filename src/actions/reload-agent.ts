@@ -12,9 +12,9 @@ import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
-import { askSupervisor } from '../supervise/client.js';
-import { noRunDirError } from './absence.js';
-import { ensureSupervisor } from './await-supervisor.js';
+import { askSupervisor } from '../supervisor/client/client.js';
+import { noRunDirError } from './orphans.js';
+import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { contextOf, wasStarted } from './context.js';
 import { publishUtilization } from './utilization.js';
 

@@ -9,17 +9,17 @@ import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
 import { awaitExit, isAlive, killAndWait } from '../common/process-identity.js';
 import { writeAll } from '../common/write-all.js';
-import { askSupervisor } from '../supervise/client.js';
-import { findProcesses, readProcessRecord } from '../supervise/process-record.js';
-import { killAll } from '../supervise/sweep.js';
-import { ensureSupervisor } from './await-supervisor.js';
+import { askSupervisor } from '../supervisor/client/client.js';
+import { findProcesses, readProcessRecord } from '../state/process-record.js';
+import { killAll } from '../supervisor/process/kill-all.js';
+import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { pathsIfStartable, wasStarted } from './context.js';
 import { isForced } from './force-stop.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
 import { shutdownMode, withShutdownMode } from './shutdown-mode.js';
-import { startStateWriter } from './state-process.js';
-import { publishStoppedState } from './tell-disk.js';
+import { startStateWriter } from './offline/state-process.js';
+import { publishStoppedState } from './offline/publish-state.js';
 
 /**
  * Stops the resource in any state, because Pacemaker fences the node after a failed stop. Tries the supervisor, then

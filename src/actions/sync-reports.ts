@@ -6,7 +6,7 @@ import { limits } from '../common/limits.js';
 import { listeningPorts } from '../host/listening-ports.js';
 import { FIRST_SYNC_PORT, LAST_SYNC_PORT } from '../pacemaker/parameters.js';
 import { queryAttributes, setPrivateAttribute } from '../pacemaker/tools.js';
-import { nodeStateAttribute, parseNodeState } from '../supervise/disk-word.js';
+import { nodeStateAttribute, parseNodeState } from '../state/attribute.js';
 
 const portNumber = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535));
 const syncReport = v.object({

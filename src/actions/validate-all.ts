@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { checkHostSupport } from '../config/host-support.js';
 import { readVm } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
-import { syncEndpoints } from '../config/sync-ends.js';
+import { syncEndpoints } from '../config/sync-endpoints.js';
 import { hostProbes } from '../host/probes.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
@@ -12,7 +12,7 @@ import { AgentError } from '../common/error.js';
 import { libraryDir, type Environment } from '../common/paths.js';
 import { join } from 'node:path';
 import { contextOf } from './context.js';
-import { addressesOf } from './sync-addresses.js';
+import { addressesOf } from '../config/sync-addresses.js';
 
 /**
  * Level 0 checks only the parameters, because pcs may run on a node without the VM's files. Level 10 also checks the

@@ -36,9 +36,9 @@ export const commands: readonly Command[] = [
     kind: 'action',
     run: async (env) => {
       const [{ monitor }, alone, deeply] = await Promise.all([
-        import('../actions/monitor.js'),
-        import('../actions/monitor-alone.js'),
-        import('../actions/monitor-deeply.js'),
+        import('../actions/monitor/index.js'),
+        import('../actions/monitor/fallback.js'),
+        import('../actions/monitor/deep.js'),
       ]);
       return await monitor(env, { ...alone, ...deeply });
     },
@@ -95,27 +95,28 @@ export const commands: readonly Command[] = [
     name: 'supervise',
     summary: 'Run the supervisor of a resource',
     kind: 'internal',
-    run: async (env, given) => (await import('../supervise/run.js')).supervise(given.arguments[0] ?? '', env),
+    run: async (env, given) =>
+      (await import('../supervisor/run.js')).supervise(given.arguments[0] ?? '', env),
   },
   {
     name: 'read-state',
     summary: 'Print state.json of a resource',
     kind: 'internal',
     run: async (env, given) =>
-      (await import('../actions/state-command.js')).readStateCommand(given.arguments[0] ?? '', env),
+      (await import('../actions/offline/state-command.js')).readStateCommand(given.arguments[0] ?? '', env),
   },
   {
     name: 'settle-state',
     summary: 'Write state.json of a resource before its engine stops',
     kind: 'internal',
     run: async (env, given) =>
-      (await import('../actions/state-command.js')).settleStateCommand(given.arguments[0] ?? '', env),
+      (await import('../actions/offline/state-command.js')).settleStateCommand(given.arguments[0] ?? '', env),
   },
   {
     name: 'tell-disk',
     summary: 'Publish the persistent state of a stopped resource',
     kind: 'internal',
-    run: async (env) => (await import('../actions/teller.js')).publishStateCommand(env),
+    run: async (env) => (await import('../actions/offline/background-publisher.js')).publishStateCommand(env),
   },
   {
     name: 'man',
@@ -141,7 +142,7 @@ export const commands: readonly Command[] = [
     ],
     examples: [['kemari keygen', 'Run once, then copy the key to the other nodes']],
     run: async (_env, given) =>
-      (await import('../actions/keygen.js')).keygen({
+      (await import('./keygen.js')).keygen({
         file: given.arguments[0],
         force: given.switches.has('force'),
         json: given.switches.has('json'),
@@ -163,7 +164,7 @@ export const commands: readonly Command[] = [
     ],
     examples: [['kemari check-config /etc/kemari/vm1.xml', 'Check the file before creating the resource']],
     run: async (_env, given) =>
-      (await import('../actions/check-config.js')).checkConfig({
+      (await import('./check-config.js')).checkConfig({
         file: given.arguments[0] ?? '',
         json: given.switches.has('json'),
         allowed: { qemu_commandline: given.switches.has('allow-qemu-commandline') },
@@ -204,7 +205,7 @@ export const commands: readonly Command[] = [
       ['kemari import db.xml --bridge br0 --drop tpm', 'Move the guest to bridge br0 and remove its TPM'],
     ],
     run: async (_env, given) =>
-      (await import('../actions/import-domain.js')).importDomain({
+      (await import('./import-domain.js')).importDomain({
         file: given.arguments[0] ?? '',
         output: given.arguments[1],
         bridge: given.options.get('bridge') ?? [],
@@ -224,7 +225,7 @@ export const commands: readonly Command[] = [
       ['kemari status vm1 --json', 'Show one resource as JSON'],
     ],
     run: async (env, given) =>
-      (await import('../actions/status.js')).status(
+      (await import('./status.js')).status(
         { resource: given.arguments[0], json: given.switches.has('json') },
         env,
       ),
@@ -239,8 +240,7 @@ export const commands: readonly Command[] = [
       [0, 'No problems were found.'],
       [1, 'A check found a problem, or the cluster did not respond.'],
     ],
-    run: async (_env, given) =>
-      (await import('../actions/doctor.js')).doctor({ json: given.switches.has('json') }),
+    run: async (_env, given) => (await import('./doctor.js')).doctor({ json: given.switches.has('json') }),
   },
   {
     name: 'fence-peer',
@@ -258,7 +258,7 @@ export const commands: readonly Command[] = [
         .map((outcome) => [outcomeCode[outcome], outcomeMeanings[outcome]] as const),
     ],
     run: async (env, given) =>
-      (await import('../actions/fence-peer.js')).fencePeer(
+      (await import('./fence-peer.js')).fencePeer(
         { resource: given.arguments[0] ?? '', dry_run: given.switches.has('dry-run') },
         env,
       ),

@@ -5,9 +5,9 @@ import type { ResourcePaths } from '../common/paths.js';
 import { epochLimits, tuning, type Tuning } from '../common/tuning.js';
 import type { Cdrom, Vm } from '../domain/vm.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
-import { replicatedDisks, isAssumedShared } from './copied-disks.js';
+import { replicatedDisks, isAssumedShared } from './replicated-disks.js';
 import { machineSpec, type MachineSpec } from './machine-spec.js';
-import type { SyncEndpoints } from './sync-ends.js';
+import type { SyncEndpoints } from './sync-endpoints.js';
 
 const MIB = 1 << 20;
 /** Microseconds. */

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { Nvram, Vm } from '../domain/vm.js';
 import { isLocalFileSystem, isSharedFileSystem, mountContaining } from '../host/mounts.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
-import { NVRAM_NAME, replicatedDisks, diskModeOf, isAssumedShared } from './copied-disks.js';
+import { NVRAM_NAME, replicatedDisks, diskModeOf, isAssumedShared } from './replicated-disks.js';
 import type { EngineSpec } from './engine-spec.js';
 
 /** The UEFI variable store, and how the nodes reach it. `auto`: shared, if the engine can verify that. */

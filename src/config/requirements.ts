@@ -6,7 +6,7 @@ import type { Disk, Vm } from '../domain/vm.js';
 import { mountsOf } from '../host/mounts.js';
 import { installedEmulator, isExecutable } from '../host/qemu.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
-import { replicatedDisks } from './copied-disks.js';
+import { replicatedDisks } from './replicated-disks.js';
 import { STORAGE_DAEMON, VIDEO_FIRMWARE, qemuOf } from './engine-spec.js';
 import { checkNvram } from './nvram-file.js';
 import { checkSyncKey } from './sync-key.js';

@@ -8,7 +8,7 @@ import {
   vmResources,
   type VmResource,
 } from '../pacemaker/resources.js';
-import { nonPowerFenceAgent } from '../pacemaker/unfit-fencing.js';
+import { nonPowerFenceAgent } from '../pacemaker/power-fencing.js';
 
 export interface FencingDevice {
   readonly id: string;

@@ -9,7 +9,7 @@ import { openLog } from '../common/open-log.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { identify, type ProcessIdentity } from '../common/process-identity.js';
 import { EngineClient } from './client.js';
-import { engineExitError, readExitReason } from './last-words.js';
+import { engineExitError, readExitReason } from './exit-reason.js';
 
 export interface EngineChild {
   readonly identity: ProcessIdentity;

@@ -1,7 +1,7 @@
-import { sameConstraint, type FencingConstraint } from '../pacemaker/claim.js';
+import { sameConstraint, type FencingConstraint } from '../pacemaker/fencing-constraint.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { isComplete, isOwn, mayTakeOver, whyNoQuorum, type Decision, type Replacement } from './decide.js';
-import { mayRunOn } from './elsewhere.js';
+import { mayRunOn } from './peer-state.js';
 import type { Evidence } from './evidence.js';
 import { manualConfirmation, whyFencingIsUnreliable } from './proof.js';
 

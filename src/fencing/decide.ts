@@ -1,10 +1,10 @@
-import type { FencingConstraint } from '../pacemaker/claim.js';
+import type { FencingConstraint } from '../pacemaker/fencing-constraint.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { limits } from '../common/limits.js';
-import { mayHaveCopy } from './elsewhere.js';
+import { mayHaveCopy } from './peer-state.js';
 import type { Evidence, EngineEvidence } from './evidence.js';
 import { manualConfirmation, whyFencingIsUnreliable, downReason } from './proof.js';
-import { sameToken, type OutdateToken, type OutdateTokens } from './words.js';
+import { sameToken, type OutdateToken, type OutdateTokens } from './outdate-token.js';
 
 /**
  * The evidence that permits the guest to run unprotected (I2). These values appear in the log: `farewell` is an

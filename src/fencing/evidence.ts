@@ -1,6 +1,6 @@
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import type { EngineRole, EngineState } from '../engine/messages.js';
-import type { OutdateTokens } from './words.js';
+import type { OutdateTokens } from './outdate-token.js';
 
 /** The engine status that fencing decisions use. */
 export interface EngineEvidence {

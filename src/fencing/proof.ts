@@ -1,5 +1,5 @@
 import type { ClusterView } from '../pacemaker/cluster-view.js';
-import { fencingProblem } from '../pacemaker/unfit-fencing.js';
+import { fencingProblem } from '../pacemaker/power-fencing.js';
 
 /** Why a node cannot resume the guest. */
 export type DownReason =

@@ -1,7 +1,7 @@
 import { descendants, type Element } from '../common/xml.js';
-import { parseConstraint, type FencingConstraint } from './claim.js';
+import { parseConstraint, type FencingConstraint } from './fencing-constraint.js';
 import { isNo, isUnfenced, isYes } from './cib.js';
-import { nonPowerFenceAgent } from './unfit-fencing.js';
+import { nonPowerFenceAgent } from './power-fencing.js';
 
 /** A node's membership, derived from its node_state element. */
 export type Membership =

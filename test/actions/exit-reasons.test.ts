@@ -1,16 +1,16 @@
 // Pacemaker keeps 128 bytes of an exit reason. The cause and the remedy must fit, even with long names.
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { orphanReason } from '../../src/actions/absence.js';
+import { orphanReason } from '../../src/actions/orphans.js';
 import { notPromotableReason, requireFencing } from '../../src/actions/cluster-checks.js';
-import { lookUpNodes } from '../../src/actions/look-up-nodes.js';
-import { fallbackVerdict } from '../../src/actions/monitor-alone.js';
+import { lookUpNodes } from '../../src/config/resolve-hosts.js';
+import { fallbackVerdict } from '../../src/actions/monitor/fallback.js';
 import { messageOf } from '../../src/common/error.js';
 import { pathsOf } from '../../src/common/paths.js';
 import { parseXml } from '../../src/common/xml.js';
 import { readVm } from '../../src/config/read-config.js';
 import { checkRequirements } from '../../src/config/requirements.js';
-import { syncEndpoints } from '../../src/config/sync-ends.js';
+import { syncEndpoints } from '../../src/config/sync-endpoints.js';
 import { exitReasonLine } from '../../src/pacemaker/exit-reason.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
 

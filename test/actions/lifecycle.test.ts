@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { Host } from '../fixtures/host.js';
 import { eventually } from '../fixtures/eventually.js';
 import { isAlive } from '../../src/common/process-identity.js';
-import { initialState } from '../../src/supervise/durable-state.js';
+import { initialState } from '../../src/state/durable-state.js';
 
 test('a probe of a resource that was never started says not running', async () => {
   const host = await Host.create();

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
-import { replicatedDisks } from '../../src/config/copied-disks.js';
+import { replicatedDisks } from '../../src/config/replicated-disks.js';
 import { checkNvram, prepareNvram, summarizeNvram } from '../../src/config/nvram-file.js';
 import { locateNvram, type NvramStore } from '../../src/config/nvram.js';
 import type { Disk } from '../../src/domain/vm.js';

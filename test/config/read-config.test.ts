@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { tapName } from '../../src/config/engine-spec.js';
 import { readVm } from '../../src/config/read-config.js';
 import { checkRequirements } from '../../src/config/requirements.js';
-import { syncEndpoints } from '../../src/config/sync-ends.js';
+import { syncEndpoints } from '../../src/config/sync-endpoints.js';
 import type { AgentError } from '../../src/common/error.js';
 import { hangingFile } from '../fixtures/fifo.js';
 import type { SyncAddress } from '../../src/pacemaker/sync-address.js';

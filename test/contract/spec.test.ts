@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import * as v from 'valibot';
 import { describe, expect, test } from 'vitest';
 import { engineSpec, translate } from '../../src/config/engine-spec.js';
-import { syncEndpoints } from '../../src/config/sync-ends.js';
+import { syncEndpoints } from '../../src/config/sync-endpoints.js';
 import { pathsOf } from '../../src/common/paths.js';
 import { readDomain } from '../../src/domain/read-domain.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';

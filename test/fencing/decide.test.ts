@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { decide, type Decision } from '../../src/fencing/decide.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
-import type { FencingConstraint } from '../../src/pacemaker/claim.js';
+import type { FencingConstraint } from '../../src/pacemaker/fencing-constraint.js';
 import type { NodeView } from '../../src/pacemaker/cluster-view.js';
 import {
   constraintOfPrimary,

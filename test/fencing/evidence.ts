@@ -1,5 +1,5 @@
 // Builders for fencing evidence. The default is a frozen primary n1 with the secondary n2.
-import type { FencingConstraint } from '../../src/pacemaker/claim.js';
+import type { FencingConstraint } from '../../src/pacemaker/fencing-constraint.js';
 import type { ClusterView, NodeView } from '../../src/pacemaker/cluster-view.js';
 import type { EngineEvidence, Evidence, PeerEvidence } from '../../src/fencing/evidence.js';
 

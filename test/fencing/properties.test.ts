@@ -6,7 +6,7 @@ import type { Membership, NodeView, RecordedRole } from '../../src/pacemaker/clu
 import { decide, decideConstraintTransfer } from '../../src/fencing/decide.js';
 import { decideColdStart, decideHotPromotion } from '../../src/fencing/decide-promotion.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
-import { sameToken } from '../../src/fencing/words.js';
+import { sameToken } from '../../src/fencing/outdate-token.js';
 import { ENGINE_ID, OTHER_ENGINE_ID } from './evidence.js';
 
 const RUNS = 20_000;

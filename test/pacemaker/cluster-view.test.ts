@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parseCib } from '../../src/pacemaker/cib.js';
-import { constraintPath, formatConstraint, parseConstraint } from '../../src/pacemaker/claim.js';
+import { constraintPath, formatConstraint, parseConstraint } from '../../src/pacemaker/fencing-constraint.js';
 import {
   confirmFenced,
   markRecentlyFenced,

@@ -12,8 +12,12 @@ test('the entry bundle is small and has no dependencies', async () => {
   const file = join(folder, 'kemari.cjs');
   const { main, program } = await bundle(file);
   expect(main.filter((source) => !source.startsWith('src/'))).toEqual([]);
-  expect(main).toContain('src/actions/monitor.ts');
+  expect(main).toContain('src/actions/monitor/index.ts');
   expect((await stat(file)).size).toBeLessThan(SMALL_BYTES);
-  for (const part of ['src/actions/monitor-alone.ts', 'src/supervise/supervisor.ts', 'node_modules/yargs/'])
+  for (const part of [
+    'src/actions/monitor/fallback.ts',
+    'src/supervisor/supervisor.ts',
+    'node_modules/yargs/',
+  ])
     expect(program.some((source) => source.startsWith(part))).toBe(true);
 });

@@ -1,7 +1,7 @@
 // Checks how Pacemaker schedules our scores and failures, using crm_simulate on modified copies of a live CIB. The
 // resource has the recommended settings. Some tests remove on-fail=demote to show why it is needed.
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { formatConstraint, generationAttribute } from '../../src/pacemaker/claim.js';
+import { formatConstraint, generationAttribute } from '../../src/pacemaker/fencing-constraint.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
 

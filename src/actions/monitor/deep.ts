@@ -1,0 +1,52 @@
+import { monotonic } from '../../common/clock.js';
+import { toAgentError } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import type { Environment, ResourcePaths } from '../../common/paths.js';
+import { actionBudget, checkLevel, isRecurring } from '../../pacemaker/environment.js';
+import { exitCode } from '../../pacemaker/exit-codes.js';
+import { supervisorStatus } from '../../supervisor/client/client.js';
+import type { SupervisorStatus } from '../../supervisor/client/read-status.js';
+import { contextOf } from '../context.js';
+import { checkHostHealth } from './host.js';
+import { fallbackVerdict } from './fallback.js';
+import { checkGuestHealth } from './guest.js';
+import { GUEST_LEVEL, reportMonitorResult, type MonitorResult } from './index.js';
+
+/** `status` is set if the supervisor answered. The health checks require it. */
+interface BasicResult extends MonitorResult {
+  readonly status?: SupervisorStatus;
+}
+
+const HEALTHY: readonly number[] = [exitCode.ok, exitCode.promoted];
+
+/** The monitor action for OCF_CHECK_LEVEL 10 and above. */
+export async function monitorDeep(env: Environment): Promise<number> {
+  const { paths } = contextOf(env);
+  const budget_ms = actionBudget(env);
+  const deadline = monotonic() + budget_ms;
+  const level = checkLevel(env);
+  const seen = await basicCheck(paths, env);
+  if (!seen.status || !HEALTHY.includes(seen.code)) return reportMonitorResult(seen, env);
+  const found = await checkGuestHealth({ env, paths, level, budget_ms, deadline }, seen.status).catch(
+    () => undefined,
+  );
+  // A failure is rechecked below, because a concurrent demote or stop may have caused it.
+  if (found && HEALTHY.includes(found.code)) {
+    // Probes and manual calls must not trigger a switchover.
+    if (level >= GUEST_LEVEL && isRecurring(env)) await checkHostHealth(paths, env, deadline);
+    return reportMonitorResult(found, env);
+  }
+  const again = await basicCheck(paths, env);
+  return reportMonitorResult(found && again.code === seen.code ? found : again, env);
+}
+
+async function basicCheck(paths: ResourcePaths, env: Environment): Promise<BasicResult> {
+  const budget = Math.min(actionBudget(env), limits.monitor_ms);
+  try {
+    const status = await supervisorStatus(paths.supervisor_socket, budget);
+    return { ...status.monitor, status };
+  } catch (error) {
+    const { code, message } = toAgentError(error, 'engine-failed');
+    return await fallbackVerdict(paths, env, { code, message });
+  }
+}

@@ -1,0 +1,85 @@
+import { forgetDegraded, isFirstDegraded } from '../../pacemaker/degraded-monitors.js';
+import {
+  actionBudget,
+  checkLevel,
+  intervalOf,
+  isRunByPacemaker,
+  isRecurring,
+} from '../../pacemaker/environment.js';
+import { exitCode } from '../../pacemaker/exit-codes.js';
+import { writeExitReason } from '../../pacemaker/exit-reason.js';
+import { toAgentError, type AgentError } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import type { Environment } from '../../common/paths.js';
+import { askSupervisor } from '../../supervisor/client/client.js';
+import { readStatus } from '../../supervisor/client/read-status.js';
+import { pathsIfStartable, wasStarted } from '../context.js';
+
+/** Why the supervisor did not answer. Plain data, because it is passed between the two bundles. */
+export type NoAnswer = Pick<AgentError, 'code' | 'message'>;
+
+/** The less common cases, which load the full program. Each returns the exit code. */
+export interface MonitorHandlers {
+  /** The supervisor did not answer. */
+  monitorFallback(env: Environment, why: NoAnswer): Promise<number>;
+  /** The run directory does not exist. */
+  monitorUnstarted(env: Environment): Promise<number>;
+  /** OCF_CHECK_LEVEL is 10 or higher. */
+  monitorDeep(env: Environment): Promise<number>;
+}
+
+/** The exit codes for a probe (`code`) and for a recurring monitor. */
+export interface MonitorResult {
+  readonly code: number;
+  readonly recurring: number;
+  /** The exit code for the first run of a recurring monitor. Defaults to `code`. */
+  readonly first?: number | undefined;
+  readonly reason?: string | null | undefined;
+}
+
+/** OCF_CHECK_LEVEL 10 queries QEMU. Level 20 also runs the scripts. */
+export const QEMU_LEVEL = 10;
+export const GUEST_LEVEL = 20;
+
+const STATUS = { command: 'status' } as const;
+/** A probe makes the supervisor republish its attributes, which a restarted Pacemaker has lost. */
+const PROBE = { command: 'status', probe: true } as const;
+
+/** Runs every few seconds, so it imports few modules and sends a single request. */
+export async function monitor(env: Environment, handlers: MonitorHandlers): Promise<number> {
+  const paths = pathsIfStartable(env);
+  if (!paths || !wasStarted(paths)) return await handlers.monitorUnstarted(env);
+  if (checkLevel(env) >= QEMU_LEVEL) return await handlers.monitorDeep(env);
+  const budget = Math.min(actionBudget(env), limits.monitor_ms);
+  let found;
+  try {
+    const request = isRunByPacemaker(env) && !isRecurring(env) ? PROBE : STATUS;
+    found = readStatus(await askSupervisor(paths.supervisor_socket, request, budget)).monitor;
+  } catch (error) {
+    const { code, message } = toAgentError(error, 'engine-failed');
+    return await handlers.monitorFallback(env, { code, message });
+  }
+  return reportMonitorResult(found, env);
+}
+
+/**
+ * Returns the exit code and writes the exit reason of a failure. "Not running" is a failure only for a recurring
+ * monitor.
+ */
+export function reportMonitorResult(found: MonitorResult, env: Environment): number {
+  const recurring = isRecurring(env);
+  const code = recurring ? recurringCode(found, env) : found.code;
+  const paths = isRunByPacemaker(env) && !recurring ? pathsIfStartable(env) : undefined;
+  if (paths) forgetDegraded(paths.run_dir);
+  const healthy =
+    code === exitCode.ok || code === exitCode.promoted || (code === exitCode.not_running && !recurring);
+  if (!healthy && found.reason) writeExitReason(found.reason);
+  return code;
+}
+
+/** Defers a degraded result until the second run. See degraded-monitors.ts. */
+function recurringCode({ code, recurring, first = code }: MonitorResult, env: Environment): number {
+  const isHealthy = first === exitCode.ok || first === exitCode.promoted;
+  const paths = isHealthy && recurring !== first ? pathsIfStartable(env) : undefined;
+  return paths && isFirstDegraded(paths.run_dir, intervalOf(env)) ? first : recurring;
+}

@@ -1,0 +1,70 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { execa } from 'execa';
+import { monotonic } from '../../common/clock.js';
+import { messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import type { Environment } from '../../common/paths.js';
+
+/** The result of the scripts. `error` means that a script could not run. The message includes the truncated output. */
+export type ScriptResult =
+  | { readonly outcome: 'passed' }
+  | { readonly outcome: 'failed' | 'timeout' | 'error'; readonly message: string };
+
+/** Exit codes of timeout(1) and the shell for a program that is missing or cannot be executed. */
+const NOT_RUN: readonly (number | undefined)[] = [125, 126, 127];
+
+/**
+ * Runs the scripts in sequence until one fails, as ocf:heartbeat:VirtualDomain does. Each runs without a shell and with
+ * the action's environment. At the deadline, its process group is killed.
+ */
+export async function runMonitorScripts(
+  scripts: readonly string[],
+  env: Environment,
+  deadline: number,
+): Promise<ScriptResult> {
+  for (const script of scripts) {
+    const result = await run(script, env, Math.max(deadline - monotonic(), 1));
+    if (result.outcome !== 'passed') return result;
+  }
+  return { outcome: 'passed' };
+}
+
+async function run(script: string, env: Environment, boundMs: number): Promise<ScriptResult> {
+  const seconds = boundMs / 1000;
+  const began = monotonic();
+  // timeout(1) creates a process group and kills all its members.
+  const child = execa('timeout', ['--signal=KILL', String(seconds), script], {
+    env,
+    extendEnv: false,
+    reject: false,
+    stdin: 'ignore',
+    all: true,
+    buffer: false,
+  });
+  let output = '';
+  child.all.setEncoding('utf8').on('data', (chunk: string) => {
+    if (output.length < limits.script_output_bytes)
+      output += chunk.slice(0, limits.script_output_bytes - output.length);
+  });
+  // Do not wait for a process that left the group and keeps the pipe open.
+  const result = await Promise.race([
+    child,
+    sleep(boundMs + limits.script_end_ms, undefined, { ref: false }),
+  ]);
+  if (result?.exitCode === 0) return { outcome: 'passed' };
+  const text = output.replaceAll(/\s+/g, ' ').trim();
+  const detail = text === '' ? '' : `: ${text}`;
+  // timeout(1) dies from the same signal as the script. A signal before the deadline is not a timeout.
+  if (result?.signal !== undefined && monotonic() - began < boundMs - limits.script_end_ms)
+    return { outcome: 'error', message: `monitor script ${script} was killed by ${result.signal}${detail}` };
+  if (result === undefined || result.signal !== undefined)
+    return {
+      outcome: 'timeout',
+      message: `monitor script ${script} timed out after ${Math.round(seconds)} s${detail}`,
+    };
+  if (result.exitCode === undefined)
+    return { outcome: 'error', message: `timeout(1) cannot be run: ${messageOf(result.cause)}` };
+  if (NOT_RUN.includes(result.exitCode))
+    return { outcome: 'error', message: `monitor script ${script} cannot be run${detail}` };
+  return { outcome: 'failed', message: `monitor script ${script} failed (exit ${result.exitCode})${detail}` };
+}

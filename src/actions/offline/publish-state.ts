@@ -1,0 +1,149 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { monotonic } from '../../common/clock.js';
+import { readParameters } from '../../pacemaker/parameters.js';
+import {
+  deleteAttribute,
+  queryAttributes,
+  setAttribute,
+  setPrivateAttribute,
+} from '../../pacemaker/tools.js';
+import { bounded } from '../../common/bounded.js';
+import { limits } from '../../common/limits.js';
+import type { Environment, ResourcePaths } from '../../common/paths.js';
+import {
+  replicatedDisks,
+  inspectDiskReplicas,
+  type DiskReplicaState,
+} from '../../config/replicated-disks.js';
+import { summarizeNvram, type NvramSummary } from '../../config/nvram-file.js';
+import { locateNvram } from '../../config/nvram.js';
+import { readVm } from '../../config/read-config.js';
+import { decideScore } from '../../supervisor/cluster/decide-score.js';
+import {
+  nodeStateAttribute,
+  formatNodeState,
+  parseNodeState,
+  scoreAttribute,
+  type NodeState,
+} from '../../state/attribute.js';
+import { initialState, type DurableState } from '../../state/durable-state.js';
+import { isNew } from '../../state/durable-transition.js';
+import { findOrphans } from '../orphans.js';
+import { wasStarted } from '../context.js';
+import { nodeOf } from '../node.js';
+import { readState } from './state-process.js';
+import { nodesOf } from '../../config/sync-addresses.js';
+
+/** The promotion score of a stopped node: higher than the stickiness, but lower than a replica's score. */
+const PLACEMENT_SCORE = 900;
+
+/**
+ * Publishes the persistent state of a stopped resource, so that other nodes do not boot an older generation. Never
+ * throws, because it must not fail a probe or a stop.
+ */
+export async function publishStoppedState(
+  paths: ResourcePaths,
+  env: Environment,
+  when: 'probe' | 'stop',
+  deadline: number,
+): Promise<void> {
+  const left = Math.max(deadline - monotonic(), 1);
+  try {
+    await bounded('publishing the node state', publish(paths, env, when, left), left);
+  } catch {
+    // This is safe: without the attribute, other nodes wait for this node before a cold start.
+  }
+}
+
+async function publish(
+  paths: ResourcePaths,
+  env: Environment,
+  when: 'probe' | 'stop',
+  leftMs: number,
+): Promise<void> {
+  const node = await nodeOf(env);
+  const diskMs = Math.min(limits.disk_stuck_ms, leftMs / 2);
+  const durable = await readState(paths.resource, env, diskMs).catch(() => null);
+  const isStopped = async () => !wasStarted(paths) && (await findOrphans(paths)).length === 0;
+  if (!(await isStopped())) return;
+  // Withdraw the attribute if state.json is unreadable.
+  if (durable === null) {
+    await deleteAttribute(nodeStateAttribute(paths.resource), node);
+    return;
+  }
+  // If the configuration or the disks are unavailable, assume that disk replicas hold data.
+  const known = durable ?? initialState('', await copiesHere(env).catch(() => 'written' as const));
+  // After a guest has run, a stop must not touch its storage, which may hang.
+  const nvram = when === 'probe' || isNew(known) ? await nvramHere(env).catch(() => undefined) : undefined;
+  await setPrivateAttribute(
+    nodeStateAttribute(paths.resource),
+    node,
+    formatNodeState(known, 'stopped', false, nvram),
+  );
+  if (isNew(known)) return;
+  const parameters = readParameters(env);
+  const peers = (await nodesOf(parameters)).filter((name) => name !== node);
+  if (peers.length < 2) return;
+  // Do not delay or disturb a possible failover. After a clean shutdown, none is in progress.
+  if (when === 'stop' && known.sync !== 'clean') return;
+  const isNeeded = await isWantedHere(paths, node, known, peers, parameters.boot_elsewhere);
+  if (!(await isStopped())) return;
+  const score = scoreAttribute(paths.resource);
+  await (isNeeded ? setAttribute(score, node, String(PLACEMENT_SCORE)) : deleteAttribute(score, node));
+}
+
+/** @throws AgentError if the domain XML or a file that it names is missing */
+async function copiesHere(env: Environment): Promise<DiskReplicaState> {
+  const values = readParameters(env);
+  const modes = typeof values.disk_mode === 'string' ? [values.disk_mode] : [...values.disk_mode.values()];
+  if (!modes.includes('replicated')) return 'none';
+  const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  return await inspectDiskReplicas(vm, replicatedDisks(vm, values));
+}
+
+async function nvramHere(env: Environment): Promise<NvramSummary | undefined> {
+  const values = readParameters(env);
+  const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  const nvram = await locateNvram(vm, values);
+  return nvram?.mode === 'replicated' ? await summarizeNvram(nvram) : undefined;
+}
+
+/**
+ * Whether an instance must run on this node, to boot the guest or to restore the replica that the primary waits for.
+ * With more nodes than instances, a promotion score makes Pacemaker choose this node. Waits briefly for the peers'
+ * attributes, because all nodes are probed or stopped at about the same time.
+ */
+async function isWantedHere(
+  paths: ResourcePaths,
+  me: string,
+  durable: DurableState,
+  peers: readonly string[],
+  boot_elsewhere: boolean,
+): Promise<boolean> {
+  const engine = { role: 'secondary', state: 'empty' } as const;
+  const deadline = monotonic() + limits.peer_states_ms;
+  for (;;) {
+    const values = await queryAttributes(nodeStateAttribute(paths.resource));
+    const peer_disks = new Map(peers.map((peer) => [peer, parseNodeState(values.get(peer))]));
+    const runs = [...peer_disks].find(([, disk]) => disk?.role === 'primary');
+    if (runs) return isAwaited(me, durable, runs);
+    const evidence = { me, engine, durable, peer_disks, disk_writable: true, boot_elsewhere };
+    if (decideScore(evidence) !== null) return true;
+    if (![...peer_disks.values()].includes(undefined) || monotonic() >= deadline) return false;
+    await sleep(limits.shutdown_poll_ms);
+  }
+}
+
+/** Whether the primary had its replica on this node. It contacts no other node until that replica is resolved. */
+function isAwaited(
+  me: string,
+  durable: DurableState,
+  [node, disk]: [string, NodeState | undefined],
+): boolean {
+  return (
+    durable.sync === 'protected' &&
+    durable.owner === node &&
+    node !== me &&
+    disk?.generation === durable.generation
+  );
+}

@@ -1,0 +1,37 @@
+import { LineChannel } from '../../common/line-channel.js';
+import type { LogLevel } from '../../common/log-level.js';
+import type { Message } from '../../common/message.js';
+import type { Tuning } from '../../common/tuning.js';
+import type { ShutdownMode } from '../../engine/power-off.js';
+import { readAnswer, readStatus, type SupervisorStatus } from './read-status.js';
+
+type Command =
+  | { readonly command: 'ping' | 'fencing' }
+  | { readonly command: 'status'; readonly probe?: boolean }
+  | { readonly command: 'stop'; readonly shutdown_ms: number; readonly shutdown_mode?: ShutdownMode }
+  | { readonly command: 'promote' | 'check'; readonly timeout_ms: number }
+  | {
+      readonly command: 'demote';
+      readonly timeout_ms: number;
+      readonly shutdown_ms: number;
+      readonly shutdown_mode?: ShutdownMode;
+    }
+  | { readonly command: 'health'; readonly sick: string | null }
+  | { readonly command: 'host'; readonly trouble: string | null }
+  | { readonly command: 'unheeded'; readonly why: string }
+  | { readonly command: 'reload'; readonly tuning: Tuning; readonly log_level: LogLevel };
+
+/** @throws AgentError the supervisor's error, not-running if there is no supervisor, or timeout */
+export async function askSupervisor(socket: string, command: Command, timeoutMs: number): Promise<Message> {
+  const channel = await LineChannel.open(socket, 'the supervisor', timeoutMs);
+  try {
+    return readAnswer(await channel.request(command, timeoutMs));
+  } finally {
+    channel.close();
+  }
+}
+
+/** @throws AgentError like askSupervisor */
+export async function supervisorStatus(socket: string, timeoutMs: number): Promise<SupervisorStatus> {
+  return readStatus(await askSupervisor(socket, { command: 'status' }, timeoutMs));
+}

@@ -1,0 +1,63 @@
+import * as v from 'valibot';
+import { limits } from '../../common/limits.js';
+import { logLevels } from '../../common/log-level.js';
+import { tuning } from '../../common/tuning.js';
+
+/** Version 1 of the requests that actions send on supervisor.sock. */
+const timeout = v.pipe(v.number(), v.integer(), v.minValue(1));
+const shutdown = {
+  shutdown_ms: v.pipe(v.number(), v.integer(), v.minValue(0)),
+  shutdown_mode: v.optional(v.picklist(['acpi', 'agent'])),
+};
+const envelope = { v: v.literal(1), id: v.pipe(v.number(), v.integer()) };
+
+export const supervisorRequest = v.variant('command', [
+  /** Does not query the engine, which distinguishes a hung supervisor from a hung engine. */
+  v.strictObject({ ...envelope, command: v.literal('ping') }),
+  /** `probe`: Pacemaker may have restarted and lost this node's attributes. */
+  v.strictObject({ ...envelope, command: v.literal('status'), probe: v.optional(v.boolean()) }),
+  v.strictObject({ ...envelope, command: v.literal('promote'), timeout_ms: timeout }),
+  /** `shutdown_ms`: the graceful shutdown timeout for an unhealthy guest. */
+  v.strictObject({
+    ...envelope,
+    command: v.literal('demote'),
+    timeout_ms: timeout,
+    ...shutdown,
+  }),
+  /** Returns the fencing evidence and the next step. */
+  v.strictObject({ ...envelope, command: v.literal('fencing') }),
+  /** Queries QEMU's run state. */
+  v.strictObject({ ...envelope, command: v.literal('check'), timeout_ms: timeout }),
+  /** Reports why a health check failed, or null if it passed. A demote discards all copies of an unhealthy guest. */
+  v.strictObject({
+    ...envelope,
+    command: v.literal('health'),
+    sick: v.nullable(v.pipe(v.string(), v.maxLength(limits.health_message_characters))),
+  }),
+  /** Sets the host health warning. Null clears it. */
+  v.strictObject({
+    ...envelope,
+    command: v.literal('host'),
+    trouble: v.nullable(v.pipe(v.string(), v.maxLength(limits.health_message_characters))),
+  }),
+  /** Reports why a parameter change could not be applied. */
+  v.strictObject({
+    ...envelope,
+    command: v.literal('unheeded'),
+    why: v.pipe(v.string(), v.maxLength(limits.health_message_characters)),
+  }),
+  /** Applies settings to the running VM. */
+  v.strictObject({
+    ...envelope,
+    command: v.literal('reload'),
+    tuning,
+    log_level: v.picklist(logLevels),
+  }),
+  /** `shutdown_ms`: the graceful shutdown timeout for a running or resumable guest. */
+  v.strictObject({
+    ...envelope,
+    command: v.literal('stop'),
+    ...shutdown,
+  }),
+]);
+export type SupervisorRequest = v.InferOutput<typeof supervisorRequest>;

@@ -1,0 +1,109 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+
+export interface AttributeWriter {
+  read(): Promise<string | undefined>;
+  set(value: string): Promise<void>;
+  remove(): Promise<void>;
+}
+
+/**
+ * Keeps one node attribute at its desired value. Writes happen only on change, one at a time, and are retried until
+ * they succeed. They run in the background, because a hung cluster daemon must not fail the guest.
+ */
+export class AttributeReconciler {
+  readonly #writer: AttributeWriter;
+  readonly #onError: (message: string) => void;
+  /** Undefined until the first `want`. The existing value is left alone until then. */
+  #wanted: string | null | undefined;
+  /** Undefined if unknown, for example at startup, when an earlier supervisor may have left a value. */
+  #written: string | null | undefined;
+  #work: Promise<void> | undefined;
+  /** The attribute must be deleted once before it is set again. */
+  #renewing = false;
+
+  constructor(writer: AttributeWriter, onError: (message: string) => void) {
+    this.#writer = writer;
+    this.#onError = onError;
+  }
+
+  get wanted(): string | null {
+    return this.#wanted ?? null;
+  }
+
+  want(value: string | null): void {
+    if (value !== this.#wanted) this.#renewing = false;
+    this.#wanted = value;
+    if (this.#written !== value) this.#work ??= this.#reconcile();
+  }
+
+  /** Deletes and restores the value, which makes Pacemaker run its scheduler again. */
+  renew(): void {
+    if (this.wanted === null) return;
+    this.#renewing = true;
+    this.#work ??= this.#reconcile();
+  }
+
+  /**
+   * Reads the attribute and rewrites it if it differs. attrd drops the attributes of a node that leaves the cluster,
+   * even if the resource keeps running (maintenance mode, Pacemaker restart).
+   * @returns false if the attribute had to be rewritten
+   */
+  async verify(): Promise<boolean> {
+    if (this.#work || this.#wanted === undefined) return true;
+    const found = (await this.#writer.read()) ?? null;
+    if (found === this.#wanted) return true;
+    this.#written = undefined;
+    this.want(this.#wanted);
+    return false;
+  }
+
+  /** Waits up to `timeoutMs` for pending writes. */
+  async settle(timeoutMs: number): Promise<void> {
+    const timer = new AbortController();
+    await Promise.race([
+      this.#work,
+      sleep(timeoutMs, undefined, { signal: timer.signal }).catch(() => undefined),
+    ]);
+    timer.abort();
+  }
+
+  async #reconcile(): Promise<void> {
+    while (this.#renewing || this.#written !== this.#wanted) {
+      const value = this.#renewing ? null : (this.#wanted ?? null);
+      try {
+        await (value === null ? this.#writer.remove() : this.#writer.set(value));
+        this.#written = value;
+        if (value === null) this.#renewing = false;
+      } catch (error) {
+        // The write may have taken effect despite the error.
+        this.#written = undefined;
+        this.#onError(messageOf(error));
+        await sleep(limits.tick_ms);
+      }
+    }
+    this.#work = undefined;
+  }
+}
+
+/**
+ * Verifies one attribute per call, because each query spawns a process. Every second call checks the promotion score.
+ * Attributes disappear together, so one mismatch triggers a check of all.
+ */
+export class AttributeVerifier {
+  readonly #keepers: readonly [score: AttributeReconciler, ...others: AttributeReconciler[]];
+  #turn = 0;
+
+  constructor(score: AttributeReconciler, ...others: AttributeReconciler[]) {
+    this.#keepers = [score, ...others];
+  }
+
+  async next(): Promise<void> {
+    const [score, ...others] = this.#keepers;
+    const turn = this.#turn++;
+    const one = turn % 2 === 0 ? score : (others[((turn - 1) / 2) % others.length] ?? score);
+    if (await one.verify()) return;
+    await Promise.all(this.#keepers.filter((keeper) => keeper !== one).map((keeper) => keeper.verify()));
+  }
+}

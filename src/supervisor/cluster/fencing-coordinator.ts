@@ -1,0 +1,418 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Logger } from 'pino';
+import { monotonic, wallClock } from '../../common/clock.js';
+import { AgentError, messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import { EngineRefusal } from '../../engine/client.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import {
+  decide,
+  decideConstraintTransfer,
+  isComplete,
+  type Decision,
+  type Replacement,
+  type SoloProof,
+} from '../../fencing/decide.js';
+import {
+  decideColdStart,
+  decideHotPromotion,
+  type ColdStart,
+  type Promotion,
+} from '../../fencing/decide-promotion.js';
+import { decideWatch, type Watch } from '../../fencing/decide-watch.js';
+import type { EngineEvidence, Evidence } from '../../fencing/evidence.js';
+import { explainDecision, explainEvidence, explainPromotion } from '../../fencing/explain.js';
+import { outcomeOf, expectedOutcome, type Outcome } from '../../fencing/outcome.js';
+import { isLost } from '../../fencing/proof.js';
+import { formatToken, outdatedAttribute } from '../../fencing/outdate-token.js';
+import { placeConstraint, removeConstraint } from '../../pacemaker/update-constraint.js';
+import { markRecentlyFenced } from '../../pacemaker/cluster-view.js';
+import {
+  checkNodeResponds,
+  clusterView,
+  fencingRecords,
+  setPrivateAttribute,
+} from '../../pacemaker/tools.js';
+import { runUnprotected, type UnprotectedParameters } from './run-unprotected.js';
+import type { Launch } from '../../state/launch.js';
+import type { StateStore } from '../../state/store.js';
+import { queryCluster, type ClusterSnapshot } from './snapshot.js';
+import type { ResourceState } from '../resource-state.js';
+
+interface Explanation {
+  readonly seen: readonly string[];
+  readonly next: string;
+  readonly outcome: Outcome | null;
+  /** The outcome that the next step would produce. */
+  readonly prospect: Outcome | null;
+}
+
+type SayOutdated = Extract<Decision, { readonly kind: 'say-outdated' }>;
+
+/** A promotion decision that needs no further constraint change. */
+type PromotionVerdict = Exclude<Promotion | ColdStart, { readonly kind: 'place-claim' | 'replace-claim' }>;
+
+/** When to run the next step: immediately, after a delay, or at the next `watch` call. */
+type Pace = 'again' | 'later' | 'rest';
+
+/**
+ * Executes the decisions of src/fencing in a loop: query, decide, act. All lasting state is in the CIB, node
+ * attributes, state.json and the engine, so a restarted supervisor can continue at any step.
+ */
+export class FencingCoordinator {
+  readonly #launch: Launch;
+  readonly #stateStore: StateStore;
+  readonly #log: Logger;
+  readonly #state: ResourceState;
+  /** The generation in the secondary's outdate notice. */
+  #outdateNotice: number | undefined;
+  #linkDownSince: number | undefined;
+  /** A stale constraint or outdate request may exist. */
+  #needsCleanup = true;
+  /** The monotonic time of the last check that found nothing stale. */
+  #cleanedAt = 0;
+  #dc_ms: number = limits.dc_initial_ms;
+  #isWatching = false;
+  #isPromoting = false;
+  #lastMessage = '';
+  /** The proof on which the guest runs unprotected in this generation. */
+  #solo: { readonly generation: number; readonly proof: SoloProof } | undefined;
+  /** The generation of the local guest that was killed because a peer took over. */
+  #givenUp: number | undefined;
+
+  constructor(launch: Launch, stateStore: StateStore, log: Logger, state: ResourceState) {
+    this.#launch = launch;
+    this.#stateStore = stateStore;
+    this.#log = log;
+    this.#state = state;
+  }
+
+  noteOutdateNotice(generation: number): void {
+    this.#outdateNotice = generation;
+  }
+
+  /** Whether the secondary sent an outdate notice for this generation. */
+  hasOutdateNotice(generation: number): boolean {
+    return this.#outdateNotice === generation;
+  }
+
+  /** Whether this engine state requires polling the cluster. */
+  isNeeded(status: EngineStatus | undefined): boolean {
+    return this.#watchOf(status) !== 'nothing';
+  }
+
+  /** Runs fencing steps until none is left. Returns immediately if the loop is already running. Never throws. */
+  async watch(): Promise<void> {
+    if (this.#isWatching) return;
+    this.#isWatching = true;
+    try {
+      for (let steps = 0; ; steps += 1) {
+        const pace = await this.#step();
+        if (pace === 'rest') return;
+        if (pace === 'later' || steps % limits.fencing_steps === limits.fencing_steps - 1)
+          await sleep(
+            this.#link_down_ms < limits.fencing_fast_poll_for_ms ? limits.fencing_poll_ms : limits.tick_ms,
+          );
+      }
+    } catch (error) {
+      // The next tick retries.
+      this.#log.debug({ error: messageOf(error) }, 'fencing step skipped: failed to read the engine status');
+    } finally {
+      this.#isWatching = false;
+    }
+  }
+
+  /** Reports the evidence, the next step and the outcome for `kemari fence-peer`. Executes no step. */
+  async explain(): Promise<Explanation> {
+    // The engine may not respond after the guest was killed for a peer's takeover.
+    const status = await this.#state.engineStatus().catch((error: unknown) => {
+      if (this.#givenUp !== undefined) return undefined;
+      throw error;
+    });
+    const [snapshot, fencings] = await Promise.all([
+      queryCluster(this.#launch, 'everything'),
+      fencingRecords(),
+    ]);
+    const evidence = this.#evidence(status, snapshot);
+    const decision = decide(evidence);
+    const { resource, node } = this.#launch;
+    const proof = this.#solo?.generation === status?.generation ? this.#solo?.proof : undefined;
+    const seen = explainEvidence(evidence, fencings);
+    // On a secondary, the operator wants to know what blocks a promotion.
+    const next =
+      decision.kind === 'nothing' && status?.role === 'secondary' && status.state !== 'empty'
+        ? explainPromotion(node, decideHotPromotion(evidence, resource))
+        : explainDecision(decision);
+    const isGivenUp =
+      this.#givenUp !== undefined && (status?.role !== 'primary' || status.generation <= this.#givenUp);
+    const outcome = isGivenUp ? 'primary' : (outcomeOf(decision, evidence.engine, proof) ?? null);
+    return { seen, next, outcome, prospect: expectedOutcome(decision) ?? null };
+  }
+
+  /** Runs a promotion and protects its constraint from cleanup meanwhile. */
+  async duringPromotion<Result>(promotion: () => Promise<Result>): Promise<Result> {
+    this.#isPromoting = true;
+    try {
+      return await promotion();
+    } finally {
+      this.#isPromoting = false;
+    }
+  }
+
+  /** Decides whether the replica may be promoted. The cluster query must have started after the promote request. */
+  async checkPromotion(status: EngineStatus, snapshot: Promise<ClusterSnapshot>): Promise<PromotionVerdict> {
+    return await this.#claimFor(
+      decideHotPromotion(this.#evidence(status, await snapshot), this.#launch.resource),
+    );
+  }
+
+  /** Decides whether the cluster state permits a cold start in this generation. */
+  async checkColdStart(
+    status: EngineStatus,
+    generation: number,
+    snapshot: Promise<ClusterSnapshot>,
+  ): Promise<PromotionVerdict> {
+    const evidence = this.#evidence(status, await snapshot);
+    return await this.#claimFor(decideColdStart(evidence, this.#launch.resource, generation));
+  }
+
+  /** Creates the constraint if needed. The caller must then retry with new evidence. */
+  async #claimFor(promotion: Promotion | ColdStart): Promise<PromotionVerdict> {
+    if (promotion.kind !== 'place-claim' && promotion.kind !== 'replace-claim') return promotion;
+    try {
+      await this.#execute(promotion, undefined);
+      return {
+        kind: 'retry',
+        reason: 'the new fencing constraint is not verified yet: increase the promote timeout',
+      };
+    } catch (error) {
+      // Another node won the race, or the cluster failed. The next query shows which.
+      return { kind: 'retry', reason: messageOf(error) };
+    }
+  }
+
+  /** Replaces the former primary's constraint after a switchover. Never throws. */
+  async transferConstraint(status: EngineStatus, snapshot: Promise<ClusterSnapshot>): Promise<void> {
+    let seen = await snapshot;
+    for (
+      let tries = 1;
+      !(await this.#tryTransfer(status, seen)) && tries < limits.constraint_transfer_tries;
+      tries += 1
+    ) {
+      await sleep(limits.tick_ms);
+      seen = await queryCluster(this.#launch, 'others');
+    }
+  }
+
+  /** @returns false if the cluster did not respond and the caller should retry */
+  async #tryTransfer(status: EngineStatus, snapshot: ClusterSnapshot): Promise<boolean> {
+    try {
+      const replacement = decideConstraintTransfer(this.#evidence(status, snapshot));
+      if (replacement) await this.#replaceConstraint(replacement);
+      return snapshot.cluster !== undefined;
+    } catch (error) {
+      this.#logOnce(messageOf(error));
+      return false;
+    }
+  }
+
+  async #replaceConstraint({ stale, constraint, target }: Replacement): Promise<void> {
+    const { resource } = this.#launch;
+    await removeConstraint(resource, stale);
+    await placeConstraint(resource, target, constraint);
+  }
+
+  /** Whether the switchover target is fenced or about to be fenced. */
+  async isTargetLost(secondary: string): Promise<boolean> {
+    const { resource, node } = this.#launch;
+    const cluster = await clusterView(resource, node, limits.dc_initial_ms).catch(() => undefined);
+    return cluster !== undefined && isLost(cluster, secondary);
+  }
+
+  get #link_down_ms(): number {
+    return this.#linkDownSince === undefined ? 0 : monotonic() - this.#linkDownSince;
+  }
+
+  #watchOf(status: EngineStatus | undefined): Watch {
+    if (status && (!status.peer.connected || status.peer.silent)) this.#linkDownSince ??= monotonic();
+    else this.#linkDownSince = undefined;
+    // An earlier outdate notice does not apply to a new replica.
+    if (status?.state === 'protected' && status.peer.connected) this.#outdateNotice = undefined;
+    // A node without a guest periodically checks for an orphaned constraint that bans it.
+    const isBarred = status?.role !== 'primary' && monotonic() - this.#cleanedAt >= limits.orphan_check_ms;
+    if (isBarred || (status?.role === 'primary' && status.state !== 'protected')) this.#needsCleanup = true;
+    const engine = status && { state: status.state, ...status.peer };
+    const has_outdate_notice = status !== undefined && this.hasOutdateNotice(status.generation);
+    return decideWatch({ engine, has_outdate_notice, needs_cleanup: this.#needsCleanup });
+  }
+
+  async #step(): Promise<Pace> {
+    const status = await this.#state.engineStatus();
+    const watch = this.#watchOf(status);
+    if (watch === 'nothing') return 'rest';
+    const snapshot = await queryCluster(this.#launch, watch, this.#dc_ms);
+    this.#dc_ms = snapshot.cluster ? limits.dc_initial_ms : Math.min(2 * this.#dc_ms, limits.cluster_tool_ms);
+    const evidence = this.#evidence(status, snapshot);
+    const decision = decide(evidence);
+    if (decision.kind === 'nothing') {
+      // Cleanup requires quorum, so a check without quorum does not count.
+      if (evidence.cluster && evidence.quorate) [this.#needsCleanup, this.#cleanedAt] = [false, monotonic()];
+      return 'rest';
+    }
+    this.#logOnce(explainDecision(decision));
+    if (decision.kind === 'give-up') this.#givenUp = status?.generation;
+    if (decision.kind === 'wait') return status?.role === 'primary' ? 'later' : 'rest';
+    try {
+      await this.#execute(decision, status?.peer.connections);
+      return 'again';
+    } catch (error) {
+      // Another node won the race, or the cluster failed. The next query shows which.
+      this.#logOnce(messageOf(error));
+      return 'later';
+    }
+  }
+
+  async #execute(decision: Decision, connections: number | undefined): Promise<void> {
+    const { resource } = this.#launch;
+    switch (decision.kind) {
+      case 'place-claim':
+        await placeConstraint(resource, decision.target, decision.constraint);
+        return;
+      case 'replace-claim':
+      case 'take-over-claim':
+        await this.#replaceConstraint(decision);
+        return;
+      case 'remove-claim':
+        // Never reuse a generation, even one that another node started.
+        if (decision.is_used) await this.#stateStore.noteUsed(decision.constraint.generation);
+        await removeConstraint(resource, decision.constraint);
+        return;
+      case 'ask-peer':
+        await this.#state.outdateRequest.send(decision.request);
+        return;
+      case 'withdraw-ask':
+        await this.#state.outdateRequest.remove();
+        return;
+      case 'say-outdated':
+        await this.#acknowledgeRequest(decision);
+        return;
+      case 'enter-solo':
+        await this.#enterSolo(decision.generation, connections, decision.proof);
+        return;
+      case 'give-up':
+        this.#state.abandon(new AgentError('refused', decision.reason));
+        return;
+      case 'nothing':
+      case 'wait':
+        return;
+    }
+  }
+
+  async #acknowledgeRequest({ requester, token, last_copy }: SayOutdated): Promise<void> {
+    const { resource, node } = this.#launch;
+    // Verify that the requester is alive after reading its request. If it is dead, this replica is needed for the
+    // failover.
+    if (last_copy) await checkNodeResponds(requester);
+    const until = last_copy ? monotonic() + limits.liveness_valid_ms : Infinity;
+    await this.#state.exclusively(() => this.#outdate(token.through, until));
+    await setPrivateAttribute(outdatedAttribute(resource), node, formatToken(token));
+  }
+
+  /** An outdate notice needs no connection count: the engine received it and checks its validity itself. */
+  async #enterSolo(generation: number, connections: number | undefined, proof: SoloProof): Promise<void> {
+    try {
+      const solo = { generation, connections: proof === 'farewell' ? undefined : connections, proof };
+      await this.#state.exclusively(() => this.#runUnprotected(solo));
+      this.#solo = { generation, proof };
+    } catch (error) {
+      if (proof === 'farewell' && error instanceof EngineRefusal) this.#outdateNotice = undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * Discards the replica, then persists that it is outdated. The reverse order could leave an acknowledged replica
+   * that cannot be promoted.
+   * @param until the monotonic time at which the liveness check of the requester expires
+   * @throws AgentError unavailable: the check has expired
+   */
+  async #outdate(through: number, until: number): Promise<void> {
+    if ((await this.#state.engineStatus()) !== undefined) {
+      if (monotonic() > until)
+        throw new AgentError(
+          'unavailable',
+          'replica not marked outdated: the liveness check of the requesting node has expired',
+        );
+      await this.#state.requireSession().outdate(through);
+    }
+    await this.#stateStore.outdate(through);
+  }
+
+  async #runUnprotected(solo: UnprotectedParameters): Promise<void> {
+    if (this.#state.isStopRequested) throw new AgentError('refused', 'the guest is being shut down');
+    await runUnprotected(
+      this.#state.requireSession(),
+      { stateStore: this.#stateStore, log: this.#log },
+      solo,
+    );
+    if (!this.#state.isDemoting) await this.#state.refresh();
+  }
+
+  #evidence(status: EngineStatus | undefined, snapshot: ClusterSnapshot): Evidence {
+    const [launch, stateStore] = [this.#launch, this.#stateStore];
+    const { generation, owner, outdated_through, sync } = stateStore.known();
+    const silence_ms = status?.peer.silence_ms ?? 0;
+    return {
+      ...snapshot,
+      cluster:
+        snapshot.cluster && markRecentlyFenced(snapshot.cluster, wallClock(), silence_ms, hasGuest(status)),
+      me: launch.node,
+      peers: launch.peers,
+      holder: status?.peer.node ?? undefined,
+      engine: status && engineEvidence(status, this.#link_down_ms),
+      disk: {
+        generation,
+        owner,
+        outdated_through,
+        writable: stateStore.writable,
+        state_lost: sync === 'unknown',
+      },
+      outdate_notice: this.#outdateNotice,
+      allow_unfenced: launch.allow_unfenced,
+      promoting: this.#isPromoting,
+      boot_elsewhere: launch.boot_elsewhere,
+    };
+  }
+
+  /** Logs a message unless it repeats the previous one. */
+  #logOnce(message: string): void {
+    if (message === this.#lastMessage) return;
+    this.#lastMessage = message;
+    this.#log.info({ guardian: message }, 'fencing step');
+  }
+}
+
+/** Whether the engine has the guest or a complete replica. Its peer then had the counterpart. */
+function hasGuest(status: EngineStatus | undefined): boolean {
+  return status?.role === 'primary' || (status !== undefined && isComplete(status));
+}
+
+function engineEvidence(
+  { engine_id, role, state, generation, peer, swap_generation, disks_wait_ms, disks_refuse }: EngineStatus,
+  link_down_ms: number,
+): EngineEvidence {
+  const disks_stalled = disks_refuse || disks_wait_ms >= limits.disk_stall_ms;
+  const { connected, silent } = peer;
+  const role_reversal = swap_generation !== null;
+  return {
+    engine_id,
+    role,
+    state,
+    generation,
+    connected,
+    silent,
+    link_down_ms,
+    disks_stalled,
+    role_reversal,
+  };
+}

@@ -1,0 +1,173 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Logger } from 'pino';
+import { wallClock } from '../../common/clock.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import { queryAttributes } from '../../pacemaker/tools.js';
+import { limits } from '../../common/limits.js';
+import type { AttributeReconciler } from './attribute-reconciler.js';
+import type { Phase } from '../health/decide-monitor.js';
+import { currentNvram } from './decide-nvram.js';
+import { decideScore } from './decide-score.js';
+import { statusAttributeValue, FrozenSince } from './status-attribute.js';
+import {
+  nodeStateAttribute,
+  formatNodeState,
+  parseNodeState,
+  type NodeState,
+  type NodeStates,
+} from '../../state/attribute.js';
+import type { Launch } from '../../state/launch.js';
+import type { StateStore } from '../../state/store.js';
+
+export interface PublisherParts {
+  readonly launch: Launch;
+  readonly stateStore: StateStore;
+  readonly score: AttributeReconciler;
+  readonly disk: AttributeReconciler;
+  /** The attribute that the fencing constraint's rule tests. */
+  readonly generation: AttributeReconciler;
+  /** The status attribute for `crm_mon -A`. */
+  readonly shown: AttributeReconciler;
+  readonly log: Logger;
+}
+
+/** Publishes this node's attributes and caches the state attributes of its peers. */
+export class Publisher {
+  readonly #parts: PublisherParts;
+  readonly #frozen = new FrozenSince();
+  #peerStates: NodeStates;
+  #hostWarning: string | null = null;
+  #diskError: string | null = null;
+
+  constructor(parts: PublisherParts) {
+    this.#parts = parts;
+    this.#peerStates = new Map(parts.launch.peers.map((node) => [node, undefined]));
+  }
+
+  /** The peers' states at the last query. */
+  get peerStates(): NodeStates {
+    return this.#peerStates;
+  }
+
+  /** The peers' states for the status reply. Null means unknown. */
+  get peerStatesForStatus(): Readonly<Record<string, NodeState | null>> {
+    return Object.fromEntries([...this.#peerStates].map(([node, disk]) => [node, disk ?? null]));
+  }
+
+  /** When the output was suspended, in Unix milliseconds. Null if it is flowing or the time is unknown. */
+  get frozenSince(): number | null {
+    return this.#frozen.since ?? null;
+  }
+
+  /**
+   * The host health warning. It persists after a switchover, although the checks stop. Two unhealthy hosts would
+   * otherwise pass the guest back and forth.
+   */
+  get hostWarning(): string | null {
+    return this.#hostWarning ?? this.#diskError;
+  }
+
+  /** Records why this secondary cannot reach the guest's disks. Null clears the error. */
+  noteDisks(trouble: string | null): void {
+    if (trouble === this.#diskError) return;
+    this.#diskError = trouble;
+    if (trouble === null) this.#parts.log.info('the disks of the guest can be reached again');
+    else
+      this.#parts.log.error(
+        { trouble },
+        "failover to this node would fail: the guest's disks are unreachable",
+      );
+  }
+
+  noteHost(trouble: string | null): void {
+    if (trouble === this.#hostWarning) return;
+    this.#hostWarning = trouble;
+    if (trouble === null) this.#parts.log.info('the host health warning has cleared');
+    else
+      this.#parts.log.warn(
+        { trouble },
+        'this host may be about to fail: lowering its promotion score to move the guest',
+      );
+  }
+
+  /** @returns whether the query worked, as shown by the presence of this node's own attribute */
+  async queryPeerStates(): Promise<boolean> {
+    const { resource, node: me, peers } = this.#parts.launch;
+    const attributes = await queryAttributes(nodeStateAttribute(resource));
+    this.#peerStates = new Map(peers.map((node) => [node, parseNodeState(attributes.get(node))]));
+    return attributes.has(me);
+  }
+
+  /**
+   * Updates all attributes from the last engine status. Does nothing until state.json is loaded.
+   * @param mayRun the engine has failed, but its guest may still be running
+   */
+  publish(phase: Phase, engine: EngineStatus | undefined, mayRun = false): void {
+    const { launch, stateStore, score, disk, generation, shown } = this.#parts;
+    const { durable } = stateStore;
+    if (!durable) return;
+    const alive = phase === 'running' ? engine : undefined;
+    if (alive) this.#frozen.see(alive.state, wallClock());
+    const blank_disks = launch.copies === 'blank';
+    const nvram = currentNvram(launch, durable);
+    const wanted = decideScore({
+      me: launch.node,
+      engine: alive,
+      durable,
+      peer_disks: this.#peerStates,
+      disk_writable: stateStore.writable,
+      host_trouble: this.hostWarning !== null,
+      boot_elsewhere: launch.boot_elsewhere,
+      blank_disks,
+      nvram,
+    });
+    score.want(wanted === null ? null : String(wanted));
+    const role = mayRun ? 'primary' : roleOf(alive);
+    disk.want(formatNodeState(durable, role, blank_disks, nvram));
+    generation.want(alive && role !== 'secondary' ? String(alive.generation) : null);
+    const lacks_disks = this.#diskError !== null;
+    const { since: frozen_since } = this.#frozen;
+    shown.want(statusAttributeValue({ phase, engine: alive, sync: durable.sync, lacks_disks, frozen_since }));
+  }
+
+  /** Restores missing attributes, for example after a Pacemaker restart. Waits at most one tick. */
+  async republish(): Promise<void> {
+    const repeated = this.#keepers.map(async (keeper) => {
+      await keeper.verify();
+      await keeper.settle(limits.tick_ms);
+    });
+    await Promise.race([Promise.all(repeated), sleep(limits.tick_ms)]);
+  }
+
+  /** Deletes all attributes. state.json may still change, so the stop action publishes it afterwards. */
+  withdraw(): void {
+    for (const keeper of this.#keepers) keeper.want(null);
+  }
+
+  /** Waits a limited time for the deletions. */
+  async withdrawn(): Promise<void> {
+    await Promise.all(this.#keepers.map((keeper) => keeper.settle(limits.cluster_tool_ms)));
+  }
+
+  get #keepers(): readonly AttributeReconciler[] {
+    const { score, disk, generation, shown } = this.#parts;
+    return [score, disk, generation, shown];
+  }
+}
+
+/** The role field of the node state attribute. */
+function roleOf(engine: EngineStatus | undefined): 'primary' | 'replica' | 'secondary' {
+  switch (engine?.state) {
+    case 'solo':
+    case 'syncing':
+    case 'protected':
+    case 'frozen':
+      return 'primary';
+    case 'in-sync':
+    case 'handed-over':
+    case 'parked':
+      return 'replica';
+    default:
+      return 'secondary';
+  }
+}

@@ -1,0 +1,58 @@
+import { limits } from '../../common/limits.js';
+import type { Watch } from '../../fencing/decide-watch.js';
+import type { Evidence, PeerEvidence } from '../../fencing/evidence.js';
+import {
+  requestAttribute,
+  outdatedAttribute,
+  parseToken,
+  type OutdateToken,
+  type OutdateTokens,
+} from '../../fencing/outdate-token.js';
+import { clusterView, hasQuorum, queryAttributes } from '../../pacemaker/tools.js';
+import { nodeStateAttribute, parseNodeState } from '../../state/attribute.js';
+import type { Launch } from '../../state/launch.js';
+
+/** The queried part of the cluster state. */
+export type ClusterSnapshot = Pick<Evidence, 'cluster' | 'quorate' | 'requests' | 'acks' | 'others'>;
+
+/**
+ * Runs the cluster queries in parallel, each with its own timeout. A failed query yields no evidence. The scope
+ * `others` covers everything except outdate requests and acknowledgements.
+ */
+export async function queryCluster(
+  { resource, node, peers }: Pick<Launch, 'resource' | 'node' | 'peers'>,
+  watch: Watch | 'others',
+  dc_ms: number = limits.cluster_tool_ms,
+): Promise<ClusterSnapshot> {
+  const isAll = watch === 'everything' || watch === 'others';
+  const needsRequests = watch === 'everything' || watch === 'requests';
+  const [cluster, quorate, requests, acks, others] = await Promise.all([
+    isAll ? clusterView(resource, node, dc_ms, peers).catch(() => undefined) : undefined,
+    watch !== 'requests' && hasQuorum(),
+    needsRequests ? queryTokens(requestAttribute(resource)) : new Map<string, never>(),
+    needsRequests ? queryTokens(outdatedAttribute(resource)) : new Map<string, never>(),
+    isAll ? queryNodeStates(resource) : new Map<string, never>(),
+  ]);
+  return { cluster, quorate, requests, acks, others };
+}
+
+async function queryTokens(attribute: string): Promise<OutdateTokens> {
+  const found = new Map<string, OutdateToken>();
+  for (const [node, text] of await queryAttributes(attribute)) {
+    const token = parseToken(text);
+    if (token) found.set(node, token);
+  }
+  return found;
+}
+
+async function queryNodeStates(resource: string): Promise<Evidence['others']> {
+  const found = new Map<string, PeerEvidence>();
+  for (const [node, text] of await queryAttributes(nodeStateAttribute(resource))) {
+    const disk = parseNodeState(text);
+    if (!disk) continue;
+    const { role, generation, sync } = disk;
+    const state_lost = sync === 'unknown';
+    found.set(node, { runs: role === 'primary', has_copy: role === 'replica', generation, state_lost });
+  }
+  return found;
+}

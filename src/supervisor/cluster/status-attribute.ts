@@ -1,0 +1,77 @@
+import { isPausedForPeer, type EngineState, type EngineStatus } from '../../engine/messages.js';
+import type { Phase } from '../health/decide-monitor.js';
+import type { ReplicationState } from '../../state/durable-state.js';
+
+export interface StatusEvidence {
+  readonly phase: Phase;
+  /** Undefined if the engine is absent or unresponsive. */
+  readonly engine: Pick<EngineStatus, 'state' | 'sync_progress' | 'guest_lag_ms' | 'paused_for'> | undefined;
+  readonly sync: ReplicationState;
+  /** The guest's disks are unreachable from this node. */
+  readonly lacks_disks?: boolean;
+  /** When the output was suspended, in Unix milliseconds, if known. */
+  readonly frozen_since?: number | undefined;
+}
+
+/** Tracks when the engine became frozen. The time is unknown if it was already frozen at the first observation. */
+export class FrozenSince {
+  #state: EngineState | undefined;
+  #since: number | undefined;
+
+  see(state: EngineState, now: number): void {
+    if (state !== 'frozen') this.#since = undefined;
+    else if (this.#state !== undefined && this.#state !== 'frozen') this.#since = now;
+    this.#state = state;
+  }
+
+  get since(): number | undefined {
+    return this.#since;
+  }
+}
+
+/** Sync progress is rounded down to this step, because each change writes to the CIB. */
+const PERCENT_STEP = 10;
+/** A smaller guest clock lag is not shown. */
+const LAG_MIN_MS = 1000;
+
+/** Returns the status attribute for `crm_mon -A`, or null to delete it. Pure. */
+export function statusAttributeValue(evidence: StatusEvidence): string | null {
+  const { phase, engine, sync, lacks_disks = false, frozen_since } = evidence;
+  if (phase === 'lost' || phase === 'failed') return 'lost';
+  if (!engine) return null;
+  const percent = Math.floor((engine.sync_progress?.percent ?? 0) / PERCENT_STEP) * PERCENT_STEP;
+  const lag_ms = engine.guest_lag_ms ?? 0;
+  const lag = lag_ms >= LAG_MIN_MS ? `, clocks ${Math.floor(lag_ms / 1000)} s behind` : '';
+  switch (engine.state) {
+    case 'solo':
+    case 'protected':
+      return `${engine.state}${lag}`;
+    case 'frozen':
+      // Omit the lag of a paused guest. It grows every second, and the operator cannot act on it.
+      return `frozen${since(frozen_since)}${isPausedForPeer(engine) ? ', paused' : lag}`;
+    case 'syncing':
+      return `syncing ${percent}%${lag}`;
+    case 'receiving':
+      return `receiving ${percent}%`;
+    case 'in-sync':
+      return lacks_disks ? 'in sync, disks out of reach' : 'in sync';
+    case 'empty':
+      return sync === 'outdated' ? 'outdated' : 'empty';
+    case 'handed-over':
+      return 'handed over';
+    case 'parked':
+      return 'parked';
+    case 'ended':
+      return 'powered off';
+  }
+}
+
+/** Uses a timestamp, as crm_mon does. An elapsed time would need a CIB write every second. */
+function since(moment: number | undefined): string {
+  return moment === undefined ? '' : ` since ${formatTimestamp(moment)}`;
+}
+
+/** Formats Unix milliseconds as `2026-01-02 03:04:05Z`. */
+export function formatTimestamp(moment: number): string {
+  return new Date(moment).toISOString().replace('T', ' ').replace(/\.\d+/, '');
+}

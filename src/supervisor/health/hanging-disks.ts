@@ -1,0 +1,31 @@
+import { limits } from '../../common/limits.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import { queryAttributes } from '../../pacemaker/tools.js';
+import { scoreAttribute } from '../../state/attribute.js';
+
+/** Score of a replica whose host reaches the guest's disks (`decide-score.ts`). */
+const READY = 1000;
+
+/** Whether disk I/O is stalled. An I/O error is a response, so it does not count. */
+export function disksHang({
+  role,
+  disks_wait_ms,
+  disks_refuse,
+}: Pick<EngineStatus, 'role' | 'disks_wait_ms' | 'disks_refuse'>): boolean {
+  return role === 'primary' && !disks_refuse && disks_wait_ms >= limits.disk_stall_ms;
+}
+
+/**
+ * Returns a failover target if the local disks have hung or failed for too long. The target must have a replica and
+ * report that it reaches the disks. Without such a node the fault is probably in the storage, and the guest waits.
+ */
+export async function diskFailoverTarget(
+  { resource, node }: { readonly resource: string; readonly node: string },
+  { state, disks_wait_ms, disks_refuse }: Pick<EngineStatus, 'state' | 'disks_wait_ms' | 'disks_refuse'>,
+): Promise<string | undefined> {
+  // An unprotected guest has no replica.
+  if (state !== 'protected' && state !== 'frozen') return undefined;
+  if (disks_wait_ms < (disks_refuse ? limits.disk_errors_ms : limits.guest_disks_ms)) return undefined;
+  const scores = await queryAttributes(scoreAttribute(resource));
+  return [...scores].find(([other, score]) => other !== node && Number(score) >= READY)?.[0];
+}

@@ -1,0 +1,51 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Logger } from 'pino';
+import { monotonic } from '../../common/clock.js';
+import { messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import { requestShutdown, type ShutdownMode } from '../../engine/power-off.js';
+import type { EngineSession } from '../process/engine-session.js';
+
+/** How to stop an unhealthy guest, and the deadlines. */
+export interface ShutdownPlan {
+  readonly mode: ShutdownMode;
+  /** The deadline for a graceful shutdown. */
+  readonly shutdown: number;
+  /** The deadline for the whole operation. */
+  readonly end: number;
+}
+
+/**
+ * Stops an unhealthy guest and ends its generation. The secondary then discards its replica, which has the same
+ * fault. A graceful shutdown is tried first, so that the guest can save its data.
+ * @returns the final engine status, or undefined if the secondary could not be notified
+ */
+export async function stopUnhealthyGuest(
+  session: EngineSession,
+  log: Logger,
+  { mode, shutdown, end }: ShutdownPlan,
+): Promise<EngineStatus | undefined> {
+  try {
+    if (monotonic() < shutdown) {
+      await requestShutdown(session, mode);
+      const ended = await awaitEnded(session, shutdown);
+      if (ended) return ended;
+      log.warn('the unhealthy guest did not shut down in time; forcing power off');
+    }
+    await session.endGuest();
+    return await awaitEnded(session, end);
+  } catch (error) {
+    log.warn({ error: messageOf(error) }, 'failed to stop the unhealthy guest cleanly');
+    return undefined;
+  }
+}
+
+async function awaitEnded(session: EngineSession, deadline: number): Promise<EngineStatus | undefined> {
+  for (;;) {
+    const engine = await session.status();
+    if (engine.state === 'ended') return engine;
+    if (monotonic() >= deadline) return undefined;
+    await sleep(limits.shutdown_poll_ms);
+  }
+}

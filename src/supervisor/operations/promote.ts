@@ -1,0 +1,161 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { monotonic } from '../../common/clock.js';
+import { AgentError, messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import { forgetDegraded } from '../../pacemaker/degraded-monitors.js';
+import { currentNvram } from '../cluster/decide-nvram.js';
+import { decidePromotion, type NewGeneration, type Promotion } from './plan-promotion.js';
+import type { DurableState } from '../../state/durable-state.js';
+import { resumeGuest } from './resume-guest.js';
+import type { FencingCoordinator } from '../cluster/fencing-coordinator.js';
+import { queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
+import type { ResourceState, SupervisorParts } from '../resource-state.js';
+
+/** `already`: the guest runs here. */
+export type Promoted = 'hot' | 'cold' | 'already';
+
+/** The retry delay for each transient error code. */
+const RETRY_DELAYS = new Map<string | undefined, number>([
+  ['state-unusable', limits.tick_ms],
+  ['unavailable', limits.confirmation_poll_ms],
+]);
+
+/** Runs the promote operation, from the cluster query until the guest runs. */
+export class Promoter {
+  readonly #parts: SupervisorParts;
+  readonly #state: ResourceState;
+  readonly #coordinator: FencingCoordinator;
+  #isInProgress = false;
+
+  constructor(parts: SupervisorParts, state: ResourceState, coordinator: FencingCoordinator) {
+    this.#parts = parts;
+    this.#state = state;
+    this.#coordinator = coordinator;
+  }
+
+  get isInProgress(): boolean {
+    return this.#isInProgress;
+  }
+
+  promote(timeoutMs: number): Promise<Promoted> {
+    const deadline = monotonic() + timeoutMs;
+    return this.#state.queue.run(async () => {
+      const { stateStore, score } = this.#parts;
+      let how;
+      try {
+        how = await this.#track(deadline);
+        if (how !== 'already') this.#state.health.forget();
+        this.#state.local.notePromoted(true);
+        forgetDegraded(this.#parts.paths.run_dir);
+      } finally {
+        // Wait for the score only if a state write failure removed it. A normal failover must not be delayed.
+        if (score.wanted === null || !stateStore.writable) await this.#state.publishScore();
+      }
+      // The guest runs and Pacemaker is waiting, so update the score and the record after replying.
+      this.#state.refreshSoon();
+      return how;
+    });
+  }
+
+  /** Explains whether this node may cold-start the guest. Returns undefined unless the engine is empty. */
+  async explainColdStart(): Promise<string | undefined> {
+    const engine = await this.#state.requireSession().status();
+    if (engine.state !== 'empty') return undefined;
+    await this.#state.publisher.queryPeerStates();
+    const { launch, stateStore } = this.#parts;
+    const decision = this.#decide(engine, stateStore.known());
+    return decision.kind === 'refuse'
+      ? `${launch.node} may not boot the guest: ${decision.reason}`
+      : `${launch.node} may boot the guest, unless another node holds the fencing constraint`;
+  }
+
+  #decide(engine: EngineStatus, durable: DurableState): Promotion {
+    const { resource, node: me, boot_elsewhere, copies } = this.#parts.launch;
+    return decidePromotion({
+      ...{ resource, me, engine, durable, boot_elsewhere, blank_disks: copies === 'blank' },
+      nvram: currentNvram(this.#parts.launch, durable),
+      peer_disks: this.#state.publisher.peerStates,
+    });
+  }
+
+  /** Runs the promotion and records its progress and result. */
+  async #track(deadline: number): Promise<Promoted> {
+    this.#isInProgress = true;
+    this.#state.setPromotionFailed(true);
+    try {
+      const how = await this.#coordinator.duringPromotion(() => this.#promote(deadline));
+      this.#state.setPromotionFailed(false);
+      return how;
+    } finally {
+      this.#isInProgress = false;
+    }
+  }
+
+  /** Retries transient errors, because a failed promote makes Pacemaker stop what may be the last live copy. */
+  async #promote(deadline: number): Promise<Promoted> {
+    this.#parts.log.info('promoting');
+    let obstacle: string | undefined;
+    for (;;) {
+      try {
+        return await this.#promoteOnce(deadline);
+      } catch (error) {
+        const pause = RETRY_DELAYS.get(error instanceof AgentError ? error.code : undefined);
+        const remainingMs = deadline - monotonic() - limits.promote_reserve_ms - limits.tick_ms;
+        if (pause === undefined || remainingMs < 0) throw error;
+        // Retries run several times a second, so log only changes.
+        if (messageOf(error) !== obstacle) {
+          obstacle = messageOf(error);
+          this.#parts.log.warn({ obstacle }, 'promotion is blocked; retrying');
+        }
+        await sleep(pause);
+        if (!this.#state.isActive) throw error;
+      }
+    }
+  }
+
+  async #promoteOnce(deadline: number): Promise<Promoted> {
+    const session = this.#state.requireSession();
+    const { launch, stateStore, log } = this.#parts;
+    const snapshot = queryCluster(launch, 'others');
+    const wasPending = await this.#state.endEarlyResume();
+    const engine = await this.#state.local.observe(session);
+    // If the guest already runs, do not wait for a state write.
+    const durable = engine.role === 'primary' ? stateStore.known() : await stateStore.saveAfter(engine);
+    const isAnswered = engine.state !== 'empty' || (await this.#state.publisher.queryPeerStates());
+    const decision = this.#decide(engine, durable);
+    if (decision.kind === 'already') {
+      if (wasPending) void this.#coordinator.transferConstraint(engine, snapshot);
+      return 'already';
+    }
+    if (decision.kind === 'refuse')
+      throw new AgentError(isAnswered ? 'refused' : 'unavailable', decision.reason);
+    const { kind: mode, generation, sync } = decision;
+    await this.#verifyExclusive(decision, engine, snapshot);
+    const timeoutMs = Math.max(deadline - monotonic(), 1);
+    if (mode === 'hot') await resumeGuest(session, stateStore, { generation, sync }, timeoutMs);
+    else {
+      await stateStore.beginGeneration({ generation, sync }, () =>
+        session.promote('cold', generation, timeoutMs),
+      );
+    }
+    log.info({ mode, generation }, 'promoted');
+    return mode;
+  }
+
+  /**
+   * Verifies that no other node runs the guest or has a later generation (I3).
+   * @throws AgentError unavailable: not proven yet; refused: promotion is forbidden
+   */
+  async #verifyExclusive(
+    { kind, generation }: { readonly kind: 'hot' | 'cold' } & NewGeneration,
+    engine: EngineStatus,
+    snapshot: Promise<ClusterSnapshot>,
+  ): Promise<void> {
+    const promotion = await (kind === 'cold'
+      ? this.#coordinator.checkColdStart(engine, generation, snapshot)
+      : this.#coordinator.checkPromotion(engine, snapshot));
+    if (promotion.kind === 'allow') return;
+    throw new AgentError(promotion.kind === 'retry' ? 'unavailable' : 'refused', promotion.reason);
+  }
+}

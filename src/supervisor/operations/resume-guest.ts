@@ -1,0 +1,20 @@
+import type { NewGeneration } from './plan-promotion.js';
+import type { EngineSession } from '../process/engine-session.js';
+import type { StateStore } from '../../state/store.js';
+
+/**
+ * Resumes the guest from the local copy. The last epoch's disk writes must complete before the new generation starts.
+ * @param connections the connection count at the time of the decision. The engine refuses if it has changed.
+ * @throws AgentError the engine's error, or state-unusable
+ */
+export async function resumeGuest(
+  session: EngineSession,
+  stateStore: StateStore,
+  begun: NewGeneration,
+  timeoutMs: number,
+  connections?: number,
+): Promise<void> {
+  const { generation } = begun;
+  await session.takeOverDisks(generation, timeoutMs, connections);
+  await stateStore.beginGeneration(begun, () => session.promote('hot', generation, timeoutMs, connections));
+}

@@ -1,0 +1,87 @@
+import type { Logger } from 'pino';
+import { monotonic } from '../../common/clock.js';
+import { messageOf } from '../../common/error.js';
+import { EngineRefusal } from '../../engine/client.js';
+import type { EngineState, EngineStatus } from '../../engine/messages.js';
+import { askToPowerOff, hasPoweredOff, type ShutdownMode } from '../../engine/power-off.js';
+import { nextGeneration } from './plan-promotion.js';
+import type { EngineSession } from '../process/engine-session.js';
+import { resumeGuest } from './resume-guest.js';
+import type { StateStore } from '../../state/store.js';
+
+/**
+ * The states in which this node holds the only copy, paused. Pacemaker demotes before it stops, so a VM that is
+ * stopped on both nodes reaches one of them.
+ */
+const PAUSED_SOLE_COPY: readonly EngineState[] = ['parked', 'handed-over'];
+
+/**
+ * Requests a guest shutdown without waiting for it.
+ * @returns whether the request was sent
+ */
+export async function requestEarlyShutdown(
+  session: EngineSession,
+  log: Logger,
+  mode: ShutdownMode,
+): Promise<boolean> {
+  try {
+    const isAsked = await askToPowerOff(session, mode);
+    if (isAsked) log.info('requested guest shutdown while another operation is still running');
+    return isAsked;
+  } catch (error) {
+    log.warn({ error: messageOf(error) }, 'the early guest shutdown request failed');
+    return false;
+  }
+}
+
+export interface ShutdownParts {
+  readonly stateStore: StateStore;
+  readonly log: Logger;
+  /** Whether the secondary sent an outdate notice for this generation. */
+  readonly hasOutdateNotice: (generation: number) => boolean;
+}
+
+/**
+ * Gracefully shuts down a guest whose only copy is on this node. The caller stops the engine next, even after an
+ * error or timeout.
+ * @param isAsked the shutdown request was already sent
+ */
+export async function shutDownGuest(
+  session: EngineSession,
+  { stateStore, log, hasOutdateNotice }: ShutdownParts,
+  deadline: number,
+  isAsked: boolean,
+  mode: ShutdownMode = 'acpi',
+): Promise<void> {
+  try {
+    const engine = await session.status();
+    if (PAUSED_SOLE_COPY.includes(engine.state)) {
+      const begun = nextGeneration(engine, stateStore.known());
+      if (!begun) return;
+      log.info({ generation: begun.generation }, 'resuming the guest to shut it down');
+      await resumeGuest(session, stateStore, begun, Math.max(deadline - monotonic(), 1)).catch(
+        (error: unknown) => {
+          // The engine still executes a promote that this stop abandoned, so the guest may already be running.
+          if (!(error instanceof EngineRefusal)) throw error;
+          log.info({ reason: error.message }, 'engine rejected the resume request; continuing with shutdown');
+        },
+      );
+    }
+    if (!isAsked) {
+      if (!(await askToPowerOff(session, mode))) return;
+      log.info('requested guest shutdown');
+    }
+    // Pacemaker stops both nodes concurrently. The guest's final output must not wait for a stopped secondary.
+    const releaseOutput = async ({ state, generation }: EngineStatus) => {
+      if (state !== 'frozen' || !hasOutdateNotice(generation)) return;
+      const next = Math.max(generation, stateStore.known().generation) + 1;
+      await stateStore.beginGeneration({ generation: next, sync: 'solo' }, () =>
+        session.enterSolo(next, undefined),
+      );
+    };
+    if (await hasPoweredOff(session, deadline, releaseOutput)) log.info('the guest has powered itself off');
+    else log.warn('the guest did not shut down in time; forcing power off');
+  } catch (error) {
+    log.warn({ error: messageOf(error) }, 'failed to shut down the guest; forcing power off');
+  }
+}

@@ -1,0 +1,53 @@
+import type { Logger } from 'pino';
+import { monotonic } from '../../common/clock.js';
+import { messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import { isAlive, type ProcessIdentity } from '../../common/process-identity.js';
+import { durableAtStop } from '../../state/durable-transition.js';
+import type { EngineSession } from '../process/engine-session.js';
+import type { StateStore } from '../../state/store.js';
+import type { LocalEngine } from '../process/local-engine.js';
+
+/**
+ * Stops the engine gracefully, with SIGKILL as the fallback.
+ * @returns the processes that survived SIGKILL, and whether the graceful stop succeeded
+ */
+export async function stopEngine(
+  session: EngineSession,
+  parts: { readonly stateStore: StateStore; readonly log: Logger },
+  local: Pick<LocalEngine, 'observe' | 'seen'>,
+): Promise<{ readonly survivors: readonly ProcessIdentity[]; readonly graceful: boolean }> {
+  const { stateStore, log } = parts;
+  let mayStopGracefully = true as boolean;
+  const engine = await local.observe(session).catch((error: unknown) => {
+    log.warn({ error: messageOf(error) }, 'the engine does not answer; it will be killed');
+    mayStopGracefully = false;
+    return local.seen;
+  });
+  const { durable } = stateStore;
+  if (durable) {
+    await stateStore.save(durableAtStop(durable, engine)).catch((error: unknown) => {
+      // A graceful stop sends an outdate notice, which is unsafe unless state.json records it.
+      log.error(messageOf(error));
+      mayStopGracefully = false;
+    });
+  }
+  if (mayStopGracefully) {
+    await session.stop().catch((error: unknown) => {
+      log.warn({ error: messageOf(error) }, 'the engine did not stop gracefully; it will be killed');
+      mayStopGracefully = false;
+    });
+  }
+  const graceful = mayStopGracefully && (await isGone(session));
+  const survivors = await session.kill();
+  if (survivors.length > 0) log.error({ survivors }, 'processes outlived SIGKILL');
+  return { survivors, graceful };
+}
+
+async function isGone(session: EngineSession): Promise<boolean> {
+  const deadline = monotonic() + limits.engine_stop_ms;
+  while (isAlive(session.engine) && monotonic() < deadline) {
+    await new Promise((resolve) => setTimeout(resolve, limits.poll_ms));
+  }
+  return !isAlive(session.engine);
+}

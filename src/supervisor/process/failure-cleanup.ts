@@ -1,0 +1,78 @@
+import type { Logger } from 'pino';
+import { limits } from '../../common/limits.js';
+import { killAndWait, type ProcessIdentity } from '../../common/process-identity.js';
+import type { ReportEvidence } from '../cluster/decide-report.js';
+import type { EngineSession } from './engine-session.js';
+import type { Launch } from '../../state/launch.js';
+import type { LocalEngine } from './local-engine.js';
+import { reportEngineFailure } from '../cluster/report-failure.js';
+import { lateWritesError, survivorError } from './survivor-error.js';
+
+/** Cleans up after an engine failure: kills the remaining processes and reports the failure to Pacemaker. */
+export class FailureCleanup {
+  readonly #launch: Launch;
+  readonly #log: Logger;
+  #survivors: readonly ProcessIdentity[] = [];
+  /** SIGKILL was sent and waited for. */
+  #isCleanedUp = false;
+  /** The failed primary has been demoted. Pacemaker must promote the peer before it sees another failure here. */
+  #isDemoted = false;
+  #report: 'none' | 'due' | 'over' = 'none';
+
+  constructor(launch: Launch, log: Logger) {
+    this.#launch = launch;
+    this.#log = log;
+  }
+
+  /** All processes are confirmed dead. */
+  get areGone(): boolean {
+    return this.#isCleanedUp && this.#survivors.length === 0;
+  }
+
+  /** The failure will be reported once the cluster is idle. */
+  get isReportDue(): boolean {
+    return this.#report === 'due' && this.#isDemoted;
+  }
+
+  /** Kills the processes of an engine that has no session. */
+  async endProcesses(processes: readonly ProcessIdentity[]): Promise<void> {
+    this.#survivors = await killAndWait(processes);
+    this.#isCleanedUp = true;
+  }
+
+  async end(session: EngineSession | undefined): Promise<void> {
+    if (session) this.#survivors = await session.kill();
+    this.#isCleanedUp = true;
+    if (this.#survivors.length > 0)
+      this.#log.error({ survivors: this.#survivors }, 'processes outlived SIGKILL');
+  }
+
+  /**
+   * Kills the guest and verifies that it is dead, because Pacemaker promotes the peer after a successful demote.
+   * @throws AgentError survivor
+   */
+  async endForDemote(
+    session: EngineSession | undefined,
+    { wasPromoted, mayWriteLate }: Pick<LocalEngine, 'wasPromoted' | 'mayWriteLate'>,
+  ): Promise<void> {
+    // Wait only briefly for a process blocked in the kernel. Stopping or fencing this node then permits the failover.
+    if (this.#survivors.length > 0)
+      this.#survivors = await killAndWait(this.#survivors, limits.kill_ms, limits.exit_ms);
+    await this.end(session);
+    if (this.#survivors.length > 0) throw survivorError(this.#launch.resource, this.#survivors);
+    if (mayWriteLate) throw lateWritesError(this.#launch.resource);
+    this.#isDemoted ||= wasPromoted;
+  }
+
+  /**
+   * Reports the failure once, in the background. A secondary reports when it fails, and a primary after its demote.
+   * @param seen returns the current resource state
+   */
+  report(seen: () => Pick<ReportEvidence, 'phase' | 'was_promoted'>): void {
+    if (this.#report !== 'none' || seen().was_promoted) return;
+    this.#report = 'due';
+    void reportEngineFailure({ launch: this.#launch, log: this.#log, seen }).finally(() => {
+      this.#report = 'over';
+    });
+  }
+}

@@ -1,0 +1,48 @@
+import { rm } from 'node:fs/promises';
+import { monotonic } from '../../common/clock.js';
+import { deleteAttribute } from '../../pacemaker/tools.js';
+import { limits } from '../../common/limits.js';
+import type { ResourcePaths } from '../../common/paths.js';
+import { isAlive, killAndWait, type ProcessIdentity } from '../../common/process-identity.js';
+import { scoreAttribute } from '../../state/attribute.js';
+import { childrenOf, findProcesses, readProcessRecord, storageDaemons } from '../../state/process-record.js';
+import { lateWritesError, survivorError } from './survivor-error.js';
+
+/** Lists the resource's local processes: recorded ones, command-line matches, storage daemons and their children. */
+export async function allProcesses(paths: ResourcePaths): Promise<readonly ProcessIdentity[]> {
+  const { supervisor, engine, qemu } = await readProcessRecord(paths);
+  const recorded = [supervisor, engine, qemu].filter((one) => one !== undefined).filter(isAlive);
+  const known = [...recorded, ...(await findProcesses(paths)), ...(await storageDaemons(paths))];
+  const children = (await Promise.all(known.map(({ pid }) => childrenOf(pid)))).flat();
+  const byPid = new Map([...known, ...children].map((one) => [one.pid, one]));
+  // The calling process may be among the children.
+  byPid.delete(process.pid);
+  return [...byPid.values()];
+}
+
+/**
+ * Kills all remaining processes and removes the run directory. Works without a configuration or a responsive cluster.
+ * @throws AgentError survivor: a process or a pending write remains, so the node must be fenced
+ */
+export async function killAll(
+  paths: ResourcePaths,
+  node: string | undefined,
+  deadline: number = monotonic() + limits.kill_ms,
+): Promise<void> {
+  // If the guest ran here, a failover may be waiting. Fencing is then faster than waiting for a process blocked in
+  // the kernel.
+  const { promoted, writes_late } = await readProcessRecord(paths);
+  const until = promoted ? Math.min(deadline, monotonic() + limits.kill_ms) : deadline;
+  // Repeat until no process is left, because the engine may have just respawned the supervisor.
+  for (let found = await allProcesses(paths); found.length > 0; found = await allProcesses(paths)) {
+    const [left, exiting] = [until, deadline].map((end) => Math.max(end - monotonic(), limits.kill_min_ms));
+    const survivors = await killAndWait(found, left, exiting);
+    if (survivors.length > 0) throw survivorError(paths.resource, survivors);
+  }
+  if (writes_late === true) throw lateWritesError(paths.resource);
+  await rm(paths.run_dir, { recursive: true, force: true });
+  if (node !== undefined) {
+    // An unreachable attrd must not fail the stop. The score disappears when the node leaves.
+    await deleteAttribute(scoreAttribute(paths.resource), node).catch(() => undefined);
+  }
+}

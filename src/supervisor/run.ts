@@ -1,0 +1,97 @@
+import { basename, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { pino } from 'pino';
+import { generationAttribute } from '../pacemaker/fencing-constraint.js';
+import {
+  deleteAttribute,
+  queryAttribute,
+  setAttribute,
+  setDampenedAttribute,
+  setPrivateAttribute,
+} from '../pacemaker/tools.js';
+import { messageOf } from '../common/error.js';
+import { limits } from '../common/limits.js';
+import { openLog } from '../common/open-log.js';
+import { libraryDir, pathsOf, type Environment } from '../common/paths.js';
+import { AttributeReconciler, AttributeVerifier } from './cluster/attribute-reconciler.js';
+import { statusAttribute } from '../pacemaker/cluster-status.js';
+import { nodeStateAttribute, scoreAttribute } from '../state/attribute.js';
+import { DurableStore } from '../state/durable-state.js';
+import { readLaunch } from '../state/launch.js';
+import { StateStore } from '../state/store.js';
+import { readProcessRecord } from '../state/process-record.js';
+import { serve } from './server.js';
+import { Supervisor } from './supervisor.js';
+
+/** `kemari supervise RUN_DIR`: the process between the actions and the engine. Ends after a `stop`. */
+export async function supervise(runDir: string, env: Environment): Promise<number> {
+  // For this process only: see start-supervisor.ts.
+  delete process.env['NODE_OPTIONS'];
+  delete process.env['NODE_NO_WARNINGS'];
+  const paths = pathsOf(basename(runDir), env);
+  const launch = await readLaunch(paths.launch);
+  const lines = pino.destination({
+    dest: openLog(paths.log),
+    sync: true,
+    maxLength: limits.log_backlog_bytes,
+  });
+  // Ignore log write errors such as ENOSPC: a logging failure must not crash the supervisor.
+  lines.on('error', () => undefined);
+  const log = pino({ level: launch.log_level, base: { resource: launch.resource, pid: process.pid } }, lines);
+  const keeper = (name: string, set: typeof setAttribute) =>
+    new AttributeReconciler(
+      {
+        read: () => queryAttribute(name, launch.node),
+        set: (value) => set(name, launch.node, value),
+        remove: () => deleteAttribute(name, launch.node),
+      },
+      (message) => {
+        log.warn({ attribute: name }, message);
+      },
+    );
+  const score = keeper(scoreAttribute(launch.resource), setAttribute);
+  const disk = keeper(nodeStateAttribute(launch.resource), setPrivateAttribute);
+  const generation = keeper(generationAttribute(launch.resource), setDampenedAttribute);
+  const shown = keeper(statusAttribute(launch.resource), setDampenedAttribute);
+  const supervisor = new Supervisor({
+    launch,
+    paths,
+    engine_executable: join(libraryDir(env), 'kemari-engine'),
+    stateStore: new StateStore(paths, launch, new DurableStore(paths), log),
+    score,
+    disk,
+    generation,
+    shown,
+    log,
+  });
+  process.on('warning', (warning) => {
+    log.warn({ err: warning }, warning.message);
+  });
+  process.on('unhandledRejection', (error) => {
+    log.fatal({ err: error }, messageOf(error));
+    process.exit(70);
+  });
+
+  // Attach before listening, so that a monitor never gets "not running" for a live engine. Until then, monitors query
+  // the engine directly.
+  const { engine } = await readProcessRecord(paths);
+  const attached = engine && supervisor.boot();
+  if (attached) await Promise.race([attached, sleep(limits.attach_ms)]);
+  const stopped = new Promise<void>((resolve, reject) => {
+    serve(paths.supervisor_socket, supervisor, log, resolve).then(() => {
+      log.info({ node: launch.node }, 'supervisor started');
+      if (!attached) void supervisor.boot();
+    }, reject);
+  });
+  const ticker = setInterval(() => {
+    supervisor.tick();
+  }, limits.tick_ms);
+  const round = new AttributeVerifier(score, disk, generation, shown);
+  const verifier = setInterval(() => void round.next(), limits.verify_ms);
+  await stopped;
+  clearInterval(ticker);
+  clearInterval(verifier);
+  // Allow time to send the reply to `stop`.
+  await sleep(limits.poll_ms);
+  return 0;
+}

@@ -1,0 +1,41 @@
+import type { EngineStatus } from '../engine/messages.js';
+import type { AgentError } from '../common/error.js';
+import type { MonitorVerdict, Phase } from './health/decide-monitor.js';
+import type { GuestHealth } from './health/guest-health.js';
+import type { Publisher, PublisherParts } from './cluster/publisher.js';
+
+export interface StatusInputs {
+  readonly phase: Phase;
+  readonly engine: EngineStatus | undefined;
+  readonly verdict: MonitorVerdict;
+  readonly failure: AgentError | undefined;
+}
+
+/** Builds the status reply for `kemari status` and monitor. `read-status.ts` parses it. */
+export function describe(
+  { launch, stateStore, score }: PublisherParts,
+  publisher: Publisher,
+  health: GuestHealth,
+  { phase, engine, verdict, failure = stateStore.failure }: StatusInputs,
+): Record<string, unknown> {
+  return {
+    phase,
+    resource: launch.resource,
+    node: launch.node,
+    peers: launch.peers,
+    monitor: {
+      code: verdict.code,
+      recurring: verdict.recurring,
+      first: verdict.first ?? verdict.code,
+      reason: verdict.reason ?? null,
+    },
+    failure: failure ? { code: failure.code, message: failure.message } : null,
+    ...health.view(engine),
+    promotion_score: score.wanted,
+    host_trouble: publisher.hostWarning,
+    frozen_since_ms: publisher.frozenSince,
+    durable: stateStore.durable ?? null,
+    peer_disks: publisher.peerStatesForStatus,
+    engine: engine ?? null,
+  };
+}

@@ -1,0 +1,211 @@
+import { monotonic } from '../common/clock.js';
+import type { EngineStatus } from '../engine/messages.js';
+import { messageOf } from '../common/error.js';
+import type { ShutdownMode } from '../engine/power-off.js';
+import { decideMonitor, type MonitorVerdict } from './health/decide-monitor.js';
+import { Demoter } from './operations/demote.js';
+import { describe } from './status.js';
+import type { SessionOwner } from './process/engine-session.js';
+import { FencingCoordinator } from './cluster/fencing-coordinator.js';
+import { saveReload, type Reloadable } from '../state/launch.js';
+import { Promoter, type Promoted } from './operations/promote.js';
+import { ResourceState, type SupervisorParts } from './resource-state.js';
+import { Stopper } from './operations/stop.js';
+
+/**
+ * Dispatches the requests, engine events and timer ticks of one resource on one node. Calls go one way:
+ *
+ *   Supervisor ──► Promoter, Demoter, Stopper ──► FencingCoordinator ──► ResourceState
+ */
+export class Supervisor {
+  readonly #parts: SupervisorParts;
+  readonly #state: ResourceState;
+  readonly #coordinator: FencingCoordinator;
+  readonly #promoter: Promoter;
+  readonly #demoter: Demoter;
+  readonly #stopper: Stopper;
+  /** Why the last parameter change could not be applied. */
+  #reloadError: string | undefined;
+
+  readonly #owner: SessionOwner = {
+    onEvent: (event) => {
+      this.#onEvent(event);
+    },
+    onLost: (reason) => {
+      this.#state.abandon(reason);
+    },
+  };
+
+  constructor(parts: SupervisorParts) {
+    this.#parts = parts;
+    this.#state = new ResourceState(parts, (engine) => {
+      if (this.#coordinator.isNeeded(engine)) void this.#coordinator.watch();
+    });
+    this.#coordinator = new FencingCoordinator(parts.launch, parts.stateStore, parts.log, this.#state);
+    this.#promoter = new Promoter(parts, this.#state, this.#coordinator);
+    this.#demoter = new Demoter(parts, this.#state, this.#coordinator);
+    this.#stopper = new Stopper(parts, this.#state, this.#coordinator);
+  }
+
+  /** See {@link ResourceState.boot}. */
+  boot(): Promise<void> {
+    return this.#state.boot(this.#owner);
+  }
+
+  /** Runs about once a second. The refresh is skipped while the queue is busy. */
+  tick(): void {
+    if (this.#state.phase === 'lost') void this.#coordinator.watch();
+    if (this.#state.phase !== 'running') return;
+    if (this.#state.earlyResume.hasTimedOut) this.#parkUnpromoted();
+    // A demote occupies the queue and may be waiting for these steps.
+    if (this.#state.isDemoting) {
+      this.#persistSoon();
+      void this.#coordinator.watch();
+    }
+    if (this.#state.queue.idle) this.#state.refreshSoon();
+    // A hung state write blocks the queue, so remove the score from here. Keep it for a promotion that may still succeed.
+    else if (!this.#parts.stateStore.writable && !this.#promoter.isInProgress) this.#state.publish();
+  }
+
+  async status(): Promise<Record<string, unknown>> {
+    const { session } = this.#state.local;
+    let engine: EngineStatus | undefined;
+    let statusError: string | undefined;
+    if (session && ['starting', 'running', 'stopping'].includes(this.#state.phase)) {
+      try {
+        engine = await session.status();
+      } catch (error) {
+        statusError = messageOf(error);
+      }
+    }
+    return describe(this.#parts, this.#state.publisher, this.#state.health, {
+      phase: this.#state.reportedPhase,
+      engine,
+      verdict: this.#verdict(engine, statusError),
+      failure: this.#state.failure,
+    });
+  }
+
+  /** Reports the fencing evidence and the next step. */
+  async fencing(): ReturnType<FencingCoordinator['explain']> {
+    const explanation = await this.#coordinator.explain();
+    // A node without an engine has no cold-start decision to explain.
+    const boot = await this.#promoter.explainColdStart().catch(() => undefined);
+    return boot === undefined ? explanation : { ...explanation, seen: [...explanation.seen, boot] };
+  }
+
+  /**
+   * Queries QEMU's run state.
+   * @throws AgentError refused if QEMU has stopped the guest permanently, or another code if the query failed
+   */
+  check(timeoutMs: number): Promise<void> {
+    return this.#state.requireSession().checkGuest(timeoutMs);
+  }
+
+  /** Restores attributes that a Pacemaker restart may have dropped. */
+  async republish(): Promise<void> {
+    await this.#state.publisher.republish();
+  }
+
+  /** Records the result of a guest health check: the failure reason, or null if it passed. */
+  noteHealth(sick: string | null): void {
+    this.#state.health.note(sick);
+  }
+
+  /** Sets the host health warning. Null clears it. */
+  noteHost(trouble: string | null): void {
+    this.#state.publisher.noteHost(trouble);
+    this.#state.refreshSoon();
+  }
+
+  promote(timeoutMs: number): Promise<Promoted> {
+    return this.#promoter.promote(timeoutMs);
+  }
+
+  /** @param shutdownMs the graceful shutdown timeout for an unhealthy guest, which is not switched over */
+  demote(timeoutMs: number, shutdownMs: number, mode: ShutdownMode): Promise<void> {
+    const now = monotonic();
+    return this.#demoter.demote({ mode, shutdown: now + shutdownMs, end: now + timeoutMs });
+  }
+
+  /** Records why a parameter change could not be applied. */
+  noteReloadError(why: string): void {
+    this.#reloadError = why;
+    this.#parts.log.error(why);
+  }
+
+  /** Applies settings to the running VM and saves them for later supervisors. */
+  reload({ tuning, log_level }: Reloadable): Promise<void> {
+    return this.#state.queue.run(async () => {
+      const { paths, log } = this.#parts;
+      await this.#state.requireSession().reload(tuning, log_level);
+      await saveReload(paths, { tuning, log_level });
+      this.#reloadError = undefined;
+      log.level = log_level;
+      log.info({ tuning, log_level }, 'reloaded');
+    });
+  }
+
+  /** See {@link Stopper.stop}. */
+  stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
+    return this.#stopper.stop(shutdownMs, mode);
+  }
+
+  #onEvent(event: Parameters<SessionOwner['onEvent']>[0]): void {
+    this.#parts.log.info({ event }, 'engine event');
+    if (event.event === 'state') this.#state.health.see(event);
+    if (event.event === 'state' && event.state === 'handed-over') this.#resumeEarly();
+    if (event.event === 'peer-outdated') this.#coordinator.noteOutdateNotice(event.generation);
+    if (event.event === 'guest-ended') this.#demoter.noteEnded(event.generation);
+    if (event.event === 'fatal') {
+      if (event.disks_refuse) this.#state.local.noteWritesSettled();
+      return;
+    }
+    if (this.#state.isDemoting) this.#persistSoon();
+    this.#state.refreshSoon();
+    if (event.event !== 'state' || event.state === 'frozen') void this.#coordinator.watch();
+  }
+
+  #resumeEarly(): void {
+    this.#state.enqueue(async () => {
+      const { session } = this.#state.local;
+      if (this.#state.isActive && session)
+        await this.#state.earlyResume.begin(session, () => this.#state.local.record());
+    });
+  }
+
+  /** Pauses a guest whose promote did not arrive in time. A later promote can still resume it. */
+  #parkUnpromoted(): void {
+    this.#state.enqueue(async () => {
+      if (this.#state.phase !== 'running' || !this.#state.earlyResume.hasTimedOut) return;
+      const outcome = await this.#state.requireSession().demote(1);
+      this.#parts.log.warn({ outcome }, 'no promote followed the switchover; paused the guest');
+      await this.#state.refresh();
+    });
+  }
+
+  /** Persists the engine state during a demote, which may be waiting for a new replica to be admitted. */
+  #persistSoon(): void {
+    const { session } = this.#state.local;
+    if (!session) return;
+    void this.#state
+      .exclusively(async () => this.#state.persist(session, await session.status()))
+      .catch((error: unknown) => {
+        this.#parts.log.warn(messageOf(error));
+      });
+  }
+
+  #verdict(engine: EngineStatus | undefined, statusError: string | undefined): MonitorVerdict {
+    return decideMonitor({
+      phase: this.#state.phase,
+      engine,
+      was_promoted: this.#state.local.wasPromoted,
+      promotion_pending: this.#state.earlyResume.isPending,
+      is_demoted: this.#state.local.isDemoted,
+      sync: this.#parts.stateStore.durable?.sync,
+      report_due: this.#state.isReportDue,
+      unheeded: this.#reloadError,
+      failure: this.#state.failure?.message ?? statusError,
+    });
+  }
+}

@@ -1,0 +1,50 @@
+import { expect, test } from 'vitest';
+import { eventually } from '../../fixtures/eventually.js';
+import { Host } from '../../fixtures/host.js';
+import { send } from '../../fixtures/send.js';
+
+const recurring = { OCF_RESKEY_CRM_meta_interval: '10000' };
+
+test('only a recurring monitor gives an exit reason for a guest that powered off', async () => {
+  const host = await Host.create({ status: { role: 'primary', state: 'ended', generation: 2 } });
+  await host.run('start');
+  const reason = 'the guest has powered itself off';
+  expect(await host.run('monitor', recurring)).toMatchObject({ code: 7, reason });
+  expect(await host.run('monitor')).toMatchObject({ code: 7, reason: undefined });
+});
+
+test('the first monitor after demoting a powered-off guest succeeds', async () => {
+  const host = await Host.create({ status: { role: 'primary', state: 'ended', generation: 2 } });
+  await host.run('start');
+  expect(await host.run('demote')).toMatchObject({ code: 0 });
+  const codes = [await host.run('monitor', recurring), await host.run('monitor', recurring)];
+  expect(codes.map(({ code }) => code)).toEqual([0, 7]);
+});
+
+test('a recurring monitor reports why a replica was lost', async () => {
+  const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
+  await host.run('start');
+  await host.awaitScore('1000');
+  send('SIGKILL', (await host.record()).engine);
+  await eventually('it is noticed', async () => (await host.status())['phase'] === 'lost');
+  const found = await host.run('monitor', recurring);
+  expect(found).toMatchObject({ code: 7, reason: expect.stringMatching(/./) as unknown });
+  expect(await host.run('monitor')).toMatchObject({ code: 7, reason: undefined });
+});
+
+test('a recurring monitor reports a stopped resource', async () => {
+  const host = await Host.create();
+  expect(await host.run('monitor', recurring)).toMatchObject({
+    code: 7,
+    reason: 'vm1 is not running on this node',
+  });
+});
+
+test('a probe restores the score immediately after a Pacemaker restart', async () => {
+  const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
+  await host.run('start');
+  await host.awaitScore('10000');
+  await host.forgetAttributes();
+  expect(await host.run('monitor')).toMatchObject({ code: 8 });
+  expect(await host.attribute('master-vm1')).toBe('10000');
+});

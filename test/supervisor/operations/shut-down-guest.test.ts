@@ -1,0 +1,57 @@
+import { pino } from 'pino';
+import { expect, test, vi } from 'vitest';
+import { monotonic } from '../../../src/common/clock.js';
+import { EngineRefusal } from '../../../src/engine/client.js';
+import type { EngineState } from '../../../src/engine/messages.js';
+import type { EngineSession } from '../../../src/supervisor/process/engine-session.js';
+import type { StateStore } from '../../../src/state/store.js';
+import { shutDownGuest } from '../../../src/supervisor/operations/shut-down-guest.js';
+
+test('a guest resumed by an abandoned promote is still shut down', async () => {
+  const states: EngineState[] = ['handed-over', 'solo', 'solo', 'ended'];
+  const pressPowerButton = vi.fn(() => Promise.resolve());
+  const session = {
+    status: () => Promise.resolve({ state: states.shift() ?? 'ended', generation: 3, swap_generation: null }),
+    takeOverDisks: () => Promise.resolve(),
+    promote: () => Promise.reject(new EngineRefusal('wrong-role', 'this engine already has the guest')),
+    pressPowerButton,
+  };
+  const stateStore = {
+    known: () => ({ generation: 4 }),
+    beginGeneration: (_: unknown, tellEngine: () => Promise<void>) => tellEngine(),
+  };
+  const parts = {
+    stateStore: stateStore as unknown as StateStore,
+    log: pino({ level: 'silent' }),
+    hasOutdateNotice: () => false,
+  };
+  await shutDownGuest(session as unknown as EngineSession, parts, monotonic() + 30_000, false);
+  expect(pressPowerButton).toHaveBeenCalledOnce();
+  expect(states).toEqual([]);
+});
+
+test('output during shutdown does not wait for a stopped secondary', async () => {
+  const states: EngineState[] = ['protected', 'protected', 'frozen', 'solo', 'ended'];
+  const enterSolo = vi.fn(() => Promise.resolve());
+  const session = {
+    status: () => Promise.resolve({ state: states.shift() ?? 'ended', generation: 3, swap_generation: null }),
+    pressPowerButton: () => Promise.resolve(),
+    enterSolo,
+  };
+  const begun = vi.fn();
+  const stateStore = {
+    known: () => ({ generation: 3 }),
+    beginGeneration: (next: unknown, tellEngine: () => Promise<void>) => {
+      begun(next);
+      return tellEngine();
+    },
+  };
+  const parts = {
+    stateStore: stateStore as unknown as StateStore,
+    log: pino({ level: 'silent' }),
+    hasOutdateNotice: (generation: number) => generation === 3,
+  };
+  await shutDownGuest(session as unknown as EngineSession, parts, monotonic() + 30_000, true);
+  expect(begun).toHaveBeenCalledExactlyOnceWith({ generation: 4, sync: 'solo' });
+  expect(enterSolo).toHaveBeenCalledExactlyOnceWith(4, undefined);
+});
