@@ -1,6 +1,7 @@
 import { forgetDegraded, isFirstDegraded } from '../pacemaker/degraded-monitors.js';
 import { actionBudget, checkLevel, intervalOf, isOfCluster, isRecurring } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
+import { recordParameters } from '../pacemaker/parameter-record.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { toAgentError, type AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -45,6 +46,7 @@ export async function monitor(env: Environment, elsewhere: MonitorElsewhere): Pr
   const paths = pathsIfStartable(env);
   if (!paths || !wasStarted(paths)) return await elsewhere.monitorUnstarted(env);
   if (checkLevel(env) >= QEMU_LEVEL) return await elsewhere.monitorDeeply(env);
+  if (isRecurring(env)) recordParameters(paths.run_dir, env);
   const budget = Math.min(actionBudget(env), limits.monitor_ms);
   let found;
   try {

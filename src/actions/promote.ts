@@ -1,6 +1,7 @@
 import { monotonic } from '../common/clock.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
+import { isReloadPending, recordParameters } from '../pacemaker/parameter-record.js';
 import { toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment, ResourcePaths } from '../common/paths.js';
@@ -40,6 +41,12 @@ export async function promote(env: Environment): Promise<number> {
     wasBooted = answer['promoted'] === 'already' && (await before) === true;
   }
   await watch.end();
+  recordParameters(paths.run_dir, env);
+  if (isReloadPending(paths.run_dir)) {
+    const { applyParameters } = await import('./reload-agent.js');
+    // The guest is already running, so a failed reload must not fail the promotion. The reload stays pending.
+    await applyParameters(paths, env, deadline).catch(() => undefined);
+  }
   if ((answer['promoted'] === 'cold' || wasBooted) && scripts !== '') {
     const { awaitBoot } = await import('./await-boot.js');
     await awaitBoot(paths, env, deadline);

@@ -5,6 +5,7 @@ import { engineSpec, tuningOf } from '../config/engine-spec.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { forgetDegraded } from '../pacemaker/degraded-monitors.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
+import { clearPendingReload, recordParameters } from '../pacemaker/parameter-record.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { readParameters, type ParameterValues } from '../pacemaker/parameters.js';
 import { bounded } from '../common/bounded.js';
@@ -27,6 +28,19 @@ export async function reloadAgent(env: Environment): Promise<number> {
   if (!wasStarted(paths)) throw await absenceError(paths);
   const deadline = monotonic() + actionBudget(env);
   await reviveSupervisor(paths, env, deadline - monotonic());
+  recordParameters(paths.run_dir, env);
+  await applyParameters(paths, env, deadline);
+  // Pacemaker restarts the monitors after a reload. Their first result is then its only record of this node's role.
+  forgetDegraded(paths.run_dir);
+  return exitCode.ok;
+}
+
+/** Sends the reloadable parameters to the supervisor. If they are rejected, the monitors report the reason. */
+export async function applyParameters(
+  paths: ResourcePaths,
+  env: Environment,
+  deadline: number,
+): Promise<void> {
   const ask = (order: Parameters<typeof askSupervisor>[1]) =>
     askSupervisor(paths.supervisor_socket, order, Math.max(deadline - monotonic(), 1));
   try {
@@ -39,9 +53,7 @@ export async function reloadAgent(env: Environment): Promise<number> {
     writeExitReason(why);
     await ask({ command: 'unheeded', why: why.slice(0, limits.sickness_characters) });
   }
-  // With other values Pacemaker begins its monitors anew, and what they find first is all that says then which role this node has.
-  forgetDegraded(paths.run_dir);
-  return exitCode.ok;
+  clearPendingReload(paths.run_dir);
 }
 
 /** What the VM takes of a host, as it runs: its description may be another one by now. The cluster is waited for no longer than that. */

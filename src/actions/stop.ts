@@ -3,6 +3,7 @@ import { withEngine, type EngineClient } from '../engine/client.js';
 import { askToPowerOff, hasPoweredOff } from '../engine/power-off.js';
 import { actionBudget, resourceName } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
+import { withRecordedParameters } from '../pacemaker/parameter-record.js';
 import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -25,12 +26,13 @@ import { tellDisk } from './tell-disk.js';
  * Ends the resource here, whatever is broken: a stop that fails gets the node fenced. Each step is bounded, and none
  * is needed by the next: supervisor in order, engine in order, SIGKILL. Success means that no process is left.
  */
-export async function stop(env: Environment): Promise<number> {
-  const paths = pathsIfStartable(env);
+export async function stop(given: Environment): Promise<number> {
+  const paths = pathsIfStartable(given);
   if (!paths) {
-    writeAll(2, `${resourceName(env)} is no name that a start takes: nothing of it can run here\n`);
+    writeAll(2, `${resourceName(given)} is no name that a start takes: nothing of it can run here\n`);
     return exitCode.ok;
   }
+  const env = withRecordedParameters(paths.run_dir, given, ['force_stop', 'shutdown_mode']);
   const budget = actionBudget(env);
   const plan = planStop(budget);
   const began = monotonic();
