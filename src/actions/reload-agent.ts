@@ -5,6 +5,7 @@ import { engineSpec, tuningOf } from '../config/engine-spec.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { forgetDegraded } from '../pacemaker/degraded-monitors.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
+import { clearPendingReload, recordParameters } from '../pacemaker/parameter-record.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { readParameters, type ParameterValues } from '../pacemaker/parameters.js';
 import { bounded } from '../common/bounded.js';
@@ -27,6 +28,19 @@ export async function reloadAgent(env: Environment): Promise<number> {
   if (!wasStarted(paths)) throw await noRunDirError(paths);
   const deadline = monotonic() + actionBudget(env);
   await ensureSupervisor(paths, env, deadline - monotonic());
+  recordParameters(paths.run_dir, env);
+  await applyParameters(paths, env, deadline);
+  // Pacemaker restarts the monitors after a reload. Their first result is then its only record of this node's role.
+  forgetDegraded(paths.run_dir);
+  return exitCode.ok;
+}
+
+/** Sends the reloadable parameters to the supervisor. If they are rejected, the monitors report the reason. */
+export async function applyParameters(
+  paths: ResourcePaths,
+  env: Environment,
+  deadline: number,
+): Promise<void> {
   const ask = (request: Parameters<typeof askSupervisor>[1]) =>
     askSupervisor(paths.supervisor_socket, request, Math.max(deadline - monotonic(), 1));
   try {
@@ -39,9 +53,7 @@ export async function reloadAgent(env: Environment): Promise<number> {
     writeExitReason(why);
     await ask({ command: 'unheeded', why: why.slice(0, limits.health_message_characters) });
   }
-  // Pacemaker restarts the monitors after a reload. Their first result is then the only record of this node's role.
-  forgetDegraded(paths.run_dir);
-  return exitCode.ok;
+  clearPendingReload(paths.run_dir);
 }
 
 /** Takes the utilization from engine.json, because the domain XML may have changed since the start. */

@@ -3,6 +3,7 @@ import { withEngine, type EngineClient } from '../engine/client.js';
 import { askToPowerOff, hasPoweredOff } from '../engine/power-off.js';
 import { actionBudget, resourceName } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
+import { withRecordedParameters } from '../pacemaker/parameter-record.js';
 import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -25,12 +26,13 @@ import { publishStoppedState } from './offline/publish-state.js';
  * Stops the resource in any state, because Pacemaker fences the node after a failed stop. Tries the supervisor, then
  * the engine, then SIGKILL. The steps are independent and each has a timeout. Success means that no process remains.
  */
-export async function stop(env: Environment): Promise<number> {
-  const paths = pathsIfStartable(env);
+export async function stop(given: Environment): Promise<number> {
+  const paths = pathsIfStartable(given);
   if (!paths) {
-    writeAll(2, `${resourceName(env)} is not a valid resource name: nothing to stop\n`);
+    writeAll(2, `${resourceName(given)} is not a valid resource name: nothing to stop\n`);
     return exitCode.ok;
   }
+  const env = withRecordedParameters(paths.run_dir, given, ['force_stop', 'shutdown_mode']);
   const budget = actionBudget(env);
   const plan = planStop(budget);
   const began = monotonic();

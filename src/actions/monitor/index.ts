@@ -7,6 +7,7 @@ import {
   isRecurring,
 } from '../../pacemaker/environment.js';
 import { exitCode } from '../../pacemaker/exit-codes.js';
+import { recordParameters } from '../../pacemaker/parameter-record.js';
 import { writeExitReason } from '../../pacemaker/exit-reason.js';
 import { toAgentError, type AgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
@@ -50,6 +51,7 @@ export async function monitor(env: Environment, handlers: MonitorHandlers): Prom
   const paths = pathsIfStartable(env);
   if (!paths || !wasStarted(paths)) return await handlers.monitorUnstarted(env);
   if (checkLevel(env) >= QEMU_LEVEL) return await handlers.monitorDeep(env);
+  if (isRecurring(env)) recordParameters(paths.run_dir, env);
   const budget = Math.min(actionBudget(env), limits.monitor_ms);
   let found;
   try {
