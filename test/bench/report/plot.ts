@@ -12,20 +12,22 @@ const LONGEST = 2;
 const COLOURS = { met: '#2a7f4f', missed: '#b3392f' } as const;
 
 /** Returns the relative bar length: 1 at the target, and more than 1 if the target is missed. */
-export function shareOf({ field, value, outcome }: Verdict, floor: number | null): number | undefined {
+export function shareOf(
+  { field, value, outcome }: Verdict,
+  verdicts: readonly Verdict[],
+): number | undefined {
   if (value === null || !field.target || (outcome !== 'met' && outcome !== 'missed')) return undefined;
   const { most, least, times } = field.target;
-  const base = times === undefined ? 1 : (floor ?? NaN);
-  const share = most === undefined ? (least ?? NaN) / value : value / (most * base);
+  const base = times === undefined ? 1 : (verdicts.find((other) => other.field.name === times)?.value ?? NaN);
+  const share = most === undefined ? ((least ?? NaN) * base) / value : value / (most * base);
   return Number.isFinite(share) ? share : undefined;
 }
 
 /** An SVG document. */
 export function plot(verdicts: readonly Verdict[], title: string): string {
-  const floor = verdicts.find(({ field }) => field.name === 'floor_p50_ms')?.value ?? null;
   const scale = (WIDTH - LABEL - NUMBER) / LONGEST;
   const bars = verdicts.flatMap((verdict) => {
-    const share = shareOf(verdict, floor);
+    const share = shareOf(verdict, verdicts);
     return share === undefined ? [] : [{ verdict, share }];
   });
   const height = TOP + bars.length * ROW + 16;

@@ -77,7 +77,7 @@ describe('the chart', () => {
   );
   const share = (name: FieldName): number | undefined => {
     const verdict = verdicts.find(({ field }) => field.name === name);
-    return verdict && shareOf(verdict, 0.4);
+    return verdict && shareOf(verdict, verdicts);
   };
 
   test('scales each bar to its target', () => {
@@ -86,6 +86,11 @@ describe('the chart', () => {
     expect(share('scan_16gib_ms')).toBeCloseTo(10);
     expect(share('floor_p50_ms')).toBeUndefined();
     expect(share('baseline_gbps')).toBeUndefined();
+  });
+
+  test('scales a minimum target by its reference metric', () => {
+    const all = evaluate(figures({ floor_p50_ms: 0.4, disk_mbps: 400, resync_mbps: 200 }));
+    expect(all.flatMap((verdict) => shareOf(verdict, all) ?? [])).toEqual([2]);
   });
 
   test('has one bar per metric with a target and escapes the title', () => {
