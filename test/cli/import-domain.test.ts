@@ -85,6 +85,17 @@ test('import lists the disks that both nodes need', async () => {
     );
 });
 
+test('import proposes replication for an image on a local file system', async () => {
+  const { host, run } = await importer('');
+  const image = join(host.folder, 'vda.img');
+  await writeFile(image, Buffer.alloc(4096));
+  await writeFile(host.config, domainText('machine-alias').replace('/srv/kemari/vm2.img', image));
+  const { code, stdout } = await run();
+  expect(code).toBe(0);
+  expect(stdout).toContain(`${image} is on a local file system`);
+  expect(stdout).toMatch(/pcs resource create .* disk_mode=vda:replicated /);
+});
+
 test('import quotes paths for the shell and prints a valid resource id', async () => {
   const host = await Host.create();
   const input = join(host.folder, 'nine.xml');
