@@ -197,7 +197,7 @@ test.each([
   expect(next(stopped)).toMatchObject({ kind: 'enter-solo', proof: 'stopped' });
   for (const peer of [fenced, left, unclear]) {
     const reason = expect.stringMatching(
-      /^n2 is neither outdated .*, and (fencing is|fence_scsi leaves)/,
+      /^n2 is neither outdated .*, and (fencing is|fence_scsi does not power)/,
     ) as string;
     expect(next(peer)).toEqual({ kind: 'wait', reason });
   }

@@ -110,9 +110,9 @@ ${words.map((word) => `<q:arg value='${word}'/>`).join('\n')}\n</q:commandline><
 
 parser('the parameters of the agent', async () => {
   const names = parameterList.map(([name]) => name);
-  const samples = parameterList.map(([, { fallback = '/etc/kemari/vm1.xml' }]) => fallback);
+  const samples = parameterList.map(([, { fallback }]) => fallback);
   const below = random(seed);
-  await fuzz([...samples, 'n1:10.0.0.1:7901;n2:[fd00::1]:7900'], (mutant) =>
+  await fuzz([...samples, '/etc/kemari/vm1.xml', 'n1:10.0.0.1:7901;n2:[fd00::1]:7900'], (mutant) =>
     readParameters({
       OCF_RESKEY_config: '/etc/kemari/vm1.xml',
       [`OCF_RESKEY_${names[below(names.length)] ?? ''}`]: mutant,

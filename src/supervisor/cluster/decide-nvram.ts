@@ -39,8 +39,8 @@ function mayBeBetter(peer: NodeState | undefined, own: NvramSummary, durable: Du
   return !hasOnlyData && peer.nvram.modified_s > own.modified_s;
 }
 
-/** The reason for which the UEFI variables forbid a cold boot on `me`, if they do. Pure. */
-export function nvramRefusal(evidence: NvramEvidence, resource: string, me: string): string | undefined {
+/** Returns why the UEFI variables prevent a cold start on this node, if they do. Pure. */
+export function nvramRefusal(evidence: NvramEvidence, resource: string): string | undefined {
   const peer = peerWithBetterNvram(evidence);
   if (peer === undefined) return undefined;
   const state = evidence.peer_disks.get(peer);

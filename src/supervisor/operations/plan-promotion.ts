@@ -111,7 +111,7 @@ function coldRefusal(evidence: PromotionEvidence): string {
     const remedy = durable.sync === 'none' ? 'start it there first' : 'see docs/troubleshooting.md';
     return `the local disks are blank, and ${others.join(' and ')} may have the guest's data: ${remedy}`;
   }
-  const nvramReason = nvramRefusal(evidence, resource, me);
+  const nvramReason = nvramRefusal(evidence, resource);
   if (nvramReason !== undefined) return nvramReason;
   const statelessPeer = [...peer_disks.keys()].find((peer) =>
     mayHaveLostState(peer, me, durable, peer_disks),
