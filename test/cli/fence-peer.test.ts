@@ -53,7 +53,7 @@ test('a dry run on the secondary shows whether it may be promoted', async () => 
   await host.run('start');
   expect(await host.run('fence-peer vm1')).toMatchObject({
     code: 1,
-    stdout: expect.stringContaining('No guest runs here') as string,
+    stdout: expect.stringContaining('No guest runs on this node') as string,
   });
   const may = async () => (await host.run('fence-peer vm1 --dry-run')).stdout;
   expect(await may()).toContain('n1 may be promoted, into generation 5');
