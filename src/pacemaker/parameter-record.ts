@@ -5,7 +5,7 @@
 // The agent therefore records the latest values in the run directory, for promote and stop. No function here throws.
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { Environment } from '../common/paths.js';
-import { isOfCluster } from './environment.js';
+import { isRunByPacemaker } from './environment.js';
 
 /** NUL-separated NAME=VALUE entries, as in /proc/PID/environ. */
 const RECORD = 'parameters';
@@ -21,7 +21,7 @@ function readRecord(run_dir: string): string {
 
 /** Records the parameters of a call from Pacemaker. If they have changed, a reload becomes pending. */
 export function recordParameters(run_dir: string, env: Environment): void {
-  if (!isOfCluster(env)) return;
+  if (!isRunByPacemaker(env)) return;
   const current = Object.keys(env)
     .filter((name) => name.startsWith('OCF_RESKEY_') && !name.startsWith('OCF_RESKEY_CRM_meta_'))
     .sort()
@@ -55,7 +55,7 @@ export function withRecordedParameters(
   env: Environment,
   names: readonly string[],
 ): Environment {
-  const record = isOfCluster(env) ? readRecord(run_dir) : '';
+  const record = isRunByPacemaker(env) ? readRecord(run_dir) : '';
   if (record === '') return env;
   const entries = record.split('\0');
   const updated = { ...env };
