@@ -199,19 +199,16 @@ describe('validation before the resource exists', () => {
 });
 
 describe('metadata access', () => {
-  testWith('works for an unprivileged user with an empty environment')(
-    'nobody gets it, with no environment',
-    async () => {
-      await chmod(dirname(inject('kemari')), 0o755);
-      const nobody = ['--reuid=65534', '--regid=65534', '--clear-groups'];
-      const result = await execa('setpriv', [...nobody, process.execPath, inject('kemari'), 'meta-data'], {
-        env: {},
-        extendEnv: false,
-      });
-      expect(result.stdout).toContain('<resource-agent name="vm"');
-      expect(result.stderr).toBe('');
-    },
-  );
+  testWith('root')('works for an unprivileged user with an empty environment', async () => {
+    await chmod(dirname(inject('kemari')), 0o755);
+    const nobody = ['--reuid=65534', '--regid=65534', '--clear-groups'];
+    const result = await execa('setpriv', [...nobody, process.execPath, inject('kemari'), 'meta-data'], {
+      env: {},
+      extendEnv: false,
+    });
+    expect(result.stdout).toContain('<resource-agent name="vm"');
+    expect(result.stderr).toBe('');
+  });
 });
 
 describe('transition aborts', () => {

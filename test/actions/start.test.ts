@@ -79,22 +79,19 @@ test("the supervisor's heap limit is not passed to the engine", async () => {
   expect(await options(engine?.pid)).toEqual([]);
 });
 
-testWith('start requires root even with writable directories')(
-  'start needs root, wherever its folders are',
-  async () => {
-    const host = await Host.create();
-    // A user namespace without a mapping: the user in it is nobody.
-    const started = await execa('unshare', ['--user', process.execPath, inject('kemari'), 'start'], {
-      env: host.env,
-      extendEnv: false,
-      reject: false,
-    });
-    expect(started.exitCode).toBe(4);
-    expect(started.stderr).toContain('needs root');
-    expect(existsSync(host.paths.run_dir)).toBe(false);
-    expect(await host.journal()).toEqual([]);
-  },
-);
+testWith('root')('start requires root even with writable directories', async () => {
+  const host = await Host.create();
+  // A user namespace without a mapping: the user in it is nobody.
+  const started = await execa('unshare', ['--user', process.execPath, inject('kemari'), 'start'], {
+    env: host.env,
+    extendEnv: false,
+    reject: false,
+  });
+  expect(started.exitCode).toBe(4);
+  expect(started.stderr).toContain('needs root');
+  expect(existsSync(host.paths.run_dir)).toBe(false);
+  expect(await host.journal()).toEqual([]);
+});
 
 test('start keeps an existing console log, and fails early if it cannot create one', async () => {
   const host = await Host.create({ status: inSync });

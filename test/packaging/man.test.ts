@@ -9,7 +9,7 @@ async function page(name: string): Promise<string> {
 }
 
 describe.each(['agent', 'program'])('the manual page of the %s', (name) => {
-  testWith('renders without groff warnings')('is taken by groff without a warning', async () => {
+  testWith('/usr/bin/groff')('renders without groff warnings', async () => {
     const input = `${await page(name)}\n`;
     const shown = await execa('groff', ['-man', '-ww', '-Tutf8', '-rLL=100n', '-'], { input, reject: false });
     expect(shown).toMatchObject({ exitCode: 0, stderr: '' });
