@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs or uninstalls the files that `npm run build` writes to dist/. Idempotent.
+# Installs or uninstalls the files that `npm run build` writes to dist/, and the manual. Idempotent.
 #   packaging/install.sh [--destdir D] [--uninstall]
 set -euo pipefail
 
@@ -30,6 +30,7 @@ agent=/usr/lib/ocf/resource.d/kemari/vm
 logrotate=/etc/logrotate.d/kemari
 files=(kemari kemari-engine libkemari_preload.so)
 dtd=resource-agent.dtd
+doc=/usr/share/doc/kemari
 man=/usr/share/man
 pages=(ocf_kemari_vm.7 kemari.8)
 
@@ -37,6 +38,7 @@ if [[ $uninstall == yes ]]; then
   rm -f "$destdir$command" "$destdir$agent" "$destdir$logrotate"
   for file in "${files[@]}" "$dtd"; do rm -f "$destdir$lib/$file"; done
   for page in "${pages[@]}"; do rm -f "$destdir$man/man${page##*.}/$page"; done
+  rm -rf "${destdir}${doc:?}"
   for folder in "$lib" "${agent%/*}"; do
     rmdir --ignore-fail-on-non-empty "$destdir$folder" 2>/dev/null || true
   done
@@ -68,4 +70,14 @@ install -m 0644 "$dist/$dtd" "$destdir$lib/$dtd"
 for page in "${pages[@]}"; do
   install -D -m 0644 "$dist/$page" "$destdir$man/man${page##*.}/$page"
 done
+if [[ -d $here/../docs ]]; then
+  # Keep the source layout: messages cite docs/troubleshooting.md, and the pages link to the examples.
+  for folder in docs ocf/examples; do
+    [[ -d $here/../$folder ]] || continue
+    rm -rf "${destdir}${doc:?}/$folder"
+    install -D -m 0644 -t "$destdir$doc/$folder" "$here/../$folder"/*
+  done
+else
+  echo "warning: the manual was not installed: copy docs/ and ocf/ next to packaging/ and run this again" >&2
+fi
 echo "installed ocf:kemari:vm and $command"

@@ -24,6 +24,7 @@ export function overview(commands: readonly Command[]): string {
     '  kemari COMMAND --help  Options and examples',
     '  kemari --version       Version number',
     '  man ocf_kemari_vm      Resource parameters, actions and exit codes',
+    '  /usr/share/doc/kemari  Manual, including docs/troubleshooting.md',
     '',
   ].join('\n');
 }

@@ -64,7 +64,7 @@ export function agentPage(): string {
         .map(([code, meaning]) => item(code, meaning))
         .join('\n'),
     ],
-    ['SEE ALSO', '.BR kemari (8),\n.BR pcs (8),\n.BR crm_mon (8)'],
+    ['SEE ALSO', '.BR kemari (8),\n.BR pcs (8),\n.BR crm_mon (8),\n.I /usr/share/doc/kemari/docs'],
   ]);
 }
 
@@ -92,6 +92,6 @@ export function commandPage(commands: readonly Command[]): string {
       text('kemari implements the resource agent ocf:kemari:vm and the operator commands below.'),
     ],
     ['COMMANDS', items.join('\n')],
-    ['SEE ALSO', '.BR ocf_kemari_vm (7)'],
+    ['SEE ALSO', '.BR ocf_kemari_vm (7),\n.I /usr/share/doc/kemari/docs'],
   ]);
 }

@@ -1,5 +1,6 @@
 import {
   copyFile,
+  cp,
   lstat,
   mkdir,
   mkdtemp,
@@ -31,7 +32,16 @@ test('installation is idempotent, and uninstalling removes all files', async () 
   const pages = ['ocf_kemari_vm.7', 'kemari.8'];
   const files = ['kemari', 'kemari-engine', 'libkemari_preload.so', 'resource-agent.dtd'];
   const { install, destdir } = await built([...files, ...pages]);
+  const withoutManual = await execa('bash', [install, '--destdir', destdir]);
+  expect(withoutManual.stderr).toContain('the manual was not installed');
+  const manual = ['docs', 'ocf/examples'];
+  for (const folder of manual)
+    await cp(join(packaging, '..', folder), join(install, '../..', folder), { recursive: true });
   for (let time = 0; time < 2; time += 1) await execa('bash', [install, '--destdir', destdir]);
+  for (const folder of manual)
+    expect(await readdir(join(destdir, 'usr/share/doc/kemari', folder))).toEqual(
+      await readdir(join(packaging, '..', folder)),
+    );
   expect((await readdir(join(destdir, 'usr/lib/kemari'))).sort()).toEqual(files);
   expect((await lstat(join(destdir, 'usr/lib/kemari/kemari'))).mode & 0o777).toBe(0o755);
   for (const link of ['usr/sbin/kemari', 'usr/lib/ocf/resource.d/kemari/vm']) {
