@@ -104,7 +104,7 @@ export class DurableStore {
     if (typeof version === 'number' && version > 2) {
       throw new AgentError(
         'state-unusable',
-        `${path} has version ${version}, this kemari reads versions 1 and 2: install the newer kemari on this node again`,
+        `${path} has unsupported version ${version}: install the newer kemari on this node again`,
       );
     }
     // Version 1 has no `outdated_through`.

@@ -1,4 +1,5 @@
 // Pacemaker keeps 128 bytes of an exit reason. The cause and the remedy must fit, even with long names.
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { orphanReason } from '../../src/actions/orphans.js';
@@ -13,6 +14,7 @@ import { checkRequirements } from '../../src/config/requirements.js';
 import { syncEndpoints } from '../../src/config/sync-endpoints.js';
 import { exitReasonLine } from '../../src/pacemaker/exit-reason.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
+import { DurableStore, initialState } from '../../src/state/durable-state.js';
 
 const RESOURCE = 'customer-db01';
 const [A, B, C] = ['node-a.example.com', 'node-b.example.com', 'node-c.example.com'];
@@ -38,7 +40,28 @@ const endpoints = (node: string) => () => {
   return syncEndpoints({ addresses, from: 'node attribute kemari-sync-address' }, 7900, node);
 };
 
+/** Returns the error for a state.json with this content. The message names the default state directory. */
+const stateError = (content: object) => async () => {
+  const folder = await mkdtemp('/tmp/kemari-state-');
+  const temporary = pathsOf(RESOURCE, { KEMARI_STATE_DIR: folder });
+  try {
+    await mkdir(temporary.state_dir);
+    await writeFile(temporary.state, JSON.stringify(content));
+    const reason = await new DurableStore(temporary).open(example.uuid).then(() => '', messageOf);
+    return reason.replaceAll(temporary.state, paths.state);
+  } finally {
+    await rm(folder, { recursive: true });
+  }
+};
+
 test.each<[cause: string, remedy: string, produce: () => unknown]>([
+  ['unsupported version 3', 'install the newer kemari on this node again', stateError({ version: 3 })],
+  ['is damaged', 'remove it if the other node has the newer guest', stateError({ version: 2 })],
+  [
+    'belongs to VM',
+    'remove the file if that VM was deleted',
+    stateError(initialState('00000000-0000-4000-8000-000000000000')),
+  ],
   ['.xml does not exist', 'on every node', () => readVm(`/etc/kemari/${RESOURCE}.xml`, {})],
   ['parameter sync_address', 'n1:10.0.0.1;n2:10.0.0.2', () => readParameters({ OCF_RESKEY_sync_address: A })],
   ['is invalid', 'letters, digits, "_", "." and "-"', () => pathsOf(`${RESOURCE}:a`, {})],
