@@ -35,12 +35,12 @@ export const commands: readonly Command[] = [
     summary: 'Report the state of the resource on this node (OCF action)',
     kind: 'action',
     run: async (env) => {
-      const [{ monitor }, alone, deeply] = await Promise.all([
+      const [{ monitor }, fallback, deep] = await Promise.all([
         import('../actions/monitor/index.js'),
         import('../actions/monitor/fallback.js'),
         import('../actions/monitor/deep.js'),
       ]);
-      return await monitor(env, { ...alone, ...deeply });
+      return await monitor(env, { ...fallback, ...deep });
     },
   },
   {

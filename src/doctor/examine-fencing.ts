@@ -6,14 +6,14 @@ const OWN_POWER =
 
 /** Checks that each node can be fenced, which every failover requires. */
 export function examineFencing(evidence: DoctorEvidence): readonly Finding[] {
-  const { fencing, unfit_fencing: unfit } = evidence.settings;
-  if (fencing && unfit !== undefined)
+  const { fencing, non_power_agent: nonPowerAgent } = evidence.settings;
+  if (fencing && nonPowerAgent !== undefined)
     return [
       {
         about: 'fencing',
         verdict: 'bad',
-        says: `${unfit} may be the only device that fences a node, and it does not power the node off. The guest could keep running there, so Kemari refuses to fail over`,
-        remedy: `for each node, combine it with a power fencing device in one level: pcs stonith level add 1 NODE POWER-DEVICE,${unfit}`,
+        says: `${nonPowerAgent} may be the only device that fences a node, and it does not power the node off. The guest could keep running there, so Kemari refuses to fail over`,
+        remedy: `for each node, combine it with a power fencing device in one level: pcs stonith level add 1 NODE POWER-DEVICE,${nonPowerAgent}`,
       },
     ];
   if (fencing)

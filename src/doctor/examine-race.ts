@@ -7,10 +7,10 @@ const BREAK_TIE =
 export function examineRace(evidence: DoctorEvidence): readonly Finding[] {
   const { settings, corosync } = evidence;
   if (settings.nodes.length !== 2 || !settings.fencing || !corosync || corosync.qdevice) return [];
-  return [{ about: 'fencing race', ...judge(evidence) }];
+  return [{ about: 'fencing race', ...assessRace(evidence) }];
 }
 
-function judge(evidence: DoctorEvidence): Omit<Finding, 'about'> {
+function assessRace(evidence: DoctorEvidence): Omit<Finding, 'about'> {
   const { nodes, vms, devices, priority_delay_ms: delay_ms } = evidence.settings;
   const devicesOf = (node: string) => {
     const known = fencersOf(evidence, node);

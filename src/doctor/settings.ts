@@ -43,7 +43,7 @@ export interface ClusterSettings {
   readonly nodes: readonly string[];
   readonly fencing: boolean;
   /** The agent of a fencing device that does not power its target off. */
-  readonly unfit_fencing: string | undefined;
+  readonly non_power_agent: string | undefined;
   readonly no_quorum_policy: string | undefined;
   /** The cluster relies on watchdog-only SBD. */
   readonly diskless: boolean;
@@ -77,7 +77,7 @@ export function readSettings(cib: Element): ClusterSettings {
       attributes.get('type') === 'remote' ? [] : (attributes.get('uname') ?? []),
     ),
     fencing: properties === undefined || !isUnfenced(properties),
-    unfit_fencing: nonPowerFenceAgent(cib),
+    non_power_agent: nonPowerFenceAgent(cib),
     no_quorum_policy: values.get('no-quorum-policy'),
     // A negative value makes Pacemaker calculate the timeout.
     diskless: isYes(values.get('have-watchdog')) && (watchdog.startsWith('-') || timeOf(watchdog) > 0),

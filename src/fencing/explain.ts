@@ -61,7 +61,7 @@ function describeNode(name: string, view: NodeView | undefined): string {
   const membership = {
     online: 'online',
     fenced: 'fenced',
-    forgotten: `offline, with no record of fencing (pcs stonith fence ${name}, or stonith_admin --confirm ${name} if it is off)`,
+    unconfirmed: `offline, with no record of fencing (pcs stonith fence ${name}, or stonith_admin --confirm ${name} if it is off)`,
     left: 'shut down cleanly',
     unclear: 'lost, or joining, and not fenced',
   }[view.membership];

@@ -38,16 +38,16 @@ export function manualConfirmation(nodes: readonly string[]): string {
 
 /** Returns why fencing is unreliable, unless `allow_unfenced` accepts that. Pure. */
 export function whyFencingIsUnreliable(
-  { fencing, unfit_fencing }: ClusterView,
+  { fencing, non_power_agent }: ClusterView,
   allowUnfenced: boolean,
 ): string | undefined {
-  return allowUnfenced ? undefined : fencingProblem(fencing, unfit_fencing);
+  return allowUnfenced ? undefined : fencingProblem(fencing, non_power_agent);
 }
 
 /** Whether `node` is fenced or about to be fenced. A switchover to such a node would lose the guest. Pure. */
 export function isLost({ nodes, fencing, target }: ClusterView, node: string): boolean {
   const membership = nodes.get(node)?.membership;
-  const isAway = membership === 'unclear' || membership === 'fenced' || membership === 'forgotten';
+  const isAway = membership === 'unclear' || membership === 'fenced' || membership === 'unconfirmed';
   return fencing && target !== undefined && isAway;
 }
 

@@ -12,7 +12,7 @@ export type Membership =
    * The node is offline and has no resource history. Either it was fenced, or the CIB lost its status section. In the
    * latter case, the DC assumes a clean shutdown and promotes another node without fencing.
    */
-  | 'forgotten'
+  | 'unconfirmed'
   /** Pacemaker shut down cleanly and stopped its managed resources. */
   | 'left'
   /** Any other state. The node may still run the guest. */
@@ -42,7 +42,7 @@ export interface ClusterView {
   readonly dc: string | undefined;
   readonly fencing: boolean;
   /** The agent of a fencing device that does not power its target off. */
-  readonly unfit_fencing: string | undefined;
+  readonly non_power_agent: string | undefined;
   /** Pacemaker starts and stops the resource. */
   readonly managed: boolean;
   /** The resource id for the fencing constraint. Undefined if the resource is not in the CIB. */
@@ -69,7 +69,7 @@ export function viewCluster(cib: Element, resource: string): ClusterView {
     quorate: isYes(cib.attributes.get('have-quorum')),
     dc: nodeById(cib, cib.attributes.get('dc-uuid')),
     fencing: properties === undefined || !isUnfenced(properties),
-    unfit_fencing: nonPowerFenceAgent(cib),
+    non_power_agent: nonPowerFenceAgent(cib),
     managed: places.every((place) => place === undefined || isManaged(place)),
     target: (clone ?? primitive)?.attributes.get('id'),
     constraint: constraints ? parseConstraint(resource, constraints) : undefined,
@@ -153,13 +153,13 @@ function membershipOf({ attributes, children }: Element): Membership {
   const isNew = member === undefined && process === undefined && !hasRecord;
   const isOut = isNew || (member === false && process === false);
   if (!isOut || join !== 'down' || expected !== 'down') return 'unclear';
-  return hasRecord ? 'left' : 'forgotten';
+  return hasRecord ? 'left' : 'unconfirmed';
 }
 
 /** Marks offline nodes as fenced if the fencing history confirms it. Pure. */
 export function confirmFenced(view: ClusterView, fenced: ReadonlyMap<string, number>): ClusterView {
   const confirm = (name: string, node: NodeView): NodeView =>
-    node.membership === 'forgotten' && fenced.has(name) ? { ...node, membership: 'fenced' } : node;
+    node.membership === 'unconfirmed' && fenced.has(name) ? { ...node, membership: 'fenced' } : node;
   return {
     ...view,
     nodes: new Map([...view.nodes].map(([name, node]) => [name, confirm(name, node)])),
@@ -180,12 +180,12 @@ export function markRecentlyFenced(
   silence_ms: number,
   had_guest: boolean,
 ): ClusterView {
-  const isForgotten = (name: string): boolean => {
+  const isUnconfirmed = (name: string): boolean => {
     const node = view.nodes.get(name);
     return node === undefined || (had_guest && node.role === 'unknown' && view.constraint?.owner !== name);
   };
   const fenced = [...(view.fencings ?? [])].filter(
-    ([name, at_ms]) => at_ms > now_ms - silence_ms && at_ms <= now_ms && isForgotten(name),
+    ([name, at_ms]) => at_ms > now_ms - silence_ms && at_ms <= now_ms && isUnconfirmed(name),
   );
   const node: NodeView = { membership: 'fenced', maintenance: false, role: 'unknown' };
   return { ...view, nodes: new Map([...view.nodes, ...fenced.map(([name]) => [name, node] as const)]) };

@@ -5,7 +5,7 @@ import { writeAll } from '../common/write-all.js';
  * become square brackets.
  */
 export function exitReasonLine(reason: string): string {
-  // Control characters would end the line early or change the terminal of who reads it.
+  // Control characters would end the line early or alter the reader's terminal.
   // eslint-disable-next-line no-control-regex
   const line = reason.replaceAll(/[\u0000-\u001f\u007f]+/g, ' ').trim();
   return `ocf-exit-reason:${line.replaceAll('<', '[').replaceAll('>', ']')}\n`;

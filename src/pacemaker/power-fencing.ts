@@ -19,8 +19,8 @@ export function nonPowerFenceAgent(cib: Element): string | undefined {
     const levels = levelsOf(cib, node);
     return levels.length > 0 ? levels : [...agents.keys()].map((id) => [id]);
   });
-  const [unfit] = ways.find((together) => together.every(leavesRunning)) ?? [];
-  return unfit === undefined ? undefined : agents.get(unfit);
+  const [device] = ways.find((together) => together.every(leavesRunning)) ?? [];
+  return device === undefined ? undefined : agents.get(device);
 }
 
 /**
@@ -34,10 +34,10 @@ function levelsOf(cib: Element, node: string): readonly (readonly string[])[] {
 }
 
 /** Returns the cause and the remedy if fencing cannot guarantee that a node is off. Pure. */
-export function fencingProblem(fencing: boolean, unfit: string | undefined): string | undefined {
+export function fencingProblem(fencing: boolean, nonPowerAgent: string | undefined): string | undefined {
   if (!fencing)
     return 'fencing is turned off in this cluster: run pcs property set stonith-enabled=true (or fencing-enabled=true, if that is in use)';
-  return unfit === undefined
+  return nonPowerAgent === undefined
     ? undefined
-    : `${unfit} does not power nodes off: add a level with a power fencing device for each node by name (pcs stonith level)`;
+    : `${nonPowerAgent} does not power nodes off: add a level with a power fencing device for each node by name (pcs stonith level)`;
 }

@@ -84,7 +84,7 @@ export async function clusterView(
   const own = await query([]);
   const view = own.dc === undefined || own.dc === me ? own : await query(['--node', own.dc], dc_ms);
   const isInDoubt =
-    [...view.nodes.values()].some(({ membership }) => membership === 'forgotten') ||
+    [...view.nodes.values()].some(({ membership }) => membership === 'unconfirmed') ||
     peers.some((peer) => (view.nodes.get(peer)?.role ?? 'unknown') === 'unknown');
   if (!isInDoubt) return view;
   return confirmFenced(view, await fencingHistory().then(fencedNodes, () => new Map<string, never>()));

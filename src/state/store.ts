@@ -139,7 +139,7 @@ export class StateStore {
    */
   async beginGeneration(
     begun: { readonly generation: number; readonly sync: 'solo' | 'protected' },
-    tellEngine: () => Promise<void>,
+    commandEngine: () => Promise<void>,
     obstacle: () => Promise<string | undefined> = () => Promise.resolve(undefined),
   ): Promise<void> {
     const before = this.known();
@@ -152,7 +152,7 @@ export class StateStore {
       throw new AgentError('unavailable', why);
     }
     try {
-      await tellEngine();
+      await commandEngine();
     } catch (error) {
       if (error instanceof EngineRefusal && error.nothing_changed) await rollBack();
       throw error;

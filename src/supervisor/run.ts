@@ -38,7 +38,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   // Ignore log write errors such as ENOSPC: a logging failure must not crash the supervisor.
   lines.on('error', () => undefined);
   const log = pino({ level: launch.log_level, base: { resource: launch.resource, pid: process.pid } }, lines);
-  const keeper = (name: string, set: typeof setAttribute) =>
+  const reconciler = (name: string, set: typeof setAttribute) =>
     new AttributeReconciler(
       {
         read: () => queryAttribute(name, launch.node),
@@ -49,10 +49,10 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
         log.warn({ attribute: name }, message);
       },
     );
-  const score = keeper(scoreAttribute(launch.resource), setAttribute);
-  const disk = keeper(nodeStateAttribute(launch.resource), setPrivateAttribute);
-  const generation = keeper(generationAttribute(launch.resource), setDampenedAttribute);
-  const shown = keeper(statusAttribute(launch.resource), setDampenedAttribute);
+  const score = reconciler(scoreAttribute(launch.resource), setAttribute);
+  const disk = reconciler(nodeStateAttribute(launch.resource), setPrivateAttribute);
+  const generation = reconciler(generationAttribute(launch.resource), setDampenedAttribute);
+  const shown = reconciler(statusAttribute(launch.resource), setDampenedAttribute);
   const supervisor = new Supervisor({
     launch,
     paths,

@@ -16,14 +16,14 @@ test('import writes an accepted domain and prints the next steps', async () => {
   const lines = (await readFile(virtManager, 'utf8')).split('\n');
   const at = (what: string): string =>
     `  ${virtManager}:${lines.findIndex((line) => line.includes(what)) + 1}: `;
-  for (const said of [
+  for (const message of [
     `${at('<graphics')}<graphics type='spice'>: served as VNC`,
     `${at("<model type='virtio' heads")}<model type='virtio' heads='1'>: the guest gets a standard VGA`,
     `${at('<memballoon')}<memballoon model='virtio'>: `,
     `  scp -p ${output} root@OTHER-NODE:${output}`,
     `  pcs resource create db ocf:kemari:vm config=${output} promotable`,
   ])
-    expect(stdout).toContain(said);
+    expect(stdout).toContain(message);
   const checked = await host.run(`check-config ${output} --json`);
   expect(JSON.parse(checked.stdout)).toMatchObject({
     complaints: [],

@@ -1,4 +1,4 @@
-// What a description may add to QEMU's command line, where that is allowed.
+// Tests the QEMU arguments that <qemu:commandline> may add.
 import { readFile } from 'node:fs/promises';
 import { describe, expect, test } from 'vitest';
 import { readDomain } from '../../src/domain/read-domain.js';
@@ -7,7 +7,7 @@ import { inspect } from './domains.js';
 const example = await readFile(new URL('../../ocf/examples/vm1.xml', import.meta.url), 'utf8');
 const NAMESPACE = 'http://libvirt.org/schemas/domain/qemu/1.0';
 
-/** The example with these elements, one in each line, from line 2 of what is added on. */
+/** Adds these elements to the example, one per line. They start at the second added line. */
 function withElements(...elements: readonly string[]): string {
   return example.replace(
     '</domain>',
@@ -19,7 +19,7 @@ function withWords(...words: readonly string[]): string {
   return withElements(...words.map((word) => `<qemu:arg value='${word}'/>`));
 }
 
-/** What is wrong with these words, each with the number of its word. */
+/** Returns the refusals for these arguments, each with the position of its argument. */
 function refusals(...words: readonly string[]): string[] {
   const first = example.split('\n').findIndex((line) => line.includes('</domain>')) + 2;
   const report = inspect(withWords(...words), { qemu_commandline: true });
@@ -33,7 +33,7 @@ const harmless: readonly string[] = [
   ...['-global', 'PIIX4_PM.disable_s3=1'],
 ];
 
-test('words are taken as they are and in their order, if that is allowed', () => {
+test('allowed arguments are passed unchanged and in order', () => {
   const text = withWords(...harmless);
   expect(readDomain(text, 'vm1.xml', { qemu_commandline: true }).qemu_arguments).toEqual(harmless);
   const refusal = /^vm1\.xml:\d+: <qemu:commandline> is not supported: .* allow_qemu_commandline/;
@@ -41,7 +41,7 @@ test('words are taken as they are and in their order, if that is allowed', () =>
   expect(() => readDomain(text, 'vm1.xml', { qemu_commandline: false })).toThrow(refusal);
 });
 
-test('without such an element nothing is added, allowed or not', () => {
+test('a domain without <qemu:commandline> adds no arguments', () => {
   expect(readDomain(example, 'vm1.xml', { qemu_commandline: true }).qemu_arguments).toEqual([]);
 });
 
@@ -122,13 +122,13 @@ describe('what would leave the hold on the guest is refused by name and line, al
     ['-global', 'ICH9-LPC.disable_s3=0', 'write ICH9-LPC.disable_s3=1'],
     ['-action', 'watchdog=pause', '"watchdog=pause": write watchdog= and one of reset'],
   ])('%s %s', (option, value, expected) => {
-    const [said, ...more] = refusals(option, value);
+    const [message, ...more] = refusals(option, value);
     expect(more).toEqual([]);
-    expect(said).toMatch(/^1: <qemu:arg> has /);
-    expect(said).toContain(expected);
+    expect(message).toMatch(/^1: <qemu:arg> has /);
+    expect(message).toContain(expected);
   });
 
-  test('a word that is no option, one that lacks its value, and all that is wrong at once', () => {
+  test('reports non-options, missing values and multiple errors', () => {
     expect(refusals('disk.img', '-device', '-rtc', 'base=utc', 'more', '-S')).toEqual([
       '0: <qemu:arg> disk.img is not an option, so QEMU would treat it as a disk: remove it',
       '1: <qemu:arg> -device lacks its value: add it as the next <qemu:arg>',
@@ -137,7 +137,7 @@ describe('what would leave the hold on the guest is refused by name and line, al
     ]);
   });
 
-  test('too much, too long, not a line of text, and no word at all', () => {
+  test('rejects too many, oversized, multi-line and missing arguments', () => {
     expect(refusals(...Array<string>(65).fill('-S')).at(0)).toContain('has 65 arguments: at most 64');
     for (const word of ['x'.repeat(1025), 'ä'.repeat(600), 'base=utc&#10;', 'base=utc&#27;'])
       expect(refusals('-rtc', word)).toEqual([expect.stringContaining('1: <qemu:arg> has a value of more')]);

@@ -31,14 +31,14 @@ describe('what is not XML, or more than XML', () => {
     expect(refusalOf(text)).toContain(expected);
   });
 
-  test('a mark of the byte order in front says nothing, and no line is another for it', () => {
+  test('a byte order mark is ignored and does not shift line numbers', () => {
     expect(readDomain(`\uFEFF${usual}`, FILE)).toEqual(readDomain(usual, FILE));
     expect(refusalOf(`\uFEFF${least.replace('<acpi/>', '<acpi/><gadget/>')}`)).toContain(
       'vm1.xml:11: <gadget>',
     );
   });
 
-  test('whatever is wrong is said in one line that a terminal shows as it is', () => {
+  test('an error is one line of printable text', () => {
     for (const wrong of [
       '<domain>\u001b]0;x\u0007</name></domain>',
       least.replace('<vcpu>1', '<vcpu>\u009b2J\nten'),
@@ -48,7 +48,7 @@ describe('what is not XML, or more than XML', () => {
       expect(refusalOf(wrong)).toMatch(/^[^\p{Cc}\p{Cf}]*$/u);
   });
 
-  test('a prefix is known by its namespace, and a namespace by any prefix', () => {
+  test('elements are matched by namespace, not by prefix', () => {
     const inside = (uri: string): string =>
       refusalOf(least.replace('</domain>', `<qemu:commandline xmlns:qemu='${uri}'/></domain>`));
     expect(inside('http://evil')).toContain('<{http://evil}commandline> is not supported');

@@ -8,7 +8,7 @@ import {
   constraintOf,
   cluster,
   fenced,
-  forgotten,
+  unconfirmed,
   left,
   engine,
   frozen,
@@ -121,7 +121,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     'wait',
   ],
   ['the peer left without resource history', { ...claimed({ ...left, role: 'unknown' }), ...asked }, 'wait'],
-  ['the peer is offline without a fencing record', { ...claimed(forgotten), ...asked }, 'wait'],
+  ['the peer is offline without a fencing record', { ...claimed(unconfirmed), ...asked }, 'wait'],
   [
     'the peer left in maintenance, after a stop',
     { ...claimed({ ...left, maintenance: true, role: 'stopped' }), ...asked },
@@ -185,7 +185,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
 
 test.each([
   ['is turned off', { fencing: false }],
-  ['leaves hosts running', { unfit_fencing: 'fence_scsi' }],
+  ['leaves hosts running', { non_power_agent: 'fence_scsi' }],
 ])('if fencing %s, only an online peer or an outdate notice permits running unprotected', (_, off) => {
   const next = (peer: NodeView, change: Partial<Evidence> = {}) =>
     decide(frozen({ ...claimed(peer, off), ...asked, ...change }));
@@ -380,7 +380,11 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     constraintOfPrimary(8, { ...left, role: 'promoted' }),
     'nothing',
   ],
-  ['the constraint owner is offline without a fencing record', constraintOfPrimary(8, forgotten), 'nothing'],
+  [
+    'the constraint owner is offline without a fencing record',
+    constraintOfPrimary(8, unconfirmed),
+    'nothing',
+  ],
   ['no quorum', { ...constraintOfPrimary(), quorate: false }, 'nothing'],
   ['the constraint owner stopped before it ran unprotected', endedAfterConstraint(7), 'remove-claim'],
   ['the constraint owner stopped after it ran unprotected', endedAfterConstraint(8), 'nothing'],

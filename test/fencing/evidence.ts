@@ -11,7 +11,7 @@ export const online: NodeView = { membership: 'online', maintenance: false, role
 export const fenced: NodeView = { membership: 'fenced', maintenance: false, role: 'unclear' };
 export const left: NodeView = { membership: 'left', maintenance: false, role: 'stopped' };
 /** Offline, without resource history in the CIB. */
-export const forgotten: NodeView = { ...fenced, membership: 'forgotten' };
+export const unconfirmed: NodeView = { ...fenced, membership: 'unconfirmed' };
 export const unclear: NodeView = { membership: 'unclear', maintenance: false, role: 'unclear' };
 
 /** The published state of a node with neither the guest nor a replica. */
@@ -26,7 +26,7 @@ export function cluster(change: Partial<ClusterView> = {}, peer: NodeView = onli
     quorate: true,
     dc: 'n1',
     fencing: true,
-    unfit_fencing: undefined,
+    non_power_agent: undefined,
     managed: true,
     target: 'vm1-clone',
     constraint: undefined,

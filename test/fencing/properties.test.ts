@@ -22,7 +22,7 @@ const acks = fc
   .array(fc.tuple(node, fc.record({ through: generation, engine_id: engineId })), { maxLength: 3 })
   .map((pairs) => new Map(pairs));
 const view: fc.Arbitrary<NodeView> = fc.record({
-  membership: fc.constantFrom<Membership>('online', 'fenced', 'fenced', 'left', 'forgotten', 'unclear'),
+  membership: fc.constantFrom<Membership>('online', 'fenced', 'fenced', 'left', 'unconfirmed', 'unclear'),
   maintenance: mostly(false),
   role: fc.constantFrom<RecordedRole>('stopped', 'unpromoted', 'promoted', 'unknown', 'unclear'),
 });
@@ -60,7 +60,9 @@ const evidence: fc.Arbitrary<Evidence> = fc.record({
       quorate: mostly(true),
       dc: fc.constantFrom('n1', 'n1', 'n1', undefined),
       fencing: mostly(true),
-      unfit_fencing: fc.option(fc.constant('fence_scsi'), { nil: undefined, freq: 9 }).map((unfit) => unfit),
+      non_power_agent: fc
+        .option(fc.constant('fence_scsi'), { nil: undefined, freq: 9 })
+        .map((nonPowerAgent) => nonPowerAgent),
       managed: mostly(true),
       target: fc.constantFrom('vm1-clone', 'vm1-clone', 'vm1-clone', undefined),
       constraint: fc.oneof({ weight: 12, arbitrary: constraint }, fc.constant(undefined), fc.constant(null)),
@@ -85,7 +87,7 @@ const mayHaveReplica = ({ holder, peers }: Evidence) => (holder === undefined ? 
 
 /** Whether fencing is reliable or `allow_unfenced` is set. */
 const isFencingProof = ({ cluster, allow_unfenced }: Evidence) =>
-  allow_unfenced || (cluster?.fencing === true && cluster.unfit_fencing === undefined);
+  allow_unfenced || (cluster?.fencing === true && cluster.non_power_agent === undefined);
 
 /** An independent implementation of the check that the resource cannot run on `peer`. */
 function isGone(all: Evidence, peer: string): boolean {

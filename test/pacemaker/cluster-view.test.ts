@@ -20,7 +20,7 @@ test('a protected guest', () => {
     quorate: true,
     dc: 'n1',
     fencing: true,
-    unfit_fencing: undefined,
+    non_power_agent: undefined,
     managed: true,
     target: 'vm1-clone',
     constraint: undefined,
@@ -44,7 +44,7 @@ test('a degraded guest that was stopped, and is started again as a replica', () 
 
 test('the fencing history distinguishes a fenced node from a lost status section', () => {
   const seen = view(text('fenced'));
-  const n2 = { membership: 'forgotten', maintenance: false, role: 'unknown' };
+  const n2 = { membership: 'unconfirmed', maintenance: false, role: 'unknown' };
   expect(seen.nodes.get('n2')).toEqual(n2);
   expect(
     confirmFenced(
@@ -91,7 +91,7 @@ test('a node that was removed and then fenced is offline', () => {
         `<node_state id="2" uname="n2" ${attributes}/>`,
       ),
     ).nodes.get('n2')?.membership;
-  expect(bare('join="down" expected="down"')).toBe('forgotten');
+  expect(bare('join="down" expected="down"')).toBe('unconfirmed');
   expect(bare('in_ccm="true" join="down" expected="down"')).toBe('unclear');
   expect(bare('join="member" expected="member"')).toBe('unclear');
 });

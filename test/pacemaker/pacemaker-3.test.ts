@@ -28,7 +28,7 @@ test('a fenced node in the CIB and the fencing history', () => {
   const history = printed('history');
   const seen = viewCluster(printed('cib-fenced'), 'vm1');
   expect(seen.nodes.get('n1')).toEqual({ membership: 'online', maintenance: false, role: 'promoted' });
-  expect(seen.nodes.get('n2')?.membership).toBe('forgotten');
+  expect(seen.nodes.get('n2')?.membership).toBe('unconfirmed');
   expect(confirmFenced(seen, fencedNodes(history)).nodes.get('n2')?.membership).toBe('fenced');
   expect(fencedNodes(history)).toEqual(new Map([['n2', Date.UTC(2026, 11, 24, 4, 49, 31, 847)]]));
   expect(lastFencings(history).get('n2')).toMatchObject({ status: 'success', action: 'reboot' });

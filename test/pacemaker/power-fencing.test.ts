@@ -30,6 +30,6 @@ test.each([
     'fence_scsi',
   ],
   ['a resource of that name', '<primitive id="a" class="ocf" type="fence_scsi"/>', undefined],
-])('hosts are fenced by %s', (_, inside, unfit) => {
-  expect(nonPowerFenceAgent(parseXml(`<cib>${NODES}${inside}</cib>`))).toBe(unfit);
+])('hosts are fenced by %s', (_, inside, nonPowerAgent) => {
+  expect(nonPowerFenceAgent(parseXml(`<cib>${NODES}${inside}</cib>`))).toBe(nonPowerAgent);
 });

@@ -67,7 +67,7 @@ const survivors = [4194301, 4194302, 4194303].map((pid) => ({ pid, start_time: 1
 test.each<[cause: string, remedy: string, reason: string]>([
   ['is not fenced or demoted', `powered off, run: stonith_admin --confirm ${PEER}`, hot({})],
   ['may still run', 'start that node or fix fencing', hot(cib({ fencing: false }))],
-  ['is offline', 'start that node or fix fencing', cold(cib({ unfit_fencing: 'fence_scsi' }))],
+  ['is offline', 'start that node or fix fencing', cold(cib({ non_power_agent: 'fence_scsi' }))],
   ['no complete replica', 'wait for the initial sync', hot({ engine: undefined })],
   [
     'is outdated',

@@ -92,18 +92,20 @@ export class AttributeReconciler {
  * Attributes disappear together, so one mismatch triggers a check of all.
  */
 export class AttributeVerifier {
-  readonly #keepers: readonly [score: AttributeReconciler, ...others: AttributeReconciler[]];
+  readonly #reconcilers: readonly [score: AttributeReconciler, ...others: AttributeReconciler[]];
   #turn = 0;
 
   constructor(score: AttributeReconciler, ...others: AttributeReconciler[]) {
-    this.#keepers = [score, ...others];
+    this.#reconcilers = [score, ...others];
   }
 
   async next(): Promise<void> {
-    const [score, ...others] = this.#keepers;
+    const [score, ...others] = this.#reconcilers;
     const turn = this.#turn++;
     const one = turn % 2 === 0 ? score : (others[((turn - 1) / 2) % others.length] ?? score);
     if (await one.verify()) return;
-    await Promise.all(this.#keepers.filter((keeper) => keeper !== one).map((keeper) => keeper.verify()));
+    await Promise.all(
+      this.#reconcilers.filter((reconciler) => reconciler !== one).map((reconciler) => reconciler.verify()),
+    );
   }
 }

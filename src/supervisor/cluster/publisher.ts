@@ -132,24 +132,24 @@ export class Publisher {
 
   /** Restores missing attributes, for example after a Pacemaker restart. Waits at most one tick. */
   async republish(): Promise<void> {
-    const repeated = this.#keepers.map(async (keeper) => {
-      await keeper.verify();
-      await keeper.settle(limits.tick_ms);
+    const repeated = this.#reconcilers.map(async (reconciler) => {
+      await reconciler.verify();
+      await reconciler.settle(limits.tick_ms);
     });
     await Promise.race([Promise.all(repeated), sleep(limits.tick_ms)]);
   }
 
   /** Deletes all attributes. state.json may still change, so the stop action publishes it afterwards. */
   withdraw(): void {
-    for (const keeper of this.#keepers) keeper.want(null);
+    for (const reconciler of this.#reconcilers) reconciler.want(null);
   }
 
   /** Waits a limited time for the deletions. */
   async withdrawn(): Promise<void> {
-    await Promise.all(this.#keepers.map((keeper) => keeper.settle(limits.cluster_tool_ms)));
+    await Promise.all(this.#reconcilers.map((reconciler) => reconciler.settle(limits.cluster_tool_ms)));
   }
 
-  get #keepers(): readonly AttributeReconciler[] {
+  get #reconcilers(): readonly AttributeReconciler[] {
     const { score, disk, generation, shown } = this.#parts;
     return [score, disk, generation, shown];
   }

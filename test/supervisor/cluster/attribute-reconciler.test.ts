@@ -33,54 +33,54 @@ class Attrd {
 
 test('deletes a stale value and then writes only on change', async () => {
   const attrd = new Attrd();
-  const keeper = new AttributeReconciler(attrd, () => undefined);
-  keeper.want(null);
-  await keeper.settle(5_000);
-  keeper.want('1000');
-  keeper.want('1000');
-  await keeper.settle(5_000);
-  keeper.want('1000');
-  await keeper.settle(5_000);
+  const reconciler = new AttributeReconciler(attrd, () => undefined);
+  reconciler.want(null);
+  await reconciler.settle(5_000);
+  reconciler.want('1000');
+  reconciler.want('1000');
+  await reconciler.settle(5_000);
+  reconciler.want('1000');
+  await reconciler.settle(5_000);
   expect(attrd.calls).toEqual([null, '1000']);
 });
 
 test('the last of several pending values wins', async () => {
   const attrd = new Attrd();
-  const keeper = new AttributeReconciler(attrd, () => undefined);
-  for (const value of ['5', '10', null, '1000']) keeper.want(value);
-  await keeper.settle(5_000);
+  const reconciler = new AttributeReconciler(attrd, () => undefined);
+  for (const value of ['5', '10', null, '1000']) reconciler.want(value);
+  await reconciler.settle(5_000);
   expect(attrd.value).toBe('1000');
   expect(attrd.calls.length).toBeLessThanOrEqual(2);
 });
 
 test('renew deletes and restores the value, even during a write', async () => {
   const attrd = new Attrd();
-  const keeper = new AttributeReconciler(attrd, () => undefined);
-  keeper.want('1000');
-  keeper.renew();
-  await keeper.settle(5_000);
+  const reconciler = new AttributeReconciler(attrd, () => undefined);
+  reconciler.want('1000');
+  reconciler.renew();
+  await reconciler.settle(5_000);
   expect(attrd.calls.slice(-2)).toEqual([null, '1000']);
-  keeper.renew();
-  await keeper.settle(5_000);
+  reconciler.renew();
+  await reconciler.settle(5_000);
   expect(attrd.calls.slice(-2)).toEqual([null, '1000']);
   const before = attrd.calls.length;
-  keeper.want(null);
-  await keeper.settle(5_000);
-  keeper.renew();
-  await keeper.settle(5_000);
+  reconciler.want(null);
+  await reconciler.settle(5_000);
+  reconciler.renew();
+  await reconciler.settle(5_000);
   expect(attrd.calls.slice(before)).toEqual([null]);
 });
 
 test('a new value cancels a failed renewal, so a running guest keeps its score', async () => {
   const attrd = new Attrd();
-  const keeper = new AttributeReconciler(attrd, () => undefined);
-  keeper.want('1000');
-  await keeper.settle(5_000);
+  const reconciler = new AttributeReconciler(attrd, () => undefined);
+  reconciler.want('1000');
+  await reconciler.settle(5_000);
   attrd.failures = 1;
   const before = attrd.calls.length;
-  keeper.renew();
-  keeper.want('10000');
-  await keeper.settle(5_000);
+  reconciler.renew();
+  reconciler.want('10000');
+  await reconciler.settle(5_000);
   expect(attrd.calls.slice(before)).toEqual([null, '10000']);
   expect(attrd.value).toBe('10000');
 });
@@ -89,22 +89,22 @@ test('a failed write is reported and retried', async () => {
   const attrd = new Attrd();
   attrd.failures = 1;
   const errors: string[] = [];
-  const keeper = new AttributeReconciler(attrd, (message) => errors.push(message));
-  keeper.want(null);
+  const reconciler = new AttributeReconciler(attrd, (message) => errors.push(message));
+  reconciler.want(null);
   await eventually('the attribute is gone', () => attrd.value === undefined);
   expect(errors).toEqual(['attrd does not answer']);
 });
 
 test('verify rewrites only a missing attribute', async () => {
   const attrd = new Attrd();
-  const keeper = new AttributeReconciler(attrd, () => undefined);
-  keeper.want('1000');
-  await keeper.settle(5_000);
-  await keeper.verify();
+  const reconciler = new AttributeReconciler(attrd, () => undefined);
+  reconciler.want('1000');
+  await reconciler.settle(5_000);
+  await reconciler.verify();
   expect(attrd.calls).toEqual(['1000']);
   attrd.value = undefined;
-  await keeper.verify();
-  await keeper.settle(5_000);
+  await reconciler.verify();
+  await reconciler.settle(5_000);
   expect(attrd.value).toBe('1000');
 });
 
@@ -116,13 +116,13 @@ test('attributes are verified in turn, the score most often, and all after a mis
       queries.push(name);
       return attrd.read();
     };
-    const keeper = new AttributeReconciler(
+    const reconciler = new AttributeReconciler(
       { read, set: (value) => attrd.set(value), remove: () => attrd.remove() },
       () => undefined,
     );
-    keeper.want(name);
-    await keeper.settle(5_000);
-    return [attrd, keeper];
+    reconciler.want(name);
+    await reconciler.settle(5_000);
+    return [attrd, reconciler];
   };
   const [score, disk, shown] = [await make('score'), await make('disk'), await make('shown')];
   const round = new AttributeVerifier(score[1], disk[1], shown[1]);
@@ -133,8 +133,8 @@ test('attributes are verified in turn, the score most often, and all after a mis
   for (const [attrd] of [score, disk, shown]) attrd.value = undefined;
   await round.next();
   expect(queries).toEqual(['disk', 'score', 'shown']);
-  for (const [attrd, keeper] of [score, disk, shown]) {
-    await keeper.settle(5_000);
+  for (const [attrd, reconciler] of [score, disk, shown]) {
+    await reconciler.settle(5_000);
     expect(attrd.value).toBeDefined();
   }
 });

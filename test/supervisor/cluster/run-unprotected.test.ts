@@ -26,13 +26,13 @@ function attempt(status: object = {}): Promise<void> {
   const stateStore = {
     beginGeneration: async (
       _: unknown,
-      tellEngine: () => Promise<void>,
+      commandEngine: () => Promise<void>,
       obstacle: () => Promise<string | undefined>,
     ) => {
       steps.push('written');
       const why = await obstacle();
       if (why !== undefined) throw new Error(why);
-      await tellEngine();
+      await commandEngine();
     },
   };
   return runUnprotected(

@@ -22,9 +22,9 @@ function parts(state: string, outdated_through = 0, swap_generation: number | nu
   const begun = vi.fn();
   const stateStore = {
     known: () => ({ generation: 9, outdated_through }),
-    beginGeneration: (next: unknown, tellEngine: () => Promise<void>) => {
+    beginGeneration: (next: unknown, commandEngine: () => Promise<void>) => {
       begun(next);
-      return tellEngine();
+      return commandEngine();
     },
   };
   return {

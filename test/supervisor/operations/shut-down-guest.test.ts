@@ -18,7 +18,7 @@ test('a guest resumed by an abandoned promote is still shut down', async () => {
   };
   const stateStore = {
     known: () => ({ generation: 4 }),
-    beginGeneration: (_: unknown, tellEngine: () => Promise<void>) => tellEngine(),
+    beginGeneration: (_: unknown, commandEngine: () => Promise<void>) => commandEngine(),
   };
   const parts = {
     stateStore: stateStore as unknown as StateStore,
@@ -41,9 +41,9 @@ test('output during shutdown does not wait for a stopped secondary', async () =>
   const begun = vi.fn();
   const stateStore = {
     known: () => ({ generation: 3 }),
-    beginGeneration: (next: unknown, tellEngine: () => Promise<void>) => {
+    beginGeneration: (next: unknown, commandEngine: () => Promise<void>) => {
       begun(next);
-      return tellEngine();
+      return commandEngine();
     },
   };
   const parts = {
