@@ -6,14 +6,14 @@ const OWN_POWER =
 
 /** Checks that each node can be fenced, which every failover requires. */
 export function examineFencing(evidence: DoctorEvidence): readonly Finding[] {
-  const { fencing, non_power_agent: nonPowerAgent } = evidence.settings;
-  if (fencing && nonPowerAgent !== undefined)
+  const { fencing, non_power_agent } = evidence.settings;
+  if (fencing && non_power_agent !== undefined)
     return [
       {
         about: 'fencing',
         verdict: 'bad',
-        says: `${nonPowerAgent} may be the only device that fences a node, and it does not power the node off. The guest could keep running there, so Kemari refuses to fail over`,
-        remedy: `for each node, combine it with a power fencing device in one level: pcs stonith level add 1 NODE POWER-DEVICE,${nonPowerAgent}`,
+        says: `${non_power_agent} may be the only device that fences a node, and it does not power the node off. The guest could keep running there, so Kemari refuses to fail over`,
+        remedy: `for each node, combine it with a power fencing device in one level: pcs stonith level add 1 NODE POWER-DEVICE,${non_power_agent}`,
       },
     ];
   if (fencing)
@@ -43,7 +43,9 @@ function examineNode(
       says: `no device can fence ${node}: if it fails, its guests stay down until an administrator confirms that it is off`,
       remedy: `pcs stonith create fence-${node} AGENT pcmk_host_list=${node} …`,
     };
-  const record = records.get(node);
+  // Pacemaker retries a failed fencing at once, so the failure is often behind a pending attempt.
+  const latest = records.get(node);
+  const record = latest?.before ?? latest;
   if (record?.status === 'failed')
     return {
       verdict: 'bad',

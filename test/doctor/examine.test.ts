@@ -165,6 +165,26 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     /failed \(no route\)/,
   ],
   [
+    'a failed fencing is being retried',
+    {
+      records: new Map([
+        [
+          'n2',
+          {
+            status: 'pending',
+            action: 'reboot',
+            completed: undefined,
+            reason: undefined,
+            before: { status: 'failed', action: 'reboot', completed: '2026', reason: 'no route' },
+          },
+        ],
+      ]),
+    },
+    'fencing of n2',
+    'bad',
+    /failed \(no route\)/,
+  ],
+  [
     'fenced by its own controller only',
     { settings: device('fence_ipmilan') },
     'fencing of n1',
