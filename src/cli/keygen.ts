@@ -1,4 +1,4 @@
-import { resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { makeSyncKey, syncKeyPath } from '../config/sync-key.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeAll } from '../common/write-all.js';
@@ -24,6 +24,7 @@ export async function keygen({ file, force, json }: KeygenOptions): Promise<numb
       `  ${fingerprint}`,
       '',
       'Copy the key to the other nodes, and verify the copies with sha256sum:',
+      `  ssh root@OTHER-NODE mkdir -p ${dirname(path)}`,
       `  scp -p ${path} root@OTHER-NODE:${path}`,
       '',
       'Keep the key secret: anyone who has it can impersonate a node, and read or modify the guests.',

@@ -23,6 +23,7 @@ test('keygen creates a private file and does not print the key', async () => {
   const secret = pem.split('\n')[1] ?? '';
   expect(result.stdout).not.toContain(secret);
   expect(result.stdout).toContain(fingerprintOf(createPrivateKey(pem)));
+  expect(result.stdout).toContain(`mkdir -p ${join(path, '..')}\n`);
   expect(result.stdout).toContain(`scp -p ${path} root@`);
   await checkSyncKey(path);
 });
