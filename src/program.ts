@@ -24,7 +24,7 @@ async function run(argv: readonly string[], env: Environment): Promise<number> {
     throw new AgentError('unknown-command', `unknown action or command "${name}": see kemari --help`);
   }
   const { runByYargs } = await import('./cli/parse-arguments.js');
-  return await runByYargs(commands, argv, env);
+  return await runByYargs(argv, env);
 }
 
 function hasOwnCodes(argv: readonly string[]): boolean {

@@ -1,4 +1,4 @@
-import type { Command } from './commands.js';
+import type { Command, CommandGroup } from './commands/command.js';
 
 /** The command's name and positional arguments, in the notation of yargs. */
 export function usageOf({ name, arguments: positionals = [] }: Command): string {
@@ -6,23 +6,24 @@ export function usageOf({ name, arguments: positionals = [] }: Command): string 
 }
 
 /** The text of `kemari --help`. It fits a terminal of 80 columns and 24 lines. */
-export function overview(commands: readonly Command[]): string {
-  const operator = commands.filter(({ kind }) => kind === 'operator');
+export function overview(groups: readonly CommandGroup[], commands: readonly Command[]): string {
+  const names = (listed: readonly Command[]) => listed.map(({ name }) => name).join('  ');
   const actions = commands.filter(({ kind }) => kind === 'action');
-  const width = Math.max(...operator.map((command) => usageOf(command).length));
+  const width = Math.max(...groups.map(({ title }) => title.length));
   return [
     'Usage: kemari COMMAND [OPTIONS]',
     'Keeps a virtual machine and its TCP connections running when its host fails.',
     '',
     'Commands:',
-    ...operator.map((command) => `  kemari ${usageOf(command).padEnd(width)}  ${command.summary}`),
+    ...groups.map((group) => `  ${group.title.padEnd(width)}  ${names(group.commands)}`),
     '',
     'OCF actions, which Pacemaker runs as ocf:kemari:vm:',
     `  ${actions.map(({ name }) => name).join(' ')}`,
     '',
     'More information:',
-    '  kemari COMMAND --help  Options and examples',
+    '  kemari COMMAND --help  Purpose, options and examples',
     '  kemari --version       Version number',
+    '  man kemari             All commands',
     '  man ocf_kemari_vm      Resource parameters, actions and exit codes',
     '  /usr/share/doc/kemari  Manual, including docs/troubleshooting.md',
     '',

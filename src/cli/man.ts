@@ -2,7 +2,7 @@ import { exitMeanings } from '../pacemaker/exit-codes.js';
 import { advice, longDescription } from '../pacemaker/metadata.js';
 import { parameterList } from '../pacemaker/parameters.js';
 import { version } from '../common/version.js';
-import type { Command } from './commands.js';
+import type { Command } from './commands/command.js';
 import { usageOf } from './help.js';
 
 /** Escapes text as one roff line that cannot be read as a request. */

@@ -3,7 +3,8 @@ import { AgentError } from '../common/error.js';
 import type { Environment } from '../common/paths.js';
 import { version } from '../common/version.js';
 import { writeAll } from '../common/write-all.js';
-import type { Command, ParsedArguments } from './commands.js';
+import { commands, groups } from './commands.js';
+import type { Command, ParsedArguments } from './commands/command.js';
 import { overview, usageOf } from './help.js';
 
 function declare(parser: Argv, command: Command): void {
@@ -32,15 +33,11 @@ function givenOf(command: Command, parsed: Readonly<Record<string, unknown>>): P
 }
 
 /** Parses an operator's command line with yargs and runs the command. */
-export async function runByYargs(
-  commands: readonly Command[],
-  argv: readonly string[],
-  env: Environment,
-): Promise<number> {
+export async function runByYargs(argv: readonly string[], env: Environment): Promise<number> {
   const visible = commands.filter(({ kind }) => kind !== 'internal');
   const named = visible.find(({ name }) => name === argv.find((word) => !word.startsWith('-')));
   if (!named && (argv.includes('--help') || argv.includes('-h'))) {
-    writeAll(1, overview(commands));
+    writeAll(1, overview(groups, commands));
     return 0;
   }
   let selected: (() => Promise<number>) | undefined;

@@ -1,0 +1,39 @@
+import type { Command } from './command.js';
+
+/** Commands that the agent runs in child processes. */
+export const internalCommands: readonly Command[] = [
+  {
+    name: 'supervise',
+    summary: 'Run the supervisor of a resource',
+    kind: 'internal',
+    run: async (env, given) =>
+      (await import('../../supervisor/run.js')).supervise(given.arguments[0] ?? '', env),
+  },
+  {
+    name: 'read-state',
+    summary: 'Print state.json of a resource',
+    kind: 'internal',
+    run: async (env, given) =>
+      (await import('../../actions/offline/state-command.js')).readStateCommand(
+        given.arguments[0] ?? '',
+        env,
+      ),
+  },
+  {
+    name: 'settle-state',
+    summary: 'Write state.json of a resource before its engine stops',
+    kind: 'internal',
+    run: async (env, given) =>
+      (await import('../../actions/offline/state-command.js')).settleStateCommand(
+        given.arguments[0] ?? '',
+        env,
+      ),
+  },
+  {
+    name: 'tell-disk',
+    summary: 'Publish the persistent state of a stopped resource',
+    kind: 'internal',
+    run: async (env) =>
+      (await import('../../actions/offline/background-publisher.js')).publishStateCommand(env),
+  },
+];

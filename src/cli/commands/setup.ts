@@ -1,0 +1,88 @@
+import type { Command } from './command.js';
+
+/** Commands that prepare a host or a VM. */
+export const setupCommands: readonly Command[] = [
+  {
+    name: 'keygen',
+    summary: 'Generate the key that authenticates the nodes',
+    kind: 'operator',
+    arguments: [{ name: 'file', required: false, summary: 'Key file (default: /etc/kemari/sync.key)' }],
+    switches: [
+      { name: 'force', summary: 'Overwrite an existing key' },
+      { name: 'json', summary: 'Print one JSON object' },
+    ],
+    examples: [['kemari keygen', 'Run once, then copy the key to the other nodes']],
+    run: async (_env, given) =>
+      (await import('../keygen.js')).keygen({
+        file: given.arguments[0],
+        force: given.switches.has('force'),
+        json: given.switches.has('json'),
+      }),
+  },
+  {
+    name: 'check-config',
+    summary: 'Check a domain XML file',
+    description:
+      'Check a domain XML file and show the VM as this host would run it. Adapted settings are listed as notices. If a setting is refused, all problems are listed by line and the exit code is 2.',
+    kind: 'operator',
+    arguments: [{ name: 'file', required: true, summary: 'libvirt domain XML' }],
+    switches: [
+      {
+        name: 'allow-qemu-commandline',
+        summary: 'Accept <qemu:commandline>, as allow_qemu_commandline=true does',
+      },
+      { name: 'json', summary: 'Print one JSON object' },
+    ],
+    examples: [['kemari check-config /etc/kemari/vm1.xml', 'Check the file before creating the resource']],
+    run: async (_env, given) =>
+      (await import('../check-config.js')).checkConfig({
+        file: given.arguments[0] ?? '',
+        json: given.switches.has('json'),
+        allowed: { qemu_commandline: given.switches.has('allow-qemu-commandline') },
+      }),
+  },
+  {
+    name: 'import',
+    summary: 'Import a libvirt domain',
+    description:
+      'Copy a libvirt domain and pin the settings that depend on the host: machine type, CPU model, firmware, emulator, networks and storage volumes. A missing UUID or MAC address is generated. If problems remain, the file is still written and the exit code is 2.',
+    kind: 'operator',
+    arguments: [
+      { name: 'file', required: true, summary: 'Output of virsh dumpxml' },
+      { name: 'output', required: false, summary: 'File to write (default: /etc/kemari/NAME.xml)' },
+    ],
+    options: [
+      {
+        name: 'bridge',
+        value: '[OLD=]NAME',
+        summary:
+          'Connect interfaces that have no bridge to bridge NAME. With OLD, connect only those on that network, bridge or device. Repeatable.',
+      },
+      {
+        name: 'drop',
+        value: 'KIND[,KIND]',
+        summary: 'Remove a refused feature, such as tpm or hostdev. Each refusal names its kind. Repeatable.',
+      },
+    ],
+    switches: [
+      {
+        name: 'allow-qemu-commandline',
+        summary: 'Accept <qemu:commandline>, as allow_qemu_commandline=true does',
+      },
+      { name: 'force', summary: 'Overwrite an existing file' },
+    ],
+    examples: [
+      ['kemari import /etc/libvirt/qemu/db.xml', 'Write /etc/kemari/db.xml and print the next steps'],
+      ['kemari import db.xml --bridge br0 --drop tpm', 'Move the guest to bridge br0 and remove its TPM'],
+    ],
+    run: async (_env, given) =>
+      (await import('../import-domain.js')).importDomain({
+        file: given.arguments[0] ?? '',
+        output: given.arguments[1],
+        bridge: given.options.get('bridge') ?? [],
+        drop: given.options.get('drop') ?? [],
+        force: given.switches.has('force'),
+        allowed: { qemu_commandline: given.switches.has('allow-qemu-commandline') },
+      }),
+  },
+];
