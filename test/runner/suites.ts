@@ -86,9 +86,10 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'operations',
-    description: 'Administration with pcs and crmsh, OCF conformance, invalid configuration',
-    packages: [...CLUSTER, 'crmsh'],
-    vitest: scenarios('operator', 'conformance', 'bad-input', 'scheduler'),
+    description: 'Operator commands, monitoring, pcs and crmsh, OCF conformance, invalid configuration',
+    packages: [...CLUSTER, 'crmsh', 'prometheus', 'tmux'],
+    // The first prefix covers operator.test.ts and the operations folder.
+    vitest: ['test/scenarios/operat', ...scenarios('conformance', 'bad-input', 'scheduler')],
   },
   {
     name: 'faults',
