@@ -1,0 +1,97 @@
+#!/bin/bash
+# Runs a command as root in the host VM, and returns its output and exit code.
+#
+# QEMU's emulator (TCG) implements AMD SVM with nested paging, so the host VM has a working /dev/kvm on any machine.
+# Behaviour and event counts in it are those of KVM. Times are not: a nested page fault takes about 150 µs.
+#
+# The command sees the checkout at the same path, the same working directory, and the variables KEMARI_* and RUST_*.
+# The VM has no network. It discards all changes outside the shared folders, so several copies can run at once.
+set -euo pipefail
+project=$(readlink -f "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../..")
+
+usage() {
+	cat >&2 <<-END
+		usage: run.sh [OPTION...] [--] COMMAND [ARGUMENT...]
+		  --kernel NAME    debian-13 (Linux 6.12, default) or debian-12 (Linux 6.1)
+		  --memory MIB     default 3072
+		  --cpus N         default 1; all of them share one core of this machine
+		  --cpu MODEL      QEMU's -cpu option; it must include SVM
+		  --append WORDS   additional kernel parameters
+		  --share FOLDER   mounts another folder at the same path; repeatable
+		  --timeout S      default 3600
+		KEMARI_HOST_VM names the image folder (default: cache/host-vm). Exit code 125 means that the VM itself failed.
+	END
+	exit 2
+}
+
+fail() {
+	echo "host VM: $*" >&2
+	exit 125
+}
+
+image=${KEMARI_HOST_VM:-$project/cache/host-vm}
+kernel=debian-13 memory=3072 cpus=1 cpu=EPYC,+svm,+npt,+vgif,check=off append='' timeout=3600
+shares=("$project")
+while [[ ${1:-} == --?* ]]; do
+	(($# >= 2)) || usage
+	case $1 in
+	--kernel | --cpu | --append) printf -v "${1#--}" %s "$2" ;;
+	--memory | --cpus | --timeout)
+		[[ $2 =~ ^[1-9][0-9]*$ ]] || usage
+		printf -v "${1#--}" %s "$2"
+		;;
+	--share)
+		[ -d "$2" ] || fail "cannot share $2: no such folder"
+		shares+=("$(realpath --no-symlinks "$2")")
+		;;
+	*) usage ;;
+	esac
+	shift 2
+done
+[ "${1:-}" != -- ] || shift
+(($#)) || usage
+[ -s "$image/key" ] || fail "no image in $image; build it with: bash test/host-vm/build.sh"
+[ -s "$image/$kernel/vmlinuz" ] || fail "no kernel \"$kernel\" in $image; use debian-13 or debian-12"
+
+job=$(mktemp -d -t kemari-host-vm.XXXXXX)
+trap 'jobs -pr | xargs -r kill 2>/dev/null; rm -rf "$job"' EXIT
+printf '%s\0' "${shares[@]}" >"$job/shares"
+{
+	for name in $(compgen -e | grep -E '^(KEMARI|RUST)_'); do printf 'export %s=%q\n' "$name" "${!name}"; done
+	echo 'export KEMARI_IN_HOST_VM=1'
+	printf 'cd %q 2>/dev/null || cd %q\n' "$(pwd -P)" "$project"
+	printf '%q ' exec "$@"
+} >"$job/command"
+touch "$job/stdout"
+# Keep the order of the lines if the caller has merged both streams.
+if [ /dev/stdout -ef /dev/stderr ]; then ln -s stdout "$job/stderr"; else touch "$job/stderr"; fi
+
+# QEMU's option syntax escapes a comma by doubling it.
+folders=(-virtfs "local,path=${job//,/,,},mount_tag=job,security_model=none")
+for number in "${!shares[@]}"; do
+	folders+=(-virtfs "local,path=${shares[number]//,/,,},mount_tag=share$number,security_model=none,multidevs=remap")
+done
+
+# The emulator is the image's own QEMU. Nested guests hang if its threads run on several cores, or with -icount.
+root=$image/root
+libraries=$root/usr/lib/x86_64-linux-gnu
+core=$(cut -d' ' -f39 /proc/self/stat)
+QEMU_MODULE_DIR=$libraries/qemu setpriv --pdeathsig TERM timeout --foreground --kill-after 10 "$timeout" taskset -c "$core" \
+	"$libraries/ld-linux-x86-64.so.2" --library-path "$libraries" "$root/usr/bin/qemu-system-x86_64" \
+	-L "$root/usr/share/qemu" -L "$root/usr/share/seabios" -nodefaults -nic none -display none -no-reboot \
+	-accel tcg -cpu "$cpu" -smp "$cpus" -m "$memory" -serial "file:$job/console" \
+	-kernel "$image/$kernel/vmlinuz" -initrd "$image/$kernel/initrd" \
+	-append "console=ttyS0 quiet panic=-1 mitigations=off tsc=reliable no_timer_check cryptomgr.notests root_init=/init $append" \
+	-drive "file=${image//,/,,}/root.img,format=raw,if=virtio,snapshot=on" "${folders[@]}" </dev/null &
+emulator=$!
+follow() { exec tail --lines=+1 --follow --sleep-interval=0.2 --pid="$emulator" "$1"; }
+follow "$job/stdout" &
+[ -L "$job/stderr" ] || follow "$job/stderr" >&2 &
+status=0
+wait "$emulator" || status=$?
+wait
+
+[ ! -s "$job/exit-code" ] || exit "$(cat "$job/exit-code")"
+tail -n 80 "$job/console" >&2 || true
+((status != 124)) || fail "the command did not finish within $timeout s; raise --timeout"
+fail "the VM stopped before the command finished; see its console above"
