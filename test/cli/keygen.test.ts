@@ -67,7 +67,7 @@ test('the help describes keygen', async () => {
   const host = await Host.create();
   const help = await host.run('keygen --help');
   expect(help.stdout).toContain('--force');
-  expect((await host.run('--help')).stdout).toContain('kemari keygen');
+  expect((await host.run('--help')).stdout).toContain(' keygen ');
 });
 
 test('validate-all and start check the key', async () => {

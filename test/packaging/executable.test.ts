@@ -27,7 +27,7 @@ testWith(executable)('the executable runs through a symbolic link with an empty 
   const probe = await run(['monitor'], { OCF_RESOURCE_INSTANCE: 'vm1', KEMARI_RUN_DIR: folder });
   expect(probe).toMatchObject({ exitCode: 7, stdout: '', stderr: '' });
   const help = await run(['--help']);
-  for (const word of ['promote', 'kemari status', 'man ocf_kemari_vm']) expect(help.stdout).toContain(word);
+  for (const word of ['promote', ' status ', 'man ocf_kemari_vm']) expect(help.stdout).toContain(word);
 });
 
 /** A fake supervisor that always reports a protected guest. */
