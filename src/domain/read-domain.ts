@@ -10,6 +10,9 @@ import type { Vm } from './vm.js';
 /** https://libvirt.org/drvqemu.html, "Pass-through of arbitrary qemu commands". */
 const PREFIXES = { 'http://libvirt.org/schemas/domain/qemu/1.0': 'qemu' };
 
+/** Pacemaker 2.1.5 truncates an exit reason at this length. */
+const EXIT_REASON_BYTES = 128;
+
 /** Settings that need the administrator's explicit permission. */
 export interface Allowed {
   readonly qemu_commandline?: boolean;
@@ -31,11 +34,12 @@ export function parseDomain(text: string, file: string): XmlDocument {
     return parseDocument(text, PREFIXES);
   } catch (error) {
     if (!(error instanceof XmlError)) throw error;
-    throw new AgentError(
-      'bad-config',
-      `${file}:${error.line}: not a libvirt domain description (${printable(quote(error.message))}): ${error.remedy ?? 'correct it; xmllint --noout shows the place'}`,
-      { cause: error },
-    );
+    const detail = `(${printable(quote(error.message))})`;
+    // The parser's messages can be long, so the remedy precedes them in the exit reason.
+    const rest = error.remedy ? ` ${detail}: ${error.remedy}` : `: check it with xmllint --noout ${detail}`;
+    throw new AgentError('bad-config', `${file}:${error.line}: not a libvirt domain${rest}`, {
+      cause: error,
+    });
   }
 }
 
@@ -62,9 +66,13 @@ export function requireVm({ vm, refusals }: DomainReport, file: string): Vm {
   if (vm) return vm;
   const [first, ...more] = refusals;
   const rest = more.length === 0 ? '' : ` (and ${more.length} more: kemari check-config ${file} lists them)`;
+  const location = `${file}:${first?.line ?? 1}: `;
+  const refusal = `${first?.text ?? 'invalid domain'}${rest}`;
+  // If Pacemaker would cut off the remedy, start with the command that prints it.
+  const fits = Buffer.byteLength(location + refusal) <= EXIT_REASON_BYTES;
   throw new AgentError(
     'bad-config',
-    `${file}:${first?.line ?? 1}: ${first?.text ?? 'invalid domain'}${rest}`,
+    `${location}${fits ? '' : 'refused, run kemari check-config: '}${refusal}`,
   );
 }
 

@@ -12,9 +12,11 @@ import { parseXml } from '../../src/common/xml.js';
 import { readVm } from '../../src/config/read-config.js';
 import { checkRequirements } from '../../src/config/requirements.js';
 import { syncEndpoints } from '../../src/config/sync-endpoints.js';
+import { readDomain } from '../../src/domain/read-domain.js';
 import { exitReasonLine } from '../../src/pacemaker/exit-reason.js';
 import { readParameters } from '../../src/pacemaker/parameters.js';
 import { DurableStore, initialState } from '../../src/state/durable-state.js';
+import { least, withDevices } from '../domain/domains.js';
 
 const RESOURCE = 'customer-db01';
 const [A, B, C] = ['node-a.example.com', 'node-b.example.com', 'node-c.example.com'];
@@ -31,6 +33,7 @@ const check =
   (change: Partial<typeof example>, parameters = {}) =>
   () =>
     checkRequirements({ ...example, disks: [], ...change }, readParameters({ ...env, ...parameters }));
+const domain = (xml: string) => () => readDomain(xml, `/etc/kemari/${RESOURCE}.xml`);
 const cib = (content: string) => parseXml(`<cib><nodes><node uname="${A}"/></nodes>${content}</cib>`);
 const fencing = (content: string) => () => {
   requireFencing(cib(content));
@@ -63,6 +66,15 @@ test.each<[cause: string, remedy: string, produce: () => unknown]>([
     stateError(initialState('00000000-0000-4000-8000-000000000000')),
   ],
   ['.xml does not exist', 'on every node', () => readVm(`/etc/kemari/${RESOURCE}.xml`, {})],
+  ['[tpm] is not supported', 'run kemari check-config', domain(withDevices('<tpm/>'))],
+  [
+    'attribute passwdValidTo of [graphics] is not supported',
+    'run kemari check-config',
+    domain(withDevices("<graphics type='vnc' passwdValidTo='2030-01-01T00:00:00'/>")),
+  ],
+  ['[vcpu] has the number "0"', 'from 1 to 64', domain(least.replace('<vcpu>1', '<vcpu>0'))],
+  ['not a libvirt domain', 'xmllint --noout', domain(least.replace('</interface>', ''))],
+  ['processing instruction', 'remove it', domain(`${least}<?boot fast?>`)],
   ['parameter sync_address', 'n1:10.0.0.1;n2:10.0.0.2', () => readParameters({ OCF_RESKEY_sync_address: A })],
   ['is invalid', 'letters, digits, "_", "." and "-"', () => pathsOf(`${RESOURCE}:a`, {})],
   ['cannot read [kernel]', 'copy it to this host', check({ kernel: `${IMAGE}-vmlinuz` })],

@@ -28,9 +28,9 @@ test('the example is accepted', async () => {
 });
 
 test.each([
-  ['nothing', '', /vm1\.xml:1: not a libvirt domain description/],
-  ['truncated XML', '<domain type="kvm">\n<name>', /vm1\.xml:\d: not a libvirt domain description/],
-  ['JSON', '{"uuid": 1}', /not a libvirt domain description/],
+  ['nothing', '', /vm1\.xml:1: not a libvirt domain/],
+  ['truncated XML', '<domain type="kvm">\n<name>', /vm1\.xml:\d: not a libvirt domain/],
+  ['JSON', '{"uuid": 1}', /not a libvirt domain/],
   ['too much data', `<domain><!-- ${'x'.repeat(300_000)} --></domain>`, /a domain XML has at most/],
 ])('a file that holds %s is refused', async (_, content, sentence) => {
   await writeFile(file, content);

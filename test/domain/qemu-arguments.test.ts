@@ -36,7 +36,7 @@ const harmless: readonly string[] = [
 test('allowed arguments are passed unchanged and in order', () => {
   const text = withWords(...harmless);
   expect(readDomain(text, 'vm1.xml', { qemu_commandline: true }).qemu_arguments).toEqual(harmless);
-  const refusal = /^vm1\.xml:\d+: <qemu:commandline> is not supported: .* allow_qemu_commandline/;
+  const refusal = /^vm1\.xml:\d+: .*<qemu:commandline> is not supported: .* allow_qemu_commandline/;
   expect(() => readDomain(text, 'vm1.xml')).toThrow(refusal);
   expect(() => readDomain(text, 'vm1.xml', { qemu_commandline: false })).toThrow(refusal);
 });

@@ -7,21 +7,21 @@ describe('what is not XML, or more than XML', () => {
   test.each([
     ['', 'missing root element'],
     ['<domain', 'vm1.xml:1'],
-    ['<domain>\n<name>\n</domain>', 'vm1.xml:2: not a libvirt domain description'],
+    ['<domain>\n<name>\n</domain>', 'vm1.xml:2: not a libvirt domain'],
     ['<a/>', '<a> is not a libvirt <domain>'],
-    ['{"uuid": 1}', 'not a libvirt domain description'],
+    ['{"uuid": 1}', 'not a libvirt domain'],
     ['<!DOCTYPE domain [<!ENTITY a "b">]><domain/>', 'it has a document type'],
     [
       '<?xml version="1.0"?>\n<!-- a -->\n<!DOCTYPE domain>\n<domain/>',
-      'vm1.xml:3: not a libvirt domain description (it has a document type (<!DOCTYPE …>)): remove it',
+      'vm1.xml:3: not a libvirt domain (it has a document type (<!DOCTYPE …>)): remove it',
     ],
     [
       '<?xml version="1.0"?>\n<?boot fast?>\n<domain/>',
-      'vm1.xml:2: not a libvirt domain description (it has a processing instruction (<?boot …?>)): remove it',
+      'vm1.xml:2: not a libvirt domain (it has a processing instruction (<?boot …?>)): remove it',
     ],
-    ['<domain>\n\n<name><?x?></name></domain>', 'vm1.xml:3: not a libvirt domain description (it has a proc'],
-    ['<domain/>\n<?x?>', 'vm1.xml:2: not a libvirt domain description (it has a processing instruction (<?x'],
-    ['<a>\u001b[2J</b>', 'not a libvirt domain description'],
+    ['<domain>\n\n<name><?x?></name></domain>', 'vm1.xml:3: not a libvirt domain (it has a proc'],
+    ['<domain/>\n<?x?>', 'vm1.xml:2: not a libvirt domain (it has a processing instruction (<?x'],
+    ['<a>\u001b[2J</b>', 'not a libvirt domain'],
     ['<!DOCTYPE domain SYSTEM "file:///etc/shadow"><domain/>', 'it has a document type'],
     ['<domain>&a;</domain>', 'entity not found'],
     ['<domain a="1" a="2"/>', 'redefined'],
@@ -34,7 +34,7 @@ describe('what is not XML, or more than XML', () => {
   test('a byte order mark is ignored and does not shift line numbers', () => {
     expect(readDomain(`\uFEFF${usual}`, FILE)).toEqual(readDomain(usual, FILE));
     expect(refusalOf(`\uFEFF${least.replace('<acpi/>', '<acpi/><gadget/>')}`)).toContain(
-      'vm1.xml:11: <gadget>',
+      'vm1.xml:11: refused, run kemari check-config: <gadget>',
     );
   });
 
