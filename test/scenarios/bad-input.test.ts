@@ -49,7 +49,7 @@ test('reports truncated domain XML', async () => {
 
 test('reports a misspelt element', async () => {
   await writeDomain(hosts.lab, 'misspelt', domainXml().replaceAll('vcpu', 'vpcu'));
-  expect((await failureOf('misspelt')).exit_reason).toMatch(/misspelt\.xml:\d+: .*vcpu/);
+  expect((await failureOf('misspelt')).exit_reason).toMatch(/misspelt\.xml:\d+: .*\[vpcu\] is not supported/);
 });
 
 test('reports a missing disk', async () => {
