@@ -1,14 +1,15 @@
 import { mkdir, stat } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { dirname, parse, resolve } from 'node:path';
 import { createDurably, writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { shellWord } from '../common/shell-word.js';
 import { writeAll } from '../common/write-all.js';
+import { find } from '../common/xml.js';
 import { missingOnHost } from '../config/host-support.js';
 import { readConfigFile } from '../config/read-config.js';
 import { nameOfSource } from '../domain/disk-source.js';
 import type { Refusal } from '../domain/finding.js';
-import { nameOf, parseDomain, type Allowed } from '../domain/read-domain.js';
+import { parseDomain, type Allowed } from '../domain/read-domain.js';
 import type { Disk, Vm } from '../domain/vm.js';
 import { isLocalFileSystem, mountContaining } from '../host/mounts.js';
 import { hostProbes } from '../host/probes.js';
@@ -37,11 +38,10 @@ const SECRET = /passw|passphrase|secret|credential|<cookie/i;
 export async function importDomain(options: ImportOptions): Promise<number> {
   const { file, allowed } = options;
   const choices = { allowed, bridges: parseBridges(options.bridge), drop: parseDrops(options.drop) };
-  const text = await readConfigFile(file);
-  const document = parseDomain(text, file);
+  const document = parseDomain(await readConfigFile(file), file);
   const host = hostProbes();
   const { vm, changes, notices, refusals } = await resolveForImport(document, choices, host);
-  const name = nameOf(text, file) ?? 'vm1';
+  const name = safeName(find(document.root, 'name')?.text ?? '') ?? safeName(parse(file).name) ?? 'vm1';
   const path = resolve(options.output ?? defaultPath(name));
   await write(path, document.toString(), options.force);
   const paragraphs = [
@@ -64,6 +64,15 @@ export async function importDomain(options: ImportOptions): Promise<number> {
 
 function section(title: string, lines: readonly string[]): string[] {
   return lines.length === 0 ? [] : [title, ...lines.map((line) => `  ${line}`)];
+}
+
+/** Reduces a name to the characters of a resource name. @returns undefined if none remain. */
+function safeName(name: string): string | undefined {
+  const words = name
+    .normalize('NFKD')
+    .replaceAll(/\p{M}/gu, '')
+    .match(/[A-Za-z0-9][\w.-]*/g);
+  return words?.join('-').slice(0, RESOURCE_MAX);
 }
 
 function defaultPath(name: string): string {

@@ -80,9 +80,3 @@ export function requireVm({ vm, refusals }: DomainReport, file: string): Vm {
 export function readDomain(text: string, file: string, allowed: Allowed = {}): Vm {
   return requireVm(inspectDomain(parseDomain(text, file).root, allowed), file);
 }
-
-/** The domain's name, if it is usable as a resource name. @throws AgentError bad-config: see `parseDomain`. */
-export function nameOf(text: string, file: string): string | undefined {
-  const name = parseDomain(text, file).root.children.find((child) => child.name === 'name')?.text ?? '';
-  return /^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/.test(name) ? name : undefined;
-}

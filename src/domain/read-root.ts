@@ -10,14 +10,22 @@ import { mergeSettings } from './machine/settings.js';
 import { readSmbios } from './machine/smbios.js';
 import type { Platform } from './platform.js';
 import { readQemuArguments } from './qemu-arguments.js';
-import { matching, ON_OFF, qemuName, sizeMib } from './values.js';
+import { matching, ON_OFF, singleLine, sizeMib } from './values.js';
 import type { Vm } from './vm.js';
 
 const MEMORY_LEAST_MIB = 16;
 const MEMORY_MAX_MIB = 1024 * 1024;
+const NAME_MAX = 255;
 const DISKS_MAX = 16;
 const LAYOUT_ENTRIES_MAX = 128;
 const UUID = /^([0-9a-f]{8})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{12})$/i;
+
+/** The name is only displayed. QEMU and the run-time files use the resource name. */
+function readName(domain: ElementReader): string | undefined {
+  const element = domain.requiredChild('name', '<name>vm1</name>');
+  if (element?.text() === '') element.invalid('is empty: write a name such as vm1');
+  return singleLine(element, NAME_MAX);
+}
 
 function readUuid(domain: ElementReader): string | undefined {
   const element = domain.child('uuid');
@@ -53,7 +61,7 @@ export function readRoot(
   allowsCommandLine: boolean,
 ): Vm | undefined {
   const type = domain.required('type', 'kvm') && domain.choice('type', ['kvm', 'qemu']);
-  const name = domain.requiredChild('name', '<name>vm1</name>');
+  const name = readName(domain);
   const os = domain.requiredChild('os', "<os> with <type arch='x86_64' machine='pc-q35-7.2'>hvm</type>");
   const devices = domain.requiredChild('devices', '<devices> with an <interface>');
   // If it stays unread, the support table refuses it.
@@ -72,7 +80,7 @@ export function readRoot(
     { options: [...readBootOptions(os), ...readSmbios(domain, os)] },
   ]);
   const machine = {
-    name: (name && qemuName(name, name.text(), 'vm1')) ?? '',
+    name: name ?? '',
     uuid: readUuid(domain) ?? '',
     memory_mib: readMemory(domain) ?? 0,
     accel: type === 'kvm' ? ('auto' as const) : ('tcg' as const),

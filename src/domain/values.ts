@@ -101,7 +101,7 @@ export function singleLine(element: ElementReader | undefined, lengthMax: number
   return undefined;
 }
 
-/** Parses the name of a domain, CPU model, CPU feature or machine type. */
+/** Parses the name of a CPU model, CPU feature or machine type. */
 export function qemuName(element: ElementReader, name: Text, example: string): Text {
   return matching(
     element,

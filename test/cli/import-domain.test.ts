@@ -119,6 +119,22 @@ test('import quotes paths for the shell and prints a valid resource id', async (
   expect(copied.stdout.split('\n')).toEqual(['-p', output, `root@OTHER-NODE:${output}`]);
 });
 
+test.each([
+  ['Windows 10 (prod)', 'Windows-10-prod'],
+  ['büro', 'buro'],
+  ['db+clone', 'db-clone'],
+  ['../db', 'db'],
+  ['本番', 'dump'],
+])('import accepts the domain name %s and proposes the resource %s', async (name, resource) => {
+  const host = await Host.create();
+  const [input, output] = [join(host.folder, 'dump.xml'), join(host.folder, 'out.xml')];
+  const text = await readFile(virtManager, 'utf8');
+  await writeFile(input, text.replace('<name>db</name>', `<name>${name}</name>`));
+  const { stdout } = await execa(process.execPath, [inject('kemari'), 'import', input, output]);
+  expect(stdout).toContain(`pcs resource create ${resource} ocf:kemari:vm`);
+  expect(await readFile(output, 'utf8')).toContain(`<name>${name}</name>`);
+});
+
 test('a failed write keeps the existing file', async () => {
   const host = await Host.create();
   const output = join(host.folder, 'there', 'vm.xml');

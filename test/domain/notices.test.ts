@@ -56,6 +56,7 @@ test.each([
     inDomain("<cpu mode='host-passthrough' migratable='off'><feature name='invtsc'/></cpu>"),
     { cpu: 'host,svm=off,vmx=off' },
   ],
+  ['host-cpu-detail', inDomain("<cpu><feature policy='optional' name='pcid'/></cpu>"), { cpu: PLAIN_CPU }],
   [
     'hyperv-synic',
     least.replace(

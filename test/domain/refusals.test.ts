@@ -89,7 +89,7 @@ test.each([
 test.each([
   ["type='kvm'", "type='xen'", 1, "<domain> has type='xen': write 'kvm' or 'qemu'"],
   ["type='kvm'", '', 1, "<domain> lacks the attribute type: write type='kvm'"],
-  ['<name>vm1<', '<name>vm 1<', 2, '<name> has "vm 1"'],
+  ['<name>vm1<', '<name><', 2, '<name> is empty'],
   ['</name>', '</name><name>vm2</name>', 2, '<name> appears more than once'],
   ['<uuid>6f1c1d2e-3a4b-4c5d-8e6f-7a8b9c0d1e2f</uuid>', '', 1, '<domain> lacks <uuid>'],
   ['8e6f-7a8b9c0d1e2f', '8e6f', 3, 'write a UUID'],
@@ -108,7 +108,7 @@ test.each([
   ['</os>', '<loader>/OVMF_CODE.fd</loader></os>', 10, "<loader> must have readonly='yes'"],
   ['</os>', '<nvram>/x</nvram></os>', 6, '<os> lacks a <loader> path'],
   ['<features>', "<cpu mode='host-model'/><features>", 11, "<cpu mode='host-model'> is not supported"],
-  ['<features>', "<cpu><feature name='x' policy='optional'/></cpu><features>", 11, "has policy='optional'"],
+  ['<features>', "<cpu><feature name='x' policy='maybe'/></cpu><features>", 11, "has policy='maybe'"],
   ['<features>', "<cpu><topology sockets='2'/></cpu><features>", 11, 'describes 2 vCPUs, but <vcpu> has 1'],
   ['<features>', '<cpu><model>x,hv=on</model></cpu><features>', 11, '<model> has "x,hv=on": write a name'],
   ['<features>', '<on_reboot>sleep</on_reboot><features>', 11, '<on_reboot> has "sleep": write restart'],
@@ -127,7 +127,8 @@ test.each([
   ['</os>', '<cmdline>quiet\ninit=/bin/sh</cmdline></os>', 10, '<cmdline> has a line break or a control'],
   ['</os>', '<cmdline>quiet\u001b[2J</cmdline></os>', 10, '<cmdline> has a line break or a control'],
   ['</os>', '<cmdline>quiet&#x202e;</cmdline></os>', 10, '<cmdline> has a line break or a control'],
-  ['<name>vm1<', '<name>vm1&#27;[2J\n<', 2, '<name> has "vm1\\u{1b}[2J": write a name'],
+  ['<name>vm1<', '<name>vm1&#27;[2J\n<', 2, '<name> has a line break or a control'],
+  ['<vcpu>1<', '<vcpu>1&#27;[2J\n<', 5, '<vcpu> has the number "1\\u{1b}[2J": write'],
   ['<vcpu>', 'words<vcpu>', 1, '<domain> has text ("words"): remove it'],
 ])('%j replaced by %j is refused', (from, to, line, expected) => {
   const message = refusedWith(from, to);

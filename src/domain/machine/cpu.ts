@@ -16,11 +16,12 @@ const UNKNOWN_TO_QEMU = ['cmt', 'mbm_total', 'mbm_local', 'osxsave', 'ospke', 'p
 
 function readFeature(feature: ElementReader, { isBasic }: Platform): string[] {
   const name = qemuName(feature, feature.required('name', 'aes'), 'aes');
-  const policy = feature.choice('policy', ['require', 'force', 'disable', 'forbid']);
+  const policy = feature.choice('policy', ['require', 'force', 'optional', 'disable', 'forbid']);
   if (name === undefined || UNKNOWN_TO_QEMU.includes(name)) return [];
   if (!isBasic && NESTING_DETAIL.test(name)) return [];
   if (policy === 'disable' || policy === 'forbid') return [`${name}=off`];
   if (NESTING.includes(name)) feature.adapt('nested-virtualization', ['name']);
+  else if (policy === 'optional') feature.adapt('host-cpu-detail', ['name', 'policy']);
   else if (name === 'invtsc' && !isBasic) feature.adapt('host-cpu-detail', ['name']);
   else return [`${name}=on`];
   return [];

@@ -56,7 +56,7 @@ export const ADAPTED = {
     effect: 'disabled: the pages of the synthetic interrupt controller are not replicated',
   },
   'host-cpu-detail': {
-    xml: "`migratable='off'`, `match='minimum'`, `invtsc`, `<maxphysaddr mode='passthrough'>`",
+    xml: "`migratable='off'`, `match='minimum'`, `policy='optional'`, `invtsc`, `<maxphysaddr mode='passthrough'>`",
     paths: 'cpu/cache',
     effect: "ignored: the guest's CPU must be the same on both nodes",
   },

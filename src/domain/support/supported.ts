@@ -9,7 +9,10 @@ export const SUPPORTED: readonly SupportedRow[] = [
     xml: '`<domain type>`',
     details: '`kvm` uses KVM where it works, and emulation elsewhere. `qemu` always uses emulation.',
   },
-  { xml: '`<name>`, `<uuid>`', details: 'Required. The guest sees the UUID.' },
+  {
+    xml: '`<name>`, `<uuid>`',
+    details: 'Required. The name may differ from the resource name. The guest sees the UUID.',
+  },
   { xml: '`<memory>`', details: '16 MiB to 1 TiB, rounded up to whole MiB.' },
   {
     xml: '`<vcpu>`',
