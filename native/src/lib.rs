@@ -4,6 +4,7 @@
 //! `role` implements the data thread that drives them.
 
 pub mod alive;
+pub mod backup;
 pub mod checkpoint;
 pub mod clock;
 pub mod control;

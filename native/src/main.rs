@@ -1,10 +1,11 @@
 //! `kemari-engine`: one per resource and node, child of `kemari supervise`.
 
+use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::Parser;
-use kemari_engine::{report, run};
+use clap::{Parser, Subcommand};
+use kemari_engine::{backup, report, run};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -14,22 +15,61 @@ use tracing_subscriber::util::SubscriberInitExt;
 #[command(
     version,
     about,
+    args_conflicts_with_subcommands = true,
+    subcommand_negates_reqs = true,
     after_help = "Exit codes: 0 stopped on request, 2 invalid specification, 3 host resource missing or in use, 4 guest lost, 70 internal error."
 )]
 struct Arguments {
     /// The specification written by `kemari supervise`.
-    #[arg(long, value_name = "FILE")]
-    spec: PathBuf,
+    #[arg(long, value_name = "FILE", required = true)]
+    spec: Option<PathBuf>,
     /// How much to log: error, warn, info, debug, trace.
     #[arg(long, value_name = "LEVEL", default_value = "info")]
     log_level: tracing::level_filters::LevelFilter,
     /// Reject replicas up to this generation, which this node has reported to the cluster as outdated.
     #[arg(long, value_name = "GENERATION", default_value_t = 0)]
     outdated_through: u64,
+    #[command(subcommand)]
+    tool: Option<Tool>,
+}
+
+#[derive(Subcommand)]
+enum Tool {
+    /// Copy the disks of a running engine, for `kemari backup`. Exits with 1 on failure.
+    Backup {
+        /// The engine's disks.sock.
+        #[arg(long, value_name = "FILE")]
+        socket: PathBuf,
+        /// Bytes to read per second; 0 means no limit.
+        #[arg(long, value_name = "BYTES", default_value_t = 0)]
+        rate: u64,
+        /// The images to create, one for each disk.
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+    },
+}
+
+fn run_tool(tool: Tool) -> ExitCode {
+    let Tool::Backup {
+        socket,
+        rate,
+        files,
+    } = tool;
+    match backup::run(&socket, &files, rate) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            let _ = writeln!(std::io::stderr(), "{}", report::chain(&error));
+            ExitCode::FAILURE
+        }
+    }
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    if let Some(tool) = arguments.tool {
+        return run_tool(tool);
+    }
+    let spec = arguments.spec.expect("required without a subcommand");
     let (level, handle) = reload::Layer::new(arguments.log_level);
     let lines = tracing_subscriber::fmt::layer()
         .json()
@@ -47,11 +87,7 @@ fn main() -> ExitCode {
         // This fails only if the subscriber has been dropped.
         let _ = handle.reload(level);
     };
-    match run::engine(
-        &arguments.spec,
-        arguments.outdated_through,
-        Box::new(set_log_level),
-    ) {
+    match run::engine(&spec, arguments.outdated_through, Box::new(set_log_level)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // The supervisor uses the last line on stderr as the exit reason.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Builds cache/guest-disk/disk.img: Debian on ext4 with PostgreSQL, SQLite and fio. The test guest's kernel and initrd
+# Builds cache/guest-disk/disk.img: Debian on ext4 with PostgreSQL, SQLite, fio and qemu-ga. The test guest's kernel and initrd
 # boot it with kemari.root=/dev/vda. Does nothing if the inputs are unchanged.
 # usage: build.sh [OUTPUT-FOLDER [TEST-GUEST-FOLDER]]
 set -euo pipefail
@@ -20,7 +20,7 @@ mkdir -p "$output"
 work=$(mktemp -d "$output/build.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 
-debian_base "$output" "$work" postgresql-15,sqlite3,fio,socat
+debian_base "$output" "$work" postgresql-15,sqlite3,fio,socat,qemu-guest-agent
 
 say "building the file system"
 root=$work/root test=$work/test

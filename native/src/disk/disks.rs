@@ -6,10 +6,12 @@
 
 use std::io;
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use super::access::server::{DiskServer, ServedRole};
 use super::backend::lock::OtherHolders;
 use super::backend::store::Store;
 use super::backend::store_error::StoreError;
@@ -104,6 +106,29 @@ impl Disks {
     #[cfg(test)]
     pub(in crate::disk) fn device(&self, number: usize) -> Device<'_> {
         Device::new(&self.shared, number)
+    }
+
+    #[cfg(test)]
+    pub(in crate::disk) fn shared(&self) -> Arc<Shared> {
+        Arc::clone(&self.shared)
+    }
+
+    /// Serves `disks.sock` in `runtime_dir`, if there are disks. A failure is only logged, because the guest can run
+    /// without the socket.
+    pub fn start_server(&self, runtime_dir: &Path, role: ServedRole) -> Option<DiskServer> {
+        if self.shared.stores.is_empty() {
+            return None;
+        }
+        let started = DiskServer::start(runtime_dir, Arc::clone(&self.shared), role);
+        let warn = |error: &io::Error| {
+            tracing::warn!(%error, "failed to create disks.sock; backup and verify are unavailable");
+        };
+        started.inspect_err(warn).ok()
+    }
+
+    /// Secondary: opens the disk replicas in the background, as the next received write would.
+    pub fn open_replicas(&self) {
+        self.receiving(|_| {});
     }
 
     fn replication(&self) -> MutexGuard<'_, Replication> {
@@ -262,14 +287,21 @@ impl Storage for Disks {
     }
 
     fn settle(&self, permit: &Acked) {
-        self.shared.lock().backlog.settle(permit);
+        let mut state = self.shared.lock();
+        if let Some(writes) = state.backlog.settle(permit) {
+            state.acked_epoch = Some(permit.epoch());
+            state.record_released(writes);
+        }
+        drop(state);
         self.shared.changed.notify_all();
     }
 
     fn enable_write_through(&self, permit: &Solo) {
         let mut state = self.shared.lock();
         state.mode = Mode::Through;
-        state.complete_backlog().settle_all(permit);
+        state.acked_epoch = None;
+        let writes = state.complete_backlog().settle_all(permit);
+        state.record_released(writes);
         drop(state);
         self.shared.changed.notify_all();
     }

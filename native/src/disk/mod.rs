@@ -1,5 +1,6 @@
 //! Guest disks. Like network output, disk writes are buffered until the secondary acknowledges their checkpoint.
 
+mod access;
 mod backend;
 mod disks;
 mod frontend;
@@ -9,6 +10,8 @@ mod shared;
 mod storage;
 mod writeback;
 
+pub use access::protocol;
+pub use access::server::{DiskServer, ServedRole};
 pub use backend::buffer::Buffer;
 pub use backend::daemon::Image;
 pub use backend::identity::{StorageIdentity, has_unique_identity, identify_storage, identity_of};
@@ -18,7 +21,7 @@ pub use backend::store::Store;
 pub use backend::store_error::StoreError;
 pub use disks::{Disks, IoState};
 pub use frontend::server;
-pub use replication::bitmap::{Bitmap, BitmapError, Contents};
+pub use replication::bitmap::{Bitmap, BitmapError, Contents, chunk_bytes};
 pub use replication::bitmap_file::{DiskReplicaState, PreviousState};
 pub use replication::copies::{DiskReplicas, Identity, ReplicaBitmap, Rest, Stored};
 pub use replication::sending::batch_charge_max;

@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use super::access::mirror::Mirror;
 use super::backend::store::Store;
 use super::frontend::flash::FlashImage;
 use super::writeback::apply::WritebackError;
 use super::writeback::backlog::WriteBuffer;
+use super::writeback::writes::Writes;
 use crate::limits::DISK_RETRY_INTERVAL;
 use crate::wake::Wake;
 
@@ -54,6 +56,10 @@ pub struct State {
     pub mode: Mode,
     /// The write buffer.
     pub backlog: WriteBuffer,
+    /// The last acknowledged epoch, while writes are buffered.
+    pub acked_epoch: Option<u64>,
+    /// Present while a backup runs.
+    pub mirror: Option<Mirror>,
     /// The UEFI variables, if the guest has any.
     pub flash: Option<FlashImage>,
     /// The size limit of the write buffer while the guest runs.
@@ -84,6 +90,13 @@ impl State {
             flash.move_changes_to(&mut self.backlog);
         }
         &mut self.backlog
+    }
+
+    /// Passes writes that were released to the backends on to a running backup.
+    pub fn record_released(&mut self, writes: Arc<Writes>) {
+        if let Some(mirror) = self.mirror.as_mut().filter(|_| !writes.is_empty()) {
+            mirror.record(writes);
+        }
     }
 
     /// Whether a new write must block.
@@ -135,6 +148,8 @@ impl Shared {
             state: Mutex::new(State {
                 mode: Mode::Through,
                 backlog: WriteBuffer::new(stores.len()),
+                acked_epoch: None,
+                mirror: None,
                 flash: None,
                 bound_bytes,
                 is_drained: false,

@@ -35,9 +35,17 @@ impl Blocks {
     /// # Errors
     /// The I/O error of the backend.
     pub fn read(&self, offset: u64, into: &mut Buffer) -> io::Result<()> {
+        self.activity.count(|| self.read_uncounted(offset, into))
+    }
+
+    /// Like [`Blocks::read`], but does not count as activity of the backend.
+    ///
+    /// # Errors
+    /// See [`Blocks::read`].
+    pub fn read_uncounted(&self, offset: u64, into: &mut Buffer) -> io::Result<()> {
         let (whole, at) = self.enclosing_blocks(offset, into.len());
         if at.len() as u64 == whole.end - whole.start {
-            return self.activity.count(|| self.backing.read(offset, into));
+            return self.backing.read(offset, into);
         }
         into.copy_from_slice(&self.read_whole(&whole)?[at]);
         Ok(())
@@ -45,8 +53,7 @@ impl Blocks {
 
     fn read_whole(&self, whole: &Range<u64>) -> io::Result<Buffer> {
         let mut blocks = Buffer::new(in_memory(whole));
-        let read = || self.backing.read(whole.start, &mut blocks);
-        self.activity.count(read)?;
+        self.backing.read(whole.start, &mut blocks)?;
         Ok(blocks)
     }
 
@@ -71,7 +78,7 @@ impl Blocks {
         }
         // Concurrent requests may modify other parts of the same blocks.
         let _guard = self.rmw_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut blocks = self.read_whole(&whole)?;
+        let mut blocks = self.activity.count(|| self.read_whole(&whole))?;
         blocks[at].copy_from_slice(data);
         write(whole.start, &blocks)
     }

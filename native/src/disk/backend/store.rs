@@ -289,6 +289,19 @@ impl Store {
         self.with(|blocks| blocks.read(offset, into))
     }
 
+    /// Reads for a backup or a comparison. The read does not count as progress, which could hide a hung write.
+    ///
+    /// # Errors
+    /// See [`Store::read`].
+    pub fn read_in_background(&self, offset: u64, into: &mut Buffer) -> io::Result<()> {
+        self.with(|blocks| blocks.read_uncounted(offset, into))
+    }
+
+    /// Whether the backend is open.
+    pub fn is_open(&self) -> bool {
+        self.with(|_| Ok(())).is_ok()
+    }
+
     /// Writes `data`, which must be block-aligned in memory.
     ///
     /// # Errors

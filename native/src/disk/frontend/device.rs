@@ -2,6 +2,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store::Store;
 use crate::disk::nbd::{Export, Failure, is_full};
 use crate::disk::shared::{GuestIoError, Mode, Shared, State};
-use crate::disk::writeback::backlog::WriteBuffer;
+use crate::disk::writeback::writes::Writes;
 use crate::limits::DISK_RETRY_INTERVAL;
 
 /// Handles QEMU's requests for one disk.
@@ -33,7 +34,7 @@ impl<'a> Device<'a> {
     /// Buffers a change with `note`, or applies it with `through` in write-through mode.
     fn change(
         &self,
-        note: impl FnOnce(&mut WriteBuffer),
+        note: impl FnOnce(&mut Writes),
         through: impl FnOnce(&Store) -> io::Result<()>,
     ) -> Result<(), Failure> {
         let mut state = self.shared.wait_while(State::blocks_writes);
@@ -42,7 +43,7 @@ impl<'a> Device<'a> {
         }
         if state.mode == Mode::Held {
             let was_wanted = state.wants_checkpoint();
-            note(&mut state.backlog);
+            note(state.backlog.current());
             if state.wants_checkpoint() && !was_wanted {
                 self.shared.wake.signal();
             }
@@ -51,7 +52,14 @@ impl<'a> Device<'a> {
         state.through += 1;
         drop(state);
         let done = through(self.store());
-        self.shared.lock().through -= 1;
+        let mut state = self.shared.lock();
+        state.through -= 1;
+        if state.mirror.is_some() && done.is_ok() {
+            let mut writes = Writes::new(self.shared.stores.len());
+            note(&mut writes);
+            state.record_released(Arc::new(writes));
+        }
+        drop(state);
         done.map_err(|error| self.report_error("write", error))
     }
 
@@ -116,14 +124,14 @@ impl Medium for Device<'_> {
     fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
         let kept = data.clone();
         self.change(
-            |backlog| backlog.write(self.number, offset, kept),
+            |writes| writes.write(self.number, offset, kept),
             |store| self.retry_on_enospc(|| store.write(offset, &data)),
         )
     }
 
     fn zero(&self, range: Range<u64>, unmap: bool) -> Result<(), Failure> {
         self.change(
-            |backlog| backlog.zero(self.number, range.clone(), unmap),
+            |writes| writes.zero(self.number, range.clone(), unmap),
             |store| self.retry_on_enospc(|| store.zero(range.clone(), unmap)),
         )
     }
@@ -134,7 +142,7 @@ impl Medium for Device<'_> {
             return Err(Failure::Io);
         }
         drop(state);
-        let flushed = self.change(|backlog| backlog.flush(self.number), Store::flush);
+        let flushed = self.change(|writes| writes.flush(self.number), Store::flush);
         // Only an I/O error loses data. After `ENOSPC`, the data is kept until space is available.
         if flushed == Err(Failure::Io) {
             let mut state = self.shared.lock();

@@ -17,6 +17,7 @@ use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store::Store;
 use crate::disk::nbd::Failure;
 use crate::disk::shared::Shared;
+use crate::disk::writeback::extents::{Content, sparse_extents};
 use crate::disk::writeback::writes::Writes;
 use crate::limits::{BITMAP_CLEAN_INTERVAL, COPY_AHEAD, COPY_BATCH_BYTES, COPY_PIECE_BYTES};
 
@@ -345,24 +346,14 @@ fn read_piece(
     range: Range<u64>,
     writes: &mut Writes,
 ) -> io::Result<()> {
-    const STRETCH_BYTES: usize = 64 << 10;
     let length = usize::try_from(range.end - range.start).expect("the length fits in usize");
     let mut buffer = Buffer::new(length);
     store.read(range.start, &mut buffer)?;
-    let is_zero: Vec<bool> = (buffer.chunks(STRETCH_BYTES))
-        .map(|extent| extent.iter().all(|byte| *byte == 0))
-        .collect();
-    let data = Bytes::from_owner(buffer);
-    let mut from = 0;
-    for run in is_zero.chunk_by(|one, next| one == next) {
-        let to = (from + run.len() * STRETCH_BYTES).min(length);
-        let at = range.start + from as u64;
-        if run[0] {
-            writes.zero(disk, at..range.start + to as u64, true);
-        } else {
-            writes.write(disk, at, data.slice(from..to));
+    for (part, content) in sparse_extents(range.start, &Bytes::from_owner(buffer)) {
+        match content {
+            Content::Zeroes { unmap } => writes.zero(disk, part, unmap),
+            Content::Data(data) => writes.write(disk, part.start, data),
         }
-        from = to;
     }
     Ok(())
 }

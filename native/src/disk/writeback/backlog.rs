@@ -54,6 +54,11 @@ impl WriteBuffer {
         self.open.flush(disk);
     }
 
+    /// The writes of the current epoch.
+    pub fn current(&mut self) -> &mut Writes {
+        &mut self.open
+    }
+
     /// Memory used by the current epoch, in bytes.
     pub fn charged_to_epoch(&self) -> usize {
         self.open.charged()
@@ -71,12 +76,20 @@ impl WriteBuffer {
 
     /// Returns the latest buffered data within `range`.
     pub fn find(&self, disk: usize, range: &Range<u64>) -> Extents {
-        let mut found = Extents::default();
-        let sealed = self.sealed.iter().map(|(_, writes)| writes);
-        for writes in self.due.iter().chain(sealed) {
+        let mut found = self.find_due(disk, range);
+        if let Some((_, writes)) = &self.sealed {
             writes.find(disk, range, &mut found);
         }
         self.open.find(disk, range, &mut found);
+        found
+    }
+
+    /// Returns the latest data within `range` that is queued for writeback.
+    pub fn find_due(&self, disk: usize, range: &Range<u64>) -> Extents {
+        let mut found = Extents::default();
+        for writes in &self.due {
+            writes.find(disk, range, &mut found);
+        }
         found
     }
 
@@ -103,24 +116,24 @@ impl WriteBuffer {
         }
     }
 
-    /// Queues the sealed epoch for writeback if `permit` acknowledges it.
-    pub fn settle(&mut self, permit: &Acked) {
-        if let Some((_, writes)) = self.sealed.take_if(|(epoch, _)| *epoch == permit.epoch()) {
-            self.queue_writeback(writes);
-        }
+    /// Queues the sealed epoch for writeback if `permit` acknowledges it, and returns its writes.
+    pub fn settle(&mut self, permit: &Acked) -> Option<Arc<Writes>> {
+        let (_, writes) = self.sealed.take_if(|(epoch, _)| *epoch == permit.epoch())?;
+        Some(self.queue_writeback(writes))
     }
 
-    /// Queues all writes for writeback because the guest runs unprotected.
-    pub fn settle_all(&mut self, _permit: &Solo) {
+    /// Queues all writes for writeback because the guest runs unprotected, and returns them.
+    pub fn settle_all(&mut self, _permit: &Solo) -> Arc<Writes> {
         self.unseal();
         let writes = std::mem::replace(&mut self.open, Writes::new(self.disks));
-        self.queue_writeback(Arc::new(writes));
+        self.queue_writeback(Arc::new(writes))
     }
 
-    fn queue_writeback(&mut self, writes: Arc<Writes>) {
+    fn queue_writeback(&mut self, writes: Arc<Writes>) -> Arc<Writes> {
         if !writes.is_empty() {
-            self.due.push_back(writes);
+            self.due.push_back(Arc::clone(&writes));
         }
+        writes
     }
 
     /// The next epoch to write back. It stays in the buffer to serve reads until its writeback completes.

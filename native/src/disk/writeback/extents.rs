@@ -141,6 +141,26 @@ impl Extents {
     }
 }
 
+/// Splits `data`, which was read at `offset`, into runs of data and runs of zeroes.
+pub fn sparse_extents(offset: u64, data: &Bytes) -> Vec<(Range<u64>, Content)> {
+    const STRETCH_BYTES: usize = 64 << 10;
+    static ZEROES: [u8; STRETCH_BYTES] = [0; STRETCH_BYTES];
+    let stretches = data.chunks(STRETCH_BYTES);
+    let is_zero: Vec<bool> = stretches.map(|part| ZEROES.starts_with(part)).collect();
+    let mut to = 0;
+    let runs = is_zero.chunk_by(|one, next| one == next).map(|run| {
+        let from = to;
+        to = (from + run.len() * STRETCH_BYTES).min(data.len());
+        let content = if run[0] {
+            Content::Zeroes { unmap: true }
+        } else {
+            Content::Data(data.slice(from..to))
+        };
+        (offset + from as u64..offset + to as u64, content)
+    });
+    runs.collect()
+}
+
 /// Converts the length of an in-memory buffer to `usize`.
 fn in_memory(bytes: u64) -> usize {
     usize::try_from(bytes).expect("the length fits in usize")

@@ -10,7 +10,7 @@ use super::super::cpu_latency::CpuLatency;
 use super::initial_sync::InitialSync;
 use super::pause::EpochBound;
 use super::{Engine, Fatal, Mode, Next, Ports, Primary, Ready};
-use crate::disk::Storage;
+use crate::disk::{ServedRole, Storage};
 use crate::guest::{GuestError, Vm};
 use crate::host::{self, Host, link_flags};
 use crate::limits::{HEARTBEAT, QEMU_EXIT_GRACE};
@@ -52,6 +52,8 @@ impl Primary<Host> {
     fn event_loop(&mut self, engine: &mut Engine<Host>) -> Result<Next<Host>, Fatal> {
         let mut cpu_latency = CpuLatency::new(engine.spec.limits.wake_latency_us, Instant::now());
         let mut apart = None;
+        let disks = self.guest.disks();
+        let _disk_server = disks.start_server(&engine.spec.runtime_dir, ServedRole::Primary);
         loop {
             self.update_agent(engine)?;
             let ready = self.wait(engine)?;

@@ -9,6 +9,8 @@ use super::super::cpu_latency::CpuLatency;
 use super::super::{Engine, Fatal, Next, Ready};
 use super::role_reversal::Tracking;
 use super::{Secondary, StepOutcome};
+use crate::disk::{DiskServer, ServedRole};
+use crate::guest::Vm;
 use crate::host::{self, Host, link_flags};
 use crate::limits::HEARTBEAT;
 use crate::link::Link;
@@ -21,8 +23,15 @@ impl Secondary<Host> {
     pub fn run(self, engine: &mut Engine<Host>) -> Result<Next<Host>, Fatal> {
         let mut secondary = Box::new(self);
         let mut cpu_latency = CpuLatency::new(engine.spec.limits.wake_latency_us, engine.now());
+        let disks = secondary.guest.disks();
+        let disk_server = disks.start_server(&engine.spec.runtime_dir, ServedRole::Secondary);
         loop {
             let ready = secondary.wait(engine)?;
+            if (disk_server.as_ref()).is_some_and(DiskServer::take_open_request)
+                && secondary.replica.is_complete()
+            {
+                secondary.guest.disks().open_replicas();
+            }
             match secondary.step(engine, ready)? {
                 StepOutcome::Stay(same) => secondary = same,
                 StepOutcome::Leave(next) => return Ok(next),
