@@ -7,10 +7,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-/// The preload library. Building it does not compile the engine.
+/// The preload library, or the file that `KEMARI_TEST_PRELOAD` names. Building it does not compile the engine.
 pub fn preload() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
-    BUILT.get_or_init(|| built(&["-p", "kemari-preload"], "libkemari_preload.so"))
+    BUILT.get_or_init(|| match std::env::var_os("KEMARI_TEST_PRELOAD") {
+        Some(path) => path.into(),
+        None => built(&["-p", "kemari-preload"], "libkemari_preload.so"),
+    })
 }
 
 /// The benchmark's `measure` program.

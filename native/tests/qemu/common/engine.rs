@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::client::Traffic;
-use super::{Lab, debian_image, eventually, guest_image, pc_image, preload};
+use super::{Lab, debian_image, eventually, guest_image, kvm, pc_image, preload};
 
 /// The specification of node 1 or 2, with this machine's paths.
 pub fn spec(lab: &Lab, node: u8) -> Value {
@@ -67,6 +67,7 @@ pub fn bare_spec(lab: &Lab, node: u8) -> Value {
     machine["interfaces"][0]["tap"] = json!(format!("kt{node}"));
     machine["interfaces"][0]["bridge"] = json!("br0");
     spec["limits"]["ack_timeout_ms"] = json!(1500);
+    kvm::adapt(&mut spec);
     spec
 }
 
@@ -113,6 +114,8 @@ pub struct Engine {
     log: PathBuf,
     console: PathBuf,
     events: Arc<Mutex<Vec<Value>>>,
+    /// The guest's vCPU count, if the guest must run under KVM.
+    kvm_vcpus: Option<usize>,
 }
 
 impl Engine {
@@ -160,6 +163,7 @@ impl Engine {
             log,
             console: path(&spec["machine"]["console_log"]),
             events: Arc::default(),
+            kvm_vcpus: kvm::required_vcpus(spec),
         }
     }
 
@@ -214,8 +218,14 @@ impl Engine {
         thread::spawn(move || request(&socket, &command))
     }
 
+    /// Where KVM is required, also asserts that it runs the promoted guest.
     pub fn promote(&self, mode: &str, generation: u64) -> Result<Value, CommandError> {
-        self.command(json!({"command": "promote", "mode": mode, "generation": generation}))
+        let reply =
+            self.command(json!({"command": "promote", "mode": mode, "generation": generation}))?;
+        if let Some(vcpus) = self.kvm_vcpus {
+            kvm::assert_runs_under_kvm(self, vcpus);
+        }
+        Ok(reply)
     }
 
     /// Stops the engine and asserts a successful exit.

@@ -18,6 +18,7 @@ pub mod endpoint;
 pub mod engine;
 pub mod guest;
 pub mod key;
+pub mod kvm;
 pub mod outputs;
 pub mod pair;
 pub mod proxy;

@@ -1,0 +1,69 @@
+//! Support for tests that boot Linux under KVM, on real hardware or in the host VM (`test/host-vm`).
+
+use std::fs::{self, File};
+
+use serde_json::{Value, json};
+
+use super::engine::Engine;
+use super::{Lab, in_guest_lab, skip};
+
+/// Whether the tests run in the host VM, where a nested page fault takes about 150 µs.
+pub fn is_in_host_vm() -> bool {
+    std::env::var_os("KEMARI_IN_HOST_VM").is_some()
+}
+
+/// Whether every guest must run under KVM. The `kvm` suite sets the variable.
+pub fn is_required() -> bool {
+    is_in_host_vm() || std::env::var_os("KEMARI_TEST_KVM").is_some()
+}
+
+/// Like [`in_guest_lab`], but skips the test if KVM cannot boot Linux on this host and is not required.
+#[allow(dead_code)]
+pub fn in_kvm_guest_lab(test: impl FnOnce(&Lab) + Send) {
+    if is_required() || can_boot_linux() {
+        in_guest_lab(test);
+    } else {
+        skip("KVM cannot boot Linux on this host; run `npm run test:long -- kvm`");
+    }
+}
+
+/// The check uses no Kemari code, so an engine bug cannot cause a skip.
+fn can_boot_linux() -> bool {
+    let cpuinfo = fs::read_to_string("/proc/cpuinfo").expect("read /proc/cpuinfo");
+    let mut words = cpuinfo.split_whitespace();
+    words.any(|flag| flag == "vmx" || flag == "svm") && File::open("/dev/kvm").is_ok()
+}
+
+/// Adapts a specification to this host. It leaves the checkpoint policy unchanged.
+pub(super) fn adapt(spec: &mut Value) {
+    if is_required() {
+        spec["machine"]["accel"] = json!("kvm");
+    }
+    if is_in_host_vm() {
+        // Both engines and the guest share one emulated CPU.
+        spec["limits"]["ack_timeout_ms"] = json!(30_000);
+        // A console line takes 0.1 s, and the kernel's self-tests take minutes.
+        let cmdline = spec["machine"]["cmdline"].as_str().expect("a command line");
+        spec["machine"]["cmdline"] = json!(format!(
+            "{cmdline} loglevel=5 no_timer_check mitigations=off cryptomgr.notests"
+        ));
+    }
+}
+
+/// The vCPU count of `spec`, if its guest must run under KVM.
+pub(super) fn required_vcpus(spec: &Value) -> Option<usize> {
+    let machine = &spec["machine"];
+    let vcpus = usize::try_from(machine["vcpus"].as_u64()?).ok()?;
+    (is_required() && machine["accel"] == "kvm").then_some(vcpus)
+}
+
+/// Asserts that the engine's QEMU has one KVM vCPU for each of the guest's `vcpus`, and that the status says so.
+pub fn assert_runs_under_kvm(engine: &Engine, vcpus: usize) {
+    assert_eq!(engine.status()["accel"], "kvm");
+    let descriptors = fs::read_dir(format!("/proc/{}/fd", engine.qemu_pid())).expect("QEMU runs");
+    let found = descriptors
+        .filter_map(|entry| fs::read_link(entry.ok()?.path()).ok())
+        .filter(|target| target.to_string_lossy().starts_with("anon_inode:kvm-vcpu:"))
+        .count();
+    assert_eq!(found, vcpus, "KVM vCPU descriptors of QEMU");
+}
