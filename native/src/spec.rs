@@ -166,6 +166,9 @@ pub struct Machine {
     pub machine_type: String,
     /// CPU model with its flags.
     pub cpu: String,
+    /// Features of `cpu` without which the guest must not start under KVM.
+    #[serde(default)]
+    pub required_cpu_features: Vec<String>,
     /// Whether there is a high precision event timer.
     pub hpet: bool,
     /// The requested accelerator.

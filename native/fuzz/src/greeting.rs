@@ -57,6 +57,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             sets: [("devices".to_owned(), ["VGA".to_owned()].into())].into(),
         },
         kernel: None,
+cpu: None,
     };
     let welcome = Welcome {
         node: "n2".to_owned(),

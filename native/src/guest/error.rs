@@ -72,6 +72,11 @@ pub enum GuestError {
         /// The versioned type that it resolves to.
         name: String,
     },
+    /// The host lacks required CPU features.
+    #[error(
+        "this host lacks required CPU features: {0}; remove them from <cpu> or use another host"
+    )]
+    CpuFeatures(String),
     /// The standby QEMU's fingerprint differs from the running guest's.
     #[error("QEMU or the guest's boot files have changed since the guest started on this node")]
     Replaced,
@@ -83,6 +88,9 @@ pub enum GuestError {
         /// Its exit status.
         how: String,
     },
+    /// KVM could not continue to run a vCPU.
+    #[error("the guest stopped with a KVM internal error: see qemu.log and the kernel log")]
+    Internal,
     /// The state could not be loaded at promotion.
     #[error("QEMU could not load the replica's device state: {output}")]
     Load {

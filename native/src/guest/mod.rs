@@ -5,6 +5,7 @@ mod agent_port;
 mod checks;
 pub mod clock;
 pub mod command;
+pub mod cpu;
 pub mod dirty;
 mod drain_timeout;
 mod error;

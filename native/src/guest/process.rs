@@ -21,6 +21,7 @@ use crate::guest::accel::Accel;
 use crate::guest::agent_port::AgentPort;
 use crate::guest::checks;
 use crate::guest::clock::{CapturedAt, GuestClock};
+use crate::guest::cpu::Cpu;
 use crate::guest::dirty::choice::Kind;
 use crate::guest::dirty::{Compare, PageTables, Tracker, TrackerError};
 use crate::guest::drain_timeout::IoDrainTimeout;
@@ -82,6 +83,8 @@ pub struct Guest {
     state_trailer: Option<StateTrailer>,
     /// The guest's clocks.
     pub clock: GuestClock,
+    /// The guest's CPU.
+    pub cpu: Cpu,
     /// QEMU's userfaultfds, until the tracker takes them.
     userfaults: Option<[OwnedFd; 2]>,
     tracker: Option<Tracker>,
@@ -177,6 +180,7 @@ impl Guest {
             gate,
             state_trailer: None,
             clock,
+            cpu: Cpu::default(),
             userfaults: launched.userfaults,
             tracker,
             incoming: launched.incoming,
@@ -187,6 +191,9 @@ impl Guest {
         };
         guest.identity = Identity::ask(&mut guest.monitor, pid, machine, platform.accel.accel)?;
         guest.identity.disk_bytes = guest.disks.sizes();
+        guest.cpu = Cpu::query(&mut guest.monitor, accel)?;
+        let required = &machine.required_cpu_features;
+        guest.cpu.require(&mut guest.monitor, required, accel)?;
         checks::state(&mut guest.monitor)?;
         checks::memory(&mut guest.monitor, machine, &guest.ram_file, pid)?;
         if let Some(served) = guest.disks.flash_contents() {
@@ -331,7 +338,8 @@ impl Guest {
         if let Some((memory, contents)) = self.nvram.as_ref().zip(self.disks.flash_contents()) {
             memory.write(&contents)?;
         }
-        incoming.load(&mut self.monitor, device_state, &self.output)
+        incoming.load(&mut self.monitor, device_state, &self.output)?;
+        Ok(self.cpu.refresh(&mut self.monitor)?)
     }
 
     /// Starts a temporary QEMU for a test restore of this replica. Signals `wake` when the result is ready.

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use crate::disk::{Disks, Storage};
 use crate::guest::clock::{CapturedAt, GuestTime};
+use crate::guest::cpu::Cpu;
 use crate::guest::error::GuestError;
 use crate::guest::monitor::AfterSave;
 use crate::guest::pages::PageSet;
@@ -78,6 +79,10 @@ pub trait Vm {
 
     /// Returns the machine fingerprint, which must match the peer's.
     fn fingerprint(&self, spec: &Spec) -> Result<Fingerprint, GuestError>;
+    /// The guest's CPU, if the VM has a real one.
+    fn cpu(&self) -> Option<&Cpu> {
+        None
+    }
     /// The id of the process that runs the guest.
     fn pid(&self) -> u32;
     /// Pages of RAM.
@@ -185,6 +190,10 @@ impl Vm for Guest {
 
     fn fingerprint(&self, spec: &Spec) -> Result<Fingerprint, GuestError> {
         Self::fingerprint(self, spec)
+    }
+
+    fn cpu(&self) -> Option<&Cpu> {
+        Some(&self.cpu)
     }
 
     fn pid(&self) -> u32 {

@@ -2,6 +2,7 @@
 
 use uuid::Uuid;
 
+use crate::guest::cpu::Cpu;
 use crate::role::replica::{Replica, ReplicaState};
 use crate::wire::{Fingerprint, Hello, RefuseCode};
 
@@ -16,6 +17,8 @@ pub struct LocalIdentity<'a> {
     pub vm_uuid: Uuid,
     /// Properties of the local machine.
     pub fingerprint: &'a Fingerprint,
+    /// The CPU that this host provides.
+    pub cpu: Option<&'a Cpu>,
 }
 
 /// What happens to the local replica when a primary is accepted.
@@ -50,7 +53,12 @@ pub fn identify(local: &LocalIdentity<'_>, hello: &Hello) -> Result<(), (RefuseC
     }
     let difference = local
         .fingerprint
-        .difference(local.node, &hello.fingerprint, &hello.node);
+        .difference(local.node, &hello.fingerprint, &hello.node)
+        .or_else(|| {
+            local
+                .cpu?
+                .difference(local.node, hello.cpu.as_ref()?, &hello.node)
+        });
     if let Some(difference) = difference {
         let message = format!("the machine configuration differs between the hosts: {difference}");
         return Err((RefuseCode::Fingerprint, message));
@@ -124,6 +132,7 @@ mod tests {
             acked_epoch: 0,
             fingerprint: Fingerprint::default(),
             kernel: None,
+            cpu: None,
         }
     }
 
@@ -143,6 +152,7 @@ mod tests {
             resource: "vm1",
             vm_uuid: Uuid::from_u128(1),
             fingerprint: &none,
+            cpu: None,
         };
         admit(&local, replica, 2, hello).map_err(|(code, _)| code)
     }

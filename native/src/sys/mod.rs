@@ -6,6 +6,7 @@ pub mod clock_page;
 pub mod descriptor;
 pub mod file_lock;
 pub mod interface;
+pub mod kvm;
 pub mod memory;
 #[cfg(test)]
 pub mod page_cache;

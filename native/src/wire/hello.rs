@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use uuid::Uuid;
 
+use super::cpu_properties::CpuProperties;
 use super::fingerprint::Fingerprint;
 use super::limits::{MAX_HELLO, MESSAGE_MAX_CHARS};
 
@@ -63,6 +64,9 @@ pub struct Hello {
     /// Release of the primary's kernel.
     #[serde(default)]
     pub kernel: Option<String>,
+    /// The guest's host-dependent CPU properties. Older releases omit them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu: Option<CpuProperties>,
 }
 
 /// The secondary's reply when it accepts a connection.
@@ -261,6 +265,7 @@ mod tests {
                 sets: [("devices".to_owned(), ["VGA".to_owned()].into())].into(),
             },
             kernel: Some("6.12.9".to_owned()),
+            cpu: Some(CpuProperties::default()),
         }
     }
 

@@ -80,6 +80,7 @@
 //! | 11 | `DiskMarks`, `DiskBegin`, `DiskCopy`, `DiskCopied`, `DiskStored` |
 
 pub mod compression;
+mod cpu_properties;
 mod cursor;
 pub mod deltas;
 pub mod device_delta;
@@ -107,6 +108,7 @@ mod golden;
 mod properties;
 
 pub use compression::{Codec, CompressionError};
+pub use cpu_properties::CpuProperties;
 pub use deltas::{Base, Delta, Deltas, DeltasError, page_hash};
 pub use device_delta::{DeviceBase, DeviceDelta, DeviceDeltaError, device_state_hash};
 pub use encoder::{CapturedRun, ControlKind, Encoder, SendState};

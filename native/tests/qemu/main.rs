@@ -19,6 +19,7 @@ mod failover;
 mod fencing_confirmation;
 mod floor;
 mod guest_agent;
+mod host_cpu;
 mod ingress_buffer;
 mod interfaces;
 mod kvm;

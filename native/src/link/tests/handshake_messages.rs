@@ -244,6 +244,7 @@ fn both_ends_set_tcp_nodelay() {
         acked_epoch: 0,
         fingerprint: Fingerprint::default(),
         kernel: None,
+        cpu: None,
     };
     let welcome = Welcome {
         node: "n2".to_owned(),

@@ -120,6 +120,7 @@ impl<P: Ports> Primary<P> {
             resource: &engine.spec.resource,
             vm_uuid: engine.spec.machine.uuid,
             fingerprint: &self.fingerprint,
+            cpu: self.guest.cpu(),
         };
         let (code, message) = match identify(&local, &caller.hello) {
             Ok(())

@@ -3,6 +3,7 @@
 use super::super::admission::{Admission, LocalIdentity, admit};
 use super::super::{Engine, PeerCaller, PeerLink, Ports};
 use super::Secondary;
+use crate::guest::Vm;
 use crate::link::LinkError;
 use crate::report;
 use crate::wire::{ReplicaHeld, Welcome};
@@ -27,6 +28,7 @@ impl<P: Ports> Secondary<P> {
             resource: &engine.spec.resource,
             vm_uuid: engine.spec.machine.uuid,
             fingerprint: &self.fingerprint,
+            cpu: self.guest.cpu(),
         };
         match admit(
             &local,

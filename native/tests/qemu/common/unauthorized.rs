@@ -66,6 +66,7 @@ pub fn hello(spec: &Value) -> Hello {
         acked_epoch: 0,
         fingerprint: Fingerprint::default(),
         kernel: None,
+        cpu: None,
     }
 }
 

@@ -128,6 +128,7 @@ impl<P: Ports> Primary<P> {
             acked_epoch: self.epoch,
             fingerprint: self.fingerprint.clone(),
             kernel: Some(engine.kernel.clone()),
+            cpu: self.guest.cpu().map(|cpu| cpu.properties().clone()),
         }
     }
 
