@@ -101,6 +101,15 @@ export const engineStatus = v.object({
   disks_refuse: v.optional(v.boolean(), false),
   /** A local disk replica is inconsistent, so the guest cannot boot from it. */
   half_copies: v.optional(v.boolean(), false),
+  /** The event that keeps the guest paused until the resource restarts. */
+  crash: v.optional(v.nullable(v.string()), null),
+  /** Counters since the engine started. Null for an engine of release 0.1.0. */
+  totals: v.optional(
+    v.nullable(
+      v.object({ pauses: count, pause_us: count, releases: count, output_delay_us: count, crashes: count }),
+    ),
+    null,
+  ),
   last_error: v.nullable(v.string()),
 });
 export type EngineStatus = v.InferOutput<typeof engineStatus>;

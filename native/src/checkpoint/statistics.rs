@@ -75,12 +75,31 @@ impl Stopwatch {
     }
 }
 
+/// The number and the sum of a series of durations.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Durations {
+    /// Number of samples.
+    pub count: u64,
+    /// Their sum.
+    pub total_us: u64,
+}
+
+impl Durations {
+    fn record(&mut self, sample: Duration) {
+        self.count += 1;
+        self.total_us = self.total_us.saturating_add(microseconds(sample));
+    }
+}
+
 /// Checkpoint counters and histograms.
 #[derive(Debug)]
 pub struct Statistics {
     checkpoints: u64,
     pages: u64,
     bytes: u64,
+    pauses: Durations,
+    output_delays: Durations,
+    crashes: u64,
     pause_us: Histogram<u32>,
     parts_us: [Histogram<u32>; Part::ALL.len()],
     epoch_us: Histogram<u32>,
@@ -98,6 +117,9 @@ impl Statistics {
             checkpoints: 0,
             pages: 0,
             bytes: 0,
+            pauses: Durations::default(),
+            output_delays: Durations::default(),
+            crashes: 0,
             pause_us: histogram(LARGEST_US),
             parts_us: std::array::from_fn(|_| histogram(LARGEST_US)),
             epoch_us: histogram(LARGEST_US),
@@ -138,10 +160,36 @@ impl Statistics {
 
     /// Records a pause. `stopwatch` covers it up to the resume command.
     pub fn record_pause(&mut self, pause: Duration, stopwatch: Stopwatch) {
+        self.pauses.record(pause);
         self.pause_us.saturating_record(microseconds(pause));
         for (histogram, part) in self.parts_us.iter_mut().zip(stopwatch.finish(pause)) {
             histogram.saturating_record(microseconds(part));
         }
+    }
+
+    /// Records a release of output whose oldest packet was buffered for `delay`.
+    pub fn record_output_delay(&mut self, delay: Duration) {
+        self.output_delays.record(delay);
+    }
+
+    /// Records a guest panic or a watchdog timeout.
+    pub fn record_crash(&mut self) {
+        self.crashes += 1;
+    }
+
+    /// All checkpoint pauses since the engine's start.
+    pub fn pauses(&self) -> Durations {
+        self.pauses
+    }
+
+    /// All output delays since the engine's start.
+    pub fn output_delays(&self) -> Durations {
+        self.output_delays
+    }
+
+    /// Guest panics and watchdog timeouts since the engine's start.
+    pub fn crashes(&self) -> u64 {
+        self.crashes
     }
 
     /// Checkpoints made since the engine's start.
@@ -247,7 +295,11 @@ mod tests {
         statistics.record_pause(Duration::from_millis(1), Stopwatch::start(Instant::now()));
         statistics.record_epoch(Duration::from_micros(100));
         assert_eq!(statistics.epoch_us(), Some((100, 100, 100)));
+        statistics.record_output_delay(Duration::from_micros(300));
         statistics.restart();
+        let once = |total_us| Durations { count: 1, total_us };
+        assert_eq!(statistics.pauses(), once(1000));
+        assert_eq!(statistics.output_delays(), once(300));
         assert_eq!(statistics.pause_us(), None);
         assert_eq!(statistics.epoch_us(), None);
         assert_eq!(statistics.part_us(Part::Save), None);

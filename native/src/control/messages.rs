@@ -9,8 +9,8 @@ pub use event::{Event, EventLine};
 pub use reply::{DemoteOutcome, ErrorBody, ErrorCode, OkBody, Outcome, Reply};
 pub use request::{BadRequest, Command, PromoteMode, Request};
 pub use status::{
-    Accel, EngineInfo, GuestState, PauseParts, PausedFor, Peer, PromotionTimes, Quantiles, Role,
-    State, Status, SyncProgress, Tracker, Transport,
+    Accel, CrashKind, EngineInfo, GuestState, PauseParts, PausedFor, Peer, PromotionTimes,
+    Quantiles, Role, State, Status, SyncProgress, Totals, Tracker, Transport,
 };
 
 #[cfg(test)]

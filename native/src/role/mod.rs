@@ -27,7 +27,7 @@ use uuid::Uuid;
 use crate::checkpoint::{Part, Statistics, Tuning, TuningChange, TuningError};
 use crate::clock::Clock;
 use crate::control::messages::GuestState;
-use crate::control::messages::{PauseParts, PromotionTimes, Quantiles};
+use crate::control::messages::{PauseParts, PromotionTimes, Quantiles, Totals};
 use crate::control::{
     ErrorCode, Event, EventSender, OkBody, PendingCommand, ReplyHandle, Role, SharedStatus, State,
 };
@@ -163,17 +163,29 @@ impl<P: Ports> Engine<P> {
         self.shared_status.update(|status| {
             changed = (status.role, status.state, status.generation)
                 != (role_status.role, role_status.state, role_status.generation);
+            if changed && matches!(role_status.state, State::Protected | State::InSync) {
+                status.last_error = None;
+            }
             (status.role, status.state, status.guest) =
                 (role_status.role, role_status.state, role_status.guest);
             (status.generation, status.epoch) = (role_status.generation, role_status.epoch);
             match role_status.role {
-                Role::Secondary => (status.encoding, status.paused_for) = (None, None),
+                Role::Secondary => {
+                    (status.encoding, status.paused_for, status.crash) = (None, None, None);
+                }
                 Role::Primary => status.swap_generation = None,
             }
             status.released_packets = self.egress.released();
             status.checkpoints = self.statistics.checkpoints();
             status.checkpoint_pages = self.statistics.pages();
             status.checkpoint_bytes = self.statistics.bytes();
+            status.totals = Totals {
+                pauses: self.statistics.pauses().count,
+                pause_us: self.statistics.pauses().total_us,
+                releases: self.statistics.output_delays().count,
+                output_delay_us: self.statistics.output_delays().total_us,
+                crashes: self.statistics.crashes(),
+            };
             status.promotion_us = self.promotion;
         });
         if changed {

@@ -185,6 +185,32 @@ impl PauseParts {
     }
 }
 
+/// The event that made QEMU stop the guest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CrashKind {
+    /// The guest reported a panic through its panic device.
+    Panic,
+    /// The guest's watchdog expired.
+    Watchdog,
+}
+
+/// Counters since the engine started. Monitoring derives rates and recent means from them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Totals {
+    /// Checkpoint pauses that were measured.
+    pub pauses: u64,
+    /// Total duration of those pauses.
+    pub pause_us: u64,
+    /// Releases of buffered output that contained at least one packet.
+    pub releases: u64,
+    /// Sum, over those releases, of the time for which the oldest packet was buffered.
+    pub output_delay_us: u64,
+    /// Guest panics and watchdog timeouts.
+    pub crashes: u64,
+}
+
 /// How long the last promotion took, microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -297,7 +323,13 @@ pub struct Status {
     pub disks_refuse: bool,
     /// Whether a local disk replica is inconsistent, which prevents a cold start.
     pub half_copies: bool,
-    /// The most recent error.
+    /// The event that keeps the guest paused until the resource restarts.
+    #[serde(default)]
+    pub crash: Option<CrashKind>,
+    /// Cumulative counters.
+    #[serde(default)]
+    pub totals: Totals,
+    /// The most recent error. It is cleared when replication or a failing disk recovers.
     pub last_error: Option<String>,
 }
 
@@ -352,6 +384,8 @@ impl Status {
             disks_wait_ms: 0,
             disks_refuse: false,
             half_copies: false,
+            crash: None,
+            totals: Totals::default(),
             last_error: None,
         }
     }

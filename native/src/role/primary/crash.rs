@@ -3,12 +3,14 @@
 //! The event may be read during a checkpoint, while QEMU accepts no commands. The action therefore runs in a separate step.
 
 use super::{Engine, Fatal, Ports, Primary};
+use crate::control::messages::CrashKind;
 use crate::guest::Vm;
 use crate::spec::{CrashAction, WatchdogAction};
 
 /// While this exists, the engine does not resume the guest.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Crash {
+    pub(super) kind: CrashKind,
     /// QEMU's name for the run state.
     pub(super) run_state: &'static str,
     /// The action, until it has been performed.
@@ -16,7 +18,8 @@ pub(super) struct Crash {
 }
 
 impl<P: Ports> Primary<P> {
-    pub(super) fn note_watchdog(&mut self, engine: &Engine<P>) {
+    pub(super) fn note_watchdog(&mut self, engine: &mut Engine<P>) {
+        engine.statistics.record_crash();
         let action = engine.spec.machine.on_watchdog;
         tracing::warn!(
             action = action.map(tracing::field::debug),
@@ -29,15 +32,18 @@ impl<P: Ports> Primary<P> {
             _ => return,
         };
         self.crash = Some(Crash {
+            kind: CrashKind::Watchdog,
             run_state: "watchdog",
             pending: Some(action),
         });
     }
 
-    pub(super) fn note_panic(&mut self, engine: &Engine<P>) {
+    pub(super) fn note_panic(&mut self, engine: &mut Engine<P>) {
+        engine.statistics.record_crash();
         let action = engine.spec.machine.on_crash.unwrap_or_default();
         tracing::warn!(?action, "the guest panicked");
         self.crash = Some(Crash {
+            kind: CrashKind::Panic,
             run_state: "guest-panicked",
             pending: Some(action),
         });

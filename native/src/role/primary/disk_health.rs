@@ -87,7 +87,11 @@ impl<P: Ports> Primary<P> {
         }
         let waited = now.saturating_duration_since(self.disk_health.at);
         engine.shared_status.update(|status| {
-            status.disks_refuse = disks.are_failing();
+            let are_failing = disks.are_failing();
+            if status.disks_refuse && !are_failing {
+                status.last_error = None;
+            }
+            status.disks_refuse = are_failing;
             status.disks_wait_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
         });
     }

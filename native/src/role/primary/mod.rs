@@ -205,6 +205,7 @@ impl<P: Ports> Primary<P> {
                 GuestEvent::Watchdog => self.note_watchdog(engine),
                 GuestEvent::Panicked => self.note_panic(engine),
                 GuestEvent::CrashLoaded => {
+                    engine.statistics.record_crash();
                     tracing::warn!("the guest panicked and is starting its crash kernel");
                 }
                 GuestEvent::Loaded | GuestEvent::LoadFailed => {}

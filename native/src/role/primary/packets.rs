@@ -37,7 +37,11 @@ impl<P: Ports> Primary<P> {
 
     pub(super) fn count_outputs(&mut self, engine: &Engine<P>, before: usize) {
         let joined = u32::try_from(self.output.buffer().packets() - before).unwrap_or(u32::MAX);
-        self.policy.output(joined, engine.now());
+        let now = engine.now();
+        if joined > 0 {
+            self.output.note_buffered(now);
+        }
+        self.policy.output(joined, now);
     }
 
     /// Reads up to one socket buffer of output before a pause. When the socket is full, QEMU queues packets internally

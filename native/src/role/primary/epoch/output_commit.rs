@@ -31,6 +31,10 @@ pub struct OutputCommit {
     in_flight: Option<InFlight>,
     write_back: Option<WriteBack>,
     peer_disks: PeerDisks,
+    /// Arrival of the oldest packet of the running epoch.
+    open_since: Option<Instant>,
+    /// Arrival of the oldest unreleased packet of earlier epochs. A rollback keeps it.
+    sealed_since: Option<Instant>,
 }
 
 /// Determines when guest output may be released.
@@ -120,6 +124,8 @@ impl OutputCommit {
             in_flight: None,
             write_back: None,
             peer_disks: PeerDisks::Unknown,
+            open_since: None,
+            sealed_since: None,
         }
     }
 
@@ -180,9 +186,20 @@ impl OutputCommit {
         }
     }
 
+    /// Records that packets were buffered at `now`.
+    pub fn note_buffered(&mut self, now: Instant) {
+        self.open_since.get_or_insert(now);
+    }
+
+    /// Adds the running epoch's packets to those whose delay the next release reports.
+    fn seal_arrivals(&mut self) {
+        self.sealed_since = self.sealed_since.or(self.open_since.take());
+    }
+
     /// Ends the paused guest's epoch and returns its disk writes. The `first` checkpoint also enables write buffering.
     pub(super) fn seal(&mut self, guest: &impl Vm, epoch: u64, first: bool) -> Arc<Writes> {
         self.hold.seal(epoch);
+        self.seal_arrivals();
         let disks = guest.disks();
         if first {
             disks.hold();
@@ -345,6 +362,8 @@ impl<P: Ports> Primary<P> {
         }
         if let Mode::EnteringSolo(permit) = &self.output.mode {
             engine.egress.release_all(permit, &mut self.output.hold);
+            self.output.seal_arrivals();
+            self.record_output_delay(engine);
             let settled = std::mem::replace(&mut self.output.mode, Mode::Replicated);
             if let Mode::EnteringSolo(permit) = settled {
                 self.output.mode = Mode::Solo(permit);
@@ -356,6 +375,14 @@ impl<P: Ports> Primary<P> {
     fn release_acked(&mut self, engine: &mut Engine<P>, permit: &Acked) {
         engine.egress.release_epoch(permit, &mut self.output.hold);
         self.policy.released();
+        self.record_output_delay(engine);
+    }
+
+    fn record_output_delay(&mut self, engine: &mut Engine<P>) {
+        if let Some(since) = self.output.sealed_since.take() {
+            let delay = engine.now().saturating_duration_since(since);
+            engine.statistics.record_output_delay(delay);
+        }
     }
 
     /// Rolls back the transaction in flight: its pages and output join the next epoch (I5). A primary that was solo
