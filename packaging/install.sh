@@ -1,16 +1,24 @@
 #!/usr/bin/env bash
 # Installs or uninstalls the files that `npm run build` writes to dist/, and the manual. Idempotent.
-#   packaging/install.sh [--destdir D] [--uninstall]
+#   packaging/install.sh [--destdir D] [--node PATH] [--uninstall]
+# With --node, the agent runs on that Node.js instead of as a single executable.
 set -euo pipefail
+umask 022
 
 here=$(cd "$(dirname "$0")" && pwd)
 dist=$here/../dist
 destdir=
 uninstall=no
+# The build writes this file if it cannot make a single executable.
+node=$(cat "$dist/node-path" 2>/dev/null || true)
 while (($#)); do
   case $1 in
     --destdir)
       destdir=${2:?--destdir needs a directory}
+      shift 2
+      ;;
+    --node)
+      node=${2:?--node needs the path of Node.js}
       shift 2
       ;;
     --uninstall)
@@ -18,7 +26,7 @@ while (($#)); do
       shift
       ;;
     *)
-      echo "usage: install.sh [--destdir D] [--uninstall]" >&2
+      echo "usage: install.sh [--destdir D] [--node PATH] [--uninstall]" >&2
       exit 1
       ;;
   esac
@@ -28,56 +36,84 @@ lib=/usr/lib/kemari
 command=/usr/sbin/kemari
 agent=/usr/lib/ocf/resource.d/kemari/vm
 logrotate=/etc/logrotate.d/kemari
-files=(kemari kemari-engine libkemari_preload.so)
-dtd=resource-agent.dtd
+completion=/usr/share/bash-completion/completions/kemari
+data=/usr/share/kemari
 doc=/usr/share/doc/kemari
 man=/usr/share/man
+dtd=resource-agent.dtd
+native=(kemari-engine libkemari_qemu.so)
+# A running engine of protocol 11 loads this file by path, so an installation must leave it in place.
+legacy_preload=libkemari_preload.so
+bundles=(kemari-program.cjs kemari.cjs)
 pages=(ocf_kemari_vm.7 kemari.8)
 
+fail() {
+  echo "$1" >&2
+  exit 1
+}
+
+[[ -n $destdir || $EUID -eq 0 ]] || fail "changing files below /usr needs root: run this with sudo, or with --destdir"
+
 if [[ $uninstall == yes ]]; then
-  rm -f "$destdir$command" "$destdir$agent" "$destdir$logrotate"
-  for file in "${files[@]}" "$dtd"; do rm -f "$destdir$lib/$file"; done
+  rm -f "$destdir"{"$command","$agent","$logrotate","$completion"}
+  for file in kemari "${native[@]}" "${bundles[@]}" "$dtd" "$legacy_preload"; do rm -f "$destdir$lib/$file"; done
   for page in "${pages[@]}"; do rm -f "$destdir$man/man${page##*.}/$page"; done
-  rm -rf "${destdir}${doc:?}"
+  rm -rf "${destdir}${doc:?}" "${destdir}${data:?}"
   for folder in "$lib" "${agent%/*}"; do
     rmdir --ignore-fail-on-non-empty "$destdir$folder" 2>/dev/null || true
   done
-  echo "kemari is uninstalled; /var/lib/kemari and /var/log/kemari are left as they are"
+  echo "kemari is uninstalled; /etc/kemari, /var/lib/kemari and /var/log/kemari are left as they are"
   exit 0
 fi
 
-for file in "${files[@]}" "${pages[@]}" "$dtd"; do
-  if [[ ! -f $dist/$file ]]; then
-    echo "dist/$file does not exist: run 'npm run build' first" >&2
-    exit 1
-  fi
+agent_files=(kemari)
+[[ -z $node ]] || agent_files=("${bundles[@]}")
+for file in "${agent_files[@]}" "${native[@]}" "${pages[@]}" "$dtd"; do
+  [[ -f $dist/$file ]] || fail "dist/$file does not exist: run 'npm run build' first"
 done
-if [[ -z $destdir && $EUID -ne 0 ]]; then
-  echo "installing below /usr needs root: run this with sudo, or with --destdir" >&2
-  exit 1
+if [[ -n $node && -z $destdir ]]; then
+  # Pacemaker's controller reads the agent's metadata as the user hacluster.
+  # shellcheck disable=SC2016  # expanded by the inner shell
+  setpriv --reuid=65534 --regid=65534 --clear-groups sh -c '"$0" --version' "$node" >/dev/null 2>&1 ||
+    fail "other users cannot run $node, but Pacemaker needs that: install Node.js outside a home directory"
 fi
 
-install -d -m 0755 "$destdir$lib" "$destdir${command%/*}" "$destdir${agent%/*}" "$destdir${logrotate%/*}"
-for file in "${files[@]}"; do
-  # Renamed into place: a running kemari or engine keeps the file it was started from.
-  install -m 0755 "$dist/$file" "$destdir$lib/.$file.new"
-  mv -f "$destdir$lib/.$file.new" "$destdir$lib/$file"
-done
+# Renames the file into place, so that a running process keeps the file that it was started from.
+# usage: replace MODE SOURCE NAME
+replace() {
+  install -m "$1" "$2" "$destdir$lib/.$3.new"
+  mv -f "$destdir$lib/.$3.new" "$destdir$lib/$3"
+}
+
+mkdir -p "$destdir$lib" "$destdir${command%/*}" "$destdir${agent%/*}"
+for file in "${native[@]}"; do replace 0755 "$dist/$file" "$file"; done
+if [[ -n $node ]]; then
+  for file in "${bundles[@]}"; do replace 0644 "$dist/$file" "$file"; done
+  bash "$here/launcher.sh" "$node" | replace 0755 /dev/stdin kemari
+else
+  replace 0755 "$dist/kemari" kemari
+fi
 ln -sfn "$lib/kemari" "$destdir$command"
 ln -sfn "$lib/kemari" "$destdir$agent"
-install -m 0644 "$here/logrotate" "$destdir$logrotate"
+install -D -m 0644 "$here/logrotate" "$destdir$logrotate"
 install -m 0644 "$dist/$dtd" "$destdir$lib/$dtd"
 for page in "${pages[@]}"; do
   install -D -m 0644 "$dist/$page" "$destdir$man/man${page##*.}/$page"
 done
-if [[ -d $here/../docs ]]; then
-  # Keep the source layout: messages cite docs/troubleshooting.md, and the pages link to the examples.
-  for folder in docs ocf/examples; do
-    [[ -d $here/../$folder ]] || continue
-    rm -rf "${destdir}${doc:?}/$folder"
-    install -D -m 0644 -t "$destdir$doc/$folder" "$here/../$folder"/*
-  done
-else
+[[ ! -f $dist/kemari.bash ]] || install -D -m 0644 "$dist/kemari.bash" "$destdir$completion"
+
+# usage: copy_folder SOURCE TARGET
+copy_folder() {
+  [[ -d $1 ]] || return 0
+  rm -rf "${2:?}"
+  mkdir -p "${2%/*}"
+  cp -R "$1" "$2"
+  chmod -R u=rwX,go=rX "$2"
+}
+
+copy_folder "$here/monitoring" "$destdir$data/monitoring"
+# Keep the source layout: messages cite docs/troubleshooting.md, and the pages link to the examples.
+for folder in docs ocf/examples; do copy_folder "$here/../$folder" "$destdir$doc/$folder"; done
+[[ -d $here/../docs ]] ||
   echo "warning: the manual was not installed: copy docs/ and ocf/ next to packaging/ and run this again" >&2
-fi
 echo "installed ocf:kemari:vm and $command"

@@ -9,8 +9,8 @@ const FILE = 'kemari-program.cjs';
 /** Loads the full program from the executable's assets, or from the adjacent file under plain node. */
 export function loadProgram(): Program {
   if (isSea()) return fromExecutable();
-  const main = process.argv[1] ?? '';
-  return (createRequire(main)(join(dirname(main), FILE)) as { program: Program }).program;
+  const file = join(__dirname, FILE);
+  return (createRequire(file)(file) as { program: Program }).program;
 }
 
 /** Evaluates the CommonJS bundle with the code cache from the build. */

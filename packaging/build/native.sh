@@ -8,10 +8,13 @@ if ! command -v cargo >/dev/null; then
   exit 1
 fi
 (cd native && cargo build --release --locked --workspace)
+target=$(cd native && realpath "${CARGO_TARGET_DIR:-target}")
 mkdir -p dist
-for file in kemari-engine libkemari_preload.so; do
+# The installed library has another name; see legacy_preload in install.sh.
+declare -A built=([kemari-engine]=kemari-engine [libkemari_qemu.so]=libkemari_preload.so)
+for file in "${!built[@]}"; do
   # Renamed into place, so that an engine that is running keeps its file.
-  install -m 0755 "native/target/release/$file" "dist/.$file.new"
+  install -m 0755 "$target/release/${built[$file]}" "dist/.$file.new"
   mv -f "dist/.$file.new" "dist/$file"
   echo "built dist/$file"
 done

@@ -37,7 +37,7 @@ async function validate(env: Environment): Promise<number> {
   await checkRequirements(vm, values);
   await checkHostSupport(vm, hostProbes());
   const libraries = libraryDir(env);
-  for (const file of ['kemari-engine', 'libkemari_preload.so']) {
+  for (const file of ['kemari-engine', 'libkemari_qemu.so']) {
     if (!existsSync(join(libraries, file))) {
       throw new AgentError(
         'missing-requirement',

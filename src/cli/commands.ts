@@ -29,4 +29,17 @@ export const commands: readonly Command[] = [
       return 0;
     },
   },
+  {
+    name: 'completion',
+    summary: 'Print the Bash completion',
+    kind: 'internal',
+    run: async () => {
+      const [{ bashCompletion }, { writeAll }] = await Promise.all([
+        import('./completion.js'),
+        import('../common/write-all.js'),
+      ]);
+      writeAll(1, bashCompletion(commands));
+      return 0;
+    },
+  },
 ];

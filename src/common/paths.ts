@@ -1,5 +1,4 @@
-import { realpathSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { resolve } from 'node:path';
 import { AgentError } from './error.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -63,7 +62,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
   };
 }
 
-/** The directory of the engine and the preload library. Defaults to the real directory of the executable. */
+/** The directory of the engine and the preload library. Defaults to that of the executable or the bundle. */
 export function libraryDir(env: Environment): string {
-  return env['KEMARI_LIB_DIR'] ?? dirname(realpathSync(process.execPath));
+  return resolve(env['KEMARI_LIB_DIR'] ?? __dirname);
 }

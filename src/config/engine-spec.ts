@@ -152,7 +152,7 @@ export function translate(
     runtime_dir: paths.run_dir,
     control_socket: paths.engine_socket,
     supervisor: { arguments: [...supervisor], log: paths.log },
-    preload: join(libraryDir, 'libkemari_preload.so'),
+    preload: join(libraryDir, 'libkemari_qemu.so'),
     machine: machineOf(vm, values, paths),
     tuning: tuningOf(values),
     limits: {

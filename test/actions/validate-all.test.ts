@@ -46,7 +46,7 @@ test('level 10 checks the domain XML, files and programs on this host', async ()
   await host.writeDomain({ emulator: '/nowhere/qemu' });
   expect(await host.run('validate-all', level10)).toMatchObject({ code: 5 });
   await host.writeDomain();
-  await rm(join(host.folder, 'lib', 'libkemari_preload.so'));
+  await rm(join(host.folder, 'lib', 'libkemari_qemu.so'));
   expect(await host.run('validate-all', level10)).toMatchObject({ code: 5 });
 });
 

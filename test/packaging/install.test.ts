@@ -8,30 +8,32 @@ import {
   readlink,
   readdir,
   rm,
+  symlink,
   writeFile,
 } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 
 const packaging = fileURLToPath(new URL('../../packaging/', import.meta.url));
 
+const FILES = ['kemari', 'kemari-engine', 'libkemari_qemu.so', 'resource-agent.dtd'];
+const PAGES = ['ocf_kemari_vm.7', 'kemari.8'];
+
 async function built(files: readonly string[]): Promise<{ install: string; destdir: string }> {
   const folder = await mkdtemp('/tmp/kemari-install-');
   onTestFinished(() => rm(folder, { recursive: true }));
   await mkdir(join(folder, 'packaging'));
   await mkdir(join(folder, 'dist'));
-  for (const file of ['install.sh', 'logrotate'])
+  for (const file of ['install.sh', 'launcher.sh', 'logrotate'])
     await copyFile(join(packaging, file), join(folder, 'packaging', file));
   for (const file of files) await writeFile(join(folder, 'dist', file), '#!/bin/sh\n');
   return { install: join(folder, 'packaging', 'install.sh'), destdir: join(folder, 'root') };
 }
 
 test('installation is idempotent, and uninstalling removes all files', async () => {
-  const pages = ['ocf_kemari_vm.7', 'kemari.8'];
-  const files = ['kemari', 'kemari-engine', 'libkemari_preload.so', 'resource-agent.dtd'];
-  const { install, destdir } = await built([...files, ...pages]);
+  const { install, destdir } = await built([...FILES, ...PAGES]);
   const withoutManual = await execa('bash', [install, '--destdir', destdir]);
   expect(withoutManual.stderr).toContain('the manual was not installed');
   const manual = ['docs', 'ocf/examples'];
@@ -42,12 +44,12 @@ test('installation is idempotent, and uninstalling removes all files', async () 
     expect(await readdir(join(destdir, 'usr/share/doc/kemari', folder))).toEqual(
       await readdir(join(packaging, '..', folder)),
     );
-  expect((await readdir(join(destdir, 'usr/lib/kemari'))).sort()).toEqual(files);
+  expect((await readdir(join(destdir, 'usr/lib/kemari'))).sort()).toEqual(FILES);
   expect((await lstat(join(destdir, 'usr/lib/kemari/kemari'))).mode & 0o777).toBe(0o755);
   for (const link of ['usr/sbin/kemari', 'usr/lib/ocf/resource.d/kemari/vm']) {
     expect(await readlink(join(destdir, link))).toBe('/usr/lib/kemari/kemari');
   }
-  for (const page of pages)
+  for (const page of PAGES)
     expect((await lstat(join(destdir, `usr/share/man/man${page.slice(-1)}`, page))).mode & 0o777).toBe(0o644);
   const rotation = join(destdir, 'etc/logrotate.d/kemari');
   // logrotate(8) refuses a file that others may write to.
@@ -58,6 +60,28 @@ test('installation is idempotent, and uninstalling removes all files', async () 
   for (let time = 0; time < 2; time += 1) await execa('bash', [install, '--uninstall', '--destdir', destdir]);
   const { stdout } = await execa('find', [destdir, '-not', '-type', 'd']);
   expect(stdout).toBe('');
+});
+
+test('an installation keeps the preload library that an old engine loads', async () => {
+  const { install, destdir } = await built([...FILES, ...PAGES]);
+  const legacy = join(destdir, 'usr/lib/kemari/libkemari_preload.so');
+  await mkdir(dirname(legacy), { recursive: true });
+  await writeFile(legacy, 'protocol 11');
+  await execa('bash', [install, '--destdir', destdir]);
+  expect(await readFile(legacy, 'utf8')).toBe('protocol 11');
+  await execa('bash', [install, '--uninstall', '--destdir', destdir]);
+  expect((await execa('find', [destdir, '-not', '-type', 'd'])).stdout).toBe('');
+});
+
+test('--node installs a launcher that needs no PATH to Node.js, whatever its name', async () => {
+  const { install, destdir } = await built([...FILES, ...PAGES, 'kemari-program.cjs']);
+  await writeFile(join(install, '../../dist/kemari.cjs'), 'console.log(process.argv.slice(2).join("|"))');
+  const node = join(destdir, "../it's a $node");
+  await symlink(process.execPath, node);
+  await execa('bash', [install, '--destdir', destdir, '--node', node]);
+  const agent = join(destdir, '../vm');
+  await symlink(join(destdir, 'usr/lib/kemari/kemari'), agent);
+  expect((await execa(agent, ['a b', 'c'], { extendEnv: false, env: {} })).stdout).toBe('a b|c');
 });
 
 test('a missing build output is reported', async () => {

@@ -144,6 +144,12 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: scenarios('debian-13'),
   },
   {
+    name: 'packages',
+    description: 'The .deb, the .rpm, npm install -g, and builds on Node.js 22 and 24',
+    packages: [...CLUSTER, 'dpkg-dev', 'rpm', 'lintian', 'rpmlint', 'git'],
+    vitest: ['test/scenarios/packages/'],
+  },
+  {
     name: 'tools',
     description: 'The test cluster, the demo, the fuzz targets and the benchmark programs',
     packages: CLUSTER,

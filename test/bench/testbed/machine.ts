@@ -101,7 +101,7 @@ export async function specOf({ machine, host, run, sync_mode }: SpecOptions): Pr
     runtime_dir: folder,
     control_socket: join(folder, 'engine.sock'),
     supervisor: null,
-    preload: join(PROJECT, 'dist/libkemari_preload.so'),
+    preload: join(PROJECT, 'dist/libkemari_qemu.so'),
     tuning: { ...golden.tuning, ...(sync_mode === undefined ? {} : { sync_mode }) },
     machine: {
       ...golden.machine,

@@ -1,0 +1,61 @@
+# Packages the files that packaging/build/package.sh has staged. That script defines the macros.
+
+# The files are already stripped and compressed. Stripping the single executable again would break it.
+%global __os_install_post %{nil}
+%global debug_package %{nil}
+%global _build_id_links none
+%global _binary_payload w3.zstdio
+# The preload library is private.
+%global __provides_exclude_from ^/usr/lib/kemari/
+
+Name:           kemari
+Version:        %{kemari_version}
+Release:        1
+Summary:        Fault tolerance for QEMU guests under Pacemaker
+License:        Apache-2.0
+Group:          System Environment/Daemons
+Packager:       %{maintainer}
+Requires:       corosync
+Requires:       iproute
+Requires:       pacemaker >= 2.1
+Requires:       pacemaker-cli
+Requires:       qemu-img
+Requires:       qemu-kvm-core
+Requires:       seabios-bin
+Requires:       util-linux
+%if %{needs_node}
+Requires:       /usr/bin/node
+%endif
+Recommends:     iputils
+Recommends:     logrotate
+Recommends:     pcs
+Suggests:       edk2-ovmf
+
+%description
+Kemari replicates a running virtual machine to a second host. If the first
+host fails, the guest continues on the second host with its memory and its
+TCP connections intact.
+
+This package contains the resource agent ocf:kemari:vm, the replication
+engine and the kemari command.
+
+%install
+mkdir -p %{buildroot}
+cp -a %{staged}/. %{buildroot}
+install -d -m 0750 %{buildroot}/var/log/kemari
+
+%files
+%license /usr/share/licenses/kemari
+%doc /usr/share/doc/kemari
+%doc /usr/share/man/man?/*
+%config(noreplace) /etc/logrotate.d/kemari
+/usr/lib/kemari
+/usr/lib/ocf/resource.d/kemari
+/usr/sbin/kemari
+/usr/share/bash-completion/completions/kemari
+/usr/share/kemari
+%dir /var/log/kemari
+
+%changelog
+* %{release_date} %{maintainer} - %{kemari_version}-1
+- Release %{kemari_version}.
