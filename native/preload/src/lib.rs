@@ -4,12 +4,14 @@
 //! - it backs video memory with the engine's memory file: see [`video`];
 //! - it gives QEMU's monitor a low-latency packet socket: see [`qmp_socket`];
 //! - it presents the guest's network sockets as TAP devices: see [`tap`];
-//! - it corrects the guest's clocks: see `kemari_guest_clock`, [`trap`] and [`clock`].
+//! - it corrects the guest's clocks: see `kemari_guest_clock`, [`trap`] and [`clock`];
+//! - it drops the privileges of QEMU and `qemu-storage-daemon`: see [`confine`].
 //!
 //! The library removes its environment variables, so QEMU's children are unaffected. In the interpreter of a wrapper script
 //! that ends in `exec qemu…`, it stays inactive and leaves the environment intact.
 
 mod clock;
+mod confine;
 mod ioctl;
 mod kvm;
 mod main_thread;
@@ -24,6 +26,7 @@ use std::ffi::{CStr, c_char, c_int};
 const SOCKET_VARIABLE: &CStr = c"KEMARI_PRELOAD_SOCKET";
 const QMP_VARIABLE: &CStr = c"KEMARI_PRELOAD_ORDERS";
 const CLOCK_VARIABLE: &CStr = c"KEMARI_PRELOAD_CLOCK";
+const CONFINE_VARIABLE: &CStr = c"KEMARI_PRELOAD_CONFINE";
 const TAPS_VARIABLE: &CStr = c"KEMARI_PRELOAD_TAPS";
 const VIDEO_VARIABLE: &CStr = c"KEMARI_PRELOAD_VIDEO";
 
@@ -41,12 +44,17 @@ extern "C" fn init() {
         take(CLOCK_VARIABLE),
     );
     let taps = take_text(TAPS_VARIABLE, tap::register);
-    if socket.is_none() && qmp_socket.is_none() && page.is_none() && taps.is_none() {
+    let confine = take(CONFINE_VARIABLE);
+    if socket.or(qmp_socket).or(page).or(confine).is_none() && taps.is_none() {
         return;
     }
     // SAFETY: a constructor runs before any other thread exists, so the environment cannot change meanwhile.
     unsafe { libc::unsetenv(c"LD_PRELOAD".as_ptr()) };
     take_text(VIDEO_VARIABLE, video::expect);
+    // This starts a thread, so it must follow all changes to the environment.
+    if let Some(confine) = confine {
+        confine::init(confine);
+    }
     if let Some(qmp_socket) = qmp_socket {
         qmp_socket::init(qmp_socket);
     }

@@ -52,6 +52,10 @@ pub enum Purpose {
 /// The addresses of a UDP socket that is never opened.
 const PLACEHOLDER_ADDRESSES: &str = "host=127.0.0.1,port=9,localaddr=127.0.0.1,localport=9";
 
+/// QEMU's seccomp filter. `elevateprivileges=deny` would kill QEMU when it drops its privileges. Afterwards QEMU cannot
+/// regain them, because it has no capabilities and `no_new_privs` is set.
+pub const SANDBOX: &str = "on,obsolete=deny,spawn=deny,resourcecontrol=deny";
+
 /// Returns the arguments for `machine`. `purpose` does not affect the device state.
 pub fn arguments(
     machine: &Machine,
@@ -140,10 +144,7 @@ pub fn arguments(
     add("-action", "shutdown=pause".into());
     // The device state has no configuration section. The handshake compares the configuration instead.
     add("-global", "migration.send-configuration=off".into());
-    add(
-        "-sandbox",
-        "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny".into(),
-    );
+    add("-sandbox", SANDBOX.into());
     if purpose != Purpose::Boot {
         add("-incoming", "defer".into());
     }

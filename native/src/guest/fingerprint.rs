@@ -151,6 +151,10 @@ fn words(words: &[String]) -> String {
     text.join(" ")
 }
 
+/// The `-sandbox` value that a peer with protocol 11 expects. The guest cannot see it.
+const PROTOCOL_11_SANDBOX: &str =
+    "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny";
+
 /// Returns QEMU's options without host-specific details: paths, descriptor numbers and `-incoming`. File contents and extra
 /// arguments are compared separately.
 fn arguments(
@@ -189,7 +193,10 @@ fn arguments(
         incoming: 0,
     };
     let list = command::arguments(&machine, resource, accel, descriptors, Purpose::Boot);
-    let words = list.iter().map(|word| word.to_string_lossy());
+    let words = list.iter().map(|word| match word.to_string_lossy() {
+        word if word == command::SANDBOX => PROTOCOL_11_SANDBOX.into(),
+        word => word,
+    });
     let mut paired = BTreeSet::new();
     let mut option = String::new();
     for word in words {

@@ -1,4 +1,4 @@
-//! Starts QEMU with its sockets and receives its userfaultfds.
+//! Starts QEMU with its sockets, receives its userfaultfds and drops its privileges.
 
 use std::fs::File;
 use std::io;
@@ -26,7 +26,7 @@ use crate::qmp::{Events, Qmp};
 use crate::spec::Spec;
 use crate::sys::descriptor;
 use crate::sys::memory::MemoryFile;
-use crate::sys::process::spawn_bound;
+use crate::sys::process::{Confinement, Files, spawn_bound};
 
 /// A started QEMU and the engine's ends of its sockets.
 pub(super) struct Launched {
@@ -113,7 +113,10 @@ pub(super) fn launch(
             format!("{}:{offset}:{bytes}", fds.ram),
         );
     }
+    let (confinement, qemu_confinement) =
+        Confinement::prepare(&mut qemu).map_err(call("socketpair"))?;
     let mut inherit = vec![
+        qemu_confinement.as_fd(),
         ram.as_fd(),
         state.as_fd(),
         qemu_general.as_fd(),
@@ -139,10 +142,12 @@ pub(super) fn launch(
         qemu_general,
         qemu_run_control,
         qemu_preload,
+        qemu_confinement,
     ));
     let incoming = (how == Start::Incoming).then(|| Incoming::new(incoming, fds.incoming));
     let kind = platform.tracker.kind;
-    match connect(&preload, (general, run_control), state, spec, kind) {
+    let connected = connect(&preload, (general, run_control), state, spec, kind);
+    match connected.and_then(|connected| confine(confinement).map(|()| connected)) {
         Ok((userfaults, monitor)) => Ok(Launched {
             child: child.keep(),
             monitor,
@@ -155,6 +160,13 @@ pub(super) fn launch(
             Err(explain(error, last_line(output)))
         }
     }
+}
+
+/// Drops QEMU's privileges. Call this after QEMU has answered on QMP, because it has opened all its files by then.
+pub(super) fn confine(confinement: Confinement) -> Result<(), GuestError> {
+    (confinement.apply(Files::OwnDescriptors)).map_err(call(
+        "dropping QEMU's privileges (needs CAP_SETUID, CAP_SETGID and CAP_SYS_CHROOT)",
+    ))
 }
 
 /// Creates a socket pair per interface. Returns the engine's ends, then QEMU's.

@@ -23,7 +23,7 @@ use rustix::pipe::{PipeFlags, fcntl_setpipe_size, pipe_with};
 use crate::guest::error::{GuestError, call};
 use crate::limits::{DEVICE_STATE_GATE_BYTES, DEVICE_STATE_PIPE_BYTES};
 
-/// QEMU's working directory, in which a descriptor number is a valid path.
+/// QEMU's working directory, in which a descriptor number is a valid path. It also becomes QEMU's root directory.
 pub const WORKING_DIRECTORY: &str = "/proc/self/fd";
 
 /// The pipe.
@@ -40,9 +40,11 @@ impl StateGate {
     /// Creates an open gate without a writer.
     ///
     /// # Errors
-    /// Returns the error from `pipe2(2)`.
+    /// Returns the error from `pipe2(2)` or `fchmod(2)`.
     pub fn create() -> io::Result<Self> {
         let (reader, _) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
+        // QEMU reopens the pipe for writing as another user. Only a process that has the descriptor can reach it.
+        rustix::fs::fchmod(&reader, Mode::RUSR | Mode::WUSR | Mode::WOTH)?;
         let path = format!("{WORKING_DIRECTORY}/{}", reader.as_raw_fd());
         Ok(Self {
             reader,

@@ -124,6 +124,7 @@ fn find(spec: &Spec, disk: &Disk) -> Result<Store, StoreError> {
                 DiskSource::Nbd { .. } => None,
             },
             program: spec.machine.storage_daemon.clone(),
+            preload: spec.preload.clone(),
             folder: spec.runtime_dir.clone(),
             node: node(disk),
         }),

@@ -19,7 +19,7 @@ use crate::guest::agent_port::AgentPort;
 use crate::guest::command::{Descriptors, Purpose};
 use crate::guest::error::{GuestError, call};
 use crate::guest::incoming::{Incoming, load_errors};
-use crate::guest::launch::{disk_sockets, ends, network, qemu_command};
+use crate::guest::launch::{confine, disk_sockets, ends, network, qemu_command};
 use crate::guest::monitor::Monitor;
 use crate::guest::stores;
 use crate::limits::QEMU_START_TIMEOUT;
@@ -27,7 +27,7 @@ use crate::qmp::{Events, Qmp, QmpError};
 use crate::report;
 use crate::spec::Spec;
 use crate::sys::memory::MemoryFile;
-use crate::sys::process::spawn_bound;
+use crate::sys::process::{Confinement, spawn_bound};
 use crate::wake::Wake;
 
 /// A real or simulated test restore.
@@ -79,8 +79,11 @@ impl QemuTestRestore {
             incoming: qemu_incoming.as_raw_fd(),
         };
         let output = spec.runtime_dir.join("qemu-trial.log");
-        let qemu = qemu_command(spec, accel, Purpose::TestRestore, fds, &output)?;
+        let mut qemu = qemu_command(spec, accel, Purpose::TestRestore, fds, &output)?;
+        let (confinement, qemu_confinement) =
+            Confinement::prepare(&mut qemu).map_err(call("socketpair"))?;
         let mut inherit = vec![
+            qemu_confinement.as_fd(),
             ram.as_fd(),
             qemu_general.as_fd(),
             qemu_run_control.as_fd(),
@@ -108,6 +111,7 @@ impl QemuTestRestore {
         };
         let sockets = Sockets {
             monitors: [general, run_control],
+            confinement,
             incoming: Incoming::new(incoming, fds.incoming),
             output,
         };
@@ -153,6 +157,7 @@ impl Drop for QemuTestRestore {
 /// The engine's ends of the temporary QEMU's sockets.
 struct Sockets {
     monitors: [UnixStream; 2],
+    confinement: Confinement,
     incoming: Incoming,
     output: PathBuf,
 }
@@ -162,14 +167,15 @@ impl Sockets {
     fn serve(self, state: &Receiver<Vec<u8>>) -> Option<Result<(), String>> {
         let Self {
             monitors,
+            confinement,
             incoming,
             output,
         } = self;
-        let monitor = negotiate(monitors);
-        let state = state.recv().ok()?;
-        let outcome = monitor
+        let monitor = negotiate(monitors)
             .map_err(GuestError::from)
-            .and_then(|mut monitor| incoming.load(&mut monitor, &state, &output));
+            .and_then(|monitor| confine(confinement).map(|()| monitor));
+        let state = state.recv().ok()?;
+        let outcome = monitor.and_then(|mut monitor| incoming.load(&mut monitor, &state, &output));
         Some(outcome.map_err(|error| explain(&error, &output)))
     }
 }

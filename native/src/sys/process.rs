@@ -1,5 +1,7 @@
 //! A child process that cannot outlive us and that inherits exactly the descriptors it is given.
 
+mod confinement;
+
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::os::unix::process::CommandExt;
@@ -7,6 +9,8 @@ use std::process::{Child, Command};
 
 use rustix::io::FdFlags;
 use rustix::process::Signal;
+
+pub use self::confinement::{Confinement, Files};
 
 /// Starts `command` so that the kernel kills it when the calling thread ends, with `inherit` open in it under the same
 /// numbers as here.

@@ -7,6 +7,7 @@ mod common;
 mod aborted_save;
 mod buses;
 mod capture_allocation;
+mod confinement;
 mod convergence;
 mod debian;
 mod devices;

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use super::backing::Backing;
 use crate::disk::nbd::{Client, Export};
 use crate::limits::{DISK_WORKERS, STORAGE_DAEMON_END};
-use crate::sys::process::spawn_bound;
+use crate::sys::process::{Confinement, Files, spawn_bound};
 
 /// The configuration of an image for the storage daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +33,8 @@ pub struct Image {
     pub file: Option<PathBuf>,
     /// The daemon's executable.
     pub program: PathBuf,
+    /// The preload library, which drops the daemon's privileges.
+    pub preload: PathBuf,
     /// A private directory for sockets.
     pub folder: PathBuf,
     /// The `blockdev-add` options, without `node-name`.
@@ -60,12 +62,18 @@ pub struct Daemon {
 }
 
 impl Daemon {
-    /// Starts a daemon and waits until it exports `image`.
+    /// Starts a daemon, waits until it exports `image`, and drops its privileges.
     ///
     /// # Errors
     /// The spawn error, or the daemon's error message if it exits.
     pub fn start(image: &Image, access: Access) -> io::Result<Self> {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
+        if !image.preload.is_file() {
+            // The dynamic linker would only warn, and the daemon would start without the library.
+            let library = image.preload.display();
+            let message = format!("{library} does not exist: reinstall Kemari");
+            return Err(io::Error::other(message));
+        }
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let path = image.folder.join(format!("disk-{number}.socket"));
         let pid_file = image.folder.join(format!("disk-{number}.pid"));
@@ -76,8 +84,9 @@ impl Daemon {
             .collect();
         fs::remove_file(&path)?;
         let streams = streams?;
-        let command = command(image, access, listener.as_raw_fd(), &pid_file);
-        let process = Process::start(command, listener)?;
+        let mut command = command(image, access, listener.as_raw_fd(), &pid_file);
+        let (confinement, daemon_end) = Confinement::prepare(&mut command)?;
+        let process = Process::start(command, [listener.into(), daemon_end], pid_file)?;
         let mut clients = Vec::with_capacity(streams.len());
         for stream in streams {
             match Client::negotiate(stream) {
@@ -87,6 +96,16 @@ impl Daemon {
                     return Err(process.explain(io::Error::other(error)));
                 }
             }
+        }
+        let files = match image.file {
+            Some(_) => Files::OwnDescriptors,
+            None => Files::Public,
+        };
+        if let Err(error) = confinement.apply(files) {
+            drop(clients);
+            return Err(io::Error::other(format!(
+                "failed to drop the privileges of qemu-storage-daemon: {error}"
+            )));
         }
         Ok(Self {
             export: clients[0].export(),
@@ -172,6 +191,7 @@ fn command(image: &Image, access: Access, listener: i32, pid_file: &Path) -> Com
         .arg(pid_file)
         .env_clear()
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+        .env("LD_PRELOAD", &image.preload)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::piped());
@@ -183,18 +203,20 @@ fn command(image: &Image, access: Access, listener: i32, pid_file: &Path) -> Com
 #[derive(Debug)]
 struct Process {
     pidfd: OwnedFd,
+    /// The daemon cannot remove this file after it has dropped its privileges.
+    pid_file: PathBuf,
     /// The parent thread, which returns the daemon's stderr.
     parent_thread: Option<JoinHandle<String>>,
 }
 
 impl Process {
-    fn start(command: Command, listener: UnixListener) -> io::Result<Self> {
+    fn start(command: Command, inherit: [OwnedFd; 2], pid_file: PathBuf) -> io::Result<Self> {
         let (sender, receiver) = mpsc::sync_channel(1);
         let parent_thread = thread::Builder::new().name("disk-daemon".to_owned());
         let parent_thread = parent_thread.spawn(move || {
-            let started = spawn_bound(command, &[listener.as_fd()]);
-            // Close this copy so that queued connections fail immediately if the daemon is not running.
-            drop(listener);
+            let started = spawn_bound(command, &inherit.each_ref().map(AsFd::as_fd));
+            // Close these copies so that queued connections fail immediately if the daemon is not running.
+            drop(inherit);
             let started = started.and_then(|child| Ok((pidfd_of(&child)?, child)));
             match started {
                 Ok((pidfd, child)) => {
@@ -213,6 +235,7 @@ impl Process {
         let parent_thread = Some(parent_thread);
         Ok(Self {
             pidfd,
+            pid_file,
             parent_thread,
         })
     }
@@ -233,7 +256,9 @@ impl Process {
         if !self.exits_within(STORAGE_DAEMON_END) {
             let _ = pidfd_send_signal(&self.pidfd, Signal::KILL);
         }
-        parent_thread.join().unwrap_or_default()
+        let output = parent_thread.join().unwrap_or_default();
+        let _ = fs::remove_file(&self.pid_file);
+        output
     }
 
     fn exits_within(&self, time: Duration) -> bool {

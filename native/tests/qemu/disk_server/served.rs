@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::common::preload;
 use kemari_engine::disk::server::serve;
 use kemari_engine::disk::{Image, Location, OtherHolders, Store};
 use serde_json::json;
@@ -85,6 +86,7 @@ impl Served {
                     file: None,
                     name: "nbd:iscsi".to_owned(),
                     program: "/usr/bin/qemu-storage-daemon".into(),
+                    preload: preload().to_owned(),
                     folder: folder.path().to_owned(),
                 })
             }
@@ -101,6 +103,7 @@ impl Served {
                     file: Some(path),
                     name,
                     program: "/usr/bin/qemu-storage-daemon".into(),
+                    preload: preload().to_owned(),
                     folder: folder.path().to_owned(),
                 })
             }
