@@ -20,6 +20,7 @@ import { DurableStore } from '../state/durable-state.js';
 import { readLaunch } from '../state/launch.js';
 import { StateStore } from '../state/store.js';
 import { readProcessRecord } from '../state/process-record.js';
+import { hostSystemd, joinScope } from './process/scope.js';
 import { serve } from './server.js';
 import { Supervisor } from './supervisor.js';
 
@@ -72,9 +73,19 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     process.exit(70);
   });
 
+  const enterScope = async () => {
+    const systemd = hostSystemd(env);
+    const reason = systemd && (await joinScope(launch.resource, systemd));
+    if (reason !== undefined)
+      log.warn({ reason }, 'failed to enter a systemd scope; the VM stays in the cgroup of Pacemaker');
+  };
+
   // Attach before listening, so that a monitor never gets "not running" for a live engine. Until then, monitors query
   // the engine directly.
   const { engine } = await readProcessRecord(paths);
+  // A new engine must inherit the scope. A running engine must not wait for systemd.
+  if (engine) void enterScope();
+  else await enterScope();
   const attached = engine && supervisor.boot();
   if (attached) await Promise.race([attached, sleep(limits.attach_ms)]);
   const stopped = new Promise<void>((resolve, reject) => {
