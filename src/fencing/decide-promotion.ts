@@ -1,6 +1,14 @@
 import { sameConstraint, type FencingConstraint } from '../pacemaker/fencing-constraint.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
-import { isComplete, isOwn, mayTakeOver, whyNoQuorum, type Decision, type Replacement } from './decide.js';
+import {
+  isComplete,
+  isOwn,
+  mayTakeOver,
+  whyNoCib,
+  whyNoQuorum,
+  type Decision,
+  type Replacement,
+} from './decide.js';
 import { mayRunOn } from './peer-state.js';
 import type { Evidence } from './evidence.js';
 import { manualConfirmation, whyFencingIsUnreliable } from './proof.js';
@@ -61,8 +69,7 @@ export function decideHotPromotion(evidence: Evidence, resource: string): Promot
   }
   const unquorate = whyNoQuorum(evidence);
   if (unquorate !== undefined) return retry(unquorate);
-  if (cluster?.dc === undefined)
-    return retry(`cannot promote ${resource}: no DC, or the CIB is unreadable; check crm_mon`);
+  if (cluster?.dc === undefined) return retry(`cannot promote ${resource}: ${whyNoCib(evidence)}`);
   const generation = Math.max(engine.generation, disk.generation) + 1;
   const { target } = cluster;
   if (target === undefined) {
@@ -105,7 +112,7 @@ export function decideHotPromotion(evidence: Evidence, resource: string): Promot
 export function decideColdStart(evidence: Evidence, resource: string, generation: number): ColdStart {
   const { me, engine, cluster } = evidence;
   if (cluster?.dc === undefined || !engine) {
-    const reason = `cannot boot ${resource}: no DC, or the CIB is unreadable; check crm_mon`;
+    const reason = `cannot boot ${resource}: ${whyNoCib(evidence)}`;
     return { kind: 'retry', reason };
   }
   const unquorate = whyNoQuorum(evidence);

@@ -80,7 +80,7 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
     // The only replica's node persisted "outdated" before it sent the notice. No request or constraint is needed.
     return { kind: 'enter-solo', generation, proof: 'farewell' };
   }
-  if (cluster?.dc === undefined) return wait('the cluster does not answer: no DC, or the CIB is unreadable');
+  if (cluster?.dc === undefined) return wait(whyNoCib(evidence));
   const { constraint, target } = cluster;
   if (constraint === null)
     return wait('the fencing constraint is malformed: check the constraints in the CIB');
@@ -319,6 +319,11 @@ export function decideConstraintTransfer({ me, engine, cluster }: Evidence): Rep
     constraint: { owner: me, generation: engine.generation, engine_id: engine.engine_id },
     target,
   };
+}
+
+/** Explains why the DC's copy of the CIB is unavailable. */
+export function whyNoCib({ cluster_error }: Evidence): string {
+  return cluster_error ?? 'the cluster has no DC: check crm_mon';
 }
 
 /** Returns the reason if this partition lacks quorum. */

@@ -52,6 +52,8 @@ export interface Evidence {
   readonly quorate: boolean;
   /** Undefined if the cluster did not answer, for example without a DC. */
   readonly cluster: ClusterView | undefined;
+  /** Why the query for `cluster` failed. */
+  readonly cluster_error?: string | undefined;
   /** Outdate requests, by requesting node. */
   readonly requests: OutdateTokens;
   /** Outdate acknowledgements, by acknowledging node. */

@@ -2,10 +2,17 @@ import { quote } from '../common/error.js';
 import { printable } from '../common/printable.js';
 import type { FencingRecord } from '../pacemaker/fencing-history.js';
 import type { NodeView } from '../pacemaker/cluster-view.js';
-import type { Decision } from './decide.js';
+import { whyNoCib, type Decision, type SoloProof } from './decide.js';
 import type { Promotion } from './decide-promotion.js';
 import type { Evidence } from './evidence.js';
 import { downReason } from './proof.js';
+
+const PROOFS: Readonly<Record<SoloProof, string>> = {
+  farewell: 'the peer outdated its replica when it stopped',
+  said: 'the peer acknowledged the outdate request',
+  fenced: 'the peer is fenced',
+  stopped: 'the peer has stopped the resource',
+};
 
 /** Formats the evidence for the operator, one fact per line. Pure. */
 export function explainEvidence(evidence: Evidence, fencings: ReadonlyMap<string, FencingRecord>): string[] {
@@ -17,7 +24,7 @@ export function explainEvidence(evidence: Evidence, fencings: ReadonlyMap<string
     `state.json on ${me}: generation ${disk.generation}, owner ${disk.owner ?? 'none'}${disk.outdated_through > 0 ? `, outdated through generation ${disk.outdated_through}` : ''}${disk.writable ? '' : ', not writable'}`,
     `quorum on ${me}: ${quorate ? 'yes' : 'no'}`,
   ];
-  if (!cluster) return [...lines, 'cluster: no answer (no DC, or the CIB is unreadable)'];
+  if (!cluster) return [...lines, `cluster: no answer (${whyNoCib(evidence)})`];
   const { constraint } = cluster;
   lines.push(
     `cluster: DC ${cluster.dc ?? 'none'}, ${cluster.quorate ? 'with' : 'without'} quorum, fencing is ${cluster.fencing ? 'on' : 'off'}`,
@@ -104,7 +111,7 @@ export function explainDecision(decision: Decision): string {
     case 'say-outdated':
       return `mark the local replica outdated through generation ${decision.token.through}, then acknowledge the request`;
     case 'enter-solo':
-      return `run unprotected in generation ${decision.generation} (${decision.proof})`;
+      return `run unprotected in generation ${decision.generation} (${PROOFS[decision.proof]})`;
     case 'give-up':
       return `kill the local guest: ${decision.reason}`;
   }

@@ -4,11 +4,15 @@ import { limits } from '../common/limits.js';
 import { descendants, type Element } from '../common/xml.js';
 import { parseCib } from './cib.js';
 import { readClusterStatus, type ClusterStatus } from './cluster-status.js';
-import { fencedNodes, lastFencings, type FencingRecord } from './fencing-history.js';
-import { confirmFenced, viewCluster, type ClusterView } from './cluster-view.js';
+import { lastFencings, type FencingRecord } from './fencing-history.js';
 
 /** Spawn errors for a missing or non-executable program. */
 const NOT_INSTALLED: readonly (string | undefined)[] = ['ENOENT', 'EACCES'];
+
+const CRM_EX_USAGE = 64;
+
+/** The installed version of a tool does not accept the options. */
+export class ToolUsageError extends AgentError {}
 
 /**
  * Runs a cluster tool with a timeout, so that an unresponsive cluster cannot block the supervisor.
@@ -30,9 +34,12 @@ export async function tool(
     maxBuffer,
   });
   if (result.failed) {
+    // The tool's own message comes first, because Pacemaker truncates exit reasons.
     const why = result.timedOut ? `did not answer within ${timeout} ms` : result.shortMessage;
+    const message = `${name} failed: ${[result.stderr.trim(), why].filter(Boolean).join('; ')}`;
+    if (result.exitCode === CRM_EX_USAGE) throw new ToolUsageError('unavailable', message);
     const code = NOT_INSTALLED.includes(result.code) ? 'missing-requirement' : 'unavailable';
-    throw new AgentError(code, `${name} failed: ${why} ${result.stderr}`.trim(), { cause: result.cause });
+    throw new AgentError(code, message, { cause: result.cause });
   }
   return result.stdout;
 }
@@ -65,29 +72,6 @@ export async function modifyCib({
   readonly xml: string;
 }): Promise<undefined> {
   await tool('cibadmin', ['--modify', '--xpath', xpath, '--xml-text', xml]);
-}
-
-/**
- * Reads the state of a resource from the DC's CIB, because the local copy may be stale.
- * @param dc_ms the timeout for a remote DC, which may have just failed
- * @param peers the nodes expected in the CIB
- * @throws AgentError if the local cluster or the DC does not answer
- */
-export async function clusterView(
-  resource: string,
-  me: string,
-  dc_ms: number,
-  peers: readonly string[] = [],
-): Promise<ClusterView> {
-  const query = async (of: readonly string[], timeout?: number) =>
-    viewCluster(parseCib(await tool('cibadmin', ['--query', ...of], limits.cib_bytes, timeout)), resource);
-  const own = await query([]);
-  const view = own.dc === undefined || own.dc === me ? own : await query(['--node', own.dc], dc_ms);
-  const isInDoubt =
-    [...view.nodes.values()].some(({ membership }) => membership === 'unconfirmed') ||
-    peers.some((peer) => (view.nodes.get(peer)?.role ?? 'unknown') === 'unknown');
-  if (!isInDoubt) return view;
-  return confirmFenced(view, await fencingHistory().then(fencedNodes, () => new Map<string, never>()));
 }
 
 /** Sets a utilization attribute if its value differs. @throws AgentError if the update fails */
@@ -126,7 +110,7 @@ export async function fencersOf(node: string): Promise<readonly string[]> {
  * peers at start-up.
  * @throws AgentError if the fencer does not answer
  */
-async function fencingHistory(): Promise<Element> {
+export async function fencingHistory(): Promise<Element> {
   // Without --verbose, stonith_admin prints only one event in total.
   const args = ['--history', '*', '--verbose', '--output-as=xml'];
   return parseCib(await tool('stonith_admin', args, limits.cib_bytes), 'stonith_admin');
@@ -135,14 +119,6 @@ async function fencingHistory(): Promise<Element> {
 /** The last fencing result of each node, for display. Empty if the fencer does not answer. */
 export async function fencingRecords(): Promise<ReadonlyMap<string, FencingRecord>> {
   return await fencingHistory().then(lastFencings, () => new Map<string, never>());
-}
-
-/**
- * Queries another node directly, because the local membership may be stale.
- * @throws AgentError unavailable: the node does not answer
- */
-export async function checkNodeResponds(node: string): Promise<void> {
-  await tool('cibadmin', ['--query', '--scope', 'crm_config', '--node', node]);
 }
 
 /** Whether this node has quorum. Returns false if the query fails. */

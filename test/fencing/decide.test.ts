@@ -295,6 +295,14 @@ test('the constraint and the request remain until the first checkpoint of a gene
   }
 });
 
+test('a frozen primary reports why the CIB is unavailable', () => {
+  const cluster_error = 'cibadmin failed: Connection refused';
+  expect(decide(frozen({ cluster: undefined, cluster_error }))).toEqual({
+    kind: 'wait',
+    reason: cluster_error,
+  });
+});
+
 const endedAfterConstraint = (generation: number, runs = false, state_lost = false): Partial<Evidence> => ({
   ...constraintOfPrimary(8, online),
   others: new Map([['n1', { runs, has_copy: false, generation, state_lost }]]),

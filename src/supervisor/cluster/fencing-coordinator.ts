@@ -27,12 +27,8 @@ import { isLost } from '../../fencing/proof.js';
 import { formatToken, outdatedAttribute } from '../../fencing/outdate-token.js';
 import { placeConstraint, removeConstraint } from '../../pacemaker/update-constraint.js';
 import { markRecentlyFenced } from '../../pacemaker/cluster-view.js';
-import {
-  checkNodeResponds,
-  clusterView,
-  fencingRecords,
-  setPrivateAttribute,
-} from '../../pacemaker/tools.js';
+import { checkNodeResponds, clusterView } from '../../pacemaker/dc-query.js';
+import { fencingRecords, setPrivateAttribute } from '../../pacemaker/tools.js';
 import { runUnprotected, type UnprotectedParameters } from './run-unprotected.js';
 import type { Launch } from '../../state/launch.js';
 import type { StateStore } from '../../state/store.js';

@@ -1,3 +1,4 @@
+import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Watch } from '../../fencing/decide-watch.js';
 import type { Evidence, PeerEvidence } from '../../fencing/evidence.js';
@@ -8,12 +9,16 @@ import {
   type OutdateToken,
   type OutdateTokens,
 } from '../../fencing/outdate-token.js';
-import { clusterView, hasQuorum, queryAttributes } from '../../pacemaker/tools.js';
+import { clusterView } from '../../pacemaker/dc-query.js';
+import { hasQuorum, queryAttributes } from '../../pacemaker/tools.js';
 import { nodeStateAttribute, parseNodeState } from '../../state/attribute.js';
 import type { Launch } from '../../state/launch.js';
 
 /** The queried part of the cluster state. */
-export type ClusterSnapshot = Pick<Evidence, 'cluster' | 'quorate' | 'requests' | 'acks' | 'others'>;
+export type ClusterSnapshot = Pick<
+  Evidence,
+  'cluster' | 'cluster_error' | 'quorate' | 'requests' | 'acks' | 'others'
+>;
 
 /**
  * Runs the cluster queries in parallel, each with its own timeout. A failed query yields no evidence. The scope
@@ -26,14 +31,19 @@ export async function queryCluster(
 ): Promise<ClusterSnapshot> {
   const isAll = watch === 'everything' || watch === 'others';
   const needsRequests = watch === 'everything' || watch === 'requests';
-  const [cluster, quorate, requests, acks, others] = await Promise.all([
-    isAll ? clusterView(resource, node, dc_ms, peers).catch(() => undefined) : undefined,
+  const [view, quorate, requests, acks, others] = await Promise.all([
+    isAll
+      ? clusterView(resource, node, dc_ms, peers).then(
+          (cluster) => ({ cluster }),
+          (error: unknown) => ({ cluster: undefined, cluster_error: messageOf(error) }),
+        )
+      : { cluster: undefined },
     watch !== 'requests' && hasQuorum(),
     needsRequests ? queryTokens(requestAttribute(resource)) : new Map<string, never>(),
     needsRequests ? queryTokens(outdatedAttribute(resource)) : new Map<string, never>(),
     isAll ? queryNodeStates(resource) : new Map<string, never>(),
   ]);
-  return { cluster, quorate, requests, acks, others };
+  return { ...view, quorate, requests, acks, others };
 }
 
 async function queryTokens(attribute: string): Promise<OutdateTokens> {
