@@ -4,7 +4,8 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { Environment } from '../common/paths.js';
 import { descendants, type Element } from '../common/xml.js';
-import { isUnfenced, isYes } from '../pacemaker/cib.js';
+import { isRemoteNode, isUnfenced, isYes } from '../pacemaker/cib.js';
+import { viewCluster } from '../pacemaker/cluster-view.js';
 import { isRunByPacemaker, metaAttribute, resourceName } from '../pacemaker/environment.js';
 import { makePromotableCommand, vmResources } from '../pacemaker/resources.js';
 import { cib } from '../pacemaker/tools.js';
@@ -18,6 +19,18 @@ import { retryUntil } from './retry.js';
 export async function cibIfAvailable(env: Environment, deadline: number): Promise<Element | undefined> {
   const last = isRunByPacemaker(env) ? Math.min(deadline, monotonic() + limits.fencing_answer_ms) : 0;
   return await retryUntil(cib, last).catch(() => undefined);
+}
+
+/** @throws AgentError missing-requirement: Pacemaker Remote nodes have no vote and no fencer to query */
+export function requireClusterNode(root: Element, env: Environment): void {
+  const node = metaAttribute(env, 'on_node') ?? '';
+  if (!isRemoteNode(root, node)) return;
+  const resource = resourceName(env);
+  const clone = viewCluster(root, resource).target ?? resource;
+  throw new AgentError(
+    'missing-requirement',
+    `Kemari cannot run on a Pacemaker Remote node. Run: pcs resource ban ${clone} ${node}`,
+  );
 }
 
 /** @throws AgentError bad-parameter: the cluster cannot power off a failed node */

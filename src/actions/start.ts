@@ -22,7 +22,7 @@ import { startSupervisor, supervisorCommand } from '../supervisor/client/start-s
 import { killAll } from '../supervisor/process/kill-all.js';
 import { isEngineAlive, orphanReason, findOrphans } from './orphans.js';
 import { awaitSupervisor, ensureSupervisor } from '../supervisor/client/await-supervisor.js';
-import { cibIfAvailable, notPromotableReason, requireFencing } from './cluster-checks.js';
+import { cibIfAvailable, notPromotableReason, requireClusterNode, requireFencing } from './cluster-checks.js';
 import { contextOf, wasStarted } from './context.js';
 import { logNotices } from './log-notices.js';
 import { retryUntil } from './retry.js';
@@ -48,10 +48,12 @@ export async function start(env: Environment): Promise<number> {
     if (orphans.length > 0) throw new AgentError('engine-failed', orphanReason(paths, orphans));
   }
 
+  // A remote node has no domain XML either, and that error would mislead.
+  const cib = await cibIfAvailable(env, deadline);
+  if (cib) requireClusterNode(cib, env);
   const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
   const vm = requireVm(report, values.config);
   await checkRequirements(vm, values);
-  const cib = await cibIfAvailable(env, deadline);
   const notPromotable = cib && notPromotableReason(cib, env);
   if (notPromotable !== undefined) {
     // This code stops the resource on every node. That is harmless here, because no guest can be running.

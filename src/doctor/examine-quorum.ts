@@ -44,7 +44,7 @@ function examineVotes(settings: ClusterSettings, corosync: CorosyncSettings): re
     });
   if (isPair && diskless)
     wrong.push({
-      says: 'SBD has no disk and the cluster has only two votes: in a network partition, both nodes keep running and each assumes that the other has reset',
+      says: 'SBD has no disk and the cluster has only two votes: when one node fails, SBD resets the surviving node too, and the guest is lost',
       remedy: `add a quorum device (${ADD_QDEVICE}), a shared disk for SBD, or another fencing device`,
     });
   if (wrong.length > 0) return wrong.map((one) => ({ about: 'quorum', verdict: 'bad', ...one }));

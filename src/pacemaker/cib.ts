@@ -40,25 +40,34 @@ export function isUnfenced(properties: Element): boolean {
   });
 }
 
-/** The names of all nodes, from the CIB's section of nodes. */
+/** Pacemaker Remote and guest nodes are left out, because they never run an instance. */
+function clusterNodes(nodes: Element): Element[] {
+  return descendants(nodes, 'node').filter(({ attributes }) => attributes.get('type') !== 'remote');
+}
+
+/** Whether the status section lists the node as a Pacemaker Remote or guest node. */
+export function isRemoteNode(cib: Element, name: string): boolean {
+  return descendants(cib, 'node_state').some(
+    ({ attributes }) => attributes.get('uname') === name && isYes(attributes.get('remote_node')),
+  );
+}
+
+/** The names of the cluster nodes, from the CIB's section of nodes. */
 export function namesOfNodes(nodes: Element): string[] {
-  return descendants(nodes, 'node').flatMap(({ attributes }) => attributes.get('uname') ?? []);
+  return clusterNodes(nodes).flatMap(({ attributes }) => attributes.get('uname') ?? []);
 }
 
 /** Node names by Corosync node id. */
 export function nodeNamesById(nodes: Element): Map<string, string> {
   return new Map(
-    descendants(nodes, 'node').map(({ attributes }) => [
-      attributes.get('id') ?? '',
-      attributes.get('uname') ?? '',
-    ]),
+    clusterNodes(nodes).map(({ attributes }) => [attributes.get('id') ?? '', attributes.get('uname') ?? '']),
   );
 }
 
 /** The value of a permanent attribute, by node, from the CIB's section of nodes. */
 export function attributesOfNodes(nodes: Element, name: string): Map<string, string> {
   const found = new Map<string, string>();
-  for (const node of descendants(nodes, 'node')) {
+  for (const node of clusterNodes(nodes)) {
     const pair = descendants(node, 'nvpair').find((one) => one.attributes.get('name') === name);
     const [uname, value] = [node.attributes.get('uname'), pair?.attributes.get('value')];
     if (uname !== undefined && value !== undefined) found.set(uname, value);

@@ -76,7 +76,7 @@ export function viewCluster(cib: Element, resource: string): ClusterView {
     nodes: new Map(
       descendants(cib, 'node_state').flatMap((state) => {
         const name = state.attributes.get('uname');
-        if (name === undefined) return [];
+        if (name === undefined || isYes(state.attributes.get('remote_node'))) return [];
         const view = viewNode(cib, state, name, resource);
         // Without record-pending, an unrecorded start may be in progress, unless the node has left.
         const isSure = isPendingKnown || view.membership === 'left' || view.role === 'promoted';
