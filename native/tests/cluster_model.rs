@@ -21,8 +21,8 @@ mod search;
 
 use model::{
     ALL_EVENTS, BOUNDED, Cluster, Event, FAILED_SWITCHOVERS, Graph, Guard, LAST_COPY,
-    NO_SPLIT_BRAIN, NOT_BARRED, OUTPUT_COMMIT, PROMOTE_NEEDS_PROOF, PROTECTED, SAFETY,
-    SOLO_NEEDS_PROOF, WITH_FALSE_CONFIRMATIONS, WITH_LOST_CIB,
+    MOVE_IS_REFUSED, NO_SPLIT_BRAIN, NOT_BARRED, OUTPUT_COMMIT, PROMOTE_NEEDS_PROOF, PROTECTED,
+    SAFETY, SOLO_NEEDS_PROOF, WITH_FALSE_CONFIRMATIONS, WITH_LOST_CIB,
 };
 use search::{assert_violated, search};
 use stateright::Checker;
@@ -321,6 +321,11 @@ fn wait_for_all_prevents_a_fencing_loop() {
 #[test]
 fn primary_must_publish_its_generation() {
     assert_needed(&[Guard::RunningGuestHasGeneration], 1, NOT_BARRED);
+}
+
+#[test]
+fn node_without_a_replica_must_ban_its_promotion() {
+    assert_needed(&[Guard::BanWithoutReplica], 1, MOVE_IS_REFUSED);
 }
 
 #[test]

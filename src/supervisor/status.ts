@@ -1,3 +1,4 @@
+import { offeredScore } from './cluster/decide-score.js';
 import type { EngineStatus } from '../engine/messages.js';
 import type { AgentError } from '../common/error.js';
 import type { MonitorVerdict, Phase } from './health/decide-monitor.js';
@@ -31,7 +32,7 @@ export function describe(
     },
     failure: failure ? { code: failure.code, message: failure.message } : null,
     ...health.view(engine),
-    promotion_score: score.wanted,
+    promotion_score: offeredScore(score.wanted),
     host_trouble: publisher.hostWarning,
     frozen_since_ms: publisher.frozenSince,
     durable: stateStore.durable ?? null,

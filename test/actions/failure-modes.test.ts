@@ -38,18 +38,18 @@ describe('stale data', () => {
         return (engine as { state: string }).state === status.state;
       });
       expect((await host.run('promote')).code).toBe(1);
-      await host.awaitScore(undefined);
+      await host.awaitScore('-INFINITY');
     }
     expect(await host.journal()).toEqual(['start']);
   });
 });
 
 describe('stale scores', () => {
-  test('start and stop delete the score of an earlier instance', async () => {
+  test('start replaces and stop deletes the score of an earlier instance', async () => {
     const host = await Host.create({ status: receiving });
     await host.setAttribute('master-vm1', 'n1', '10000');
     await host.run('start');
-    await host.awaitScore(undefined);
+    await host.awaitScore('-INFINITY');
     await host.run('stop');
     await host.setAttribute('master-vm1', 'n1', '10000');
     expect(await host.run('stop')).toMatchObject({ code: 0 });

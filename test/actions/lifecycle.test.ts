@@ -107,7 +107,7 @@ test('promote rejects an incomplete replica without an engine command', async ()
   );
   expect(await host.journal()).toEqual(['start']);
   expect(await host.state()).toEqual(before);
-  await host.awaitScore(undefined);
+  await host.awaitScore('-INFINITY');
 });
 
 test.each([
@@ -166,14 +166,14 @@ test('a cold start is refused while the other node runs the guest', async () => 
   expect((await host.run('promote')).reason).toContain('n2 runs the guest of vm1');
 });
 
-test('after a switchover, the source has no score and refuses to boot', async () => {
+test('after a switchover, the source bans its own promotion and refuses to boot', async () => {
   const host = await Host.create({ status: { role: 'primary', state: 'protected', generation: 2 } });
   await host.setAttribute('kemari-vm1-disk', 'n2', '2:n1:protected:secondary');
   await host.run('start');
   await host.awaitScore('10000');
   await host.setEngineScript({ demoted: 'handed-over' });
   expect(await host.run('demote')).toMatchObject({ code: 0 });
-  expect(await host.attribute('master-vm1')).toBeUndefined();
+  expect(await host.attribute('master-vm1')).toBe('-INFINITY');
   // Pacemaker may already have scheduled a promote.
   expect(await host.run('promote')).toMatchObject({
     code: 1,
@@ -274,7 +274,7 @@ test('a cold start with three nodes needs the state of both peers', async () => 
   const refused = await host.run('promote', three);
   expect(refused).toMatchObject({ code: 1 });
   expect(refused.reason).toContain('an absent node may have newer state: start n3');
-  expect(await host.attribute('master-vm1')).toBeUndefined();
+  expect(await host.attribute('master-vm1')).toBe('-INFINITY');
   await host.setAttribute('kemari-vm1-disk', 'n3', '0:-:none:secondary');
   await host.awaitScore('5');
   expect(await host.run('promote', three)).toMatchObject({ code: 0 });
@@ -295,7 +295,7 @@ test('with three stopped nodes, the node with the newest state gets a score', as
   };
   expect(await probed('4:n1:outdated:stopped', '2:n2:outdated:stopped')).toBe('900');
   expect(await probed('5:n2:clean:stopped', '2:n2:outdated:stopped')).toBeUndefined();
-  expect(await probed('4:n1:outdated:secondary', '5:n3:solo:primary')).toBeUndefined();
+  expect(await probed('4:n1:outdated:secondary', '5:n3:solo:primary')).toBe('-INFINITY');
   expect(await probed('4:n1:outdated:stopped', 'nothing')).toBeUndefined();
   // With two nodes, each gets an instance anyway.
   expect(await probed('4:n1:outdated:secondary', '-', {})).toBeUndefined();
@@ -306,7 +306,7 @@ test('with three stopped nodes, the node with the newest state gets a score', as
   // The primary waits for the node that held its replica.
   await writeFile(host.paths.state, JSON.stringify({ ...state, owner: 'n2', sync: 'protected' }));
   expect(await probed('4:n2:protected:primary', '2:n2:outdated:secondary')).toBe('900');
-  expect(await probed('5:n2:protected:primary', '5:n2:protected:secondary')).toBeUndefined();
+  expect(await probed('5:n2:protected:primary', '5:n2:protected:secondary')).toBe('-INFINITY');
   // With both stopped, either node may boot the guest. A stop sets no score, because a failover may be in progress.
   expect(await probed('4:n2:protected:stopped', '2:n2:outdated:stopped')).toBe('900');
   expect(await host.run('stop', three)).toMatchObject({ code: 0 });

@@ -31,7 +31,7 @@ test('a node with the template boots only if the peer has no variables', async (
   const disk = { bus: 'pflash', source: { path }, marks: join(host.paths.state_dir, 'nvram.marks') };
   expect(JSON.parse(await readFile(host.paths.spec, 'utf8'))).toMatchObject({ machine: { disks: [disk] } });
   expect((await host.run('promote')).reason).toMatch(/^n2 has newer UEFI variables.*enable it$/);
-  expect(await host.attribute('master-vm1')).toBeUndefined();
+  expect(await host.attribute('master-vm1')).toBe('-INFINITY');
 
   await host.setAttribute('kemari-vm1-disk', 'n2', '0:-:none:secondary:template,0,0');
   expect(await host.run('promote')).toMatchObject({ code: 0 });

@@ -1,6 +1,8 @@
 // Tests three nodes with clone-max=2. The replica can move to the spare node, and a cold boot requires the state
 // attribute of every node. The tests share one cluster.
 import { beforeAll, expect, test } from 'vitest';
+import { moveCommand } from '../lab/kemari/resource.js';
+import { ClusterActions } from './cluster-actions.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
 import { useProtectedGuest, startTraffic } from './hooks.js';
@@ -93,6 +95,20 @@ test('the guest runs unprotected after the secondary is fenced, then gets a new 
 });
 
 const CLONE = `${RESOURCE}-clone`;
+
+test('a move to a spare instance fails without demoting the guest', async () => {
+  const { primary, third } = await roles();
+  await waitFor('constraint removal', async () => (await guest.claim(primary)) === undefined, WAIT);
+  await runCommand(primary, ['pcs', 'resource', 'meta', CLONE, 'clone-max=3', '--wait']);
+  await guest.state(third, ['empty']);
+  const actions = await ClusterActions.since(guest.lab);
+  const move = await guest.lab.exec(primary, moveCommand(RESOURCE, third));
+  expect(move).toMatchObject({ exit_code: 1, stderr: expect.stringContaining('Unable to move') as string });
+  expect(await actions.list()).toEqual([]);
+  await runCommand(primary, ['pcs', 'node', 'standby', third, '--wait']);
+  await runCommand(primary, ['pcs', 'resource', 'meta', CLONE, 'clone-max=2']);
+  await runCommand(primary, ['pcs', 'node', 'unstandby', third, '--wait']);
+});
 
 async function disable(node: string): Promise<void> {
   await runCommand(node, ['pcs', 'resource', 'disable', CLONE]);

@@ -26,6 +26,8 @@ pub enum Guard {
     ProofOfAllConnections,
     /// A primary removes constraints only while it is protected.
     ConstraintStaysUntilAck,
+    /// A secondary without a complete replica publishes the promotion score -INFINITY.
+    BanWithoutReplica,
     /// A running guest has its generation in `kemari-generation`, as a replica has.
     RunningGuestHasGeneration,
     /// A secondary drops its replica only for a live requester. A dead node's request stays visible for a while.

@@ -24,8 +24,8 @@ pub use self::failures::{
 };
 pub use self::guard::Guard;
 pub use self::properties::{
-    BOUNDED, LAST_COPY, NO_SPLIT_BRAIN, NOT_BARRED, OUTPUT_COMMIT, PROMOTE_NEEDS_PROOF, PROTECTED,
-    SAFETY, SOLO_NEEDS_PROOF,
+    BOUNDED, LAST_COPY, MOVE_IS_REFUSED, NO_SPLIT_BRAIN, NOT_BARRED, OUTPUT_COMMIT,
+    PROMOTE_NEEDS_PROOF, PROTECTED, SAFETY, SOLO_NEEDS_PROOF,
 };
 pub use self::service::Graph;
 use self::state::{GENERATIONS_MAX, NODES, State, Step, other};

@@ -14,6 +14,16 @@ impl Cluster {
         has_score && self.is_next(state, cib, node)
     }
 
+    /// Whether a move to `target` makes Pacemaker demote the peer. A move outweighs every score except -INFINITY.
+    pub fn accepts_move(&self, state: &State, target: Node) -> bool {
+        let is_banned = self.has_guard(Guard::BanWithoutReplica)
+            && matches!(
+                state.hosts[target].engine,
+                Engine::Empty | Engine::Receiving { .. }
+            );
+        !is_banned && !self.is_barred(state, &state.cib[state.dc], target)
+    }
+
     /// Whether the peer is not promoted and no constraint bans this node.
     pub fn is_next(&self, state: &State, cib: &Cib, node: Node) -> bool {
         let peer = other(node);

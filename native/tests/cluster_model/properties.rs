@@ -19,6 +19,8 @@ pub const LAST_COPY: &str = "no supervisor discards the last copy of the guest";
 
 pub const NOT_BARRED: &str = "no constraint bans the Promoted role on a node that runs the guest";
 
+pub const MOVE_IS_REFUSED: &str = "no move demotes an unprotected guest";
+
 pub const BOUNDED: &str = "a finite number of failures starts a finite number of generations";
 
 pub const SAFETY: [&str; 8] = [
@@ -63,6 +65,25 @@ fn is_alone_with_proof(cluster: &Cluster, state: &State) -> bool {
         })
 }
 
+/// Covers every state in which the target runs an instance. Pacemaker restarts a failed instance before it moves the guest.
+fn refuses_moves(cluster: &Cluster, state: &State) -> bool {
+    NODES.into_iter().all(|node| {
+        let (host, target) = (&state.hosts[node], other(node));
+        let is_unprotected = matches!(
+            host.engine,
+            Engine::Primary {
+                mode: Mode::Solo | Mode::Syncing,
+                ..
+            }
+        );
+        !(is_unprotected
+            && host.operation == Operation::Promoted
+            && state.are_members()
+            && state.hosts[target].engine != Engine::None
+            && cluster.accepts_move(state, target))
+    })
+}
+
 fn is_promoting(state: &State, is_it: impl Fn(Engine) -> bool) -> bool {
     state
         .hosts
@@ -102,6 +123,7 @@ pub fn properties() -> Vec<Property<Cluster>> {
                     || !cluster.is_barred(state, cib, node)
             })
         }),
+        Property::always(MOVE_IS_REFUSED, refuses_moves),
         Property::always(BOUNDED, |_: &Cluster, state: &State| {
             state
                 .hosts

@@ -18,7 +18,7 @@ import {
 import { summarizeNvram, type NvramSummary } from '../../config/nvram-file.js';
 import { locateNvram } from '../../config/nvram.js';
 import { readVm } from '../../config/read-config.js';
-import { decideScore } from '../../supervisor/cluster/decide-score.js';
+import { BANNED, decideScore } from '../../supervisor/cluster/decide-score.js';
 import {
   nodeStateAttribute,
   formatNodeState,
@@ -80,16 +80,34 @@ async function publish(
     node,
     formatNodeState(known, 'stopped', false, nvram),
   );
-  if (isNew(known)) return;
-  const parameters = readParameters(env);
-  const peers = (await nodesOf(parameters)).filter((name) => name !== node);
-  if (peers.length < 2) return;
   // Do not delay or disturb a possible failover. After a clean shutdown, none is in progress.
-  if (when === 'stop' && known.sync !== 'clean') return;
-  const isNeeded = await isWantedHere(paths, node, known, peers, parameters.boot_elsewhere);
+  const affectsPlacement = !isNew(known) && (when === 'probe' || known.sync === 'clean');
+  const isNeeded = affectsPlacement ? await needsInstanceHere(paths, env, node, known) : undefined;
+  // Pacemaker plans a start and a promotion together, so the ban must exist before the next start.
+  const isBanned = isNeeded !== true && (await runsElsewhere(paths.resource));
   if (!(await isStopped())) return;
   const score = scoreAttribute(paths.resource);
-  await (isNeeded ? setAttribute(score, node, String(PLACEMENT_SCORE)) : deleteAttribute(score, node));
+  if (isNeeded === true) await setAttribute(score, node, String(PLACEMENT_SCORE));
+  else if (isBanned) await setAttribute(score, node, BANNED);
+  else if (isNeeded === false) await deleteAttribute(score, node);
+}
+
+/** @returns undefined with two nodes, which both run an instance anyway */
+async function needsInstanceHere(
+  paths: ResourcePaths,
+  env: Environment,
+  me: string,
+  durable: DurableState,
+): Promise<boolean | undefined> {
+  const parameters = readParameters(env);
+  const peers = (await nodesOf(parameters)).filter((name) => name !== me);
+  if (peers.length < 2) return undefined;
+  return await isWantedHere(paths, me, durable, peers, parameters.boot_elsewhere);
+}
+
+async function runsElsewhere(resource: string): Promise<boolean> {
+  const values = await queryAttributes(nodeStateAttribute(resource));
+  return [...values.values()].some((value) => parseNodeState(value)?.role === 'primary');
 }
 
 /** @throws AgentError if the domain XML or a file that it names is missing */

@@ -28,7 +28,7 @@ export interface ScoreEvidence extends NvramEvidence {
   readonly blank_disks?: boolean;
 }
 
-/** null: no score, so Pacemaker never promotes this node. */
+/** null: this node must not be promoted. */
 export type Score = 10000 | 2000 | 1000 | 500 | 100 | 10 | 5 | null;
 
 /** Computes this node's promotion score. Pure. */
@@ -36,6 +36,24 @@ export function decideScore(evidence: ScoreEvidence): Score {
   const score = scoreOf(evidence);
   // A running guest needs no state write, and Pacemaker would demote it without a score.
   return evidence.engine?.role === 'primary' || evidence.disk_writable ? score : null;
+}
+
+export const BANNED = '-INFINITY';
+
+/**
+ * The value of the score attribute, or null to delete it. Pure.
+ *
+ * A location constraint, such as that of a move, outweighs a missing score. Pacemaker would demote the running guest for
+ * a promotion that must fail. Only -INFINITY overrides every constraint.
+ */
+export function scoreAttributeValue(score: Score, state: EngineState | undefined): string | null {
+  if (score !== null) return String(score);
+  return state === 'empty' || state === 'receiving' ? BANNED : null;
+}
+
+/** The score in a value of the score attribute, or null if the value does not offer a promotion. */
+export function offeredScore(value: string | null): string | null {
+  return value === BANNED ? null : value;
 }
 
 function scoreOf(evidence: ScoreEvidence): Score {

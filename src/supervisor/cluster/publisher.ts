@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.js';
 import type { AttributeReconciler } from './attribute-reconciler.js';
 import type { Phase } from '../health/decide-monitor.js';
 import { currentNvram } from './decide-nvram.js';
-import { decideScore } from './decide-score.js';
+import { decideScore, scoreAttributeValue } from './decide-score.js';
 import { statusAttributeValue, FrozenSince } from './status-attribute.js';
 import {
   nodeStateAttribute,
@@ -121,7 +121,7 @@ export class Publisher {
       blank_disks,
       nvram,
     });
-    score.want(wanted === null ? null : String(wanted));
+    score.want(scoreAttributeValue(wanted, alive?.state));
     const role = mayRun ? 'primary' : roleOf(alive);
     disk.want(formatNodeState(durable, role, blank_disks, nvram));
     generation.want(alive && role !== 'secondary' ? String(alive.generation) : null);

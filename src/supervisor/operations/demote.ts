@@ -8,6 +8,7 @@ import { chooseSwapGeneration } from './swap-generation.js';
 import { awaitTarget } from './await-target.js';
 import type { ShutdownPlan } from '../health/stop-unhealthy-guest.js';
 import type { EngineSession } from '../process/engine-session.js';
+import { offeredScore } from '../cluster/decide-score.js';
 import type { FencingCoordinator } from '../cluster/fencing-coordinator.js';
 import { diskFailoverTarget } from '../health/hanging-disks.js';
 import type { ResourceState, SupervisorParts } from '../resource-state.js';
@@ -87,7 +88,9 @@ export class Demoter {
     setTimeout(() => {
       // Queue behind any promotion, because a running guest must never lose its score.
       void this.#state.queue.run(() => {
-        if (this.#state.isActive && !this.#state.local.wasPromoted) this.#parts.score.renew();
+        const { score } = this.#parts;
+        const isCandidate = offeredScore(score.wanted) !== null && !this.#state.local.wasPromoted;
+        if (this.#state.isActive && isCandidate) score.renew();
         return Promise.resolve();
       });
     }, limits.promote_again_ms);

@@ -5,6 +5,7 @@ import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/degraded-monitors.js';
 import { currentNvram } from '../cluster/decide-nvram.js';
+import { offeredScore } from '../cluster/decide-score.js';
 import { decidePromotion, type NewGeneration, type Promotion } from './plan-promotion.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { resumeGuest } from './resume-guest.js';
@@ -50,7 +51,7 @@ export class Promoter {
         forgetDegraded(this.#parts.paths.run_dir);
       } finally {
         // Wait for the score only if a state write failure removed it. A normal failover must not be delayed.
-        if (score.wanted === null || !stateStore.writable) await this.#state.publishScore();
+        if (offeredScore(score.wanted) === null || !stateStore.writable) await this.#state.publishScore();
       }
       // The guest runs and Pacemaker is waiting, so update the score and the record after replying.
       this.#state.refreshSoon();

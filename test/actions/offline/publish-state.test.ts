@@ -44,3 +44,11 @@ test.each([
   await host.awaitStatePublisher();
   expect(await host.attribute('kemari-vm1-disk')).toBeUndefined();
 });
+
+test.each(['monitor', 'stop'])('%s bans a stopped node while a peer runs the guest', async (action) => {
+  const host = await Host.create();
+  await host.setAttribute('kemari-vm1-disk', 'n2', '5:n2:solo:primary');
+  await host.run(action);
+  await host.awaitStatePublisher();
+  expect(await host.attribute('master-vm1')).toBe('-INFINITY');
+});
