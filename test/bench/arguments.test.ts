@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { AGENT } from './agent/measure.js';
 import { CLUSTER } from './cluster/measure.js';
 import { UsageError, parseArguments } from './arguments.js';
+import { KVM } from './kvm/measure.js';
 import { NAMES } from './measures/all.js';
 import { FIELDS } from './report/fields.js';
 import { FULL, QUICK } from './settings.js';
@@ -10,6 +11,7 @@ const MEASURES = {
   engine: NAMES,
   agent: AGENT.map(({ name }) => name),
   cluster: CLUSTER.map(({ name }) => name),
+  kvm: KVM.map(({ name }) => name),
 };
 
 describe('benchmark arguments', () => {
@@ -42,6 +44,7 @@ describe('benchmark arguments', () => {
     [['--only'], /--only needs one of: scan, layout, pause, echo/],
     [['--only', 'ech'], /--only needs one of: scan/],
     [['--only', 'echo', '--cluster'], /--only needs one of: cluster-failover, cluster-move/],
+    [['--kvm', '--only', 'echo'], /--only needs one of: kvm-replies, kvm-writes/],
     [['--agent', '--sync-mode', 'event'], /--agent cannot be combined with --sync-mode/],
     [['--sync-mode', 'colo'], /--sync-mode needs one of: event, interval, adaptive/],
   ])('rejects %j with a usage error', (args, sentence) => {

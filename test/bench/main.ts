@@ -1,9 +1,12 @@
 // npm run bench [-- --quick] [--json] [--only NAME] [--sync-mode MODE]: protection overhead.
 // npm run bench -- --agent [--quick] [--json] [--only NAME]: agent overhead.
 // npm run bench -- --cluster [--quick] [--json] [--only NAME]: failover and switchover downtime.
+// npm run bench -- --kvm [--quick] [--json] [--only NAME]: KVM events per checkpoint.
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { hasKvm, isInHostVm } from '../host-vm/host-vm.js';
 import { Lab } from '../lab/lab.js';
 import { PROJECT } from '../lab/project.js';
 import { Reporter } from '../scenarios/demo/reporter.js';
@@ -13,6 +16,8 @@ import { UsageError, parseArguments, type Arguments, type Subject } from './argu
 import { messagesOf } from './runner.js';
 import { CLUSTER } from './cluster/measure.js';
 import { measureCluster } from './cluster/run.js';
+import { KVM } from './kvm/measure.js';
+import { measureKvm, rerunInHostVm } from './kvm/run.js';
 import { NAMES } from './measures/all.js';
 import { evaluate, type Field } from './report/fields.js';
 import { plot } from './report/plot.js';
@@ -27,6 +32,7 @@ const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
   engine: NAMES,
   agent: AGENT.map(({ name }) => name),
   cluster: CLUSTER.map(({ name }) => name),
+  kvm: KVM.map(({ name }) => name),
 };
 
 function parseArgumentsOrExit(): Arguments {
@@ -41,6 +47,10 @@ function parseArgumentsOrExit(): Arguments {
 
 const wanted = parseArgumentsOrExit();
 const reporter = new Reporter();
+if (wanted.subject === 'kvm' && !hasKvm() && !isInHostVm()) {
+  reporter.say('KVM cannot boot Linux on this machine; starting the host VM');
+  process.exit(await rerunInHostVm(fileURLToPath(import.meta.url), process.argv.slice(2)));
+}
 const started_ms = Date.now();
 let place: Lab | Testbed | undefined;
 const state = { interrupted: false };
@@ -67,11 +77,12 @@ async function warnWhenBusy(): Promise<void> {
 /** Returns the subject whose benchmarks produce this metric. */
 function subjectOf({ measure }: Field): Subject {
   if (AGENT.some(({ name }) => name === measure)) return 'agent';
+  if (KVM.some(({ name }) => name === measure)) return 'kvm';
   return CLUSTER.some(({ name }) => name === measure) ? 'cluster' : 'engine';
 }
 
-async function report({ results, failures, accel }: Run): Promise<void> {
-  const { rows, pauses, checkpoints, figures, reasons } = results;
+async function report({ results, failures }: Run): Promise<void> {
+  const { rows, pauses, checkpoints, figures, reasons, accel } = results;
   // Metrics of other subjects appear only in the JSON, as not measured.
   const verdicts = evaluate(figures).filter(({ field }) => subjectOf(field) === wanted.subject);
   const section = (title: string, some: readonly unknown[], table: () => string): void => {
@@ -88,12 +99,15 @@ async function report({ results, failures, accel }: Run): Promise<void> {
   );
   reporter.title('Results and targets');
   console.log(targetsTable(verdicts));
+  const accelerator = `${accel ?? 'none'}${isInHostVm() ? ' (nested in the host VM)' : ''}`;
+  reporter.say(`accelerator: ${accelerator}`);
   const run = {
     seconds: Math.round((Date.now() - started_ms) / 1000),
     quick: wanted.quick,
     rounds: wanted.settings.rounds,
     sync_mode: wanted.sync_mode ?? 'default',
     accel: accel ?? null,
+    host_vm: isInHostVm(),
     processors: cpus().length,
     processor: cpus()[0]?.model ?? 'unknown',
   };
@@ -101,7 +115,7 @@ async function report({ results, failures, accel }: Run): Promise<void> {
   const picture = join(OUTPUT, 'bench.svg');
   await writeFile(
     picture,
-    plot(verdicts, `Kemari, ${run.rounds} rounds, ${run.processors} × ${run.processor}`),
+    plot(verdicts, `Kemari, ${run.rounds} rounds, ${accelerator}, ${run.processors} × ${run.processor}`),
   );
   const result = { ...figures, reasons, failures, run, loads: rows, pauses, checkpoints };
   await writeFile(join(OUTPUT, 'bench.json'), `${JSON.stringify(result, undefined, 2)}\n`);
@@ -121,11 +135,11 @@ async function measure(): Promise<Run> {
   }
   const testbed = await reporter.wait('start two hosts and a client', Testbed.up());
   place = testbed;
-  return await measureAll(testbed, wanted, reporter);
+  return await (wanted.subject === 'kvm' ? measureKvm : measureAll)(testbed, wanted, reporter);
 }
 
 try {
-  await warnWhenBusy();
+  if (!isInHostVm()) await warnWhenBusy();
   const run = await measure();
   await place?.down({ keepLogs: run.failures.length > 0 });
   if (run.failures.length > 0 && place) reporter.say(`the logs are in ${place.run}`);

@@ -13,13 +13,11 @@ export interface Run {
   readonly results: Results;
   /** The failed benchmarks, each with its reason. */
   readonly failures: readonly string[];
-  readonly accel: string | undefined;
 }
 
 export async function measureAll(testbed: Testbed, wanted: Arguments, reporter: Reporter): Promise<Run> {
   const runner = new BenchmarkRunner(reporter);
   const { results, failures } = runner;
-  let accel: string | undefined;
   const isWanted = ({ name, onlyByName = false, isLong = false }: Benchmark): boolean =>
     wanted.only.length === 0 ? !onlyByName && !(isLong && wanted.quick) : wanted.only.includes(name);
 
@@ -41,7 +39,7 @@ export async function measureAll(testbed: Testbed, wanted: Arguments, reporter: 
       failures.push(`${machine.name} guest: ${reason}`);
       return;
     }
-    accel = (await fixture.pair.primary.status()).accel;
+    results.accel = (await fixture.pair.primary.status()).accel;
     for (const measure of some) {
       await runner.make(measure, () => measure.run(fixture, wanted.settings, results));
     }
@@ -55,5 +53,5 @@ export async function measureAll(testbed: Testbed, wanted: Arguments, reporter: 
   await onGuests(DEBIAN, ON_DEBIAN);
   await onGuests(DISK, ON_DISK);
   await onGuests(COPIES, ON_COPIES);
-  return { results, failures, accel };
+  return { results, failures };
 }

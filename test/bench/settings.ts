@@ -26,6 +26,8 @@ export interface Settings {
   readonly moves: number;
   /** The duration of the CPU contention test. */
   readonly contention_ms: number;
+  /** Replies in the warm-up of a KVM benchmark, and checkpoints in its measurement. */
+  readonly kvm_epochs: number;
 }
 
 export const FULL: Settings = {
@@ -44,6 +46,7 @@ export const FULL: Settings = {
   failovers: 100,
   moves: 20,
   contention_ms: 600_000,
+  kvm_epochs: 100,
 };
 
 /** Takes under three minutes on two idle cores. Rounds are short so that a brief slowdown affects only one. */
@@ -61,4 +64,5 @@ export const QUICK: Settings = {
   failovers: 4,
   moves: 4,
   contention_ms: 30_000,
+  kvm_epochs: 30,
 };

@@ -1,4 +1,6 @@
 // What run.sh installs and builds before each npm script.
+import { hasKvm } from '../host-vm/host-vm.js';
+import { hostVmKernel } from './select.js';
 import { CLUSTER, NBD_CLIENTS, type Suite } from './suites.js';
 
 export interface Needs {
@@ -13,6 +15,14 @@ const COMPILER = ['gcc', 'libc6-dev', 'binutils'];
 const QEMU = ['qemu-system-x86', 'qemu-utils', 'seabios', 'busybox-static', 'cpio', 'iproute2', 'util-linux'];
 const SMALL_GUESTS_MIB = 1800;
 
+type Part = Pick<Suite, 'packages' | 'images' | 'memory_mib' | 'vitest'>;
+
+const HOST_VM = {
+  packages: ['debootstrap', 'e2fsprogs', 'xz-utils'],
+  images: ['host-vm'],
+  memory_mib: 3600,
+} as const;
+
 function withGuests(
   packages: readonly string[],
   targets: readonly string[],
@@ -26,11 +36,13 @@ function withGuests(
 }
 
 export function suiteNeeds(suites: readonly Suite[]): Needs {
+  const hostVm = suites.some((suite) => hostVmKernel(suite) !== undefined) ? [HOST_VM] : [];
+  const parts: readonly Part[] = [...suites, ...hostVm];
   return withGuests(
-    suites.flatMap(({ packages }) => packages),
+    parts.flatMap(({ packages }) => packages),
     // Only Vitest files use dist/. Cargo tests run the engine of the test profile.
-    suites.flatMap(({ vitest, images = [] }) => [...(vitest === undefined ? [] : ['build']), ...images]),
-    Math.max(...suites.map(({ memory_mib = SMALL_GUESTS_MIB }) => memory_mib)),
+    parts.flatMap(({ vitest, images = [] }) => [...(vitest === undefined ? [] : ['build']), ...images]),
+    Math.max(...parts.map(({ memory_mib = SMALL_GUESTS_MIB }) => memory_mib)),
   );
 }
 
@@ -50,6 +62,11 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
         ? withGuests(bootstrap, ['build', 'guest-disk'])
         : withGuests(CLUSTER, ['build']);
     case 'bench': {
+      if (args.includes('--kvm')) {
+        return hasKvm()
+          ? withGuests([], ['build'])
+          : withGuests(HOST_VM.packages, ['build', ...HOST_VM.images], HOST_VM.memory_mib);
+      }
       // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.
       const memory_mib = 4600;
       const libvirt = ['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients'];

@@ -1,4 +1,5 @@
 // Selects suites from the command line, and assigns tests to suites.
+import { hasKvm, type HostKernel } from '../host-vm/host-vm.js';
 import { DEFAULT_SUITE, LONG_SUITES, type Suite } from './suites.js';
 
 export const SUITES = [DEFAULT_SUITE, ...LONG_SUITES];
@@ -20,4 +21,17 @@ export function suiteOf(kind: 'qemu' | 'vitest', test: string): Suite | undefine
   return SUITES.flatMap((suite) => (suite[kind] ?? []).map((prefix) => ({ suite, prefix })))
     .filter(({ prefix }) => test.startsWith(prefix))
     .sort((a, b) => b.prefix.length - a.prefix.length)[0]?.suite;
+}
+
+/** Whether `suite` owns the QEMU test, or repeats it under KVM. */
+export function runsQemuTest(suite: Suite, test: string): boolean {
+  return (
+    suiteOf('qemu', test) === suite || (suite.kvm?.repeats ?? []).some((prefix) => test.startsWith(prefix))
+  );
+}
+
+/** The kernel of the host VM in which the suite's QEMU tests run, or undefined if they run on this machine. */
+export function hostVmKernel({ kvm }: Suite, machineHasKvm = hasKvm()): HostKernel | undefined {
+  if (kvm === undefined) return undefined;
+  return kvm.kernel ?? (machineHasKvm ? undefined : 'debian-13');
 }

@@ -3,9 +3,10 @@ import { existsSync, readdirSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
+import { cargoTestInHostVm } from '../host-vm/host-vm.js';
 import { PROJECT } from '../lab/project.js';
 import { PROJECTS, filesOf, type Project } from './projects.js';
-import { suiteOf } from './select.js';
+import { hostVmKernel, runsQemuTest, suiteOf } from './select.js';
 import type { Check, Suite } from './suites.js';
 import { countCargo, countLint, countVitest, stageFailure, type Count } from './tally.js';
 
@@ -54,20 +55,30 @@ const CHECKS: Record<Check, Stage['run']> = {
   benches: () => cargo(['--bench', '*']),
 };
 
+/** Runs one Rust test binary on the host that the suite needs. */
+async function testBinary(suite: Suite, target: readonly string[], args: readonly string[]): Promise<Count> {
+  if (suite.kvm === undefined) return cargo([...target, '--', ...args]);
+  const kernel = hostVmKernel(suite);
+  console.log(kernel === undefined ? 'KVM: this machine' : `KVM: nested in the host VM (${kernel} kernel)`);
+  // The variable makes each guest require KVM; see native/tests/qemu/common/kvm.rs.
+  const here = ['env', 'KEMARI_TEST_KVM=1', 'cargo', ...CARGO_TEST, ...target, '--'];
+  const command = kernel === undefined ? here : cargoTestInHostVm(kernel, target);
+  const { ok, output } = await run([...command, ...args], 'native');
+  return countCargo(output, ok);
+}
+
 /** Passes exact names because Cargo's filters match substrings, not prefixes. */
 async function qemu(suite: Suite): Promise<Count> {
-  const target = ['--test', 'qemu', '--'];
-  const list = await execa('cargo', [...CARGO_TEST, ...target, '--list'], {
+  const target = ['--test', 'qemu'];
+  const list = await execa('cargo', [...CARGO_TEST, ...target, '--', '--list'], {
     cwd: join(PROJECT, 'native'),
     stderr: ['pipe', 'inherit'],
     reject: false,
   });
   if (list.failed) return countCargo(list.stderr, false);
-  const names = (list.stdout.match(/^\S+(?=: test$)/gm) ?? []).filter(
-    (name) => suiteOf('qemu', name) === suite,
-  );
+  const names = (list.stdout.match(/^\S+(?=: test$)/gm) ?? []).filter((name) => runsQemuTest(suite, name));
   if (names.length === 0) return stageFailure('no QEMU test matches; correct test/runner/suites.ts');
-  return cargo([...target, '--exact', ...names]);
+  return testBinary(suite, target, ['--exact', ...names]);
 }
 
 async function vitest(suite: string, project: Project, files: readonly string[]): Promise<Count> {
@@ -83,6 +94,10 @@ async function vitest(suite: string, project: Project, files: readonly string[])
 
 export function stagesOf(suite: Suite): Stage[] {
   const stages: Stage[] = (suite.checks ?? []).map((name) => ({ name, run: CHECKS[name] }));
+  for (const { target, filter = '' } of suite.kvm?.binaries ?? []) {
+    const name = target.join(' ').replace(/^--(?:test )?/, '');
+    stages.push({ name, run: () => testBinary(suite, target, [filter]) });
+  }
   if (suite.qemu !== undefined) stages.push({ name: 'qemu', run: () => qemu(suite) });
   for (const project of PROJECTS) {
     const files = filesOf(project).filter((file) => suiteOf('vitest', file) === suite);

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { PROJECT } from '../lab/project.js';
 import { suiteNeeds } from './needs.js';
 import { PROJECTS, filesOf } from './projects.js';
-import { SUITES, longSuites, suiteOf } from './select.js';
+import { SUITES, hostVmKernel, longSuites, suiteOf } from './select.js';
 import { stagesOf } from './stages.js';
 import { DEFAULT_SUITE, LONG_SUITES } from './suites.js';
 
@@ -36,7 +36,10 @@ test.for(KINDS)('every %s test belongs to exactly one suite', (kind) => {
 });
 
 test.for(KINDS)('every %s prefix matches a test', (kind) => {
-  const prefixes = SUITES.flatMap((suite) => suite[kind] ?? []);
+  const prefixes = SUITES.flatMap((suite) => [
+    ...(suite[kind] ?? []),
+    ...((kind === 'qemu' && suite.kvm?.repeats) || []),
+  ]);
   expect(prefixes.filter((prefix) => !TESTS[kind].some(({ name }) => name.startsWith(prefix)))).toEqual([]);
 });
 
@@ -85,4 +88,14 @@ test('npm test builds only the small guest, and an engine suite needs no release
 
 test('test:long without arguments selects every long suite', () => {
   expect(longSuites([])).toEqual(LONG_SUITES);
+});
+
+test('a KVM suite uses the host VM if this machine lacks KVM or the kernel that it names', () => {
+  const suite = { ...DEFAULT_SUITE, kvm: {} };
+  expect(hostVmKernel(DEFAULT_SUITE, false)).toBeUndefined();
+  expect(hostVmKernel(suite, true)).toBeUndefined();
+  expect(hostVmKernel(suite, false)).toBe('debian-13');
+  const old = { ...suite, kvm: { kernel: 'debian-12' } } as const;
+  expect(hostVmKernel(old, true)).toBe('debian-12');
+  expect(suiteNeeds([old]).targets).toContain('host-vm');
 });

@@ -1,8 +1,9 @@
 // The test suites. `qemu` and `vitest` hold prefixes, and a test belongs to the suite with the longest matching prefix.
 // A new QEMU test therefore runs in `engine`, a new scenario in `cluster`, and any other new test in `npm test`.
+import type { HostKernel } from '../host-vm/host-vm.js';
 
 /** A target of build.sh. */
-export type Image = 'guest-pc' | 'guest-debian' | 'guest-disk' | 'guest-libvirt' | 'debian-13';
+export type Image = 'guest-pc' | 'guest-debian' | 'guest-disk' | 'guest-libvirt' | 'debian-13' | 'host-vm';
 
 /** A stage that runs as a whole; see stages.ts. */
 export type Check = 'lint' | 'cargo' | 'preload' | 'fuzz-seeds' | 'benches';
@@ -21,6 +22,17 @@ export interface Suite {
   readonly qemu?: readonly string[];
   /** Prefixes of Vitest file paths. */
   readonly vitest?: readonly string[];
+  /** Makes the QEMU tests require KVM. They run in the host VM if this machine's KVM cannot boot Linux. */
+  readonly kvm?: KvmOptions;
+}
+
+interface KvmOptions {
+  /** Always use the host VM, with this kernel. */
+  readonly kernel?: HostKernel;
+  /** Prefixes of QEMU tests that belong to other suites and also run in this one. */
+  readonly repeats?: readonly string[];
+  /** Other Rust tests that also run in this suite: Cargo's target selection and a name filter. */
+  readonly binaries?: readonly { readonly target: readonly string[]; readonly filter?: string }[];
 }
 
 /** The packages of a test cluster. */

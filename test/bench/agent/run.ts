@@ -17,5 +17,6 @@ export async function measureAgent(lab: Lab, wanted: Arguments, reporter: Report
   for (const measure of AGENT.filter(({ name }) => isWanted(wanted, name)))
     await runner.make(measure, (results) => measure.run(fixture, wanted.settings, results));
   const { results, failures } = runner;
-  return { results, failures, accel: fixture.accel };
+  results.accel = fixture.accel;
+  return { results, failures };
 }

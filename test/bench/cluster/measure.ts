@@ -14,10 +14,15 @@ const FAST: LabOptions = { token_ms: 300, consensus_ms: 150 };
 const SETTLED_MS = 120_000;
 
 /** Runs `work` with a protected guest on a new cluster. */
-async function withGuest(options: LabOptions, work: (guest: ProtectedGuest) => Promise<void>): Promise<void> {
+async function withGuest(
+  options: LabOptions,
+  results: Results,
+  work: (guest: ProtectedGuest) => Promise<void>,
+): Promise<void> {
   const guest = await ProtectedGuest.hosts(options);
   try {
     await guest.create();
+    results.accel = (await guest.engine(await guest.primary())).accel;
     await work(guest);
   } finally {
     await guest.lab.down();
@@ -39,7 +44,7 @@ async function gapOf(guest: ProtectedGuest, happen: (primary: string) => Promise
 }
 
 async function measureFailovers(settings: Settings, results: Results): Promise<void> {
-  await withGuest(FAST, async (guest) => {
+  await withGuest(FAST, results, async (guest) => {
     const gaps: number[] = [];
     for (let round = 0; round < settings.failovers; round += 1)
       gaps.push(await gapOf(guest, (primary) => guest.lab.power.crash(primary)));
@@ -50,7 +55,7 @@ async function measureFailovers(settings: Settings, results: Results): Promise<v
 }
 
 async function measureMoves(settings: Settings, results: Results): Promise<void> {
-  await withGuest(FAST, async (guest) => {
+  await withGuest(FAST, results, async (guest) => {
     const gaps: number[] = [];
     for (let round = 0; round < settings.moves; round += 1) {
       const move = (primary: string) =>
@@ -76,7 +81,7 @@ async function spin(lab: Lab, span_ms: number): Promise<void> {
 
 /** Counts fencing actions and promotions under CPU load. */
 async function measureContention(settings: Settings, results: Results): Promise<void> {
-  await withGuest({ token_ms: 1000 }, async (guest) => {
+  await withGuest({ token_ms: 1000 }, results, async (guest) => {
     const { lab } = guest;
     const fenced: string[] = [];
     lab.power.watch(({ event, node }) => {

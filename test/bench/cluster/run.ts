@@ -10,5 +10,5 @@ export async function measureCluster(wanted: Arguments, reporter: Reporter): Pro
   for (const measure of CLUSTER.filter(({ name }) => isWanted(wanted, name)))
     await runner.make(measure, (results) => measure.run(wanted.settings, results));
   const { results, failures } = runner;
-  return { results, failures, accel: undefined };
+  return { results, failures };
 }

@@ -28,6 +28,7 @@ export const layout: StandaloneBenchmark = {
         const pair = await Pair.boot(testbed, machine);
         guests.push({ name: machine.layout, pair, windows: [] });
         await pair.protect();
+        results.accel = (await pair.primary.status()).accel;
       }
       for (let round = 0; round < settings.rounds; round += 1) {
         for (const { pair, windows } of orderOf(guests, round)) {

@@ -57,6 +57,11 @@ export const FIELD_NAMES = [
   'failover_p95_ms',
   'move_p50_ms',
   'false_failovers',
+  'kvm_write_protects',
+  'kvm_tlb_flushes',
+  'kvm_scans',
+  'kvm_nested_faults',
+  'kvm_srcu_ioctls',
 ] as const;
 export type FieldName = (typeof FIELD_NAMES)[number];
 
@@ -64,6 +69,8 @@ const times = '× unprotected';
 const AGENT_CALLS = 'agent-calls';
 const AGENT_SUPERVISOR = 'agent-supervisor';
 const CLUSTER_FAILOVER = 'cluster-failover';
+const PER_KVM_CHECKPOINT = { unit: 'per checkpoint', measure: 'kvm-replies' };
+
 export const FIELDS: readonly Field[] = [
   { name: 'floor_p50_ms', title: 'pause floor (stop, save, cont)', unit: 'ms', measure: 'pause' },
   {
@@ -232,6 +239,11 @@ export const FIELDS: readonly Field[] = [
     },
     target: { most: 0 },
   },
+  { name: 'kvm_write_protects', title: 'write-protect calls', ...PER_KVM_CHECKPOINT },
+  { name: 'kvm_tlb_flushes', title: 'TLB flushes', ...PER_KVM_CHECKPOINT },
+  { name: 'kvm_scans', title: 'scans', ...PER_KVM_CHECKPOINT },
+  { name: 'kvm_nested_faults', title: 'nested page faults', ...PER_KVM_CHECKPOINT },
+  { name: 'kvm_srcu_ioctls', title: 'ioctls that wait for SRCU', ...PER_KVM_CHECKPOINT, target: { most: 0 } },
 ];
 
 export type Figures = Readonly<Record<FieldName, number | null>>;

@@ -20,6 +20,8 @@ export class Results {
   readonly rows: Row[] = [];
   readonly pauses: PauseRow[] = [];
   readonly checkpoints: CheckpointRow[] = [];
+  /** The accelerator of the guests, once one has run. */
+  accel: string | undefined;
   readonly #figures = new Map<FieldName, number>();
   readonly #reasons = new Map<FieldName, string>();
 

@@ -5,13 +5,16 @@ import * as v from 'valibot';
 import type { EngineSpec } from '../../../src/config/engine-spec.js';
 import { EngineClient } from '../../../src/engine/client.js';
 import type { EngineState, EngineStatus } from '../../../src/engine/messages.js';
+import { isInHostVm } from '../../host-vm/host-vm.js';
 import { PROJECT } from '../../lab/project.js';
 import { waitFor } from '../../lab/wait-for.js';
 import type { Testbed } from './testbed.js';
 
-const START_TIMEOUT_MS = 60_000;
+/** The host VM's emulated CPU is slow, and polling takes its time from the engines. */
+const SLOWDOWN = isInHostVm() ? 20 : 1;
+const START_TIMEOUT_MS = 60_000 * SLOWDOWN;
 const STATE_TIMEOUT_MS = 120_000;
-const PROMOTE_TIMEOUT_MS = 60_000;
+const PROMOTE_TIMEOUT_MS = 60_000 * SLOWDOWN;
 /** Clock ticks of /proc/PID/stat per second (USER_HZ of x86). */
 const TICKS_PER_SECOND = 100;
 
@@ -74,7 +77,7 @@ export class BenchEngine {
         `the engine on ${host}`,
         () =>
           ended ? Promise.reject(new Error('the engine exited')) : EngineClient.open(spec.control_socket),
-        { timeout_ms: START_TIMEOUT_MS, interval_ms: 20 },
+        { timeout_ms: START_TIMEOUT_MS, interval_ms: 20 * SLOWDOWN },
       );
       return new BenchEngine(host, testbed, Number(await readFile(pidFile, 'utf8')), log, client);
     } catch (error) {

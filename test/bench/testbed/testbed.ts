@@ -11,7 +11,7 @@ import { waitFor } from '../../lab/wait-for.js';
 import { compile } from '../load/compile.js';
 import { syncKeyOf } from './machine.js';
 
-const PROGRAMS = ['ask', 'await', 'bulk', 'tell'] as const;
+export const PROGRAMS = ['ask', 'await', 'bulk', 'tell'] as const;
 export type Program = (typeof PROGRAMS)[number];
 
 export class Testbed {
@@ -41,7 +41,7 @@ export class Testbed {
         'the namespaces of the benchmark',
         async () =>
           (await testbed.client.exec(['ip', 'addr', 'show', 'dev', 'eth0', 'up'])).stdout.includes('10.77.3'),
-        { timeout_ms: 20_000 },
+        { timeout_ms: 120_000 },
       );
       return testbed;
     } catch (error) {

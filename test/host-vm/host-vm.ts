@@ -1,0 +1,34 @@
+// Decides whether KVM tests need the host VM, and builds the command lines that start it.
+import { accessSync, constants, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { PROJECT } from '../lab/project.js';
+
+/** The Debian release whose kernel the host VM boots. */
+export type HostKernel = 'debian-12' | 'debian-13';
+
+/** Whether this process runs in the host VM. */
+export const isInHostVm = (): boolean => process.env['KEMARI_IN_HOST_VM'] !== undefined;
+
+/** Whether the CPU has hardware virtualization. Some hosts have a /dev/kvm without it, which cannot boot Linux. */
+export const hasVirtualization = (cpuinfo: string): boolean =>
+  /^flags\s*:.* (?:vmx|svm)(?: |$)/m.test(cpuinfo);
+
+/** Whether this machine's KVM can boot Linux. */
+export function hasKvm(): boolean {
+  try {
+    accessSync('/dev/kvm', constants.R_OK | constants.W_OK);
+  } catch {
+    return false;
+  }
+  return hasVirtualization(readFileSync('/proc/cpuinfo', 'utf8'));
+}
+
+/** The command line that runs `command` in the host VM. */
+export function inHostVm(command: readonly string[]): string[] {
+  return ['bash', join(PROJECT, 'test/host-vm/run.sh'), '--', ...command];
+}
+
+/** The command line that runs a Rust test binary in the host VM. Append the binary's arguments. */
+export function cargoTestInHostVm(kernel: HostKernel, target: readonly string[]): string[] {
+  return ['bash', join(PROJECT, 'test/host-vm/cargo-test.sh'), ...target, '--kernel', kernel, '--'];
+}
