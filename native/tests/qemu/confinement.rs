@@ -84,7 +84,7 @@ fn assert_confined(pid: u32) -> String {
             ids.extend(field(name).split_whitespace().map(str::to_owned));
         }
         for name in ["CapPrm:", "CapEff:", "CapBnd:", "CapAmb:"] {
-            assert_eq!(field(name), "0000000000000000", "{name} of {task:?}");
+            assert_eq!(field(name), "0000000000000000", "{name} in {status}");
         }
         assert_eq!((field("Groups:"), field("NoNewPrivs:")), ("", "1"));
     }
@@ -94,7 +94,8 @@ fn assert_confined(pid: u32) -> String {
         assert_eq!(target, descriptors);
     }
     for descriptor in entries(descriptors) {
-        assert!(!descriptor.is_dir(), "{descriptor:?} leads out of the root");
+        let path = descriptor.display();
+        assert!(!descriptor.is_dir(), "{path} leads out of the root");
     }
     assert_eq!(ids.len(), 1, "{ids:?}");
     let id = ids.pop_first().expect("an ID");
