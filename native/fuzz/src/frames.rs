@@ -34,7 +34,7 @@ pub fn frame(
 ) -> Vec<u8> {
     let mut header = [0; HEADER_BYTES];
     header[..4].copy_from_slice(b"KMRI");
-    let version = kemari_engine::wire::limits::PROTOCOL_VERSION;
+    let version = kemari_engine::wire::limits::FRAME_VERSION;
     header[4..6].copy_from_slice(&version.to_le_bytes());
     header[6] = kind;
     header[8] = compression;

@@ -9,11 +9,11 @@ use uuid::Uuid;
 pub fn run(data: &[u8]) {
     if let Ok(hello) = Hello::from_payload(data) {
         let none = Fingerprint::default();
-        let _ = none.difference("n1", &hello.fingerprint, &hello.node);
+        let _ = none.incompatibility("n1", &hello.fingerprint, &hello.node);
         assert!(
             hello
                 .fingerprint
-                .difference("n1", &hello.fingerprint.clone(), "n2")
+                .incompatibility("n1", &hello.fingerprint.clone(), "n2")
                 .is_none()
         );
         if let Ok(again) = hello.to_payload() {
@@ -43,7 +43,8 @@ pub fn run(data: &[u8]) {
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let hello = Hello {
-        protocol: kemari_engine::wire::limits::PROTOCOL_VERSION,
+        protocol: kemari_engine::wire::limits::PROTOCOL_MIN,
+        protocol_max: Some(kemari_engine::wire::limits::PROTOCOL_MAX),
         resource: "vm1".to_owned(),
         vm_uuid: Uuid::nil(),
         node: "n1".to_owned(),
@@ -55,11 +56,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
         fingerprint: Fingerprint {
             values: [("CPU model".to_owned(), "qemu64".to_owned())].into(),
             sets: [("devices".to_owned(), ["VGA".to_owned()].into())].into(),
+            extended: [("RAM blocks".to_owned(), "ram".to_owned())].into(),
         },
         kernel: None,
 cpu: None,
     };
     let welcome = Welcome {
+        protocol: kemari_engine::wire::limits::PROTOCOL_MAX,
         node: "n2".to_owned(),
         engine_id: Uuid::nil(),
         replica: Some(ReplicaHeld {

@@ -287,7 +287,8 @@ impl Host {
 fn greeting() -> Hello {
     let spec = spec();
     Hello {
-        protocol: limits::PROTOCOL_VERSION,
+        protocol: limits::PROTOCOL_MIN,
+        protocol_max: Some(limits::PROTOCOL_MAX),
         resource: spec.resource,
         vm_uuid: spec.machine.uuid,
         node: "n2".to_owned(),

@@ -1,5 +1,5 @@
-//! The machine fingerprint: everything that must match on both hosts for a state to load. It covers the specification, QEMU
-//! and the boot files. Keys and values are part of the handshake and must not change.
+//! The machine fingerprint. It covers the specification, QEMU and the boot files. Keys and values are part of the handshake
+//! and must not change. `wire/fingerprint/compare.rs` selects the parts that must match on both hosts.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -109,6 +109,7 @@ pub fn of(
         let elements = elements.iter().map(|element| shortened(element)).collect();
         print.sets.insert(name.to_owned(), elements);
     }
+    print.extended.clone_from(&identity.extended);
     let bytes = serde_json::to_vec(&print)?.len();
     if bytes > MAX_FINGERPRINT {
         let message = format!(
@@ -240,7 +241,7 @@ mod tests {
             cpu_features: set(&["sse2", "level=13"]),
             cpu_bits: set(&["CPUID.01H:ECX[0]"]),
             devices: set(&["virtio-net-pci at 02.0 (00c0ffee)"]),
-            disk_bytes: Vec::new(),
+            ..Identity::default()
         }
     }
 

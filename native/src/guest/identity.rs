@@ -8,6 +8,7 @@ use crate::guest::accel::Accel;
 use crate::guest::error::{GuestError, call};
 use crate::guest::executable;
 use crate::guest::monitor::Monitor;
+use crate::guest::ram_blocks;
 use crate::qmp::QmpError;
 use crate::spec::Machine;
 
@@ -39,6 +40,8 @@ pub struct Identity {
     pub devices: BTreeSet<String>,
     /// Disk sizes in configuration order, supplied by the engine.
     pub disk_bytes: Vec<u64>,
+    /// Further guest-visible properties, for [`crate::wire::Fingerprint::extended`].
+    pub extended: BTreeMap<String, String>,
 }
 
 impl Identity {
@@ -69,7 +72,9 @@ impl Identity {
             words: feature_words(monitor)?,
         };
         let build = executable::build_of(pid).map_err(call("reading QEMU's build id"))?;
-        Ok(Self::read(&answers, build))
+        let mut identity = Self::read(&answers, build);
+        (identity.extended).insert("RAM blocks".to_owned(), memory_layout(monitor)?);
+        Ok(identity)
     }
 
     /// Parses QEMU's replies. Malformed values count as absent.
@@ -81,6 +86,7 @@ impl Identity {
             cpu_bits: bits(&answers.words),
             devices: devices(answers.tree.as_str().unwrap_or_default()),
             disk_bytes: Vec::new(),
+            extended: BTreeMap::new(),
         }
     }
 }
@@ -101,6 +107,17 @@ pub struct Answers {
 /// Runs an HMP command.
 pub(super) fn hmp(monitor: &mut Monitor, line: &'static str) -> Result<Value, QmpError> {
     monitor.execute("human-monitor-command", &json!({ "command-line": line }))
+}
+
+/// Lists the name and the maximum size of each RAM block.
+fn memory_layout(monitor: &mut Monitor) -> Result<String, GuestError> {
+    let list = hmp(monitor, "info ramblock")?;
+    let blocks = ram_blocks::parse(list.as_str().unwrap_or_default())?.into_iter();
+    let mut blocks: Vec<String> = blocks
+        .map(|block| format!("{} {} KiB", block.name, block.bytes >> 10))
+        .collect();
+    blocks.sort();
+    Ok(blocks.join(", "))
 }
 
 fn version(answer: &Value) -> String {

@@ -70,7 +70,8 @@ impl<T: Transport> IncomingPeer<T> {
     /// [`LinkError`] if the reply cannot be sent.
     pub fn welcome(self, welcome: &Welcome, now: Instant) -> Result<Link<T>, LinkError> {
         let payload = welcome.to_payload().map_err(io::Error::other)?;
-        Ok(Link::new(self.answer(ControlKind::Welcome, &payload)?, now))
+        let opened = self.answer(ControlKind::Welcome, &payload)?;
+        Ok(Link::new(opened, now).with_protocol(welcome.protocol))
     }
 
     /// Sends `Refuse` and closes the connection. Ignores send errors.

@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 use self::heartbeat::{HeartbeatMonitor, Verdict};
 use crate::clock::Clock;
 use crate::limits::HEARTBEAT;
+use crate::wire::limits::PROTOCOL_MIN;
 use crate::wire::{
     ControlKind, Encoder, Filled, FrameError, FrameReader, Outgoing, Progress, Refuse, SendState,
 };
@@ -131,6 +132,7 @@ pub struct Link<T> {
     pub outgoing: Outgoing,
     /// Whether the peer has sent an ack on this connection, which confirms that it is alive.
     pub confirmed: bool,
+    protocol: u16,
     direction: SendState,
     /// The write position, and when it last advanced or the queue was empty.
     progress: (Written, Instant),
@@ -151,11 +153,23 @@ impl<T: Transport> Link<T> {
             reader: opened.reader,
             outgoing: opened.outgoing,
             confirmed: false,
+            protocol: PROTOCOL_MIN,
             direction: opened.direction,
             progress: ((0, false), now),
             arrivals: 0,
             heartbeat,
         }
+    }
+
+    /// Sets the protocol version from `Welcome`.
+    #[must_use]
+    pub fn with_protocol(self, protocol: u16) -> Self {
+        Self { protocol, ..self }
+    }
+
+    /// The negotiated protocol version. The peer understands no frame of a later version.
+    pub fn protocol(&self) -> u16 {
+        self.protocol
     }
 
     /// Returns an encoder for the send queue.

@@ -4,7 +4,7 @@ use uuid::Uuid;
 
 use crate::guest::cpu::Cpu;
 use crate::role::replica::{Replica, ReplicaState};
-use crate::wire::{Fingerprint, Hello, RefuseCode};
+use crate::wire::{Fingerprint, Hello, RefuseCode, negotiate};
 
 /// The local identity that a connecting primary must match.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub enum Admission {
     Fresh,
 }
 
-/// Checks that the peer has the same resource, VM and machine configuration.
+/// Checks that the peer has the same resource, VM and guest-visible machine, and a common protocol version.
 ///
 /// # Errors
 /// The refusal code and message.
@@ -51,9 +51,10 @@ pub fn identify(local: &LocalIdentity<'_>, hello: &Hello) -> Result<(), (RefuseC
         );
         return Err((RefuseCode::Guest, message));
     }
+    negotiate(hello).map_err(|error| (RefuseCode::Protocol, error.to_string()))?;
     let difference = local
         .fingerprint
-        .difference(local.node, &hello.fingerprint, &hello.node)
+        .incompatibility(local.node, &hello.fingerprint, &hello.node)
         .or_else(|| {
             local
                 .cpu?
@@ -118,10 +119,12 @@ pub fn admit(
 mod tests {
     use super::*;
     use crate::wire::HelloRole;
+    use crate::wire::limits::PROTOCOL_MIN;
 
     fn hello(generation: u64, engine: u128) -> Hello {
         Hello {
-            protocol: 1,
+            protocol: PROTOCOL_MIN,
+            protocol_max: None,
             resource: "vm1".to_owned(),
             vm_uuid: Uuid::from_u128(1),
             node: "n1".to_owned(),
@@ -207,6 +210,7 @@ mod tests {
             stranger(|h| h.vm_uuid = Uuid::from_u128(2)),
             Err(RefuseCode::Guest)
         );
+        assert_eq!(stranger(|h| h.protocol = 99), Err(RefuseCode::Protocol));
         assert_eq!(
             stranger(|h| h.fingerprint.values = [("vCPUs".to_owned(), "2".to_owned())].into()),
             Err(RefuseCode::Fingerprint)

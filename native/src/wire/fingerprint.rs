@@ -1,5 +1,7 @@
 //! The machine properties that must match for one host to load the other's guest state.
 
+mod compare;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -14,6 +16,10 @@ pub struct Fingerprint {
     pub values: BTreeMap<String, String>,
     /// Set-valued properties. A mismatch message lists the elements that only one node has.
     pub sets: BTreeMap<String, BTreeSet<String>>,
+    /// Properties that are compared only if both nodes report them. New properties belong here, because a protocol 11
+    /// secondary requires equal `values` and `sets`.
+    #[serde(default)]
+    pub extended: BTreeMap<String, String>,
 }
 
 /// The order in which to report mismatches: causes before their effects. Unlisted properties come last.
@@ -29,7 +35,7 @@ const REPORT_ORDER: [&str; 8] = [
 ];
 
 impl Fingerprint {
-    /// Describes how two nodes' machines differ, for use after a colon in an error message. Returns `None` if they match.
+    /// Describes how the `values` and `sets` of two nodes differ, for use after a colon in an error message. Returns `None` if they match.
     pub fn difference(&self, node: &str, theirs: &Self, their_node: &str) -> Option<String> {
         let mut names = different(&self.values, &theirs.values);
         let of_values = names.len();
@@ -111,6 +117,7 @@ mod tests {
                 .iter()
                 .map(|(name, elements)| (owned(name), elements.iter().map(owned).collect()))
                 .collect(),
+            ..Fingerprint::default()
         }
     }
 

@@ -12,7 +12,7 @@ use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::compression::{Codec, CompressionError};
-use super::limits::{HEADER_BYTES, MAX_PAYLOAD, PROTOCOL_VERSION};
+use super::limits::{FRAME_VERSION, HEADER_BYTES, MAX_PAYLOAD};
 
 const MAGIC: [u8; 4] = *b"KMRI";
 const CHECKED_BYTES: usize = 56;
@@ -174,7 +174,7 @@ pub enum FrameError {
     },
     /// The peer uses a different protocol version.
     #[error(
-        "the peer uses protocol version {found}, expected {PROTOCOL_VERSION}: install the same Kemari version on both hosts"
+        "the peer uses protocol version {found}, expected {FRAME_VERSION}: install the same Kemari version on both hosts"
     )]
     Version {
         /// The peer's version.
@@ -189,7 +189,7 @@ pub enum FrameError {
         found: u64,
     },
     /// The frame kind is unknown.
-    #[error("frame kind {found} is unknown to protocol version {PROTOCOL_VERSION}")]
+    #[error("frame kind {found} is unknown to protocol version {FRAME_VERSION}")]
     Kind {
         /// The number found.
         found: u16,
@@ -303,7 +303,7 @@ impl Header {
     pub(crate) fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         bytes[0..4].copy_from_slice(&MAGIC);
-        bytes[4..6].copy_from_slice(&PROTOCOL_VERSION.to_le_bytes());
+        bytes[4..6].copy_from_slice(&FRAME_VERSION.to_le_bytes());
         bytes[6..8].copy_from_slice(&(self.kind as u16).to_le_bytes());
         let compression = self.compression.map_or(0, |codec| codec as u32);
         bytes[8..12].copy_from_slice(&compression.to_le_bytes());
@@ -328,7 +328,7 @@ impl Header {
             return Err(FrameError::Magic { found: magic });
         }
         let version = u16::from_le_bytes(field(bytes, 4));
-        if version != PROTOCOL_VERSION {
+        if version != FRAME_VERSION {
             return Err(FrameError::Version { found: version });
         }
         let expected = xxh3_64(&bytes[..CHECKED_BYTES]);

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use uuid::Uuid;
 
 use super::frame::Header;
-use super::limits::{HEADER_BYTES, PAGE_BYTES, PROTOCOL_VERSION};
+use super::limits::{FRAME_VERSION, HEADER_BYTES, PAGE_BYTES, PROTOCOL_MAX};
 use super::*;
 use crate::disk::{Identity, ReplicaBitmap, Writes};
 
@@ -180,7 +180,7 @@ fn lines(wire: &[u8]) -> String {
 #[test]
 fn wire_format_matches_golden_file() {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-        .join(format!("src/wire/golden/{PROTOCOL_VERSION}.txt"));
+        .join(format!("src/wire/golden/{FRAME_VERSION}.txt"));
     let found = lines(&connection());
     let Ok(golden) = std::fs::read_to_string(&path) else {
         if std::env::var("KEMARI_GOLDEN").as_deref() == Ok("new") {
@@ -188,7 +188,7 @@ fn wire_format_matches_golden_file() {
             return;
         }
         panic!(
-            "no golden file for protocol version {PROTOCOL_VERSION}: once the format is final, run this test with \
+            "no golden file for protocol version {FRAME_VERSION}: once the format is final, run this test with \
          KEMARI_GOLDEN=new to create {}",
             path.display()
         );
@@ -196,7 +196,7 @@ fn wire_format_matches_golden_file() {
     for (found, golden) in found.lines().zip(golden.lines()) {
         assert_eq!(
             found, golden,
-            "frame differs from protocol version {PROTOCOL_VERSION}: increase the version when the format changes"
+            "frame differs from protocol version {FRAME_VERSION}: increase the version when the format changes"
         );
     }
     assert_eq!(found.lines().count(), golden.lines().count());
@@ -223,6 +223,6 @@ fn version_table_lists_every_version() {
         version.parse().ok()
     });
     let written: Vec<u16> = rows.collect();
-    let versions: Vec<u16> = (1..=PROTOCOL_VERSION).collect();
+    let versions: Vec<u16> = (1..=PROTOCOL_MAX).collect();
     assert_eq!(written, versions, "the table in wire/mod.rs");
 }

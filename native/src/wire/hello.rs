@@ -41,8 +41,11 @@ pub enum HelloRole {
 /// The primary's handshake request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// Protocol version, as in the frame's header.
+    /// The oldest protocol version that the primary supports.
     pub protocol: u16,
+    /// The newest one. Defaults to `protocol`.
+    #[serde(default)]
+    pub protocol_max: Option<u16>,
     /// Name of the Pacemaker resource.
     pub resource: String,
     /// UUID of the guest.
@@ -72,15 +75,24 @@ pub struct Hello {
 /// The secondary's reply when it accepts a connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
+    /// The protocol version of the connection.
+    #[serde(default = "unnegotiated")]
+    pub protocol: u16,
     /// The secondary's node name.
     pub node: String,
     /// Instance ID of the secondary's engine process.
     pub engine_id: Uuid,
     /// The replica that it holds, if it is complete.
     pub replica: Option<ReplicaHeld>,
-    /// Release of the secondary's kernel.
+    /// Release of the secondary's kernel. A primary reverses roles only if it has the same release. The secondary omits the
+    /// release if the QEMU builds differ, which prevents the role reversal in every protocol version.
     #[serde(default)]
     pub kernel: Option<String>,
+}
+
+/// The protocol version of a secondary that does not negotiate.
+fn unnegotiated() -> u16 {
+    11
 }
 
 /// A complete replica.
@@ -116,7 +128,7 @@ pub struct TrialResult {
 pub enum RefuseCode {
     /// The handshake is malformed.
     BadHello,
-    /// The protocol versions differ.
+    /// The nodes have no protocol version in common.
     Protocol,
     /// Only one node uses TLS.
     Transport,
@@ -252,6 +264,7 @@ mod tests {
     fn hello() -> Hello {
         Hello {
             protocol: 1,
+            protocol_max: Some(2),
             resource: "vm1".to_owned(),
             vm_uuid: Uuid::from_u128(1),
             node: "n1".to_owned(),
@@ -263,6 +276,7 @@ mod tests {
             fingerprint: Fingerprint {
                 values: [("machine".to_owned(), "pc-q35-7.2".to_owned())].into(),
                 sets: [("devices".to_owned(), ["VGA".to_owned()].into())].into(),
+                extended: [("RAM blocks".to_owned(), "ram".to_owned())].into(),
             },
             kernel: Some("6.12.9".to_owned()),
             cpu: Some(CpuProperties::default()),
@@ -283,6 +297,7 @@ mod tests {
         };
         for replica in [None, Some(replica)] {
             let welcome = Welcome {
+                protocol: 2,
                 node: "n2".to_owned(),
                 engine_id: Uuid::from_u128(4),
                 replica,
@@ -320,6 +335,20 @@ mod tests {
             let read = TrialResult::from_payload(&payload).expect("encoder output is valid");
             assert_eq!(read.failure.as_deref(), arrives);
         }
+    }
+
+    #[test]
+    fn protocol_11_payloads_are_accepted() {
+        let id = Uuid::nil();
+        let hello = format!(
+            r#"{{"protocol":11,"resource":"vm1","vm_uuid":"{id}","node":"n1","engine_id":"{id}","engine_version":"0.1.0",
+            "role":"primary","generation":1,"acked_epoch":0,"fingerprint":{{"values":{{}},"sets":{{}}}},"kernel":"6.1"}}"#
+        );
+        let hello = Hello::from_payload(hello.as_bytes()).expect("valid");
+        assert_eq!(crate::wire::negotiate(&hello), Ok(11));
+        let welcome = format!(r#"{{"node":"n2","engine_id":"{id}","replica":null}}"#);
+        let welcome = Welcome::from_payload(welcome.as_bytes()).expect("valid");
+        assert_eq!(welcome.protocol, 11);
     }
 
     #[test]

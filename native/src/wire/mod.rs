@@ -50,20 +50,18 @@
 //! # Compatibility
 //! 1. The first six bytes of a frame (magic and version, little-endian) never change their meaning. Neither does the first
 //!    byte of a connection: 0x4b (`K`) starts a frame, and 0x16 starts TLS.
-//! 2. Everything else depends on the version, including the use of TLS. Both engines of a resource must use the same
-//!    version. An engine does not negotiate and supports no other format. An unknown version, kind or codec, or an invalid
-//!    size, closes the connection.
-//! 3. On a version mismatch, the listener sends a `Refuse` in its own version, so both nodes can report both versions. The
-//!    guest and the replica are unaffected. The primary treats it as any other link loss (`frozen`, or `solo` without a
-//!    replica).
-//! 4. Only the JSON payloads of `Hello`, `Welcome` and `Refuse` may gain fields within a version. No field may be removed or
-//!    change its meaning. A receiver must work correctly when it ignores unknown fields.
-//! 5. Any other change of format or meaning needs a new [`limits::PROTOCOL_VERSION`] and a row in the table below. Retired
-//!    frame kind numbers are not reused. The version does not cover QEMU's device state format, because the fingerprint in
-//!    `Hello` compares the machines.
+//! 2. The header carries [`limits::FRAME_VERSION`]. An unknown frame version, kind or codec, or an invalid size, closes the
+//!    connection. The listener first sends a `Refuse` in its own frame version, so both nodes can report both versions.
+//! 3. `Hello` names the range of protocol versions that the primary supports. `Welcome` names the newest one that both engines
+//!    support ([`negotiate`]). Without a common version the secondary refuses. The primary treats a refusal as any other link
+//!    loss (`frozen`, or `solo` without a replica).
+//! 4. JSON payloads may gain fields within a version. No field may be removed or change its meaning. A receiver must work
+//!    correctly when it ignores unknown fields.
+//! 5. Any other change of format or meaning needs a new [`limits::PROTOCOL_MAX`] and a row in the table below. An engine uses
+//!    the change only on a connection with that version. Retired frame kind numbers are not reused.
+//! 6. A release supports the newest version of the release before it, so that a running guest can move between the two.
 //!
-//! A guest therefore cannot be replicated between two protocol versions. Upgrade the secondary's host first, while the guest
-//! runs unprotected. Then stop the guest and upgrade the other host.
+//! The version does not cover QEMU's device state format. The fingerprint in `Hello` and the test restore cover that.
 //!
 //! | version | changed |
 //! |---|---|
@@ -78,6 +76,7 @@
 //! | 9 | `Prepare`, `Prepared` and the `Handover` payload, for role reversal |
 //! | 10 | `Prepare` carries the new generation |
 //! | 11 | `DiskMarks`, `DiskBegin`, `DiskCopy`, `DiskCopied`, `DiskStored` |
+//! | 12 | version negotiation; only the guest-visible part of the fingerprint must match |
 
 pub mod compression;
 mod cpu_properties;
@@ -91,6 +90,7 @@ mod fingerprint;
 pub mod frame;
 pub mod hello;
 pub mod limits;
+mod negotiation;
 pub mod outgoing;
 pub mod outputs;
 mod page_frame;
@@ -117,6 +117,7 @@ pub use frame::{Frame, FrameError, FrameKind, Header};
 pub use hello::{
     Hello, HelloError, HelloRole, Refuse, RefuseCode, ReplicaHeld, TrialResult, Welcome,
 };
+pub use negotiation::{NoCommonVersion, negotiate};
 pub use outgoing::{Outgoing, Progress};
 pub use outputs::{OutputsError, Packets};
 pub use pages::{Content, PageRun, PageRuns, PagesError};

@@ -14,7 +14,7 @@ use crate::common::unauthorized::{
     CLIENT_ADDRESS, connect_sync_port, frame, handshake, hello, send_plain,
 };
 use crate::common::{OnDrop, eventually, in_guest_lab, key};
-use kemari_engine::wire::limits::PROTOCOL_VERSION;
+use kemari_engine::wire::limits::FRAME_VERSION;
 use kemari_engine::wire::{ControlKind, Nonce};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -34,7 +34,7 @@ fn unauthorized_clients_are_refused_and_logged_once() {
         // Unencrypted connections with the current and other protocol versions.
         let received = send_plain(&frame(ControlKind::Call, Nonce::random().payload()));
         assert!(contains(&received, "uses TLS but its peer uses plain TCP"));
-        for version in [1, 2, PROTOCOL_VERSION - 1, PROTOCOL_VERSION + 1, 999] {
+        for version in [1, 2, FRAME_VERSION - 1, FRAME_VERSION + 1, 999] {
             let mut old = frame(ControlKind::Hello, b"{}");
             old[4..6].copy_from_slice(&version.to_le_bytes());
             let received = send_plain(&old);

@@ -48,14 +48,13 @@ fn machine_mismatch_is_reported_and_the_guest_continues() {
             (
                 "memory_mib",
                 json!(64),
-                "memory (MiB): \"64\" on n2, \"128\" on n1; also different: QEMU's arguments",
+                "memory (MiB): \"64\" on n2, \"128\" on n1; also different: RAM blocks, QEMU's arguments",
             ),
             (
                 "type",
                 json!("pc-i440fx-7.1"),
                 "machine type: \"pc-i440fx-7.1\" on n2, \"pc-i440fx-7.2\" on n1",
             ),
-            ("qemu", another_build(lab), "QEMU build: \""),
             (
                 "qemu_arguments",
                 json!(["-device", "i6300esb"]),
@@ -70,7 +69,7 @@ fn machine_mismatch_is_reported_and_the_guest_continues() {
             (
                 "qemu",
                 script("device", "-device virtio-rng-pci,addr=9"),
-                "devices: only n2 has virtio-rng-device (",
+                "devices: only n2 has virtio-rng-device, virtio-rng-pci at 09.0",
             ),
         ] {
             let mut other = spec(lab, 2);
@@ -86,7 +85,9 @@ fn machine_mismatch_is_reported_and_the_guest_continues() {
             traffic.wait_progress(5);
             second.stop();
         }
-        let second = Engine::start(&spec(lab, 2));
+        let mut rebuilt = spec(lab, 2);
+        rebuilt["machine"]["qemu"] = another_build(lab);
+        let second = Engine::start(&rebuilt);
         first.wait_state("protected");
         traffic.wait_progress(20);
         traffic.finish();

@@ -11,6 +11,7 @@ use super::{
 /// A secondary's reply to `Hello`.
 fn welcome(replica: Option<ReplicaHeld>) -> Vec<u8> {
     let welcome = Welcome {
+        protocol: kemari_engine::wire::limits::PROTOCOL_MAX,
         node: "n2".to_owned(),
         engine_id: Uuid::max(),
         replica,

@@ -26,7 +26,7 @@ fn refusal(code: RefuseCode, message: &str) -> Vec<u8> {
     let payload = (Refuse { code, message })
         .to_payload()
         .expect("within the size limit");
-    frame(ControlKind::Refuse, &payload, limits::PROTOCOL_VERSION)
+    frame(ControlKind::Refuse, &payload, limits::FRAME_VERSION)
 }
 
 fn deadline() -> Instant {
@@ -67,7 +67,7 @@ fn refusal_message_is_truncated_on_send_and_receive() {
     let bytes = frame(
         ControlKind::Refuse,
         payload.as_bytes(),
-        limits::PROTOCOL_VERSION,
+        limits::FRAME_VERSION,
     );
     let (ours, mut theirs) = sockets();
     theirs.write_all(&bytes).expect("write");
@@ -112,14 +112,14 @@ fn version_mismatch_over_tls_is_refused_with_local_version() {
     let folder = folder();
     let choice = tls(folder.path(), 1);
     let key = Key::read(&key_file(folder.path(), 1)).expect("key");
-    for version in [limits::PROTOCOL_VERSION - 1, limits::PROTOCOL_VERSION + 1] {
+    for version in [limits::FRAME_VERSION - 1, limits::FRAME_VERSION + 1] {
         let (ours, theirs) = sockets();
         let error = thread::scope(|scope| {
             let answer = scope.spawn(|| handshake::answer(theirs, &choice, deadline()).map(|_| ()));
             let mut stream = secure::connect(&ours, key.clone(), deadline()).expect("our key");
             send_tls(&mut stream, &frame(ControlKind::Call, &[7; 16], version));
             let (reported, refuse) = receive_tls_refusal(&mut stream);
-            assert_eq!(reported, limits::PROTOCOL_VERSION);
+            assert_eq!(reported, limits::FRAME_VERSION);
             assert_eq!(refuse.code, RefuseCode::Protocol);
             assert!(refuse.message.contains("install the same Kemari"));
             drop(stream);
@@ -233,7 +233,8 @@ fn both_ends_set_tcp_nodelay() {
     let folder = folder();
     let uuid = uuid::Uuid::nil();
     let hello = Hello {
-        protocol: limits::PROTOCOL_VERSION,
+        protocol: limits::PROTOCOL_MIN,
+        protocol_max: Some(limits::PROTOCOL_MAX),
         resource: "vm1".to_owned(),
         vm_uuid: uuid,
         node: "n1".to_owned(),
@@ -247,6 +248,7 @@ fn both_ends_set_tcp_nodelay() {
         cpu: None,
     };
     let welcome = Welcome {
+        protocol: limits::PROTOCOL_MAX,
         node: "n2".to_owned(),
         engine_id: uuid,
         replica: None,

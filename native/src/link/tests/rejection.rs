@@ -90,14 +90,14 @@ fn version_mismatch_is_refused_with_local_version() {
         .encoder(&mut outgoing)
         .control(ControlKind::Hello, 1, 1, b"{}");
     outgoing.write_to(&mut hello, &[]).expect("in-memory I/O");
-    for version in [2u16, 3, limits::PROTOCOL_VERSION + 1] {
+    for version in [2u16, 3, limits::FRAME_VERSION + 1] {
         hello[4..6].copy_from_slice(&version.to_le_bytes());
         for choice in [TransportChoice::Plain, tls(folder.path(), 1)] {
             let (error, reply) = send_raw(&choice, &hello, TIMEOUT);
             let text = crate::report::chain(&error);
             assert!(text.contains(&format!("version {version}")), "{text}");
             assert_eq!(&reply[..4], b"KMRI");
-            assert_eq!(reply[4..6], limits::PROTOCOL_VERSION.to_le_bytes());
+            assert_eq!(reply[4..6], limits::FRAME_VERSION.to_le_bytes());
             let mut reader = FrameReader::new();
             reader.fill(&mut &reply[..]).expect("in-memory I/O");
             let frame = reader.next().expect("valid frame").expect("complete frame");

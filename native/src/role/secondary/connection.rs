@@ -6,7 +6,7 @@ use super::Secondary;
 use crate::guest::Vm;
 use crate::link::LinkError;
 use crate::report;
-use crate::wire::{ReplicaHeld, Welcome};
+use crate::wire::{ReplicaHeld, Welcome, negotiate};
 
 /// An accepted connection from a primary.
 pub(super) struct Connection<P: Ports> {
@@ -64,11 +64,13 @@ impl<P: Ports> Secondary<P> {
             primary_engine_id: self.replica.primary_engine_id,
         });
         let hello = caller.hello.clone();
+        let is_same_build = self.fingerprint.is_same_build(&hello.fingerprint);
         let welcome = Welcome {
+            protocol: negotiate(&hello).expect("admission has checked the protocol version"),
             node: engine.spec.node.clone(),
             engine_id: engine.id,
             replica,
-            kernel: Some(engine.kernel.clone()),
+            kernel: is_same_build.then(|| engine.kernel.clone()),
         };
         match caller.welcome(&welcome, engine.now()) {
             Ok(link) => {
@@ -84,6 +86,7 @@ impl<P: Ports> Secondary<P> {
                     node = hello.node,
                     generation = hello.generation,
                     ?admission,
+                    protocol = welcome.protocol,
                     "the primary is connected"
                 );
                 self.link = Some(Connection {

@@ -88,7 +88,7 @@ fn the_errors_name_what_was_expected_and_found() {
     assert_eq!(
         message,
         format!(
-            "the peer uses protocol version 99, expected {PROTOCOL_VERSION}: install the same Kemari version on both hosts"
+            "the peer uses protocol version 99, expected {FRAME_VERSION}: install the same Kemari version on both hosts"
         )
     );
 }

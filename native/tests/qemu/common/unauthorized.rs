@@ -52,7 +52,8 @@ pub fn frame(kind: ControlKind, payload: &[u8]) -> Vec<u8> {
 /// A `Hello` for the VM in `spec`, with a higher generation than any test uses.
 pub fn hello(spec: &Value) -> Hello {
     Hello {
-        protocol: kemari_engine::wire::limits::PROTOCOL_VERSION,
+        protocol: kemari_engine::wire::limits::PROTOCOL_MIN,
+        protocol_max: Some(kemari_engine::wire::limits::PROTOCOL_MAX),
         resource: spec["resource"].as_str().expect("a name").to_owned(),
         vm_uuid: spec["machine"]["uuid"]
             .as_str()

@@ -16,9 +16,8 @@ use crate::report;
 use crate::role::primary::initial_sync::InitialSync;
 use crate::role::primary::{Engine, Mode, PeerLink, Ports, Primary};
 use crate::wire::disk_copies::decode_marks;
-use crate::wire::{
-    ControlKind, FrameKind, Hello, HelloRole, TrialResult, Welcome, limits::PROTOCOL_VERSION,
-};
+use crate::wire::limits::{PROTOCOL_MAX, PROTOCOL_MIN};
+use crate::wire::{ControlKind, FrameKind, Hello, HelloRole, TrialResult, Welcome};
 
 impl<P: Ports> Primary<P> {
     /// Dials if there is no link. Otherwise sends heartbeats and enforces the timeouts.
@@ -117,7 +116,8 @@ impl<P: Ports> Primary<P> {
 
     fn hello(&self, engine: &Engine<P>) -> Hello {
         Hello {
-            protocol: PROTOCOL_VERSION,
+            protocol: PROTOCOL_MIN,
+            protocol_max: Some(PROTOCOL_MAX),
             resource: engine.spec.resource.clone(),
             vm_uuid: engine.spec.machine.uuid,
             node: engine.spec.node.clone(),
@@ -153,11 +153,21 @@ impl<P: Ports> Primary<P> {
             return;
         }
         let expected = self.peer_name(engine);
-        if welcome.node != expected {
-            engine.report_error(format!(
+        let problem = if welcome.node != expected {
+            Some(format!(
                 "dialed {expected} but reached {}; check the sync addresses",
                 welcome.node
-            ));
+            ))
+        } else if !(PROTOCOL_MIN..=PROTOCOL_MAX).contains(&welcome.protocol) {
+            Some(format!(
+                "{expected} selected unsupported protocol version {}",
+                welcome.protocol
+            ))
+        } else {
+            None
+        };
+        if let Some(problem) = problem {
+            engine.report_error(problem);
             // An immediate retry would reach the same node.
             let is_solo = self.may_dial_others();
             return self
@@ -169,7 +179,7 @@ impl<P: Ports> Primary<P> {
         self.peer.kernel.clone_from(&welcome.kernel);
         self.peer.dial_errors = LogLimiter::default();
         self.capture.reset_for_new_link();
-        self.peer.link = Some(link);
+        self.peer.link = Some(link.with_protocol(welcome.protocol));
         self.peer.ack_timeout = AckTimeout::default();
         engine.publish_peer(true, Some(&welcome.node), Some(welcome.engine_id));
         match self.epoch_to_continue(engine, welcome) {

@@ -107,11 +107,11 @@ impl<P: Ports> Primary<P> {
         let failure = match std::mem::replace(&mut demotion.role_reversal, RoleReversal::Off) {
             // Tracking by comparison already keeps a copy of RAM, which leaves no memory for another.
             RoleReversal::Wanted { .. } if !self.guest.tracks_without_full_capture() => return,
-            // The test restore covered only one direction. With different kernels, the reverse needs its own.
+            // The test restore covered only one direction. With different kernels or QEMU builds, the reverse needs its own.
             RoleReversal::Wanted { .. }
                 if is_protected && self.peer.kernel() != Some(engine.kernel.as_str()) =>
             {
-                "the hosts run different kernels, so the replica needs a test restore".to_owned()
+                "the hosts run different kernels or QEMU builds, so the replica needs a test restore".to_owned()
             }
             RoleReversal::Wanted { generation } if is_protected => {
                 let disk_bytes = self.guest.disks().sizes();
