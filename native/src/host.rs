@@ -3,21 +3,27 @@
 use std::cell::RefCell;
 use std::io;
 use std::os::fd::BorrowedFd;
+use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::clock::HostClock;
-use crate::guest::{Guest, GuestError, Platform, QemuTestRestore, StandbyQemu, Start};
+use crate::definition::Registry;
+use crate::guest::{Guest, GuestError, Platform, QemuTestRestore, StandbyQemu, Start, executable};
 use crate::limits::HEARTBEAT;
-use crate::link::{Channel, Dialer, Listener};
+use crate::link::{Channel, Dialer, Fetcher, Listener};
 use crate::release::{AgentServer, HostDevice};
-use crate::role::{BufferSizes, Fatal, Ports, SecondaryBuffers};
-use crate::spec::Spec;
+use crate::role::{Adoption, BufferSizes, Fatal, PeerCaller, Ports, SecondaryBuffers};
+use crate::spec::{Machine, Spec};
 use crate::sys::bridge;
 use crate::wake::Wake;
-use crate::wire::Fingerprint;
+use crate::wire::{Fingerprint, negotiate};
+
+/// The first protocol version in which a primary sends its definition.
+const DEFINITION_PROTOCOL: u16 = 12;
 
 /// The host resources that the roles use.
 #[derive(Debug)]
@@ -28,6 +34,30 @@ pub struct Host {
     pub wake: Wake,
     /// The guest agent socket.
     pub agent: Rc<RefCell<AgentServer>>,
+    /// The configured machine and that of the running guest.
+    pub definitions: Arc<Registry>,
+    /// Fetches a primary's definition.
+    pub fetcher: Fetcher,
+    /// The file of each bitmap in `platform`.
+    pub bitmap_files: Vec<Option<PathBuf>>,
+}
+
+impl Host {
+    /// Returns the platform with its bitmaps in the order of the disks in `spec`. An adopted definition can have fewer disks
+    /// than the configuration, or another order.
+    fn platform_for(&self, spec: &Spec) -> Platform {
+        let marks = spec.machine.disks.iter().map(|disk| {
+            let configured = self
+                .bitmap_files
+                .iter()
+                .position(|file| *file == disk.marks)?;
+            self.platform.marks[configured].clone()
+        });
+        Platform {
+            marks: marks.collect(),
+            ..self.platform.clone()
+        }
+    }
 }
 
 impl Ports for Host {
@@ -41,7 +71,7 @@ impl Ports for Host {
     type Standby = StandbyQemu<SecondaryBuffers>;
 
     fn start_guest(&self, spec: &Spec, how: Start) -> Result<Guest, GuestError> {
-        Guest::start(spec, &self.platform, how, self.wake.clone())
+        Guest::start(spec, &self.platform_for(spec), how, self.wake.clone())
     }
 
     fn start_test_restore(
@@ -49,7 +79,8 @@ impl Ports for Host {
         spec: &Spec,
         guest: &Guest,
     ) -> Result<QemuTestRestore, GuestError> {
-        guest.start_test_restore(spec, self.wake.clone())
+        let test_restore = guest.start_test_restore(spec, self.wake.clone())?;
+        Ok(test_restore.on_behalf_of(guest.pid()))
     }
 
     fn start_standby(
@@ -62,11 +93,34 @@ impl Ports for Host {
         let secondary_buffers = || SecondaryBuffers::new(measures);
         guest.start_standby(
             spec,
-            &self.platform,
+            &self.platform_for(spec),
             wanted,
             secondary_buffers,
             self.wake.clone(),
         )
+    }
+
+    fn adopt_definition(&self, mut caller: PeerCaller<Self>) -> Adoption<PeerCaller<Self>> {
+        if !negotiate(&caller.hello).is_ok_and(|protocol| protocol >= DEFINITION_PROTOCOL) {
+            return Adoption::Unchanged(caller, None);
+        }
+        let Some(fetched) = caller.definition.take() else {
+            self.fetcher.start(caller, self.definitions.clone());
+            return Adoption::Fetching;
+        };
+        match fetched.and_then(|definition| self.definitions.propose(definition, Instant::now())) {
+            Ok(true) => Adoption::Restart(caller),
+            Ok(false) => Adoption::Unchanged(caller, None),
+            Err(failure) => Adoption::Unchanged(caller, Some(failure)),
+        }
+    }
+
+    fn configured_machine(&self) -> Result<Option<Machine>, GuestError> {
+        Ok(Some(self.definitions.activate_configured()?))
+    }
+
+    fn is_executable_replaced(&self, guest: &Guest) -> bool {
+        executable::is_replaced(guest.pid())
     }
 
     fn request_agent_shutdown(&self) {

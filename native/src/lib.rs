@@ -8,6 +8,7 @@ pub mod backup;
 pub mod checkpoint;
 pub mod clock;
 pub mod control;
+pub mod definition;
 pub mod disk;
 mod fault;
 pub mod guest;

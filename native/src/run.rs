@@ -1,9 +1,11 @@
 //! Engine startup. All prerequisites are checked before the control socket reports readiness.
 
 use std::cell::RefCell;
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use uuid::Uuid;
 
@@ -13,6 +15,7 @@ use crate::clock::HostClock;
 use crate::control::messages::{Accel as ShownAccel, EngineInfo, Tracker, Transport};
 use crate::control::server::{Callbacks, SetLogLevel};
 use crate::control::{self, Event, SharedStatus, Status};
+use crate::definition::{Registry, descriptor_path};
 use crate::guest::accel::{self, Accel};
 use crate::guest::dirty::choice::{self, Kind};
 use crate::guest::{Guest, GuestError, Platform, Start, marks};
@@ -23,7 +26,7 @@ use crate::link::{Dialer, Key, KeyError, ListenError, Listener};
 use crate::release::{AgentServer, Egress, HostDevice};
 use crate::report;
 use crate::respawn::Respawner;
-use crate::role::{Engine, Fatal, Next, Secondary};
+use crate::role::{Engine, Fatal, Next, PeerCaller, Secondary};
 use crate::spec::{Spec, SpecError, TransportChoice};
 use crate::sys::interface::Tap;
 use crate::wake::Wake;
@@ -113,7 +116,7 @@ pub fn engine(
     outdated_through: u64,
     set_log_level: SetLogLevel,
 ) -> Result<(), EngineError> {
-    let spec = Spec::read(spec_path)?;
+    let mut spec = Spec::read(spec_path)?;
     let tracker = choice::choose(spec.machine.tracker).map_err(EngineError::Kernel)?;
     if let Some(reason) = &tracker.reason {
         tracing::warn!(
@@ -133,6 +136,8 @@ pub fn engine(
         .collect::<std::io::Result<Vec<Tap>>>()
         .and_then(Interfaces::new)
         .map_err(EngineError::Network)?;
+    let _preload = pin_preload(&mut spec);
+    let definitions = read_definition(spec_path, &mut spec)?;
     let marks = marks(&spec).map_err(EngineError::Start)?;
     let platform = Platform {
         accel,
@@ -158,10 +163,13 @@ pub fn engine(
                 source,
             },
         )?;
-    let dialer = Dialer::start(&spec, wake.clone()).map_err(EngineError::Setup)?;
+    let dialer = Dialer::start(&spec, &definitions, wake.clone()).map_err(EngineError::Setup)?;
     let tuning = spec.tuning;
     let agent_socket = (spec.machine.guest_agent.as_ref()).map(|agent| agent.socket.clone());
     let agent = Rc::new(RefCell::new(AgentServer::new(agent_socket)));
+    let bitmap_files = (spec.machine.disks.iter())
+        .map(|disk| disk.marks.clone())
+        .collect();
     let mut engine = Engine {
         spec,
         id,
@@ -169,6 +177,9 @@ pub fn engine(
             platform,
             wake,
             agent: agent.clone(),
+            definitions,
+            fetcher: listener.fetcher(),
+            bitmap_files,
         },
         clock: HostClock,
         kernel: kernel_release().map_err(EngineError::Setup)?,
@@ -202,6 +213,25 @@ pub fn engine(
     Ok(result?)
 }
 
+/// Makes every QEMU of this engine load the preload library that is installed now. A package update may replace it with one
+/// that does not match this engine. The path is valid while the returned file is open.
+fn pin_preload(spec: &mut Spec) -> Option<File> {
+    // The start of QEMU reports a missing library.
+    let library = File::open(&spec.preload).ok()?;
+    spec.preload = descriptor_path(&library);
+    Some(library)
+}
+
+/// Copies the boot files of `spec`, which was read from `path`, and makes `spec` refer to the copies.
+fn read_definition(path: &Path, spec: &mut Spec) -> Result<Arc<Registry>, EngineError> {
+    let text = std::fs::read(path).map_err(EngineError::Setup)?;
+    let json = serde_json::from_slice(&text).map_err(|error| EngineError::Setup(error.into()))?;
+    let registry = Registry::new(json, spec.runtime_dir.clone())
+        .map_err(|error| EngineError::Start(error.into()))?;
+    spec.machine = registry.active().machine();
+    Ok(Arc::new(registry))
+}
+
 /// Verifies at startup that the key is readable. Each connection rereads the key, so key rotation needs no restart.
 fn check_transport(choice: &TransportChoice) -> Result<(), KeyError> {
     match choice {
@@ -226,12 +256,35 @@ fn run_roles(engine: &mut Engine<Host>, guest: Guest) -> Result<(), Fatal> {
     let mut next = Secondary::new(engine, guest)?.run(engine)?;
     loop {
         next = match next {
-            Next::Secondary(caller) => Secondary::start(engine, caller)?.run(engine)?,
+            Next::Secondary(caller) => start_secondary(engine, caller)?.run(engine)?,
             Next::Replica(left) => Secondary::from_retained(engine, *left).run(engine)?,
             Next::Primary(primary) => primary.run(engine)?,
             Next::Stopped => return Ok(()),
         }
     }
+}
+
+/// Starts an empty secondary, with the primary's definition if one was adopted. If QEMU rejects that definition, the secondary
+/// keeps its previous one and tells the primary why.
+fn start_secondary(
+    engine: &mut Engine<Host>,
+    caller: Option<PeerCaller<Host>>,
+) -> Result<Secondary<Host>, Fatal> {
+    // The previous role may have left commands in the queue.
+    engine.ports.wake.signal();
+    let definitions = engine.ports.definitions.clone();
+    if let Some(definition) = definitions.take_proposed() {
+        engine.spec.machine = definition.machine();
+        match engine.start_guest(Start::Incoming) {
+            Ok(guest) => {
+                definitions.activate(definition);
+                return Secondary::with_guest(engine, guest, caller);
+            }
+            Err(error) => definitions.reject(definition, report::chain(&error), engine.now()),
+        }
+        engine.spec.machine = definitions.active().machine();
+    }
+    Secondary::start(engine, caller)
 }
 
 /// The status reported until the first role publishes its own.

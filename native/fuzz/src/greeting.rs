@@ -59,7 +59,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             extended: [("RAM blocks".to_owned(), "ram".to_owned())].into(),
         },
         kernel: None,
-cpu: None,
+        cpu: None,
     };
     let welcome = Welcome {
         protocol: kemari_engine::wire::limits::PROTOCOL_MAX,

@@ -299,6 +299,6 @@ fn greeting() -> Hello {
         acked_epoch: 0,
         fingerprint: Fingerprint::default(),
         kernel: None,
-cpu: None,
+        cpu: None,
     }
 }

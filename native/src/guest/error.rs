@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::definition::DefinitionError;
 use crate::disk::{BitmapError, StoreError};
 use crate::guest::dirty::TrackerError;
 use crate::guest::ram_blocks::RamBlockError;
@@ -36,6 +37,9 @@ pub enum GuestError {
     /// The dirty bitmap of a replicated disk is unusable.
     #[error(transparent)]
     Marks(#[from] BitmapError),
+    /// A boot file cannot be read.
+    #[error(transparent)]
+    Definition(#[from] DefinitionError),
     /// A disk cannot be used.
     #[error(transparent)]
     Store(#[from] StoreError),

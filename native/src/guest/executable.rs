@@ -1,7 +1,8 @@
 //! Identifies the QEMU build. Builds of the same version can contain different devices.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Read, Seek};
+use std::path::Path;
 
 use object::{Object, ReadCache};
 use xxhash_rust::xxh3::Xxh3;
@@ -18,6 +19,15 @@ pub fn build_of(pid: u32) -> io::Result<String> {
         |error: io::Error| io::Error::new(error.kind(), format!("cannot read {path}: {error}"));
     let file = File::open(&path).map_err(named)?;
     identify(file).map_err(named)
+}
+
+/// Whether another file has taken the place of the executable of process `pid`, as after a package update.
+pub fn is_replaced(pid: u32) -> bool {
+    let target = fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
+    let original = target
+        .to_str()
+        .and_then(|path| path.strip_suffix(" (deleted)"));
+    original.is_some_and(|path| Path::new(path).exists())
 }
 
 /// Identifies an executable by its contents, like [`build_of`].

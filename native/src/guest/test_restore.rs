@@ -18,6 +18,7 @@ use crate::guest::accel::Accel;
 use crate::guest::agent_port::AgentPort;
 use crate::guest::command::{Descriptors, Purpose};
 use crate::guest::error::{GuestError, call};
+use crate::guest::executable;
 use crate::guest::incoming::{Incoming, load_errors};
 use crate::guest::launch::{confine, disk_sockets, ends, network, qemu_command};
 use crate::guest::monitor::Monitor;
@@ -44,6 +45,8 @@ pub trait TestRestore {
 #[derive(Debug)]
 pub struct QemuTestRestore {
     child: Option<Child>,
+    /// The QEMU process that would run the guest.
+    waiting: Option<u32>,
     states: Sender<Vec<u8>>,
     verdicts: Receiver<Result<(), String>>,
 }
@@ -106,6 +109,7 @@ impl QemuTestRestore {
         let (verdict, verdicts) = channel();
         let test_restore = Self {
             child: Some(child),
+            waiting: None,
             states,
             verdicts,
         };
@@ -127,6 +131,24 @@ impl QemuTestRestore {
             .map_err(call("starting a thread"))?;
         Ok(test_restore)
     }
+
+    /// Makes the test fail unless its QEMU is the same build as process `pid`, which would run the guest.
+    #[must_use]
+    pub fn on_behalf_of(mut self, pid: u32) -> Self {
+        self.waiting = Some(pid);
+        self
+    }
+
+    fn check_build(&self) -> Result<(), String> {
+        let (Some(child), Some(waiting)) = (&self.child, self.waiting) else {
+            return Ok(());
+        };
+        let build_of = |pid| executable::build_of(pid).map_err(|error| error.to_string());
+        if build_of(child.id())? == build_of(waiting)? {
+            return Ok(());
+        }
+        Err("the emulator has changed since this instance started: restart the instance".to_owned())
+    }
 }
 
 impl TestRestore for QemuTestRestore {
@@ -137,7 +159,7 @@ impl TestRestore for QemuTestRestore {
 
     fn verdict(&mut self) -> Option<Result<(), String>> {
         match self.verdicts.try_recv() {
-            Ok(verdict) => Some(verdict),
+            Ok(verdict) => Some(verdict.and_then(|()| self.check_build())),
             Err(TryRecvError::Empty) => None,
             Err(TryRecvError::Disconnected) => Some(Err("the test restore was aborted".to_owned())),
         }

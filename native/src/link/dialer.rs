@@ -2,13 +2,15 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread;
 use std::time::Instant;
 
 use super::connect::connect;
 use super::handshake::{self, Opened};
-use super::{Channel, Link, LinkError, Transport, handshake_io};
+use super::{Channel, Link, LinkError, Transport, handshake_io, transfer};
+use crate::definition::Registry;
 use crate::limits::{HANDSHAKE_TIMEOUT, REDIAL_PAUSE};
 use crate::spec::{Peer, Spec, TransportChoice};
 use crate::wake::Wake;
@@ -82,11 +84,12 @@ impl Dialer {
     ///
     /// # Errors
     /// If the thread cannot be spawned.
-    pub fn start(spec: &Spec, wake: Wake) -> io::Result<Self> {
+    pub fn start(spec: &Spec, definitions: &Arc<Registry>, wake: Wake) -> io::Result<Self> {
         let route = |peer: &Peer| Route {
             from: spec.listen.address,
             address: peer.socket_address(),
             choice: spec.transport.clone(),
+            definitions: Some(definitions.clone()),
         };
         let routes: Vec<Route> = spec.peers.iter().map(route).collect();
         let (requests, inbox) = channel::<(usize, Hello)>();
@@ -139,6 +142,8 @@ pub(super) struct Route {
     pub(super) from: IpAddr,
     pub(super) address: SocketAddr,
     pub(super) choice: TransportChoice,
+    /// Answers the secondary's requests for the guest's definition.
+    pub(super) definitions: Option<Arc<Registry>>,
 }
 
 /// Connects and performs the handshake once.
@@ -157,9 +162,14 @@ pub(super) fn dial(route: &Route, hello: &Hello) -> Dialed<Channel> {
     let invalid_payload = |source| DialError::Answer { address, source };
     queue_hello(&mut opened, hello).map_err(invalid_payload)?;
     handshake_io::send(&mut opened.channel, &mut opened.outgoing, deadline).map_err(failed)?;
-    let answer = opened
-        .receive(deadline, parse_hello_reply)
-        .map_err(failed)?;
+    let definition = route.definitions.as_ref().map(|registry| registry.active());
+    let answer = transfer::serve(
+        &mut opened,
+        definition.as_deref(),
+        deadline,
+        parse_hello_reply,
+    )
+    .map_err(failed)?;
     match answer.map_err(invalid_payload)? {
         HelloReply::Welcome(welcome) => {
             opened.channel.establish().map_err(|e| failed(e.into()))?;

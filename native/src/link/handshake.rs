@@ -94,7 +94,7 @@ impl<T> Opened<T> {
 }
 
 impl Opened<Channel> {
-    fn send(
+    pub(super) fn send(
         &mut self,
         kind: ControlKind,
         payload: &[u8],

@@ -4,6 +4,7 @@
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::AsFd;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -14,7 +15,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use super::handshake::{self, Opened};
 use super::log_limiter::LogLimiter;
 use super::rate_limiter::RateLimiter;
-use super::{Channel, Link, LinkError, Transport};
+use super::{Channel, Link, LinkError, Transport, transfer};
+use crate::definition::{Definition, Registry};
 use crate::limits::{ERROR_LOG_INTERVAL, HANDSHAKE_TIMEOUT};
 use crate::report;
 use crate::spec::{Spec, TransportChoice};
@@ -56,12 +58,18 @@ pub struct IncomingPeer<T> {
     opened: Opened<T>,
     /// The primary's handshake request.
     pub hello: Hello,
+    /// The outcome of [`Fetcher::start`].
+    pub definition: Option<Result<Definition, String>>,
 }
 
 impl<T: Transport> IncomingPeer<T> {
     /// Wraps a connection on which `hello` was received.
     pub fn new(opened: Opened<T>, hello: Hello) -> Self {
-        Self { opened, hello }
+        Self {
+            opened,
+            hello,
+            definition: None,
+        }
     }
 
     /// Accepts the connection by sending `Welcome`.
@@ -110,6 +118,39 @@ pub trait Accept<T: Transport> {
 #[derive(Debug)]
 pub struct Listener {
     callers: Receiver<IncomingPeer<Channel>>,
+    fetcher: Fetcher,
+}
+
+/// Fetches a primary's definition in a background thread, one at a time.
+#[derive(Debug, Clone)]
+pub struct Fetcher {
+    outbox: SyncSender<IncomingPeer<Channel>>,
+    wake: Wake,
+    busy: Arc<AtomicBool>,
+}
+
+impl Fetcher {
+    /// Starts the transfer. The listener then returns `caller` again, with the outcome. If another transfer is in progress or
+    /// no thread can be started, closes the connection. The primary redials.
+    pub fn start(&self, mut caller: IncomingPeer<Channel>, registry: Arc<Registry>) {
+        if self.busy.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        let fetcher = self.clone();
+        let thread = thread::Builder::new().name("definition".to_owned());
+        let started = thread.spawn(move || {
+            let outcome = transfer::fetch(&mut caller.opened, &registry);
+            caller.definition = Some(outcome.map_err(|error| report::chain(&error)));
+            if caller.opened.channel.establish().is_ok() && fetcher.outbox.send(caller).is_ok() {
+                fetcher.wake.signal();
+            }
+            fetcher.busy.store(false, Ordering::Release);
+        });
+        if let Err(error) = started {
+            tracing::warn!(%error, "failed to start the transfer of the guest's definition");
+            self.busy.store(false, Ordering::Release);
+        }
+    }
 }
 
 impl Listener {
@@ -123,6 +164,11 @@ impl Listener {
         let listener = TcpListener::bind(address).map_err(failed)?;
         listener.set_nonblocking(true).map_err(failed)?;
         let (outbox, callers) = sync_channel(4);
+        let fetcher = Fetcher {
+            outbox: outbox.clone(),
+            wake: wake.clone(),
+            busy: Arc::default(),
+        };
         let accept_loop = AcceptLoop {
             listener,
             rate_limiter: RateLimiter::new(
@@ -140,7 +186,12 @@ impl Listener {
             .name("listener".to_owned())
             .spawn(move || accept_loop.run())
             .map_err(failed)?;
-        Ok(Self { callers })
+        Ok(Self { callers, fetcher })
+    }
+
+    /// Returns the handle that fetches definitions from this listener's callers.
+    pub fn fetcher(&self) -> Fetcher {
+        self.fetcher.clone()
     }
 }
 

@@ -10,6 +10,7 @@ mod listener;
 pub(crate) mod log_limiter;
 mod rate_limiter;
 pub mod secure;
+mod transfer;
 mod transport;
 
 use std::io;
@@ -34,7 +35,7 @@ pub use dialer::{Dial, DialError, Dialed, Dialer, HelloReply, parse_hello_reply}
 pub use handshake::{HandshakeError, Opened, answer, call};
 #[cfg(test)]
 pub(crate) use listener::parse_hello;
-pub use listener::{Accept, IncomingPeer, ListenError, Listener};
+pub use listener::{Accept, Fetcher, IncomingPeer, ListenError, Listener};
 pub use secure::{Key, KeyError, SecureError};
 pub use transport::Transport;
 

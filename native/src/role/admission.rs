@@ -32,7 +32,7 @@ pub enum Admission {
     Fresh,
 }
 
-/// Checks that the peer has the same resource, VM and guest-visible machine, and a common protocol version.
+/// Checks that the peer has the same resource and VM, and a common protocol version.
 ///
 /// # Errors
 /// The refusal code and message.
@@ -52,6 +52,11 @@ pub fn identify(local: &LocalIdentity<'_>, hello: &Hello) -> Result<(), (RefuseC
         return Err((RefuseCode::Guest, message));
     }
     negotiate(hello).map_err(|error| (RefuseCode::Protocol, error.to_string()))?;
+    Ok(())
+}
+
+/// Describes why the peer's guest cannot run on the local machine. Returns `None` if it can.
+pub fn mismatch(local: &LocalIdentity<'_>, hello: &Hello) -> Option<String> {
     let difference = local
         .fingerprint
         .incompatibility(local.node, &hello.fingerprint, &hello.node)
@@ -59,12 +64,10 @@ pub fn identify(local: &LocalIdentity<'_>, hello: &Hello) -> Result<(), (RefuseC
             local
                 .cpu?
                 .difference(local.node, hello.cpu.as_ref()?, &hello.node)
-        });
-    if let Some(difference) = difference {
-        let message = format!("the machine configuration differs between the hosts: {difference}");
-        return Err((RefuseCode::Fingerprint, message));
-    }
-    Ok(())
+        })?;
+    Some(format!(
+        "the machine configuration differs between the hosts: {difference}"
+    ))
 }
 
 /// Checks the peer's identity and generation against the local replica.
@@ -211,9 +214,5 @@ mod tests {
             Err(RefuseCode::Guest)
         );
         assert_eq!(stranger(|h| h.protocol = 99), Err(RefuseCode::Protocol));
-        assert_eq!(
-            stranger(|h| h.fingerprint.values = [("vCPUs".to_owned(), "2".to_owned())].into()),
-            Err(RefuseCode::Fingerprint)
-        );
     }
 }

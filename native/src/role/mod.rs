@@ -38,7 +38,7 @@ use crate::release::Egress;
 use crate::spec::Spec;
 
 pub use buffers::{BufferSizes, SecondaryBuffers};
-pub use ports::{PeerCaller, PeerLink, Ports, Ready};
+pub use ports::{Adoption, PeerCaller, PeerLink, Ports, Ready};
 pub use primary::{Primary, PrimaryBuffers, PrimaryInit, RetainedReplica};
 pub use secondary::{Secondary, StepOutcome};
 

@@ -7,7 +7,7 @@ use crate::clock::Clock;
 use crate::guest::{GuestError, Standby, Start, TestRestore, Vm};
 use crate::link::{Accept, Dial, IncomingPeer, Link, Transport};
 use crate::release::Device;
-use crate::spec::Spec;
+use crate::spec::{Machine, Spec};
 use crate::wire::Fingerprint;
 
 /// All external dependencies of a role.
@@ -58,6 +58,24 @@ pub trait Ports {
         measures: BufferSizes,
     ) -> Result<Self::Standby, GuestError>;
 
+    /// Obtains the definition of the guest that `caller` runs, for the next QEMU.
+    fn adopt_definition(&self, caller: PeerCaller<Self>) -> Adoption<PeerCaller<Self>> {
+        Adoption::Unchanged(caller, None)
+    }
+
+    /// Discards an adopted definition before a cold boot. Returns the configured machine, or `None` to keep the current one.
+    ///
+    /// # Errors
+    /// If a boot file cannot be read.
+    fn configured_machine(&self) -> Result<Option<Machine>, GuestError> {
+        Ok(None)
+    }
+
+    /// Whether an update has replaced the executable that `guest` runs.
+    fn is_executable_replaced(&self, _guest: &Self::Vm) -> bool {
+        false
+    }
+
     /// Asks the guest agent to power the guest off. Called only if the machine has the channel.
     fn request_agent_shutdown(&self) {}
 
@@ -66,6 +84,16 @@ pub trait Ports {
     /// # Errors
     /// If the kernel rejects the request.
     fn flush_bridge_fdb(&self, bridge: &str) -> io::Result<()>;
+}
+
+/// The outcome of [`Ports::adopt_definition`] for the connection `C`.
+pub enum Adoption<C> {
+    /// The transfer has started. The listener returns the connection again when it ends.
+    Fetching,
+    /// The next QEMU will have the definition.
+    Restart(C),
+    /// The current QEMU stays. The text says why the definition is unusable, if it is.
+    Unchanged(C, Option<String>),
 }
 
 /// A link over the transport of `P`.

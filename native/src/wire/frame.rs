@@ -90,6 +90,14 @@ pub enum FrameKind {
     DiskCopied = 33,
     /// Secondary: this epoch's disk writes are on stable storage.
     DiskStored = 34,
+    /// Secondary: asks for the running guest's definition, in reply to `Hello`.
+    DefinitionRequest = 35,
+    /// Primary: the guest's hardware and the digests of its boot files, as JSON.
+    Definition = 36,
+    /// Secondary: asks for the boot file whose digest is the payload.
+    BootFileRequest = 37,
+    /// Primary: a piece of the requested boot file.
+    BootFile = 38,
 }
 
 impl FrameKind {
@@ -158,6 +166,10 @@ impl FrameKind {
             32 => Self::DiskCopy,
             33 => Self::DiskCopied,
             34 => Self::DiskStored,
+            35 => Self::DefinitionRequest,
+            36 => Self::Definition,
+            37 => Self::BootFileRequest,
+            38 => Self::BootFile,
             _ => return None,
         })
     }

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use uuid::Uuid;
 
 use super::frame::Header;
-use super::limits::{FRAME_VERSION, HEADER_BYTES, PAGE_BYTES, PROTOCOL_MAX};
+use super::limits::{HEADER_BYTES, PAGE_BYTES, PROTOCOL_MAX, PROTOCOL_MIN};
 use super::*;
 use crate::disk::{Identity, ReplicaBitmap, Writes};
 
@@ -35,6 +35,14 @@ const CONTROLS: [ControlKind; 20] = [
     ControlKind::DiskCopied,
     ControlKind::DiskStored,
     ControlKind::Call,
+];
+
+/// The control frames that protocol version 12 added.
+const CONTROLS_12: &[ControlKind] = &[
+    ControlKind::DefinitionRequest,
+    ControlKind::Definition,
+    ControlKind::BootFileRequest,
+    ControlKind::BootFile,
 ];
 
 /// Sizes of the guest's disks, in bytes.
@@ -107,6 +115,12 @@ fn connection() -> Vec<u8> {
     encoder.commit();
     wire.extend(written(&mut outgoing, &body));
     wire.extend(acknowledgement(&wire, &mut direction));
+    // Later protocol versions only append frames.
+    let mut encoder = direction.encoder(&mut outgoing);
+    for &kind in CONTROLS_12 {
+        encoder.control(kind, 0, 0, b"contents");
+    }
+    wire.extend(written(&mut outgoing, &[]));
     wire
 }
 
@@ -180,7 +194,7 @@ fn lines(wire: &[u8]) -> String {
 #[test]
 fn wire_format_matches_golden_file() {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-        .join(format!("src/wire/golden/{FRAME_VERSION}.txt"));
+        .join(format!("src/wire/golden/{PROTOCOL_MAX}.txt"));
     let found = lines(&connection());
     let Ok(golden) = std::fs::read_to_string(&path) else {
         if std::env::var("KEMARI_GOLDEN").as_deref() == Ok("new") {
@@ -188,7 +202,7 @@ fn wire_format_matches_golden_file() {
             return;
         }
         panic!(
-            "no golden file for protocol version {FRAME_VERSION}: once the format is final, run this test with \
+            "no golden file for protocol version {PROTOCOL_MAX}: once the format is final, run this test with \
          KEMARI_GOLDEN=new to create {}",
             path.display()
         );
@@ -196,10 +210,17 @@ fn wire_format_matches_golden_file() {
     for (found, golden) in found.lines().zip(golden.lines()) {
         assert_eq!(
             found, golden,
-            "frame differs from protocol version {FRAME_VERSION}: increase the version when the format changes"
+            "frame differs from protocol version {PROTOCOL_MAX}: increase the version when the format changes"
         );
     }
     assert_eq!(found.lines().count(), golden.lines().count());
+}
+
+#[test]
+fn frames_of_the_oldest_supported_version_are_unchanged() {
+    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/wire/golden");
+    let golden = std::fs::read_to_string(folder.join(format!("{PROTOCOL_MIN}.txt")));
+    assert!(lines(&connection()).starts_with(&golden.expect("a golden file")));
 }
 
 #[test]

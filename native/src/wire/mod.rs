@@ -76,7 +76,7 @@
 //! | 9 | `Prepare`, `Prepared` and the `Handover` payload, for role reversal |
 //! | 10 | `Prepare` carries the new generation |
 //! | 11 | `DiskMarks`, `DiskBegin`, `DiskCopy`, `DiskCopied`, `DiskStored` |
-//! | 12 | version negotiation; only the guest-visible part of the fingerprint must match |
+//! | 12 | version negotiation; only the guest-visible part of the fingerprint must match; `DefinitionRequest`, `Definition`, `BootFileRequest`, `BootFile` (`link/transfer.rs`) |
 
 pub mod compression;
 mod cpu_properties;

@@ -41,21 +41,6 @@ fn machine_mismatch_is_reported_and_the_guest_continues() {
         };
         for (field, value, difference) in [
             (
-                "cpu",
-                json!("max"),
-                "CPU model: \"max\" on n2, \"qemu64,svm=off,vmx=off\" on n1; also different: CPU features, CPU bits",
-            ),
-            (
-                "memory_mib",
-                json!(64),
-                "memory (MiB): \"64\" on n2, \"128\" on n1; also different: RAM blocks, QEMU's arguments",
-            ),
-            (
-                "type",
-                json!("pc-i440fx-7.1"),
-                "machine type: \"pc-i440fx-7.1\" on n2, \"pc-i440fx-7.2\" on n1",
-            ),
-            (
                 "qemu_arguments",
                 json!(["-device", "i6300esb"]),
                 "QEMU's further arguments: \"-device i6300esb\" on n2, nothing on n1; also different: devices",
@@ -93,6 +78,84 @@ fn machine_mismatch_is_reported_and_the_guest_continues() {
         traffic.finish();
         second.stop();
         first.stop();
+    });
+}
+
+#[test]
+fn secondary_adopts_the_running_definition_until_a_cold_boot() {
+    in_guest_lab(|lab| {
+        let firmware = |node: u8| lab.folder().join(format!("bios-{node}.bin"));
+        let (mut running, mut edited) = (spec(lab, 1), spec(lab, 2));
+        let original =
+            fs::read(running["machine"]["firmware"].as_str().expect("a path")).expect("firmware");
+        let mut updated = original.clone();
+        updated[0] ^= 1;
+        fs::write(firmware(1), original).expect("write");
+        fs::write(firmware(2), &updated).expect("write");
+        running["machine"]["firmware"] = json!(firmware(1));
+        edited["machine"]["firmware"] = json!(firmware(2));
+        edited["machine"]["memory_mib"] = json!(160);
+        edited["machine"]["cpu"] = json!("max");
+        edited["machine"]["type"] = json!("pc-i440fx-7.1");
+        let pending_file = format!(
+            "{}/pending.json",
+            edited["runtime_dir"].as_str().expect("a path")
+        );
+        let pending = || fs::read_to_string(&pending_file).expect("pending changes");
+
+        let first = Engine::start(&running);
+        first.promote("cold", 1).expect("cold");
+        fs::write(firmware(1), &updated).expect("update in place");
+        let mut traffic = Traffic::start();
+        traffic.wait_progress(20);
+
+        // This QEMU cannot start the running machine type. The secondary survives and reports the reason.
+        let mut limited = edited.clone();
+        let script = r#"case "$*" in *i440fx-7.2*) echo "qemu: no such machine" >&2; exit 1;; esac; exec $QEMU "$@""#;
+        limited["machine"]["qemu"] = json!(qemu_script(lab, "limited", script));
+        let second = Engine::start(&limited);
+        first.wait_error("n2 cannot use the running guest's definition: QEMU did not start: qemu: no such machine");
+        assert_eq!(second.status()["state"], "empty");
+        second.stop();
+
+        let second = Engine::start(&edited);
+        first.wait_state("protected");
+        assert_eq!(pending(), r#"["machine type","CPU","memory","firmware"]"#);
+        first.kill();
+        second.promote("hot", 2).expect("hot");
+        traffic.wait_progress(20);
+        // No node has the original firmware on disk any more.
+        let third = Engine::start(&running);
+        second.wait_state("protected");
+        traffic.wait_progress(20);
+        traffic.finish();
+
+        // A node that has adopted a definition boots its own, and its peer then adopts that one.
+        second.kill();
+        third.stop();
+        let first = Engine::start(&running);
+        first.promote("cold", 3).expect("cold");
+        let gate = lab.folder().join("gate");
+        edited["machine"]["qemu"] = test_restore_wrapper(
+            lab,
+            "slow",
+            &format!("while [ ! -e {} ]; do sleep 0.1; done", gate.display()),
+        );
+        let second = Engine::start(&edited);
+        second.wait_state("receiving");
+        first.kill();
+        second.wait_state("empty");
+        assert_ne!(pending(), "[]");
+        second.promote("cold", 4).expect("cold");
+        assert_eq!(pending(), "[]");
+        fs::write(&gate, "").expect("open the gate");
+        let mut traffic = Traffic::start();
+        let first = Engine::start(&running);
+        second.wait_state("protected");
+        traffic.wait_progress(20);
+        traffic.finish();
+        first.stop();
+        second.stop();
     });
 }
 

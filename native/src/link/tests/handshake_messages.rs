@@ -261,6 +261,7 @@ fn both_ends_set_tcp_nodelay() {
             from: address.ip(),
             address,
             choice: choice.clone(),
+            definitions: None,
         };
         let (ours, theirs) = thread::scope(|scope| {
             let answer = scope.spawn(|| {

@@ -1,6 +1,6 @@
 //! Accepts a primary's connection, reads from it and handles disconnection.
 
-use super::super::admission::{Admission, LocalIdentity, admit};
+use super::super::admission::{Admission, LocalIdentity, admit, mismatch};
 use super::super::{Engine, PeerCaller, PeerLink, Ports};
 use super::Secondary;
 use crate::guest::Vm;
@@ -22,7 +22,12 @@ pub(super) struct Connection<P: Ports> {
 }
 
 impl<P: Ports> Secondary<P> {
-    pub(super) fn handle_connection(&mut self, engine: &Engine<P>, caller: PeerCaller<P>) {
+    /// Accepts or refuses a primary. Returns the connection if QEMU must restart first.
+    pub(super) fn handle_connection(
+        &mut self,
+        engine: &Engine<P>,
+        caller: PeerCaller<P>,
+    ) -> Option<PeerCaller<P>> {
         let local = LocalIdentity {
             node: &engine.spec.node,
             resource: &engine.spec.resource,
@@ -40,6 +45,16 @@ impl<P: Ports> Secondary<P> {
                 self.refusals.refuse(engine, caller, code, message);
             }
             Ok(admission) => {
+                if let Some(message) = mismatch(&local, &caller.hello) {
+                    return self.handle_mismatch(engine, caller, admission, message);
+                }
+                // The test restore would run the new executable, so the guest must run on it too.
+                if admission != Admission::Continue
+                    && engine.ports.is_executable_replaced(&self.guest)
+                {
+                    tracing::info!("restarting QEMU because its executable was updated");
+                    return Some(caller);
+                }
                 if self.link.is_some() {
                     self.lose_link(engine, &LinkError::Replaced);
                 }
@@ -55,6 +70,7 @@ impl<P: Ports> Secondary<P> {
             }
         }
         self.publish_status(engine);
+        None
     }
 
     fn connect(&mut self, engine: &Engine<P>, caller: PeerCaller<P>, admission: Admission) {

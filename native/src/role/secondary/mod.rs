@@ -6,6 +6,7 @@ mod disks;
 mod event_loop;
 mod frames;
 mod ingress;
+mod machine;
 mod promotion;
 mod role_reversal;
 mod test_restore;
@@ -26,7 +27,7 @@ use crate::control::messages::{GuestState, SyncProgress};
 use crate::control::{ReplyHandle, Role};
 use crate::disk::{Storage, Writes};
 use crate::guest::{Ram, Start, Vm};
-use crate::link::Accept;
+use crate::link::{Accept, LinkError};
 use crate::wire::{Assembler, Fingerprint};
 
 /// The state machine of the node that holds the replica.
@@ -123,10 +124,22 @@ impl<P: Ports> Secondary<P> {
     /// # Errors
     /// If QEMU fails to start.
     pub fn start(engine: &Engine<P>, caller: Option<PeerCaller<P>>) -> Result<Self, Fatal> {
-        let guest = engine.start_guest(Start::Incoming)?;
+        Self::with_guest(engine, engine.start_guest(Start::Incoming)?, caller)
+    }
+
+    /// Like [`Self::new`], and handles the pending connection, if there is one.
+    ///
+    /// # Errors
+    /// If the files that the guest boots from cannot be read.
+    pub fn with_guest(
+        engine: &Engine<P>,
+        guest: P::Vm,
+        caller: Option<PeerCaller<P>>,
+    ) -> Result<Self, Fatal> {
         let mut secondary = Self::new(engine, guest)?;
         if let Some(caller) = caller {
-            secondary.handle_connection(engine, caller);
+            // If QEMU must restart once more, the connection closes and the primary redials.
+            drop(secondary.handle_connection(engine, caller));
         }
         Ok(secondary)
     }
@@ -170,7 +183,13 @@ impl<P: Ports> Secondary<P> {
         }
         if ready.commands {
             while let Some(caller) = engine.listener.caller() {
-                self.handle_connection(engine, caller);
+                if let Some(caller) = self.handle_connection(engine, caller) {
+                    self.lose_link(engine, &LinkError::Replaced);
+                    self.discard_replica();
+                    self.publish_status(engine);
+                    engine.handle_memory();
+                    return Ok(StepOutcome::Leave(Next::Secondary(Some(caller))));
+                }
             }
             self.advance_test_restore(engine);
             while let Ok(order) = engine.commands.try_recv() {

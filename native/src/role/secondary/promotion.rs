@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::super::primary::{PeerReplica, PrimaryInit};
+use super::super::primary::{PeerReplica, PrimaryBuffers, PrimaryInit};
 use super::super::replica::ReplicaState;
 use super::super::{Engine, Fatal, Next, Ports, Primary};
 use super::Secondary;
@@ -11,7 +11,7 @@ use crate::control::messages::PromotionTimes;
 use crate::control::{ErrorCode, PromoteMode, ReplyHandle};
 use crate::disk::{DiskReplicas, OtherHolders, Storage, Writes};
 use crate::fault::{Fault, is_injected};
-use crate::guest::{Start, Vm};
+use crate::guest::{GuestError, Start, Vm};
 use crate::limits::{DISK_IO_TIMEOUT, PROMOTION_TIMEOUT};
 use crate::release::{Promoted, Solo};
 use crate::report;
@@ -285,8 +285,9 @@ impl<P: Ports> Secondary<P> {
         reply: ReplyHandle,
     ) -> Result<Next<P>, Fatal> {
         engine.handle_memory();
+        let sized_for = self.guest.pages();
         drop(self.guest);
-        let mut guest = match engine.start_guest(Start::Cold) {
+        let mut guest = match start_configured(engine) {
             Ok(guest) => guest,
             Err(error) => {
                 reply.error(ErrorCode::EngineFailed, report::chain(&error));
@@ -295,15 +296,29 @@ impl<P: Ports> Secondary<P> {
         };
         // The QEMU binary may have been upgraded since the secondary started.
         let fingerprint = guest.fingerprint(&engine.spec)?;
+        let primary_buffers = if guest.pages() == sized_for {
+            self.primary_buffers
+        } else {
+            let hold_bytes = engine.spec.limits.hold_bytes;
+            PrimaryBuffers::new(engine.sizes, hold_bytes, guest.pages()).map_err(Fatal::Staging)?
+        };
         guest.resume()?;
         guest.start_vnc();
         let permit = Solo::cold_start(generation);
         let beginning = PrimaryInit {
             fingerprint,
-            primary_buffers: self.primary_buffers,
+            primary_buffers,
         };
         let primary = Primary::begin(engine, guest, permit, beginning);
         reply.promoted(PromoteMode::Cold);
         Ok(Next::Primary(Box::new(primary)))
     }
+}
+
+/// Starts QEMU for a cold boot. This node's configuration replaces the definition of the previous guest.
+fn start_configured<P: Ports>(engine: &mut Engine<P>) -> Result<P::Vm, GuestError> {
+    if let Some(machine) = engine.ports.configured_machine()? {
+        engine.spec.machine = machine;
+    }
+    engine.start_guest(Start::Cold)
 }

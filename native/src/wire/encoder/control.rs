@@ -47,6 +47,14 @@ pub enum ControlKind {
     DiskCopied,
     /// See [`FrameKind::DiskStored`].
     DiskStored,
+    /// See [`FrameKind::DefinitionRequest`].
+    DefinitionRequest,
+    /// See [`FrameKind::Definition`].
+    Definition,
+    /// See [`FrameKind::BootFileRequest`].
+    BootFileRequest,
+    /// See [`FrameKind::BootFile`].
+    BootFile,
 }
 
 impl ControlKind {
@@ -73,6 +81,10 @@ impl ControlKind {
             Self::DiskBegin => FrameKind::DiskBegin,
             Self::DiskCopied => FrameKind::DiskCopied,
             Self::DiskStored => FrameKind::DiskStored,
+            Self::DefinitionRequest => FrameKind::DefinitionRequest,
+            Self::Definition => FrameKind::Definition,
+            Self::BootFileRequest => FrameKind::BootFileRequest,
+            Self::BootFile => FrameKind::BootFile,
         }
     }
 }

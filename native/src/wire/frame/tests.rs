@@ -22,7 +22,7 @@ fn header_round_trips_for_every_kind() {
         })
         .collect();
     // Kind 11 (`Cancel`) is retired.
-    assert_eq!(numbers, (1..=34).filter(|&n| n != 11).collect::<Vec<_>>());
+    assert_eq!(numbers, (1..=38).filter(|&n| n != 11).collect::<Vec<_>>());
 }
 
 #[test]

@@ -53,7 +53,7 @@ pub fn frame(kind: ControlKind, payload: &[u8]) -> Vec<u8> {
 pub fn hello(spec: &Value) -> Hello {
     Hello {
         protocol: kemari_engine::wire::limits::PROTOCOL_MIN,
-        protocol_max: Some(kemari_engine::wire::limits::PROTOCOL_MAX),
+        protocol_max: None,
         resource: spec["resource"].as_str().expect("a name").to_owned(),
         vm_uuid: spec["machine"]["uuid"]
             .as_str()

@@ -1,0 +1,165 @@
+//! Owns this engine's definitions: the configured one, the active one, and a peer's one that waits for a QEMU restart.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use super::{Definition, DefinitionError, Description, allowed, bind, pending};
+use crate::spec::{Machine, Spec};
+
+/// How long the engine refuses a definition with which QEMU failed to start. The primary redials four times a second.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// The file in the runtime directory from which `kemari status` reads the pending changes.
+const PENDING_FILE: &str = "pending.json";
+
+/// Only the data thread changes the registry. The link's threads read it.
+#[derive(Debug)]
+pub struct Registry {
+    /// The specification as the agent wrote it.
+    spec: Value,
+    runtime_dir: PathBuf,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    configured: Arc<Definition>,
+    /// The definition of the current QEMU.
+    active: Arc<Definition>,
+    proposed: Option<Arc<Definition>>,
+    failed: Option<Failure>,
+}
+
+#[derive(Debug)]
+struct Failure {
+    definition: Arc<Definition>,
+    reason: String,
+    at: Instant,
+}
+
+impl Registry {
+    /// Activates the machine of the valid specification `spec`.
+    ///
+    /// # Errors
+    /// If a boot file cannot be read.
+    pub fn new(spec: Value, runtime_dir: PathBuf) -> Result<Self, DefinitionError> {
+        let configured = Arc::new(Definition::snapshot(&spec["machine"])?);
+        let state = Mutex::new(State {
+            configured: configured.clone(),
+            active: configured.clone(),
+            proposed: None,
+            failed: None,
+        });
+        let registry = Self {
+            spec,
+            runtime_dir,
+            state,
+        };
+        registry.activate(configured);
+        Ok(registry)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The definition of the current QEMU.
+    pub fn active(&self) -> Arc<Definition> {
+        self.state().active.clone()
+    }
+
+    /// The definitions whose boot files this engine already has.
+    pub fn known(&self) -> Vec<Arc<Definition>> {
+        let state = self.state();
+        let failed = state.failed.iter().map(|failure| &failure.definition);
+        failed
+            .chain([&state.active, &state.configured])
+            .cloned()
+            .collect()
+    }
+
+    /// Returns to the local configuration for a cold boot, and reads its boot files again.
+    ///
+    /// # Errors
+    /// If a boot file cannot be read.
+    pub fn activate_configured(&self) -> Result<Machine, DefinitionError> {
+        let configured = Arc::new(Definition::snapshot(&self.spec["machine"])?);
+        self.state().configured = configured.clone();
+        let machine = configured.machine();
+        self.activate(configured);
+        Ok(machine)
+    }
+
+    /// Binds a peer's description to this node's back ends, and validates the result like a local specification.
+    ///
+    /// # Errors
+    /// A [`DefinitionError`] that names the device or the value.
+    pub fn bind(&self, peer: &Description) -> Result<Description, DefinitionError> {
+        let bound = bind::bind(&self.spec["machine"], peer)?;
+        let mut spec = self.spec.clone();
+        spec["machine"] = bound.machine.clone();
+        let spec = Spec::parse(&serde_json::to_vec(&spec)?, Path::new("from the primary"))?;
+        allowed::check(&spec.machine)?;
+        Ok(bound)
+    }
+
+    /// Selects `definition` for the next QEMU. Returns false if the current QEMU already has it.
+    ///
+    /// # Errors
+    /// The reason why QEMU recently failed to start with it.
+    pub fn propose(&self, definition: Definition, now: Instant) -> Result<bool, String> {
+        let mut state = self.state();
+        let is_same = |other: &Definition| {
+            pending::changes(&other.description.machine, &definition.description.machine).is_empty()
+        };
+        if is_same(&state.active) {
+            return Ok(false);
+        }
+        if let Some(failure) = &state.failed
+            && is_same(&failure.definition)
+            && now < failure.at + RETRY_INTERVAL
+        {
+            return Err(failure.reason.clone());
+        }
+        state.proposed = Some(Arc::new(definition));
+        Ok(true)
+    }
+
+    /// Takes the proposed definition. The caller starts QEMU, then calls [`Self::activate`] or [`Self::reject`].
+    pub fn take_proposed(&self) -> Option<Arc<Definition>> {
+        self.state().proposed.take()
+    }
+
+    /// Records that QEMU failed to start with `definition`.
+    pub fn reject(&self, definition: Arc<Definition>, reason: String, at: Instant) {
+        self.state().failed = Some(Failure {
+            definition,
+            reason,
+            at,
+        });
+    }
+
+    /// Records `definition` as that of the current QEMU, and publishes the pending changes.
+    pub fn activate(&self, definition: Arc<Definition>) {
+        let mut state = self.state();
+        let configured = &state.configured.description.machine;
+        let changes = pending::changes(&definition.description.machine, configured);
+        (state.active, state.failed) = (definition, None);
+        drop(state);
+        if !changes.is_empty() {
+            tracing::info!(
+                ?changes,
+                "using the running guest's definition; local changes apply at the next cold boot"
+            );
+        }
+        let path = self.runtime_dir.join(PENDING_FILE);
+        let temporary = path.with_extension("new");
+        let written = fs::write(&temporary, json!(changes).to_string());
+        if let Err(error) = written.and_then(|()| fs::rename(&temporary, &path)) {
+            tracing::warn!(%error, "failed to write {}", path.display());
+        }
+    }
+}
