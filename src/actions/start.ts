@@ -17,6 +17,7 @@ import { libraryDir, type Environment, type ResourcePaths } from '../common/path
 import { writeAll } from '../common/write-all.js';
 import { DurableStore } from '../state/durable-state.js';
 import { createRunDir, type Launch } from '../state/launch.js';
+import { recordDomain } from '../state/pending-changes.js';
 import { readProcessRecord } from '../state/process-record.js';
 import { startSupervisor, supervisorCommand } from '../supervisor/client/start-supervisor.js';
 import { killAll } from '../supervisor/process/kill-all.js';
@@ -91,6 +92,7 @@ export async function start(env: Environment): Promise<number> {
   await createRunDir(paths, launch, withNvram(spec, nvram, paths.state_dir));
   try {
     await writeSyncRecord(paths, { ...ends.listen, corosync_link });
+    await recordDomain(paths, values.config);
     const child = await startSupervisor(paths, env);
     const status = await awaitSupervisor(paths, child, deadline - monotonic());
     if (status.phase === 'running') {

@@ -33,7 +33,8 @@ test.for(machines)('a secondary accepts the definition of $name', ({ machine }) 
   const { devices = [], options = [], cdroms = [], interfaces, disks, rng, video, guest_agent } = machine;
   for (const { driver } of devices) expect(allowed.drivers).toContain(driver);
   for (const device of [...devices, ...interfaces, ...disks, ...cdroms, rng, video, guest_agent])
-    for (const name of Object.keys(device?.properties ?? {})) expect(allowed.device_properties).toContain(name);
+    for (const name of Object.keys(device?.properties ?? {}))
+      expect(allowed.device_properties).toContain(name);
   for (const { name, properties } of options) {
     for (const property of Object.keys(properties)) expect(allowed.options[`-${name}`]).toContain(property);
     if (name === 'global') expect(allowed.globals).toContain(properties['property']);
