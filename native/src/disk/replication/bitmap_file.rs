@@ -4,6 +4,8 @@
 //! one page: header (see `encode_header()`)
 //! then one bit per chunk, least significant bit first
 //! ```
+//! `kemari invalidate` replaces the file with the line [`INVALIDATED`].
+//!
 //! Bitmap pages are updated in place. A torn write leaves a mix of old and new bits, which is safe. No caller relies on a
 //! new bit before the write completes, and a bit that is being cleared is already obsolete.
 
@@ -20,6 +22,8 @@ use crate::disk::backend::identity::StorageIdentity;
 
 const MAGIC: [u8; 8] = *b"KEMARIbm";
 const VERSION: u32 = 3;
+/// Declares the disk inconsistent. A release that does not know this line treats the bitmap as lost.
+const INVALIDATED: &[u8] = b"KEMARI invalidated\n";
 pub(super) const PAGE_BYTES: usize = 4096;
 pub(super) const PAGE_BITS: usize = PAGE_BYTES * 8;
 
@@ -76,16 +80,19 @@ pub enum PreviousState {
     New,
     /// The disk contained data.
     Used,
-    /// This backend was the target of an unfinished resync.
+    /// This backend was the target of an unfinished resync, or the operator has invalidated it.
     Inconsistent,
 }
 
 impl PreviousState {
     /// Reads the state of backend `known` from the bitmap at `path`. A missing or unreadable file yields [`PreviousState::New`].
     pub fn read(path: &Path, known: &StorageIdentity) -> Self {
-        let mut page = [0; PAGE_BYTES];
-        let read = open(path).and_then(|mut file| file.read_exact(&mut page));
-        let Some(header) = read.ok().and_then(|()| decode_header(&page)) else {
+        let mut page = Vec::new();
+        let read = open(path).and_then(|file| file.take(PAGE_BYTES as u64).read_to_end(&mut page));
+        if page == INVALIDATED {
+            return Self::Inconsistent;
+        }
+        let Some(header) = read.ok().and_then(|_| decode_header(page.first_chunk()?)) else {
             return Self::New;
         };
         let now = Header::new(0, header.copy, known);

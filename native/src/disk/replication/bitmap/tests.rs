@@ -267,3 +267,23 @@ fn released_bitmaps_still_load() {
         assert_eq!(decode_bits(bits, 256).count_ones(..), dirty_parts);
     }
 }
+
+#[test]
+fn invalidated_bitmap_declares_its_disk_inconsistent() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let path = folder.path().join("marks");
+    std::fs::write(&path, "KEMARI invalidated\n").expect("write");
+    let known = StorageIdentity {
+        owner: "a guest".to_owned(),
+        name: "a disk".to_owned(),
+        has_unique_identity: true,
+        written_ns: 0,
+    };
+    assert!(
+        Bitmap::find(&path, 1 << 20, &known)
+            .expect("read")
+            .is_none()
+    );
+    let state = crate::disk::PreviousState::read(&path, &known);
+    assert_eq!(state, crate::disk::PreviousState::Inconsistent);
+}
