@@ -53,6 +53,17 @@ impl IoState {
     pub fn is_failing(&self) -> bool {
         self.0.lock().is_failing()
     }
+
+    /// See [`Storage::hung_for`].
+    pub fn hung_for(&self) -> Option<Duration> {
+        hung_for(&self.0)
+    }
+}
+
+/// A backend counts as hung after the time in which a failing one would have answered again.
+fn hung_for(shared: &Shared) -> Option<Duration> {
+    let longest = shared.stores.iter().map(Store::stalled_for).max();
+    longest.filter(|stalled| *stalled >= DISK_RETRY_INTERVAL)
 }
 
 fn is_in_flight(shared: &Shared) -> bool {
@@ -320,6 +331,10 @@ impl Storage for Disks {
 
     fn are_failing(&self) -> bool {
         self.shared.lock().is_failing()
+    }
+
+    fn hung_for(&self) -> Option<Duration> {
+        hung_for(&self.shared)
     }
 
     fn done(&self) -> u64 {

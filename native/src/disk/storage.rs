@@ -4,6 +4,7 @@
 //! last acknowledged epoch. The secondary keeps only that epoch, and a new replica needs no data from an earlier one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::backend::lock::{LockHolder, OtherHolders};
 use super::backend::store_error::StoreError;
@@ -81,6 +82,11 @@ pub trait Storage: DiskReplicas {
     /// succeeds.
     fn are_failing(&self) -> bool {
         false
+    }
+
+    /// How long the slowest backend has hung, if one does. Errors and progress of the other backends do not count.
+    fn hung_for(&self) -> Option<Duration> {
+        None
     }
 
     /// The number of completed backend operations.

@@ -32,9 +32,9 @@ impl IoDrainTimeout {
     pub fn should_wait(&self, since: Instant) -> bool {
         let should_wait = self.work.is_in_flight();
         if should_wait {
-            // A disk that returns I/O errors is not hung.
+            // A disk that returns I/O errors is not hung, but another disk may be.
             let waited = if self.work.is_failing() {
-                Duration::ZERO
+                self.work.hung_for().unwrap_or_default()
             } else {
                 since.elapsed()
             };

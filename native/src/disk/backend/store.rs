@@ -5,6 +5,7 @@
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -264,6 +265,11 @@ impl Store {
     /// Whether an operation is in flight.
     pub fn is_busy(&self) -> bool {
         self.activity.is_busy()
+    }
+
+    /// See [`Activity::stalled_for`].
+    pub fn stalled_for(&self) -> Duration {
+        self.activity.stalled_for()
     }
 
     /// See [`Activity::done`].

@@ -3,8 +3,8 @@ use std::ops::Range;
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::process::Command;
-use std::sync::RwLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Barrier, RwLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -315,6 +315,63 @@ fn unprotected_guest_waits_for_free_space() {
     });
     let written = fs::read(folder.path().join("store"));
     assert_eq!(written.expect("read"), [1; BLOCK]);
+}
+
+/// A backend whose writes block until the barrier opens.
+#[derive(Debug)]
+struct Hanging(Arc<Barrier>);
+
+impl Backing for Hanging {
+    fn read(&self, _: u64, _: &mut [u8]) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
+        self.0.wait();
+        Ok(())
+    }
+
+    fn zero(&self, _: Range<u64>, _: bool) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn flush(&self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn full_disk_does_not_hide_a_hung_one() {
+    let folder = tempfile::tempdir().expect("create or locate the directory");
+    let (full, is_full) = full_store(&folder.path().join("full"));
+    let barrier = Arc::new(Barrier::new(2));
+    let (other, _) = full_store(&folder.path().join("other"));
+    let hanging = other.with_backing(Box::new(Hanging(Arc::clone(&barrier))));
+    let wake = Wake::new().expect("create an eventfd");
+    let disks = Disks::new(vec![full, hanging], 1 << 20, wake).expect("spawn the thread");
+    let write = |disk| {
+        disks
+            .device(disk)
+            .write(0, Bytes::from_owner(Buffer::new(BLOCK)))
+    };
+    let is_hung = thread::scope(|scope| {
+        scope.spawn(|| write(0));
+        scope.spawn(|| write(1));
+        let began = Instant::now();
+        let is_seen = || disks.are_failing() && disks.hung_for().is_some();
+        while !is_seen() && began.elapsed() < Duration::from_mins(1) {
+            thread::sleep(Duration::from_millis(10));
+        }
+        let seen = is_seen();
+        barrier.wait();
+        is_full.store(false, Ordering::Relaxed);
+        seen
+    });
+    assert!(
+        is_hung,
+        "the hang must show while the other disk is failing"
+    );
+    assert_eq!(disks.hung_for(), None);
 }
 
 #[test]

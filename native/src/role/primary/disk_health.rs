@@ -85,13 +85,16 @@ impl<P: Ports> Primary<P> {
         {
             (self.disk_health.done, self.disk_health.at) = (done, now);
         }
+        // A hung disk takes precedence over a failing one, because its writes may still arrive after a failover.
+        let hung = disks.hung_for();
         let waited = now.saturating_duration_since(self.disk_health.at);
+        let waited = waited.max(hung.unwrap_or_default());
         engine.shared_status.update(|status| {
             let are_failing = disks.are_failing();
             if status.disks_refuse && !are_failing {
                 status.last_error = None;
             }
-            status.disks_refuse = are_failing;
+            status.disks_refuse = are_failing && hung.is_none();
             status.disks_wait_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
         });
     }
