@@ -1,5 +1,6 @@
 import { actionCommands } from './commands/actions.js';
 import type { Command, CommandGroup } from './commands/command.js';
+import { diskCommands } from './commands/disks.js';
 import { internalCommands } from './commands/internal.js';
 import { monitoringCommands } from './commands/monitoring.js';
 import { recoveryCommands } from './commands/recovery.js';
@@ -9,6 +10,7 @@ import { setupCommands } from './commands/setup.js';
 export const groups: readonly CommandGroup[] = [
   { title: 'Set up a host or a VM', commands: setupCommands },
   { title: 'Monitor the cluster', commands: monitoringCommands },
+  { title: 'Manage the disks', commands: diskCommands },
   { title: 'Recover from a failure', commands: recoveryCommands },
 ];
 

@@ -7,6 +7,7 @@ import { logLevels, type LogLevel } from '../common/log-level.js';
 import type { Tuning } from '../common/tuning.js';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
+import { requireNoRestore } from './restore-marker.js';
 
 /** The runtime configuration in launch.json. `start` writes it, and every supervisor reads it until `stop`. */
 const launchRecord = v.strictObject({
@@ -38,6 +39,7 @@ export type Launch = v.InferOutput<typeof launchRecord>;
  * @throws AgentError state-unusable
  */
 export async function createRunDir(paths: ResourcePaths, launch: Launch, spec: EngineSpec): Promise<void> {
+  requireNoRestore(paths);
   const temporary = join(dirname(paths.run_dir), `.${launch.resource}.${process.pid}`);
   try {
     await mkdir(dirname(temporary), { recursive: true, mode: 0o755 });
@@ -78,6 +80,17 @@ export async function readLaunch(path: string): Promise<Launch> {
   }
 }
 
+/** The configuration of the running engine. @throws AgentError not-running */
+export async function readSpec({ spec }: ResourcePaths): Promise<EngineSpec> {
+  try {
+    return v.parse(engineSpec, JSON.parse(await readFile(spec, 'utf8')));
+  } catch (error) {
+    throw new AgentError('not-running', `${spec} cannot be read (${quote(messageOf(error))})`, {
+      cause: error,
+    });
+  }
+}
+
 /** The settings that can change while the VM runs. */
 export interface Reloadable {
   readonly tuning: Tuning;
@@ -91,7 +104,7 @@ export interface Reloadable {
 export async function saveReload(paths: ResourcePaths, { tuning, log_level }: Reloadable): Promise<void> {
   const launch = await readLaunch(paths.launch);
   try {
-    const spec = v.parse(engineSpec, JSON.parse(await readFile(paths.spec, 'utf8')));
+    const spec = await readSpec(paths);
     await replace(paths.spec, `${JSON.stringify({ ...spec, tuning }, null, 2)}\n`);
     await replace(paths.launch, `${JSON.stringify({ ...launch, log_level })}\n`);
   } catch (error) {

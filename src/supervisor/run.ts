@@ -17,10 +17,12 @@ import { AttributeReconciler, AttributeVerifier } from './cluster/attribute-reco
 import { statusAttribute } from '../pacemaker/cluster-status.js';
 import { nodeStateAttribute, scoreAttribute } from '../state/attribute.js';
 import { DurableStore } from '../state/durable-state.js';
-import { readLaunch } from '../state/launch.js';
+import { readLaunch, readSpec } from '../state/launch.js';
 import { StateStore } from '../state/store.js';
 import { readProcessRecord } from '../state/process-record.js';
 import { hostSystemd, joinScope } from './process/scope.js';
+import { FileSystemFreeze } from './freeze/file-system-freeze.js';
+import { thawAttributes } from './freeze/thaw-reminder.js';
 import { serve } from './server.js';
 import { Supervisor } from './supervisor.js';
 
@@ -54,11 +56,17 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   const disk = reconciler(nodeStateAttribute(launch.resource), setPrivateAttribute);
   const generation = reconciler(generationAttribute(launch.resource), setDampenedAttribute);
   const shown = reconciler(statusAttribute(launch.resource), setDampenedAttribute);
+  const stateStore = new StateStore(paths, launch, new DurableStore(paths), log);
+  const fileSystems = new FileSystemFreeze({
+    socket: async () => (await readSpec(paths)).machine.guest_agent?.socket,
+    reminder: thawAttributes(launch),
+    log,
+  });
   const supervisor = new Supervisor({
     launch,
     paths,
     engine_executable: join(libraryDir(env), 'kemari-engine'),
-    stateStore: new StateStore(paths, launch, new DurableStore(paths), log),
+    stateStore,
     score,
     disk,
     generation,
@@ -89,13 +97,14 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   const attached = engine && supervisor.boot();
   if (attached) await Promise.race([attached, sleep(limits.attach_ms)]);
   const stopped = new Promise<void>((resolve, reject) => {
-    serve(paths.supervisor_socket, supervisor, log, resolve).then(() => {
+    serve(paths.supervisor_socket, { supervisor, fileSystems }, log, resolve).then(() => {
       log.info({ node: launch.node }, 'supervisor started');
       if (!attached) void supervisor.boot();
     }, reject);
   });
   const ticker = setInterval(() => {
     supervisor.tick();
+    fileSystems.tick(stateStore.durable?.role === 'primary');
   }, limits.tick_ms);
   const round = new AttributeVerifier(score, disk, generation, shown);
   const verifier = setInterval(() => void round.next(), limits.verify_ms);

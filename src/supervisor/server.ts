@@ -6,18 +6,25 @@ import { AgentError, messageOf, quote, toAgentError } from '../common/error.js';
 import { lineSplitter } from '../common/line-channel.js';
 import { parseLine } from '../common/message.js';
 import { supervisorRequest, type SupervisorRequest } from './client/protocol.js';
+import type { FileSystemFreeze } from './freeze/file-system-freeze.js';
 import type { Supervisor } from './supervisor.js';
+
+/** The objects that execute requests. */
+export interface Handlers {
+  readonly supervisor: Supervisor;
+  readonly fileSystems: FileSystemFreeze;
+}
 
 /** Listens on supervisor.sock. This process holds the lock, so an existing socket file is stale. */
 export async function serve(
   path: string,
-  supervisor: Supervisor,
+  handlers: Handlers,
   log: Logger,
   onStopped: () => void,
 ): Promise<Server> {
   await rm(path, { force: true });
   const server = createServer((socket) => {
-    handleConnection(socket, supervisor, log, onStopped);
+    handleConnection(socket, handlers, log, onStopped);
   });
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
@@ -27,7 +34,7 @@ export async function serve(
   return server;
 }
 
-function handleConnection(socket: Socket, supervisor: Supervisor, log: Logger, onStopped: () => void): void {
+function handleConnection(socket: Socket, handlers: Handlers, log: Logger, onStopped: () => void): void {
   // A request completes even if its client disconnects.
   socket.on('error', () => undefined);
   const answer = (body: Record<string, unknown>, after?: () => void) => {
@@ -46,7 +53,7 @@ function handleConnection(socket: Socket, supervisor: Supervisor, log: Logger, o
           return;
         }
         const { id, command } = request.output;
-        void perform(supervisor, request.output).then(
+        void perform(handlers, request.output).then(
           (ok) => {
             // Exit after a stop even if the client has disconnected.
             if (command === 'stop') onStopped();
@@ -67,7 +74,10 @@ function handleConnection(socket: Socket, supervisor: Supervisor, log: Logger, o
   );
 }
 
-async function perform(supervisor: Supervisor, request: SupervisorRequest): Promise<Record<string, unknown>> {
+async function perform(
+  { supervisor, fileSystems }: Handlers,
+  request: SupervisorRequest,
+): Promise<Record<string, unknown>> {
   switch (request.command) {
     case 'ping':
       return {};
@@ -81,6 +91,10 @@ async function perform(supervisor: Supervisor, request: SupervisorRequest): Prom
       return {};
     case 'fencing':
       return { ...(await supervisor.fencing()) };
+    case 'freeze':
+      return { count: await fileSystems.freeze() };
+    case 'thaw':
+      return { was_frozen: await fileSystems.thaw() };
     case 'check':
       await supervisor.check(request.timeout_ms);
       return {};

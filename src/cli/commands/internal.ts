@@ -30,6 +30,12 @@ export const internalCommands: readonly Command[] = [
       ),
   },
   {
+    name: 'relay-digests',
+    summary: 'Answer the requests of kemari verify on another node',
+    kind: 'internal',
+    run: async (env, given) => (await import('../verify.js')).relayDigests(given.arguments[0] ?? '', env),
+  },
+  {
     name: 'tell-disk',
     summary: 'Publish the persistent state of a stopped resource',
     kind: 'internal',

@@ -26,6 +26,10 @@ export const supervisorRequest = v.variant('command', [
   }),
   /** Returns the fencing evidence and the next step. */
   v.strictObject({ ...envelope, command: v.literal('fencing') }),
+  /** Freezes the guest's file systems for a limited time and returns their `count`. */
+  v.strictObject({ ...envelope, command: v.literal('freeze') }),
+  /** Thaws them. `was_frozen` is false if the time had expired. */
+  v.strictObject({ ...envelope, command: v.literal('thaw') }),
   /** Queries QEMU's run state. */
   v.strictObject({ ...envelope, command: v.literal('check'), timeout_ms: timeout }),
   /** Reports why a health check failed, or null if it passed. A demote discards all copies of an unhealthy guest. */

@@ -1,0 +1,61 @@
+// `kemari backup` and `kemari restore`.
+import { resolve } from 'node:path';
+import { AgentError, quote } from '../common/error.js';
+import type { Environment } from '../common/paths.js';
+import { writeAll } from '../common/write-all.js';
+import { backUp } from '../disks/backup.js';
+import { readConfiguredVm, requireRoot } from '../disks/configured-vm.js';
+import { restore } from '../disks/restore.js';
+import { formatBytes, withProgress } from './progress.js';
+import { parseRate } from './rate-option.js';
+
+interface Common {
+  readonly resource: string;
+  readonly directory: string;
+  readonly json: boolean;
+}
+
+function absolute(directory: string): string {
+  if (directory.trim() === '') throw new AgentError('refused', `invalid directory "${quote(directory)}"`);
+  return resolve(directory);
+}
+
+export async function backupCommand(
+  given: Common & { readonly rate: readonly string[]; readonly freeze: boolean },
+  env: Environment,
+): Promise<number> {
+  const [directory, bytes_per_s] = [absolute(given.directory), parseRate(given.rate)];
+  requireRoot('backup');
+  const vm = await readConfiguredVm(given.resource, env);
+  const manifest = await withProgress((report, signal) =>
+    backUp(vm, { directory, bytes_per_s, freeze: given.freeze, signal }, report),
+  );
+  const { resource, time, checkpoint, frozen_file_systems: frozen, disks } = manifest;
+  const lines = [
+    `Backed up ${resource} to ${directory}`,
+    `  time         ${time} (${checkpoint === null ? 'unprotected' : `checkpoint ${checkpoint}`})`,
+    `  consistency  ${frozen > 0 ? `${frozen} frozen file system${frozen > 1 ? 's' : ''}` : 'as after a power failure'}`,
+    ...disks.map(({ name, bytes }) => `  ${`${name}.img`.padEnd(11)}  ${formatBytes(bytes)}`),
+  ];
+  writeAll(1, `${given.json ? JSON.stringify({ directory, ...manifest }) : lines.join('\n')}\n`);
+  return 0;
+}
+
+export async function restoreCommand(
+  given: Common & { readonly force: boolean },
+  env: Environment,
+): Promise<number> {
+  const directory = absolute(given.directory);
+  requireRoot('restore');
+  const vm = await readConfiguredVm(given.resource, env);
+  const { backup, disks } = await withProgress((report, signal) =>
+    restore(vm, { directory, force: given.force, signal }, report),
+  );
+  const [{ resource }, { node }, { time }] = [vm.paths, vm, backup];
+  const text = [
+    `Restored ${disks.join(', ')} of ${resource} to the state of ${time}.`,
+    `To boot the guest on ${node}, run: pcs resource enable ${resource}-clone`,
+  ].join('\n');
+  writeAll(1, `${given.json ? JSON.stringify({ resource, node, time, disks }) : text}\n`);
+  return 0;
+}

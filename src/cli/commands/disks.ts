@@ -1,0 +1,124 @@
+import type { Command } from './command.js';
+
+const rate = {
+  name: 'rate',
+  value: 'MIB',
+  summary: 'Read at most this many MiB/s (default: no limit)',
+} as const;
+const json = { name: 'json', summary: 'Print one JSON object' } as const;
+
+/** Commands that copy, compare or discard the guest's disks. */
+export const diskCommands: readonly Command[] = [
+  {
+    name: 'backup',
+    summary: 'Back up the disks of a running guest',
+    description:
+      'Copy all disks, the UEFI variables and the domain XML at one acknowledged checkpoint. The guest keeps running and stays protected. Run this on the node that runs the guest. If the guest has an agent, its file systems are frozen briefly at the end.',
+    kind: 'operator',
+    arguments: [
+      { name: 'resource', required: true, summary: 'Resource whose guest runs on this node' },
+      { name: 'directory', required: true, summary: 'New or empty directory' },
+    ],
+    options: [rate],
+    switches: [{ name: 'skip-freeze', summary: "Do not freeze the guest's file systems" }, json],
+    examples: [['kemari backup vm1 /backup/vm1-monday --rate 50', 'Back up at 50 MiB/s']],
+    codes: [
+      [0, 'The backup is complete.'],
+      [1, 'The backup failed or was cancelled, and its files were removed.'],
+    ],
+    run: async (env, given) =>
+      (await import('../backup.js')).backupCommand(
+        {
+          resource: given.arguments[0] ?? '',
+          directory: given.arguments[1] ?? '',
+          rate: given.options.get('rate') ?? [],
+          freeze: !given.switches.has('skip-freeze'),
+          json: given.switches.has('json'),
+        },
+        env,
+      ),
+  },
+  {
+    name: 'restore',
+    summary: 'Overwrite the disks of a stopped VM with a backup',
+    description:
+      'Overwrite the writable disks and the UEFI variables of a stopped VM with a backup. The guest next boots on this node, and the other node receives a full copy of each replicated disk. The domain XML stays unchanged.',
+    kind: 'operator',
+    arguments: [
+      { name: 'resource', required: true, summary: 'Resource that is stopped on all nodes' },
+      { name: 'directory', required: true, summary: 'Directory written by kemari backup' },
+    ],
+    switches: [{ name: 'force', summary: 'Accept the backup of a VM with another UUID' }, json],
+    examples: [['kemari restore vm1 /backup/vm1-monday', 'Run after pcs resource disable vm1-clone --wait']],
+    codes: [
+      [0, 'The disks are restored.'],
+      [1, 'The restore was refused or failed.'],
+    ],
+    run: async (env, given) =>
+      (await import('../backup.js')).restoreCommand(
+        {
+          resource: given.arguments[0] ?? '',
+          directory: given.arguments[1] ?? '',
+          force: given.switches.has('force'),
+          json: given.switches.has('json'),
+        },
+        env,
+      ),
+  },
+  {
+    name: 'verify',
+    summary: 'Compare both copies of the replicated disks',
+    description:
+      'Compare both copies of each replicated disk while the guest runs and is protected. Run this on the node that runs the guest. It fetches digests from the other node with ssh, and changes nothing.',
+    kind: 'operator',
+    arguments: [{ name: 'resource', required: true, summary: 'Resource whose guest runs on this node' }],
+    options: [
+      rate,
+      {
+        name: 'rsh',
+        value: 'COMMAND',
+        summary: 'Remote shell and its options, separated by spaces (default: ssh)',
+      },
+    ],
+    switches: [json],
+    examples: [['kemari verify vm1 --rate 100', 'Read each copy at 100 MiB/s']],
+    codes: [
+      [0, 'The copies are equal.'],
+      [1, 'The comparison was refused or failed.'],
+      [2, 'The copies differ.'],
+    ],
+    run: async (env, given) =>
+      (await import('../verify.js')).verifyCommand(
+        {
+          resource: given.arguments[0] ?? '',
+          rate: given.options.get('rate') ?? [],
+          rsh: given.options.get('rsh') ?? [],
+          json: given.switches.has('json'),
+        },
+        env,
+      ),
+  },
+  {
+    name: 'invalidate',
+    summary: "Discard this node's copy of the replicated disks",
+    description:
+      "Discard this node's copy of the replicated disks, so that it receives a full copy from the other node. The resource must be stopped on this node. The command refuses to discard the only copy.",
+    kind: 'operator',
+    arguments: [{ name: 'resource', required: true, summary: 'Resource that is stopped on this node' }],
+    switches: [{ name: 'force', summary: 'Continue although the guest does not run on another node' }, json],
+    examples: [['kemari invalidate vm1', 'Run after pcs resource ban vm1-clone NODE --wait']],
+    codes: [
+      [0, 'The copy is discarded.'],
+      [1, 'The command was refused or failed.'],
+    ],
+    run: async (env, given) =>
+      (await import('../invalidate.js')).invalidateCommand(
+        {
+          resource: given.arguments[0] ?? '',
+          force: given.switches.has('force'),
+          json: given.switches.has('json'),
+        },
+        env,
+      ),
+  },
+];

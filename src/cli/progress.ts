@@ -1,0 +1,60 @@
+import { isatty } from 'node:tty';
+import { monotonic } from '../common/clock.js';
+import { printable } from '../common/printable.js';
+import { writeAll } from '../common/write-all.js';
+import type { Reporter } from '../disks/reporter.js';
+
+const TERMINAL_INTERVAL_MS = 200;
+const LOG_INTERVAL_MS = 10_000;
+const CLEAR_LINE = '\r\x1b[K';
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+
+export function formatBytes(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  const power = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), units.length - 1);
+  return `${Number((bytes / 1024 ** power).toFixed(1))} ${units[power] ?? ''}`;
+}
+
+/** A terminal may have hung up. */
+function show(text: string): void {
+  try {
+    writeAll(2, text);
+  } catch {
+    // The work and its cleanup matter more than the message.
+  }
+}
+
+/**
+ * Runs long work and shows its progress on stderr: on one line of a terminal, otherwise as a line every ten seconds.
+ * The first Ctrl-C aborts `signal`, so that the work can clean up. The second ends the process.
+ */
+export async function withProgress<T>(
+  work: (report: Reporter, signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const isTerminal = isatty(2);
+  const clear = isTerminal ? CLEAR_LINE : '';
+  let due = isTerminal ? 0 : monotonic() + LOG_INTERVAL_MS;
+  const report: Reporter = {
+    progress(activity, done, total) {
+      if (monotonic() < due) return;
+      due = monotonic() + (isTerminal ? TERMINAL_INTERVAL_MS : LOG_INTERVAL_MS);
+      const percent = Math.floor((100 * done) / Math.max(total, 1));
+      const line = `${activity}: ${percent}% (${formatBytes(done)} of ${formatBytes(total)})`;
+      show(isTerminal ? `${clear}${line}` : `${line}\n`);
+    },
+    warn(message) {
+      show(`${clear}warning: ${printable(message)}\n`);
+    },
+  };
+  const controller = new AbortController();
+  const abort = () => {
+    controller.abort();
+  };
+  for (const name of SIGNALS) process.once(name, abort);
+  try {
+    return await work(report, controller.signal);
+  } finally {
+    for (const name of SIGNALS) process.off(name, abort);
+    show(clear);
+  }
+}

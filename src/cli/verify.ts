@@ -1,0 +1,71 @@
+// `kemari verify`, and its counterpart on the other node.
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { AgentError, messageOf } from '../common/error.js';
+import { pathsOf, type Environment } from '../common/paths.js';
+import { writeAll } from '../common/write-all.js';
+import { readConfiguredVm, requireRoot } from '../disks/configured-vm.js';
+import { diskSocketOf } from '../disks/running-vm.js';
+import { verify, type Verified } from '../disks/verify.js';
+import { formatBytes, withProgress } from './progress.js';
+import { parseRate } from './rate-option.js';
+
+export interface VerifyArguments {
+  readonly resource: string;
+  readonly rate: readonly string[];
+  readonly rsh: readonly string[];
+  readonly json: boolean;
+}
+
+const DIFFERENT = 2;
+const LISTED_MAX = 5;
+
+export async function verifyCommand(given: VerifyArguments, env: Environment): Promise<number> {
+  const bytes_per_s = parseRate(given.rate);
+  const [program, ...options] = (given.rsh.at(-1) ?? 'ssh').split(/\s+/).filter((word) => word !== '');
+  if (program === undefined) throw new AgentError('refused', '--rsh is empty: give a command such as ssh');
+  requireRoot('verify');
+  const vm = await readConfiguredVm(given.resource, env);
+  const verified = await withProgress((report, signal) =>
+    verify(vm, { bytes_per_s, rsh: [program, ...options], signal }, report),
+  );
+  const [{ resource }, { node }, { peer, disks }] = [vm.paths, vm, verified];
+  const equal = disks.every(({ differing_bytes }) => differing_bytes === 0);
+  const verdict = equal
+    ? `The copies on ${node} and ${peer} are equal.`
+    : `The copies on ${node} and ${peer} differ. Discard the damaged one with kemari invalidate.`;
+  const text = [...disks.flatMap(describe), verdict].join('\n');
+  writeAll(1, `${given.json ? JSON.stringify({ resource, node, peer, equal, disks }) : text}\n`);
+  return equal ? 0 : DIFFERENT;
+}
+
+function describe({
+  name,
+  bytes,
+  differing_bytes,
+  differences,
+  busy_bytes,
+}: Verified['disks'][number]): string[] {
+  const result = differing_bytes === 0 ? 'no differences' : `${formatBytes(differing_bytes)} differ`;
+  const busy =
+    busy_bytes === 0 ? '' : `, ${formatBytes(busy_bytes)} skipped because the guest keeps rewriting them`;
+  return [
+    `${name}: ${formatBytes(bytes)} compared, ${result}${busy}`,
+    ...differences.slice(0, LISTED_MAX).map((one) => `  offset ${one.offset}: ${formatBytes(one.bytes)}`),
+    ...(differences.length > LISTED_MAX ? ['  … (--json lists more)'] : []),
+  ];
+}
+
+/** `kemari relay-digests`: connects standard input and output to the local engine's disks.sock. */
+export async function relayDigests(resource: string, env: Environment): Promise<number> {
+  requireRoot('relay-digests');
+  const socket = connect({ path: await diskSocketOf(pathsOf(resource, env)) });
+  process.stdin.pipe(socket);
+  socket.setEncoding('utf8').on('data', (text: string) => {
+    writeAll(1, text);
+  });
+  await once(socket, 'close').catch((error: unknown) => {
+    throw new AgentError('not-running', `lost the connection to the engine: ${messageOf(error)}`);
+  });
+  return 0;
+}

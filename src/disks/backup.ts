@@ -1,0 +1,91 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { AgentError, messageOf } from '../common/error.js';
+import { libraryDir } from '../common/paths.js';
+import { readSpec } from '../state/launch.js';
+import { askSupervisor } from '../supervisor/client/client.js';
+import { FREEZE_TIMES } from '../supervisor/freeze/file-system-freeze.js';
+import { BackupDirectory } from './backup-directory.js';
+import type { ConfiguredVm } from './configured-vm.js';
+import { copyDisks } from './copy-process.js';
+import type { Manifest } from './manifest.js';
+import { requirePrimary } from './node-states.js';
+import type { Reporter } from './reporter.js';
+import { diskSocketOf, requireSameDisks } from './running-vm.js';
+
+export interface BackupOptions {
+  /** An absolute path. */
+  readonly directory: string;
+  /** 0 means no limit. */
+  readonly bytes_per_s: number;
+  readonly freeze: boolean;
+  readonly signal: AbortSignal;
+}
+
+/** Covers the supervisor's own timeouts. */
+const SUPERVISOR_MS = 2 * FREEZE_TIMES.command_ms;
+
+/** Copies the disks of the running guest at one point in time. @throws AgentError; nothing is left behind */
+export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: Reporter): Promise<Manifest> {
+  const { paths, node, values, disks } = vm;
+  if (disks.length === 0) throw new AgentError('refused', `${paths.resource} has no disks to back up`);
+  await requirePrimary(vm);
+  await requireSameDisks(vm);
+  const socket = await diskSocketOf(paths);
+  const freezes = options.freeze && (await readSpec(paths)).machine.guest_agent !== undefined;
+  const ask = (command: 'freeze' | 'thaw') =>
+    askSupervisor(paths.supervisor_socket, { command }, SUPERVISOR_MS);
+  const notFrozen = (why: string) => {
+    report.warn(`the backup is only crash-consistent: ${why}`);
+    return 0;
+  };
+  const point = { time: '', checkpoint: null as number | null, frozen_file_systems: 0 };
+  const lease = { isHeld: false };
+
+  const names = disks.map(({ name }) => name);
+  const directory = await BackupDirectory.create(options.directory, names, await readFile(values.config));
+  try {
+    await copyDisks({
+      engine: join(libraryDir(vm.env), 'kemari-engine'),
+      socket,
+      images: directory.partialImages,
+      bytes_per_s: options.bytes_per_s,
+      signal: options.signal,
+      onProgress: (done, total) => {
+        report.progress('Copying', done, total);
+      },
+      async beforeCapture() {
+        if (!freezes) return;
+        try {
+          point.frozen_file_systems = Number((await ask('freeze'))['count']);
+          lease.isHeld = true;
+        } catch (error) {
+          notFrozen(messageOf(error));
+        }
+      },
+      async afterCapture(checkpoint) {
+        Object.assign(point, { time: new Date().toISOString(), checkpoint });
+        if (!lease.isHeld) return;
+        lease.isHeld = false;
+        const reply = await ask('thaw').catch(() => undefined);
+        if (reply?.['was_frozen'] !== true)
+          point.frozen_file_systems = notFrozen('the file systems were thawed before the copy was complete');
+      },
+    });
+    return await directory.complete({
+      version: 1,
+      resource: paths.resource,
+      vm_uuid: vm.vm.uuid,
+      node,
+      ...point,
+    });
+  } catch (error) {
+    // If this request fails, the supervisor of the primary thaws the guest by itself.
+    if (lease.isHeld) await ask('thaw').catch(() => undefined);
+    await directory.discard();
+    if (!(error instanceof AgentError)) throw error;
+    throw new AgentError(error.code, `backup of ${paths.resource} failed: ${error.message}`, {
+      cause: error,
+    });
+  }
+}

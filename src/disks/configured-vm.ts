@@ -1,0 +1,68 @@
+// Reads the configuration of a VM for a command that Pacemaker does not run.
+import { resourceOfArgument } from '../actions/context.js';
+import { AgentError, quote } from '../common/error.js';
+import { pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
+import { locateNvram } from '../config/nvram.js';
+import { readVm } from '../config/read-config.js';
+import { NVRAM_NAME, replicatedDisks } from '../config/replicated-disks.js';
+import type { DiskFormat, DiskSource } from '../domain/disk-source.js';
+import type { Vm } from '../domain/vm.js';
+import { readParameters, type ParameterValues } from '../pacemaker/parameters.js';
+import { vmResources } from '../pacemaker/resources.js';
+import { cib, nodeName } from '../pacemaker/tools.js';
+
+export interface NamedDisk {
+  /** The target name in the domain XML, or `nvram`. */
+  readonly name: string;
+  readonly source: DiskSource;
+  readonly format: DiskFormat;
+  readonly read_only: boolean;
+  readonly is_replicated: boolean;
+}
+
+export interface ConfiguredVm {
+  readonly paths: ResourcePaths;
+  readonly node: string;
+  /** The environment of an OCF action on this node. */
+  readonly env: Environment;
+  readonly values: ParameterValues;
+  readonly vm: Vm;
+  /** In the order of the engine's disk numbers. */
+  readonly disks: readonly NamedDisk[];
+}
+
+/** @throws AgentError not-permitted */
+export function requireRoot(command: string): void {
+  if (process.geteuid?.() !== 0) throw new AgentError('not-permitted', `run kemari ${command} as root`);
+}
+
+/** @throws AgentError if the cluster does not answer, or the resource or its domain XML is missing or invalid */
+export async function readConfiguredVm(argument: string, given: Environment): Promise<ConfiguredVm> {
+  const paths = pathsOf(resourceOfArgument(argument, given), given);
+  const [configuration, node] = await Promise.all([cib(), nodeName()]);
+  const found = vmResources(configuration).find(({ id }) => id === paths.resource);
+  if (!found)
+    throw new AgentError('refused', `the cluster has no VM ${quote(paths.resource)}: see pcs resource`);
+  const env: Environment = {
+    ...given,
+    ...Object.fromEntries([...found.parameters].map(([name, value]) => [`OCF_RESKEY_${name}`, value])),
+    OCF_RESOURCE_INSTANCE: paths.resource,
+    OCF_RESKEY_CRM_meta_on_node: node,
+  };
+  const values = readParameters(env);
+  const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  return { paths, node, env, values, vm, disks: await namedDisks(vm, values) };
+}
+
+async function namedDisks(vm: Vm, values: ParameterValues): Promise<NamedDisk[]> {
+  const replicated = replicatedDisks(vm, values);
+  const disks = vm.disks.map(({ name, source, format, read_only }): NamedDisk => {
+    return { name, source, format, read_only, is_replicated: replicated.has(name) };
+  });
+  const nvram = await locateNvram(vm, values);
+  if (!nvram) return disks;
+  const { path, format, mode } = nvram;
+  const source = { kind: 'local', path } as const;
+  const is_replicated = mode === 'replicated';
+  return [...disks, { name: NVRAM_NAME, source, format, read_only: false, is_replicated }];
+}

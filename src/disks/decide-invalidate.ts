@@ -1,0 +1,47 @@
+import type { NodeStates } from '../state/attribute.js';
+
+export interface InvalidateEvidence {
+  readonly resource: string;
+  readonly me: string;
+  /** `primary`: the guest runs here. `active`: another instance runs here. */
+  readonly local: 'primary' | 'active' | 'stopped';
+  /** The local replicated disks have no data. */
+  readonly is_blank: boolean;
+  readonly peers: NodeStates;
+  readonly force: boolean;
+}
+
+export type InvalidateDecision =
+  /** `source` has the copy that remains. It is undefined if no node is known to have data. */
+  | { readonly kind: 'allow'; readonly source: string | undefined }
+  | { readonly kind: 'refuse'; readonly reason: string };
+
+/**
+ * Decides whether this node may discard its disk replicas. Only a running guest proves that another copy is complete:
+ * a stopped node publishes the age of its copy, but not an interrupted resync or a replaced disk. Pure.
+ */
+export function decideInvalidate(evidence: InvalidateEvidence): InvalidateDecision {
+  const { resource, me, local, peers } = evidence;
+  const refuse = (reason: string): InvalidateDecision => ({ kind: 'refuse', reason });
+  if (local === 'primary')
+    return refuse(`${me} runs the guest of ${resource} from this copy: invalidate the other node's copy`);
+  if (local === 'active')
+    return refuse(`${resource} is not stopped on ${me}: run pcs resource ban ${resource}-clone ${me} --wait`);
+  const known = [...peers].flatMap(([name, state]) => (state ? [{ name, ...state }] : []));
+  const primary = known.find(({ role }) => role === 'primary');
+  if (primary) return { kind: 'allow', source: primary.name };
+  const [newest] = known
+    .filter(({ sync }) => sync !== 'none' && sync !== 'blank')
+    .sort((one, other) => other.generation - one.generation);
+  if (!newest && !evidence.is_blank) {
+    const absent = [...peers].find(([, state]) => !state)?.[0];
+    const why = absent === undefined ? 'no other node has data' : `start ${absent} first`;
+    return refuse(`${me} may have the only copy of ${resource}: ${why}`);
+  }
+  if (evidence.force) return { kind: 'allow', source: newest?.name };
+  return refuse(
+    newest
+      ? `the guest does not run on ${newest.name}, so its copy may be older or inconsistent: add --force to continue from it`
+      : `no node is known to have data of ${resource}: add --force to start from blank disks`,
+  );
+}

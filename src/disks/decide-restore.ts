@@ -1,0 +1,57 @@
+// The checks before a restore. Pure.
+import type { RecordedRole } from '../pacemaker/cluster-view.js';
+import type { NodeStates } from '../state/attribute.js';
+import type { NamedDisk } from './configured-vm.js';
+import type { Manifest } from './manifest.js';
+
+export interface RestoreEvidence {
+  readonly resource: string;
+  readonly me: string;
+  readonly is_active_here: boolean;
+  readonly peers: NodeStates;
+  /** The role on each node, according to Pacemaker. */
+  readonly roles: ReadonlyMap<string, RecordedRole>;
+  /** The generations in the local state.json and in the fencing constraint. */
+  readonly generations: readonly number[];
+}
+
+export type RestoreDecision =
+  | { readonly kind: 'allow'; readonly generation: number }
+  | { readonly kind: 'refuse'; readonly reason: string };
+
+/** The restored disks get a generation above all others, so that only this node can boot the guest. */
+export function decideRestore(evidence: RestoreEvidence): RestoreDecision {
+  const { resource, me, peers, roles } = evidence;
+  const running = (node: string): RestoreDecision => ({
+    kind: 'refuse',
+    reason: `${resource} is not stopped on ${node}: run pcs resource disable ${resource}-clone --wait`,
+  });
+  if (evidence.is_active_here || roles.get(me) !== 'stopped') return running(me);
+  let newest = Math.max(0, ...evidence.generations);
+  for (const [peer, state] of peers) {
+    if (!state) {
+      const reason = `the state of ${resource} on ${peer} is unknown: start that node, or run pcs resource refresh ${resource}`;
+      return { kind: 'refuse', reason };
+    }
+    if (state.role !== 'stopped' || roles.get(peer) !== 'stopped') return running(peer);
+    newest = Math.max(newest, state.generation);
+  }
+  return { kind: 'allow', generation: newest + 1 };
+}
+
+/** Returns why the backup does not fit the configured VM, if it does not. */
+export function whyBackupDiffers(
+  backup: Pick<Manifest, 'vm_uuid' | 'disks'>,
+  { uuid, disks }: { readonly uuid: string; readonly disks: readonly Pick<NamedDisk, 'name'>[] },
+  force: boolean,
+): string | undefined {
+  if (backup.vm_uuid !== uuid && !force)
+    return `the backup belongs to VM ${backup.vm_uuid}, not ${uuid}: add --force to restore it anyway`;
+  const names = (of: readonly Pick<NamedDisk, 'name'>[]) =>
+    of
+      .map(({ name }) => name)
+      .sort()
+      .join(', ');
+  if (names(backup.disks) === names(disks)) return undefined;
+  return `the backup has the disks [${names(backup.disks)}], but the VM has [${names(disks)}]: install the backup's domain.xml on all nodes`;
+}

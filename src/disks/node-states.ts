@@ -1,0 +1,41 @@
+// Reads and publishes the nodes' persistent states for the disk commands.
+import { wasStarted } from '../actions/context.js';
+import { publishStoppedState } from '../actions/offline/publish-state.js';
+import { findOrphans } from '../actions/orphans.js';
+import { monotonic } from '../common/clock.js';
+import { AgentError } from '../common/error.js';
+import { limits } from '../common/limits.js';
+import { nodesOf } from '../config/sync-addresses.js';
+import { queryAttributes } from '../pacemaker/tools.js';
+import { nodeStateAttribute, parseNodeState, type NodeStates } from '../state/attribute.js';
+import { DurableStore } from '../state/durable-state.js';
+import type { ConfiguredVm } from './configured-vm.js';
+
+/** The published state of each other node that has a sync address. */
+export async function peerStates({ paths, node, values }: ConfiguredVm): Promise<NodeStates> {
+  const peers = (await nodesOf(values)).filter((name) => name !== node);
+  const published = await queryAttributes(nodeStateAttribute(paths.resource));
+  return new Map(peers.map((peer) => [peer, parseNodeState(published.get(peer))]));
+}
+
+/** Whether any process of the resource may run on this node. */
+export async function isActiveHere({ paths }: ConfiguredVm): Promise<boolean> {
+  return wasStarted(paths) || (await findOrphans(paths)).length > 0 || wasStarted(paths);
+}
+
+export async function runsGuestHere({ paths }: ConfiguredVm): Promise<boolean> {
+  return wasStarted(paths) && (await new DurableStore(paths).load())?.role === 'primary';
+}
+
+/** @throws AgentError refused, with the node that runs the guest */
+export async function requirePrimary(vm: ConfiguredVm): Promise<void> {
+  if (await runsGuestHere(vm)) return;
+  const [primary] = [...(await peerStates(vm))].find(([, state]) => state?.role === 'primary') ?? [];
+  const remedy = primary === undefined ? 'see kemari status' : `run this command on ${primary}`;
+  throw new AgentError('refused', `the guest of ${vm.paths.resource} does not run on ${vm.node}: ${remedy}`);
+}
+
+/** Tells the other nodes of a change to state.json. */
+export async function publishState({ paths, env }: ConfiguredVm): Promise<void> {
+  await publishStoppedState(paths, env, 'probe', monotonic() + limits.action_ms);
+}

@@ -1,0 +1,44 @@
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { AgentError } from '../../common/error.js';
+import { deleteAttribute, queryAttribute, setPrivateAttribute } from '../../pacemaker/tools.js';
+import { nodeStateAttribute } from '../../state/attribute.js';
+import type { Launch } from '../../state/launch.js';
+
+/** Tells the next primary, or a restarted supervisor, that the guest's file systems may be frozen. */
+export interface ThawReminder {
+  /** Returns once every node would see the reminder. */
+  set(): Promise<void>;
+  /** @returns undefined if the cluster does not answer */
+  isSet(): Promise<boolean | undefined>;
+  clear(): Promise<void>;
+}
+
+const CONFIRM_ATTEMPTS = 20;
+const CONFIRM_INTERVAL_MS = 100;
+
+/** Uses one private attribute for each node, because Pacemaker deletes the attributes of a failed node. */
+export function thawAttributes({ resource, node, peers }: Launch): ThawReminder {
+  const name = `kemari-thaw-${resource}`;
+  // The local node comes last. The attribute manager delivers updates in order, so its value confirms the others.
+  const nodes = [...peers, node];
+  return {
+    async set() {
+      const value = randomUUID();
+      for (const one of nodes) await setPrivateAttribute(name, one, value);
+      for (let attempt = 0; attempt < CONFIRM_ATTEMPTS; attempt += 1) {
+        if ((await queryAttribute(name, node)) === value) return;
+        await sleep(CONFIRM_INTERVAL_MS);
+      }
+      throw new AgentError('unavailable', `the cluster did not confirm the attribute ${name}`);
+    },
+    async isSet() {
+      if ((await queryAttribute(name, node)) !== undefined) return true;
+      // A failed query looks like a missing attribute. A running instance always has a node state.
+      return (await queryAttribute(nodeStateAttribute(resource), node)) === undefined ? undefined : false;
+    },
+    async clear() {
+      for (const one of nodes) await deleteAttribute(name, one);
+    },
+  };
+}

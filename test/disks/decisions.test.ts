@@ -1,0 +1,87 @@
+import { readFile } from 'node:fs/promises';
+import { expect, test } from 'vitest';
+import { parseRate } from '../../src/cli/rate-option.js';
+import { decideInvalidate, type InvalidateEvidence } from '../../src/disks/decide-invalidate.js';
+import { decideRestore, whyBackupDiffers, type RestoreEvidence } from '../../src/disks/decide-restore.js';
+import { INVALIDATED } from '../../src/disks/invalidate.js';
+import { parseNodeState } from '../../src/state/attribute.js';
+
+/** The states of n2, n3 and so on. An empty string is an offline node. */
+const peers = (...states: string[]) =>
+  new Map(states.map((state, index) => [`n${index + 2}`, parseNodeState(state)]));
+
+test.each<[string, Partial<InvalidateEvidence>, string | undefined | RegExp]>([
+  ['the peer runs the guest', { peers: peers('4:n2:solo:primary') }, 'n2'],
+  ['the guest runs here', { local: 'primary', force: true }, /n1 runs the guest/],
+  [
+    'the instance runs here',
+    { local: 'active', peers: peers('4:n2:protected:primary') },
+    /not stopped on n1/,
+  ],
+  ['the peer is offline', { peers: peers(''), force: true }, /only copy of vm1: start n2 first/],
+  ['the peer is blank', { peers: peers('0:-:blank:secondary'), force: true }, /no other node has data/],
+  ['the peer was invalidated', { peers: peers('0:-:none:stopped'), force: true }, /no other node has data/],
+  ['the guest is stopped', { peers: peers('4:n2:clean:stopped') }, /add --force/],
+  ['forced', { peers: peers('2:n1:outdated:stopped', '3:n1:outdated:stopped'), force: true }, 'n3'],
+  [
+    'all disks are blank',
+    { is_blank: true, peers: peers('0:-:none:stopped') },
+    /add --force to start from blank/,
+  ],
+  ['a forced reinstallation', { is_blank: true, peers: peers('0:-:none:stopped'), force: true }, undefined],
+])('invalidate: %s', (_, given, expected) => {
+  const base = { resource: 'vm1', me: 'n1', local: 'stopped', is_blank: false, force: false } as const;
+  const decision = decideInvalidate({ ...base, peers: peers(), ...given });
+  if (expected instanceof RegExp) expect(decision.kind === 'refuse' && decision.reason).toMatch(expected);
+  else expect(decision).toEqual({ kind: 'allow', source: expected });
+});
+
+test.each<[string, Partial<RestoreEvidence>, number | RegExp]>([
+  ['the peer is newest', {}, 8],
+  ['the constraint is newest', { generations: [3, 9] }, 10],
+  ['a process runs here', { is_active_here: true }, /not stopped on n1/],
+  ['the peer runs', { peers: peers('7:n2:solo:primary') }, /not stopped on n2/],
+  [
+    'the peer is starting',
+    {
+      roles: new Map([
+        ['n1', 'stopped'],
+        ['n2', 'unclear'],
+      ]),
+    },
+    /not stopped on n2/,
+  ],
+  ['the peer is offline', { peers: peers('') }, /on n2 is unknown/],
+])('restore: %s', (_, given, expected) => {
+  const decision = decideRestore({
+    ...{ resource: 'vm1', me: 'n1', is_active_here: false, generations: [3] },
+    peers: peers('7:n2:clean:stopped'),
+    roles: new Map([
+      ['n1', 'stopped'],
+      ['n2', 'stopped'],
+    ]),
+    ...given,
+  });
+  if (expected instanceof RegExp) expect(decision.kind === 'refuse' && decision.reason).toMatch(expected);
+  else expect(decision).toEqual({ kind: 'allow', generation: expected });
+});
+
+test('--force accepts the backup of another VM, but not other disks', () => {
+  const backup = { vm_uuid: 'a', disks: ['vda', 'nvram'].map((name) => ({ name, bytes: 1 })) };
+  const disks = [{ name: 'nvram' }, { name: 'vda' }];
+  expect(whyBackupDiffers(backup, { uuid: 'a', disks }, false)).toBeUndefined();
+  expect(whyBackupDiffers(backup, { uuid: 'b', disks }, false)).toMatch(/belongs to VM a/);
+  expect(whyBackupDiffers(backup, { uuid: 'b', disks }, true)).toBeUndefined();
+  expect(whyBackupDiffers(backup, { uuid: 'a', disks: disks.slice(1) }, true)).toMatch(/the VM has \[vda\]/);
+});
+
+test('--rate takes whole MiB/s', () => {
+  expect([[], ['0'], ['1', '50']].map(parseRate)).toEqual([0, 0, 50 * 2 ** 20]);
+  for (const text of ['', '-1', '1.5', '5M', '1000000'])
+    expect(() => parseRate([text])).toThrow(/invalid --rate/);
+});
+
+test('the engine knows the contents of an invalidated bitmap', async () => {
+  const source = await readFile('native/src/disk/replication/bitmap_file.rs', 'utf8');
+  expect(source).toContain(`b${JSON.stringify(INVALIDATED)}`);
+});
