@@ -308,6 +308,7 @@ pub fn first_status(spec: &Spec, id: Uuid, platform: &Platform, qemu_pid: u32) -
         },
         tracker: match tracker.kind {
             Kind::PageTables => (Tracker::PagemapScan, tracker.reason.clone()),
+            Kind::Userfaultfd => (Tracker::Userfaultfd, tracker.reason.clone()),
             Kind::Compare => (Tracker::Compare, tracker.reason.clone()),
         },
         tuning: spec.tuning,

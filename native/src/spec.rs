@@ -279,10 +279,12 @@ pub enum AccelPreference {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TrackerPreference {
-    /// Use `PAGEMAP_SCAN` if the kernel supports it, otherwise compare RAM.
+    /// Use the first of the following methods that the kernel supports.
     Auto,
     /// Require `PAGEMAP_SCAN`.
     PagemapScan,
+    /// Require synchronous userfaultfd write protection, and do not use `PAGEMAP_SCAN`.
+    Userfaultfd,
     /// Compare all RAM. This is slow but works on any kernel.
     Compare,
 }

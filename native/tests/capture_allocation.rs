@@ -6,8 +6,7 @@ mod allocations;
 
 use allocations::allocator_calls;
 use kemari_engine::checkpoint::Staging;
-use kemari_engine::guest::accel::Accel;
-use kemari_engine::guest::dirty::{Compare, PageTables, Tracker};
+use kemari_engine::guest::dirty::{Compare, PageTables, Strategy, Tracker};
 use kemari_engine::guest::pages::PageSet;
 use kemari_engine::limits::{PAGE_BYTES, Sizes};
 use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
@@ -17,17 +16,18 @@ const PAGES: usize = 4096;
 
 #[test]
 fn capture_does_not_allocate() {
-    for name in ["page tables", "page tables of KVM", "compare"] {
+    for strategy in Strategy::supported().map(Some).chain([None]) {
         let file = MemoryFile::create("captured", PAGES * PAGE_BYTES).expect("memfd");
         let mut guest = SharedMapping::new(&file).expect("map");
-        let mut tracker = tracker(name, &file);
+        let mut tracker = tracker(strategy, &file);
         let engine = SharedMapping::new(&file).expect("map");
         tracker.rearm_all().expect("arm");
         let mut staging = Staging::new(Sizes::FULL).expect("staging");
         let (mut captured, mut pending) = (PageSet::new(PAGES), PageSet::new(PAGES));
-        for round in 0..40u8 {
+        for round in 0..100u8 {
             // Dirty a few pages, many pages, or more than one `PAGEMAP_SCAN` call can report.
-            let step = [997, 64, 2][usize::from(round) % 3];
+            // The later rounds shrink the working set.
+            let step = [997, 64, 2][usize::from(round) % if round < 40 { 3 } else { 2 }];
             for page in (0..PAGES).step_by(step) {
                 guest.copy_in(page * PAGE_BYTES, &[round + 1]);
             }
@@ -45,25 +45,21 @@ fn capture_does_not_allocate() {
             );
             tracker.end_pause();
             let after = allocator_calls();
-            assert_eq!(after, before, "{name}, {pages} pages");
+            assert_eq!(after, before, "{strategy:?}, {pages} pages");
             assert!(
                 copied.is_some() && pages >= PAGES / step,
-                "{name}: {pages} pages"
+                "{strategy:?}: {pages} pages"
             );
             captured.clear();
         }
     }
 }
 
-fn tracker(name: &str, file: &MemoryFile) -> Tracker {
-    let attach = |accel| {
-        let open = || Userfault::open_own().expect("userfaultfd");
-        let pair = [open(), open()];
-        PageTables::attach(std::process::id(), pair, file, accel).expect("attach")
+fn tracker(strategy: Option<Strategy>, file: &MemoryFile) -> Tracker {
+    let Some(strategy) = strategy else {
+        return Tracker::Compare(Compare::new(file).expect("allocate the comparison tracker"));
     };
-    match name {
-        "page tables" => Tracker::PageTables(attach(Accel::Tcg)),
-        "page tables of KVM" => Tracker::PageTables(attach(Accel::Kvm)),
-        _ => Tracker::Compare(Compare::new(file).expect("allocate the comparison tracker")),
-    }
+    let open = || Userfault::open_own().expect("userfaultfd");
+    let attached = PageTables::attach(std::process::id(), [open(), open()], file, strategy);
+    Tracker::PageTables(attached.expect("attach"))
 }

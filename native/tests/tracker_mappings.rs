@@ -2,10 +2,13 @@
 //!
 //! This is a separate test binary because it exhausts the mappings of its own process.
 
+#[path = "common/skip.rs"]
+mod skip;
+
 use std::ptr::null_mut;
 
-use kemari_engine::guest::accel::Accel;
-use kemari_engine::guest::dirty::{PageTables, Tracker};
+use kemari_engine::guest::dirty::choice::{Kind, is_supported};
+use kemari_engine::guest::dirty::{PageTables, Strategy, Tracker};
 use kemari_engine::guest::pages::PageSet;
 use kemari_engine::limits::PAGE_BYTES;
 use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
@@ -18,10 +21,13 @@ const SPLIT_BYTES: usize = (1 << 21) * PAGE_BYTES;
 
 #[test]
 fn finds_dirty_pages_at_the_mapping_limit() {
+    if !is_supported(Kind::PageTables) {
+        return skip::skip("needs PAGEMAP_SCAN (Linux 6.7)");
+    }
     let file = MemoryFile::create("tracked", PAGES * PAGE_BYTES).expect("memfd");
     let mut guest = SharedMapping::new(&file).expect("map");
     let open = || Userfault::open_own().expect("userfaultfd");
-    let tracker = PageTables::attach(std::process::id(), [open(), open()], &file, Accel::Tcg);
+    let tracker = PageTables::attach(std::process::id(), [open(), open()], &file, Strategy::Scan);
     let mut tracker = Tracker::PageTables(tracker.expect("attach"));
     tracker.rearm_all().expect("arm");
     let written: Vec<usize> = (0..20)
@@ -62,10 +68,7 @@ fn finds_dirty_pages_at_the_mapping_limit() {
 }
 
 fn hot_pages(tracker: &Tracker) -> usize {
-    match tracker {
-        Tracker::PageTables(tracker) => tracker.hot_pages(),
-        Tracker::Compare(_) => 0,
-    }
+    tracker.counts().expect("page tables").hot_pages
 }
 
 /// Splits one mapping until the kernel refuses.

@@ -2,11 +2,10 @@
 
 use std::ptr::null_mut;
 
-use kemari_engine::guest::accel::Accel;
-use kemari_engine::guest::dirty::{PageTables, Tracker};
+use kemari_engine::guest::dirty::{PageTables, Strategy, Tracker};
 use kemari_engine::guest::pages::PageSet;
 use kemari_engine::limits::PAGE_BYTES;
-use kemari_engine::sys::memory::MemoryFile;
+use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
 use kemari_engine::sys::userfault::Userfault;
 use rustix::mm::{MapFlags, ProtFlags, mmap};
 
@@ -51,14 +50,15 @@ impl Part {
     }
 }
 
-fn both_are_tracked(accel: Accel) {
+fn both_are_tracked(strategy: Strategy) {
     let file = MemoryFile::create("tracked", PAGES * PAGE_BYTES).expect("memfd");
     let (video, ram) = (Part::map(&file, CUT..PAGES), Part::map(&file, 0..CUT));
     let open = || Userfault::open_own().expect("userfaultfd");
-    let tracker = PageTables::attach(std::process::id(), [open(), open()], &file, accel);
+    let tracker = PageTables::attach(std::process::id(), [open(), open()], &file, strategy);
     let mut tracker = Tracker::PageTables(tracker.expect("attach"));
     tracker.rearm_all().expect("arm");
-    let mut most_hot = 0;
+    let engine = SharedMapping::new(&file).expect("map");
+    let mut most_examined = 0;
     for round in 0..ROUNDS {
         // Write a fixed set of pages every round to make their chunks hot, including those at `CUT`. Add a few cold pages.
         let mut written: Vec<usize> = [0, 1, CUT - 2, CUT - 1, CUT, CUT + 1, PAGES - 1].into();
@@ -72,20 +72,24 @@ fn both_are_tracked(accel: Accel) {
             part.write(page, round + 1);
         }
         let mut found = PageSet::new(PAGES);
+        tracker.begin_pause();
         tracker.collect(&mut found, &mut || ()).expect("collect");
         written.sort_unstable();
         written.dedup();
         let found: Vec<usize> = found.runs().flatten().collect();
         assert_eq!(found, written, "round {round}");
-        if let Tracker::PageTables(tracker) = &tracker {
-            most_hot = most_hot.max(tracker.hot_pages());
+        for page in found {
+            tracker.capture(&engine, page * PAGE_BYTES, &mut [0; PAGE_BYTES]);
         }
+        tracker.end_pause();
+        let counts = tracker.counts().expect("page tables");
+        most_examined = most_examined.max(counts.hot_pages + counts.compared_pages);
     }
-    assert!(most_hot > 0, "no chunk has become hot");
+    assert!(most_examined > 0, "no page counts as frequently written");
 }
 
 #[test]
 fn finds_dirty_pages_in_both_mappings() {
-    both_are_tracked(Accel::Tcg);
-    both_are_tracked(Accel::Kvm);
+    assert!(Strategy::supported().count() > 0);
+    Strategy::supported().for_each(both_are_tracked);
 }

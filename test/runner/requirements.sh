@@ -18,7 +18,7 @@ require_write_tracking() { # [PROBE...]
 	local probe=("$@")
 	((${#probe[@]})) || probe=(perl "$(dirname "${BASH_SOURCE[0]}")/probe-userfaultfd.pl")
 	"${probe[@]}" 2>/dev/null && return
-	echo "This kernel ($(uname -r)) lacks userfaultfd WP_ASYNC or PAGEMAP_SCAN, which track the guest's writes: boot Linux 6.7 or later (Debian: the kernel of bookworm-backports)."
+	echo "This kernel ($(uname -r)) lacks userfaultfd write protection of shared memory, which tracks the guest's writes: boot Linux 6.1 or later, such as Debian 12's own kernel."
 	return 1
 }
 

@@ -15,7 +15,7 @@ async function check(call: string): Promise<{ exit_code: number | undefined; tex
 test.each([
   ['a non-root user', 'require_root 1000', /needs root.*sudo/],
   ['a non-Debian system', 'require_debian no-such-command', /needs Debian 12.*x86-64/],
-  ['a kernel without write tracking', 'require_write_tracking false', /WP_ASYNC.*boot Linux 6\.7/],
+  ['a kernel without write tracking', 'require_write_tracking false', /userfaultfd.*boot Linux 6\.1/],
   ['no TUN device', 'require_tun /nowhere/tun', /\/nowhere\/tun cannot be opened.*modprobe tun/],
   ['a TUN device that is a file', 'require_tun /etc/hostname', /\/etc\/hostname cannot be opened/],
   ['no namespaces', 'require_namespaces false', /Failed to create.*namespaces.*--privileged/],

@@ -3,8 +3,7 @@
 
 use std::time::Instant;
 
-use kemari_engine::guest::accel::Accel;
-use kemari_engine::guest::dirty::{PageTables, Tracker};
+use kemari_engine::guest::dirty::{PageTables, Strategy, Tracker};
 use kemari_engine::guest::pages::PageSet;
 use kemari_engine::limits::PAGE_BYTES;
 use kemari_engine::sys::memory::{MemoryFile, SharedMapping};
@@ -34,7 +33,9 @@ impl Scan {
         let file = MemoryFile::create("scanned", bytes)?;
         let ram = SharedMapping::new(&file)?;
         let userfaults = [Userfault::open_own()?, Userfault::open_own()?];
-        let tables = PageTables::attach(std::process::id(), userfaults, &file, Accel::Tcg)?;
+        let strategy = Strategy::supported().next();
+        let strategy = strategy.ok_or("this kernel cannot track dirty pages")?;
+        let tables = PageTables::attach(std::process::id(), userfaults, &file, strategy)?;
         let mut tracker = Tracker::PageTables(tables);
         tracker.rearm_all()?;
         let clusters = hot.div_ceil(CLUSTER_PAGES).max(1);
@@ -72,6 +73,9 @@ impl Scan {
             let begin = Instant::now();
             self.tracker.collect(&mut self.found, &mut || ())?;
             let time = begin.elapsed();
+            for page in self.found.runs().flatten() {
+                (self.tracker).capture(&self.ram, page * PAGE_BYTES, &mut [0; PAGE_BYTES]);
+            }
             if self.found.count() < self.hot.len() {
                 return Err(format!(
                     "dirtied {} pages, but the scan found only {}",

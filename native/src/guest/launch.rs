@@ -232,7 +232,7 @@ fn connect(
         .set_read_timeout(Some(QEMU_START_TIMEOUT))
         .map_err(call("setting a time-out"))?;
     let userfaults = match (kind, descriptor::receive(preload)) {
-        (Kind::PageTables, Ok(pair)) => Some(pair),
+        (Kind::PageTables | Kind::Userfaultfd, Ok(pair)) => Some(pair),
         (Kind::Compare, Ok(_)) => None,
         // The library is loaded but userfaultfd(2) failed. The compare tracker does not need it.
         (Kind::Compare, Err(detail)) if detail.raw_os_error().is_some() => None,

@@ -23,7 +23,7 @@ use crate::guest::checks;
 use crate::guest::clock::{CapturedAt, GuestClock};
 use crate::guest::cpu::Cpu;
 use crate::guest::dirty::choice::Kind;
-use crate::guest::dirty::{Compare, PageTables, Tracker, TrackerError};
+use crate::guest::dirty::{Compare, Counts, PageTables, Strategy, Tracker, TrackerError};
 use crate::guest::drain_timeout::IoDrainTimeout;
 use crate::guest::error::{GuestError, call};
 use crate::guest::fingerprint;
@@ -86,7 +86,7 @@ pub struct Guest {
     /// The guest's CPU.
     pub cpu: Cpu,
     /// QEMU's userfaultfds, until the tracker takes them.
-    userfaults: Option<[OwnedFd; 2]>,
+    userfaults: Option<([OwnedFd; 2], Strategy)>,
     tracker: Option<Tracker>,
     incoming: Option<Incoming>,
     accel: Accel,
@@ -132,7 +132,7 @@ impl Guest {
         let mib = u32::try_from(ram_file.bytes() >> 20).unwrap_or(u32::MAX);
         let ram = SharedMapping::new(&ram_file).map_err(call("mapping guest RAM"))?;
         let tracker = match kind {
-            Kind::PageTables => None,
+            Kind::PageTables | Kind::Userfaultfd => None,
             // Reserve the reference copy before the guest runs, too.
             Kind::Compare => Some(Tracker::Compare(
                 Compare::new(&ram_file).map_err(|source| GuestError::Copy { mib, source })?,
@@ -181,7 +181,7 @@ impl Guest {
             state_trailer: None,
             clock,
             cpu: Cpu::default(),
-            userfaults: launched.userfaults,
+            userfaults: launched.userfaults.zip(Strategy::of(kind, accel)),
             tracker,
             incoming: launched.incoming,
             accel,
@@ -253,9 +253,9 @@ impl Guest {
     /// # Errors
     /// A [`TrackerError`] as [`GuestError`].
     pub fn track(&mut self) -> Result<(), GuestError> {
-        if let Some(userfaults) = self.userfaults.take() {
+        if let Some((userfaults, strategy)) = self.userfaults.take() {
             let tracker =
-                PageTables::attach(self.child.id(), userfaults, &self.ram_file, self.accel)?;
+                PageTables::attach(self.child.id(), userfaults, &self.ram_file, strategy)?;
             self.tracker = Some(Tracker::PageTables(tracker));
         }
         // A failed attach has consumed the userfaultfds and cannot be retried. Its error was reported at the time.
@@ -315,13 +315,9 @@ impl Guest {
         Ok(found?)
     }
 
-    /// The number of pages that the next [`Guest::collect_dirty`] scans. `None` before [`Guest::track`] and with the compare
-    /// tracker.
-    pub fn hot_pages(&self) -> Option<usize> {
-        match &self.tracker {
-            Some(Tracker::PageTables(tracker)) => Some(tracker.hot_pages()),
-            Some(Tracker::Compare(_)) | None => None,
-        }
+    /// The work of the page-table tracker. `None` before [`Guest::track`] and with the compare tracker.
+    pub fn tracker_counts(&self) -> Option<Counts> {
+        self.tracker.as_ref()?.counts()
     }
 
     /// Loads a device state into a QEMU started with [`Start::Incoming`], whose RAM holds the replica. On resume, the

@@ -89,12 +89,12 @@ impl Userfault {
     /// Enables the features of `mode` on a fresh descriptor.
     ///
     /// # Errors
-    /// `EINVAL` if the kernel lacks one of them (Linux before 6.7).
+    /// `EINVAL` if the kernel lacks one of them ([`Mode::Async`] needs Linux 6.7).
     pub fn negotiate(descriptor: OwnedFd, mode: Mode) -> io::Result<Self> {
+        // Shared memory needs no `WP_UNPOPULATED`, which Linux 6.1 lacks. `PAGEMAP_SCAN` requires it.
         let features = FEATURE_WP_HUGETLBFS_SHMEM
-            | FEATURE_WP_UNPOPULATED
             | match mode {
-                Mode::Async => FEATURE_WP_ASYNC,
+                Mode::Async => FEATURE_WP_ASYNC | FEATURE_WP_UNPOPULATED,
                 Mode::Sync => 0,
             };
         let mut api = Api {

@@ -128,7 +128,10 @@ fn tracker_finds_all_writes_in_16_gib_and_scans_only_hot_pages() {
                 .contains("READY")
                 .then_some(())
         });
-        let hot_pages = |tracked: &TrackedGuest| tracked.guest.hot_pages().expect("page tables");
+        let hot_pages = |tracked: &TrackedGuest| {
+            let counts = tracked.guest.tracker_counts().expect("page tables");
+            counts.hot_pages + counts.compared_pages
+        };
         println!("booted: {seen} pages, {} hot", hot_pages(&tracked));
         tracked.assert_replica_matches();
 

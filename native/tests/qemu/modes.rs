@@ -57,8 +57,8 @@ fn every_mode(tracker: &str) {
 }
 
 #[test]
-fn connection_survives_every_mode_with_pagemap_scan() {
-    every_mode("pagemap-scan");
+fn connection_survives_every_mode_with_the_default_tracker() {
+    every_mode("auto");
 }
 
 #[test]

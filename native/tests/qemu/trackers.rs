@@ -8,12 +8,21 @@ use crate::common::pair::assert_failover_under_load;
 use crate::common::proxy::Proxy;
 use crate::common::ram::switch_over_with_equal_ram;
 use crate::common::random::Random;
-use crate::common::{available_mib, in_guest_lab};
+use crate::common::{available_mib, in_guest_lab, skip};
+use kemari_engine::guest::dirty::choice::{Kind, is_supported};
 use serde_json::{Value, json};
 
 #[test]
 fn replica_ram_matches_with_pagemap_scan() {
+    if !is_supported(Kind::PageTables) {
+        return skip("needs PAGEMAP_SCAN (Linux 6.7)");
+    }
     equal_ram("pagemap-scan", None);
+}
+
+#[test]
+fn replica_ram_matches_with_userfaultfd() {
+    equal_ram("userfaultfd", None);
 }
 
 #[test]

@@ -98,6 +98,8 @@ pub enum Accel {
 pub enum Tracker {
     /// `PAGEMAP_SCAN` (Linux 6.7).
     PagemapScan,
+    /// Synchronous userfaultfd write protection (Linux 6.1).
+    Userfaultfd,
     /// Comparison with the last copy (slow).
     Compare,
 }
@@ -276,7 +278,7 @@ pub struct Status {
     pub accel_reason: Option<String>,
     /// The dirty-page tracker.
     pub tracker: Tracker,
-    /// Why `PAGEMAP_SCAN` is not in use.
+    /// Why the compare tracker is in use.
     pub tracker_reason: Option<String>,
     /// The checkpoint encoding, while the guest has a replica.
     pub encoding: Option<EncodingName>,

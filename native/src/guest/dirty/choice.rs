@@ -11,13 +11,15 @@ use crate::sys::userfault::{Mode, Userfault};
 /// A dirty-page tracking method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// [`super::PageTables`].
+    /// [`super::PageTables`] with `PAGEMAP_SCAN` (Linux 6.7).
     PageTables,
+    /// [`super::PageTables`] with synchronous write faults only (Linux 6.1).
+    Userfaultfd,
     /// [`super::Compare`].
     Compare,
 }
 
-/// A tracker and, where it is a fallback, the reason.
+/// A tracker and, for the compare tracker, the reason.
 #[derive(Debug, Clone)]
 pub struct Choice {
     /// The selected tracker.
@@ -29,38 +31,45 @@ pub struct Choice {
 /// Selects a tracker that the kernel supports.
 ///
 /// # Errors
-/// Fails if the page-table tracker is required but unavailable.
+/// Fails if the requested tracker is unavailable.
 pub fn choose(requested: TrackerPreference) -> Result<Choice, String> {
-    decide(requested, || {
-        probe_error().map(|error| crate::report::chain(&error))
+    decide(requested, |kind| {
+        probe(kind).map_err(|error| crate::report::chain(&error))
     })
+}
+
+/// Whether this kernel supports `kind`.
+pub fn is_supported(kind: Kind) -> bool {
+    probe(kind).is_ok()
 }
 
 fn decide(
     requested: TrackerPreference,
-    probe_error: impl FnOnce() -> Option<String>,
+    probe: impl Fn(Kind) -> Result<(), String>,
 ) -> Result<Choice, String> {
-    if requested == TrackerPreference::Compare {
-        return Ok(Choice {
-            kind: Kind::Compare,
-            reason: Some("the compare tracker was requested".to_owned()),
-        });
-    }
-    match (requested, probe_error()) {
-        (_, None) => Ok(Choice {
-            kind: Kind::PageTables,
-            reason: None,
-        }),
-        (TrackerPreference::PagemapScan, Some(why)) => Err(format!(
-            "this kernel cannot track dirty pages: boot Linux 6.7 or later, or set tracker to \"auto\" to compare all guest \
-             RAM at every checkpoint, which is slow ({why})"
-        )),
-        (_, Some(why)) => Ok(Choice {
-            kind: Kind::Compare,
-            reason: Some(format!(
-                "this kernel cannot track dirty pages (requires Linux 6.7 or later): {why}"
-            )),
-        }),
+    let try_kind = |kind| probe(kind).map(|()| Choice { kind, reason: None });
+    let require = |kind, name, linux| {
+        try_kind(kind).map_err(|why| {
+            format!(
+                "this kernel cannot track dirty pages with {name}: set tracker to \"auto\" or boot Linux {linux} or later ({why})"
+            )
+        })
+    };
+    let compare = |reason| Choice {
+        kind: Kind::Compare,
+        reason: Some(reason),
+    };
+    match requested {
+        TrackerPreference::PagemapScan => require(Kind::PageTables, "pagemap-scan", "6.7"),
+        TrackerPreference::Userfaultfd => require(Kind::Userfaultfd, "userfaultfd", "6.1"),
+        TrackerPreference::Compare => Ok(compare("the compare tracker was requested".to_owned())),
+        TrackerPreference::Auto => Ok(try_kind(Kind::PageTables)
+            .or_else(|_| try_kind(Kind::Userfaultfd))
+            .unwrap_or_else(|why| {
+                compare(format!(
+                    "this kernel cannot track dirty pages (requires Linux 6.1 or later with CONFIG_PTE_MARKER_UFFD_WP): {why}"
+                ))
+            })),
     }
 }
 
@@ -69,7 +78,7 @@ fn decide(
 enum ProbeError {
     #[error("no userfaultfd")]
     Userfault(#[source] io::Error),
-    #[error("no asynchronous write protection of shared memory")]
+    #[error("no userfaultfd write protection of shared memory")]
     Protection(#[source] io::Error),
     #[error("no PAGEMAP_SCAN")]
     Scan(#[source] io::Error),
@@ -77,27 +86,27 @@ enum ProbeError {
     Page(#[source] io::Error),
 }
 
-fn probe_error() -> Option<ProbeError> {
-    probe().err()
-}
-
-fn probe() -> Result<(), ProbeError> {
+fn probe(kind: Kind) -> Result<(), ProbeError> {
+    let mode = match kind {
+        Kind::PageTables => Mode::Async,
+        Kind::Userfaultfd => Mode::Sync,
+        Kind::Compare => return Ok(()),
+    };
     let file = MemoryFile::create("kemari-probe", PAGE_BYTES).map_err(ProbeError::Page)?;
     let page = SharedMapping::new(&file).map_err(ProbeError::Page)?;
     let (start, bytes) = (page.address(), PAGE_BYTES as u64);
-    let open = || Userfault::open_own().map_err(ProbeError::Userfault);
-    Userfault::negotiate(open()?, Mode::Sync).map_err(ProbeError::Protection)?;
-    let notes = Userfault::negotiate(open()?, Mode::Async).map_err(ProbeError::Protection)?;
-    notes
+    let descriptor = Userfault::open_own().map_err(ProbeError::Userfault)?;
+    let userfault = Userfault::negotiate(descriptor, mode).map_err(ProbeError::Protection)?;
+    userfault
         .register(start, bytes)
-        .and_then(|()| notes.protect(start, bytes))
+        .and_then(|()| userfault.protect(start, bytes))
         .map_err(ProbeError::Protection)?;
-    Pagemap::open(std::process::id())
-        .and_then(|pagemap| {
-            let mut regions = [Region::default()];
-            pagemap.scan(start, start + bytes, Rearm::Atomically, &mut regions)
-        })
-        .map_err(ProbeError::Scan)?;
+    if mode == Mode::Async {
+        let mut regions = [Region::default()];
+        Pagemap::open(std::process::id())
+            .and_then(|pagemap| pagemap.scan(start, start + bytes, Rearm::Atomically, &mut regions))
+            .map_err(ProbeError::Scan)?;
+    }
     Ok(())
 }
 
@@ -105,46 +114,65 @@ fn probe() -> Result<(), ProbeError> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn auto_falls_back_to_compare_with_a_reason() {
-        let choice = decide(TrackerPreference::Auto, || {
-            Some("no PAGEMAP_SCAN".to_owned())
+    const LINUX_6_7: &[Kind] = &[Kind::PageTables, Kind::Userfaultfd];
+    const LINUX_6_1: &[Kind] = &[Kind::Userfaultfd];
+
+    fn decide_on(supported: &[Kind], requested: TrackerPreference) -> Result<Choice, String> {
+        decide(requested, |kind| {
+            let error = || format!("no {kind:?}");
+            supported.contains(&kind).then_some(()).ok_or_else(error)
         })
-        .expect("fallback");
-        assert_eq!(choice.kind, Kind::Compare);
-        let reason = choice.reason.expect("a reason");
-        assert!(
-            reason.contains("6.7") && reason.contains("no PAGEMAP_SCAN"),
-            "{reason}"
-        );
+    }
+
+    #[test]
+    fn supported_tracker_is_selected_without_a_reason() {
+        for (supported, requested, kind) in [
+            (LINUX_6_7, TrackerPreference::Auto, Kind::PageTables),
+            (LINUX_6_7, TrackerPreference::PagemapScan, Kind::PageTables),
+            (LINUX_6_7, TrackerPreference::Userfaultfd, Kind::Userfaultfd),
+            (LINUX_6_1, TrackerPreference::Auto, Kind::Userfaultfd),
+        ] {
+            let choice = decide_on(supported, requested).expect("supported");
+            assert_eq!((choice.kind, choice.reason), (kind, None));
+        }
+    }
+
+    #[test]
+    fn compare_tracker_has_a_reason() {
+        for (supported, requested, expected) in [
+            (&[][..], TrackerPreference::Auto, "no Userfaultfd"),
+            (LINUX_6_7, TrackerPreference::Compare, "requested"),
+        ] {
+            let choice = decide_on(supported, requested).expect("always possible");
+            assert_eq!(choice.kind, Kind::Compare);
+            let reason = choice.reason.expect("a reason");
+            assert!(reason.contains(expected), "{reason}");
+        }
     }
 
     #[test]
     fn required_tracker_never_falls_back() {
-        let missing = || Some("no userfaultfd".to_owned());
-        let refusal = decide(TrackerPreference::PagemapScan, missing)
-            .expect_err("required tracker is unavailable");
-        assert!(
-            refusal.contains("no userfaultfd") && refusal.contains("boot"),
-            "{refusal}"
-        );
-        for requested in [TrackerPreference::Auto, TrackerPreference::PagemapScan] {
-            let choice = decide(requested, || None).expect("possible");
-            assert_eq!((choice.kind, choice.reason), (Kind::PageTables, None));
+        for (supported, requested, expected) in [
+            (
+                LINUX_6_1,
+                TrackerPreference::PagemapScan,
+                "Linux 6.7 or later (no PageTables)",
+            ),
+            (
+                &[],
+                TrackerPreference::Userfaultfd,
+                "Linux 6.1 or later (no Userfaultfd)",
+            ),
+        ] {
+            let refusal = decide_on(supported, requested).expect_err("unavailable");
+            assert!(refusal.contains(expected), "{refusal}");
         }
-        let choice = decide(TrackerPreference::Compare, || None).expect("always possible");
-        assert_eq!(choice.kind, Kind::Compare);
-        assert!(choice.reason.is_some());
     }
 
     #[test]
     fn the_kernel_of_a_supported_host_passes_the_probe() {
         // Report an unsupported test host here, where the cause is obvious.
-        assert!(
-            choose(TrackerPreference::Auto)
-                .expect("auto")
-                .reason
-                .is_none()
-        );
+        let choice = choose(TrackerPreference::Auto).expect("auto");
+        assert_eq!(choice.reason, None);
     }
 }

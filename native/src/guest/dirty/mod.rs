@@ -5,10 +5,12 @@
 //! collection with the guest paused.
 //!
 //! A write that leaves a page's contents unchanged may or may not be reported. [`compare`] never sees such a write.
-//! [`page_tables`] can miss it while a chunk turns hot or cold, because it compares contents during that transition. A test that
-//! expects a dirty page must therefore write new data. Fresh memory already contains zeros.
+//! [`page_tables`] can miss it, because it compares the [`working_set`] and the chunks that turn hot or cold. A test that
+//! expects a dirty page must therefore write new data. Fresh memory already contains zeros. A reported page may be reported
+//! again until it is captured.
 //!
-//! [`page_tables`] needs Linux 6.7. [`compare`] works on any kernel but is slow. [`choice`] selects one of them.
+//! [`page_tables`] needs Linux 6.1, and 6.7 for the scanning [`Strategy`] variants. [`compare`] works on any kernel but is slow.
+//! [`choice`] selects one of them.
 
 pub mod choice;
 mod compare;
@@ -17,9 +19,11 @@ mod hotness;
 mod layout;
 mod page_tables;
 mod ram_lock;
+mod strategy;
 #[cfg(test)]
 mod tests;
 mod tracked_ram;
+mod working_set;
 
 use std::io;
 use std::ops::ControlFlow;
@@ -27,6 +31,8 @@ use std::ops::ControlFlow;
 pub use compare::Compare;
 pub use layout::Layout;
 pub use page_tables::PageTables;
+pub use strategy::Strategy;
+pub use tracked_ram::Counts;
 
 use crate::guest::pages::PageSet;
 use crate::sys::memory::SharedMapping;
@@ -35,7 +41,7 @@ use crate::sys::memory::SharedMapping;
 #[derive(Debug, thiserror::Error)]
 pub enum TrackerError {
     /// The kernel is too old.
-    #[error("the kernel lacks asynchronous userfaultfd write protection: boot Linux 6.7 or later")]
+    #[error("the kernel rejected userfaultfd write protection: set tracker to \"auto\"")]
     Kernel(#[source] io::Error),
     /// QEMU does not map guest RAM as expected.
     #[error("QEMU (pid {pid}) does not map all guest RAM exactly once")]
@@ -145,11 +151,19 @@ impl Tracker {
     /// Copies whole pages at `offset` to `into`. Later changes are relative to this copy. The guest may be running.
     pub fn capture(&mut self, ram: &SharedMapping, offset: usize, into: &mut [u8]) {
         match self {
-            Self::PageTables(tracker) => tracker.capture(|| ram.copy_out(offset, into)),
+            Self::PageTables(tracker) => tracker.capture(ram, offset, into),
             Self::Compare(tracker) => {
                 ram.copy_out(offset, into);
                 tracker.captured(offset, into);
             }
+        }
+    }
+
+    /// The work of the page-table tracker. `None` for the compare tracker, which examines every page.
+    pub fn counts(&self) -> Option<Counts> {
+        match self {
+            Self::PageTables(tracker) => Some(tracker.counts()),
+            Self::Compare(_) => None,
         }
     }
 

@@ -8,12 +8,12 @@ use super::TrackerError;
 use super::fault_handler::FaultHandler;
 use super::layout::Layout;
 use super::ram_lock::RamLock;
-use super::tracked_ram::{Parts, TrackedRam};
-use crate::guest::accel::Accel;
+use super::strategy::Strategy;
+use super::tracked_ram::{Counts, Parts, Scanner, TrackedRam};
 use crate::guest::pages::PageSet;
 use crate::limits::QEMU_MAPPINGS;
 use crate::sys::memory::{MemoryFile, SharedMapping};
-use crate::sys::pagemap::{Pagemap, Rearm};
+use crate::sys::pagemap::Pagemap;
 use crate::sys::userfault::{Mode, Userfault};
 
 /// Fallback if `vm.max_map_count` cannot be read.
@@ -27,6 +27,7 @@ pub struct PageTables {
     fault_handler: Option<FaultHandler>,
     ram_lock: Arc<RamLock>,
     faults: OwnedFd,
+    strategy: Strategy,
     /// Whether a checkpoint pause already blocks hot/cold transitions.
     in_pause: bool,
     /// Pages to write-protect before the first capture.
@@ -43,10 +44,18 @@ impl PageTables {
         pid: u32,
         [reports, notes]: [OwnedFd; 2],
         ram: &MemoryFile,
-        accel: Accel,
+        strategy: Strategy,
     ) -> Result<Self, TrackerError> {
         let cold = Userfault::negotiate(reports, Mode::Sync).map_err(TrackerError::Kernel)?;
-        let hot = Userfault::negotiate(notes, Mode::Async).map_err(TrackerError::Kernel)?;
+        let scanner = match strategy.rearm() {
+            Some(rearm) => Some(Scanner {
+                hot: Userfault::negotiate(notes, Mode::Async).map_err(TrackerError::Kernel)?,
+                pagemap: Pagemap::open(pid)
+                    .map_err(TrackerError::call("opening QEMU's page map"))?,
+                rearm,
+            }),
+            None => None,
+        };
         let maps = std::fs::read_to_string(format!("/proc/{pid}/maps"))
             .map_err(TrackerError::call("reading QEMU's memory map"))?;
         let inode = ram.inode().map_err(TrackerError::call("fstat"))?;
@@ -58,12 +67,8 @@ impl PageTables {
             .map_err(TrackerError::call("dup"))?;
         let tracked_ram = TrackedRam::new(Parts {
             cold,
-            hot,
-            pagemap: Pagemap::open(pid).map_err(TrackerError::call("opening QEMU's page map"))?,
-            rearm: match accel {
-                Accel::Kvm => Rearm::ByCaller,
-                Accel::Tcg => Rearm::Atomically,
-            },
+            scanner,
+            compares: strategy.compares(),
             ram: SharedMapping::new(ram).map_err(TrackerError::call("mmap"))?,
             layout,
             chunks_max: chunks_max(),
@@ -72,6 +77,7 @@ impl PageTables {
             fault_handler: None,
             ram_lock: Arc::new(RamLock::new(tracked_ram)),
             faults,
+            strategy,
             in_pause: false,
             unprotected: 0..0,
         })
@@ -107,20 +113,25 @@ impl PageTables {
         self.ram_lock.lock().collect(pages)
     }
 
-    /// Runs `copy` with hot/cold transitions blocked. See [`super::Tracker::capture`].
-    pub(super) fn capture(&self, copy: impl FnOnce()) {
-        if self.in_pause {
-            return copy();
+    /// Copies pages with hot/cold transitions blocked. See [`super::Tracker::capture`].
+    pub(super) fn capture(&self, ram: &SharedMapping, offset: usize, into: &mut [u8]) {
+        if !self.in_pause {
+            self.ram_lock.begin_capture();
         }
-        self.ram_lock.begin_capture();
-        copy();
-        self.ram_lock.end_capture();
+        ram.copy_out(offset, into);
+        if self.strategy.compares() {
+            self.ram_lock.lock().captured(offset, into);
+        }
+        if !self.in_pause {
+            self.ram_lock.end_capture();
+        }
     }
 
     /// See [`super::Tracker::begin_pause`].
     pub(super) fn begin_pause(&mut self) {
         self.in_pause = true;
         self.ram_lock.begin_capture();
+        self.ram_lock.lock().count_checkpoint();
     }
 
     /// See [`super::Tracker::end_pause`].
@@ -135,9 +146,9 @@ impl PageTables {
         &self.ram_lock
     }
 
-    /// The number of pages that the next collection scans, dirty or not.
-    pub fn hot_pages(&self) -> usize {
-        self.ram_lock.lock().hot_pages()
+    /// See [`super::Tracker::counts`].
+    pub(super) fn counts(&self) -> Counts {
+        self.ram_lock.lock().counts()
     }
 }
 

@@ -1,6 +1,7 @@
 //! Contract tests for all trackers. They track this process's memory, which uses the same kernel code as tracking QEMU.
 
 mod ram_lock;
+mod working_set;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,9 +12,10 @@ use std::time::{Duration, Instant};
 use proptest::prelude::*;
 
 use super::ram_lock::{Cooled, RamLock};
+use super::strategy::Strategy;
 use super::tracked_ram::HookPoint;
+use super::working_set::IDLE_CHECKPOINTS;
 use super::*;
-use crate::guest::accel::Accel;
 use crate::limits::PAGE_BYTES;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::userfault::Userfault;
@@ -49,7 +51,7 @@ impl std::fmt::Debug for TestHook {
 
 /// Guest RAM, its tracker, and a replica built from the captured pages.
 struct Rig {
-    name: &'static str,
+    name: String,
     /// Where the guest writes.
     guest: Arc<SharedMapping>,
     /// Where the engine reads.
@@ -59,39 +61,67 @@ struct Rig {
 }
 
 impl Rig {
-    fn new(name: &'static str, pages: usize) -> Self {
-        let file = MemoryFile::create("tracked", pages * PAGE_BYTES).expect("memfd");
-        // This must be the file's only mapping when the tracker attaches.
-        let guest = Arc::new(SharedMapping::new(&file).expect("map"));
-        let attach = |accel| {
-            let open = || Userfault::open_own().expect("userfaultfd");
-            let pair = [open(), open()];
-            let tracker = PageTables::attach(std::process::id(), pair, &file, accel);
-            Tracker::PageTables(tracker.expect("attach"))
-        };
-        let tracker = match name {
-            "page tables" => attach(Accel::Tcg),
-            "page tables of KVM" => attach(Accel::Kvm),
-            _ => Tracker::Compare(Compare::new(&file).expect("memory")),
-        };
-        let mut rig = Self {
-            name,
-            guest,
-            engine: SharedMapping::new(&file).expect("map"),
-            tracker,
-            replica: vec![0; pages * PAGE_BYTES],
-        };
-        rig.tracker.rearm_all().expect("arm");
+    /// Uses the compare tracker if there is no `strategy`.
+    fn new(strategy: Option<Strategy>, pages: usize) -> Self {
+        let mut rig = Self::untouched(strategy, pages);
         let mut all = PageSet::new(pages);
         all.fill();
         rig.capture(&all);
         rig
     }
 
+    /// Like [`Rig::new`], without the initial capture, which allocates all RAM.
+    fn untouched(strategy: Option<Strategy>, pages: usize) -> Self {
+        let file = MemoryFile::create("tracked", pages * PAGE_BYTES).expect("memfd");
+        // This must be the file's only mapping when the tracker attaches.
+        let guest = Arc::new(SharedMapping::new(&file).expect("map"));
+        let attach = |strategy| {
+            let open = || Userfault::open_own().expect("userfaultfd");
+            let pair = [open(), open()];
+            let tracker = PageTables::attach(std::process::id(), pair, &file, strategy);
+            Tracker::PageTables(tracker.expect("attach"))
+        };
+        let tracker = match strategy {
+            Some(strategy) => attach(strategy),
+            None => Tracker::Compare(Compare::new(&file).expect("memory")),
+        };
+        let mut rig = Self {
+            name: format!("{strategy:?}"),
+            guest,
+            engine: SharedMapping::new(&file).expect("map"),
+            tracker,
+            replica: vec![0; pages * PAGE_BYTES],
+        };
+        rig.tracker.rearm_all().expect("arm");
+        rig
+    }
+
     fn each(test: impl Fn(Self)) {
-        for name in ["page tables", "page tables of KVM", "compare"] {
-            test(Self::new(name, PAGES));
+        for strategy in Strategy::supported().map(Some).chain([None]) {
+            test(Self::new(strategy, PAGES));
         }
+    }
+
+    /// Runs `test` with each strategy that has hot chunks. Skips it on Linux before 6.7.
+    fn each_scanning(pages: usize, test: impl Fn(Self, Strategy)) {
+        if !choice::is_supported(choice::Kind::PageTables) {
+            return crate::skip::skip("needs PAGEMAP_SCAN (Linux 6.7)");
+        }
+        for strategy in [Strategy::Scan, Strategy::ScanAndCompare] {
+            test(Self::new(Some(strategy), pages), strategy);
+        }
+    }
+
+    fn counts(&self) -> Counts {
+        self.tracker.counts().expect("page-table tracker")
+    }
+
+    /// Like [`Rig::collect`], within a checkpoint pause.
+    fn checkpoint(&mut self) -> Vec<usize> {
+        self.tracker.begin_pause();
+        let pages = self.collect();
+        self.tracker.end_pause();
+        pages
     }
 
     fn write(&self, page: usize) {
@@ -145,14 +175,14 @@ impl Rig {
         Arc::clone(self.page_tables().expect("page-table tracker").ram_lock())
     }
 
-    /// Writes to `pages` often enough to make their chunks hot.
+    /// Writes to `pages` often enough to make their chunks hot or to add them to the working set.
     fn mark_hot(&mut self, pages: &[usize]) {
         for _ in 0..8 {
             self.write_all(pages.iter().copied());
-            self.collect();
+            self.checkpoint();
         }
-        if let Some(tracker) = self.page_tables() {
-            assert!(tracker.hot_pages() > 0, "{}", self.name);
+        if let Some(counts) = self.tracker.counts() {
+            assert!(examined(counts) > 0, "{}", self.name);
         }
     }
 }
@@ -160,7 +190,7 @@ impl Rig {
 #[test]
 fn dirty_pages_are_reported_exactly_once() {
     Rig::each(|mut rig| {
-        let name = rig.name;
+        let name = rig.name.clone();
         assert_eq!(rig.collect(), Vec::<usize>::new(), "{name}");
         // Cold at first, hot later.
         for _ in 0..10 {
@@ -219,7 +249,7 @@ fn dirty_page_survives_the_loss_of_its_page_table_entry() {
             rig.write(page);
         }
         rig.guest.forget_entries(0, PAGES * PAGE_BYTES);
-        let name = rig.name;
+        let name = rig.name.clone();
         let seen = rig.collect();
         assert!(
             [5, 6, 2000].iter().all(|page| seen.contains(page)),
@@ -243,14 +273,13 @@ fn reads_do_not_dirty_pages() {
         let mut page = [0; PAGE_BYTES];
         (0..PAGES).for_each(|number| rig.guest.copy_out(number * PAGE_BYTES, &mut page));
         assert_eq!(rig.collect(), Vec::<usize>::new(), "{}", rig.name);
-        assert_eq!(rig.page_tables().map_or(0, PageTables::hot_pages), 0);
+        assert_eq!(rig.tracker.counts().map_or(0, examined), 0);
     });
 }
 
 #[test]
 fn writes_during_a_transition_are_detected() {
-    for name in ["page tables", "page tables of KVM"] {
-        let mut rig = Rig::new(name, PAGES);
+    Rig::each_scanning(PAGES, |mut rig, name| {
         let (guest, count) = (Arc::clone(&rig.guest), AtomicUsize::new(0));
         let hook = TestHook::at(HookPoint::Transition, move |pages| {
             let count = count.fetch_add(1, Ordering::Relaxed);
@@ -269,10 +298,10 @@ fn writes_during_a_transition_are_detected() {
                 .force_transition(next(&mut random) % 3);
             if round % 2 == 0 {
                 rig.collect();
-                assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}, round {round}");
+                assert_eq!(rig.missed(), Vec::<usize>::new(), "{name:?}, round {round}");
             }
         }
-    }
+    });
 }
 
 #[test]
@@ -294,10 +323,10 @@ fn rearm_discards_earlier_writes() {
 
 #[test]
 fn collection_cost_scales_with_the_working_set() {
-    for name in ["page tables", "page tables of KVM"] {
-        let pages = 1 << 15;
-        let mut rig = Rig::new(name, pages);
-        let hot_pages = |rig: &Rig| rig.page_tables().expect("page-table tracker").hot_pages();
+    let pages = 1 << 15;
+    Rig::each_scanning(pages, |mut rig, _| {
+        let name = rig.name.clone();
+        let hot_pages = |rig: &Rig| rig.counts().hot_pages;
         let busy: Vec<usize> = (0..50).map(|index| index * 650).collect();
         rig.mark_hot(&busy);
         assert!(hot_pages(&rig) <= 50 * 64, "{name}: {}", hot_pages(&rig));
@@ -318,7 +347,7 @@ fn collection_cost_scales_with_the_working_set() {
             assert_eq!(rig.collect(), busy, "{name}");
         }
         assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}");
-    }
+    });
 }
 
 proptest! {
@@ -342,6 +371,11 @@ proptest! {
                         });
                     }
                     for _ in 0..20 {
+                        // Age the working set, so that evictions race with the writers.
+                        for _ in 0..next(&mut random) % (2 * IDLE_CHECKPOINTS) {
+                            tracker.begin_pause();
+                            tracker.end_pause();
+                        }
                         let mut pages = PageSet::new(PAGES);
                         tracker.collect(&mut pages, &mut || ()).expect("collect");
                         capture(tracker, engine, replica, &pages);
@@ -357,6 +391,11 @@ proptest! {
             }
         });
     }
+}
+
+/// The number of pages that the next collection scans or compares.
+fn examined(counts: Counts) -> usize {
+    counts.hot_pages + counts.compared_pages
 }
 
 fn capture(tracker: &mut Tracker, engine: &SharedMapping, replica: &mut [u8], pages: &PageSet) {

@@ -6,11 +6,16 @@
 //!    write ─► fault ─► mark dirty and unprotect         write ─► proceeds; found by PAGEMAP_SCAN
 //!                  └─► or make the chunk hot
 //! ```
-//! Invariant: a page changed since the last collection is in `dirty`, or is in a hot chunk with a dirty page table entry.
+//! Without a [`Scanner`], all chunks stay cold. Members of the [`WorkingSet`] can lie in either kind of chunk.
+//!
+//! Invariant: a page changed since the last collection is in `dirty`, is in a hot chunk with a dirty page table entry, or is a
+//! member of the working set.
+//!
 //! During a hot/cold transition, neither userfaultfd covers the chunk for a few microseconds, so QEMU can write to it
 //! undetected. The tracker therefore copies the chunk before the transition and compares it afterwards. The copy is a valid
 //! reference, because every earlier write was tracked. No capture runs during a transition ([`super::ram_lock`]).
 
+mod collection;
 mod transition;
 
 use std::io;
@@ -19,6 +24,7 @@ use std::ops::Range;
 use super::TrackerError;
 use super::hotness::{FaultAction, Hotness};
 use super::layout::{Layout, Span};
+use super::working_set::WorkingSet;
 use crate::guest::pages::PageSet;
 use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES, SCAN_REGIONS};
 use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
@@ -29,9 +35,8 @@ use crate::sys::userfault::Userfault;
 #[derive(Debug)]
 pub(super) struct TrackedRam {
     cold: Userfault,
-    hot: Userfault,
-    pagemap: Pagemap,
-    rearm: Rearm,
+    scanner: Option<Scanner>,
+    working_set: Option<WorkingSet>,
     /// The engine's own mapping, so that its reads do not touch QEMU's page tables.
     ram: SharedMapping,
     /// The addresses of guest RAM in QEMU.
@@ -40,6 +45,7 @@ pub(super) struct TrackedRam {
     dirty: PageSet,
     before: PrefaultedBuffer,
     regions: Box<[Region]>,
+    protect_calls: u64,
     /// Pages may have been missed. Write protection stays off until a reset.
     failed: bool,
     /// The error that the next collection returns.
@@ -47,6 +53,25 @@ pub(super) struct TrackedRam {
     /// Lets tests inject writes into race windows.
     #[cfg(test)]
     hook: super::tests::TestHook,
+}
+
+/// The means to track hot chunks. They need Linux 6.7.
+#[derive(Debug)]
+pub(super) struct Scanner {
+    pub(super) hot: Userfault,
+    pub(super) pagemap: Pagemap,
+    pub(super) rearm: Rearm,
+}
+
+/// The work of the page-table tracker, for tests and benchmarks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Counts {
+    /// Pages in hot chunks, which the next collection scans.
+    pub hot_pages: usize,
+    /// Pages in the working set, which the next collection compares.
+    pub compared_pages: usize,
+    /// Page ranges protected or unprotected so far, apart from hot/cold transitions and [`Rearm::Atomically`].
+    pub protect_calls: u64,
 }
 
 /// The points at which a test hook can run.
@@ -58,14 +83,16 @@ pub(super) enum HookPoint {
     Fault,
     /// After a scan has found dirty pages.
     Found,
+    /// Before idle members of the working set are protected.
+    Eviction,
 }
 
 /// Constructor arguments for [`TrackedRam`].
 pub(super) struct Parts {
     pub(super) cold: Userfault,
-    pub(super) hot: Userfault,
-    pub(super) pagemap: Pagemap,
-    pub(super) rearm: Rearm,
+    pub(super) scanner: Option<Scanner>,
+    /// Whether to keep a working set.
+    pub(super) compares: bool,
     pub(super) ram: SharedMapping,
     pub(super) layout: Layout,
     pub(super) chunks_max: usize,
@@ -78,9 +105,9 @@ impl TrackedRam {
         let hotness = Hotness::new(pages, parts.chunks_max);
         let tracked_ram = Self {
             cold: parts.cold,
-            hot: parts.hot,
-            pagemap: parts.pagemap,
-            rearm: parts.rearm,
+            scanner: parts.scanner,
+            working_set: (parts.compares.then(|| WorkingSet::new(pages)).transpose())
+                .map_err(TrackerError::call("allocating the working set"))?,
             before: PrefaultedBuffer::new(hotness.most_pages_at_once() * PAGE_BYTES)
                 .map_err(TrackerError::call("mmap"))?,
             regions: vec![Region::default(); SCAN_REGIONS].into_boxed_slice(),
@@ -88,6 +115,7 @@ impl TrackedRam {
             layout: parts.layout,
             hotness,
             dirty: PageSet::new(pages),
+            protect_calls: 0,
             failed: false,
             failure: None,
             #[cfg(test)]
@@ -112,14 +140,34 @@ impl TrackedRam {
         Ok(())
     }
 
-    /// The number of pages that the next collection scans.
-    pub(super) fn hot_pages(&self) -> usize {
-        self.hotness.hot_pages()
+    pub(super) fn counts(&self) -> Counts {
+        Counts {
+            hot_pages: self.hotness.hot_pages(),
+            compared_pages: self.working_set.as_ref().map_or(0, WorkingSet::count),
+            protect_calls: self.protect_calls,
+        }
     }
 
-    /// Clears the dirty set. Returns the full page range, to be passed to [`TrackedRam::rearm`].
+    /// Ages the working set.
+    pub(super) fn count_checkpoint(&mut self) {
+        if let Some(working_set) = &mut self.working_set {
+            working_set.tick();
+        }
+    }
+
+    /// Records that the caller captured `content` at byte `offset`.
+    pub(super) fn captured(&mut self, offset: usize, content: &[u8]) {
+        if let Some(working_set) = &mut self.working_set {
+            working_set.captured(offset, content);
+        }
+    }
+
+    /// Clears the dirty set and the working set. Returns the full page range, to be passed to [`TrackedRam::rearm`].
     pub(super) fn clear(&mut self) -> Range<usize> {
         self.dirty.clear();
+        if let Some(working_set) = &mut self.working_set {
+            working_set.clear();
+        }
         0..self.dirty.capacity()
     }
 
@@ -132,7 +180,7 @@ impl TrackedRam {
         Ok(end..pages.end)
     }
 
-    /// Adds every page written since the last call to `pages` and protects it again.
+    /// Adds every page changed since the last call to `pages`.
     ///
     /// After an error, every collection fails until a reset.
     pub(super) fn collect(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
@@ -150,50 +198,6 @@ impl TrackedRam {
             self.unprotect_all();
         }
         result
-    }
-
-    fn find_written(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
-        let mut next = 0;
-        while let Some(run) = self.dirty.next_run(next, usize::MAX) {
-            next = run.end;
-            pages.insert(run.clone());
-            self.protect_cold(run)?;
-        }
-        self.dirty.clear();
-        let mut next = 0;
-        while let Some(run) = self.hotness.next_hot(next) {
-            next = run.end;
-            let mut rest = run;
-            while let Some(span) = self.layout.first_span(rest.clone()) {
-                rest.start = span.page_at(span.end);
-                self.scan(span, pages)?;
-            }
-        }
-        self.hotness.tick();
-        Ok(())
-    }
-
-    fn scan(&mut self, span: Span, pages: &mut PageSet) -> Result<(), TrackerError> {
-        let mut from = span.start;
-        while from < span.end {
-            let (count, walked) = self
-                .pagemap
-                .scan(from, span.end, self.rearm, &mut self.regions)
-                .map_err(TrackerError::call("PAGEMAP_SCAN"))?;
-            for index in 0..count {
-                let Region { start, end, .. } = self.regions[index];
-                let written = span.page_at(start)..span.page_at(end);
-                self.hook(HookPoint::Found, &written);
-                if self.rearm == Rearm::ByCaller {
-                    self.on(&self.hot, written.clone(), Userfault::protect)
-                        .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))?;
-                }
-                self.hotness.written(written.clone());
-                pages.insert(written);
-            }
-            from = step(from, walked)?;
-        }
-        Ok(())
     }
 
     /// Resolves one pending write fault. Returns false if none is pending or tracking has failed.
@@ -225,6 +229,7 @@ impl TrackedRam {
             return Ok(());
         }
         self.dirty.insert(page..page + 1);
+        self.protect_calls += 1;
         self.on(&self.cold, page..page + 1, Userfault::unprotect)
             .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))
     }
@@ -246,17 +251,17 @@ impl TrackedRam {
             .map_err(TrackerError::call("UFFDIO_WAKE"))
     }
 
-    fn protect(&self, pages: Range<usize>) -> Result<(), TrackerError> {
+    fn protect(&mut self, pages: Range<usize>) -> Result<(), TrackerError> {
         self.protect_by_temperature(pages, true)
     }
 
-    /// Skips pages whose chunk has turned hot. The scan finds them if they were written again.
-    fn protect_cold(&self, pages: Range<usize>) -> Result<(), TrackerError> {
+    /// Skips pages whose chunk has turned hot.
+    fn protect_cold(&mut self, pages: Range<usize>) -> Result<(), TrackerError> {
         self.protect_by_temperature(pages, false)
     }
 
     fn protect_by_temperature(
-        &self,
+        &mut self,
         pages: Range<usize>,
         hot_too: bool,
     ) -> Result<(), TrackerError> {
@@ -264,11 +269,12 @@ impl TrackedRam {
         while !rest.is_empty() {
             let (part, is_hot) = self.hotness.split(rest.clone());
             rest.start = part.end;
-            let by = match (is_hot, hot_too) {
-                (true, false) => continue,
-                (true, true) => &self.hot,
-                (false, _) => &self.cold,
+            let by = match self.scanner.as_ref().filter(|_| is_hot) {
+                Some(_) if !hot_too => continue,
+                Some(scanner) => &scanner.hot,
+                None => &self.cold,
             };
+            self.protect_calls += 1;
             self.on(by, part, Userfault::protect)
                 .map_err(TrackerError::call("UFFDIO_WRITEPROTECT"))?;
         }
@@ -301,7 +307,8 @@ impl TrackedRam {
         // larger range could stop at the first chunk that the descriptor does not own.
         for chunk in 0..chunks {
             let pages = self.hotness.pages_of(chunk..chunk + 1);
-            for by in [&self.cold, &self.hot] {
+            let hot = self.scanner.as_ref().map(|scanner| &scanner.hot);
+            for by in std::iter::once(&self.cold).chain(hot) {
                 let _ = self.on(by, pages.clone(), Userfault::unregister);
             }
             // Unregistering does not wake blocked writers.
@@ -320,29 +327,5 @@ impl TrackedRam {
             call(userfault, start, end - start)?;
         }
         Ok(())
-    }
-}
-
-/// Returns the address at which the scan continues. Fails if it made no progress.
-fn step(from: u64, walked: u64) -> Result<u64, TrackerError> {
-    if walked <= from {
-        // Stopping silently would treat the remaining pages as clean.
-        let stuck = io::Error::other(format!("the scan made no progress at address {from:#x}"));
-        return Err(TrackerError::call("PAGEMAP_SCAN")(stuck));
-    }
-    Ok(walked)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn scan_without_progress_is_an_error() {
-        assert_eq!(step(4096, 8192).expect("progress"), 8192);
-        for walked in [0, 4096] {
-            let error = step(4096, walked).expect_err("no progress");
-            assert!(crate::report::chain(&error).contains("0x1000"));
-        }
     }
 }

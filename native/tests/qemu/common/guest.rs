@@ -3,9 +3,9 @@
 use std::fs;
 
 use kemari_engine::guest::accel::Accel;
-use kemari_engine::guest::dirty::choice::Kind;
+use kemari_engine::guest::dirty::choice::{self, Kind};
 use kemari_engine::guest::{Guest, GuestError, Platform, Start};
-use kemari_engine::spec::Spec;
+use kemari_engine::spec::{Spec, TrackerPreference};
 use kemari_engine::wake::Wake;
 use serde_json::Value;
 
@@ -30,9 +30,14 @@ pub fn start(
     Ok((guest, spec))
 }
 
-/// Like [`start`], with TCG and page table dirty tracking, which all test hosts support.
+/// The tracker that `auto` selects on this kernel.
+pub fn default_tracker() -> Kind {
+    choice::choose(TrackerPreference::Auto).expect("auto").kind
+}
+
+/// Like [`start`], with TCG and the default tracker, which all test hosts support.
 pub fn emulated(lab: &Lab, spec: &Value) -> (Guest, Spec) {
-    start(lab, spec, Accel::Tcg, Kind::PageTables).expect("QEMU")
+    start(lab, spec, Accel::Tcg, default_tracker()).expect("QEMU")
 }
 
 /// Enables dirty page tracking.

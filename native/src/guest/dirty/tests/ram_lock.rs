@@ -6,7 +6,6 @@ use std::sync::mpsc::channel;
 use super::*;
 use crate::sys::pagemap::{Pagemap, Rearm, Region};
 
-const NAMES: [&str; 2] = ["page tables", "page tables of KVM"];
 /// Long enough for another thread to proceed if it is not blocked.
 const LONG: Duration = Duration::from_millis(300);
 
@@ -21,8 +20,8 @@ fn wait_until(what: &str, condition: impl Fn() -> bool) {
 #[test]
 fn page_captured_during_a_transition_is_not_lost() {
     const OFFSET: usize = 9 * PAGE_BYTES;
-    for name in NAMES {
-        let mut rig = Rig::new(name, PAGES);
+    Rig::each_scanning(PAGES, |mut rig, _| {
+        let name = rig.name.clone();
         rig.write(9);
         let mut pending = PageSet::new(PAGES);
         rig.tracker
@@ -60,16 +59,19 @@ fn page_captured_during_a_transition_is_not_lost() {
         rig.ram_lock().lock().set_hook(TestHook::default());
         rig.collect();
         assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}");
-    }
+    });
 }
 
 #[test]
 fn no_transition_occurs_during_a_pause() {
-    for name in NAMES {
-        let mut rig = Rig::new(name, PAGES);
-        let hot_pages = |rig: &Rig| rig.page_tables().expect("page-table tracker").hot_pages();
-        rig.mark_hot(&[5]);
+    Rig::each_scanning(PAGES, |mut rig, _| {
+        let name = rig.name.clone();
+        let hot_pages = |rig: &Rig| rig.counts().hot_pages;
+        // Write each page once, so that none joins the working set and keeps the chunk hot.
+        rig.write_all(0..10);
+        rig.collect();
         let hot = hot_pages(&rig);
+        assert!(hot > 0, "{name}");
         rig.tracker.begin_pause();
         // Run enough collections to make the chunk idle.
         for _ in 0..300 {
@@ -83,13 +85,13 @@ fn no_transition_occurs_during_a_pause() {
         assert_eq!(rig.collect(), (2000..2010).collect::<Vec<_>>(), "{name}");
         wait_until("cooling after the pause", || hot_pages(&rig) == 0);
         assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}");
-    }
+    });
 }
 
 #[test]
 fn pending_faults_do_not_starve_the_collector() {
     const WRITERS: usize = 60;
-    let mut rig = Rig::new("page tables", PAGES);
+    let mut rig = Rig::new(Some(Strategy::FaultsAndCompare), PAGES);
     let (begun, handled) = (AtomicUsize::new(0), Arc::new(AtomicUsize::new(0)));
     let collecting = Arc::new(AtomicBool::new(false));
     let (count, is_collecting) = (Arc::clone(&handled), Arc::clone(&collecting));
@@ -130,8 +132,9 @@ fn pending_faults_do_not_starve_the_collector() {
 
 #[test]
 fn failure_unblocks_writers_and_allows_a_reset() {
-    for name in NAMES {
-        let mut rig = Rig::new(name, PAGES);
+    for strategy in Strategy::supported() {
+        let mut rig = Rig::new(Some(strategy), PAGES);
+        let name = rig.name.clone();
         rig.mark_hot(&[5, 1500]);
         // Make the kernel's registrations disagree with the tracker's state.
         rig.ram_lock().lock().corrupt_registration(2);
@@ -155,7 +158,7 @@ fn failure_unblocks_writers_and_allows_a_reset() {
             rig.write_all(written);
             assert_eq!(rig.collect(), written, "{name}");
         }
-        assert!(rig.page_tables().expect("page-table tracker").hot_pages() > 0);
+        assert!(examined(rig.counts()) > 0);
         assert_eq!(rig.missed(), Vec::<usize>::new(), "{name}");
     }
 }
@@ -163,9 +166,10 @@ fn failure_unblocks_writers_and_allows_a_reset() {
 /// A write-protecting scan would make KVM drop every second-level mapping in the scanned range.
 #[test]
 fn kvm_scan_is_read_only_and_only_dirty_ranges_are_protected() {
-    for (name, only_reads) in [(NAMES[0], false), (NAMES[1], true)] {
-        let mut rig = Rig::new(name, PAGES);
-        rig.mark_hot(&[5, 20]);
+    Rig::each_scanning(PAGES, |mut rig, strategy| {
+        let (name, only_reads) = (rig.name.clone(), strategy == Strategy::ScanAndCompare);
+        rig.write_all(30..40);
+        rig.collect();
         let found = Arc::new(Mutex::new(Vec::new()));
         let pagemap = Pagemap::open(std::process::id()).expect("open pagemap");
         let (start, dirty) = (rig.guest.address(), Arc::clone(&found));
@@ -182,7 +186,7 @@ fn kvm_scan_is_read_only_and_only_dirty_ranges_are_protected() {
             let bytes: u64 = regions[..count].iter().map(|run| run.end - run.start).sum();
             let unprotected = usize::try_from(bytes).expect("small") / PAGE_BYTES;
             let expected = if only_reads { pages.len() } else { 0 };
-            assert_eq!(unprotected, expected, "{name}: after the scan");
+            assert_eq!(unprotected, expected, "{strategy:?}: after the scan");
             dirty.lock().expect("no panic").extend(pages.clone());
         };
         (rig.ram_lock().lock()).set_hook(TestHook::at(HookPoint::Found, inspect));
@@ -191,5 +195,5 @@ fn kvm_scan_is_read_only_and_only_dirty_ranges_are_protected() {
         assert_eq!(rig.collect(), written, "{name}");
         assert_eq!(*found.lock().expect("no panic"), written, "{name}");
         assert_eq!(rig.collect(), Vec::<usize>::new(), "{name}: protected");
-    }
+    });
 }

@@ -7,15 +7,26 @@ use super::{HookPoint, TrackedRam};
 use crate::guest::dirty::TrackerError;
 use crate::guest::dirty::layout::Span;
 use crate::limits::PAGE_BYTES;
+use crate::sys::memory::SharedMapping;
 use crate::sys::pagemap::Rearm;
 use crate::sys::userfault::Userfault;
 
+fn snapshot(ram: &SharedMapping, pages: Range<usize>, into: &mut [u8]) {
+    ram.copy_out(
+        pages.start * PAGE_BYTES,
+        &mut into[..pages.len() * PAGE_BYTES],
+    );
+}
+
 impl TrackedRam {
-    /// False if QEMU has too many mappings for another hot chunk.
+    /// False if there is no scanner, or if QEMU has too many mappings for another hot chunk.
     pub(super) fn make_hot(&mut self, chunk: usize) -> Result<bool, TrackerError> {
+        let Some(scanner) = &self.scanner else {
+            return Ok(false);
+        };
         let pages = self.hotness.pages_of(chunk..chunk + 1);
-        self.snapshot(pages.clone());
-        let changed = self.change(pages.clone(), &self.cold, &self.hot)?;
+        snapshot(&self.ram, pages.clone(), &mut self.before);
+        let changed = self.change(pages.clone(), &self.cold, &scanner.hot)?;
         if changed {
             self.hotness.mark_hot(chunk);
             // Unregistering does not wake blocked writers.
@@ -40,13 +51,14 @@ impl TrackedRam {
     }
 
     fn make_cold(&mut self, chunks: Range<usize>) -> Result<bool, TrackerError> {
+        let scanner = self.scanner.as_ref().expect("hot chunks need a scanner");
         let pages = self.hotness.pages_of(chunks.clone());
         // Copy before scanning. The scan then finds earlier writes, and the comparison finds later ones.
-        self.snapshot(pages.clone());
+        snapshot(&self.ram, pages.clone(), &mut self.before);
         self.hook(HookPoint::Transition, &pages);
         let mut written = 0;
         for Span { start, end, .. } in self.layout.spans(pages.clone()) {
-            let (found, _) = self
+            let (found, _) = scanner
                 .pagemap
                 .scan(start, end, Rearm::ByCaller, &mut self.regions)
                 .map_err(TrackerError::call("PAGEMAP_SCAN"))?;
@@ -58,7 +70,7 @@ impl TrackedRam {
             return Ok(true);
         }
         self.hook(HookPoint::Transition, &pages);
-        let changed = self.change(pages.clone(), &self.hot, &self.cold)?;
+        let changed = self.change(pages.clone(), &scanner.hot, &self.cold)?;
         if changed {
             self.hotness.cool(chunks);
         }
@@ -93,12 +105,6 @@ impl TrackedRam {
         Ok(true)
     }
 
-    fn snapshot(&mut self, pages: Range<usize>) {
-        let bytes = pages.len() * PAGE_BYTES;
-        self.ram
-            .copy_out(pages.start * PAGE_BYTES, &mut self.before[..bytes]);
-    }
-
     /// Marks the pages that differ from the snapshot as dirty.
     fn mark_changed_pages(&mut self, pages: Range<usize>) {
         let (before, _) = self.before.as_chunks::<PAGE_BYTES>();
@@ -119,13 +125,16 @@ impl TrackedRam {
         } else {
             self.make_hot(chunk)
         };
-        assert!(done.expect("changed"));
+        assert_eq!(done.expect("changed"), self.scanner.is_some());
     }
 
     /// Simulates a failed transition: chunk `first` has the wrong userfaultfd and the next chunk has none.
     #[cfg(test)]
     pub(in super::super) fn corrupt_registration(&mut self, first: usize) {
-        assert!(self.make_hot(first).expect("changed"));
+        assert_eq!(
+            self.make_hot(first).expect("changed"),
+            self.scanner.is_some()
+        );
         self.hotness.cool(first..first + 1);
         let next = self.hotness.pages_of(first + 1..first + 2);
         self.on(&self.cold, next, Userfault::unregister)

@@ -1,0 +1,168 @@
+//! The writable working set: pages that the guest writes repeatedly. They stay unprotected, and each collection compares them
+//! with their captured contents. This module makes no system calls; [`super::tracked_ram`] applies the write protection.
+//!
+//! ```text
+//!              written again within a few checkpoints
+//!   protected ────────────────────────────────────────► member
+//!             ◄────────────────────────────────────────
+//!              unchanged for IDLE_CHECKPOINTS
+//! ```
+//! Protecting a page costs a system call in the pause and a fault after it. Under KVM it also costs a TLB flush and a second
+//! fault for the next read. Comparing a page costs less than a microsecond.
+//!
+//! The reference is the content that the caller captured, not the content at the last collection. A page therefore counts as
+//! changed even if the guest reverts it after a capture.
+
+use std::io;
+use std::ops::Range;
+
+use crate::guest::pages::PageSet;
+use crate::limits::PAGE_BYTES;
+use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
+
+/// Maximum number of members. This bounds the comparison time in a pause and the reference copies (16 MiB).
+pub(super) const CAPACITY_PAGES: u16 = 4096;
+/// Checkpoints without a change after which a member is protected again. That many comparisons cost about as much as
+/// protecting the page once and taking its faults.
+pub(super) const IDLE_CHECKPOINTS: u64 = 32;
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Slot {
+    /// The checkpoint count at the last detected change.
+    changed_at: u64,
+    /// False from a detected change until the next capture. The reference copy is outdated during that time.
+    is_captured: bool,
+}
+
+/// The members and their reference copies. No operation allocates.
+#[derive(Debug)]
+pub(super) struct WorkingSet {
+    members: PageSet,
+    /// The slot number of each member, indexed by page.
+    slot_of: Vec<u16>,
+    slots: Box<[Slot]>,
+    free: Vec<u16>,
+    /// One page for each slot.
+    references: PrefaultedBuffer,
+    /// Pages written in the current and in the previous period of [`IDLE_CHECKPOINTS`].
+    recent: [PageSet; 2],
+    checkpoints: u64,
+}
+
+impl WorkingSet {
+    /// Creates an empty set for a guest of `pages` pages.
+    pub(super) fn new(pages: usize) -> io::Result<Self> {
+        Ok(Self {
+            members: PageSet::new(pages),
+            slot_of: vec![0; pages],
+            slots: vec![Slot::default(); CAPACITY_PAGES.into()].into_boxed_slice(),
+            free: (0..CAPACITY_PAGES).rev().collect(),
+            references: PrefaultedBuffer::new(usize::from(CAPACITY_PAGES) * PAGE_BYTES)?,
+            recent: [PageSet::new(pages), PageSet::new(pages)],
+            checkpoints: 0,
+        })
+    }
+
+    /// Removes all members. The caller must protect them.
+    pub(super) fn clear(&mut self) {
+        self.members.clear();
+        self.recent.iter_mut().for_each(PageSet::clear);
+        self.free.clear();
+        self.free.extend((0..CAPACITY_PAGES).rev());
+    }
+
+    /// The number of members.
+    pub(super) fn count(&self) -> usize {
+        self.members.count()
+    }
+
+    /// Counts a checkpoint. Scans within an epoch do not age the members.
+    pub(super) fn tick(&mut self) {
+        self.checkpoints += 1;
+        if self.checkpoints.is_multiple_of(IDLE_CHECKPOINTS) {
+            self.recent.swap(0, 1);
+            self.recent[0].clear();
+        }
+    }
+
+    /// Admits the pages of `unprotected` that were also written recently. Then removes all members from `unprotected`. The
+    /// caller must report and protect the remaining pages.
+    pub(super) fn admit(&mut self, unprotected: &mut PageSet) {
+        for page in unprotected.runs().flatten() {
+            let is_recent = self.recent.iter().any(|recent| recent.contains(page));
+            if is_recent
+                && !self.members.contains(page)
+                && let Some(slot) = self.free.pop()
+            {
+                self.members.insert(page..page + 1);
+                self.slot_of[page] = slot;
+                self.slots[usize::from(slot)] = Slot {
+                    changed_at: self.checkpoints,
+                    is_captured: false,
+                };
+            }
+        }
+        for run in self.members.runs() {
+            unprotected.remove(run);
+        }
+        self.recent[0].union_with(unprotected);
+    }
+
+    /// Returns the first run of idle members at or after page `from`.
+    pub(super) fn next_idle(&self, from: usize) -> Option<Range<usize>> {
+        let mut next = from;
+        while let Some(run) = self.members.next_run(next, usize::MAX) {
+            next = run.end;
+            if let Some(start) = run.clone().find(|&page| self.is_idle(page)) {
+                let end = (start..run.end).find(|&page| !self.is_idle(page));
+                return Some(start..end.unwrap_or(run.end));
+            }
+        }
+        None
+    }
+
+    /// Adds the members that differ from their captured contents to `changed`, and removes the idle members.
+    ///
+    /// The caller must first protect every run from [`WorkingSet::next_idle`]. The comparison then finds a write before the
+    /// protection, and a fault reveals a write after it.
+    pub(super) fn compare(&mut self, ram: &SharedMapping, changed: &mut PageSet) {
+        let (references, _) = self.references.as_chunks::<PAGE_BYTES>();
+        let mut next = 0;
+        while let Some(run) = self.members.next_run(next, usize::MAX) {
+            next = run.end;
+            for page in run {
+                let number = self.slot_of[page];
+                let slot = &mut self.slots[usize::from(number)];
+                let reference = &references[usize::from(number)];
+                if slot.is_captured && ram.differs(page * PAGE_BYTES, reference) {
+                    (slot.changed_at, slot.is_captured) = (self.checkpoints, false);
+                }
+                if !slot.is_captured {
+                    changed.insert(page..page + 1);
+                }
+                if self.is_idle(page) {
+                    self.members.remove(page..page + 1);
+                    self.free.push(number);
+                }
+            }
+        }
+    }
+
+    /// Stores the reference copies of the members in `content`, which holds whole pages from byte `offset`.
+    pub(super) fn captured(&mut self, offset: usize, content: &[u8]) {
+        let (references, _) = self.references.as_chunks_mut::<PAGE_BYTES>();
+        let (content, _) = content.as_chunks::<PAGE_BYTES>();
+        for (page, content) in (offset / PAGE_BYTES..).zip(content) {
+            if self.members.contains(page) {
+                let number = usize::from(self.slot_of[page]);
+                references[number].copy_from_slice(content);
+                self.slots[number].is_captured = true;
+            }
+        }
+    }
+
+    fn is_idle(&self, page: usize) -> bool {
+        let slot = self.slots[usize::from(self.slot_of[page])];
+        self.checkpoints - slot.changed_at >= IDLE_CHECKPOINTS
+    }
+}
