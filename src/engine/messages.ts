@@ -89,6 +89,8 @@ export const engineStatus = v.object({
     }),
   ),
   paused_percent: v.nullable(count),
+  /** Whether checkpoints take most of the guest's time. */
+  checkpoint_bound: v.optional(v.boolean(), false),
   guest_lag_ms: v.nullable(count),
   epoch_us: quantiles,
   dirty_pages: quantiles,

@@ -3,6 +3,7 @@
 mod delta_cache;
 mod encoding;
 mod growth;
+mod overhead;
 mod paused_share;
 mod policy;
 mod staging;

@@ -11,6 +11,7 @@
 use std::time::{Duration, Instant};
 
 use super::growth::Growth;
+use super::overhead::Overhead;
 use super::{SyncMode, Tuning};
 
 /// Upper limit of the burst size estimate, in outputs.
@@ -63,8 +64,7 @@ pub struct Policy {
     burst: f64,
     /// Mean gap between outputs of a burst, in seconds.
     gap_s: f64,
-    /// Mean checkpoint pause, in seconds.
-    pause_s: f64,
+    overhead: Overhead,
 }
 
 impl Policy {
@@ -83,7 +83,7 @@ impl Policy {
             paused_since: None,
             burst: 1.0,
             gap_s: 0.0,
-            pause_s: 0.0,
+            overhead: Overhead::default(),
         }
     }
 
@@ -130,6 +130,8 @@ impl Policy {
         let ran = std::mem::take(&mut self.ran);
         self.growth.captured(pages, ran, scan);
         self.sealed = self.open.take().map_or(0, |open| open.count);
+        let cycle = stopped_at.saturating_duration_since(self.last_capture);
+        self.overhead.record_cycle(cycle, ran);
         self.last_capture = stopped_at;
         ran
     }
@@ -150,14 +152,26 @@ impl Policy {
     /// Records that the guest resumed at `now`.
     pub fn resumed(&mut self, now: Instant) {
         if let Some(since) = self.paused_since.take() {
-            let pause_s = now.saturating_duration_since(since).as_secs_f64();
-            if self.pause_s == 0.0 {
-                self.pause_s = pause_s;
-            }
-            update_average(&mut self.pause_s, pause_s, SAMPLE_WEIGHT);
+            self.overhead
+                .record_pause(now.saturating_duration_since(since));
         }
         self.runs_since = now;
         self.runs = true;
+    }
+
+    /// Records the length of the last checkpoint pause up to QEMU's resume event.
+    pub fn record_whole_pause(&mut self, pause: Duration) {
+        self.overhead.record_whole_pause(pause);
+    }
+
+    /// Records that the captured epoch had `count` write faults that took `each`.
+    pub fn record_faults(&mut self, count: u32, each: Duration) {
+        self.overhead.record_faults(count, each);
+    }
+
+    /// Whether checkpoints have recently consumed most of the guest's time.
+    pub fn is_bottleneck(&self) -> bool {
+        self.overhead.is_bottleneck()
     }
 
     /// Sets the page limit to `times` the configured value.
@@ -246,17 +260,15 @@ impl Policy {
     /// When the next checkpoint is due, which may be in the past. The epoch limits take precedence over
     /// `paused_max_percent`.
     pub fn due(&self) -> Instant {
-        let too_old = self.last_capture + self.bounds.age;
-        let too_large = self.when_run(self.growth.full_after().min(self.bounds.age));
+        let at_limit = self.when_run(self.growth.full_after().min(self.bounds.age));
         let wanted = match (self.tuning.sync_mode, &self.open) {
             (SyncMode::Interval, _) => self.last_capture + self.tuning.interval(),
-            (_, None) => too_old,
+            (_, None) => at_limit,
             (SyncMode::Event, Some(open)) => open.first,
             (SyncMode::Adaptive, Some(open)) => self.burst_complete(open),
         };
         wanted
-            .min(too_old)
-            .min(too_large)
+            .min(at_limit)
             .max(self.runs_since + self.min_run_time())
             .min(self.bound_reached())
     }
@@ -271,8 +283,7 @@ impl Policy {
 
     /// The minimum run time between pauses that satisfies `paused_max_percent`.
     fn min_run_time(&self) -> Duration {
-        let max_percent = f64::from(self.tuning.paused_max_percent.clamp(1, 100));
-        Duration::from_secs_f64(self.pause_s * (100.0 - max_percent) / max_percent)
+        self.overhead.min_run_time(self.tuning.paused_max_percent)
     }
 }
 
@@ -280,5 +291,7 @@ pub(super) fn update_average(mean: &mut f64, sample: f64, weight: f64) {
     *mean += (sample - *mean) * weight;
 }
 
+#[cfg(test)]
+mod slow_host_tests;
 #[cfg(test)]
 mod tests;

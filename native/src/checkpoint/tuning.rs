@@ -63,8 +63,8 @@ pub struct Tuning {
     pub interval_ms: u32,
     /// Longest time that an output waits for others before its checkpoint begins, in milliseconds.
     pub latency_budget_ms: u32,
-    /// Maximum percentage of time that checkpoints may pause the guest. 100 disables the limit. The epoch limits and the
-    /// auto-converge throttle take precedence.
+    /// Maximum percentage of time that the guest may lose to checkpoint pauses and slow write faults. 100 disables the
+    /// limit. The epoch limits and the auto-converge throttle take precedence.
     pub paused_max_percent: u8,
     /// Compression on the sync link.
     pub compression: Compression,

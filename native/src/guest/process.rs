@@ -23,7 +23,9 @@ use crate::guest::checks;
 use crate::guest::clock::{CapturedAt, GuestClock};
 use crate::guest::cpu::Cpu;
 use crate::guest::dirty::choice::Kind;
-use crate::guest::dirty::{Compare, Counts, PageTables, Strategy, Tracker, TrackerError};
+use crate::guest::dirty::{
+    Compare, Counts, PageTables, Strategy, Tracker, TrackerError, WriteFaults,
+};
 use crate::guest::drain_timeout::IoDrainTimeout;
 use crate::guest::error::{GuestError, call};
 use crate::guest::fingerprint;
@@ -313,6 +315,11 @@ impl Guest {
         let net = &self.net;
         let found = tracker.scan(pages, &mut || on_progress(&|into| receive(net, into)));
         Ok(found?)
+    }
+
+    /// Returns the write faults that dirty-page tracking has caused since the last call.
+    pub fn take_write_faults(&mut self) -> WriteFaults {
+        (self.tracker.as_mut()).map_or_else(WriteFaults::default, Tracker::take_write_faults)
     }
 
     /// The work of the page-table tracker. `None` before [`Guest::track`] and with the compare tracker.

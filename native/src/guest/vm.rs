@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use crate::disk::{Disks, Storage};
 use crate::guest::clock::{CapturedAt, GuestTime};
 use crate::guest::cpu::Cpu;
+use crate::guest::dirty::WriteFaults;
 use crate::guest::error::GuestError;
 use crate::guest::monitor::AfterSave;
 use crate::guest::pages::PageSet;
@@ -150,6 +151,10 @@ pub trait Vm {
         let found = self.collect_dirty(pages, &mut || ());
         found.map(ControlFlow::Continue)
     }
+    /// See [`Guest::take_write_faults`].
+    fn take_write_faults(&mut self) -> WriteFaults {
+        WriteFaults::default()
+    }
     /// Loads a device state. RAM must hold the matching replica.
     fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError>;
     /// Guest clock statistics, or `None` if clock correction is inactive.
@@ -290,6 +295,10 @@ impl Vm for Guest {
         on_progress: &mut ProgressCallback<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
         Self::scan_dirty(self, pages, on_progress)
+    }
+
+    fn take_write_faults(&mut self) -> WriteFaults {
+        Self::take_write_faults(self)
     }
 
     fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError> {

@@ -139,12 +139,14 @@ fn epoch_age_and_size_limits_hold_on_a_slow_link() {
             "{status}"
         );
         assert!(status["paused_percent"].as_u64() > Some(50), "{status}");
+        first.wait_status("a bottleneck", |status| status["checkpoint_bound"] == true);
 
         // Without a link, the guest resumes and its output stays buffered.
         proxy.cut();
         first.wait_status("frozen and running", |status| {
             status["state"] == "frozen" && status["guest"] == "running"
         });
+        assert_eq!(first.status()["checkpoint_bound"], false);
         proxy.heal();
         first.wait_state("protected");
         guest_command("dirty 0", true);

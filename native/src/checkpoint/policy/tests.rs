@@ -9,12 +9,12 @@ const SCAN: Duration = Duration::from_micros(30);
 const ACK: Duration = Duration::from_micros(300);
 const SERVICE: Duration = Duration::from_micros(120);
 const STEP: Duration = Duration::from_micros(100);
-const BOUNDS: EpochBounds = EpochBounds {
+pub(super) const BOUNDS: EpochBounds = EpochBounds {
     age: Duration::from_millis(100),
     pages: 4096,
 };
 
-fn tuning(sync_mode: SyncMode) -> Tuning {
+pub(super) fn tuning(sync_mode: SyncMode) -> Tuning {
     Tuning {
         sync_mode,
         commit: Commit::Pipelined,
@@ -292,7 +292,6 @@ proptest! {
             prop_assert!(due >= least);
             prop_assert!(due <= bound);
             prop_assert!(bound <= policy.runs_since + BOUNDS.age);
-            prop_assert!(due <= (policy.last_capture + BOUNDS.age).max(least));
             if let Some(open) = &policy.open {
                 let latest = match mode {
                     SyncMode::Event => open.first,

@@ -307,6 +307,9 @@ pub struct Status {
     pub pause_parts_us: Option<PauseParts>,
     /// Percentage of the last few seconds for which the guest was paused. `None` unless the guest runs here.
     pub paused_percent: Option<u8>,
+    /// Whether checkpoints are the bottleneck: pauses, waits for acks and slow write faults take most of the guest's time.
+    #[serde(default)]
+    pub checkpoint_bound: bool,
     /// Lag of the guest's clocks behind the host's, in milliseconds. `None` unless the guest runs here.
     pub guest_lag_ms: Option<u64>,
     /// Guest run time between checkpoints, in microseconds.
@@ -377,6 +380,7 @@ impl Status {
             pause_us: None,
             pause_parts_us: None,
             paused_percent: None,
+            checkpoint_bound: false,
             guest_lag_ms: None,
             epoch_us: None,
             dirty_pages: None,

@@ -24,6 +24,7 @@ mod strategy;
 mod tests;
 mod tracked_ram;
 mod working_set;
+mod write_faults;
 
 use std::io;
 use std::ops::ControlFlow;
@@ -33,6 +34,7 @@ pub use layout::Layout;
 pub use page_tables::PageTables;
 pub use strategy::Strategy;
 pub use tracked_ram::Counts;
+pub use write_faults::WriteFaults;
 
 use crate::guest::pages::PageSet;
 use crate::sys::memory::SharedMapping;
@@ -164,6 +166,14 @@ impl Tracker {
         match self {
             Self::PageTables(tracker) => Some(tracker.counts()),
             Self::Compare(_) => None,
+        }
+    }
+
+    /// Returns the write faults that collections have found since the last call.
+    pub fn take_write_faults(&mut self) -> WriteFaults {
+        match self {
+            Self::PageTables(tracker) => tracker.take_write_faults(),
+            Self::Compare(_) => WriteFaults::default(),
         }
     }
 

@@ -10,6 +10,7 @@ use super::layout::Layout;
 use super::ram_lock::RamLock;
 use super::strategy::Strategy;
 use super::tracked_ram::{Counts, Parts, Scanner, TrackedRam};
+use super::write_faults::WriteFaults;
 use crate::guest::pages::PageSet;
 use crate::limits::QEMU_MAPPINGS;
 use crate::sys::memory::{MemoryFile, SharedMapping};
@@ -144,6 +145,11 @@ impl PageTables {
     #[cfg(test)]
     pub(super) fn ram_lock(&self) -> &Arc<RamLock> {
         &self.ram_lock
+    }
+
+    /// See [`super::Tracker::take_write_faults`].
+    pub(super) fn take_write_faults(&self) -> WriteFaults {
+        self.ram_lock.lock().take_write_faults()
     }
 
     /// See [`super::Tracker::counts`].

@@ -20,11 +20,13 @@ mod transition;
 
 use std::io;
 use std::ops::Range;
+use std::time::Instant;
 
 use super::TrackerError;
 use super::hotness::{FaultAction, Hotness};
 use super::layout::{Layout, Span};
 use super::working_set::WorkingSet;
+use super::write_faults::WriteFaults;
 use crate::guest::pages::PageSet;
 use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES, SCAN_REGIONS};
 use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
@@ -46,6 +48,7 @@ pub(super) struct TrackedRam {
     before: PrefaultedBuffer,
     regions: Box<[Region]>,
     protect_calls: u64,
+    write_faults: WriteFaults,
     /// Pages may have been missed. Write protection stays off until a reset.
     failed: bool,
     /// The error that the next collection returns.
@@ -116,6 +119,7 @@ impl TrackedRam {
             hotness,
             dirty: PageSet::new(pages),
             protect_calls: 0,
+            write_faults: WriteFaults::default(),
             failed: false,
             failure: None,
             #[cfg(test)]
@@ -146,6 +150,10 @@ impl TrackedRam {
             compared_pages: self.working_set.as_ref().map_or(0, WorkingSet::count),
             protect_calls: self.protect_calls,
         }
+    }
+
+    pub(super) fn take_write_faults(&mut self) -> WriteFaults {
+        self.write_faults.take()
     }
 
     /// Ages the working set.
@@ -205,11 +213,13 @@ impl TrackedRam {
         if self.failed {
             return false;
         }
+        let began = Instant::now();
         let handled = match self.cold.next_fault() {
             Ok(None) => return false,
             Ok(Some(address)) => self.handle_fault(address, may_heat),
             Err(error) => Err(TrackerError::call("reading a userfaultfd")(error)),
         };
+        self.write_faults.record_time(began.elapsed());
         handled.map_err(|error| self.fail(error)).is_ok()
     }
 

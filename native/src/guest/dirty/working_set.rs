@@ -86,8 +86,9 @@ impl WorkingSet {
     }
 
     /// Admits the pages of `unprotected` that were also written recently. Then removes all members from `unprotected`. The
-    /// caller must report and protect the remaining pages.
-    pub(super) fn admit(&mut self, unprotected: &mut PageSet) {
+    /// caller must report and protect the remaining pages. Returns the number of new members.
+    pub(super) fn admit(&mut self, unprotected: &mut PageSet) -> usize {
+        let before = self.members.count();
         for page in unprotected.runs().flatten() {
             let is_recent = self.recent.iter().any(|recent| recent.contains(page));
             if is_recent
@@ -106,6 +107,7 @@ impl WorkingSet {
             unprotected.remove(run);
         }
         self.recent[0].union_with(unprotected);
+        self.members.count() - before
     }
 
     /// Returns the first run of idle members at or after page `from`.

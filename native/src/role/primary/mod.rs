@@ -222,6 +222,7 @@ impl<P: Ports> Primary<P> {
         let pause = (SystemTime::UNIX_EPOCH + resumed_at).duration_since(paused_at);
         if let Ok(pause) = pause {
             engine.statistics.record_pause(pause, stopwatch);
+            self.policy.record_whole_pause(pause);
         }
     }
 

@@ -56,6 +56,7 @@ impl<P: Ports> Primary<P> {
             status.encoding = encoding;
             status.sync_progress = progress;
             status.paused_for = paused_for;
+            status.checkpoint_bound = state == State::Protected && self.policy.is_bottleneck();
             status.crash = self.crash.map(|crash| crash.kind);
             status.held_packets = self.output.buffer().packets() as u64;
             status.held_bytes = self.output.buffer().bytes() as u64;

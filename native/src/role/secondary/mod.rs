@@ -114,6 +114,7 @@ impl<P: Ports> Secondary<P> {
             status.qemu_pid = Some(secondary.guest.pid());
             (status.held_packets, status.held_bytes) = (0, 0);
             (status.paused_percent, status.guest_lag_ms) = (None, None);
+            status.checkpoint_bound = false;
             status.disks_wait_ms = 0;
         });
         secondary

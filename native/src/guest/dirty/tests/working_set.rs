@@ -58,6 +58,22 @@ fn examined_pages_do_not_depend_on_ram_size() {
 }
 
 #[test]
+fn only_writes_to_protected_pages_count_as_faults() {
+    for strategy in Strategy::supported() {
+        let mut rig = Rig::new(Some(strategy), PAGES);
+        let counts = [(); 4].map(|()| {
+            rig.write_all([0, 1000, 2000]);
+            rig.checkpoint();
+            let faults = rig.tracker.take_write_faults();
+            assert!(!faults.each.is_zero(), "{strategy:?}");
+            faults.count
+        });
+        let later = if strategy.compares() { 0 } else { 3 };
+        assert_eq!(counts, [3, 3, later, later], "{strategy:?}");
+    }
+}
+
+#[test]
 fn pages_written_once_do_not_join() {
     each_comparing(PAGES, |mut rig| {
         for _ in 0..2 {

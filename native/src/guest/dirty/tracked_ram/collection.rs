@@ -12,8 +12,9 @@ impl TrackedRam {
     pub(super) fn find_written(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
         self.scan_hot_chunks(pages)?;
         if let Some(working_set) = &mut self.working_set {
-            working_set.admit(&mut self.dirty);
+            self.write_faults.add(working_set.admit(&mut self.dirty));
         }
+        self.write_faults.add(self.dirty.count());
         let is_rearmed = (self.scanner.as_ref()).is_some_and(|it| it.rearm == Rearm::Atomically);
         let mut next = 0;
         while let Some(run) = self.dirty.next_run(next, usize::MAX) {
@@ -57,7 +58,10 @@ impl TrackedRam {
                 self.hook(HookPoint::Found, &written);
                 self.hotness.written(written.clone());
                 match scanner.rearm {
-                    Rearm::Atomically => pages.insert(written),
+                    Rearm::Atomically => {
+                        self.write_faults.add(written.len());
+                        pages.insert(written);
+                    }
                     Rearm::ByCaller => self.dirty.insert(written),
                 }
             }

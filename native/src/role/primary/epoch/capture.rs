@@ -158,6 +158,11 @@ impl<P: Ports> Primary<P> {
         stopwatch.lap(Part::Copy, engine.now());
         // Resume the guest before encoding and sending the staged pages.
         self.unblock_qemu(engine, resumes, paused_at, stopwatch)?;
+        let faults = self.guest.take_write_faults();
+        // The faults before the first checkpoint belong to the whole initial sync.
+        if !is_first {
+            self.policy.record_faults(faults.count, faults.each);
+        }
         match excess {
             Ok(rest) => {
                 if rest.is_none() {

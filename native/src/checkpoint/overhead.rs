@@ -1,0 +1,97 @@
+//! Estimates the guest time that checkpoints consume.
+//!
+//! ```text
+//!  stop        release   resume                                    stop
+//!   ├── pause ────┼─ lag ──┼── write faults ──┼──── useful work ─────┤
+//!                 └─────── recovery ──────────┘
+//! ```
+//! The engine's part of a pause ends when it releases QEMU. On a slow host, QEMU then takes a long time to resume, and the
+//! guest takes slow faults on the protected pages. A policy that ignored this recovery would leave the guest no useful time.
+
+use std::time::Duration;
+
+use super::policy::update_average;
+
+/// Weight of a new sample in the moving averages.
+const SAMPLE_WEIGHT: f64 = 0.25;
+/// The time per write fault that counts as useful work. Faults on a normal host take less, and delay no checkpoint.
+const NORMAL_FAULT: Duration = Duration::from_micros(20);
+/// Time constant of the lost share, in seconds.
+const WINDOW_S: f64 = 2.0;
+/// Checkpoints become the bottleneck above the first lost share, and cease to be below the second.
+const BOTTLENECK_ABOVE: f64 = 0.5;
+const BOTTLENECK_BELOW: f64 = 0.4;
+
+/// Moving averages of the cost of a checkpoint, in seconds.
+#[derive(Debug, Default)]
+pub(super) struct Overhead {
+    pause_s: f64,
+    last_pause: Duration,
+    lag_s: f64,
+    faults_s: f64,
+    /// The fraction of recent time in which the guest did no useful work.
+    lost_share: f64,
+    is_bottleneck: bool,
+}
+
+impl Overhead {
+    /// Records the time from the stop request to the release of QEMU.
+    pub(super) fn record_pause(&mut self, pause: Duration) {
+        if self.pause_s == 0.0 {
+            self.pause_s = pause.as_secs_f64();
+        }
+        update_average(&mut self.pause_s, pause.as_secs_f64(), SAMPLE_WEIGHT);
+        self.last_pause = pause;
+    }
+
+    /// Records the length of the last pause up to QEMU's resume event.
+    pub(super) fn record_whole_pause(&mut self, whole: Duration) {
+        let lag = whole.saturating_sub(self.last_pause);
+        update_average(&mut self.lag_s, lag.as_secs_f64(), SAMPLE_WEIGHT);
+    }
+
+    /// Records that an epoch had `count` write faults that took `each`.
+    pub(super) fn record_faults(&mut self, count: u32, each: Duration) {
+        let time = each.saturating_sub(NORMAL_FAULT).saturating_mul(count);
+        update_average(&mut self.faults_s, time.as_secs_f64(), SAMPLE_WEIGHT);
+    }
+
+    /// Records a `cycle` from one checkpoint to the next, in which the guest had a run time of `ran`. The rest of the cycle
+    /// includes waits for an ack.
+    pub(super) fn record_cycle(&mut self, cycle: Duration, ran: Duration) {
+        if cycle.is_zero() {
+            return;
+        }
+        let useful_s = (ran.as_secs_f64() - self.recovery_s()).max(0.0);
+        let lost = (1.0 - useful_s / cycle.as_secs_f64()).max(0.0);
+        // One long cycle, such as an outage of the link, must not decide the result.
+        let weight = (cycle.as_secs_f64() / WINDOW_S).min(SAMPLE_WEIGHT);
+        update_average(&mut self.lost_share, lost, weight);
+        let threshold = if self.is_bottleneck {
+            BOTTLENECK_BELOW
+        } else {
+            BOTTLENECK_ABOVE
+        };
+        self.is_bottleneck = self.lost_share > threshold;
+    }
+
+    /// Whether checkpoints have recently consumed most of the guest's time.
+    pub(super) fn is_bottleneck(&self) -> bool {
+        self.is_bottleneck
+    }
+
+    /// The run time after a release that keeps the pause and the recovery within `max_percent` of the cycle. 100 disables
+    /// the limit.
+    pub(super) fn min_run_time(&self, max_percent: u8) -> Duration {
+        if max_percent >= 100 {
+            return Duration::ZERO;
+        }
+        let max_percent = f64::from(max_percent.max(1));
+        let useful_s = (self.pause_s + self.recovery_s()) * (100.0 - max_percent) / max_percent;
+        Duration::from_secs_f64(self.recovery_s() + useful_s)
+    }
+
+    fn recovery_s(&self) -> f64 {
+        self.lag_s + self.faults_s
+    }
+}
