@@ -6,7 +6,7 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { isDevice } from '../config/nvram.js';
 import { NVRAM_NAME, inspectDiskReplicas } from '../config/replicated-disks.js';
-import { clusterView } from '../pacemaker/tools.js';
+import { clusterView } from '../pacemaker/dc-query.js';
 import { removeConstraint } from '../pacemaker/update-constraint.js';
 import { DurableStore, initialState } from '../state/durable-state.js';
 import { clearRestoreMarker, isRestoreIncomplete } from '../state/restore-marker.js';

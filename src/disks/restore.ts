@@ -3,7 +3,7 @@ import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
-import { clusterView } from '../pacemaker/tools.js';
+import { clusterView } from '../pacemaker/dc-query.js';
 import { placeConstraint, removeConstraint } from '../pacemaker/update-constraint.js';
 import { DurableStore, initialState } from '../state/durable-state.js';
 import { clearRestoreMarker, markRestoreIncomplete } from '../state/restore-marker.js';
