@@ -10,9 +10,10 @@ use serde_json::{Value, json};
 
 use super::{BOOT_FILE_MAX_BYTES, BOOT_FILES, DefinitionError, Description};
 
-const MACHINE_KEYS: [&str; 17] = [
+pub(super) const MACHINE_KEYS: [&str; 18] = [
     "type",
     "cpu",
+    "required_cpu_features",
     "hpet",
     "memory_mib",
     "vcpus",

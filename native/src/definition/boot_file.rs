@@ -6,7 +6,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{MemfdFlags, memfd_create};
+use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, memfd_create};
 use xxhash_rust::xxh3::Xxh3;
 
 /// Maximum size of a boot file.
@@ -39,11 +39,17 @@ impl BootFile {
     /// # Errors
     /// If reading fails or the contents exceed [`BOOT_FILE_MAX_BYTES`].
     pub fn read_from(mut source: impl Read) -> io::Result<Self> {
-        let mut file = File::from(memfd_create("kemari-boot-file", MemfdFlags::CLOEXEC)?);
+        let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
+        let mut file = File::from(memfd_create("kemari-boot-file", flags)?);
         let (mut hash, mut bytes, mut buffer) = (Xxh3::new(), 0, vec![0; 1 << 16]);
         loop {
             let count = source.read(&mut buffer)?;
             if count == 0 {
+                // QEMU can reopen the file for writing through its own descriptor.
+                fcntl_add_seals(
+                    &file,
+                    SealFlags::WRITE | SealFlags::GROW | SealFlags::SHRINK,
+                )?;
                 let digest = format!("{:016x}", hash.digest());
                 return Ok(Self {
                     file,

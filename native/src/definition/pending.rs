@@ -5,7 +5,7 @@ use serde_json::Value;
 /// The keys of a machine, with the names that `kemari status` shows.
 const PARTS: [(&[&str], &str); 15] = [
     (&["type"], "machine type"),
-    (&["cpu"], "CPU"),
+    (&["cpu", "required_cpu_features"], "CPU"),
     (&["vcpus", "max_vcpus", "topology"], "vCPUs"),
     (&["memory_mib"], "memory"),
     (&["firmware", "firmware_format"], "firmware"),

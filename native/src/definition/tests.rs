@@ -187,6 +187,24 @@ fn invalid_definitions_are_refused_by_name() {
 }
 
 #[test]
+fn each_adopted_key_can_be_pending() {
+    for key in bind::MACHINE_KEYS {
+        assert_eq!(
+            pending::changes(&json!({key: 1}), &json!({})).len(),
+            1,
+            "{key}"
+        );
+    }
+}
+
+#[test]
+fn boot_file_cannot_be_modified_through_its_path() {
+    let file = BootFile::read_from(&b"firmware"[..]).expect("memfd");
+    assert!(fs::write(file.path(), "other").is_err());
+    assert_eq!(fs::read(file.path()).expect("read"), b"firmware");
+}
+
+#[test]
 fn corrupt_boot_file_is_refused() {
     let (_folder, registry) = node("1", |_| ());
     let bound = registry

@@ -61,8 +61,8 @@ pub(super) fn serve<T>(
     let Some(definition) = definition else {
         return opened.receive(until, parse);
     };
-    // The definition and each file can be requested once.
-    for _ in 0..=definition.description().files.len() {
+    // The secondary requests each file once. It requests the definition again if its restarted QEMU still differs.
+    for _ in 0..definition.description().files.len() + 2 {
         let request = opened.receive(until, |frame| match frame.header.kind {
             FrameKind::DefinitionRequest => Request::Definition,
             FrameKind::BootFileRequest => {
