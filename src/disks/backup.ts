@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { AgentError, messageOf } from '../common/error.js';
 import { libraryDir } from '../common/paths.js';
 import { readSpec } from '../state/launch.js';
+import { pendingChanges } from '../state/pending-changes.js';
 import { askSupervisor } from '../supervisor/client/client.js';
 import { FREEZE_TIMES } from '../supervisor/freeze/file-system-freeze.js';
 import { BackupDirectory } from './backup-directory.js';
@@ -31,6 +32,11 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
   if (disks.length === 0) throw new AgentError('refused', `${paths.resource} has no disks to back up`);
   await requirePrimary(vm);
   await requireSameDisks(vm);
+  const pending = await pendingChanges(paths);
+  if (pending.length > 0)
+    report.warn(
+      `the backup gets ${values.config}, which differs from the running guest: ${pending.join(', ')}`,
+    );
   const socket = await diskSocketOf(paths);
   const freezes = options.freeze && (await readSpec(paths)).machine.guest_agent !== undefined;
   const ask = (command: 'freeze' | 'thaw') =>

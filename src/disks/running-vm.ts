@@ -7,6 +7,7 @@ import { AgentError } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { nameOfSource } from '../domain/disk-source.js';
 import { readSpec } from '../state/launch.js';
+import { pendingChanges } from '../state/pending-changes.js';
 import type { ConfiguredVm } from './configured-vm.js';
 
 /** @throws AgentError if no engine on this node serves its disks */
@@ -25,9 +26,11 @@ export async function requireSameDisks({ paths, values, disks }: ConfiguredVm): 
   const { machine } = await readSpec(paths);
   const sources = (of: ConfiguredVm['disks'] | typeof machine.disks) =>
     JSON.stringify(of.map(({ source }) => nameOfSource(source)));
-  if (sources(machine.disks) === sources(disks)) return;
+  // The engine may run the definition that it received with the guest, instead of its own.
+  const isAdopted = (await pendingChanges(paths)).includes('disks');
+  if (!isAdopted && sources(machine.disks) === sources(disks)) return;
   throw new AgentError(
     'refused',
-    `the disks in ${values.config} differ from those of the running VM: undo the change, or restart the VM`,
+    `the disks in ${values.config} differ from those of the running VM: undo the change, or disable and enable the resource`,
   );
 }
