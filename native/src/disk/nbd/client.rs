@@ -23,6 +23,8 @@ const ZERO_MAX_BYTES: u32 = 1 << 30;
 pub struct Client {
     stream: UnixStream,
     export: Export,
+    /// The largest read or write that the server accepts.
+    payload_max_bytes: usize,
     requests: u64,
     /// Set after a transport or framing error, which makes the stream unusable.
     is_broken: bool,
@@ -58,10 +60,11 @@ impl Client {
             .u16(1)
             .u16(INFO_BLOCK_SIZE);
         stream.write_all(&option.0)?;
-        let export = read_export_info(&mut stream)?;
+        let (export, payload_max_bytes) = read_export_info(&mut stream)?;
         Ok(Self {
             stream,
             export,
+            payload_max_bytes: payload_max_bytes as usize,
             requests: 0,
             is_broken: false,
         })
@@ -82,8 +85,8 @@ impl Client {
     /// # Errors
     /// The server's error or a connection error.
     pub fn read(&mut self, offset: u64, into: &mut [u8]) -> io::Result<()> {
-        let pieces = into.chunks_mut(DISK_REQUEST_MAX_BYTES as usize);
-        for (piece, offset) in pieces.zip((offset..).step_by(DISK_REQUEST_MAX_BYTES as usize)) {
+        let pieces = into.chunks_mut(self.payload_max_bytes);
+        for (piece, offset) in pieces.zip((offset..).step_by(self.payload_max_bytes)) {
             self.ask(READ, 0, offset, length(piece), &[], piece)?;
         }
         Ok(())
@@ -94,8 +97,8 @@ impl Client {
     /// # Errors
     /// See [`Client::read`].
     pub fn write(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let pieces = data.chunks(DISK_REQUEST_MAX_BYTES as usize);
-        for (piece, offset) in pieces.zip((offset..).step_by(DISK_REQUEST_MAX_BYTES as usize)) {
+        let pieces = data.chunks(self.payload_max_bytes);
+        for (piece, offset) in pieces.zip((offset..).step_by(self.payload_max_bytes)) {
             self.ask(WRITE, 0, offset, length(piece), piece, &mut [])?;
         }
         Ok(())
@@ -196,10 +199,11 @@ fn length(piece: &[u8]) -> u32 {
     u32::try_from(piece.len()).expect("the length is within the request limit")
 }
 
-/// Reads the export information from the replies to `NBD_OPT_GO`.
-fn read_export_info(stream: &mut UnixStream) -> Result<Export, ProtocolError> {
+/// Reads the export information and the maximum payload from the replies to `NBD_OPT_GO`.
+fn read_export_info(stream: &mut UnixStream) -> Result<(Export, u32), ProtocolError> {
     let mut size = None;
     let mut block_bytes = SECTOR_BYTES;
+    let mut payload_max_bytes = DISK_REQUEST_MAX_BYTES;
     for _ in 0..NBD_OPTIONS_MAX {
         let magic = u64::from_be_bytes(read(stream)?);
         if magic != OPTION_REPLY {
@@ -226,6 +230,13 @@ fn read_export_info(stream: &mut UnixStream) -> Result<Export, ProtocolError> {
                 }
                 INFO_BLOCK_SIZE => {
                     block_bytes = u32::from_be_bytes(read(&mut rest)?).max(SECTOR_BYTES);
+                    let _preferred: [u8; 4] = read(&mut rest)?;
+                    let offered = u32::from_be_bytes(read(&mut rest)?);
+                    let usable = offered.min(DISK_REQUEST_MAX_BYTES);
+                    if usable < block_bytes {
+                        return Err(unexpected("maximum payload", offered));
+                    }
+                    payload_max_bytes = usable - usable % block_bytes;
                 }
                 _ => {}
             },
@@ -240,12 +251,13 @@ fn read_export_info(stream: &mut UnixStream) -> Result<Export, ProtocolError> {
             flags.into(),
         ));
     }
-    Ok(Export {
+    let export = Export {
         bytes,
         block_bytes,
         read_only,
         trims: flags & SEND_TRIM != 0,
-    })
+    };
+    Ok((export, payload_max_bytes))
 }
 
 #[cfg(test)]
@@ -263,11 +275,43 @@ mod tests {
         trims: true,
     };
 
-    /// Returns the commands that the server receives. The server replies to each with `outcome`.
+    /// Replaces the maximum payload in the server's handshake.
+    struct Limited<'a>(&'a mut UnixStream, u32);
+
+    impl Read for Limited<'_> {
+        fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+            self.0.read(into)
+        }
+    }
+
+    impl Write for Limited<'_> {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            match bytes.strip_suffix(&DISK_REQUEST_MAX_BYTES.to_be_bytes()) {
+                Some(head) => self.0.write_all(&[head, &self.1.to_be_bytes()].concat())?,
+                None => self.0.write_all(bytes)?,
+            }
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
     fn received(outcome: Result<(), Failure>, ask: impl FnOnce(&mut Client)) -> Vec<Command> {
+        received_with(DISK_REQUEST_MAX_BYTES, outcome, ask)
+    }
+
+    /// Returns the commands that the server receives. The server replies to each with `outcome`.
+    fn received_with(
+        payload_max: u32,
+        outcome: Result<(), Failure>,
+        ask: impl FnOnce(&mut Client),
+    ) -> Vec<Command> {
         let (ours, mut theirs) = UnixStream::pair().expect("create a socket pair");
         let server = thread::spawn(move || {
-            negotiate(&mut theirs, &EXPORT).expect("negotiate with the client");
+            negotiate(&mut Limited(&mut theirs, payload_max), &EXPORT)
+                .expect("negotiate with the client");
             let mut received = Vec::new();
             loop {
                 let request = Request::read(&mut theirs, &EXPORT).expect("read a request");
@@ -322,6 +366,34 @@ mod tests {
             Command::Flush,
         ];
         assert_eq!(all, wanted);
+    }
+
+    #[test]
+    fn requests_are_split_at_the_maximum_payload_of_the_server() {
+        let all = received_with(4096, Ok(()), |client| {
+            client.read(512, &mut [0; 5120]).expect("read");
+            client.write(0, &[1; 4608]).expect("write");
+        });
+        let write = |range| Command::Write {
+            range,
+            flushes: false,
+        };
+        let wanted = [
+            Command::Read(512..4608),
+            Command::Read(4608..5632),
+            write(0..4096),
+            write(4096..4608),
+        ];
+        assert_eq!(all, wanted);
+    }
+
+    #[test]
+    fn maximum_payload_below_the_block_size_is_refused() {
+        let (ours, mut theirs) = UnixStream::pair().expect("create a socket pair");
+        let server = thread::spawn(move || drop(negotiate(&mut Limited(&mut theirs, 0), &EXPORT)));
+        let refused = Client::negotiate(ours).expect_err("no request would fit");
+        assert_eq!(refused.to_string(), "unexpected NBD maximum payload: 0x0");
+        server.join().expect("no panic");
     }
 
     #[test]

@@ -120,7 +120,14 @@ fn command(
     let flushes = flags & FUA != 0;
     // QEMU forwards discard requests without aligning them.
     let block = if kind == TRIM { 1 } else { export.block_bytes };
-    let range = range_of(offset, length, export.bytes, block)?;
+    let range = range_of(offset, length, block)?;
+    if range.end > export.bytes {
+        // The protocol reserves ENOSPC for writes.
+        return Err(match kind {
+            READ | TRIM => Failure::Invalid,
+            _ => Failure::NoSpace,
+        });
+    }
     match kind {
         READ if length > DISK_REQUEST_MAX_BYTES => Err(Failure::Invalid),
         READ => Ok(Command::Read(range)),
@@ -139,12 +146,9 @@ fn command(
     }
 }
 
-/// Returns the requested range if it is in bounds and block-aligned.
-fn range_of(offset: u64, length: u32, bytes: u64, block: u32) -> Result<Range<u64>, Failure> {
+/// Returns the requested range if it is block-aligned and not empty.
+fn range_of(offset: u64, length: u32, block: u32) -> Result<Range<u64>, Failure> {
     let end = offset.checked_add(length.into()).ok_or(Failure::Invalid)?;
-    if end > bytes {
-        return Err(Failure::NoSpace);
-    }
     let block = u64::from(block);
     let is_aligned = length > 0 && offset.is_multiple_of(block) && end.is_multiple_of(block);
     is_aligned.then_some(offset..end).ok_or(Failure::Invalid)
@@ -197,7 +201,9 @@ mod tests {
     fn unaligned_and_out_of_bounds_requests_are_rejected() {
         let ask = |kind, offset, length| decode(&request(kind, 0, offset, length), &EXPORT);
         assert_eq!(ask(READ, 512, 7680), Ok(Command::Read(512..8192)));
-        assert_eq!(ask(READ, 8192, 512), Err(Failure::NoSpace));
+        assert_eq!(ask(READ, 8192, 512), Err(Failure::Invalid));
+        assert_eq!(ask(TRIM, 8192, 512), Err(Failure::Invalid));
+        assert_eq!(ask(WRITE_ZEROES, 8192, 512), Err(Failure::NoSpace));
         assert_eq!(ask(WRITE, 7680, 1024), Err(Failure::NoSpace));
         assert_eq!(ask(WRITE, u64::MAX - 511, 512), Err(Failure::Invalid));
         assert_eq!(ask(WRITE, 100, 512), Err(Failure::Invalid));
