@@ -113,6 +113,7 @@ function machineOf(vm: Vm, values: ParameterValues, paths: ResourcePaths): Machi
     vnc: vm.vnc ? { address: vm.vnc.address, port: vm.vnc.port ?? null } : null,
     qemu_arguments: [...vm.qemu_arguments],
     ...(vm.firmware_format && { firmware_format: vm.firmware_format }),
+    ...(vm.required_cpu_features && { required_cpu_features: [...vm.required_cpu_features] }),
     ...(vm.max_vcpus !== undefined && { max_vcpus: vm.max_vcpus }),
     ...(vm.cdroms.length > 0 && { cdroms: vm.cdroms.map(cdromOf) }),
     ...(vm.devices.length > 0 && { devices: [...vm.devices] }),

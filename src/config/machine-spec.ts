@@ -13,6 +13,7 @@ export const machineSpec = v.strictObject({
   storage_daemon: v.string(),
   type: v.string(),
   cpu: v.string(),
+  required_cpu_features: v.optional(v.array(v.string())),
   hpet: v.boolean(),
   accel: v.picklist(['auto', 'kvm', 'tcg']),
   tracker: v.picklist(['auto', 'pagemap-scan', 'compare']),

@@ -21,6 +21,8 @@ export interface Vm {
   readonly topology: Topology | undefined;
   /** The value of QEMU's -cpu option. */
   readonly cpu: string;
+  /** Features in `cpu` that the host must provide under KVM. Absent if there are none. */
+  readonly required_cpu_features?: readonly string[];
   readonly hpet: boolean;
   /** The read-only firmware image. The default is SeaBIOS. */
   readonly firmware: string | undefined;

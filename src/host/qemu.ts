@@ -29,6 +29,7 @@ export interface QemuCapabilities {
   readonly cpu_models: ReadonlySet<string>;
   /** Every property that `-cpu` accepts, including the feature flags and their aliases. */
   readonly cpu_properties: ReadonlySet<string>;
+  readonly has_hpet: boolean;
 }
 
 export interface CpuModel {
@@ -81,20 +82,22 @@ async function query<T>(
 
 /** @throws AgentError missing-requirement if the emulator does not answer. */
 export async function queryCapabilities(emulator: string): Promise<QemuCapabilities> {
-  const [machines, models, cpuProperties] = await query(
+  const [machines, models, cpuProperties, hpetTypes] = await query(
     emulator,
     await usableAccelerator(),
     [
       { execute: 'query-machines' },
       { execute: 'query-cpu-definitions' },
       { execute: 'qom-list-properties', arguments: { typename: 'max-x86_64-cpu' } },
+      { execute: 'qom-list-types', arguments: { implements: 'hpet' } },
     ],
-    v.tuple([machineTypes, cpuDefinitions, properties]),
+    v.tuple([machineTypes, cpuDefinitions, properties, v.array(v.unknown())]),
   );
   return {
     machines,
     cpu_models: new Set(models.map(({ name }) => name)),
     cpu_properties: new Set(cpuProperties.map(({ name }) => name)),
+    has_hpet: hpetTypes.length > 0,
   };
 }
 

@@ -7,6 +7,7 @@ import { resolveCpu } from './cpu.js';
 import { dropFeatures } from './drop.js';
 import { resolveEmulator } from './emulator.js';
 import { replaceForeignLoader, selectFirmware } from './firmware.js';
+import { resolveHpet } from './hpet.js';
 import { resolveMacAddresses, resolveUuid } from './identity.js';
 import { resolveMachine } from './machine.js';
 import { assignBridges, resolveNetworks, type BridgeOption } from './network.js';
@@ -15,7 +16,7 @@ import { Resolution, type Resolver } from './resolution.js';
 import { resolveVolumes } from './volume.js';
 
 /** What libvirt resolves each time it starts a domain. An inactive dump leaves these settings open. */
-const AT_START = [resolveCpu, selectFirmware, resolveNvram, resolveNetworks, resolveVolumes];
+const AT_START = [resolveCpu, resolveHpet, selectFirmware, resolveNvram, resolveNetworks, resolveVolumes];
 
 /** What must be decided once for all nodes. The emulator comes first, because later resolvers query it. */
 const AT_IMPORT = [resolveEmulator, resolveMachine, replaceForeignLoader, resolveUuid, resolveMacAddresses];

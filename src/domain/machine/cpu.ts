@@ -27,9 +27,27 @@ function readFeature(feature: ElementReader, { isBasic }: Platform): string[] {
   return [];
 }
 
+/**
+ * The enabled features without which the guest must not start. libvirt's default policy is `require`.
+ * A basic domain has none, because version 0.1.0 starts it without them.
+ */
+function requiredFeatures(
+  cpu: ElementReader | undefined,
+  flags: readonly string[],
+  { isBasic }: Platform,
+): string[] {
+  if (!cpu || isBasic || cpu.attribute('check') === 'none') return [];
+  return cpu
+    .children('feature')
+    .filter((feature) => (feature.attribute('policy') ?? 'require') === 'require')
+    .map((feature) => feature.attribute('name') ?? '')
+    .filter((name) => flags.includes(`${name}=on`) && !flags.includes(`${name}=off`));
+}
+
 function readAddressWidth(width: ElementReader | undefined): string[] {
+  // With host-passthrough, and on RHEL, QEMU would otherwise replace the value with the host's.
   if (width?.attribute('mode') === 'emulate')
-    return [`phys-bits=${requiredNumber(width, 'bits', [32, 52], 40) ?? ''}`];
+    return ['host-phys-bits=off', `phys-bits=${requiredNumber(width, 'bits', [32, 52], 40) ?? ''}`];
   width?.omit('host-cpu-detail', ['mode']);
   return [];
 }
@@ -73,7 +91,7 @@ export function readCpu(
   domain: ElementReader,
   platform: Platform,
   flags: readonly string[],
-): Pick<Vm, 'vcpus' | 'max_vcpus' | 'topology' | 'cpu'> {
+): Pick<Vm, 'vcpus' | 'max_vcpus' | 'topology' | 'cpu' | 'required_cpu_features'> {
   const vcpu = domain.child('vcpu');
   if (vcpu?.choice('placement', ['static', 'auto']) === 'auto') vcpu.adapt('host-tuning', ['placement']);
   const limit = vcpu?.attribute('current') === undefined ? ONLINE_MAX : POSSIBLE_MAX;
@@ -83,6 +101,7 @@ export function readCpu(
 
   const cpu = domain.child('cpu');
   const features = (cpu?.children('feature') ?? []).flatMap((feature) => readFeature(feature, platform));
+  const required = requiredFeatures(cpu, features, platform);
   const noNesting = NESTING.map((name) => `${name}=off`).filter((flag) => !features.includes(flag));
   const topology = cpu?.child('topology');
   // libvirt defaults to one socket per vCPU. QEMU's default depends on the machine type.
@@ -100,5 +119,6 @@ export function readCpu(
       ...readAddressWidth(cpu?.child('maxphysaddr')),
       ...flags,
     ].join(','),
+    ...(required.length > 0 && { required_cpu_features: required }),
   };
 }

@@ -21,7 +21,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<cpu>`',
     details:
-      "`custom` with a `<model>`, or `host-passthrough` on identical hosts. `<topology>`, `<feature>` and `<maxphysaddr mode='emulate'>`. The default model is `qemu64`.",
+      "`custom` with a `<model>`, or `host-passthrough` on identical hosts. `<topology>`, `<feature>` and `<maxphysaddr mode='emulate'>`. The default model is `qemu64`. See [CPU features](#cpu-features).",
   },
   {
     xml: '`<os><type>`',
