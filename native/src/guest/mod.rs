@@ -22,6 +22,7 @@ pub mod pages;
 mod platform;
 pub mod process;
 pub mod ram_blocks;
+mod replica_lock;
 mod run_state;
 mod standby;
 pub mod state_gate;

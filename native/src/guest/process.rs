@@ -37,6 +37,7 @@ use crate::guest::nvram::NvramMemory;
 use crate::guest::output::last_line;
 use crate::guest::pages::PageSet;
 use crate::guest::platform::Platform;
+use crate::guest::replica_lock;
 use crate::guest::run_state::RunState;
 use crate::guest::standby::StandbyQemu;
 use crate::guest::state_gate::StateGate;
@@ -49,6 +50,7 @@ use crate::limits::PAGE_BYTES;
 use crate::report;
 use crate::spec::{Spec, Vnc};
 use crate::sys::memory::{MemoryFile, SharedMapping};
+use crate::sys::memory_lock::MemoryLock;
 use crate::wake::Wake;
 use crate::wire::Fingerprint;
 
@@ -77,6 +79,7 @@ pub struct Guest {
     pub disks: Disks,
     nvram: Option<NvramMemory>,
     ram_file: MemoryFile,
+    _ram_lock: Option<MemoryLock>,
     /// Guest RAM, shared with QEMU.
     pub ram: SharedMapping,
     /// Where the device state is saved.
@@ -177,6 +180,10 @@ impl Guest {
             agent,
             disks,
             nvram: None,
+            _ram_lock: match how {
+                Start::Cold => None,
+                Start::Incoming => replica_lock::lock(&ram_file),
+            },
             ram_file,
             ram,
             gate,

@@ -8,6 +8,7 @@ pub mod file_lock;
 pub mod interface;
 pub mod kvm;
 pub mod memory;
+pub mod memory_lock;
 #[cfg(test)]
 pub mod page_cache;
 pub mod pagemap;
