@@ -6,7 +6,7 @@
 use std::ffi::{CStr, c_int, c_void};
 use std::mem::transmute;
 use std::ptr::null_mut;
-use std::sync::atomic::{AtomicPtr, Ordering};
+use std::sync::atomic::{AtomicPtr, AtomicU64, Ordering};
 
 use kemari_guest_clock::{ClockCorrector, PAGE_BYTES, Page, Reading, Timestamp};
 
@@ -31,6 +31,25 @@ static STATE: MainThread<State> = MainThread::new(State {
     corrector: ClockCorrector::new(Timestamp { ns: 0, ticks: 0 }, 0),
     override_ns: None,
 });
+
+static LAST_PAUSED_NS: AtomicU64 = AtomicU64::new(0);
+static LAST_LOST_NS: AtomicU64 = AtomicU64::new(0);
+
+/// A completed pause.
+pub(crate) struct Pause {
+    pub(crate) paused_ns: u64,
+    /// The part that the guest's clocks did not recover.
+    pub(crate) lost_ns: u64,
+}
+
+/// Returns the most recent pause. QEMU restarts its clocks before its devices, so a device's request at a resume sees the
+/// pause that ends there.
+pub(crate) fn last_pause() -> Pause {
+    Pause {
+        paused_ns: LAST_PAUSED_NS.load(Ordering::Acquire),
+        lost_ns: LAST_LOST_NS.load(Ordering::Acquire),
+    }
+}
 
 struct State {
     corrector: ClockCorrector,
@@ -108,20 +127,32 @@ pub(crate) fn read(site: usize, ticks: u64) -> u64 {
             timestamp,
         )) => {
             page.note_start(paused_ns, lost_ns);
+            LAST_PAUSED_NS.store(paused_ns, Ordering::Release);
+            LAST_LOST_NS.store(lost_ns, Ordering::Release);
             timestamp.ticks
         }
         None => ticks,
     }
 }
 
-/// Reads `CLOCK_MONOTONIC` with a system call, because libc would read the TSC.
+/// Reads `CLOCK_MONOTONIC`.
 pub(crate) fn monotonic_ns() -> u64 {
+    now_ns(libc::CLOCK_MONOTONIC)
+}
+
+/// Reads `CLOCK_MONOTONIC_RAW`. Like kvmclock, it is not adjusted by NTP.
+pub(crate) fn raw_ns() -> u64 {
+    now_ns(libc::CLOCK_MONOTONIC_RAW)
+}
+
+/// Uses a system call, because libc would read the TSC.
+fn now_ns(clock: libc::clockid_t) -> u64 {
     let mut now = libc::timespec {
         tv_sec: 0,
         tv_nsec: 0,
     };
-    // SAFETY: `now` is a valid local. The call cannot fail for this clock.
-    unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_MONOTONIC, &raw mut now) };
+    // SAFETY: `now` is a valid local. The call cannot fail for these clocks.
+    unsafe { libc::syscall(libc::SYS_clock_gettime, clock, &raw mut now) };
     let part = |part: i64| u64::try_from(part).unwrap_or(0);
     part(now.tv_sec) * 1_000_000_000 + part(now.tv_nsec)
 }

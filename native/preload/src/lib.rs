@@ -4,6 +4,7 @@
 //! - it backs video memory with the engine's memory file: see [`video`];
 //! - it gives QEMU's monitor a low-latency packet socket: see [`qmp_socket`];
 //! - it presents the guest's network sockets as TAP devices: see [`tap`];
+//! - it adapts KVM requests to frequent pauses: see [`kvm`];
 //! - it corrects the guest's clocks: see `kemari_guest_clock`, [`trap`] and [`clock`];
 //! - it drops the privileges of QEMU and `qemu-storage-daemon`: see [`confine`].
 //!
