@@ -116,7 +116,7 @@ pub fn arguments(
         }
         add("-append", machine.cmdline.clone().into());
     }
-    for (option, value) in devices::options(machine, accel, fds) {
+    for (option, value) in devices::options(machine, fds) {
         add(option, value.into());
     }
     add(

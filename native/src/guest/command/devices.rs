@@ -1,31 +1,26 @@
 //! QEMU options for the devices of a machine.
 
 use super::{Descriptors, escaped, storage};
-use crate::guest::accel::Accel;
 use crate::spec::{Device, Interface, InterfaceModel, Machine, Rng, RngSource, Video, Virtio};
 
 /// The order is guest-visible: a device without an address takes the first free PCI slot.
-pub fn options(
-    machine: &Machine,
-    accel: Accel,
-    fds: Descriptors<'_>,
-) -> Vec<(&'static str, String)> {
+pub fn options(machine: &Machine, fds: Descriptors<'_>) -> Vec<(&'static str, String)> {
     let mut list = Vec::new();
     for option in &machine.options {
         let value = option.properties.to_string();
         list.push((option.name.flag(), value.trim_start_matches(',').to_owned()));
     }
     for device in &machine.devices {
-        list.push(("-device", plain_device(accel, device)));
+        list.push(("-device", plain_device(device)));
     }
     for (number, (interface, socket)) in machine.interfaces.iter().zip(fds.nets).enumerate() {
         // The preload library presents this socket pair as a TAP device. A socket bound to a path would queue only ten
         // datagrams, and QEMU drops unsent packets at every stop.
         let end = format!("tap,id=net{number},fd={socket},vhost=off");
         list.push(("-netdev", end));
-        list.push(("-device", network_device(accel, number, interface)));
+        list.push(("-device", network_device(number, interface)));
     }
-    list.extend(storage::options(machine, accel, fds.disks));
+    list.extend(storage::options(machine, fds.disks));
     if let Some(rng) = &machine.rng {
         let source = match rng.source {
             RngSource::Urandom => "rng-random,id=entropy,filename=/dev/urandom",
@@ -33,7 +28,7 @@ pub fn options(
             RngSource::Builtin => "rng-builtin,id=entropy",
         };
         list.push(("-object", source.to_owned()));
-        list.push(("-device", rng_device(accel, rng)));
+        list.push(("-device", rng_device(rng)));
     }
     if let Some(video) = &machine.video {
         list.push(("-device", video_device(video)));
@@ -53,20 +48,20 @@ pub fn options(
     list
 }
 
-fn plain_device(accel: Accel, device: &Device) -> String {
+fn plain_device(device: &Device) -> String {
     let Device {
         driver,
         virtio,
         properties,
     } = device;
     match virtio {
-        Some(virtio) => format!("{driver},{}{properties}", transport(accel, *virtio)),
+        Some(virtio) => format!("{driver},{}{properties}", transport(*virtio)),
         None => format!("{driver}{properties}"),
     }
 }
 
 /// A NIC has no option ROM, because the engine would not replicate that RAM block.
-fn network_device(accel: Accel, number: usize, interface: &Interface) -> String {
+fn network_device(number: usize, interface: &Interface) -> String {
     let Interface {
         mac,
         model,
@@ -79,7 +74,7 @@ fn network_device(accel: Accel, number: usize, interface: &Interface) -> String 
     if *model != InterfaceModel::Virtio {
         return format!("{},{common},mac={mac}{properties}", model.name());
     }
-    let transport = transport(accel, *virtio);
+    let transport = transport(*virtio);
     let mtu = mtu.map_or_else(String::new, |mtu| format!(",host_mtu={mtu}"));
     format!("virtio-net-pci,{common},{transport},mac={mac}{mtu}{properties}")
 }
@@ -94,30 +89,26 @@ fn video_device(video: &Video) -> String {
     )
 }
 
-fn rng_device(accel: Accel, rng: &Rng) -> String {
+fn rng_device(rng: &Rng) -> String {
     let rate = rng.rate.map_or_else(String::new, |rate| {
         format!(",max-bytes={},period={}", rate.bytes, rate.period_ms)
     });
     format!(
         "virtio-rng-pci,rng=entropy,{}{rate}{}",
-        transport(accel, rng.virtio),
+        transport(rng.virtio),
         rng.properties
     )
 }
 
-/// The transport properties of a virtio PCI device.
-pub(super) fn transport(accel: Accel, virtio: Virtio) -> String {
-    let ioeventfd = match accel {
-        Accel::Kvm => "on",
-        // Under TCG an ioeventfd saves no VM exit, and QEMU recreates each one at every checkpoint.
-        Accel::Tcg => "off",
-    };
+/// The transport properties of a virtio PCI device. QEMU would remove and recreate ioeventfds at every checkpoint, and KVM
+/// waits for an SRCU grace period each time.
+pub(super) fn transport(virtio: Virtio) -> String {
     let interfaces = match virtio {
         Virtio::Legacy => "disable-modern=on,disable-legacy=off",
         Virtio::Transitional => "disable-modern=off,disable-legacy=off",
         Virtio::Modern => "disable-modern=off,disable-legacy=on",
     };
-    format!("{interfaces},ioeventfd={ioeventfd}")
+    format!("{interfaces},ioeventfd=off")
 }
 
 #[cfg(test)]
@@ -131,7 +122,7 @@ mod tests {
     use crate::spec::{Properties, RngRate, Vnc};
 
     fn list(machine: &Machine) -> String {
-        let list = options(machine, Accel::Tcg, FDS).into_iter();
+        let list = options(machine, FDS).into_iter();
         let words = list.map(|(option, value)| format!(" {option} {value}"));
         words.chain([" ".to_owned()]).collect()
     }

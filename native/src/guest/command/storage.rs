@@ -2,15 +2,14 @@
 
 use super::devices::transport;
 use super::{DiskEnd, escaped};
-use crate::guest::accel::Accel;
 use crate::spec::{Cdrom, CdromBus, Disk, DiskBus, DiskFormat, Machine};
 
 /// The back end and the device of each disk, then of each CD-ROM drive.
-pub fn options(machine: &Machine, accel: Accel, ends: &[DiskEnd]) -> Vec<(&'static str, String)> {
+pub fn options(machine: &Machine, ends: &[DiskEnd]) -> Vec<(&'static str, String)> {
     let mut list = Vec::new();
     for (number, (disk, end)) in machine.disks.iter().zip(ends).enumerate() {
         list.push(("-blockdev", nbd_client(number, disk, *end)));
-        list.push(disk_device(accel, number, disk, end.bytes));
+        list.push(disk_device(number, disk, end.bytes));
     }
     for (number, cdrom) in machine.cdroms.iter().enumerate() {
         list.extend(cdrom_drive(number, cdrom));
@@ -27,11 +26,11 @@ fn nbd_client(number: usize, disk: &Disk, end: DiskEnd) -> String {
 }
 
 /// QEMU reports I/O errors to the guest, because only the engine may pause it.
-fn disk_device(accel: Accel, number: usize, disk: &Disk, bytes: u64) -> (&'static str, String) {
+fn disk_device(number: usize, disk: &Disk, bytes: u64) -> (&'static str, String) {
     let device = match disk.bus {
         DiskBus::Virtio => format!(
             "virtio-blk-pci,drive=disk{number},{},num-queues=1",
-            transport(accel, disk.virtio)
+            transport(disk.virtio)
         ),
         DiskBus::Scsi => format!("scsi-hd,drive=disk{number}"),
         DiskBus::Ide => format!("ide-hd,drive=disk{number}"),
@@ -88,7 +87,7 @@ mod tests {
             socket: 9,
             bytes: 1 << 30,
         }];
-        let list = options(machine, Accel::Tcg, &ends);
+        let list = options(machine, &ends);
         list.into_iter().map(|(_, value)| value).collect()
     }
 
