@@ -16,6 +16,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
 use crate::guest::drain_timeout::IoDrainTimeout;
+use crate::guest::run_state::INTERNAL_ERROR;
 use crate::guest::state_gate::StateGate;
 use crate::limits::QMP_TIMEOUT;
 use crate::qmp::{GuestEvent, Qmp, QmpError, Ticket};
@@ -23,6 +24,7 @@ use crate::qmp::{GuestEvent, Qmp, QmpError, Ticket};
 const STOP: &str = "stop";
 const CONT: &str = "cont";
 const STATUS: &str = "query-status";
+const WAKE_UP: &str = "system_wakeup";
 const SAVE: &str = "xen-save-devices-state";
 
 /// The guest's run state after a save.
@@ -103,7 +105,8 @@ impl Monitor {
         loop {
             match self.general.wait(ticket, command) {
                 Err(QmpError::Timeout { .. }) if self.should_wait(sent_at) => {}
-                answer => return answer,
+                Ok(answer) => return self.wake_up().map(|_| answer),
+                Err(error) => return Err(error),
             }
         }
     }
@@ -145,7 +148,7 @@ impl Monitor {
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn stop(&mut self) -> Result<(), QmpError> {
-        if self.running {
+        while self.running {
             let sent_at = Instant::now();
             let ticket = self.run_control.send(STOP, &Value::Null)?;
             let mut answer = self.run_control.wait(ticket, STOP);
@@ -153,9 +156,48 @@ impl Monitor {
                 answer = self.run_control.wait(ticket, STOP);
             }
             answer?;
-            self.running = false;
+            self.general.pump()?;
+            self.running = self.wake_up()?;
         }
         Ok(())
+    }
+
+    /// Whether the guest should run but has suspended to RAM. Its saved state would be marked as running, and would hang
+    /// after a failover.
+    pub fn is_suspended(&self) -> bool {
+        self.running && self.general.is_suspended()
+    }
+
+    /// Wakes a suspended guest, unless QEMU is busy with a save. Returns whether it did.
+    ///
+    /// # Errors
+    /// Fails if QEMU rejects a command, times out or disconnects.
+    pub fn wake_up(&mut self) -> Result<bool, QmpError> {
+        if !self.is_suspended() || self.is_saving() {
+            return Ok(false);
+        }
+        tracing::warn!("the guest suspended to RAM, which is not supported; waking it");
+        // Since QEMU 9.0, a stop or a save leaves the suspended state, and only `cont` returns to it.
+        self.run_control.execute(CONT, &Value::Null)?;
+        match self.run_control.execute(WAKE_UP, &Value::Null) {
+            // QEMU refuses if a device has just woken the guest.
+            Ok(_) | Err(QmpError::Refused { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        self.general.wait_for_wake_up(WAKE_UP)?;
+        Ok(true)
+    }
+
+    /// Whether KVM has stopped the guest with an internal error. QEMU reports that like any other stop, so this queries
+    /// the run state of a stopped guest.
+    ///
+    /// # Errors
+    /// Fails if QEMU rejects a command, times out or disconnects.
+    pub fn has_internal_error(&mut self) -> Result<bool, QmpError> {
+        if self.run_control.is_running() {
+            return Ok(false);
+        }
+        Ok(self.run_control.execute(STATUS, &Value::Null)?["status"] == INTERNAL_ERROR)
     }
 
     /// Makes QEMU stop the vCPUs and write the device state to the shut `gate`. Returns when QEMU blocks there. With
@@ -274,13 +316,14 @@ impl Monitor {
         Ok(())
     }
 
-    /// Reads pending messages without blocking.
+    /// Reads pending messages. Blocks only to wake a suspended guest.
     ///
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn pump(&mut self) -> Result<(), QmpError> {
         self.general.pump()?;
-        self.run_control.pump()
+        self.run_control.pump()?;
+        self.wake_up().map(drop)
     }
 
     /// Returns the next queued event.

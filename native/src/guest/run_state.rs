@@ -11,8 +11,11 @@ pub enum RunState {
     Broken(String),
 }
 
+/// The run state after KVM has failed to run a vCPU.
+pub(super) const INTERNAL_ERROR: &str = "internal-error";
+
 /// Run states of a permanently stopped guest (`RunState` in qapi/run-state.json).
-const BROKEN: [&str; 4] = ["internal-error", "io-error", "guest-panicked", "watchdog"];
+const BROKEN: [&str; 4] = [INTERNAL_ERROR, "io-error", "guest-panicked", "watchdog"];
 
 impl RunState {
     /// Parses the reply to `query-status`. An unknown state counts as healthy.

@@ -75,6 +75,8 @@ pub struct Qmp {
     keep: Events,
     /// Whether the last STOP or RESUME event was RESUME.
     is_running: bool,
+    /// Whether the last SUSPEND or WAKEUP event was SUSPEND.
+    is_suspended: bool,
 }
 
 impl Qmp {
@@ -98,6 +100,7 @@ impl Qmp {
             events: VecDeque::with_capacity(16),
             keep,
             is_running: false,
+            is_suspended: false,
         };
         let deadline = Instant::now() + timeout;
         loop {
@@ -202,6 +205,27 @@ impl Qmp {
         self.is_running
     }
 
+    /// Whether the guest is suspended to RAM, according to the events read so far.
+    pub fn is_suspended(&self) -> bool {
+        self.is_suspended
+    }
+
+    /// Waits until the guest is no longer suspended.
+    ///
+    /// # Errors
+    /// Fails if QEMU rejects a command, times out or disconnects.
+    pub fn wait_for_wake_up(&mut self, command: &'static str) -> Result<(), QmpError> {
+        let deadline = Instant::now() + QMP_TIMEOUT;
+        while self.is_suspended {
+            let line = self.next_line(deadline)?.ok_or(QmpError::Timeout {
+                command,
+                waited: QMP_TIMEOUT,
+            })?;
+            self.dispatch(line, None)?;
+        }
+        Ok(())
+    }
+
     /// Whether the reply to `ticket` has been read.
     pub fn has_reply(&self, ticket: Ticket) -> bool {
         self.replies_read >= ticket.0
@@ -304,6 +328,10 @@ impl Qmp {
                 if self.keep == Events::Keep {
                     self.events.push_back(event);
                 }
+                return Ok(None);
+            }
+            Line::Suspended(is_suspended) => {
+                self.is_suspended = is_suspended;
                 return Ok(None);
             }
             Line::Greeting | Line::Other => return Ok(None),

@@ -41,6 +41,8 @@ pub(super) enum Line {
         description: String,
     },
     Event(GuestEvent),
+    /// The guest suspended to RAM, or woke up.
+    Suspended(bool),
     /// An event that the engine ignores.
     Other,
 }
@@ -114,7 +116,11 @@ impl Line {
                 event: Some(Name(name)),
                 timestamp,
                 ..
-            } => event(&name, line, timestamp.as_ref())?.map_or(Self::Other, Self::Event),
+            } => match &*name {
+                "SUSPEND" => Self::Suspended(true),
+                "WAKEUP" => Self::Suspended(false),
+                name => event(name, line, timestamp.as_ref())?.map_or(Self::Other, Self::Event),
+            },
             _ => Self::Other,
         })
     }

@@ -14,18 +14,25 @@ const SAVE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const GIVE_UP_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Guest {
-    /// Stops the vCPUs and saves the device state. The guest stays paused until [`Guest::release`].
+    /// Stops the vCPUs and saves the device state. The guest stays paused until [`Guest::release`]. If the guest has
+    /// suspended to RAM, this wakes it and saves again.
     ///
     /// # Errors
     /// After a [`GuestError`], the guest's state is unknown.
     pub fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError> {
-        self.discard_state()?;
-        if let Some(tracker) = &mut self.tracker {
-            tracker.begin_pause();
+        loop {
+            self.discard_state()?;
+            self.monitor.wake_up()?;
+            if let Some(tracker) = &mut self.tracker {
+                tracker.begin_pause();
+            }
+            self.gate.shut().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
+            self.disks.drain(true);
+            self.monitor.stop_and_save(after, &self.gate)?;
+            if !self.monitor.is_suspended() {
+                return Ok(());
+            }
         }
-        self.gate.shut().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
-        self.disks.drain(true);
-        Ok(self.monitor.stop_and_save(after, &self.gate)?)
     }
 
     /// Ends the RAM capture and lets the guest resume, if requested. Success proves that the captured RAM matches the device
@@ -60,9 +67,14 @@ impl Guest {
     /// pipe.
     ///
     /// # Errors
-    /// After a [`GuestError`], the guest's state is unknown.
+    /// [`GuestError::Internal`] if the state is that of a failed vCPU. It must not replace the last good checkpoint. After
+    /// any other [`GuestError`], the guest's state is unknown.
     pub fn confirm_state(&mut self) -> Result<(), GuestError> {
-        Ok(self.monitor.finish_save(self.state_trailer.take())?)
+        self.monitor.finish_save(self.state_trailer.take())?;
+        if self.monitor.has_internal_error()? {
+            return Err(GuestError::Internal);
+        }
+        Ok(())
     }
 
     /// Abandons a save after [`Guest::stop_and_save`] or a later step has failed. If QEMU rejected the save or the state was
