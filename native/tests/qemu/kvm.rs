@@ -1,4 +1,8 @@
-//! Dirty page tracking and guest time under KVM. The guest runs only firmware, because some nested hosts cannot boot a kernel.
+//! Behavior that is specific to KVM. The guest runs only firmware, because some nested hosts cannot boot a kernel.
+
+mod checkpoints;
+mod clocks;
+pub mod firmware;
 
 use std::io::Write;
 use std::process::{Command, Stdio};
