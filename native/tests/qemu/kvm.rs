@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::engine::bare_spec;
-use crate::common::guest::{start, track};
+use crate::common::guest::{default_tracker, start, track};
 use crate::common::random::Random;
 use crate::common::{Lab, in_lab, skip};
 use kemari_engine::guest::accel::Accel;
@@ -65,7 +65,7 @@ fn firmware_guest(lab: &Lab, kind: Kind) -> Guest {
 #[test]
 fn no_page_that_the_firmware_writes_is_missed() {
     in_kvm_lab(|lab| {
-        for kind in [Kind::PageTables, Kind::Compare] {
+        for kind in [default_tracker(), Kind::Compare] {
             let mut guest = firmware_guest(lab, kind);
             let seen = follow(&mut guest);
             println!("{kind:?}: {seen} dirty pages");
@@ -109,7 +109,7 @@ fn follow(guest: &mut Guest) -> usize {
 #[test]
 fn kvmclock_advances_while_the_guest_is_paused() {
     in_kvm_lab(|lab| {
-        let mut guest = firmware_guest(lab, Kind::PageTables);
+        let mut guest = firmware_guest(lab, default_tracker());
         let mut earlier: Option<(Instant, Instant, Duration)> = None;
         for round in 0..4 {
             guest.resume().expect("resume");
