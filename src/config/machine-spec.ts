@@ -16,7 +16,7 @@ export const machineSpec = v.strictObject({
   required_cpu_features: v.optional(v.array(v.string())),
   hpet: v.boolean(),
   accel: v.picklist(['auto', 'kvm', 'tcg']),
-  tracker: v.picklist(['auto', 'pagemap-scan', 'compare']),
+  tracker: v.picklist(['auto', 'pagemap-scan', 'userfaultfd', 'compare']),
   memory_mib: v.number(),
   vcpus: v.number(),
   max_vcpus: v.optional(v.number()),

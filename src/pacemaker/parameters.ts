@@ -127,8 +127,9 @@ require a full resync.`,
     fallback: '75',
     reloadable: true,
     short: 'Maximum share of time paused for checkpoints (percent)',
-    long: `Maximum percentage of time that the guest spends paused for checkpoints. The primary delays checkpoints to
-stay within this limit, but epoch_age and epoch_mib take precedence. 100 disables the limit.`,
+    long: `Maximum percentage of time that the guest spends paused for checkpoints. On a slow host, this includes the
+page faults after each pause. The primary delays checkpoints to stay within this limit, but epoch_age and epoch_mib
+take precedence. 100 disables the limit.`,
   }),
   compression: parameter({
     kind: oneOf('auto', 'off', 'lz4', 'zstd'),
@@ -142,8 +143,8 @@ primary measures which choice is fastest on this network.`,
     kind: time(MS, 5 * MS, 10 * S),
     fallback: '100ms',
     short: 'Maximum time between checkpoints',
-    long: `Maximum time between checkpoints in any sync_mode. If the previous checkpoint is still unacknowledged at
-this limit, the primary pauses the guest.`,
+    long: `Maximum time that the guest runs between checkpoints, in any sync_mode. If the previous checkpoint is still
+unacknowledged at this limit, the primary pauses the guest.`,
   }),
   epoch_mib: parameter({
     kind: mebibytes(1, 1024),
@@ -222,12 +223,13 @@ second. 0 keeps the CPUs out of sleep states, which reduces response times but u
 management unchanged.`,
   }),
   tracker: parameter({
-    kind: oneOf('auto', 'pagemap-scan', 'compare'),
+    kind: oneOf('auto', 'pagemap-scan', 'userfaultfd', 'compare'),
     fallback: 'auto',
     short: 'Dirty page tracking method',
-    long: `"pagemap-scan" queries the kernel for dirty pages and requires Linux 6.7 or later. "compare" compares all
-guest RAM with a copy and works with any kernel. It doubles memory use and adds about 0.1 seconds per GiB to each
-checkpoint. "auto" uses "compare" only if "pagemap-scan" is unavailable.`,
+    long: `"pagemap-scan" queries the kernel for dirty pages and requires Linux 6.7 or later. "userfaultfd" requires
+Linux 6.1 or later. It is slower for guests that keep writing to new pages. "compare" compares all guest RAM with a
+copy and works with any kernel. It doubles memory use and adds about 0.1 seconds per GiB to each checkpoint. "auto"
+uses the first of these that the kernel supports.`,
   }),
   allow_unfenced: parameter({
     kind: flag,
