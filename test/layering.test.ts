@@ -111,5 +111,6 @@ test('only the listed modules spawn processes', async () => {
     'host/smart.ts',
     'pacemaker/tools.ts',
     'supervisor/client/start-supervisor.ts',
+    'supervisor/syslog.ts',
   ]);
 });

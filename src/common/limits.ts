@@ -135,6 +135,27 @@ export const limits = {
   priority_boost_ms: 1_000,
   /** Poll interval while a promotion waits for fencing confirmation. */
   confirmation_poll_ms: 100,
+  /** Interval of the liveness requests to the guest agent, and its limit while the agent does not answer. */
+  agent_ping_ms: 10_000,
+  agent_ping_max_ms: 120_000,
+  /** Wait for the guest agent's reply. Other clients of the socket wait meanwhile. */
+  agent_reply_ms: 3_000,
+  /** Consecutive unanswered requests after which the guest is reported as unhealthy. */
+  agent_misses: 3,
+  /** Length of the reason in a node attribute. */
+  attribute_reason_characters: 300,
+  /** Time from the recovery of protection to the deletion of degraded monitor entries, and between further attempts. */
+  degraded_settle_ms: 10_000,
+  degraded_check_ms: 30_000,
+  /** Length of a syslog line, lines queued for syslog, and the run time of one logger(1) call. */
+  syslog_line_characters: 800,
+  syslog_backlog_lines: 200,
+  syslog_ms: 500,
+  /** Open connections to the metrics server, and how long one may be idle. */
+  metrics_connections: 32,
+  metrics_idle_ms: 30_000,
+  /** Samples that `kemari top` keeps for each VM, which is more than a terminal has columns. */
+  top_samples: 600,
   /** Default timeout of an action. */
   action_ms: 60_000,
   /** Time reserved for an action to clean up and exit before Pacemaker kills it. */

@@ -1,4 +1,5 @@
 import { descendants, type Element } from '../common/xml.js';
+import { exitCode } from './exit-codes.js';
 
 export interface NodeStatus {
   readonly name: string;
@@ -35,10 +36,19 @@ export interface NodeAttribute {
   readonly value: string;
 }
 
+/** A resource of the agent ocf:kemari:vm. */
+export interface ConfiguredVm {
+  readonly id: string;
+  readonly clone: string | undefined;
+  /** Its target role is Stopped. */
+  readonly disabled: boolean;
+}
+
 export interface ClusterStatus {
   readonly quorate: boolean;
   readonly dc: string | undefined;
   readonly nodes: readonly NodeStatus[];
+  readonly vms: readonly ConfiguredVm[];
   readonly instances: readonly InstanceStatus[];
   readonly failures: readonly FailedOperation[];
   readonly attributes: readonly NodeAttribute[];
@@ -47,6 +57,44 @@ export interface ClusterStatus {
 /** The status attribute that `crm_mon -A` displays. */
 export function statusAttribute(resource: string): string {
   return `kemari-${resource}`;
+}
+
+/** The attribute that says since when a guest is protected or unprotected, and why. */
+export function protectionAttribute(resource: string): string {
+  return `kemari-protection-${resource}`;
+}
+
+/** The attribute that gives the time and the cause of the last engine or QEMU failure. */
+export function lastFailureAttribute(resource: string): string {
+  return `kemari-failure-${resource}`;
+}
+
+/** The failed actions of a resource, with a line of text for each. A degraded result is not a failure. Pure. */
+export function failuresOf({ failures, attributes }: ClusterStatus, resource: string) {
+  return failures.flatMap(({ operation, node, exit_code, exit_reason }) => {
+    const [, id, action] = /^(.+?)(?::\d+)?_([a-z]+)_\d+$/.exec(operation) ?? [];
+    if (id !== resource || exit_code === exitCode.degraded_promoted) return [];
+    // `crm_resource --fail` takes no reason. Pacemaker records it as a "Simulated failure" of asyncmon.
+    const cause = attributes.find((one) => one.node === node && one.name === lastFailureAttribute(resource));
+    const reason = action === 'asyncmon' && cause ? cause.value : exit_reason;
+    return [{ node, summary: `${operation} failed on ${node}${reason === '' ? '' : `: ${reason}`}` }];
+  });
+}
+
+function readVms(document: Element): ConfiguredVm[] {
+  const clones = descendants(document, 'clone');
+  const vms = descendants(document, 'resource')
+    .filter(
+      (one) =>
+        /^ocf::?kemari:vm$/.test(one.attributes.get('resource_agent') ?? '') && !isTrue(one, 'orphaned'),
+    )
+    .map((resource) => {
+      const clone = clones.find((one) => descendants(one, 'resource').includes(resource));
+      const target = resource.attributes.get('target_role') ?? clone?.attributes.get('target_role');
+      const id = resource.attributes.get('id')?.replace(/:\d+$/, '') ?? '';
+      return { id, clone: clone?.attributes.get('id'), disabled: target?.toLowerCase() === 'stopped' };
+    });
+  return [...new Map(vms.map((vm) => [vm.id, vm])).values()];
 }
 
 function isTrue(element: Element, name: string): boolean {
@@ -68,6 +116,7 @@ export function readClusterStatus(document: Element): ClusterStatus {
       standby: isTrue(node, 'standby'),
       maintenance: isTrue(node, 'maintenance'),
     })),
+    vms: readVms(document),
     instances: descendants(document, 'resource').flatMap((resource) =>
       descendants(resource, 'node').map((node) => ({
         resource: resource.attributes.get('id') ?? '',

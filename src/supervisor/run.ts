@@ -14,7 +14,7 @@ import { limits } from '../common/limits.js';
 import { openLog } from '../common/open-log.js';
 import { libraryDir, pathsOf, type Environment } from '../common/paths.js';
 import { AttributeReconciler, AttributeVerifier } from './cluster/attribute-reconciler.js';
-import { statusAttribute } from '../pacemaker/cluster-status.js';
+import { lastFailureAttribute, protectionAttribute, statusAttribute } from '../pacemaker/cluster-status.js';
 import { nodeStateAttribute, scoreAttribute } from '../state/attribute.js';
 import { DurableStore } from '../state/durable-state.js';
 import { readLaunch, readSpec } from '../state/launch.js';
@@ -25,6 +25,7 @@ import { FileSystemFreeze } from './freeze/file-system-freeze.js';
 import { thawAttributes } from './freeze/thaw-reminder.js';
 import { serve } from './server.js';
 import { Supervisor } from './supervisor.js';
+import { Syslog } from './syslog.js';
 
 /** `kemari supervise RUN_DIR`: the process between the actions and the engine. Ends after a `stop`. */
 export async function supervise(runDir: string, env: Environment): Promise<number> {
@@ -40,7 +41,15 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   });
   // Ignore log write errors such as ENOSPC: a logging failure must not crash the supervisor.
   lines.on('error', () => undefined);
-  const log = pino({ level: launch.log_level, base: { resource: launch.resource, pid: process.pid } }, lines);
+  const syslog = new Syslog(env);
+  const write = (line: string) => {
+    lines.write(line);
+    syslog.offer(line);
+  };
+  const log = pino(
+    { level: launch.log_level, base: { resource: launch.resource, pid: process.pid } },
+    { write },
+  );
   const reconciler = (name: string, set: typeof setAttribute) =>
     new AttributeReconciler(
       {
@@ -62,6 +71,8 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     reminder: thawAttributes(launch),
     log,
   });
+  const protection = reconciler(protectionAttribute(launch.resource), setDampenedAttribute);
+  const lastFailure = reconciler(lastFailureAttribute(launch.resource), setDampenedAttribute);
   const supervisor = new Supervisor({
     launch,
     paths,
@@ -71,6 +82,8 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     disk,
     generation,
     shown,
+    protection,
+    lastFailure,
     log,
   });
   process.on('warning', (warning) => {
@@ -105,13 +118,14 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
   const ticker = setInterval(() => {
     supervisor.tick();
     fileSystems.tick(stateStore.durable?.role === 'primary');
+    void syslog.flush();
   }, limits.tick_ms);
-  const round = new AttributeVerifier(score, disk, generation, shown);
+  const round = new AttributeVerifier(score, disk, generation, shown, protection);
   const verifier = setInterval(() => void round.next(), limits.verify_ms);
   await stopped;
   clearInterval(ticker);
   clearInterval(verifier);
   // Allow time to send the reply to `stop`.
-  await sleep(limits.poll_ms);
+  await Promise.all([sleep(limits.poll_ms), syslog.flush()]);
   return 0;
 }

@@ -2,6 +2,7 @@ import { offeredScore } from './cluster/decide-score.js';
 import type { EngineStatus } from '../engine/messages.js';
 import type { AgentError } from '../common/error.js';
 import type { MonitorVerdict, Phase } from './health/decide-monitor.js';
+import type { DatedCondition } from './health/condition.js';
 import type { GuestHealth } from './health/guest-health.js';
 import type { Publisher, PublisherParts } from './cluster/publisher.js';
 
@@ -10,6 +11,7 @@ export interface StatusInputs {
   readonly engine: EngineStatus | undefined;
   readonly verdict: MonitorVerdict;
   readonly failure: AgentError | undefined;
+  readonly condition: DatedCondition | undefined;
 }
 
 /** Builds the status reply for `kemari status` and monitor. `read-status.ts` parses it. */
@@ -17,7 +19,7 @@ export function describe(
   { launch, stateStore, score }: PublisherParts,
   publisher: Publisher,
   health: GuestHealth,
-  { phase, engine, verdict, failure = stateStore.failure }: StatusInputs,
+  { phase, engine, verdict, failure = stateStore.failure, condition }: StatusInputs,
 ): Record<string, unknown> {
   return {
     phase,
@@ -31,6 +33,7 @@ export function describe(
       reason: verdict.reason ?? null,
     },
     failure: failure ? { code: failure.code, message: failure.message } : null,
+    condition: condition ?? null,
     ...health.view(engine),
     promotion_score: offeredScore(score.wanted),
     host_trouble: publisher.hostWarning,

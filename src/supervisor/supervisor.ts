@@ -6,6 +6,7 @@ import { decideMonitor, type MonitorVerdict } from './health/decide-monitor.js';
 import { Demoter } from './operations/demote.js';
 import { describe } from './status.js';
 import type { SessionOwner } from './process/engine-session.js';
+import { ConditionReporter, type ReporterParts } from './cluster/condition-reporter.js';
 import { FencingCoordinator } from './cluster/fencing-coordinator.js';
 import { saveReload, type Reloadable } from '../state/launch.js';
 import { Promoter, type Promoted } from './operations/promote.js';
@@ -21,6 +22,7 @@ export class Supervisor {
   readonly #parts: SupervisorParts;
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
+  readonly #reporter: ConditionReporter;
   readonly #promoter: Promoter;
   readonly #demoter: Demoter;
   readonly #stopper: Stopper;
@@ -36,11 +38,13 @@ export class Supervisor {
     },
   };
 
-  constructor(parts: SupervisorParts) {
+  constructor(parts: SupervisorParts & ReporterParts) {
     this.#parts = parts;
     this.#state = new ResourceState(parts, (engine) => {
       if (this.#coordinator.isNeeded(engine)) void this.#coordinator.watch();
+      this.#reporter.see(engine);
     });
+    this.#reporter = new ConditionReporter(parts, this.#state);
     this.#coordinator = new FencingCoordinator(parts.launch, parts.stateStore, parts.log, this.#state);
     this.#promoter = new Promoter(parts, this.#state, this.#coordinator);
     this.#demoter = new Demoter(parts, this.#state, this.#coordinator);
@@ -54,6 +58,7 @@ export class Supervisor {
 
   /** Runs about once a second. The refresh is skipped while the queue is busy. */
   tick(): void {
+    this.#reporter.tick();
     if (this.#state.phase === 'lost') void this.#coordinator.watch();
     if (this.#state.phase !== 'running') return;
     if (this.#state.earlyResume.hasTimedOut) this.#parkUnpromoted();
@@ -83,6 +88,7 @@ export class Supervisor {
       engine,
       verdict: this.#verdict(engine, statusError),
       failure: this.#state.failure,
+      condition: this.#reporter.condition,
     });
   }
 
@@ -104,6 +110,7 @@ export class Supervisor {
 
   /** Restores attributes that a Pacemaker restart may have dropped. */
   async republish(): Promise<void> {
+    this.#reporter.noteProbe();
     await this.#state.publisher.republish();
   }
 
@@ -147,8 +154,9 @@ export class Supervisor {
   }
 
   /** See {@link Stopper.stop}. */
-  stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
-    return this.#stopper.stop(shutdownMs, mode);
+  async stop(shutdownMs: number, mode: ShutdownMode): Promise<void> {
+    // The reporter comes first, because the stop replaces the phase that tells of a failure.
+    await Promise.all([this.#reporter.withdraw(), this.#stopper.stop(shutdownMs, mode)]);
   }
 
   #onEvent(event: Parameters<SessionOwner['onEvent']>[0]): void {

@@ -67,6 +67,11 @@ export class Publisher {
     return this.#hostWarning ?? this.#diskError;
   }
 
+  /** Why this secondary cannot reach the guest's disks, or null. */
+  get diskError(): string | null {
+    return this.#diskError;
+  }
+
   /** Records why this secondary cannot reach the guest's disks. Null clears the error. */
   noteDisks(trouble: string | null): void {
     if (trouble === this.#diskError) return;

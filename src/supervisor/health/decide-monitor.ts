@@ -9,10 +9,11 @@ export interface MonitorEvidence {
   readonly phase: Phase;
   /** Undefined if the engine does not respond. */
   readonly engine:
-    | Pick<
+    | (Pick<
         EngineStatus,
         'role' | 'state' | 'data_thread_idle_ms' | 'sync_progress' | 'paused_for' | 'half_copies'
-      >
+      > &
+        Partial<Pick<EngineStatus, 'last_error'>>)
     | undefined;
   /** The guest ran on this node at the last engine status. */
   readonly was_promoted: boolean;
@@ -44,6 +45,10 @@ export interface MonitorVerdict {
   readonly first?: ExitCode;
   readonly reason: string | undefined;
 }
+
+const NO_REPLICA = 'the guest has no replica yet';
+/** The beginnings of the reasons for a degraded result that no longer apply once the guest is protected. */
+export const RECOVERABLE_REASONS = [NO_REPLICA, 'frozen'] as const;
 
 function plain(code: ExitCode, reason?: string): MonitorVerdict {
   return { code, recurring: code, reason };
@@ -110,7 +115,8 @@ function baseVerdict(evidence: MonitorEvidence): MonitorVerdict {
       return {
         code: exitCode.promoted,
         recurring: exitCode.degraded_promoted,
-        reason: 'the guest has no replica yet',
+        reason:
+          engine.state === 'solo' && engine.last_error ? `${NO_REPLICA}: ${engine.last_error}` : NO_REPLICA,
       };
     case 'ended':
       return {

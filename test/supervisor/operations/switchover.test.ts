@@ -172,7 +172,10 @@ describe('a guest that was handed over', () => {
     await host.setCib('protected', (cib) => cib.replace('</constraints>', `${constraint}</constraints>`));
     await host.run('promote');
     await eventually('the new claim', async () =>
-      (await host.clusterCalls()).join().includes('claim removed,claim placed'),
+      (await host.clusterCalls())
+        .filter((call) => call.startsWith('claim'))
+        .join()
+        .includes('claim removed,claim placed'),
     );
   });
 

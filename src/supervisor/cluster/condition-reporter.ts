@@ -1,0 +1,133 @@
+import type { Logger } from 'pino';
+import { monotonic, wallClock } from '../../common/clock.js';
+import { messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import type { ResourcePaths } from '../../common/paths.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import { deleteRecoveredEntries } from '../../pacemaker/degraded-entries.js';
+import { readSpec, type Launch } from '../../state/launch.js';
+import type { StateStore } from '../../state/store.js';
+import { AgentWatch, pingAgent } from '../health/agent-watch.js';
+import {
+  ConditionHistory,
+  attributeText,
+  conditionOf,
+  formatCondition,
+  type DatedCondition,
+} from '../health/condition.js';
+import { RECOVERABLE_REASONS } from '../health/decide-monitor.js';
+import { canCheckGuest } from '../health/output-flow.js';
+import type { ResourceState } from '../resource-state.js';
+import type { AttributeReconciler } from './attribute-reconciler.js';
+import { formatTimestamp } from './status-attribute.js';
+
+export interface ReporterParts {
+  readonly launch: Launch;
+  readonly paths: ResourcePaths;
+  readonly stateStore: StateStore;
+  /** The attribute that gives the instance's condition, its start and its reason. */
+  readonly protection: AttributeReconciler;
+  /** The attribute that gives the cause of the last engine failure. It outlives the instance. */
+  readonly lastFailure: AttributeReconciler;
+  readonly log: Logger;
+}
+
+/**
+ * Tells operators whether the guest is protected, and why not. No cluster decision depends on these reports. They are
+ * written on the supervisor's tick, so that they do not delay an operation.
+ */
+export class ConditionReporter {
+  readonly #parts: ReporterParts;
+  readonly #state: ResourceState;
+  readonly #history = new ConditionHistory();
+  #agent: AgentWatch | undefined;
+  #logged: string | undefined;
+  #hasReportedFailure = false;
+  /** The monotonic time of the next search for degraded entries, while the guest is protected. */
+  #cleanupAt: number | undefined;
+
+  constructor(parts: ReporterParts, state: ResourceState) {
+    this.#parts = parts;
+    this.#state = state;
+    readSpec(parts.paths).then(
+      ({ machine: { guest_agent } }) => {
+        if (guest_agent) this.#agent = new AgentWatch(() => pingAgent(guest_agent.socket));
+      },
+      (error: unknown) => {
+        parts.log.warn(
+          { error: messageOf(error) },
+          'failed to read engine.json; the guest agent is not checked',
+        );
+      },
+    );
+  }
+
+  /** The condition at the last engine status. */
+  get condition(): DatedCondition | undefined {
+    return this.#state.isActive ? this.#history.current : undefined;
+  }
+
+  /** Updates the condition from an engine status and logs a change. */
+  see(engine: EngineStatus): void {
+    const { health, publisher } = this.#state;
+    const guest_problem = health.view(engine).sick ?? this.#agent?.problem;
+    const replica_problem = this.#parts.stateStore.failure?.message ?? publisher.diskError ?? undefined;
+    this.#history.see(conditionOf({ engine, guest_problem, replica_problem }), wallClock());
+    const { current } = this.#history;
+    const text = current && formatCondition({ ...current, since_ms: null });
+    if (text !== undefined && text !== this.#logged) {
+      const level = current?.name === 'protected' || current?.name === 'syncing' ? 'info' : 'warn';
+      this.#parts.log[level]({ protection: text }, 'protection changed');
+    }
+    this.#logged = text;
+  }
+
+  /** Runs about once a second. */
+  tick(): void {
+    this.#reportFailure();
+    if (this.#state.phase === 'starting') return;
+    const { condition } = this;
+    this.#parts.protection.want(condition ? formatCondition(condition) : null);
+    if (condition && condition.name !== 'unready') void this.#agent?.check(() => this.#canGuestReply());
+    else this.#agent?.forget();
+    this.#deleteDegradedEntries(condition?.name === 'protected');
+  }
+
+  /** A probe follows `pcs resource cleanup`, which acknowledges the last failure, or a restart of Pacemaker. */
+  noteProbe(): void {
+    if (this.#state.phase === 'running') this.#parts.lastFailure.want(null);
+    void this.#parts.protection.verify();
+  }
+
+  /** Deletes the protection attribute when the instance stops. Waits a limited time. */
+  async withdraw(): Promise<void> {
+    const { protection, lastFailure } = this.#parts;
+    this.#reportFailure();
+    protection.want(null);
+    await Promise.all([protection, lastFailure].map((one) => one.settle(limits.cluster_tool_ms)));
+  }
+
+  #reportFailure(): void {
+    const { phase, failure } = this.#state;
+    if (phase !== 'lost' || !failure || this.#hasReportedFailure) return;
+    this.#hasReportedFailure = true;
+    this.#parts.lastFailure.want(`${formatTimestamp(wallClock())}: ${attributeText(failure.message)}`);
+  }
+
+  #canGuestReply(): boolean {
+    const { health, local, isDemoting } = this.#state;
+    return !isDemoting && local.seen?.guest === 'running' && canCheckGuest(health.view(local.seen).flow);
+  }
+
+  /** Repeats the search, because a node restores its operation history when a new DC is elected. */
+  #deleteDegradedEntries(isProtected: boolean): void {
+    const now = monotonic();
+    this.#cleanupAt = isProtected ? (this.#cleanupAt ?? now + limits.degraded_settle_ms) : undefined;
+    if (this.#cleanupAt === undefined || now < this.#cleanupAt || this.#state.isDemoting) return;
+    this.#cleanupAt = now + limits.degraded_check_ms;
+    const { launch, log } = this.#parts;
+    deleteRecoveredEntries(launch.resource, RECOVERABLE_REASONS).catch((error: unknown) => {
+      log.debug({ error: messageOf(error) }, 'failed to delete the degraded monitor entries');
+    });
+  }
+}

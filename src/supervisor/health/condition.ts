@@ -1,0 +1,99 @@
+// The condition of one instance, and its encoding in the protection attribute: `CONDITION[ since TIME][: REASON]`.
+import * as v from 'valibot';
+import { limits } from '../../common/limits.js';
+import { printable } from '../../common/printable.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import { formatTimestamp } from '../cluster/status-attribute.js';
+
+/** `unready` describes a complete replica that cannot be promoted. The others describe a primary. */
+const conditionNames = [
+  'protected',
+  'syncing',
+  'unprotected',
+  'frozen',
+  'crashed',
+  'unhealthy',
+  'unready',
+] as const;
+
+export const datedCondition = v.object({
+  name: v.picklist(conditionNames),
+  reason: v.nullable(v.string()),
+  /** When protection began or was lost, in Unix milliseconds. Null if that was before the supervisor started. */
+  since_ms: v.nullable(v.number()),
+});
+export type DatedCondition = v.InferOutput<typeof datedCondition>;
+export type Condition = Omit<DatedCondition, 'since_ms'>;
+
+export interface ConditionEvidence {
+  readonly engine: Pick<EngineStatus, 'state' | 'crash' | 'disks_wait_ms' | 'disks_refuse' | 'last_error'>;
+  /** Why a health check or the guest agent indicates a broken guest. */
+  readonly guest_problem?: string | undefined;
+  /** Why this node could not be promoted although it has a replica. */
+  readonly replica_problem?: string | undefined;
+}
+
+/** Returns undefined if no guest runs here and nothing is wrong with the replica. Pure. */
+export function conditionOf(evidence: ConditionEvidence): Condition | undefined {
+  const { engine, guest_problem, replica_problem } = evidence;
+  const { state, crash, last_error } = engine;
+  if (state === 'in-sync' && replica_problem !== undefined)
+    return { name: 'unready', reason: replica_problem };
+  if (state !== 'protected' && state !== 'syncing' && state !== 'solo' && state !== 'frozen')
+    return undefined;
+  if (crash !== null) {
+    const reason =
+      crash === 'watchdog'
+        ? 'the guest is paused after a watchdog timeout'
+        : 'the guest panicked and is paused';
+    return { name: 'crashed', reason };
+  }
+  if (state === 'frozen') return { name: 'frozen', reason: last_error ?? 'the secondary does not respond' };
+  if (engine.disks_refuse)
+    return { name: 'unhealthy', reason: last_error ?? "the guest's disks return I/O errors" };
+  if (engine.disks_wait_ms >= limits.disk_errors_ms)
+    return { name: 'unhealthy', reason: "the guest's disks do not respond" };
+  if (guest_problem !== undefined) return { name: 'unhealthy', reason: guest_problem };
+  if (state === 'solo') return { name: 'unprotected', reason: last_error ?? 'no secondary is connected' };
+  return { name: state, reason: null };
+}
+
+/** Dates the conditions. A change between two unprotected conditions keeps the time at which protection was lost. */
+export class ConditionHistory {
+  #current: DatedCondition | undefined;
+  #hasObserved = false;
+
+  get current(): DatedCondition | undefined {
+    return this.#current;
+  }
+
+  see(condition: Condition | undefined, now_ms: number): void {
+    const before = this.#current;
+    const continues = before && condition && kindOf(before) === kindOf(condition);
+    const began_ms = this.#hasObserved ? now_ms : null;
+    this.#current = condition && { ...condition, since_ms: continues ? before.since_ms : began_ms };
+    this.#hasObserved = true;
+  }
+}
+
+function kindOf({ name }: Condition): string {
+  return name === 'protected' || name === 'unready' ? name : 'unprotected';
+}
+
+/** Makes external text safe and short enough for a node attribute. */
+export function attributeText(text: string): string {
+  return printable(text).slice(0, limits.attribute_reason_characters);
+}
+
+export function formatCondition({ name, since_ms, reason }: DatedCondition): string {
+  const since = since_ms === null ? '' : ` since ${formatTimestamp(since_ms)}`;
+  return `${name}${since}${reason === null ? '' : `: ${attributeText(reason)}`}`;
+}
+
+/** Returns undefined for a missing value and for a condition that this version does not know. */
+export function parseCondition(value = ''): DatedCondition | undefined {
+  const [, word, since, reason = null] = /^(\w+)(?: since (\S+ \S+Z))?(?:: (.*))?$/s.exec(value) ?? [];
+  const name = conditionNames.find((one) => one === word);
+  const since_ms = Date.parse(since?.replace(' ', 'T') ?? '');
+  return name && { name, reason, since_ms: Number.isNaN(since_ms) ? null : since_ms };
+}

@@ -1,0 +1,105 @@
+import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { createConnection, createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { limits } from '../../../src/common/limits.js';
+import { AgentWatch, pingAgent, type PingResult } from '../../../src/supervisor/health/agent-watch.js';
+import {
+  ConditionHistory,
+  conditionOf,
+  formatCondition,
+  parseCondition,
+  type ConditionEvidence,
+} from '../../../src/supervisor/health/condition.js';
+
+const condition = (engine: Partial<ConditionEvidence['engine']>, rest: Partial<ConditionEvidence> = {}) =>
+  conditionOf({
+    engine: {
+      state: 'protected',
+      crash: null,
+      disks_wait_ms: 0,
+      disks_refuse: false,
+      last_error: null,
+      ...engine,
+    },
+    ...rest,
+  });
+
+test.each([
+  [condition({}), 'protected', null],
+  [condition({ state: 'solo', last_error: 'keys differ' }), 'unprotected', 'keys differ'],
+  [condition({ state: 'syncing', last_error: 'an earlier error' }), 'syncing', null],
+  [condition({ crash: 'panic' }), 'crashed', 'the guest panicked and is paused'],
+  [condition({ disks_refuse: true, last_error: 'no space' }), 'unhealthy', 'no space'],
+  [condition({}, { guest_problem: 'script failed' }), 'unhealthy', 'script failed'],
+  [condition({ state: 'frozen', last_error: 'lost' }, { guest_problem: 'silent' }), 'frozen', 'lost'],
+  [condition({ state: 'in-sync' }, { replica_problem: 'ENOSPC' }), 'unready', 'ENOSPC'],
+])('condition %#', (found, name, reason) => {
+  expect(found).toEqual({ name, reason });
+});
+
+test('the time is that of the loss or recovery of protection, and is unknown after a supervisor restart', () => {
+  const history = new ConditionHistory();
+  const times = (
+    ['protected', 'frozen', 'solo', 'syncing', 'protected', 'in-sync', 'protected'] as const
+  ).map((state, at) => {
+    history.see(condition({ state }), at);
+    return history.current?.since_ms;
+  });
+  expect(times).toEqual([null, 1, 1, 1, 4, undefined, 6]);
+});
+
+test('the attribute round-trips and stays one short line', () => {
+  const frozen = {
+    name: 'frozen',
+    since_ms: 1_767_323_045_000,
+    reason: 'lost: reset since 1 2Z: x',
+  } as const;
+  expect(parseCondition(formatCondition(frozen))).toEqual(frozen);
+  expect(formatCondition({ name: 'unhealthy', since_ms: null, reason: 'a\n'.repeat(999) })).toMatch(
+    /^.{1,320}$/,
+  );
+  expect(parseCondition('newer-condition: x')).toBeUndefined();
+});
+
+test.each<[string, PingResult[], boolean, boolean]>([
+  ['an agent that stops answering', ['answered', 'silent', 'silent', 'silent'], true, true],
+  ['an agent that answers again', ['answered', 'silent', 'silent', 'silent', 'answered'], true, false],
+  ['an agent that never ran', ['silent', 'silent', 'silent', 'silent'], true, false],
+  ['a socket in use', ['answered', 'busy', 'busy', 'busy'], true, false],
+  ['output that is suspended during the request', ['answered', 'silent', 'silent', 'silent'], false, false],
+])('%s', async (_, results, keepsFlowing, isReported) => {
+  let isFlowing = true;
+  const watch = new AgentWatch(() => {
+    isFlowing = keepsFlowing;
+    return Promise.resolve(results.shift() ?? 'busy');
+  });
+  for (let now = 0; results.length > 0; now += limits.agent_ping_ms) {
+    isFlowing = true;
+    await watch.check(() => isFlowing, now);
+  }
+  expect(watch.problem !== undefined).toBe(isReported);
+});
+
+async function agentSocket(onClient: (socket: Socket) => void): Promise<string> {
+  const folder = await mkdtemp('/tmp/kemari-agent-');
+  const path = join(folder, 'agent.sock');
+  const server = createServer(onClient);
+  await once(server.listen(path), 'listening');
+  onTestFinished(async () => {
+    server.close();
+    await rm(folder, { recursive: true });
+  });
+  return path;
+}
+
+test('the request tells an answer from silence, and is not sent while another client is connected', async () => {
+  expect(await pingAgent(await agentSocket((socket) => socket.resume()), 50)).toBe('silent');
+  const path = await agentSocket((socket) => socket.pipe(socket));
+  const other = createConnection(path);
+  await once(other, 'connect');
+  expect(await pingAgent(path)).toBe('busy');
+  other.destroy();
+  expect(await pingAgent(await agentSocket((socket) => socket.pipe(socket)), 60_000)).toBe('answered');
+});
