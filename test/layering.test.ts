@@ -18,8 +18,10 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   supervisor: ['state', 'fencing', 'engine', 'pacemaker', 'config', 'host', 'common'],
   actions: ['supervisor', 'state', 'engine', 'config', 'host', 'domain', 'pacemaker', 'common'],
   disks: ['actions', 'supervisor', 'state', 'config', 'domain', 'pacemaker', 'common'],
+  monitoring: ['supervisor', 'state', 'engine', 'pacemaker', 'common'],
   cli: [
     'disks',
+    'monitoring',
     'actions',
     'supervisor',
     'state',
@@ -109,6 +111,7 @@ test('only the listed modules spawn processes', async () => {
     'host/qemu.ts',
     'host/reachable.ts',
     'host/smart.ts',
+    'host/sync-link.ts',
     'pacemaker/tools.ts',
     'supervisor/client/start-supervisor.ts',
     'supervisor/syslog.ts',

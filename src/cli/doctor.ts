@@ -1,25 +1,31 @@
 import { addressesOf } from '../config/sync-addresses.js';
 import { runningInstanceReport } from '../actions/sync-reports.js';
+import type { Environment } from '../common/paths.js';
+import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
+import { examineHost, type HostEvidence } from '../doctor/examine-host.js';
 import { examine } from '../doctor/examine.js';
 import type { DoctorEvidence, Finding } from '../doctor/finding.js';
 import { readCorosync } from '../doctor/corosync.js';
 import { readSettings, type VmSettings } from '../doctor/settings.js';
+import { readOverview } from '../monitoring/overview.js';
 import { readParameters } from '../pacemaker/parameters.js';
 import { cib, clusterStatus, corosyncMap, fencersOf, fencingRecords } from '../pacemaker/tools.js';
+import { collectHostEvidence, type VmAddresses } from './host-evidence.js';
 
 /**
- * `kemari doctor`: checks the cluster for settings that prevent or delay a failover.
+ * `kemari doctor`: checks the cluster and this host for settings that prevent or delay a failover.
  * @returns 0 if all checks pass, otherwise 1
  * @throws AgentError if the cluster does not answer
  */
-export async function doctor({ json }: { readonly json: boolean }): Promise<number> {
-  const findings = examine(await collectEvidence());
+export async function doctor({ json }: { readonly json: boolean }, env: Environment): Promise<number> {
+  const { cluster, host } = await collectEvidence(env);
+  const findings = [...examine(cluster), ...examineHost(host)];
   writeAll(1, json ? `${JSON.stringify(findings)}\n` : `${findings.map(describe).join('\n')}\n`);
   return findings.every(({ verdict }) => verdict === 'good') ? 0 : 1;
 }
 
-async function collectEvidence(): Promise<DoctorEvidence> {
+async function collectEvidence(env: Environment): Promise<{ cluster: DoctorEvidence; host: HostEvidence }> {
   const settings = readSettings(await cib());
   const [status, corosync, records, fencers, sync] = await Promise.all([
     clusterStatus(),
@@ -28,31 +34,39 @@ async function collectEvidence(): Promise<DoctorEvidence> {
     Promise.all(settings.nodes.map(async (node) => [node, await fencersOf(node)] as const)),
     Promise.all(settings.vms.map(syncAddressesOf)),
   ]);
-  return {
+  const overview = await readOverview(env, undefined, status);
+  const cluster: DoctorEvidence = {
     settings,
     status,
     corosync,
     records,
     fencers: new Map(fencers),
-    sync: new Set(sync.flatMap(({ addresses }) => addresses)),
-    default_links: new Map(sync.flatMap(({ id, link }) => (link === undefined ? [] : [[id, link]]))),
+    sync: new Set(sync.flatMap(({ addresses }) => [...addresses.values()])),
+    default_links: new Map(sync.flatMap(({ vm, link }) => (link === undefined ? [] : [[vm.id, link]]))),
+    protection: new Map(overview.vms.map(({ resource, protection }) => [resource, protection])),
   };
+  return { cluster, host: await collectHostEvidence(sync, overview) };
 }
 
 /** Ignores invalid addresses: the start action reports them. */
-async function syncAddressesOf({ id, environment }: VmSettings) {
+async function syncAddressesOf(vm: VmSettings): Promise<VmAddresses & { link: number | undefined }> {
+  const { id, environment } = vm;
   try {
     const running = await runningInstanceReport(id);
     const { addresses, corosync_link } = await addressesOf(readParameters(environment), running?.link);
-    return { id, addresses: [...addresses.values()].map(({ address }) => address), link: corosync_link };
+    return {
+      vm,
+      addresses: new Map([...addresses].map(([node, { address }]) => [node, address])),
+      link: corosync_link,
+    };
   } catch {
-    return { id, addresses: [], link: undefined };
+    return { vm, addresses: new Map(), link: undefined };
   }
 }
 
 const MARK = { good: 'ok  ', weak: 'WEAK', bad: 'BAD ' } as const;
 
-function describe({ about, verdict, says, remedy }: Finding): string {
-  const line = `${MARK[verdict]}  ${about}: ${says}`;
+function describe({ about, verdict, note, says, remedy }: Finding): string {
+  const line = printable(`${note ? 'note' : MARK[verdict]}  ${about}: ${says}`);
   return remedy === undefined ? line : `${line}\n      do: ${remedy}`;
 }

@@ -1,43 +1,72 @@
-import { readdir } from 'node:fs/promises';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { messageOf } from '../common/error.js';
-import { limits } from '../common/limits.js';
-import { pathsOf, runRoot, type Environment } from '../common/paths.js';
+import { AgentError, quote } from '../common/error.js';
+import type { Environment } from '../common/paths.js';
+import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
-import { supervisorStatus } from '../supervisor/client/client.js';
 import { formatTimestamp } from '../supervisor/cluster/status-attribute.js';
 import { resourceOfArgument } from '../actions/context.js';
-import { readSyncRecord } from '../state/sync-record.js';
+import { readOverview, type Overview, type VmOverview } from '../monitoring/overview.js';
+import { summarize } from '../monitoring/summary.js';
+import { awaitProtection, obstacles } from './check-protection.js';
 
 export interface StatusOptions {
   readonly resource: string | undefined;
   readonly json: boolean;
+  /** With `json`, also lists the VMs that have no instance on this node. */
+  readonly all: boolean;
+  readonly check: boolean;
+  readonly wait: boolean;
+  /** The limit of `wait` in seconds. */
+  readonly timeout: string | undefined;
 }
 
-/** `kemari status`: prints the status of the resources on this node. @returns 7 if none is running */
-export async function status({ resource, json }: StatusOptions, env: Environment): Promise<number> {
-  const resources =
-    resource === undefined
-      ? (await readdir(runRoot(env)).catch(() => [])).filter((name) => !name.startsWith('.'))
-      : [resourceOfArgument(resource, env)];
-  const all: Record<string, unknown>[] = [];
-  for (const name of resources.sort()) {
-    try {
-      const paths = pathsOf(name, env);
-      const { details } = await supervisorStatus(paths.supervisor_socket, limits.monitor_ms);
-      all.push({ ...details, sync_endpoint: await readSyncRecord(paths) });
-    } catch (error) {
-      all.push({ resource: name, phase: 'none', failure: { message: messageOf(error) } });
-    }
+/**
+ * `kemari status`: prints the protection of every VM, and the details of the instances on this node.
+ * @returns 7 if no instance runs here; with `check` or `wait`, 1 unless all VMs are protected
+ */
+export async function status(options: StatusOptions, env: Environment): Promise<number> {
+  const resource = options.resource === undefined ? undefined : resourceOfArgument(options.resource, env);
+  const timeout_ms = timeoutOf(options);
+  const overview = await (options.wait
+    ? awaitProtection(env, resource, timeout_ms)
+    : readOverview(env, resource));
+  const isCheck = options.check || options.wait;
+  if (options.json) {
+    const listed = overview.vms
+      .filter(({ is_local }) => is_local || isCheck || options.all || resource !== undefined)
+      .map(({ local, protection }) => ({ ...local.details, protection }));
+    writeAll(1, `${JSON.stringify(resource === undefined ? listed : listed[0])}\n`);
+  } else writeAll(1, `${format(overview, isCheck)}\n`);
+  if (isCheck)
+    return obstacles(overview, resource !== undefined).length === 0 ? exitCode.ok : exitCode.generic;
+  return overview.vms.some(({ local }) => local.details['phase'] !== 'none')
+    ? exitCode.ok
+    : exitCode.not_running;
+}
+
+function timeoutOf({ wait, timeout }: StatusOptions): number {
+  if (timeout === undefined) return Infinity;
+  if (!wait) throw new AgentError('unknown-command', '--timeout needs --wait: see kemari status --help');
+  if (/^\d{1,7}s?$/.test(timeout)) return Number.parseInt(timeout, 10) * 1000;
+  throw new AgentError(
+    'unknown-command',
+    `invalid --timeout "${quote(timeout)}": give a whole number of seconds`,
+  );
+}
+
+function format({ cluster, vms }: Overview, isBrief: boolean): string {
+  if (vms.length === 0) {
+    const why =
+      typeof cluster === 'string'
+        ? `failed to query Pacemaker: ${printable(cluster)}`
+        : 'the cluster has no Kemari resource';
+    return `no resource runs on this node\n${why}`;
   }
-  if (json) {
-    writeAll(1, `${JSON.stringify(resource === undefined ? all : all[0])}\n`);
-  } else if (all.length === 0) {
-    writeAll(1, 'no resource runs on this node\n');
-  } else {
-    writeAll(1, `${all.map(describe).join('\n\n')}\n`);
-  }
-  return all.some((one) => one['phase'] !== 'none') ? exitCode.ok : exitCode.not_running;
+  // If the cluster has no such resource or does not answer, the local error is the best explanation.
+  const hasDetails = ({ is_local, protection }: VmOverview) =>
+    !isBrief && (is_local || protection.state === 'unknown');
+  const details = vms.filter(hasDetails).map(({ local }) => describe(local.details));
+  return [...vms.map(summarize), ...details].join('\n\n');
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -106,6 +135,13 @@ export function describe(one: Fields): string {
     if (pause) rows.push(['pause', `p50 ${show(pause['p50'])} us, p99 ${show(pause['p99'])} us`]);
     const waits = pausedFor.get(show(engine['paused_for']));
     if (waits !== undefined) rows.push(['guest', `paused: ${waits}`]);
+    if (engine['checkpoint_bound'] === true)
+      rows.push([
+        'warning',
+        'checkpoints are the bottleneck, and the guest gets little run time: see docs/troubleshooting.md',
+      ]);
+    const crashes = Number(fieldsOf(engine['totals'])?.['crashes'] ?? 0);
+    if (crashes > 0) rows.push(['crashes', `${crashes} (guest panics and watchdog timeouts on this node)`]);
     if (typeof engine['paused_percent'] === 'number')
       rows.push(['paused', `${engine['paused_percent']}% of the last seconds`]);
     if (typeof engine['guest_lag_ms'] === 'number')
@@ -129,6 +165,9 @@ export function describe(one: Fields): string {
       'warning',
       `checkpoints share Corosync link ${endpoint['corosync_link']} and can delay cluster traffic: set sync_address to a dedicated network`,
     ]);
+  const pending = one['pending_changes'];
+  if (Array.isArray(pending) && pending.length > 0)
+    rows.push(['pending', `${pending.map(show).join(', ')} (applied at the next cold boot)`]);
   if (durable)
     rows.push([
       'on disk',
@@ -140,5 +179,5 @@ export function describe(one: Fields): string {
   if (typeof monitor?.['reason'] === 'string') rows.push(['note', monitor['reason']]);
   if (failure) rows.push(['failure', show(failure['message'])]);
   const heading = [one['resource'], one['node']].filter(Boolean).map(show).join(' on ');
-  return [heading, ...rows.map(([name, value]) => `  ${name.padEnd(12)} ${value}`)].join('\n');
+  return [heading, ...rows.map(([name, value]) => `  ${name.padEnd(12)} ${value}`)].map(printable).join('\n');
 }

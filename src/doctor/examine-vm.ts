@@ -1,20 +1,22 @@
-import { statusAttribute, type FailedOperation } from '../pacemaker/cluster-status.js';
+import type { Verdict } from '../monitoring/assess.js';
+import { failuresOf } from '../pacemaker/cluster-status.js';
 import type { DoctorEvidence, Finding } from './finding.js';
 import type { VmSettings } from './settings.js';
 
 /** Checks the configuration and the state of one VM. */
-export function examineVm(vm: VmSettings, { status, default_links }: DoctorEvidence): readonly Finding[] {
+export function examineVm(
+  vm: VmSettings,
+  { status, default_links, protection }: DoctorEvidence,
+): readonly Finding[] {
   const { id, notify, on_fail, promote, make_promotable } = vm;
-  const problems: Omit<Finding, 'about'>[] = status.failures
-    .filter((one) => isOf(one, id))
-    .map(failureFinding);
-  const shown = status.attributes.filter(({ name }) => name === statusAttribute(id));
-  for (const { node, value } of shown.filter((one) => one.value.startsWith('frozen')))
-    problems.push({
-      verdict: 'bad',
-      says: `guest output is suspended on ${node} (${value}): the replica is unreachable and not confirmed outdated`,
-      remedy: `to see the cause, run on ${node}: kemari fence-peer ${id} --dry-run`,
-    });
+  const problems: Omit<Finding, 'about'>[] = [
+    ...failuresOf(status, id).map(({ summary }) => ({
+      verdict: 'weak' as const,
+      says: summary,
+      remedy: `fix the cause, then clear the failure: pcs resource cleanup ${id}`,
+    })),
+    ...protectionFindings(protection.get(id)),
+  ];
   if (make_promotable !== undefined)
     problems.push({
       verdict: 'bad',
@@ -49,6 +51,8 @@ export function examineVm(vm: VmSettings, { status, default_links }: DoctorEvide
     });
   const about = `resource ${id}`;
   if (problems.length > 0) return problems.map((one) => ({ about, ...one }));
+  if (protection.get(id)?.state === 'stopped')
+    return [{ about, verdict: 'good', says: 'the resource is disabled' }];
   return [
     {
       about,
@@ -58,18 +62,14 @@ export function examineVm(vm: VmSettings, { status, default_links }: DoctorEvide
   ];
 }
 
-/** The monitor result for a guest without a replica. It is not a failure. */
-const DEGRADED = 191;
-
-function isOf({ operation, exit_code }: FailedOperation, id: string): boolean {
-  const [, resource] = /^(.+?)(?::\d+)?_[a-z]+_\d+$/.exec(operation) ?? [];
-  return resource === id && exit_code !== DEGRADED;
-}
-
-function failureFinding({ operation, node, exit_reason }: FailedOperation): Omit<Finding, 'about'> {
-  return {
-    verdict: 'weak',
-    says: `${operation} failed on ${node}${exit_reason === '' ? '' : `: ${exit_reason}`}`,
-    remedy: `fix the cause, then clear the failure: pcs resource cleanup ${operation.replace(/(?::\d+)?_[a-z]+_\d+$/, '')}`,
-  };
+/** A running initial sync ends by itself. A disabled VM is as the operator wants it. */
+function protectionFindings(now: Verdict | undefined): Omit<Finding, 'about'>[] {
+  if (!now || now.state === 'protected' || now.state === 'stopped') return [];
+  return [
+    {
+      verdict: now.state === 'syncing' ? 'weak' : 'bad',
+      says: `the VM is not protected (${now.state}): ${now.reason ?? ''}`,
+      ...(now.next_step !== null && { remedy: now.next_step }),
+    },
+  ];
 }

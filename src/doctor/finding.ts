@@ -1,3 +1,4 @@
+import type { Verdict } from '../monitoring/assess.js';
 import type { ClusterStatus } from '../pacemaker/cluster-status.js';
 import type { FencingRecord } from '../pacemaker/fencing-history.js';
 import type { CorosyncSettings } from './corosync.js';
@@ -13,6 +14,8 @@ export interface Finding {
     | 'weak'
     /** A single fault interrupts the guest or puts its data at risk. */
     | 'bad';
+  /** Marks advice on a `good` finding. */
+  readonly note?: true;
   readonly says: string;
   /** A command or a configuration change. */
   readonly remedy?: string;
@@ -30,6 +33,8 @@ export interface DoctorEvidence {
   readonly sync: ReadonlySet<string>;
   /** The Corosync link of each VM that has no configured sync address. */
   readonly default_links: ReadonlyMap<string, number>;
+  /** Whether each VM is protected at the moment. */
+  readonly protection: ReadonlyMap<string, Verdict>;
 }
 
 /** The devices that can fence a node, according to the local fencer or their configuration. */

@@ -63,6 +63,7 @@ const good: DoctorEvidence = {
   records: new Map(),
   sync: new Set(['10.77.2.1', '10.77.2.2']),
   default_links: new Map(),
+  protection: new Map(),
 };
 const found = (change: Partial<DoctorEvidence> = {}) => examine({ ...good, ...change });
 
@@ -111,16 +112,18 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     /turned off/,
   ],
   [
-    'a guest is frozen',
+    'a VM is not protected',
     {
-      status: status(
-        running('fence-n1') + running('fence-n2'),
-        '<node_attributes><node name="n1"><attribute name="kemari-vm1" value="frozen since 2026-01-02 03:04:05Z"/></node></node_attributes>',
-      ),
+      protection: new Map([
+        [
+          'vm1',
+          { state: 'unprotected', since_ms: null, reason: 'sync keys differ', next_step: 'copy the key' },
+        ],
+      ]),
     },
     'resource vm1',
     'bad',
-    /^guest output is suspended on n1 \(frozen since 2026/,
+    /^the VM is not protected \(unprotected\): sync keys differ/,
   ],
   [
     'fabric-only fencing',

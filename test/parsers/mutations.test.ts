@@ -137,6 +137,7 @@ parser('cluster tool output read by doctor', async () => {
       records,
       sync: new Set(''),
       default_links: new Map<string, never>(),
+      protection: new Map<string, never>(),
     };
     const document = parseCib(mutant.startsWith('<') ? mutant : cib);
     examine({ ...seen, settings: readSettings(document), status: readClusterStatus(document) });

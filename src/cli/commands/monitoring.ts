@@ -4,30 +4,88 @@ import type { Command } from './command.js';
 export const monitoringCommands: readonly Command[] = [
   {
     name: 'status',
-    summary: 'Show the resources on this node',
+    summary: 'Show whether each VM is protected',
+    description:
+      'Show for each VM whether it is protected, since when, why not, and the next step. Details of the instances on this node follow. The exit code is 7 if no instance runs on this node.',
     kind: 'operator',
     arguments: [{ name: 'resource', required: false, summary: 'Show only this resource' }],
-    switches: [{ name: 'json', summary: 'Print one JSON object' }],
+    options: [{ name: 'timeout', value: 'SECONDS', summary: 'Limit of --wait (default: none)' }],
+    switches: [
+      { name: 'check', summary: 'Exit with 0 if all enabled VMs are protected, otherwise with 1' },
+      { name: 'wait', summary: 'Wait until --check would pass, with progress on stderr' },
+      {
+        name: 'json',
+        summary: 'Print a JSON array of the local instances, or one object for a named resource',
+      },
+      { name: 'all', summary: 'With --json, also list the VMs without an instance on this node' },
+    ],
     examples: [
       ['kemari status', 'Show all resources'],
       ['kemari status vm1 --json', 'Show one resource as JSON'],
+      [
+        'kemari status --wait --timeout 600',
+        'Wait for protection before taking the next node out of service',
+      ],
     ],
     run: async (env, given) =>
       (await import('../status.js')).status(
-        { resource: given.arguments[0], json: given.switches.has('json') },
+        {
+          resource: given.arguments[0],
+          json: given.switches.has('json'),
+          all: given.switches.has('all'),
+          check: given.switches.has('check'),
+          wait: given.switches.has('wait'),
+          timeout: given.options.get('timeout')?.at(-1),
+        },
+        env,
+      ),
+  },
+  {
+    name: 'top',
+    summary: 'Show live graphs of the replication',
+    description:
+      'Show the protection of each VM. For the guests on this node, also show graphs of the checkpoint pause, the output delay, the checkpoint rate, the dirty pages and the use of the sync link. The arrow keys scroll, and q quits.',
+    kind: 'operator',
+    arguments: [{ name: 'resource', required: false, summary: 'Show only this resource' }],
+    examples: [['kemari top', 'Watch all VMs']],
+    run: async (env, given) => (await import('../top.js')).top(given.arguments[0], env),
+  },
+  {
+    name: 'metrics',
+    summary: 'Print or serve Prometheus metrics',
+    kind: 'operator',
+    options: [
+      { name: 'output', value: 'FILE', summary: 'Replace FILE atomically, for the textfile collector' },
+      {
+        name: 'listen',
+        value: '[ADDRESS:]PORT',
+        summary: 'Serve /metrics over HTTP (default address: 127.0.0.1)',
+      },
+    ],
+    examples: [
+      [
+        'kemari metrics --output /var/lib/prometheus/node-exporter/kemari.prom',
+        'Update the file of the textfile collector',
+      ],
+      ['kemari metrics --listen 9790', 'Serve the metrics on loopback until interrupted'],
+    ],
+    run: async (env, given) =>
+      (await import('../metrics.js')).metrics(
+        { listen: given.options.get('listen')?.at(-1), output: given.options.get('output')?.at(-1) },
         env,
       ),
   },
   {
     name: 'doctor',
-    summary: 'Check the cluster configuration for risks',
+    summary: 'Check the cluster and this host for risks',
     kind: 'operator',
     switches: [{ name: 'json', summary: 'Print the findings as one JSON array' }],
-    examples: [['kemari doctor', 'Run after setup and after each change to the cluster']],
+    examples: [['kemari doctor', 'Run on each node after setup and after each change to the cluster']],
     codes: [
       [0, 'No problems were found.'],
       [1, 'A check found a problem, or the cluster did not respond.'],
     ],
-    run: async (_env, given) => (await import('../doctor.js')).doctor({ json: given.switches.has('json') }),
+    run: async (env, given) =>
+      (await import('../doctor.js')).doctor({ json: given.switches.has('json') }, env),
   },
 ];

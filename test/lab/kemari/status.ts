@@ -33,7 +33,17 @@ export interface ResourceStatus {
 
 /** Returns the resource status on a node. Throws if the supervisor does not respond. */
 export async function resourceStatus(lab: Lab, node: string, resource: string): Promise<ResourceStatus> {
-  const text = await lab.node(node).run(['kemari', 'status', '--json', resource], { timeout_ms: 10_000 });
+  // Without the cluster tools in /usr/sbin, the command reads only the supervisor. Polling is then cheap and cannot hang.
+  const command = [
+    'sh',
+    '-c',
+    'k=$(command -v kemari) && PATH=/usr/bin:/bin exec "$k" "$@"',
+    'sh',
+    'status',
+    '--json',
+    resource,
+  ];
+  const text = await lab.node(node).run(command, { timeout_ms: 10_000 });
   return JSON.parse(text) as ResourceStatus;
 }
 

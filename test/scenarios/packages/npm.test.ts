@@ -18,7 +18,7 @@ const run = execa({ env: CLEAN_ENV, extendEnv: false });
 
 async function registerAgent(node: Place): Promise<void> {
   expect(await node.run([`${PREFIX}/bin/kemari`, '--version'])).toBe(VERSION);
-  expect(await node.run([`${PREFIX}/bin/kemari`, '--help'])).toContain('kemari status');
+  expect(await node.run([`${PREFIX}/bin/kemari`, '--help'])).toContain(' status ');
   await node.run([`${PREFIX}/bin/kemari-install-agent`]);
 }
 

@@ -1,0 +1,53 @@
+# Prometheus alert rules for `kemari metrics`. Every node reports the state of every VM, so the rules aggregate by VM.
+# If one Prometheus server watches several clusters, add their distinguishing label to each "by" clause.
+groups:
+  - name: kemari
+    rules:
+      - alert: KemariUnprotected
+        expr: max by (vm) (kemari_vm_protected == bool 0 unless on (instance, vm) kemari_vm_state{state="stopped"} == 1) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: VM {{ $labels.vm }} is not protected
+          description: Run "kemari status {{ $labels.vm }}" on a cluster node for the reason and the next step.
+
+      - alert: KemariFrozen
+        expr: max by (vm) (kemari_vm_state{state="frozen"}) == 1
+        for: 15s
+        labels:
+          severity: critical
+        annotations:
+          summary: The output of VM {{ $labels.vm }} is suspended
+          description: Clients get no replies. Run "kemari fence-peer {{ $labels.vm }} --dry-run" on the primary. Do not restart the resource.
+
+      - alert: KemariGuestFailed
+        expr: max by (vm) (kemari_vm_state{state=~"crashed|unhealthy|down"}) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: VM {{ $labels.vm }} has crashed, is unhealthy or does not run
+          description: Run "kemari status {{ $labels.vm }}" on a cluster node for the reason and the next step.
+
+      # The progress is no higher than it was before. This also covers a sync that restarts repeatedly.
+      - alert: KemariResyncStuck
+        expr: >-
+          max by (vm) (max_over_time(kemari_sync_progress_ratio[5m]))
+          <= max by (vm) (max_over_time(kemari_sync_progress_ratio[10m] offset 5m))
+          and on (vm) max by (vm) (kemari_vm_protected) == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The initial sync of VM {{ $labels.vm }} makes no progress
+          description: Check the sync link, the disks of the secondary and the parameter resync_rate.
+
+      - alert: KemariHighOutputDelay
+        expr: max by (vm) (rate(kemari_output_delay_seconds_total[5m]) / rate(kemari_output_releases_total[5m])) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Replies of VM {{ $labels.vm }} wait {{ $value | humanizeDuration }} for their checkpoints
+          description: Run "kemari top" on the primary. Compare the dirty pages with the capacity of the sync link.

@@ -1,0 +1,84 @@
+// Probes this host for `kemari doctor`.
+import { hostname, release } from 'node:os';
+import { messageOf } from '../common/error.js';
+import { readVm } from '../config/read-config.js';
+import { checkSyncKey } from '../config/sync-key.js';
+import type { HostEvidence, HostVm } from '../doctor/examine-host.js';
+import type { VmSettings } from '../doctor/settings.js';
+import { listBridges } from '../host/bridges.js';
+import { availableMemoryMib, kvmProblem } from '../host/resources.js';
+import { measureLink } from '../host/sync-link.js';
+import type { Overview } from '../monitoring/overview.js';
+import { readParameters } from '../pacemaker/parameters.js';
+import { nodeName } from '../pacemaker/tools.js';
+
+/** A VM with the sync address of each of its nodes. No addresses are known if its parameters are invalid. */
+export interface VmAddresses {
+  readonly vm: VmSettings;
+  readonly addresses: ReadonlyMap<string, string>;
+}
+
+export async function collectHostEvidence(
+  all: readonly VmAddresses[],
+  overview: Overview,
+): Promise<HostEvidence> {
+  const node = await nodeName().catch(() => hostname());
+  const isDisabled = ({ id }: VmSettings) =>
+    overview.vms.some(({ resource, protection }) => resource === id && protection.state === 'stopped');
+  // Skip the VMs that need nothing from this host.
+  const here = all.filter(({ vm, addresses }) => addresses.has(node) && !isDisabled(vm));
+  const engines = overview.vms.flatMap(({ local }) => local.engine ?? []);
+  const peers = new Map(
+    here.flatMap(({ addresses }) => [...addresses].map(([peer, address]) => [address, peer] as const)),
+  );
+  const keys = new Set(here.flatMap(({ vm }) => keyOf(vm) ?? []));
+  const keyProblem = (path: string) => checkSyncKey(path).then(() => null, messageOf);
+  return {
+    node,
+    kvm_problem: engines.some(({ accel }) => accel === 'kvm') ? null : await kvmProblem(),
+    trackers: engines.map(({ tracker, tracker_reason }) => ({ name: tracker, reason: tracker_reason })),
+    kernel: release(),
+    available_mib: await availableMemoryMib(),
+    bridges: await listBridges().catch(messageOf),
+    keys: new Map(await Promise.all([...keys].map(async (path) => [path, await keyProblem(path)] as const))),
+    links: await Promise.all(
+      [...peers]
+        .filter(([, peer]) => peer !== node)
+        .map(async ([address, peer]) => ({ peer, address, ...(await measureLink(address)) })),
+    ),
+    vms: await Promise.all(
+      here.map(({ vm }) =>
+        inspect(
+          vm,
+          engines.some(({ resource }) => resource === vm.id),
+        ),
+      ),
+    ),
+  };
+}
+
+function keyOf({ environment }: VmSettings): string | undefined {
+  const { transport, key } = readParameters(environment);
+  return transport === 'tls' ? key : undefined;
+}
+
+async function inspect({ id, environment }: VmSettings, is_running: boolean): Promise<HostVm> {
+  try {
+    const values = readParameters(environment);
+    const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+    return {
+      ...{ id, is_running, config_error: undefined, memory_mib: vm.memory_mib },
+      bridges: vm.interfaces.map(({ bridge }) => bridge),
+      reports_panic: vm.on_crash !== undefined || vm.guest_agent !== undefined,
+    };
+  } catch (error) {
+    return {
+      id,
+      is_running,
+      config_error: messageOf(error),
+      memory_mib: 0,
+      bridges: [],
+      reports_panic: false,
+    };
+  }
+}

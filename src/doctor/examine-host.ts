@@ -1,0 +1,155 @@
+// Checks the host on which doctor runs. A setting that only costs speed is a note, which does not change the exit code.
+import type { LinkMeasurement } from '../host/sync-link.js';
+import { and, type Finding } from './finding.js';
+
+export interface HostVm {
+  readonly id: string;
+  /** An engine runs here, so the guest's memory is allocated. */
+  readonly is_running: boolean;
+  /** Why the parameters or the domain XML cannot be used. The fields below are then empty. */
+  readonly config_error: string | undefined;
+  readonly memory_mib: number;
+  readonly bridges: readonly string[];
+  readonly reports_panic: boolean;
+}
+
+export interface HostEvidence {
+  readonly node: string;
+  /** Why KVM cannot be used, or null. */
+  readonly kvm_problem: string | null;
+  /** The trackers of the running engines, with the reason for a fallback. */
+  readonly trackers: readonly { readonly name: string; readonly reason: string | null }[];
+  readonly kernel: string;
+  readonly available_mib: number | undefined;
+  /** The bridges on this host, or why they cannot be listed. */
+  readonly bridges: readonly string[] | string;
+  /** The sync keys by path, each with its problem or null. */
+  readonly keys: ReadonlyMap<string, string | null>;
+  readonly links: readonly (LinkMeasurement & { readonly peer: string; readonly address: string })[];
+  readonly vms: readonly HostVm[];
+}
+
+type Result = Omit<Finding, 'about'>;
+const good = (says: string): Result => ({ verdict: 'good', says });
+const note = (says: string, remedy: string): Result => ({ verdict: 'good', note: true, says, remedy });
+const bad = (says: string, remedy: string): Result => ({ verdict: 'bad', says, remedy });
+
+/** Every reply of the guest waits for at least one round trip. A LAN stays well below this. */
+const SLOW_ROUND_TRIP_MS = 2;
+/** The memory that should remain for checkpoint buffers, a test restore and the cluster daemons. */
+const RESERVE_MIB = 512;
+
+/** Pure. */
+export function examineHost(host: HostEvidence): readonly Finding[] {
+  const about = (subject: string, results: readonly Result[]) =>
+    results.map((result) => ({ about: `${subject} on ${host.node}`, ...result }));
+  return [
+    ...about('KVM', [examineKvm(host)]),
+    ...about('tracker', [examineTracker(host)]),
+    ...about('memory', examineMemory(host)),
+    ...about('bridges', examineBridges(host)),
+    ...about('sync key', examineKeys(host)),
+    ...host.links.map((link) => ({ about: `sync link to ${link.peer}`, ...examineLink(link) })),
+    ...host.vms.flatMap((vm) => about(`domain of ${vm.id}`, examineDomain(vm))),
+  ];
+}
+
+function examineKvm({ kvm_problem }: HostEvidence): Result {
+  if (kvm_problem === null) return good('KVM is available');
+  return note(
+    `guests run under slow software emulation: ${kvm_problem}`,
+    'enable VT-x or AMD-V, and load the kvm module',
+  );
+}
+
+function examineTracker({ trackers, kernel }: HostEvidence): Result {
+  const remedy = 'boot Linux 6.7 or later, and leave the parameter tracker at auto';
+  const slow = trackers.find(({ name }) => name === 'compare');
+  if (slow)
+    return note(`every checkpoint compares all guest memory: ${slow.reason ?? 'tracker=compare'}`, remedy);
+  if (trackers.length > 0)
+    return good(`dirty pages are tracked with ${and(new Set(trackers.map(({ name }) => name)))}`);
+  const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part, 10));
+  return major > 6 || (major === 6 && minor >= 7)
+    ? good(`Linux ${kernel} is recent enough for the fastest tracker`)
+    : note(`Linux ${kernel} is too old for the fastest tracker`, remedy);
+}
+
+function examineMemory({ available_mib, vms }: HostEvidence): Result[] {
+  if (available_mib === undefined) return [];
+  const absent = vms.filter(({ is_running, memory_mib }) => !is_running && memory_mib > 0);
+  const needed_mib = absent.reduce((sum, { memory_mib }) => sum + memory_mib, 0);
+  const need =
+    needed_mib > 0 ? `; starting ${and(absent.map(({ id }) => id))} here takes ${needed_mib} MiB` : '';
+  const [says, remedy] = [`${available_mib} MiB are available${need}`, 'add memory, or stop other workloads'];
+  if (available_mib < needed_mib) return [bad(says, remedy)];
+  return [available_mib - needed_mib < RESERVE_MIB ? note(`only ${says}`, remedy) : good(says)];
+}
+
+function examineBridges({ bridges, vms }: HostEvidence): Result[] {
+  const used = [...new Set(vms.flatMap((vm) => vm.bridges))];
+  if (used.length === 0) return [];
+  if (typeof bridges === 'string') return [note('the bridges were not checked', bridges)];
+  const missing = used.filter((name) => !bridges.includes(name));
+  if (missing.length === 0) return [good(`found ${and(used)}`)];
+  return missing.map((name) => {
+    const users = and(vms.filter((vm) => vm.bridges.includes(name)).map(({ id }) => id));
+    return bad(
+      `bridge ${name} does not exist: ${users} cannot use the network here`,
+      `create bridge ${name}`,
+    );
+  });
+}
+
+function examineKeys({ keys }: HostEvidence): Result[] {
+  return [...keys].map(([path, problem]) =>
+    problem === null
+      ? good(`${path} is valid and private`)
+      : bad(problem, `install the other node's ${path} with mode 600`),
+  );
+}
+
+function examineLink({
+  address,
+  mtu,
+  round_trip_ms,
+  carries_mtu,
+  has_ping,
+}: HostEvidence['links'][number]): Result {
+  if (mtu === undefined)
+    return bad(`there is no route to ${address}`, 'bring up the sync interface, or correct the sync address');
+  if (!has_ping)
+    return note(
+      `MTU ${mtu}; the path to ${address} was not measured`,
+      'install ping (apt-get install iputils-ping)',
+    );
+  if (round_trip_ms === undefined)
+    return note(`MTU ${mtu}; ${address} does not answer ping`, 'check the link, or allow ICMP echo on it');
+  const says = `MTU ${mtu}, round trip to ${address} ${round_trip_ms} ms`;
+  if (!carries_mtu)
+    return {
+      verdict: 'weak',
+      says: `${says}, but packets of ${mtu} bytes are lost: checkpoints can stall`,
+      remedy: 'set the same MTU on both nodes and on every switch between them',
+    };
+  if (round_trip_ms > SLOW_ROUND_TRIP_MS)
+    return note(
+      `${says}: every reply of a guest waits at least this long`,
+      'use a direct link between the nodes',
+    );
+  return good(says);
+}
+
+function examineDomain({ config_error, reports_panic }: HostVm): Result[] {
+  if (config_error !== undefined)
+    return [
+      bad(`the next start on this node would fail: ${config_error}`, 'correct the file or the parameter'),
+    ];
+  if (reports_panic) return [];
+  return [
+    note(
+      'the domain has no panic device and no guest agent: a panicked guest would still count as protected',
+      "add <panic model='isa'/> to <devices>, and set <on_crash> (see docs/monitoring.md)",
+    ),
+  ];
+}

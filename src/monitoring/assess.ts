@@ -1,0 +1,204 @@
+// Decides from the reports of all nodes whether a VM survives the loss of its primary.
+import { failuresOf, type ClusterStatus, type NodeStatus } from '../pacemaker/cluster-status.js';
+import type { DatedCondition } from '../supervisor/health/condition.js';
+
+export const vmStates = [
+  'protected',
+  /** The guest runs, and a replica is being built. */
+  'syncing',
+  /** The guest runs, but would not survive the loss of its node. */
+  'unprotected',
+  'frozen',
+  'crashed',
+  'unhealthy',
+  /** The guest should run, but does not. */
+  'down',
+  /** The resource is disabled. */
+  'stopped',
+  'unknown',
+] as const;
+export type VmState = (typeof vmStates)[number];
+
+/** What the instance on one node reports. */
+export interface InstanceReport {
+  readonly node: string;
+  /** The value of the status attribute, such as `in sync`. */
+  readonly status: string;
+  /** Missing for a healthy secondary and for a supervisor of release 0.1.0. */
+  readonly condition: DatedCondition | undefined;
+}
+
+export interface VmEvidence {
+  readonly resource: string;
+  /** The cluster status, or why it is not available. */
+  readonly cluster: ClusterStatus | string;
+  readonly instances: readonly InstanceReport[];
+}
+
+export interface Verdict {
+  readonly state: VmState;
+  /** When protection began or was lost, in Unix milliseconds. Null if unknown. */
+  readonly since_ms: number | null;
+  readonly reason: string | null;
+  readonly next_step: string | null;
+}
+
+/** Whether a status attribute value belongs to a node that runs the guest. */
+export function runsGuest(status: string): boolean {
+  return /^(?:protected|syncing|solo|frozen)\b/.test(status);
+}
+
+function verdict(state: VmState, reason: string, next_step: string, since_ms: number | null = null): Verdict {
+  return { state, since_ms, reason, next_step };
+}
+
+/** Pure. */
+export function assess(evidence: VmEvidence): Verdict {
+  const primary = evidence.instances.find(({ status }) => runsGuest(status));
+  const own = primary && assessPrimary(evidence, primary);
+  if (own) return own;
+  const { cluster, resource } = evidence;
+  if (typeof cluster === 'string')
+    return verdict(
+      'unknown',
+      `failed to query Pacemaker: ${cluster}`,
+      'run as root, or run: pcs cluster start',
+    );
+  if (!cluster.vms.some(({ id }) => id === resource))
+    return verdict('unknown', `the cluster has no Kemari resource ${resource}`, 'pcs resource config');
+  return primary ? assessFailover(evidence, cluster, primary) : assessAbsence(evidence, cluster);
+}
+
+/** Returns undefined if the primary reports a protected guest. */
+function assessPrimary(
+  evidence: VmEvidence,
+  { node, status, condition }: InstanceReport,
+): Verdict | undefined {
+  const { resource, cluster } = evidence;
+  // The protection attribute may lag behind the status attribute.
+  const loss = condition?.name === 'protected' || condition?.name === 'unready' ? undefined : condition;
+  const since_ms = loss?.since_ms ?? null;
+  const reason = (otherwise: string) => loss?.reason ?? otherwise;
+  const vm = typeof cluster === 'string' ? undefined : cluster.vms.find(({ id }) => id === resource);
+  const restart = `pcs resource restart ${vm?.clone ?? resource}`;
+  if (loss?.name === 'crashed')
+    return verdict(
+      'crashed',
+      reason('the guest crashed'),
+      `read the console log on ${node}, then run: ${restart}`,
+      since_ms,
+    );
+  if (status.startsWith('frozen')) {
+    const why = `guest output is suspended: ${reason('the secondary does not respond')}`;
+    return verdict('frozen', why, `run on ${node}: kemari fence-peer ${resource} --dry-run`, since_ms);
+  }
+  if (loss?.name === 'unhealthy')
+    return verdict(
+      'unhealthy',
+      reason('the guest is unhealthy'),
+      `check the guest and its disks on ${node}`,
+      since_ms,
+    );
+  if (status.startsWith('syncing')) {
+    const percent = /\d+%/.exec(status)?.[0] ?? '0%';
+    return verdict(
+      'syncing',
+      `the initial sync is at ${percent}`,
+      `kemari status ${resource} --wait`,
+      since_ms,
+    );
+  }
+  if (!status.startsWith('solo')) return undefined;
+  const [why, next] = missingSecondary(evidence, node) ?? [
+    reason('no secondary is connected'),
+    `check the sync link and the other node; ${node} retries automatically (see docs/troubleshooting.md)`,
+  ];
+  return verdict('unprotected', why, next, since_ms);
+}
+
+type Obstacle = readonly [reason: string, next_step: string];
+
+/** Explains why no other node has an instance. Returns undefined if one has. */
+function missingSecondary(
+  { resource, cluster, instances }: VmEvidence,
+  primary: string,
+): Obstacle | undefined {
+  if (typeof cluster === 'string') return undefined;
+  if (instances.some(({ node, status }) => node !== primary && status !== 'lost')) return undefined;
+  const others = cluster.nodes.filter(({ name }) => name !== primary);
+  const available = others.filter((node) => !unavailability(node));
+  const away = available.length === 0 ? others.map(unavailability).find(Boolean) : undefined;
+  return (
+    away ??
+    lastFailedAction(cluster, resource, available) ?? [
+      `no other node runs an instance of ${resource}`,
+      'if none starts, check the location constraints: pcs constraint',
+    ]
+  );
+}
+
+export function unavailability({ name, online, standby, maintenance }: NodeStatus): Obstacle | undefined {
+  if (!online)
+    return [`${name} is offline`, `find the cause on ${name}, then run: pcs cluster start ${name}`];
+  if (standby) return [`${name} is in standby`, `pcs node unstandby ${name}`];
+  return maintenance ? [`${name} is in maintenance`, `pcs node unmaintenance ${name}`] : undefined;
+}
+
+function lastFailedAction(
+  cluster: ClusterStatus,
+  resource: string,
+  nodes: readonly NodeStatus[],
+): Obstacle | undefined {
+  const failure = failuresOf(cluster, resource).findLast(({ node }) =>
+    nodes.some(({ name }) => name === node),
+  );
+  return failure && [failure.summary, `fix the cause, then run: pcs resource cleanup ${resource}`];
+}
+
+const NO_QUORUM: Obstacle = ['this node has no quorum', 'bring back another node or the quorum device'];
+
+/** A complete replica protects the guest only if Pacemaker could promote it. */
+function assessFailover(
+  { resource, instances }: VmEvidence,
+  cluster: ClusterStatus,
+  primary: InstanceReport,
+): Verdict {
+  const replica = instances.find(({ status }) => status.startsWith('in sync'));
+  if (!cluster.quorate) return verdict('unprotected', ...NO_QUORUM);
+  if (!replica)
+    return verdict(
+      'unprotected',
+      'no other node reports a complete replica',
+      `kemari status ${resource} --wait`,
+    );
+  if (replica.condition?.name === 'unready' || replica.status !== 'in sync') {
+    const why = `${replica.node} cannot take over: ${replica.condition?.reason ?? replica.status}`;
+    return verdict('unprotected', why, `repair this on ${replica.node}`, replica.condition?.since_ms);
+  }
+  const away = cluster.nodes.filter(({ name }) => name === replica.node).map(unavailability)[0];
+  if (away) return verdict('unprotected', ...away);
+  if (cluster.instances.some((one) => one.resource === resource && !one.managed))
+    return verdict(
+      'unprotected',
+      'Pacemaker does not manage the resource, so it would not fail over',
+      `end the maintenance mode, or run: pcs resource manage ${resource}`,
+    );
+  const since_ms = primary.condition?.name === 'protected' ? primary.condition.since_ms : null;
+  return { state: 'protected', since_ms, reason: null, next_step: null };
+}
+
+/** No reachable node runs the guest. */
+function assessAbsence({ resource, instances }: VmEvidence, cluster: ClusterStatus): Verdict {
+  const vm = cluster.vms.find(({ id }) => id === resource);
+  if (vm?.disabled === true)
+    return verdict('stopped', 'the resource is disabled', `pcs resource enable ${vm.clone ?? resource}`);
+  if (!cluster.quorate) return verdict('unknown', ...NO_QUORUM);
+  const explain = `run on each node: kemari fence-peer ${resource} --dry-run`;
+  const unclean = cluster.nodes.find((node) => node.unclean);
+  if (unclean) return verdict('unknown', `${unclean.name} is unreachable and not fenced yet`, explain);
+  const promoted = cluster.instances.find((one) => one.resource === resource && one.role === 'Promoted');
+  if (promoted && !instances.some(({ node }) => node === promoted.node))
+    return verdict('unknown', `${promoted.node} reports no state`, `run on ${promoted.node}: kemari status`);
+  const failure = lastFailedAction(cluster, resource, cluster.nodes);
+  return verdict('down', ...(failure ?? ['no node runs the guest', `if it does not start, ${explain}`]));
+}

@@ -1,0 +1,93 @@
+// The Prometheus metrics. packaging/monitoring holds the alert rules and the dashboard that use them.
+import { Counter, Gauge, Registry } from 'prom-client';
+import type { EngineStatus } from '../engine/messages.js';
+import { vmStates } from './assess.js';
+import type { Overview } from './overview.js';
+
+export const METRICS_CONTENT_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
+
+/** Returns null or undefined if the engine does not report the value. */
+type Reader = (engine: EngineStatus) => number | boolean | null | undefined;
+
+const scaled = (value: number | null | undefined, divisor: number) =>
+  typeof value === 'number' ? value / divisor : null;
+
+/** The metrics of the local engine. A name that ends in `_total` is a counter. */
+const engineMetrics: readonly (readonly [name: string, help: string, read: Reader])[] = [
+  ['primary', 'Whether this node has the primary role', (e) => e.role === 'primary'],
+  ['generation', 'Generation of the guest or its replica', (e) => e.generation],
+  ['peer_connected', 'Whether the sync link is up', (e) => e.peer.connected && !e.peer.silent],
+  ['checkpoints_total', 'Checkpoints taken', (e) => e.checkpoints],
+  ['checkpoint_pages_total', 'Dirty pages in checkpoints', (e) => e.checkpoint_pages],
+  ['checkpoint_bytes_total', 'Bytes of checkpoints sent on the sync link', (e) => e.checkpoint_bytes],
+  ['pauses_total', 'Checkpoint pauses', (e) => e.totals?.pauses],
+  [
+    'pause_seconds_total',
+    'Time for which checkpoints paused the guest',
+    (e) => scaled(e.totals?.pause_us, 1e6),
+  ],
+  ['output_releases_total', 'Releases of buffered packets', (e) => e.totals?.releases],
+  [
+    'output_delay_seconds_total',
+    'Sum of the time that the oldest packet of each release was buffered',
+    (e) => scaled(e.totals?.output_delay_us, 1e6),
+  ],
+  ['checkpoint_bound', 'Whether checkpoints leave the guest little run time', (e) => e.checkpoint_bound],
+  ['output_buffer_bytes', 'Guest output that waits for an acknowledgement', (e) => e.held_bytes],
+  ['guest_crashes_total', 'Guest panics and watchdog timeouts', (e) => e.totals?.crashes],
+  [
+    'guest_paused_ratio',
+    'Share of the last seconds for which the guest was paused',
+    (e) => scaled(e.paused_percent, 100),
+  ],
+  [
+    'guest_clock_lag_seconds',
+    "Lag of the guest's clocks behind the host's",
+    (e) => scaled(e.guest_lag_ms, 1000),
+  ],
+  ['disk_wait_seconds', 'Time for which guest disk I/O has made no progress', (e) => e.disks_wait_ms / 1000],
+  [
+    'sync_progress_ratio',
+    'Progress of the running initial sync',
+    (e) => scaled(e.sync_progress?.percent, 100),
+  ],
+  [
+    'sync_remaining_bytes',
+    'Data that the running initial sync has yet to transfer',
+    (e) => e.sync_progress?.remaining_bytes,
+  ],
+];
+
+/** Formats an overview in the Prometheus text format. */
+export async function formatMetrics({ cluster, vms }: Overview): Promise<string> {
+  const registry = new Registry();
+  const options = (name: string, help: string, ...labelNames: string[]) => ({
+    name: `kemari_${name}`,
+    help: `${help}.`,
+    labelNames,
+    registers: [registry],
+  });
+  const gauge = (...definition: Parameters<typeof options>) => new Gauge(options(...definition));
+
+  gauge('cluster_up', 'Whether Pacemaker answered on this node').set(Number(typeof cluster !== 'string'));
+  const isProtected = gauge('vm_protected', 'Whether the VM survives the loss of its primary', 'vm');
+  const state = gauge('vm_state', 'State of the VM in the cluster; 1 for the current state', 'vm', 'state');
+  const since = gauge('vm_since_timestamp_seconds', 'When protection began or was lost', 'vm');
+  const isUp = gauge('engine_up', 'Whether an engine of the VM answers on this node', 'vm');
+  for (const { resource: vm, protection, local } of vms) {
+    isProtected.set({ vm }, Number(protection.protected));
+    for (const name of vmStates) state.set({ vm, state: name }, Number(name === protection.state));
+    if (protection.since_ms !== null) since.set({ vm }, Math.floor(protection.since_ms / 1000));
+    isUp.set({ vm }, Number(local.engine !== undefined));
+  }
+
+  for (const [name, help, read] of engineMetrics) {
+    const definition = options(name, help, 'vm');
+    const metric = name.endsWith('_total') ? new Counter(definition) : new Gauge(definition);
+    for (const { resource: vm, local } of vms) {
+      const value = local.engine && read(local.engine);
+      if (value !== null && value !== undefined) metric.inc({ vm }, Number(value));
+    }
+  }
+  return await registry.metrics();
+}

@@ -1,0 +1,132 @@
+// Collects the state of every VM on every node. The other nodes are read from their node attributes.
+import { messageOf } from '../common/error.js';
+import type { Environment } from '../common/paths.js';
+import {
+  lastFailureAttribute,
+  protectionAttribute,
+  statusAttribute,
+  type ClusterStatus,
+  type NodeStatus,
+} from '../pacemaker/cluster-status.js';
+import { clusterStatus, queryAttributes } from '../pacemaker/tools.js';
+import { parseCondition } from '../supervisor/health/condition.js';
+import { assess, runsGuest, type InstanceReport, type Verdict, type VmEvidence } from './assess.js';
+import { localResources, readLocalInstance, type LocalInstance } from './local-instance.js';
+
+export interface NodeSummary {
+  readonly node: string;
+  /** Null if the node has no instance. */
+  readonly role: 'primary' | 'secondary' | null;
+  /** The value of the status attribute, or why the node has no instance. */
+  readonly status: string;
+  /** The time and the cause of the last engine or QEMU failure, until `pcs resource cleanup`. */
+  readonly last_failure: string | null;
+}
+
+/** The field `protection` of `kemari status --json`. */
+export interface Protection extends Verdict {
+  readonly protected: boolean;
+  /** The node that runs the guest. */
+  readonly primary: string | null;
+  readonly nodes: readonly NodeSummary[];
+}
+
+export interface VmOverview {
+  readonly resource: string;
+  readonly protection: Protection;
+  readonly local: LocalInstance;
+  /** Whether the resource has a run directory on this node. */
+  readonly is_local: boolean;
+}
+
+export interface Overview {
+  /** The cluster status, or why it is not available. */
+  readonly cluster: ClusterStatus | string;
+  readonly vms: readonly VmOverview[];
+}
+
+/**
+ * Reads all VMs, or only the named one. Never throws: a node or a cluster that does not answer is part of the result.
+ * @param known a cluster status that the caller has just read
+ */
+export async function readOverview(
+  env: Environment,
+  only?: string,
+  known?: ClusterStatus,
+): Promise<Overview> {
+  const cluster = known ? Promise.resolve(known) : clusterStatus().catch(firstLineOf);
+  const local = await localResources(env);
+  const read = async (resource: string): Promise<VmOverview> => {
+    // The attribute manager has the current values. The CIB receives them seconds later.
+    const [instance, statuses, conditions] = await Promise.all([
+      readLocalInstance(resource, env),
+      queryAttributes(statusAttribute(resource)),
+      queryAttributes(protectionAttribute(resource)),
+    ]);
+    const published = [...statuses].map(([node, status]) => ({
+      node,
+      status,
+      condition: parseCondition(conditions.get(node)),
+    }));
+    const evidence = evidenceOf(resource, await cluster, instance.report, published);
+    return {
+      resource,
+      protection: protectionOf(evidence),
+      local: instance,
+      is_local: local.includes(resource),
+    };
+  };
+  // Start with the known resources, so that a hung cluster causes only one timeout.
+  const first = only === undefined ? local : [only];
+  const [status, vms] = await Promise.all([cluster, Promise.all(first.map(read))]);
+  const configured = typeof status === 'string' || only !== undefined ? [] : status.vms.map(({ id }) => id);
+  vms.push(...(await Promise.all(configured.filter((id) => !first.includes(id)).map(read))));
+  return { cluster: status, vms: vms.sort((a, b) => (a.resource < b.resource ? -1 : 1)) };
+}
+
+function firstLineOf(error: unknown): string {
+  return messageOf(error).split('\n')[0] ?? '';
+}
+
+/** Prefers the local supervisor's report, and ignores attributes that a killed instance has left behind. Pure. */
+export function evidenceOf(
+  resource: string,
+  cluster: ClusterStatus | string,
+  local: InstanceReport | undefined,
+  published: readonly InstanceReport[],
+): VmEvidence {
+  const isActive = (node: string) =>
+    typeof cluster !== 'string' &&
+    cluster.nodes.some(({ name, online }) => name === node && online) &&
+    cluster.instances.some((one) => one.resource === resource && one.node === node);
+  const others = published.filter(({ node }) => node !== local?.node && isActive(node));
+  return { resource, cluster, instances: local ? [local, ...others] : others };
+}
+
+/** Pure. */
+export function protectionOf(evidence: VmEvidence): Protection {
+  const { resource, cluster, instances } = evidence;
+  const { nodes, attributes } = typeof cluster === 'string' ? { nodes: [], attributes: [] } : cluster;
+  const names = new Set([...nodes.map(({ name }) => name), ...instances.map(({ node }) => node)]);
+  const summaries = [...names].map((node): NodeSummary => {
+    const status = instances.find((one) => one.node === node)?.status;
+    const failure = attributes.find(
+      (one) => one.node === node && one.name === lastFailureAttribute(resource),
+    );
+    return {
+      node,
+      role: status === undefined ? null : runsGuest(status) ? 'primary' : 'secondary',
+      status: status ?? withoutInstance(nodes.find(({ name }) => name === node)),
+      last_failure: failure?.value ?? null,
+    };
+  });
+  const verdict = assess(evidence);
+  const primary = summaries.find(({ role }) => role === 'primary')?.node ?? null;
+  return { protected: verdict.state === 'protected', ...verdict, primary, nodes: summaries };
+}
+
+function withoutInstance(node: NodeStatus | undefined): string {
+  if (node?.unclean === true) return 'unclean';
+  if (node?.online !== true) return 'offline';
+  return node.standby ? 'standby' : 'not running';
+}

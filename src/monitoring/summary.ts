@@ -1,0 +1,25 @@
+import { printable } from '../common/printable.js';
+import { formatTimestamp } from '../supervisor/cluster/status-attribute.js';
+import type { Protection, VmOverview } from './overview.js';
+
+/** For example `vm1: NOT PROTECTED (frozen) since 2026-01-02 03:04:05Z`. */
+export function headline(resource: string, { state, since_ms }: Protection): string {
+  const isPlain = state === 'protected' || state === 'stopped';
+  const label = isPlain ? state : `NOT PROTECTED${state === 'unprotected' ? '' : ` (${state})`}`;
+  return `${resource}: ${label}${since_ms === null ? '' : ` since ${formatTimestamp(since_ms)}`}`;
+}
+
+/** Formats the protection of one VM and its state on each node. */
+export function summarize({ resource, protection }: Pick<VmOverview, 'resource' | 'protection'>): string {
+  const { reason, next_step, nodes } = protection;
+  const rows: (readonly [string, string | null])[] = [
+    ['reason', reason],
+    ['next step', next_step],
+    ...nodes.map(({ node, role, status }) => [node, role === null ? status : `${role}, ${status}`] as const),
+    ...nodes.map(
+      ({ node, last_failure }) => ['last failure', last_failure && `${node}, ${last_failure}`] as const,
+    ),
+  ];
+  const lines = rows.flatMap(([name, value]) => (value === null ? [] : [`  ${name.padEnd(12)} ${value}`]));
+  return [headline(resource, protection), ...lines].map(printable).join('\n');
+}

@@ -1,0 +1,216 @@
+// Runs the assessment on variations of crm_mon's output.
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { obstacles } from '../../src/cli/check-protection.js';
+import { parseXml } from '../../src/common/xml.js';
+import type { VmState } from '../../src/monitoring/assess.js';
+import { localInstanceOf } from '../../src/monitoring/local-instance.js';
+import { evidenceOf, protectionOf } from '../../src/monitoring/overview.js';
+import { summarize } from '../../src/monitoring/summary.js';
+import { readClusterStatus, type ClusterStatus } from '../../src/pacemaker/cluster-status.js';
+import { parseCondition } from '../../src/supervisor/health/condition.js';
+import { released } from '../fixtures/released.js';
+
+interface Variation {
+  readonly quorum?: boolean;
+  readonly n2?: string;
+  readonly instances?: readonly string[];
+  readonly resource?: string;
+  readonly rest?: string;
+}
+
+function cluster(change: Variation = {}): ClusterStatus {
+  const { quorum = true, n2 = 'online="true"', instances = ['n1', 'n2'], rest = '' } = change;
+  const start = `<resource id="vm1" resource_agent="ocf:kemari:vm" ${change.resource ?? 'managed="true"'}`;
+  const running = instances.map((node) => `${start} role="Unpromoted"><node name="${node}"/></resource>`);
+  return readClusterStatus(
+    parseXml(`<r><current_dc name="n1" with_quorum="${quorum}"/>
+      <nodes><node name="n1" online="true"/><node name="n2" ${n2}/></nodes>
+      <clone id="vm1-clone">${running.join('')}${start} role="Stopped"/></clone>${rest}</r>`),
+  );
+}
+
+/** The status attribute and the protection attribute of n1, then those of n2. */
+type Attributes = readonly (readonly [status: string, protection?: string])[];
+
+function protection(status: ClusterStatus | string, attributes: Attributes) {
+  const published = attributes.map(([value, condition], at) => ({
+    node: `n${at + 1}`,
+    status: value,
+    condition: parseCondition(condition),
+  }));
+  return protectionOf(evidenceOf('vm1', status, undefined, published));
+}
+
+const SINCE = 'since 2026-01-02 03:04:05Z';
+const PROTECTED: Attributes = [['protected', `protected ${SINCE}`], ['in sync']];
+const failed = (operation: string, code: number, reason: string) =>
+  `<failures><failure op_key="${operation}" node="n2" exitcode="${code}" exitreason="${reason}"/></failures>`;
+
+test('a protected VM is shown with both nodes', () => {
+  expect(summarize({ resource: 'vm1', protection: protection(cluster(), PROTECTED) }).split('\n')).toEqual([
+    `vm1: protected ${SINCE}`,
+    '  n1           primary, protected',
+    '  n2           secondary, in sync',
+  ]);
+});
+
+test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
+  [
+    'a refused replica',
+    cluster(),
+    [['solo', 'unprotected: sync keys differ'], ['empty']],
+    'unprotected',
+    /keys differ/,
+  ],
+  ['an older supervisor', cluster(), [['solo'], ['empty']], 'unprotected', /no secondary is connected/],
+  [
+    'a lagging attribute',
+    cluster(),
+    [['solo', `protected ${SINCE}`], ['outdated']],
+    'unprotected',
+    /no secondary/,
+  ],
+  ['a sync', cluster(), [['syncing 40%, clocks 2 s behind'], ['receiving 40%']], 'syncing', /at 40%.*--wait/],
+  [
+    'a freeze',
+    cluster(),
+    [[`frozen ${SINCE}`, 'frozen: link lost'], ['in sync']],
+    'frozen',
+    /link lost.*n1: kemari fence-peer/,
+  ],
+  [
+    'a panic',
+    cluster(),
+    [['protected', 'crashed: the guest panicked'], ['in sync']],
+    'crashed',
+    /panicked.*restart/,
+  ],
+  ['a silent agent', cluster(), [['protected', 'unhealthy: no agent'], ['in sync']], 'unhealthy', /no agent/],
+  [
+    'standby',
+    cluster({ n2: 'online="true" standby="true"', instances: ['n1'] }),
+    [['solo']],
+    'unprotected',
+    /unstandby n2/,
+  ],
+  [
+    'an offline node',
+    cluster({ n2: 'online="false"', instances: ['n1'] }),
+    [['solo']],
+    'unprotected',
+    /n2 is offline/,
+  ],
+  [
+    'a failed start',
+    cluster({ instances: ['n1'], rest: failed('vm1_start_0', 5, 'no key') }),
+    [['solo']],
+    'unprotected',
+    /n2: no key.*cleanup/,
+  ],
+  [
+    'attributes of a killed instance',
+    cluster({ instances: ['n1'] }),
+    PROTECTED,
+    'unprotected',
+    /complete replica/,
+  ],
+  [
+    'attributes of a lost node',
+    cluster({ n2: 'online="false" unclean="true"' }),
+    PROTECTED,
+    'unprotected',
+    /complete replica/,
+  ],
+  [
+    'unreachable disks',
+    cluster(),
+    [['protected'], ['in sync, disks out of reach']],
+    'unprotected',
+    /n2 cannot take over/,
+  ],
+  [
+    'a full state disk',
+    cluster(),
+    [['protected'], ['in sync', 'unready: ENOSPC']],
+    'unprotected',
+    /take over: ENOSPC/,
+  ],
+  ['no quorum', cluster({ quorum: false }), PROTECTED, 'unprotected', /no quorum/],
+  [
+    'maintenance mode',
+    cluster({ resource: 'managed="false"' }),
+    PROTECTED,
+    'unprotected',
+    /would not fail over/,
+  ],
+  [
+    'a pending fencing',
+    cluster({ n2: 'online="false" unclean="true"' }),
+    [['in sync']],
+    'unknown',
+    /not fenced yet/,
+  ],
+  ['no guest', cluster(), [['empty'], ['empty']], 'down', /no node runs the guest/],
+  [
+    'a disabled resource',
+    cluster({ instances: [], resource: 'target_role="Stopped"' }),
+    [],
+    'stopped',
+    /enable vm1-clone/,
+  ],
+  ['no cluster', 'not connected', PROTECTED, 'unknown', /Pacemaker: not connected/],
+])('%s is not reported as protected', (_, status, attributes, state, text) => {
+  const found = protection(status, attributes);
+  expect(found).toMatchObject({ protected: false, state });
+  expect(`${found.reason} ${found.next_step}`).toMatch(text);
+});
+
+test('the cause replaces "Simulated failure"', () => {
+  const cause = `<node_attributes><node name="n2"><attribute name="kemari-failure-vm1" value="QEMU was killed"/></node></node_attributes>`;
+  const rest = failed('vm1_asyncmon_0', 1, 'Simulated failure') + cause;
+  const { reason, nodes } = protection(cluster({ instances: ['n1'], rest }), [['solo']]);
+  expect(reason).toBe('vm1_asyncmon_0 failed on n2: QEMU was killed');
+  expect(nodes[1]?.last_failure).toBe('QEMU was killed');
+});
+
+test('the VMs in the output of Pacemaker 3 are found', () => {
+  const xml = readFileSync(new URL('../fixtures/pacemaker-3/crm_mon.xml', import.meta.url), 'utf8');
+  expect(readClusterStatus(parseXml(xml)).vms).toEqual([{ id: 'vm1', clone: 'vm1-clone', disabled: false }]);
+});
+
+const replyOf = (role: string) => JSON.parse(released(`status-${role}.json`)) as { engine: { peer: object } };
+
+test('supervisors of the last release give a protected VM', () => {
+  const { report } = localInstanceOf(replyOf('primary'));
+  const peer = { node: 'n2', status: 'in sync', condition: undefined };
+  expect(protectionOf(evidenceOf('vm1', cluster(), report, [peer]))).toMatchObject({
+    protected: true,
+    primary: 'n1',
+    since_ms: null,
+  });
+});
+
+test('a secondary that has lost its link does not trust the attributes of the primary', () => {
+  const reply = replyOf('secondary');
+  const engine = { ...reply.engine, peer: { ...reply.engine.peer, connected: false } };
+  const { report } = localInstanceOf({ ...reply, engine });
+  const peer = { node: 'n1', status: 'protected', condition: undefined };
+  expect(protectionOf(evidenceOf('vm1', cluster(), report, [peer])).reason).toContain(
+    'the sync link is down',
+  );
+});
+
+test('the check ignores a disabled VM unless it is named, and fails without a cluster', () => {
+  const status = cluster({ instances: [], resource: 'target_role="Stopped"' });
+  const local = { ...localInstanceOf({ phase: 'none' }), read_at_ms: 0 };
+  const vms = [{ resource: 'vm1', protection: protection(status, []), local, is_local: false }];
+  expect(obstacles({ cluster: status, vms }, false)).toEqual([]);
+  expect(obstacles({ cluster: status, vms }, true)).toHaveLength(1);
+  expect(obstacles({ cluster: 'not connected', vms: [] }, false)).toHaveLength(1);
+});
+
+test('text from another node cannot control the terminal', () => {
+  const found = protection(cluster(), [['solo', 'unprotected: a\u001b[2J\nb'], ['empty']]);
+  expect(summarize({ resource: 'vm1', protection: found })).toContain('a\\u{1b}[2J\\u{a}b');
+});

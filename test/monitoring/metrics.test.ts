@@ -1,0 +1,80 @@
+import { readFileSync } from 'node:fs';
+import type { AddressInfo } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { localInstanceOf } from '../../src/monitoring/local-instance.js';
+import { parseListenAddress, serveMetrics } from '../../src/monitoring/metrics-server.js';
+import { formatMetrics } from '../../src/monitoring/metrics.js';
+import { evidenceOf, protectionOf } from '../../src/monitoring/overview.js';
+import { released } from '../fixtures/released.js';
+
+const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
+const reply = JSON.parse(released('status-primary.json')) as { engine: object };
+
+function metricsOf(engine: object): Promise<string> {
+  const local = { ...localInstanceOf({ ...reply, engine }), read_at_ms: 0 };
+  const protection = protectionOf(evidenceOf('vm1', 'down', local.report, []));
+  return formatMetrics({ cluster: 'down', vms: [{ resource: 'vm1', protection, local, is_local: true }] });
+}
+
+test('an engine of the last release has no samples for the newer counters', async () => {
+  const lines = (await metricsOf(reply.engine)).split('\n');
+  expect(lines).toEqual(
+    expect.arrayContaining([
+      'kemari_cluster_up 0',
+      'kemari_vm_protected{vm="vm1"} 0',
+      'kemari_vm_state{vm="vm1",state="unknown"} 1',
+      'kemari_checkpoints_total{vm="vm1"} 97',
+      'kemari_guest_paused_ratio{vm="vm1"} 0.01',
+    ]),
+  );
+  expect(lines.filter((line) => line.startsWith('kemari_pause'))).toEqual([]);
+});
+
+test('durations are in seconds', async () => {
+  const totals = { pauses: 2, pause_us: 1500, releases: 1, output_delay_us: 2_000_000, crashes: 0 };
+  const text = await metricsOf({ ...reply.engine, totals });
+  expect(text).toContain('kemari_pause_seconds_total{vm="vm1"} 0.0015\n');
+  expect(text).toContain('kemari_output_delay_seconds_total{vm="vm1"} 2\n');
+});
+
+test('the rules and the dashboard use existing metrics, and the manual lists all of them', async () => {
+  const names = (text: string) => [...new Set(text.match(/\bkemari_\w+/g))].sort();
+  const exported = names(await metricsOf(reply.engine));
+  for (const file of ['alerts.yml', 'dashboard.json'])
+    expect(exported).toEqual(expect.arrayContaining(names(read(`packaging/monitoring/${file}`))));
+  expect(names(read('docs/monitoring.md'))).toEqual(exported);
+});
+
+test.each([
+  ['9790', '127.0.0.1'],
+  ['0.0.0.0:9790', '0.0.0.0'],
+  ['[::1]:9790', '::1'],
+])('--listen %s', (text, host) => {
+  expect(parseListenAddress(text)).toEqual({ host, port: 9790 });
+});
+
+test.each(['', ':9790', '70000', 'host:9790', '1.2.3:9790', '::1:9790', '-1'])(
+  '--listen "%s" is refused',
+  (text) => {
+    expect(() => parseListenAddress(text)).toThrow(/invalid --listen/);
+  },
+);
+
+test('the server answers only GET /metrics, survives a failed collection and reports a busy port', async () => {
+  const results = [() => Promise.reject(new Error('broken')), () => Promise.resolve('text\n')];
+  const server = await serveMetrics(
+    parseListenAddress('0'),
+    () => results.shift()?.() ?? Promise.resolve(''),
+  );
+  onTestFinished(() => void server.close());
+  const { address, port } = server.address() as AddressInfo;
+  const get = (path: string, method = 'GET') => fetch(`http://${address}:${port}${path}`, { method });
+  expect(address).toBe('127.0.0.1');
+  expect((await get('/')).status).toBe(404);
+  expect((await get('/metrics', 'POST')).status).toBe(405);
+  expect((await get('/metrics')).status).toBe(500);
+  expect(await (await get('/metrics')).text()).toBe('text\n');
+  await expect(serveMetrics({ host: address, port }, () => Promise.resolve(''))).rejects.toThrow(
+    /EADDRINUSE/,
+  );
+});

@@ -1,0 +1,65 @@
+# Input for `promtool test rules`. Each case lists all alerts that fire at the given time.
+rule_files:
+  - ../../../packaging/monitoring/alerts.yml
+evaluation_interval: 15s
+tests:
+  - name: an unprotected VM alerts once for both nodes, and a disabled VM does not
+    interval: 1m
+    input_series:
+      - { series: 'kemari_vm_protected{vm="a",instance="n1"}', values: '1 0+0x5' }
+      - { series: 'kemari_vm_protected{vm="a",instance="n2"}', values: '1 0+0x5' }
+      - { series: 'kemari_vm_state{vm="a",instance="n1",state="stopped"}', values: '0+0x6' }
+      - { series: 'kemari_vm_protected{vm="off",instance="n1"}', values: '0+0x6' }
+      - { series: 'kemari_vm_state{vm="off",instance="n1",state="stopped"}', values: '1+0x6' }
+      - { series: 'kemari_vm_protected{vm="fine",instance="n1"}', values: '1+0x6' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 90s, exp_samples: [] }
+      - expr: count by (alertname, vm) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{ labels: '{alertname="KemariUnprotected",vm="a"}', value: 1 }]
+
+  - name: frozen and crashed guests alert
+    interval: 1m
+    input_series:
+      - { series: 'kemari_vm_state{vm="a",state="frozen"}', values: '1+0x5' }
+      - { series: 'kemari_vm_state{vm="b",state="frozen"}', values: '0+0x5' }
+      - { series: 'kemari_vm_state{vm="b",state="crashed"}', values: '1+0x5' }
+    promql_expr_test:
+      - expr: count by (alertname, vm) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="KemariFrozen",vm="a"}', value: 1 }
+          - { labels: '{alertname="KemariGuestFailed",vm="b"}', value: 1 }
+
+  - name: a stalled or restarting sync alerts, and a slow one does not
+    interval: 1m
+    input_series:
+      - { series: 'kemari_sync_progress_ratio{vm="stalled"}', values: '0.4+0x20' }
+      - {
+          series: 'kemari_sync_progress_ratio{vm="restarting"}',
+          values: '0+0.1x2 0+0.1x2 0+0.1x2 0+0.1x2 0+0.1x2 0+0.1x2 0+0.1x2',
+        }
+      - { series: 'kemari_sync_progress_ratio{vm="slow"}', values: '0+0.01x20' }
+      - { series: 'kemari_vm_protected{vm="stalled"}', values: '0+0x20' }
+      - { series: 'kemari_vm_protected{vm="restarting"}', values: '0+0x20' }
+      - { series: 'kemari_vm_protected{vm="slow"}', values: '0+0x20' }
+    promql_expr_test:
+      - expr: count by (vm) (ALERTS{alertstate="firing",alertname="KemariResyncStuck"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{vm="stalled"}', value: 1 }
+          - { labels: '{vm="restarting"}', value: 1 }
+
+  - name: only a high mean output delay alerts
+    interval: 1m
+    input_series:
+      - { series: 'kemari_output_delay_seconds_total{vm="slow"}', values: '0+20x20' }
+      - { series: 'kemari_output_releases_total{vm="slow"}', values: '0+100x20' }
+      - { series: 'kemari_output_delay_seconds_total{vm="fast"}', values: '0+20x20' }
+      - { series: 'kemari_output_releases_total{vm="fast"}', values: '0+4000x20' }
+      - { series: 'kemari_output_delay_seconds_total{vm="idle"}', values: '0+0x20' }
+      - { series: 'kemari_output_releases_total{vm="idle"}', values: '0+0x20' }
+    promql_expr_test:
+      - expr: count by (alertname, vm) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{ labels: '{alertname="KemariHighOutputDelay",vm="slow"}', value: 1 }]
