@@ -64,8 +64,8 @@ require_memory() { # MIB
 require_node() { # [VERSION]
 	local version=${1:-$(node --version 2>/dev/null)} major minor
 	IFS=. read -r major minor _ <<<"${version#v}"
-	[ "$major" = 20 ] && ((minor >= 19)) && return
-	echo "Node.js 20.19 or a later 20 is needed, found ${version:-none}: install it from https://nodejs.org (Debian's own nodejs is too old)."
+	((major > 20 || (major == 20 && minor >= 19))) && return
+	echo "Node.js 20.19 or later is needed, found ${version:-none}: install it from https://nodejs.org (Debian 12's nodejs is too old)."
 	return 1
 }
 

@@ -23,7 +23,7 @@ test.each([
   ['a full disk', 'require_disk / 999999999', /free disk space.*999999999 MiB are needed.*make room/],
   ['little memory', 'require_memory 999999999', /memory are available.*need 999999999 MiB/],
   ['an older Node.js', 'require_node v18.19.0', /Node\.js 20\.19.*found v18\.19\.0.*nodejs\.org/],
-  ['a newer Node.js', 'require_node v24.1.0', /Node\.js 20\.19.*found v24\.1\.0/],
+  ['an early Node.js 20', 'require_node v20.18.3', /Node\.js 20\.19.*found v20\.18\.3/],
   ['no cargo', 'require_cargo no-such-command', /cargo is not on the PATH.*rustup/],
 ])('%s is refused in one sentence', async (_, call, sentence) => {
   const { exit_code, text } = await check(call);
@@ -35,6 +35,7 @@ test.each([
 test.each([
   ['root', 'require_root 0'],
   ['a recent Node.js 20', 'require_node v20.19.0'],
+  ['Node.js 24', 'require_node v24.1.0'],
   ['some disk', 'require_disk / 1'],
   ['some memory', 'require_memory 1'],
 ])('%s is accepted without output', async (_, call) => {
