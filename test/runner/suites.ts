@@ -99,9 +99,8 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'operations',
     description: 'Operator commands, monitoring, pcs and crmsh, OCF conformance, invalid configuration',
-    packages: [...CLUSTER, 'crmsh', 'prometheus', 'tmux'],
-    // The first prefix covers operator.test.ts and the operations folder.
-    vitest: ['test/scenarios/operat', ...scenarios('conformance', 'bad-input', 'scheduler')],
+    packages: [...CLUSTER, 'crmsh', 'prometheus', 'tmux', 'iputils-ping'],
+    vitest: ['test/scenarios/operations/', ...scenarios('operator', 'conformance', 'bad-input', 'scheduler')],
   },
   {
     name: 'faults',
