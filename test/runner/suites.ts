@@ -98,8 +98,15 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'operations',
-    description: 'Operator commands, monitoring, pcs and crmsh, OCF conformance, invalid configuration',
-    packages: [...CLUSTER, 'crmsh', 'prometheus', 'tmux', 'iputils-ping'],
+    description:
+      'Operator commands, monitoring, backup, pcs and crmsh, OCF conformance, invalid configuration',
+    packages: [
+      ...CLUSTER,
+      ...['crmsh', 'prometheus', 'tmux', 'iputils-ping'],
+      ...['debootstrap', 'e2fsprogs', 'qemu-utils', 'nbdkit', 'ovmf'],
+    ],
+    images: ['guest-disk'],
+    memory_mib: 3600,
     vitest: ['test/scenarios/operations/', ...scenarios('operator', 'conformance', 'bad-input', 'scheduler')],
   },
   {

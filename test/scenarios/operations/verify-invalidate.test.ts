@@ -1,0 +1,99 @@
+// Finds a damaged disk replica with `kemari verify`, and recovers with `kemari invalidate`.
+import { beforeAll, expect, test } from 'vitest';
+import type { ExecResult } from '../../lab/place.js';
+import { VERIFIER_DISK_SIZE, WriteVerifier } from '../../lab/traffic/write-verifier.js';
+import { waitFor } from '../../lab/wait-for.js';
+import { useProtectedGuest } from '../hooks.js';
+import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
+import { SLOW, expectRefusal, kemari, outputOf, pcsResource } from './disk-commands.js';
+
+const IMAGE = '/var/lib/vm1.img';
+const DAMAGED_AT = 400 << 20;
+/** Replaces ssh, because the test nodes run no sshd. It passes the command and its streams through FIFOs. */
+const RSH = `printf '%s\\n' "$2" >"/srv/$1.command"; cat "/srv/$1.out" & exec cat >"/srv/$1.in"`;
+
+let guest: ProtectedGuest;
+const shell = (node: string, line: string) => guest.lab.node(node).run(['bash', '-c', line], SLOW);
+
+beforeAll(async () => {
+  guest = await ProtectedGuest.hosts();
+  for (const node of guest.lab.nodes)
+    await shell(node, `truncate -s ${VERIFIER_DISK_SIZE} ${IMAGE}; mkfifo /srv/${node}.{command,in,out}`);
+  await guest.lab.node('n1').run(['tee', '/srv/rsh'], { input: RSH });
+  await guest.create({ disk: { source: IMAGE } }, { disk_mode: 'replicated' });
+});
+useProtectedGuest(() => guest);
+
+async function verify(primary: string, ...more: string[]): Promise<ExecResult> {
+  const peer = guest.other(primary);
+  const served = shell(
+    peer,
+    `read -r line </srv/${peer}.command; sh -c "$line" >/srv/${peer}.out </srv/${peer}.in`,
+  );
+  const [result] = await Promise.all([
+    kemari(guest, primary, 'verify', '--rsh', 'sh /srv/rsh', ...more),
+    served,
+  ]);
+  return result;
+}
+
+test('verify finds a damaged block while the guest writes, and invalidate repairs it', async () => {
+  const primary = await guest.primary();
+  const other = guest.other(primary);
+  const verifier = await WriteVerifier.open(guest.lab);
+  await verifier.waitForEntries(50);
+  expect(outputOf(await verify(primary, '--json'))).toMatchObject({ equal: true, peer: other });
+  expectRefusal(await kemari(guest, other, 'verify'), `run this command on ${primary}`);
+  expectRefusal(
+    await kemari(guest, primary, 'verify', '--rsh', 'false'),
+    `failed to read the copy on ${other}`,
+  );
+
+  await shell(other, `echo damage | dd of=${IMAGE} bs=1 seek=${DAMAGED_AT + 5} conv=notrunc,fsync`);
+  const damaged = await verify(primary, '--rate', '200');
+  expect(damaged.stdout).toMatch(
+    new RegExp(`^vda: 512 MiB compared, 4 KiB differ.*\n  offset ${DAMAGED_AT}: 4 KiB\n`),
+  );
+  expect(damaged.exit_code).toBe(2);
+
+  expectRefusal(await kemari(guest, primary, 'invalidate', '--force'), `${primary} runs the guest`);
+  expectRefusal(await kemari(guest, other, 'invalidate'), `vm1 is not stopped on ${other}`);
+  await pcsResource(guest, 'ban', other);
+  expect((await kemari(guest, other, 'invalidate')).exit_code).toBe(0);
+  await pcsResource(guest, 'clear', other);
+  expect(await guest.protected()).toBe(primary);
+  await verifier.close();
+
+  // After a role reversal, the secondary of an idle guest has not opened its disk yet.
+  await pcsResource(guest, 'move', other, '--promoted');
+  expect(await guest.protected()).toBe(other);
+  expect((await verify(other)).exit_code).toBe(0);
+});
+
+test('invalidate resolves a lost node state, but never discards the last copy', async () => {
+  const last = await guest.primary();
+  const older = guest.other(last);
+  const verifier = await WriteVerifier.open(guest.lab);
+  await verifier.waitForEntries(20);
+  const replicated = verifier.entries;
+  await pcsResource(guest, 'ban', older);
+  await verifier.waitForEntries(200);
+  await verifier.close();
+  await pcsResource(guest, 'disable');
+  await pcsResource(guest, 'clear', older);
+  await shell(last, `rm -r /var/lib/kemari/${RESOURCE}; pcs resource refresh ${RESOURCE}`);
+  const query = `attrd_updater -Q -n kemari-${RESOURCE}-disk -N ${last}`;
+  await waitFor('the probe', async () => (await shell(older, query)).includes(':unknown:'), SLOW);
+
+  expectRefusal(await kemari(guest, last, 'invalidate'), 'add --force to continue from it');
+  const discarded = outputOf(await kemari(guest, last, 'invalidate', '--force', '--json'));
+  expect(discarded).toEqual({ resource: RESOURCE, node: last, disks: ['vda'], source: older });
+  expectRefusal(await kemari(guest, older, 'invalidate', '--force'), `${older} may have the only copy`);
+  await pcsResource(guest, 'enable');
+  expect(await guest.protected()).toBe(older);
+  const next = await WriteVerifier.open(guest.lab);
+  expect(next.entries).toBeGreaterThanOrEqual(replicated);
+  expect(next.entries).toBeLessThan(verifier.entries);
+  await next.close();
+  expect((await verify(older)).exit_code).toBe(0);
+});
