@@ -25,7 +25,7 @@ pub enum GuestError {
     },
     /// The host lacks the memory for a second copy.
     #[error(
-        "cannot reserve another {mib} MiB for the compare tracker: free host memory, shrink the guest or boot Linux 6.7 or later"
+        "cannot reserve another {mib} MiB for the compare tracker: free host memory, shrink the guest or use another tracker"
     )]
     Copy {
         /// Guest RAM size in MiB.

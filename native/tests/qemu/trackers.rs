@@ -1,5 +1,7 @@
 //! Replica RAM matches guest RAM with each dirty page tracker and vCPU count.
 
+mod ram_size;
+
 use std::fs;
 
 use crate::common::client::Traffic;
