@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use kemari_engine::console::client::{self, Ending};
 use kemari_engine::{backup, report, run};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
@@ -35,6 +36,12 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Tool {
+    /// Connect the terminal to a serial console, for `kemari console`. Exits with 4 if the other end disconnects.
+    Console {
+        /// The console socket of the QEMU that runs the guest.
+        #[arg(long, value_name = "FILE")]
+        socket: PathBuf,
+    },
     /// Copy the disks of a running engine, for `kemari backup`. Exits with 1 on failure.
     Backup {
         /// The engine's disks.sock.
@@ -50,18 +57,27 @@ enum Tool {
 }
 
 fn run_tool(tool: Tool) -> ExitCode {
-    let Tool::Backup {
-        socket,
-        rate,
-        files,
-    } = tool;
-    match backup::run(&socket, &files, rate) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            let _ = writeln!(std::io::stderr(), "{}", report::chain(&error));
-            ExitCode::FAILURE
-        }
-    }
+    let outcome = match tool {
+        Tool::Backup {
+            socket,
+            rate,
+            files,
+        } => backup::run(&socket, &files, rate)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| report::chain(&error)),
+        Tool::Console { socket } => match client::attach(&socket) {
+            Ok(Ending::Left) => Ok(ExitCode::SUCCESS),
+            Ok(Ending::Disconnected) => Ok(ExitCode::from(4)),
+            Err(error) => Err(format!(
+                "failed to use the console {}: {error}",
+                socket.display()
+            )),
+        },
+    };
+    outcome.unwrap_or_else(|message| {
+        let _ = writeln!(std::io::stderr(), "{message}");
+        ExitCode::FAILURE
+    })
 }
 
 fn main() -> ExitCode {

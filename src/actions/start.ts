@@ -157,7 +157,7 @@ async function createLogDir(path: string): Promise<void> {
   }
 }
 
-/** QEMU would create the log world-readable, and a console echoes its input. An existing log is left unchanged. */
+/** Fails the start early if the log cannot be created. It is private, because a console echoes its input. An existing log is left unchanged. */
 async function createConsoleLog(path: string): Promise<void> {
   try {
     await (await open(path, 'ax', 0o600)).close();

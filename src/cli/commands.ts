@@ -1,6 +1,7 @@
 import { actionCommands } from './commands/actions.js';
 import type { Command, CommandGroup } from './commands/command.js';
 import { diskCommands } from './commands/disks.js';
+import { guestCommands } from './commands/guest.js';
 import { internalCommands } from './commands/internal.js';
 import { monitoringCommands } from './commands/monitoring.js';
 import { recoveryCommands } from './commands/recovery.js';
@@ -10,6 +11,7 @@ import { setupCommands } from './commands/setup.js';
 export const groups: readonly CommandGroup[] = [
   { title: 'Set up a host or a VM', commands: setupCommands },
   { title: 'Monitor the cluster', commands: monitoringCommands },
+  { title: 'Control a guest', commands: guestCommands },
   { title: 'Manage the disks', commands: diskCommands },
   { title: 'Recover from a failure', commands: recoveryCommands },
 ];

@@ -146,6 +146,15 @@ export class EngineClient {
     await this.#ask({ command: 'agent-shutdown' }, emptyReply, limits.engine_command_ms);
   }
 
+  /** Requests a shutdown, after which the engine resets the guest. */
+  async rebootGuest(agent: boolean): Promise<void> {
+    await this.#ask({ command: 'reboot-guest', agent }, emptyReply, limits.engine_command_ms);
+  }
+
+  async resetGuest(): Promise<void> {
+    await this.#ask({ command: 'reset-guest' }, emptyReply, limits.engine_command_ms);
+  }
+
   /** Forces the guest off and invalidates its replica. The state changes to `ended` asynchronously. */
   async endGuest(): Promise<void> {
     await this.#ask({ command: 'end-guest' }, emptyReply, limits.engine_command_ms);

@@ -192,6 +192,8 @@ export const engineRequest = v.variant('command', [
   v.strictObject({ ...command('log-level'), level: v.picklist(logLevels) }),
   v.strictObject(command('press-power-button')),
   v.strictObject(command('agent-shutdown')),
+  v.strictObject({ ...command('reboot-guest'), agent: v.boolean() }),
+  v.strictObject(command('reset-guest')),
   v.strictObject(command('end-guest')),
   v.strictObject(command('check-guest')),
   v.strictObject(command('stop')),

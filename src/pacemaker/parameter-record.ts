@@ -49,19 +49,23 @@ export function clearPendingReload(run_dir: string): void {
   }
 }
 
+/** The recorded parameters, as environment variables. */
+export function recordedParameters(run_dir: string): Environment {
+  const entries = readRecord(run_dir).split('\0').slice(0, -1);
+  return Object.fromEntries(
+    entries.map((entry) => [entry.slice(0, entry.indexOf('=')), entry.slice(entry.indexOf('=') + 1)]),
+  );
+}
+
 /** Replaces the named parameters of a call from Pacemaker with their recorded values. */
 export function withRecordedParameters(
   run_dir: string,
   env: Environment,
   names: readonly string[],
 ): Environment {
-  const record = isRunByPacemaker(env) ? readRecord(run_dir) : '';
-  if (record === '') return env;
-  const entries = record.split('\0');
+  const record = isRunByPacemaker(env) ? recordedParameters(run_dir) : {};
+  if (Object.keys(record).length === 0) return env;
   const updated = { ...env };
-  for (const name of names) {
-    const variable = `OCF_RESKEY_${name}`;
-    updated[variable] = entries.find((entry) => entry.startsWith(`${variable}=`))?.slice(variable.length + 1);
-  }
+  for (const name of names) updated[`OCF_RESKEY_${name}`] = record[`OCF_RESKEY_${name}`];
   return updated;
 }

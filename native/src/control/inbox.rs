@@ -67,6 +67,13 @@ pub enum EngineCommand {
     PressPowerButton,
     /// Shut the guest down through its agent.
     AgentShutdown,
+    /// Shut the guest down, then reset it.
+    RebootGuest {
+        /// Use the guest agent.
+        agent: bool,
+    },
+    /// Reset the guest at once.
+    ResetGuest,
     /// Terminate the guest as if it had powered off.
     EndGuest,
     /// Query the guest's run state.

@@ -279,6 +279,8 @@ impl<W: AsFd> EventLoop<W> {
             Command::Configure { tuning } => EngineCommand::Configure { tuning },
             Command::PressPowerButton {} => EngineCommand::PressPowerButton,
             Command::AgentShutdown {} => EngineCommand::AgentShutdown,
+            Command::RebootGuest { agent } => EngineCommand::RebootGuest { agent },
+            Command::ResetGuest {} => EngineCommand::ResetGuest,
             Command::EndGuest {} => EngineCommand::EndGuest,
             Command::CheckGuest {} => EngineCommand::CheckGuest,
             Command::Stop {} => EngineCommand::Stop,

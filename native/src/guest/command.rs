@@ -119,17 +119,8 @@ pub fn arguments(
     for (option, value) in devices::options(machine, fds) {
         add(option, value.into());
     }
-    add(
-        "-chardev",
-        format!(
-            "file,id=console,path={},append=on",
-            match purpose {
-                Purpose::TestRestore => "/dev/null".to_owned(),
-                Purpose::Boot | Purpose::Incoming => escaped(&machine.console_log),
-            }
-        )
-        .into(),
-    );
+    // The engine relays the console. Pipes merge single bytes, where a socket would be full after a few hundred.
+    add("-chardev", "stdio,id=console,signal=off".into());
     add("-serial", "chardev:console".into());
     add(
         "-chardev",

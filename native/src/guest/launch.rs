@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::console::Console;
 use crate::disk::{Disks, Storage};
 use crate::guest::accel::Accel;
 use crate::guest::agent_port::AgentPort;
@@ -134,7 +135,7 @@ pub(super) fn launch(
             .serve(number, socket)
             .map_err(call("starting a thread"))?;
     }
-    let child = ChildGuard::spawn(qemu, &inherit, spec)?;
+    let child = spawn_with_console(qemu, &inherit, spec)?;
     // Close the engine's copies of QEMU's ends, so that the sockets report QEMU's exit.
     drop((
         qemu_nets,
@@ -167,6 +168,26 @@ pub(super) fn confine(confinement: Confinement) -> Result<(), GuestError> {
     (confinement.apply(Files::OwnDescriptors)).map_err(call(
         "dropping QEMU's privileges (needs CAP_SETUID, CAP_SETGID and CAP_SYS_CHROOT)",
     ))
+}
+
+/// Starts QEMU with the serial console on its standard input and output.
+fn spawn_with_console(
+    mut qemu: Command,
+    inherit: &[std::os::fd::BorrowedFd<'_>],
+    spec: &Spec,
+) -> Result<ChildGuard, GuestError> {
+    let console =
+        Console::open(&spec.machine.console_log).map_err(call("opening the console log"))?;
+    let (qemu_input, input) = io::pipe().map_err(call("pipe2"))?;
+    let (output, qemu_output) = io::pipe().map_err(call("pipe2"))?;
+    qemu.stdin(qemu_input).stdout(qemu_output);
+    let child = ChildGuard::spawn(qemu, inherit, spec)?;
+    let socket = spec
+        .runtime_dir
+        .join(format!("console-{}.sock", child.pid()));
+    (console.serve(&socket, input.into(), output.into()))
+        .map_err(call("creating the console socket"))?;
+    Ok(child)
 }
 
 /// Creates a socket pair per interface. Returns the engine's ends, then QEMU's.
@@ -279,6 +300,10 @@ impl ChildGuard {
             source: source.into(),
         })?;
         Ok(Self(Some(child)))
+    }
+
+    fn pid(&self) -> u32 {
+        self.0.as_ref().expect("the guard owns the child").id()
     }
 
     fn keep(mut self) -> Child {

@@ -163,7 +163,7 @@ pub trait Vm {
     fn stopped_at(&self) -> Option<SystemTime>;
     /// Presses the ACPI power button. The guest may ignore it.
     fn press_power_button(&mut self) -> Result<(), GuestError>;
-    /// Resets the paused machine. Called only after [`GuestEvent::Panicked`].
+    /// Resets the paused machine.
     fn reset(&mut self) -> Result<(), GuestError> {
         Ok(())
     }

@@ -101,7 +101,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<serial>`, `<console>`',
     details:
-      "The first ISA serial port, for output only. It writes to the path of `type='file'` or `<log>`, or else to `/var/log/kemari/RESOURCE.console`.",
+      "The first ISA serial port, for `kemari console`. Its log goes to the path of `type='file'` or `<log>`, or else to `/var/log/kemari/RESOURCE.console`.",
   },
   {
     xml: "`<channel type='unix'>`",

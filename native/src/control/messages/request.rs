@@ -85,6 +85,13 @@ pub enum Command {
     PressPowerButton {},
     /// Ask the guest agent to power the guest off. If that fails, press the power button.
     AgentShutdown {},
+    /// Ask the guest to power itself off, and reset it when it has.
+    RebootGuest {
+        /// Ask through the guest agent instead of the power button.
+        agent: bool,
+    },
+    /// Reset the guest at once.
+    ResetGuest {},
     /// Terminate the guest as if it had powered off, so that no replica resumes it.
     EndGuest {},
     /// Query the guest's run state. A successful reply means that the guest is healthy.

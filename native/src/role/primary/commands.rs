@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::restart::Reboot;
 use super::switchover::demotion::Demotion;
 use super::{Engine, Fatal, Mode, Next, PeerCaller, Ports, Primary};
 use crate::control::{EngineCommand, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
@@ -18,7 +19,7 @@ use crate::wire::RefuseCode;
 const ALREADY_HAS_GUEST: &str = "this engine already has the guest";
 
 #[derive(Clone, Copy)]
-enum ShutdownMode {
+pub(super) enum ShutdownMode {
     Acpi,
     Agent,
 }
@@ -96,6 +97,15 @@ impl<P: Ports> Primary<P> {
                 EngineCommand::AgentShutdown => {
                     self.shut_down(engine, ShutdownMode::Agent, reply)?;
                 }
+                EngineCommand::RebootGuest { agent } => {
+                    let mode = if agent {
+                        ShutdownMode::Agent
+                    } else {
+                        ShutdownMode::Acpi
+                    };
+                    self.reboot_guest(engine, mode, reply)?;
+                }
+                EngineCommand::ResetGuest => self.reset_guest(engine, reply)?,
                 EngineCommand::EndGuest => self.end_guest(engine, reply)?,
                 EngineCommand::CheckGuest => match self.crash {
                     Some(crash) => {
@@ -172,7 +182,7 @@ impl<P: Ports> Primary<P> {
         mode: ShutdownMode,
         reply: ReplyHandle,
     ) -> Result<(), Fatal> {
-        if self.crash.is_some() {
+        if self.crash.is_some() || self.reboot.take() == Some(Reboot::ResetDue) {
             // The paused guest cannot react to a request.
             return self.end_guest(engine, reply);
         }
@@ -184,6 +194,16 @@ impl<P: Ports> Primary<P> {
             return Ok(());
         }
         self.pause_reasons.set_shutting_down(true);
+        self.request_shutdown(engine, mode)?;
+        reply.ok(OkBody::Empty);
+        Ok(())
+    }
+
+    pub(super) fn request_shutdown(
+        &mut self,
+        engine: &mut Engine<P>,
+        mode: ShutdownMode,
+    ) -> Result<(), Fatal> {
         match (mode, &engine.spec.machine.guest_agent) {
             (ShutdownMode::Agent, Some(_)) => engine.ports.request_agent_shutdown(),
             (ShutdownMode::Agent, None) => {
@@ -194,7 +214,6 @@ impl<P: Ports> Primary<P> {
             }
             (ShutdownMode::Acpi, _) => self.guest.press_power_button()?,
         }
-        reply.ok(OkBody::Empty);
         Ok(())
     }
 

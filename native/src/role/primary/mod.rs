@@ -21,6 +21,7 @@ mod initial_sync;
 mod packets;
 mod pause;
 mod peer;
+mod restart;
 mod shutdown;
 mod startup;
 mod status;
@@ -83,6 +84,7 @@ pub struct Primary<P: Ports> {
     halt: Option<Halt>,
     /// The watchdog timeout or panic that keeps the guest paused.
     crash: Option<Crash>,
+    reboot: Option<restart::Reboot>,
     /// The secondary has acknowledged the final checkpoint of the halted guest.
     last_acked: bool,
     /// Start time and phases of the checkpoint pause, until QEMU reports the resume.
@@ -144,6 +146,7 @@ impl<P: Ports> Primary<P> {
         }
         self.handle_events(engine);
         self.handle_crash(engine)?;
+        self.reset_if_due(engine)?;
         if ready.commands
             && let Some(next) = self.dispatch(engine)?
         {
@@ -193,10 +196,7 @@ impl<P: Ports> Primary<P> {
     fn handle_events(&mut self, engine: &mut Engine<P>) {
         while let Some(event) = self.guest.next_event() {
             match event {
-                GuestEvent::PoweredOff => {
-                    tracing::info!(generation = self.generation, "the guest powered itself off");
-                    self.guest_ended(engine);
-                }
+                GuestEvent::PoweredOff => self.note_power_off(engine),
                 GuestEvent::Stopped(at) => {
                     self.stopped_at = Some(SystemTime::UNIX_EPOCH + at);
                 }

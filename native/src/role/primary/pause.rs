@@ -268,7 +268,7 @@ impl<P: Ports> Primary<P> {
         let continues = self.halt.is_none() || is_injected(Fault::ResumeAfterHalt);
         if continues && !self.pause_reasons.any() {
             // Checkpoints of a crashed guest continue at the normal rate.
-            if self.crash.is_none() {
+            if self.crash.is_none() && self.reboot != Some(super::restart::Reboot::ResetDue) {
                 self.guest.resume()?;
             }
             self.policy.resumed(engine.now());

@@ -101,6 +101,7 @@ impl<P: Ports> Primary<P> {
             pause_reasons: PauseReasons::default(),
             halt: None,
             crash: None,
+            reboot: None,
             last_acked: false,
             pause: None,
             stopped_at: None,

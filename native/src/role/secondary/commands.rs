@@ -58,6 +58,8 @@ impl<P: Ports> Secondary<P> {
             | EngineCommand::AdmitReplica { .. }
             | EngineCommand::PressPowerButton
             | EngineCommand::AgentShutdown
+            | EngineCommand::RebootGuest { .. }
+            | EngineCommand::ResetGuest
             | EngineCommand::EndGuest
             | EngineCommand::RestartStatistics => order.reply.error(
                 ErrorCode::WrongRole,

@@ -1,0 +1,14 @@
+//! The guest's serial console. It is exempt from output commit.
+//!
+//! ```text
+//!  terminal ◄──► `kemari-engine console` ◄── socket ──► relay thread ◄── pipes ──► QEMU
+//!                                                            └──► console log
+//! ```
+//! Each QEMU has its own relay and socket, so a session ends when its QEMU exits.
+
+pub mod client;
+mod relay;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use relay::Console;
