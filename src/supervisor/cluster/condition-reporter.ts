@@ -42,6 +42,7 @@ export class ConditionReporter {
   readonly #history = new ConditionHistory();
   #agent: AgentWatch | undefined;
   #logged: string | undefined;
+  #crashes: number | undefined;
   #hasReportedFailure = false;
   /** The monotonic time of the next search for degraded entries, while the guest is protected. */
   #cleanupAt: number | undefined;
@@ -80,6 +81,14 @@ export class ConditionReporter {
       this.#parts.log[level]({ protection: text }, 'protection changed');
     }
     this.#logged = text;
+    this.#logCrash(engine.totals?.crashes ?? 0);
+  }
+
+  /** A crash that resets the guest does not change its condition. */
+  #logCrash(crashes: number): void {
+    if (crashes > (this.#crashes ?? crashes))
+      this.#parts.log.error(`the guest panicked or its watchdog expired (crash ${crashes} on this node)`);
+    this.#crashes = crashes;
   }
 
   /** Runs about once a second. */

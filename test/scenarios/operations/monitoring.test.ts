@@ -278,6 +278,7 @@ test('a silent guest agent and a panic are reported on the other node', async ()
   const { next_step } = await awaitState(secondary, 'crashed', /the guest panicked/);
   expect((await shell(secondary, 'kemari status --check')).exit_code).toBe(1);
   expect((await shell(primary, 'kemari metrics | grep ^kemari_guest_crashes')).stdout).toMatch(/ 1$/);
+  expect(await guest.supervisorLogs()).toContain('the guest panicked or its watchdog expired (crash 1 ');
   expect(await shell(primary, next_step?.split('run: ')[1] ?? 'false')).toMatchObject({ exit_code: 0 });
   await awaitState(secondary, 'protected');
   await waitFor('the guest to answer', async () => (await ask(lab, SHELL_PORT, 'echo up')) === 'up', WAIT);
