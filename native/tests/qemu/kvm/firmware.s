@@ -51,6 +51,7 @@ KEMARI_TEST_FIRMWARE:
     wrmsr
     movw $(.Ltick - KEMARI_TEST_FIRMWARE), 0x20
     movw $0xf000, 0x22
+    port_byte 0x21, 0xff            # drop a tick from before the boot: KVM reacts only when the PIC's output rises
     port_byte 0x20, 0x11            # PIC: IRQ 0 only, at vector 8
     port_byte 0x21, 0x08
     port_byte 0x21, 0x04
@@ -60,9 +61,9 @@ KEMARI_TEST_FIRMWARE:
     port_byte 0x40, 0
     port_byte 0x40, 0
     incl {STARTS}
+    sti
 
 .Lidle:
-    sti
     hlt
     mov {COMMAND}, %bl
     test %bl, %bl
