@@ -72,6 +72,11 @@ for number in "${!shares[@]}"; do
 	folders+=(-virtfs "local,path=${shares[number]//,/,,},mount_tag=share$number,security_model=none,multidevs=remap")
 done
 
+# The emulated TSC is this machine's TSC. On a busy machine the VM's own calibration fails, and its clock runs too fast.
+# Linux on x86 reports twice the TSC frequency in MHz as BogoMIPS.
+tsc_khz=$(awk '$1 == "bogomips" { printf "%d", $3 * 500; exit }' /proc/cpuinfo)
+parameters="console=ttyS0 quiet panic=-1 mitigations=off no_timer_check cryptomgr.notests tsc=reliable tsc_early_khz=$tsc_khz"
+
 # The emulator is the image's own QEMU. Nested guests hang if its threads run on several cores, or with -icount.
 root=$image/root
 libraries=$root/usr/lib/x86_64-linux-gnu
@@ -81,7 +86,7 @@ QEMU_MODULE_DIR=$libraries/qemu setpriv --pdeathsig TERM timeout --foreground --
 	-L "$root/usr/share/qemu" -L "$root/usr/share/seabios" -nodefaults -nic none -display none -no-reboot \
 	-accel tcg -cpu "$cpu" -smp "$cpus" -m "$memory" -serial "file:$job/console" \
 	-kernel "$image/$kernel/vmlinuz" -initrd "$image/$kernel/initrd" \
-	-append "console=ttyS0 quiet panic=-1 mitigations=off tsc=reliable no_timer_check cryptomgr.notests root_init=/init $append" \
+	-append "$parameters root_init=/init $append" \
 	-drive "file=${image//,/,,}/root.img,format=raw,if=virtio,snapshot=on" "${folders[@]}" </dev/null &
 emulator=$!
 follow() { exec tail --lines=+1 --follow --sleep-interval=0.2 --pid="$emulator" "$1"; }
