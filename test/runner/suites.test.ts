@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { PROJECT } from '../lab/project.js';
 import { suiteNeeds } from './needs.js';
 import { PROJECTS, filesOf } from './projects.js';
-import { SUITES, hostVmKernel, longSuites, suiteOf } from './select.js';
+import { SUITES, hostVmKernel, longSuites, runsQemuTest, suiteOf } from './select.js';
 import { stagesOf } from './stages.js';
 import { DEFAULT_SUITE, LONG_SUITES } from './suites.js';
 
@@ -98,4 +98,11 @@ test('a KVM suite uses the host VM if this machine lacks KVM or the kernel that 
   const old = { ...suite, kvm: { kernel: 'debian-12' } } as const;
   expect(hostVmKernel(old, true)).toBe('debian-12');
   expect(suiteNeeds([old]).targets).toContain('host-vm');
+});
+
+test('every test that boots Linux under KVM runs in a KVM suite', () => {
+  const tests = qemuTests.filter(({ source }) => source.includes('in_kvm_guest_lab'));
+  expect(tests).not.toEqual([]);
+  const missed = tests.filter(({ name }) => !SUITES.some((suite) => suite.kvm && runsQemuTest(suite, name)));
+  expect(missed.map(({ name }) => name)).toEqual([]);
 });

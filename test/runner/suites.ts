@@ -91,6 +91,29 @@ export const LONG_SUITES: readonly Suite[] = [
     qemu: modules('debian', 'large'),
   },
   {
+    name: 'kvm',
+    description: 'Linux guests under KVM, in an emulated host VM if this machine has no KVM',
+    packages: [],
+    images: ['guest-pc'],
+    qemu: ['kvm_'],
+    kvm: { repeats: modules('kvm') },
+  },
+  {
+    name: 'linux-6.1',
+    description: "Dirty page tracking and a KVM guest on Debian 12's own kernel, in the host VM",
+    packages: [],
+    qemu: [],
+    kvm: {
+      kernel: 'debian-12',
+      binaries: [
+        { target: ['--lib'], filter: 'guest::dirty::' },
+        { target: ['--test', 'tracker_two_mappings'] },
+        { target: ['--test', 'capture_allocation'] },
+      ],
+      repeats: ['kvm::no_page_that', 'kvm_guest::one_vcpu'],
+    },
+  },
+  {
     name: 'cluster',
     description: 'Cold boot, health checks, three nodes, two VMs',
     packages: CLUSTER,

@@ -24,6 +24,7 @@ mod host_cpu;
 mod ingress_buffer;
 mod interfaces;
 mod kvm;
+mod kvm_guest;
 mod kvm_internal_error;
 mod kvm_swap;
 mod large;

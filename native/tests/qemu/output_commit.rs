@@ -106,7 +106,7 @@ fn acks_are_withheld_often(
 }
 
 /// Withholds acks after `more` epochs. Returns false if the unacknowledged epoch contains no output.
-fn acks_are_withheld(
+pub fn acks_are_withheld(
     first: &Engine,
     second: &Engine,
     proxy: &Proxy,

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use super::{GUEST, WAIT_TIMEOUT, eventually};
+use super::{GUEST, eventually, wait_timeout};
 
 /// Requests in flight. Pipelining exposes a lost or duplicated request as a shift in the replies.
 const PIPELINE_DEPTH: u64 = 4;
@@ -27,10 +27,10 @@ pub fn connect_at(address: &str, port: u16) -> TcpStream {
     });
     stream.set_nodelay(true).expect("nodelay");
     stream
-        .set_read_timeout(Some(WAIT_TIMEOUT))
+        .set_read_timeout(Some(wait_timeout()))
         .expect("timeout");
     stream
-        .set_write_timeout(Some(WAIT_TIMEOUT))
+        .set_write_timeout(Some(wait_timeout()))
         .expect("timeout");
     stream
 }

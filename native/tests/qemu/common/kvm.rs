@@ -18,7 +18,6 @@ pub fn is_required() -> bool {
 }
 
 /// Like [`in_guest_lab`], but skips the test if KVM cannot boot Linux on this host and is not required.
-#[allow(dead_code)]
 pub fn in_kvm_guest_lab(test: impl FnOnce(&Lab) + Send) {
     if is_required() || can_boot_linux() {
         in_guest_lab(test);
@@ -42,10 +41,11 @@ pub(super) fn adapt(spec: &mut Value) {
     if is_in_host_vm() {
         // Both engines and the guest share one emulated CPU.
         spec["limits"]["ack_timeout_ms"] = json!(30_000);
+        spec["limits"]["time_catch_up_max_ms"] = json!(600_000);
         // A console line takes 0.1 s, and the kernel's self-tests take minutes.
         let cmdline = spec["machine"]["cmdline"].as_str().expect("a command line");
         spec["machine"]["cmdline"] = json!(format!(
-            "{cmdline} loglevel=5 no_timer_check mitigations=off cryptomgr.notests"
+            "{cmdline} loglevel=5 no_timer_check mitigations=off init_on_alloc=0 cryptomgr.notests"
         ));
     }
 }

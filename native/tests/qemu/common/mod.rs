@@ -48,6 +48,8 @@ use tempfile::TempDir;
 
 /// Timeout for every wait. It allows for a heavily loaded host.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
+/// Replaces [`WAIT_TIMEOUT`] in the host VM, where booting a guest takes minutes on a loaded host.
+const HOST_VM_WAIT_TIMEOUT: Duration = Duration::from_secs(600);
 /// The guest's address.
 pub const GUEST: &str = "10.77.3.10";
 /// The guest's MAC addresses. The first matches the golden specification.
@@ -175,19 +177,30 @@ impl<F: FnMut()> Drop for OnDrop<F> {
     }
 }
 
+/// The timeout for a wait that depends on the guest's progress.
+pub fn wait_timeout() -> Duration {
+    if kvm::is_in_host_vm() {
+        HOST_VM_WAIT_TIMEOUT
+    } else {
+        WAIT_TIMEOUT
+    }
+}
+
 /// Polls `condition` until it returns a value.
 pub fn eventually<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
-    let started = Instant::now();
+    let (started, timeout) = (Instant::now(), wait_timeout());
+    // In the host VM, polling takes CPU time from the guest and both engines.
+    let interval = Duration::from_millis(if kvm::is_in_host_vm() { 250 } else { 10 });
     loop {
         if let Some(found) = condition() {
             return found;
         }
         assert!(
-            started.elapsed() < WAIT_TIMEOUT,
+            started.elapsed() < timeout,
             "timed out after {} s waiting for: {what}",
-            WAIT_TIMEOUT.as_secs()
+            timeout.as_secs()
         );
-        thread::sleep(Duration::from_millis(10));
+        thread::sleep(interval);
     }
 }
 

@@ -1,0 +1,208 @@
+//! The core guarantees for a Linux guest under KVM, with default tuning.
+//!
+//! Booting is slow in the host VM, so each guest goes through every event. [`Engine::promote`] checks that KVM runs it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::common::client::{Traffic, guest_command};
+use crate::common::clock::{GuestClocks, Reading};
+use crate::common::disk::{WriteVerifier, store, stored, with_disk, with_replicated_disk};
+use crate::common::engine::{Engine, behind_proxy, pc_spec, proxied_spec};
+use crate::common::eventually;
+use crate::common::kvm::{assert_runs_under_kvm, in_kvm_guest_lab};
+use crate::common::proxy::Proxy;
+use crate::common::ram::switch_over_with_equal_ram;
+use crate::common::shell::add_to_cmdline;
+use crate::common::sniffer::Sniffer;
+use crate::output_commit::acks_are_withheld;
+
+/// Allowed difference between the time that passes in the guest and on the host.
+const CLOCK_TOLERANCE: Duration = Duration::from_millis(250);
+
+#[test]
+fn one_vcpu_with_a_shared_disk() {
+    in_kvm_guest_lab(|lab| {
+        let disk = store(lab);
+        let specs = [1, 2].map(|node| {
+            let mut spec = with_disk(proxied_spec(lab, node), &disk);
+            // The proxy can parse only uncompressed output frames.
+            spec["tuning"]["compression"] = json!("off");
+            spec
+        });
+        let mut scenario = Scenario::boot(specs, [disk.clone(), disk], 1);
+        scenario.withhold_acks();
+        scenario.move_and_reboot();
+    });
+}
+
+#[test]
+fn two_vcpus_with_a_replicated_disk_and_the_devices_of_virt_install() {
+    in_kvm_guest_lab(|lab| {
+        let [(first, first_disk), (second, second_disk)] = [1, 2].map(|node| {
+            let spec = behind_proxy(pc_spec(lab, node), node);
+            let (spec, disk) = with_replicated_disk(spec, lab, node);
+            (with_virt_install_devices(spec), disk)
+        });
+        Scenario::boot([first, second], [first_disk, second_disk], 2).move_and_reboot();
+    });
+}
+
+fn with_virt_install_devices(mut spec: Value) -> Value {
+    let layout = include_str!("../../../test/bench/layouts/virt-install.json");
+    let folder = PathBuf::from(spec["runtime_dir"].as_str().expect("a path"));
+    let machine = &mut spec["machine"];
+    merge(machine, &serde_json::from_str(layout).expect("JSON"));
+    machine["guest_agent"]["socket"] = json!(folder.join("guest-agent.sock"));
+    machine["memory_mib"] = json!(192);
+    add_to_cmdline(
+        &mut spec,
+        "kemari.modules=xhci-pci,usbhid,hid-generic,virtio_console",
+    );
+    spec
+}
+
+/// Copies each value of `source` to the same place in `target`.
+fn merge(target: &mut Value, source: &Value) {
+    match (target, source) {
+        (Value::Object(target), Value::Object(source)) => {
+            for (key, value) in source {
+                merge(target.entry(key).or_insert(Value::Null), value);
+            }
+        }
+        (Value::Array(target), Value::Array(source)) if target.len() == source.len() => {
+            for (target, source) in target.iter_mut().zip(source) {
+                merge(target, source);
+            }
+        }
+        (target, source) => *target = source.clone(),
+    }
+}
+
+/// Two nodes and the clients of their guest. Node 1 is the primary between the steps.
+struct Scenario {
+    engines: [Engine; 2],
+    proxies: [Proxy; 2],
+    disks: [PathBuf; 2],
+    vcpus: usize,
+    clients: Clients,
+}
+
+impl Scenario {
+    fn boot(mut specs: [Value; 2], disks: [PathBuf; 2], vcpus: usize) -> Self {
+        for spec in &mut specs {
+            spec["machine"]["accel"] = json!("kvm");
+            spec["machine"]["vcpus"] = json!(vcpus);
+            add_to_cmdline(spec, "kemari.clock=1");
+        }
+        let proxies = [Proxy::before(1), Proxy::before(2)];
+        // The guest boots faster without a replica. Both engines start first, because the guest's clock service keeps a
+        // CPU busy.
+        proxies[1].cut();
+        let [first, second] = specs.each_ref().map(Engine::start);
+        first.promote("cold", 1).expect("cold start");
+        let mut clients = Clients::connect();
+        assert_runs_under_kvm(&first, vcpus);
+        clients.verify("boot", &disks[..1]);
+
+        proxies[1].heal();
+        first.wait_state("protected");
+        clients.verify("initial sync", &disks);
+        Self {
+            engines: [first, second],
+            proxies,
+            disks,
+            vcpus,
+            clients,
+        }
+    }
+
+    /// Checks output commit on an epoch that contains output.
+    fn withhold_acks(&mut self) {
+        let ([first, second], sniffer) = (&self.engines, Sniffer::new());
+        second.take_events();
+        let traffic = &mut self.clients.traffic;
+        let had_output = (0..10).any(|more| {
+            acks_are_withheld(first, second, &self.proxies[1], &sniffer, traffic, more)
+        });
+        assert!(had_output, "no withheld epoch contained output");
+        self.clients.verify("withheld acks", &self.disks);
+    }
+
+    fn move_and_reboot(self) {
+        let ([first, second], mut clients) = (self.engines, self.clients);
+
+        // The comparison includes the pages that KVM writes itself: pvclock, steal time and PV EOI.
+        let used_pages = switch_over_with_equal_ram(&first, &second, &self.proxies[1], 2);
+        assert!(used_pages > 1000, "only {used_pages} pages are in use");
+        second.wait_state("protected");
+        clients.verify("switchover with equal RAM", &self.disks);
+
+        let demote = json!({"command": "demote", "timeout_ms": 600_000, "swap_generation": 3});
+        let demoted = second.command(demote).expect("demote");
+        assert_eq!(demoted["demoted"], "swapped");
+        first.wait_state("handed-over");
+        first.promote("hot", 3).expect("role reversal");
+        clients.verify("role reversal", &self.disks);
+
+        // TCP retransmits the pending write request if necessary.
+        clients.writes.request_write();
+        first.kill();
+        second.promote("hot", 4).expect("failover");
+        assert_runs_under_kvm(&second, self.vcpus);
+        let expected = format!("note {}\n", clients.writes.confirmed);
+        assert_eq!(clients.writes.read_reply(), expected);
+        clients.writes.confirmed += 1;
+        clients.verify("failover", &self.disks[1..]);
+        clients.traffic.finish();
+
+        let boots = || second.console().matches("READY").count();
+        let before = boots();
+        guest_command("reboot", false);
+        eventually("the guest reboots", || (boots() > before).then_some(()));
+        let mut rebooted = Clients::connect();
+        rebooted.writes.confirmed = clients.writes.confirmed;
+        rebooted.verify("reboot after promotion", &self.disks[1..]);
+        rebooted.traffic.finish();
+        second.stop();
+    }
+}
+
+/// Connections that must survive every event but the reboot.
+struct Clients {
+    traffic: Traffic,
+    writes: WriteVerifier,
+    clocks: GuestClocks,
+    last_reading: Reading,
+}
+
+impl Clients {
+    fn connect() -> Self {
+        let (traffic, mut clocks) = (Traffic::start(), GuestClocks::watch());
+        Self {
+            traffic,
+            writes: WriteVerifier::open(),
+            last_reading: clocks.read(),
+            clocks,
+        }
+    }
+
+    /// Asserts that `event` has lost no reply, no confirmed write on any of `disks` and no time.
+    fn verify(&mut self, event: &str, disks: &[PathBuf]) {
+        println!("verifying the guest after: {event}");
+        self.traffic.wait_progress(8);
+        self.writes.write(3);
+        self.writes.check();
+        for disk in disks {
+            assert_eq!(stored(disk), self.writes.confirmed, "{}", disk.display());
+        }
+        let reading = self.clocks.read();
+        // Only KVM offers this clocksource.
+        assert_eq!(reading.clocksource, "kvm-clock");
+        let elapsed = reading.since(&self.last_reading);
+        elapsed.assert_kept_up(CLOCK_TOLERANCE);
+        self.last_reading = reading;
+    }
+}
