@@ -10,10 +10,11 @@ import { modes, servicesInModes } from './modes.js';
 import type { GuestBenchmark, StandaloneBenchmark } from './benchmark.js';
 import { pause } from './pause.js';
 import { promote } from './promote.js';
+import { ramSize } from './ram-size.js';
 import { scan } from './scan.js';
 import { bulkTransfer, http, redis } from './services.js';
 
-export const STANDALONE: readonly StandaloneBenchmark[] = [scan, layout];
+export const STANDALONE: readonly StandaloneBenchmark[] = [scan, layout, ramSize];
 export const ON_SMALL: readonly GuestBenchmark[] = [pause, echo, cpu, interval, dirty, modes, promote];
 export const ON_DEBIAN: readonly GuestBenchmark[] = [
   bulkTransfer,

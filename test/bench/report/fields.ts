@@ -22,6 +22,7 @@ export const FIELD_NAMES = [
   'pause_64_p50_ms',
   'pause_2500_p50_ms',
   'layout_pause_ratio',
+  'ram_size_pause_ratio',
   'echo1_ratio',
   'echo16_ratio',
   'cpu_ratio',
@@ -86,6 +87,13 @@ export const FIELDS: readonly Field[] = [
     title: "pause with virt-install's devices",
     unit: '× minimal q35',
     measure: 'layout',
+    target: { most: 1.5 },
+  },
+  {
+    name: 'ram_size_pause_ratio',
+    title: 'pause of 1 GiB with tracker=userfaultfd',
+    unit: '× 128 MiB',
+    measure: 'ram-size',
     target: { most: 1.5 },
   },
   {

@@ -21,6 +21,8 @@ export interface Machine {
   readonly disk_mode?: 'shared' | 'replicated';
   /** The file in test/bench/layouts that defines its devices. */
   readonly layout?: string;
+  /** Overrides the automatic choice. */
+  readonly tracker?: EngineSpec['machine']['tracker'];
 }
 
 /** Returns the variant that runs under an engine without a peer. */
@@ -107,6 +109,7 @@ export async function specOf({ machine, host, run, sync_mode }: SpecOptions): Pr
       ...golden.machine,
       memory_mib: machine.memory_mib,
       vcpus: machine.vcpus,
+      tracker: machine.tracker ?? 'auto',
       kernel: join(image, 'vmlinuz'),
       initrd: join(image, 'initrd.gz'),
       cmdline: `console=ttyS0 quiet panic=-1 kemari.ip=${addressOf(machine.number)}/24${machine.disk_mode ? ' kemari.root=/dev/vda' : ''}`,
