@@ -5,6 +5,7 @@
 mod bridge;
 mod changes;
 mod control;
+mod definition;
 mod frames;
 mod greeting;
 mod identity;
@@ -51,7 +52,7 @@ macro_rules! target {
 }
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 17] = [
+pub const TARGETS: [Target; 18] = [
     target!("frames", frames),
     target!("primary", primary),
     target!("link", link),
@@ -66,6 +67,7 @@ pub const TARGETS: [Target; 17] = [
     target!("qmp", qmp),
     target!("identity", identity),
     target!("spec", spec),
+    target!("definition", definition),
     target!("tables", tables),
     target!("bridge", bridge),
     target!("strays", strays),
