@@ -3,7 +3,8 @@
 import type { HostKernel } from '../host-vm/host-vm.js';
 
 /** A target of build.sh. */
-export type Image = 'guest-pc' | 'guest-debian' | 'guest-disk' | 'guest-libvirt' | 'debian-13' | 'host-vm';
+export type Image =
+  'guest-pc' | 'guest-debian' | 'guest-disk' | 'guest-libvirt' | 'debian-13' | 'host-vm' | 'previous-release';
 
 /** A stage that runs as a whole; see stages.ts. */
 export type Check = 'lint' | 'cargo' | 'preload' | 'fuzz-seeds' | 'benches';
@@ -189,6 +190,13 @@ export const LONG_SUITES: readonly Suite[] = [
     description: 'The .deb, the .rpm, npm install -g, and builds on Node.js 22 and 24',
     packages: [...CLUSTER, 'dpkg-dev', 'rpm', 'lintian', 'rpmlint', 'git'],
     vitest: ['test/scenarios/packages/'],
+  },
+  {
+    name: 'upgrade',
+    description: 'Updates of QEMU, the firmware, the domain XML and Kemari under a running guest',
+    packages: [...CLUSTER, 'debootstrap'],
+    images: ['debian-13', 'previous-release'],
+    vitest: ['test/scenarios/upgrade/'],
   },
   {
     name: 'tools',
