@@ -1,4 +1,4 @@
-import type { NodeStates } from '../state/attribute.js';
+import type { NodeState, NodeStates } from '../state/attribute.js';
 
 export interface InvalidateEvidence {
   readonly resource: string;
@@ -17,6 +17,14 @@ export type InvalidateDecision =
   | { readonly kind: 'refuse'; readonly reason: string };
 
 /**
+ * A node that never had the guest may have data from before `disk_mode=replicated`. Only a running instance reports blank
+ * disks. An invalidated node names the source of its resync as the owner.
+ */
+function hasData({ sync, role, owner }: NodeState): boolean {
+  return sync === 'none' ? role !== 'stopped' && owner === null : sync !== 'blank';
+}
+
+/**
  * Decides whether this node may discard its disk replicas. Only a running guest proves that another copy is complete:
  * a stopped node publishes the age of its copy, but not an interrupted resync or a replaced disk. Pure.
  */
@@ -30,12 +38,10 @@ export function decideInvalidate(evidence: InvalidateEvidence): InvalidateDecisi
   const known = [...peers].flatMap(([name, state]) => (state ? [{ name, ...state }] : []));
   const primary = known.find(({ role }) => role === 'primary');
   if (primary) return { kind: 'allow', source: primary.name };
-  const [newest] = known
-    .filter(({ sync }) => sync !== 'none' && sync !== 'blank')
-    .sort((one, other) => other.generation - one.generation);
+  const [newest] = known.filter(hasData).sort((one, other) => other.generation - one.generation);
   if (!newest && !evidence.is_blank) {
     const absent = [...peers].find(([, state]) => !state)?.[0];
-    const why = absent === undefined ? 'no other node has data' : `start ${absent} first`;
+    const why = absent === undefined ? 'no other node reports data' : `start ${absent} first`;
     return refuse(`${me} may have the only copy of ${resource}: ${why}`);
   }
   if (evidence.force) return { kind: 'allow', source: newest?.name };

@@ -52,7 +52,7 @@ export async function invalidate(vm: ConfiguredVm, force: boolean): Promise<Inva
     await (source === null ? rm(marks, { force: true }) : writeDurably(marks, INVALIDATED, 0o600));
   }
   if (disks.includes(NVRAM_NAME)) await setNvramAside(vm);
-  await new DurableStore(paths).write(initialState(vm.vm.uuid));
+  await new DurableStore(paths).write({ ...initialState(vm.vm.uuid), owner: source });
   await clearRestoreMarker(paths);
   if (await isActiveHere(vm))
     throw new AgentError('refused', `${resource} was started meanwhile: stop it on ${node} and try again`);

@@ -19,8 +19,14 @@ test.each<[string, Partial<InvalidateEvidence>, string | undefined | RegExp]>([
     /not stopped on n1/,
   ],
   ['the peer is offline', { peers: peers(''), force: true }, /only copy of vm1: start n2 first/],
-  ['the peer is blank', { peers: peers('0:-:blank:secondary'), force: true }, /no other node has data/],
-  ['the peer was invalidated', { peers: peers('0:-:none:stopped'), force: true }, /no other node has data/],
+  ['the peer is blank', { peers: peers('0:-:blank:secondary'), force: true }, /no other node reports data/],
+  [
+    'the peer was invalidated',
+    { peers: peers('0:n1:none:secondary'), force: true },
+    /no other node reports data/,
+  ],
+  ['the peer may be blank', { peers: peers('0:-:none:stopped'), force: true }, /no other node reports data/],
+  ['the peer has unused data', { peers: peers('0:-:none:secondary'), force: true }, 'n2'],
   ['the guest is stopped', { peers: peers('4:n2:clean:stopped') }, /add --force/],
   ['forced', { peers: peers('2:n1:outdated:stopped', '3:n1:outdated:stopped'), force: true }, 'n3'],
   [

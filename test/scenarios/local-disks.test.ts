@@ -1,4 +1,4 @@
-// Follows "Local disks without disk_mode" in docs/troubleshooting.md, after the guest has booted from the blank disk.
+// The guest has booted from the blank disk before the operator sets disk_mode=replicated.
 import { expect, onTestFinished, test } from 'vitest';
 import { domainXml, writeDomain } from '../lab/kemari/domain.js';
 import { waitFor } from '../lab/wait-for.js';
