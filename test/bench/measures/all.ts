@@ -1,4 +1,5 @@
 // All engine benchmarks in execution order, grouped by guest.
+import { backup } from './backup.js';
 import { baseline } from './baseline.js';
 import { cpu } from './cpu.js';
 import { dirty } from './dirty.js';
@@ -25,7 +26,7 @@ export const ON_DEBIAN: readonly GuestBenchmark[] = [
   baseline,
 ];
 export const ON_DISK: readonly GuestBenchmark[] = [sharedDisk];
-export const ON_COPIES: readonly GuestBenchmark[] = [copiedDisk, resync];
+export const ON_COPIES: readonly GuestBenchmark[] = [copiedDisk, backup, resync];
 export const NAMES: readonly string[] = [
   ...STANDALONE,
   ...ON_SMALL,

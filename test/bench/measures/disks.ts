@@ -60,7 +60,11 @@ export function parsePgbench(output: string): number {
   return Number(rate);
 }
 
-async function pgbench(testbed: Testbed, settings: Settings, address: string): Promise<number> {
+export function initializePgbench(testbed: Testbed, address: string): Promise<string> {
+  return inGuest(testbed, address, 'pgbench -U postgres -i -q postgres 2>&1', TOOL_MARGIN_MS);
+}
+
+export async function pgbench(testbed: Testbed, settings: Settings, address: string): Promise<number> {
   // An emulated guest completes only tens of transactions per second.
   const seconds = Math.max(3, Math.round(settings.measured_ms / 1000));
   const line = `pgbench -U postgres -n -c 4 -T ${seconds} postgres 2>&1`;
@@ -92,9 +96,7 @@ async function measureDisks(
     );
     medians[job] = compared(results, job, JOBS[job][1], found);
   }
-  await alternate(1, subjects, ({ address }) =>
-    inGuest(testbed, address, 'pgbench -U postgres -i -q postgres 2>&1', TOOL_MARGIN_MS),
-  );
+  await alternate(1, subjects, ({ address }) => initializePgbench(testbed, address));
   const found = await alternate(settings.disk_rounds, subjects, ({ address }) =>
     pgbench(testbed, settings, address),
   );

@@ -44,6 +44,7 @@ export const FIELD_NAMES = [
   'copied_read_ratio',
   'copied_write_ratio',
   'copied_pgbench_ratio',
+  'backup_pgbench_ratio',
   'disk_mbps',
   'resync_mbps',
   'monitor_ms',
@@ -184,6 +185,11 @@ export const FIELDS: readonly Field[] = [
     ...{ name: 'copied_pgbench_ratio', title: 'pgbench, replicated disk', unit: times },
     measure: 'disk-copies',
     target: { least: 0.35 },
+  },
+  {
+    ...{ name: 'backup_pgbench_ratio', title: 'pgbench during a backup', unit: '× no backup' },
+    measure: 'backup',
+    target: { least: 0.7 },
   },
   {
     name: 'disk_mbps',

@@ -1,6 +1,6 @@
 // Runs an engine on a testbed host. The benchmark controls it directly, without a supervisor.
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import * as v from 'valibot';
 import type { EngineSpec } from '../../../src/config/engine-spec.js';
 import { EngineClient } from '../../../src/engine/client.js';
@@ -84,6 +84,10 @@ export class BenchEngine {
       const lastLine = (await readFile(log, 'utf8').catch(() => '')).trim().split('\n').at(-1);
       throw new Error(`the engine on ${host} did not start: ${lastLine ?? ''}`, { cause: error });
     }
+  }
+
+  get runtime_dir(): string {
+    return dirname(this.#log);
   }
 
   get control(): EngineClient {
