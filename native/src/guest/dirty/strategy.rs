@@ -7,7 +7,7 @@ use crate::sys::pagemap::Rearm;
 /// How the page-table tracker handles frequently written pages. Every strategy finds other writes by their faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Strategy {
-    /// Scans hot chunks and protects their dirty pages in the same call. This gives the shortest pause without KVM.
+    /// Scans hot chunks and protects their dirty pages in the same call. Without KVM, that is cheap.
     Scan,
     /// Scans hot chunks and compares the working set. Under KVM, protecting a page costs far more than comparing it.
     ScanAndCompare,
