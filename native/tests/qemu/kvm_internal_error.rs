@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::FileExt;
 
-use crate::common::engine::Engine;
+use crate::common::engine::{Engine, plain};
 use crate::common::kvm::in_kvm_guest_lab;
 use crate::kvm::firmware::{self, COMMAND, Command, ram_file};
 
@@ -12,7 +12,9 @@ fn primary_exits_and_the_replica_can_be_promoted() {
         let [mut first, second] = [1, 2].map(|node| {
             let mut spec = firmware::spec(lab, node);
             spec["machine"]["accel"] = "kvm".into();
-            Engine::start(&spec)
+            // Keep the initial sync short, because the host VM is slow.
+            spec["machine"]["memory_mib"] = 16.into();
+            Engine::start(&plain(spec))
         });
         first.promote("cold", 1).expect("cold start");
         first.wait_state("protected");
