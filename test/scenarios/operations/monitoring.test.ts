@@ -261,7 +261,9 @@ test('a silent guest agent and a panic are reported on the other node', async ()
   const { lab } = guest;
   const [primary, secondary] = await roles();
   // The stand-in agent echoes each request, which contains the id, while /mute does not exist.
-  const agent = 'while read -r line; do test -e /mute || { echo "$line"; echo >>/answered; }; done';
+  // It first discards the waiting requests: the supervisor has given up on them, so a reply would not start its check.
+  const agent =
+    'while read -r -t 1 line; do :; done; while read -r line; do test -e /mute || { echo "$line"; echo >>/answered; }; done';
   await ask(lab, SHELL_PORT, `exec 3<>$(echo /dev/vport*p1); (${agent}) <&3 >&3 2>/dev/null & echo started`);
   await waitFor(
     'a request to the agent',
