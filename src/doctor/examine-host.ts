@@ -63,16 +63,16 @@ function examineKvm({ kvm_problem }: HostEvidence): Result {
 }
 
 function examineTracker({ trackers, kernel }: HostEvidence): Result {
-  const remedy = 'boot Linux 6.7 or later, and leave the parameter tracker at auto';
+  const remedy = 'boot Linux 6.1 or later, and leave the parameter tracker at auto';
   const slow = trackers.find(({ name }) => name === 'compare');
   if (slow)
     return note(`every checkpoint compares all guest memory: ${slow.reason ?? 'tracker=compare'}`, remedy);
   if (trackers.length > 0)
     return good(`dirty pages are tracked with ${and(new Set(trackers.map(({ name }) => name)))}`);
   const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part, 10));
-  return major > 6 || (major === 6 && minor >= 7)
-    ? good(`Linux ${kernel} is recent enough for the fastest tracker`)
-    : note(`Linux ${kernel} is too old for the fastest tracker`, remedy);
+  return major > 6 || (major === 6 && minor >= 1)
+    ? good(`Linux ${kernel} can track dirty pages`)
+    : note(`Linux ${kernel} may be unable to track dirty pages, which makes checkpoints slow`, remedy);
 }
 
 function examineMemory({ available_mib, vms }: HostEvidence): Result[] {

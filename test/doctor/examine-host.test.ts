@@ -43,6 +43,7 @@ test('a well-equipped host passes every check', () => {
 test.each<[Partial<HostEvidence>, string, string]>([
   [{ kvm_problem: 'no vmx' }, 'KVM on n1', 'good note'],
   [{ trackers: [{ name: 'compare', reason: 'old kernel' }] }, 'tracker on n1', 'good note'],
+  [{ trackers: [], kernel: '6.1.0-50' }, 'tracker on n1', 'good'],
   [{ trackers: [], kernel: '5.15.0-9' }, 'tracker on n1', 'good note'],
   [{ available_mib: 100 }, 'memory on n1', 'good note'],
   [{ vms: [{ ...vm, is_running: false }] }, 'memory on n1', 'bad'],

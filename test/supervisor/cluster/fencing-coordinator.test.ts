@@ -128,9 +128,12 @@ test.each([
 });
 
 test('a later constraint of the peer kills the local guest', async () => {
+  // Without quorum the supervisor waits, so the start finishes before the guest is killed.
   const host = await started({ status: { ...frozen, peer: disconnected } }, (one) =>
-    one.setCib('protected', claimedBy('n2', 5)),
+    one.setCluster('no-quorum'),
   );
+  await host.setCib('protected', claimedBy('n2', 5));
+  await host.setCluster('no-quorum', false);
   await eventually('given up', async () => (await host.run('monitor')).code === 9);
   expect((await host.run('monitor')).reason).toContain('n2 took over the guest in generation 5');
   expect(await commands(host)).toEqual([]);
