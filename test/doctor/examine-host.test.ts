@@ -38,12 +38,12 @@ const remarks = (change: Partial<HostEvidence>) =>
 test('a well-equipped host passes every check', () => {
   expect(examineHost(good).map(({ verdict }) => verdict)).toEqual(Array(6).fill('good'));
   expect(remarks({})).toEqual([]);
+  expect(remarks({ trackers: [], kernel: '6.1.0-50' })).toEqual([]);
 });
 
 test.each<[Partial<HostEvidence>, string, string]>([
   [{ kvm_problem: 'no vmx' }, 'KVM on n1', 'good note'],
   [{ trackers: [{ name: 'compare', reason: 'old kernel' }] }, 'tracker on n1', 'good note'],
-  [{ trackers: [], kernel: '6.1.0-50' }, 'tracker on n1', 'good'],
   [{ trackers: [], kernel: '5.15.0-9' }, 'tracker on n1', 'good note'],
   [{ available_mib: 100 }, 'memory on n1', 'good note'],
   [{ vms: [{ ...vm, is_running: false }] }, 'memory on n1', 'bad'],
