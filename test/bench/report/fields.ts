@@ -253,10 +253,10 @@ export const FIELDS: readonly Field[] = [
     },
     target: { most: 0 },
   },
-  { name: 'kvm_write_protects', title: 'write-protect calls', ...PER_KVM_CHECKPOINT },
-  { name: 'kvm_tlb_flushes', title: 'TLB flushes', ...PER_KVM_CHECKPOINT },
+  { name: 'kvm_write_protects', title: 'write-protect calls', ...PER_KVM_CHECKPOINT, target: { most: 31 } },
+  { name: 'kvm_tlb_flushes', title: 'TLB flushes', ...PER_KVM_CHECKPOINT, target: { most: 30 } },
   { name: 'kvm_scans', title: 'scans', ...PER_KVM_CHECKPOINT },
-  { name: 'kvm_nested_faults', title: 'nested page faults', ...PER_KVM_CHECKPOINT },
+  { name: 'kvm_nested_faults', title: 'nested page faults', ...PER_KVM_CHECKPOINT, target: { most: 66 } },
   { name: 'kvm_srcu_ioctls', title: 'ioctls that wait for SRCU', ...PER_KVM_CHECKPOINT, target: { most: 0 } },
 ];
 
