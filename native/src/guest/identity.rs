@@ -206,6 +206,10 @@ fn devices(tree: &str) -> BTreeSet<String> {
                 if property == "addr" {
                     address = format!(" at {value}");
                 }
+                // The path names a descriptor of this engine. The fingerprint has a digest of the file's contents.
+                if property == "romfile" && value.starts_with("\"/proc/") {
+                    continue;
+                }
                 properties.push_str(line);
                 properties.push('\n');
             }
@@ -314,5 +318,12 @@ mod tests {
             let changed = devices(&tree.replace(from, to));
             assert_eq!(changed.difference(&found).count(), 1, "{to}: {changed:?}");
         }
+    }
+
+    #[test]
+    fn descriptor_path_of_a_rom_does_not_change_a_device() {
+        let vga = |path: &str| devices(&format!("dev: VGA, id \"\"\n  romfile = \"{path}\"\n"));
+        assert_eq!(vga("/proc/71/fd/5"), vga("/proc/9000/fd/6"));
+        assert_ne!(vga("/proc/71/fd/5"), vga(""));
     }
 }

@@ -45,15 +45,16 @@ impl<P: Ports> Secondary<P> {
                 self.refusals.refuse(engine, caller, code, message);
             }
             Ok(admission) => {
-                if let Some(message) = mismatch(&local, &caller.hello) {
-                    return self.handle_mismatch(engine, caller, admission, message);
-                }
-                // The test restore would run the new executable, so the guest must run on it too.
+                // The test restore would run the new executable, so the guest must run on it too. The update may also
+                // resolve a mismatch.
                 if admission != Admission::Continue
                     && engine.ports.is_executable_replaced(&self.guest)
                 {
                     tracing::info!("restarting QEMU because its executable was updated");
                     return Some(caller);
+                }
+                if let Some(message) = mismatch(&local, &caller.hello) {
+                    return self.handle_mismatch(engine, caller, admission, message);
                 }
                 if self.link.is_some() {
                     self.lose_link(engine, &LinkError::Replaced);
