@@ -140,7 +140,7 @@ test('promotion of an incomplete replica fails with an exit reason', async () =>
   await lab.node(secondary).run(['pcs', 'property', 'set', 'stonith-action=off']);
   await lab.power.off(primary);
   await guest.allowSolo(secondary);
-  // Force a promotion score, because the agent sets none for an incomplete replica.
+  // Force a promotion score, because the agent bans the promotion of an incomplete replica.
   const score = ['crm_attribute', '--promotion', RESOURCE, '--lifetime', 'reboot', '--node', secondary];
   await waitFor(
     `${primary} out of the cluster`,

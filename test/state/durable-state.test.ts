@@ -135,28 +135,31 @@ testWith('root')('a full state directory fails the promotion before the guest re
   expect(promoted.code).toBe(1);
   expect(promoted.reason).toContain('ENOSPC');
   expect(await commands(host)).toEqual(['start']);
-  expect(await host.attribute('master-vm1')).toBeUndefined();
+  expect(await host.attribute('master-vm1')).toBe('-INFINITY');
   expect(await host.state()).toMatchObject({ generation: 2, sync: 'protected' });
   // The engine must not send an outdate notice that state.json does not record.
   expect(await host.run('stop')).toMatchObject({ code: 0 });
   expect(await commands(host)).toEqual(['start']);
 });
 
-testWith('root')('a replica on a full state folder has no score until there is space again', async () => {
-  const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
-  const folder = await tinyDisk(host);
-  await host.run('start');
-  await host.awaitScore('1000');
-  await fill(folder);
-  await host.awaitScore(undefined);
-  expect(await host.run('monitor')).toMatchObject({ code: 0 });
-  expect((await host.run('status vm1')).stdout).toContain('ENOSPC');
-  const promoted = await host.run('promote', { OCF_RESKEY_CRM_meta_timeout: '8000' });
-  expect(promoted.code).toBe(1);
-  expect(promoted.reason).toMatch(/state\.json cannot be written .*ENOSPC.*: free space/);
-  await rm(`${folder}/ballast`);
-  await host.awaitScore('1000');
-});
+testWith('root')(
+  'a replica on a full state folder bans its promotion until there is space again',
+  async () => {
+    const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
+    const folder = await tinyDisk(host);
+    await host.run('start');
+    await host.awaitScore('1000');
+    await fill(folder);
+    await host.awaitScore('-INFINITY');
+    expect(await host.run('monitor')).toMatchObject({ code: 0 });
+    expect((await host.run('status vm1')).stdout).toContain('ENOSPC');
+    const promoted = await host.run('promote', { OCF_RESKEY_CRM_meta_timeout: '8000' });
+    expect(promoted.code).toBe(1);
+    expect(promoted.reason).toMatch(/state\.json cannot be written .*ENOSPC.*: free space/);
+    await rm(`${folder}/ballast`);
+    await host.awaitScore('1000');
+  },
+);
 
 testWith('root')('a promotion waits for free space and publishes its score before it returns', async () => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
@@ -164,7 +167,7 @@ testWith('root')('a promotion waits for free space and publishes its score befor
   await host.run('start');
   await host.awaitScore('1000');
   await fill(folder);
-  await host.awaitScore(undefined);
+  await host.awaitScore('-INFINITY');
   await host.setEngineScript({});
   const promoting = host.run('promote');
   await sleep(2_000);

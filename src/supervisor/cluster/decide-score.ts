@@ -48,7 +48,7 @@ export const BANNED = '-INFINITY';
  */
 export function scoreAttributeValue(score: Score, state: EngineState | undefined): string | null {
   if (score !== null) return String(score);
-  return state === 'empty' || state === 'receiving' ? BANNED : null;
+  return state === undefined || state === 'ended' ? null : BANNED;
 }
 
 /** The score in a value of the score attribute, or null if the value does not offer a promotion. */
