@@ -67,7 +67,7 @@ impl<P: Ports> Primary<P> {
                 self.resume_guest(engine)?;
             }
             CrashAction::Preserve => {
-                engine.report_error("the guest is paused after a panic or watchdog timeout; restart the resource to boot it again".to_owned());
+                engine.report_error("the guest is paused after a panic or watchdog timeout; run kemari reset to boot it again".to_owned());
                 self.publish_status(engine);
             }
         }

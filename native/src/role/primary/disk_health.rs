@@ -99,6 +99,12 @@ impl<P: Ports> Primary<P> {
         });
     }
 
+    /// Whether a disk is full, failing or hung, so that QEMU could not complete its requests.
+    pub(super) fn are_disks_stalled(&self) -> bool {
+        let disks = self.guest.disks();
+        disks.are_failing() || disks.hung_for().is_some()
+    }
+
     /// Reports to the operator an I/O error that was returned to the guest.
     pub(super) fn report_disk_error(&self, engine: &Engine<P>) {
         if let Some(refused) = self.guest.disks().refused() {

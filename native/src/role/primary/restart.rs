@@ -41,7 +41,10 @@ impl<P: Ports> Primary<P> {
         engine: &mut Engine<P>,
         reply: ReplyHandle,
     ) -> Result<(), Fatal> {
-        if let Some(why) = self.why_no_restart() {
+        // QEMU completes all disk requests before it stops the guest.
+        let stalled = "the guest's disks are full or unresponsive; repair the storage first";
+        let is_stalled = self.are_disks_stalled();
+        if let Some(why) = self.why_no_restart().or(is_stalled.then_some(stalled)) {
             reply.error(ErrorCode::WrongRole, why);
             return Ok(());
         }
@@ -55,6 +58,8 @@ impl<P: Ports> Primary<P> {
     fn why_no_restart(&self) -> Option<&'static str> {
         if self.halt.is_some() || matches!(self.output.mode(), Mode::Parked | Mode::Ended) {
             Some("the guest is no longer running on this node")
+        } else if self.pause_reasons.is_shutting_down() {
+            Some("the cluster is shutting the guest down; wait for it, or set force_stop=true")
         } else if self.demotion.is_some() {
             Some("a switchover is in progress; repeat the command when it has finished")
         } else {
