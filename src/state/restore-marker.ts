@@ -34,6 +34,6 @@ export async function clearRestoreMarker(paths: ResourcePaths): Promise<void> {
 /** @throws AgentError state-unusable */
 export function requireNoRestore(paths: ResourcePaths): void {
   if (!isRestoreIncomplete(paths)) return;
-  const message = `a restore of ${paths.resource} is running or was interrupted: complete kemari restore on this node`;
+  const message = `a restore of ${paths.resource} is running or was interrupted on this node: see docs/backup.md`;
   throw new AgentError('state-unusable', message);
 }
