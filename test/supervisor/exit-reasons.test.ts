@@ -78,7 +78,7 @@ test.each<[cause: string, remedy: string, reason: string]>([
   [`${ME} has no quorum`, 'repair the cluster network', hot({ quorate: false })],
   ['the DC has no quorum', 'repair the cluster network', hot(cib({ quorate: false }))],
   ['no DC', 'check crm_mon', hot({ cluster: undefined })],
-  ['the CIB is unreadable', 'check crm_mon', cold({ cluster: undefined })],
+  ['no DC', 'check crm_mon', cold({ cluster: undefined })],
   ['is not in the CIB', 'configure it as a promotable clone', hot(cib({ target: undefined }))],
   ['is malformed', 'check the constraints in the CIB', hot(cib({ constraint: null }))],
   ['fencing constraint', 'check the constraints in the CIB', cold(cib({ constraint: null }))],

@@ -285,12 +285,7 @@ mod tests {
         let (waits, tries) = (with(Purpose::Incoming), with(Purpose::TestRestore));
         assert_eq!(waits.len(), tries.len());
         let differs: Vec<_> = waits.iter().zip(&tries).filter(|(w, t)| w != t).collect();
-        let wanted = [
-            "guest=vm1-trial,",
-            "share=off",
-            "path=/dev/null",
-            "socket,id=orders",
-        ];
+        let wanted = ["guest=vm1-trial,", "share=off", "socket,id=orders"];
         assert_eq!(differs.len(), wanted.len());
         for ((_, tries), wanted) in differs.iter().zip(wanted) {
             assert!(tries.to_string_lossy().contains(wanted), "{tries:?}");

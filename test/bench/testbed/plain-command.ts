@@ -25,7 +25,7 @@ const CHANGES: readonly (readonly [option: string, start: string, change: Change
     (value) => value.replace('memory-backend-file', 'memory-backend-memfd').replace(/,mem-path=[^,]*/, ''),
   ],
   ['-append', '', (value, { address }) => value.replace(/kemari\.ip=\S+/, `kemari.ip=${address}/24`)],
-  ['-chardev', 'file,id=console,', (_, { console_log }) => `file,id=console,path=${console_log}`],
+  ['-chardev', 'stdio,id=console,', (_, { console_log }) => `file,id=console,path=${console_log}`],
 ];
 
 const DISK_CHANGES: typeof CHANGES = [

@@ -12,7 +12,7 @@ describe('the unprotected guest', () => {
     ...['-append', 'console=ttyS0 kemari.ip=10.77.3.10/24 quiet'],
     ...['-netdev', 'tap,id=net0,fd=13,vhost=off'],
     ...['-device', 'virtio-net-pci,netdev=net0,romfile=,ioeventfd=off,mac=52:54:00:6b:00:0a'],
-    ...['-chardev', 'file,id=console,path=/run/console,append=on', '-serial', 'chardev:console'],
+    ...['-chardev', 'stdio,id=console,signal=off', '-serial', 'chardev:console'],
     ...['-chardev', 'socket,id=talk,fd=14', '-chardev', 'udp,id=orders,host=127.0.0.1,port=9,mux=on'],
     ...['-mon', 'chardev=talk,mode=control', '-mon', 'chardev=orders,mode=control'],
     ...['-incoming', 'defer', '-only-migratable', '-S'],
