@@ -9,7 +9,7 @@ const nodes = `<nodes>
     </instance_attributes>
   </node>
   <node id="2" uname="n2"/>
-  <node id="3" uname="n3" type="remote">
+  <node id="3" uname="n3" type="member">
     <instance_attributes id="nodes-3"><nvpair id="nodes-3-a" name="kemari-sync-address" value="10.0.0.3:1"/></instance_attributes>
   </node>
 </nodes>
