@@ -1,7 +1,9 @@
 //! Drops the privileges of QEMU or `qemu-storage-daemon` once the program has opened its files.
 //!
-//! A thread waits for the engine's request on an inherited socket. The request is one byte: 1 also changes the root
-//! directory, 0 keeps it. The reply is one byte: 0, or the errno of the step that failed.
+//! A thread waits for the engine's request on an inherited socket. The request is one byte: 1 also removes access to
+//! files and the network, 0 keeps it. The reply is one byte: 0, or the errno of the step that failed.
+
+mod network;
 
 use std::ffi::{c_int, c_ulong};
 use std::io;
@@ -15,7 +17,7 @@ const FIRST_ID: u32 = 0x7000_0000;
 /// The ID inside a user namespace that does not map the range above.
 const NOBODY: u32 = 65_534;
 
-const CHANGE_ROOT: u8 = 1;
+const ISOLATE: u8 = 1;
 
 unsafe extern "C" {
     safe fn tzset();
@@ -29,7 +31,7 @@ pub(crate) fn init(socket: c_int) {
         let Some(request) = receive(socket) else {
             return;
         };
-        let result = confine(request == CHANGE_ROOT, parent);
+        let result = confine(request == ISOLATE, parent);
         reply(socket, result.err().map_or(0, |error| errno_of(&error)));
         // The parent-death signal belongs to this thread, so the thread must not exit.
         loop {
@@ -56,13 +58,14 @@ fn forbid_new_privileges() {
     let _ = prctl(libc::PR_SET_NO_NEW_PRIVS, 1);
 }
 
-fn confine(change_root: bool, parent: u32) -> io::Result<()> {
-    if change_root {
+fn confine(isolate: bool, parent: u32) -> io::Result<()> {
+    if isolate {
         // Load the time zone while its file is reachable. QEMU needs it for an RTC in local time.
         tzset();
         // This directory contains only the process's own descriptors. QEMU reopens the state gate there.
         std::os::unix::fs::chroot("/proc/self/fd")?;
         std::env::set_current_dir("/")?;
+        network::forbid_connections()?;
     }
     // SAFETY: the list is empty, so the pointer is not read.
     check(unsafe { libc::setgroups(0, ptr::null()) })?;

@@ -10,12 +10,12 @@ use std::process::Command;
 
 use crate::limits::QEMU_START_TIMEOUT;
 
-/// The files that a confined process can still reach by name.
+/// What a confined process can still reach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Files {
-    /// Only its own descriptors.
+    /// Only its own descriptors. It can open no file and no outgoing connection.
     OwnDescriptors,
-    /// The files that any user may access. A network client needs them to resolve a host name when it reconnects.
+    /// The network, and the files that any user may access. A network client needs both when it reconnects.
     Public,
 }
 
