@@ -34,7 +34,7 @@ export const ADAPTED = {
   'security-label': {
     paths: 'seclabel devices/*/source/seclabel os/nvram/source/seclabel',
     effect:
-      "ignored: QEMU runs as root in a seccomp sandbox, without libvirt's SELinux or AppArmor confinement",
+      "ignored: QEMU runs unprivileged in a seccomp sandbox, without libvirt's SELinux or AppArmor confinement",
   },
   lease: {
     paths: 'devices/lease on_lockfailure',
