@@ -4,7 +4,14 @@ import type { HostKernel } from '../host-vm/host-vm.js';
 
 /** A target of build.sh. */
 export type Image =
-  'guest-pc' | 'guest-debian' | 'guest-disk' | 'guest-libvirt' | 'debian-13' | 'host-vm' | 'previous-release';
+  | 'guest-pc'
+  | 'guest-debian'
+  | 'guest-disk'
+  | 'guest-libvirt'
+  | 'debian-13'
+  | 'host-vm'
+  | 'host-vm-systemd'
+  | 'previous-release';
 
 /** A stage that runs as a whole; see stages.ts. */
 export type Check = 'lint' | 'cargo' | 'preload' | 'fuzz-seeds' | 'benches';
@@ -197,6 +204,14 @@ export const LONG_SUITES: readonly Suite[] = [
     packages: [...CLUSTER, 'debootstrap'],
     images: ['debian-13', 'previous-release'],
     vitest: ['test/scenarios/upgrade/'],
+  },
+  {
+    name: 'systemd',
+    description: "A VM's scope on a host that boots systemd: OOM kill and host shutdown",
+    packages: ['debootstrap', 'e2fsprogs', 'xz-utils'],
+    images: ['host-vm-systemd'],
+    memory_mib: 3600,
+    vitest: scenarios('systemd'),
   },
   {
     name: 'tools',
