@@ -118,7 +118,7 @@ export const LONG_SUITES: readonly Suite[] = [
         { target: ['--test', 'tracker_two_mappings'] },
         { target: ['--test', 'capture_allocation'] },
       ],
-      repeats: ['kvm::no_page_that', 'kvm_guest::one_vcpu'],
+      repeats: ['kvm::no_page_that', 'kvm_guest::one_vcpu', 'trackers::ram_size'],
     },
   },
   {

@@ -233,7 +233,12 @@ test('a script timeout is inconclusive if the host was slow', async () => {
   await host.run('monitor', { ...env, OCF_RESKEY_monitor_scripts: '/nowhere/script' });
   const { supervisor } = await host.record();
   send('SIGSTOP', supervisor);
+  const connections = async () =>
+    (await readFile('/proc/net/unix', 'utf8')).split(host.paths.supervisor_socket).length;
+  const before = await connections();
   const monitoring = host.run('monitor', { ...env, OCF_RESKEY_CRM_meta_timeout: '9000' });
+  // The monitor's time starts to count only after Node.js has loaded it.
+  await eventually('the monitor has connected', async () => (await connections()) > before);
   await sleep(4000);
   send('SIGCONT', supervisor);
   const monitored = await monitoring;
