@@ -319,7 +319,7 @@ fn kvm() {
         return skip::skip(&format!("failed to open /dev/kvm: {error}"));
     }
     let (output, _) = run("kvm", u64::MAX);
-    let [loaded_ns, ticks_ns, read_ns, set_ns, unchanged] = numbers(&output)[..] else {
+    let [loaded_ns, ticks_ns, read_ns, set_ns, later_ns] = numbers(&output)[..] else {
         panic!("{output:?}")
     };
     assert!((LOADED_AGO_NS..LONG_NS).contains(&loaded_ns), "{loaded_ns}");
@@ -327,7 +327,7 @@ fn kvm() {
     let paused = set_ns - read_ns;
     assert!((PAUSE_NS..LONG_NS).contains(&paused), "{paused}");
     assert!(
-        unchanged < PAUSE_NS,
-        "kvmclock was adjusted without a preceding read"
+        later_ns >= set_ns + PAUSE_NS / 3,
+        "a restart within the catch-up limit set kvmclock back"
     );
 }

@@ -71,15 +71,15 @@ pub fn run() {
     thread::sleep(PAUSE);
     set_clock(&vm, read_ns);
     let set_ns = clock(&vm);
-    // The library adjusts kvmclock only after a read, and the TSC only during a state load.
+    // kvmclock keeps running across later restarts. The library adjusts the TSC only during a state load.
     set_clock(&vm, read_ns);
     thread::sleep(PAUSE / 3);
     set_clock(&vm, 0);
-    let unchanged = clock(&vm);
+    let later_ns = clock(&vm);
     let mut later = TSC_AT_ZERO;
     ioctl(&vcpu, SET_MSRS, later.as_mut_ptr());
     assert_eq!(later, TSC_AT_ZERO);
-    for number in [loaded_ns, ticks_ns, read_ns, set_ns, unchanged] {
+    for number in [loaded_ns, ticks_ns, read_ns, set_ns, later_ns] {
         println!("{number}");
     }
 }
