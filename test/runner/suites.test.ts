@@ -10,17 +10,18 @@ import { stagesOf } from './stages.js';
 import { DEFAULT_SUITE, LONG_SUITES } from './suites.js';
 
 const read = (file: string) => readFileSync(join(PROJECT, file), 'utf8');
-const modules = readdirSync(join(PROJECT, 'native/tests/qemu'))
+const paths = readdirSync(join(PROJECT, 'native/tests/qemu'), { recursive: true, encoding: 'utf8' })
   .filter((file) => file.endsWith('.rs') && file !== 'main.rs')
   .map((file) => file.replace(/\.rs$/, ''));
+const modules = paths.filter((path) => !path.includes('/'));
 
 /** Each test with its source, including the helpers but not the imports or other tests of its module. */
-const qemuTests = modules.flatMap((module) => {
+const qemuTests = paths.flatMap((path) => {
   const pattern = /^#\[test\]\n[^]*?^fn (\w+)[^]*?^\}/gm;
-  const text = read(`native/tests/qemu/${module}.rs`);
+  const text = read(`native/tests/qemu/${path}.rs`);
   const helpers = text.replace(pattern, '').replace(/^use [^;]*;/gm, '');
   return [...text.matchAll(pattern)].map(([body, name = '']) => ({
-    name: `${module}::${name}`,
+    name: `${path.replaceAll('/', '::')}::${name}`,
     source: helpers + body,
   }));
 });
