@@ -67,7 +67,7 @@ test('a console session runs commands, is logged, and ends with Ctrl-] or a swit
   expect(await run(primary, 'cat', LOG)).toContain('one-42');
 
   // The output exceeds all socket and pipe buffers between QEMU and the stopped client.
-  const client = (await run(primary, 'pgrep', '-f', 'kemari-engine console')).trim();
+  const client = (await run(primary, 'pgrep', '-f', '^\\S*kemari-engine console')).trim();
   await run(primary, 'kill', '-STOP', client);
   expect(await inGuest('busybox seq 70000 >/dev/ttyS0; echo printed')).toBe('printed');
   const second = await openConsole(primary, 'second');
