@@ -59,6 +59,8 @@ printf '%s\0' "${shares[@]}" >"$job/shares"
 {
 	for name in $(compgen -e | grep -E '^(KEMARI|RUST)_'); do printf 'export %s=%q\n' "$name" "${!name}"; done
 	echo 'export KEMARI_IN_HOST_VM=1'
+	# The engine opens disks with O_DIRECT, which tmpfs supports only since Linux 6.6.
+	[ "$kernel" != debian-12 ] || echo 'export TMPDIR=/var/tmp'
 	printf 'cd %q 2>/dev/null || cd %q\n' "$(pwd -P)" "$project"
 	printf '%q ' exec "$@"
 } >"$job/command"
