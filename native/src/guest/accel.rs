@@ -5,6 +5,9 @@ use std::path::Path;
 
 use crate::spec::AccelPreference;
 
+/// Replaces the `host` model under TCG. With five-level paging, Linux 6.1 programs crash on QEMU 7.2.
+const EMULATED_HOST_CPU: &str = "max,la57=off";
+
 /// The accelerator in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Accel {
@@ -20,7 +23,13 @@ impl Accel {
     pub fn cpu(self, cpu: &str) -> String {
         if self == Self::Tcg {
             let parts = cpu.split(',').filter(|part| !part.starts_with("hv-"));
-            let parts = parts.map(|part| if part == "host" { "max" } else { part });
+            let parts = parts.map(|part| {
+                if part == "host" {
+                    EMULATED_HOST_CPU
+                } else {
+                    part
+                }
+            });
             return parts.collect::<Vec<_>>().join(",");
         }
         cpu.to_owned()

@@ -242,7 +242,7 @@ mod tests {
     fn cpu_settings_that_require_kvm_are_adapted_for_tcg() {
         let mut machine = machine();
         machine.cpu = "host,hv-vpindex=on,vmx=off".to_owned();
-        assert!(list(&machine).contains(" -cpu max,vmx=off "));
+        assert!(list(&machine).contains(" -cpu max,la57=off,vmx=off "));
         assert_eq!(Accel::Kvm.cpu(&machine.cpu), machine.cpu);
     }
 
