@@ -9,6 +9,7 @@ mod definition;
 mod frames;
 mod greeting;
 mod identity;
+mod ingress_buffer;
 mod key;
 mod link;
 mod nbd;
@@ -20,7 +21,6 @@ mod qmp;
 mod secondary;
 mod secure;
 mod spec;
-mod strays;
 mod tables;
 
 /// A fuzz target and its seeds.
@@ -70,7 +70,7 @@ pub const TARGETS: [Target; 18] = [
     target!("definition", definition),
     target!("tables", tables),
     target!("bridge", bridge),
-    target!("strays", strays),
+    target!("strays", ingress_buffer),
 ];
 
 #[cfg(test)]

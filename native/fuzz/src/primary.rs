@@ -174,7 +174,7 @@ impl Host {
         match heard {
             Some((kind, place)) if kind == FrameKind::Ack as u8 => self.note_ack(place),
             Some((kind, (generation, _)))
-                if kind == FrameKind::Farewell as u8 && generation == self.generation =>
+                if kind == FrameKind::OutdateNotice as u8 && generation == self.generation =>
             {
                 self.outdated = Some(generation);
             }

@@ -4,13 +4,17 @@
 //! immediately. QEMU drains all I/O when it pauses the guest, so no completion may depend on a checkpoint. The engine
 //! buffers these writes, along with the packets that could reveal them.
 
+mod replicas;
+mod writeback_thread;
+
 use std::io;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use self::replicas::Replication;
 use super::access::server::{DiskServer, ServedRole};
 use super::backend::lock::OtherHolders;
 use super::backend::store::Store;
@@ -18,13 +22,10 @@ use super::backend::store_error::StoreError;
 use super::frontend::device::Device;
 use super::frontend::flash::{self, Flash, FlashImage};
 use super::frontend::server::serve;
-use super::replication::bitmap::Bitmap;
-use super::replication::copies::{DiskReplicas, Identity, ReplicaBitmap, Rest, Stored};
-use super::replication::receiving::Receiver;
-use super::replication::sending::{BitmapCleaner, Sender, marked};
-use super::shared::{GuestIoError, Mode, Shared, State};
+use super::replication::sending::marked;
+use super::shared::{GuestIoError, Mode, Shared};
 use super::storage::{Storage, TakeOverError};
-use super::writeback::apply::{Stores, WritebackError, apply, replay};
+use super::writeback::apply::{Stores, WritebackError, replay};
 use super::writeback::writes::Writes;
 use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT, DISK_RETRY_INTERVAL};
 use crate::release::{Acked, Solo};
@@ -73,17 +74,6 @@ fn is_in_flight(shared: &Shared) -> bool {
     waits || shared.stores.iter().any(Store::is_busy)
 }
 
-/// The sender and receiver state of disk replication.
-#[derive(Debug, Default)]
-struct Replication {
-    sending: Option<Sender>,
-    /// A reader thread that is stopping. The next reader joins it, so a hung disk does not block the caller.
-    former: Option<JoinHandle<()>>,
-    receiving: Option<Receiver>,
-    /// The error from starting a sender or receiver.
-    failure: Option<io::Error>,
-}
-
 impl Disks {
     /// Creates the disks from closed `stores`, indexed by disk number. At most `bound_bytes` of writes are buffered while
     /// the guest runs. State changes signal `wake`.
@@ -94,7 +84,7 @@ impl Disks {
         let shared = Arc::new(Shared::new(stores, bound_bytes, wake));
         let theirs = Arc::clone(&shared);
         let writeback_thread = thread::Builder::new().name("disk-writes".to_owned());
-        let writeback_thread = writeback_thread.spawn(move || writeback_loop(&theirs))?;
+        let writeback_thread = writeback_thread.spawn(move || writeback_thread::run(&theirs))?;
         Ok(Self {
             shared,
             writeback_thread: Some(writeback_thread),
@@ -135,73 +125,6 @@ impl Disks {
             tracing::warn!(%error, "failed to create disks.sock; backup and verify are unavailable");
         };
         started.inspect_err(warn).ok()
-    }
-
-    /// Secondary: opens the disk replicas in the background, as the next received write would.
-    pub fn open_replicas(&self) {
-        self.receiving(|_| {});
-    }
-
-    fn replication(&self) -> MutexGuard<'_, Replication> {
-        self.replication
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Calls `give` with the receiver, which is started if necessary.
-    fn receiving(&self, give: impl FnOnce(&Receiver)) {
-        let replication = &mut *self.replication();
-        if let Some(former) = &replication.receiving
-            && former.is_closed()
-        {
-            if !former.has_ended() {
-                let message = "an earlier write to a local disk replica is still blocked";
-                replication.failure = Some(io::Error::new(io::ErrorKind::TimedOut, message));
-                return;
-            }
-            replication.receiving = None;
-        }
-        if replication.receiving.is_none() {
-            match Receiver::start(&self.shared) {
-                Ok(receiving) => replication.receiving = Some(receiving),
-                Err(error) => replication.failure = Some(error),
-            }
-        }
-        if let Some(receiving) = &replication.receiving {
-            give(receiving);
-        }
-    }
-
-    /// Stops the receiver. A hung receiver is retained so that later writers wait for it.
-    fn finish_receiving(&self, timeout: Duration) -> Result<(), WritebackError> {
-        let replication = &mut *self.replication();
-        let Some(receiving) = &mut replication.receiving else {
-            return Ok(());
-        };
-        let closed = receiving.close(timeout);
-        if receiving.has_ended() {
-            replication.receiving = None;
-        }
-        closed
-    }
-
-    /// Stores all received data. Failed writes are kept for a retry, because this may be the only copy of the guest.
-    fn store_received(&self) -> Result<(), WritebackError> {
-        let no_copy = |source| {
-            let store = "a disk replica".to_owned();
-            WritebackError::Io { store, source }
-        };
-        let replication = &mut *self.replication();
-        // Some received data was dropped.
-        if let Some(error) = &replication.failure {
-            return Err(no_copy(io::Error::new(error.kind(), error.to_string())));
-        }
-        if let Some(receiving) = &mut replication.receiving {
-            receiving.retry().map_err(no_copy)?;
-            receiving.close(DISK_IO_TIMEOUT)?;
-            replication.receiving = None;
-        }
-        Ok(())
     }
 
     /// Opens the backends before the guest runs on this host.
@@ -359,109 +282,6 @@ impl Storage for Disks {
     }
 }
 
-impl DiskReplicas for Disks {
-    fn copies(&self) -> usize {
-        marked(&self.shared.stores).count()
-    }
-
-    fn marks(&self) -> Vec<ReplicaBitmap> {
-        // The dirty bitmaps cover any write that failed.
-        let _ = self.finish_receiving(COPY_STUCK_AFTER);
-        self.replication().failure = None;
-        let stores = self.shared.stores.iter().zip(0..);
-        let copies = stores.filter_map(|(store, disk)| Some((store.marks()?, disk)));
-        copies
-            .map(|(marks, disk)| ReplicaBitmap {
-                copy: Identity {
-                    disk,
-                    id: marks.copy().id,
-                },
-                marks: marks.to_bytes(),
-            })
-            .collect()
-    }
-
-    fn send(&self, theirs: Vec<ReplicaBitmap>) {
-        let replication = &mut *self.replication();
-        let former = replication.former.take();
-        match Sender::start(&self.shared, theirs, former) {
-            Ok(sending) => replication.sending = Some(sending),
-            Err(error) => replication.failure = Some(error),
-        }
-    }
-
-    fn begun(&self) -> Option<Vec<Identity>> {
-        self.replication().sending.as_ref()?.begun()
-    }
-
-    fn next(&self) -> Option<Arc<Writes>> {
-        self.replication().sending.as_ref()?.next()
-    }
-
-    fn rest(&self, most: Duration) -> io::Result<Rest> {
-        match &self.replication().sending {
-            Some(sending) => sending.rest(most),
-            None => Ok(Rest::Nothing),
-        }
-    }
-
-    fn unsent_bytes(&self) -> Option<u64> {
-        match &self.replication().sending {
-            Some(sending) => sending.unsent_bytes(),
-            None => (self.copies() == 0).then_some(0),
-        }
-    }
-
-    fn unreadable(&self) -> Option<io::Error> {
-        let replication = &mut *self.replication();
-        let failure = replication.failure.take();
-        failure.or_else(|| replication.sending.as_ref()?.failure())
-    }
-
-    fn confirm(&self) {
-        if let Some(sending) = &self.replication().sending {
-            sending.confirm();
-        }
-    }
-
-    fn end_sending(&self) {
-        let replication = &mut *self.replication();
-        if let Some(sending) = replication.sending.take() {
-            replication.former = Some(sending.end());
-        }
-        replication.failure = None;
-    }
-
-    fn mark_clean(&self) {
-        marked(&self.shared.stores).for_each(Bitmap::mark_clean);
-    }
-
-    fn receive(&self, copies: Vec<Identity>) {
-        self.receiving(|receiving| receiving.receive(copies));
-    }
-
-    fn queue_batch(&self, parts: Writes) {
-        self.receiving(|receiving| receiving.queue_batch(parts));
-    }
-
-    fn queue_epoch(&self, epoch: u64, writes: &Arc<Writes>) {
-        let writes = Arc::clone(writes);
-        self.receiving(|receiving| receiving.queue_epoch(epoch, writes));
-    }
-
-    fn stored(&self) -> Result<Stored, WritebackError> {
-        let replication = &mut *self.replication();
-        if let Some(source) = replication.failure.take() {
-            let store = "a disk replica".to_owned();
-            return Err(WritebackError::Io { store, source });
-        }
-        match &replication.receiving {
-            Some(receiving) => receiving.stored(),
-            None => Ok(Stored::default()),
-        }
-    }
-}
-
 impl Drop for Disks {
     fn drop(&mut self) {
         self.shared.lock().has_ended = true;
@@ -478,45 +298,6 @@ impl Drop for Disks {
             .stores
             .iter()
             .for_each(Store::record_clean_close);
-    }
-}
-
-/// Writes queued epochs back in order until the disks are dropped. A failed epoch is retried indefinitely and blocks later
-/// ones. The role decides whether to fail over.
-fn writeback_loop(shared: &Shared) {
-    let mut cleaner = BitmapCleaner::now();
-    let mut is_retry = false;
-    loop {
-        let is_idle = |state: &State| state.backlog.next().is_none() && !shared.is_probe_pending();
-        let state = shared.wait_while(is_idle);
-        let (next, has_ended) = (state.backlog.next(), state.has_ended);
-        drop(state);
-        if has_ended {
-            return;
-        }
-        let done = match &next {
-            Some(writes) if is_retry => replay(&shared.stores, writes, Stores::All),
-            Some(writes) => apply(&shared.stores, writes, Stores::All),
-            None => shared.stores.iter().try_for_each(Store::probe),
-        };
-        is_retry = next.is_some() && done.is_err();
-        if let Err(lost) = done {
-            let mut state = shared.lock();
-            state.refused_at = Some(Instant::now());
-            state.lost = Some(lost);
-            drop(state);
-            shared.wake.signal();
-            shared.wait_for(DISK_RETRY_INTERVAL);
-            continue;
-        }
-        // A successful writeback also satisfies a pending probe.
-        shared.set_probe_pending(false);
-        if next.is_some() {
-            cleaner.run_if_due(&shared.stores);
-            shared.lock().backlog.complete_writeback();
-            shared.changed.notify_all();
-        }
-        shared.wake.signal();
     }
 }
 

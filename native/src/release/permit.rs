@@ -43,7 +43,7 @@ pub struct PeerOutdated {
 impl PeerOutdated {
     /// Accepts an outdate notice for the current `generation`.
     pub fn from_frame(header: &Header, generation: u64) -> Option<Self> {
-        (header.kind == FrameKind::Farewell && header.generation == generation)
+        (header.kind == FrameKind::OutdateNotice && header.generation == generation)
             .then_some(Self { generation })
     }
 
@@ -152,10 +152,11 @@ mod tests {
     #[test]
     fn solo_requires_a_matching_outdate_notice_and_a_newer_generation() {
         assert_eq!(
-            PeerOutdated::from_frame(&header(FrameKind::Farewell, 1, 0), 2),
+            PeerOutdated::from_frame(&header(FrameKind::OutdateNotice, 1, 0), 2),
             None
         );
-        let proof = PeerOutdated::from_frame(&header(FrameKind::Farewell, 2, 0), 2).expect("proof");
+        let proof =
+            PeerOutdated::from_frame(&header(FrameKind::OutdateNotice, 2, 0), 2).expect("proof");
         assert!(Solo::peer_outdated(proof, 2).is_err());
         assert_eq!(Solo::peer_outdated(proof, 3).expect("solo").generation(), 3);
     }

@@ -45,7 +45,7 @@ impl IngressBuffer {
     }
 
     /// Records traffic from the primary. Drops the buffered frames, because senders can retransmit to the primary.
-    pub fn heard(&mut self, now: Instant) {
+    pub fn record_traffic(&mut self, now: Instant) {
         self.last_received_at = now;
         if self.listening {
             self.listening = false;
@@ -65,13 +65,13 @@ impl IngressBuffer {
     }
 
     /// Starts buffering if it is due. Returns true only on that transition.
-    pub fn begins(&mut self, now: Instant) -> bool {
-        let begins = self.time_until_start(now) == Some(Duration::ZERO);
-        if begins {
+    pub fn start_if_due(&mut self, now: Instant) -> bool {
+        let is_due = self.time_until_start(now) == Some(Duration::ZERO);
+        if is_due {
             self.listening = true;
             (self.began_at, self.rotated_at) = (Some(now), now);
         }
-        begins
+        is_due
     }
 
     /// Buffers a packet if buffering is active and the packet is addressed to the guest.
@@ -146,65 +146,65 @@ mod tests {
     #[test]
     fn the_guests_frames_are_kept_while_the_primary_is_silent() {
         let now = Instant::now();
-        let mut strays = IngressBuffer::new(vec![GUEST; 2], Duration::ZERO, now);
-        strays.take(&frame(GUEST, 0), now);
-        assert_eq!(strays.recent(now).count(), 0, "not silent yet");
-        assert!(strays.begins(now) && !strays.begins(now));
-        assert_eq!(strays.time_until_start(now), None);
-        strays.take(&frame(GUEST, 1), now);
-        strays.take(&frame([2, 0, 0, 0, 0, 9], 2), now);
-        strays.take(&frame(BROADCAST, 3), now);
-        strays.take(&frame([0x33, 0x33, 0xff, 0, 0, 1], 4), now);
-        strays.take(&[&[0; 11], &BROADCAST[..], &GUEST, &[5; 60]].concat(), now);
-        strays.take(&[&[2; 11], &BROADCAST[..], &[6; 60]].concat(), now);
-        strays.take(&[0, 2, 0], now);
-        strays.take(&[], now);
-        let kept: Vec<_> = strays.recent(now).map(|frame| frame[23]).collect();
+        let mut buffer = IngressBuffer::new(vec![GUEST; 2], Duration::ZERO, now);
+        buffer.take(&frame(GUEST, 0), now);
+        assert_eq!(buffer.recent(now).count(), 0, "not silent yet");
+        assert!(buffer.start_if_due(now) && !buffer.start_if_due(now));
+        assert_eq!(buffer.time_until_start(now), None);
+        buffer.take(&frame(GUEST, 1), now);
+        buffer.take(&frame([2, 0, 0, 0, 0, 9], 2), now);
+        buffer.take(&frame(BROADCAST, 3), now);
+        buffer.take(&frame([0x33, 0x33, 0xff, 0, 0, 1], 4), now);
+        buffer.take(&[&[0; 11], &BROADCAST[..], &GUEST, &[5; 60]].concat(), now);
+        buffer.take(&[&[2; 11], &BROADCAST[..], &[6; 60]].concat(), now);
+        buffer.take(&[0, 2, 0], now);
+        buffer.take(&[], now);
+        let kept: Vec<_> = buffer.recent(now).map(|frame| frame[23]).collect();
         assert_eq!(kept, [1, 3, 4]);
-        strays.heard(now);
-        assert_eq!(strays.recent(now).count(), 0);
-        assert!(!strays.begins(now), "buffering restarted too soon");
+        buffer.record_traffic(now);
+        assert_eq!(buffer.recent(now).count(), 0);
+        assert!(!buffer.start_if_due(now), "buffering restarted too soon");
     }
 
     #[test]
     fn old_frames_expire() {
         let now = Instant::now();
-        let mut strays = IngressBuffer::new(vec![GUEST; 2], Duration::ZERO, now);
-        assert!(strays.begins(now));
-        strays.take(&frame(GUEST, 1), now);
+        let mut buffer = IngressBuffer::new(vec![GUEST; 2], Duration::ZERO, now);
+        assert!(buffer.start_if_due(now));
+        buffer.take(&frame(GUEST, 1), now);
         let later = now + INGRESS_BUFFER_AGE;
-        strays.take(&frame(GUEST, 2), later);
-        assert_eq!(strays.recent(later).count(), 2);
+        buffer.take(&frame(GUEST, 2), later);
+        assert_eq!(buffer.recent(later).count(), 2);
         let later = later + INGRESS_BUFFER_AGE;
-        assert_eq!(strays.recent(later).count(), 1);
-        assert_eq!(strays.recent(later + INGRESS_BUFFER_AGE).count(), 0);
+        assert_eq!(buffer.recent(later).count(), 1);
+        assert_eq!(buffer.recent(later + INGRESS_BUFFER_AGE).count(), 0);
     }
 
     #[test]
     fn buffering_starts_only_after_the_silence_timeout() {
         let (now, hour) = (Instant::now(), Duration::from_secs(3600));
-        let mut strays = IngressBuffer::new(vec![GUEST; 2], hour, now);
-        strays.heard(now);
-        assert!(!strays.begins(now));
-        assert_eq!(strays.time_until_start(now + hour / 2), Some(hour / 2));
-        assert!(strays.begins(now + hour));
+        let mut buffer = IngressBuffer::new(vec![GUEST; 2], hour, now);
+        buffer.record_traffic(now);
+        assert!(!buffer.start_if_due(now));
+        assert_eq!(buffer.time_until_start(now + hour / 2), Some(hour / 2));
+        assert!(buffer.start_if_due(now + hour));
     }
 
     #[test]
     fn the_last_frames_are_kept_in_order_and_in_bounds() {
         let now = Instant::now();
-        let mut strays = IngressBuffer::new(vec![GUEST; 2], Duration::ZERO, now);
-        assert!(strays.begins(now));
+        let mut buffer = IngressBuffer::new(vec![GUEST; 2], Duration::ZERO, now);
+        assert!(buffer.start_if_due(now));
         for number in 0..2000 {
-            strays.take(&frame(GUEST, number), now);
+            buffer.take(&frame(GUEST, number), now);
         }
-        let numbers: Vec<u16> = strays
+        let numbers: Vec<u16> = buffer
             .recent(now)
             .map(|frame| u16::from_le_bytes([frame[23], frame[24]]))
             .collect();
         let first = numbers[0];
         assert_eq!(numbers, (first..2000).collect::<Vec<_>>());
-        let bytes: usize = strays.recent(now).map(<[u8]>::len).sum();
+        let bytes: usize = buffer.recent(now).map(<[u8]>::len).sum();
         assert!((MIRRORED_INPUTS_MAX_BYTES / 4..=MIRRORED_INPUTS_MAX_BYTES).contains(&bytes));
     }
 }

@@ -44,7 +44,7 @@ struct Timeline {
     /// The cluster has sent `EndGuest`.
     may_be_ended: bool,
     /// The parent's output up to this moment must be released before the guest resumes.
-    owed: Option<Moment>,
+    must_release: Option<Moment>,
 }
 
 /// A complete replica at its last check.
@@ -164,8 +164,8 @@ impl Oracle {
     /// Records that the guest resumes at `at`.
     pub(super) fn resumed(&mut self, at: Moment) {
         self.living = Some(at.timeline);
-        let owed = self.timeline(at.timeline).owed.take();
-        if let Some(lost) = owed.and_then(|latest| self.outputs.waiting(latest)) {
+        let must_release = self.timeline(at.timeline).must_release.take();
+        if let Some(lost) = must_release.and_then(|latest| self.outputs.waiting(latest)) {
             let message =
                 format!("packet {lost:?} was not released before the promoted guest resumed");
             self.violated(Invariant::NoOutputLost, message);
@@ -447,7 +447,7 @@ impl Oracle {
             self.violated(Invariant::NoSplitBrain, message);
         }
         let at = self.begin(Some(stamp.at));
-        self.timeline(at.timeline).owed = Some(Moment {
+        self.timeline(at.timeline).must_release = Some(Moment {
             number: taken,
             ..stamp.at
         });

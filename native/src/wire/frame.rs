@@ -49,7 +49,7 @@ pub enum FrameKind {
     /// Secondary: acknowledges `Handover`.
     HandoverAck = 14,
     /// Secondary: declares its replica of this generation outdated or discarded.
-    Farewell = 15,
+    OutdateNotice = 15,
     /// Primary: the guest powered off, which ends its generation.
     End = 16,
     /// Secondary: acknowledges `End` and will not resume the guest.
@@ -146,7 +146,7 @@ impl FrameKind {
             12 => Self::Ack,
             13 => Self::Handover,
             14 => Self::HandoverAck,
-            15 => Self::Farewell,
+            15 => Self::OutdateNotice,
             16 => Self::End,
             17 => Self::EndAck,
             18 => Self::Input,

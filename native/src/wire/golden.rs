@@ -21,7 +21,7 @@ const CONTROLS: [ControlKind; 20] = [
     ControlKind::SyncBegin,
     ControlKind::Handover,
     ControlKind::HandoverAck,
-    ControlKind::Farewell,
+    ControlKind::OutdateNotice,
     ControlKind::End,
     ControlKind::EndAck,
     ControlKind::Input,

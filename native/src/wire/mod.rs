@@ -31,7 +31,7 @@
 //!    │ Input*                     copies of inbound packets  │
 //!    │ Handover / HandoverAck     planned switchover         │
 //!    │ End / EndAck               the guest powered off      │
-//!    │              Farewell      the replica is outdated    │
+//!    │              OutdateNotice the replica is outdated    │
 //!    │              Heartbeat     idle link (either node)    │
 //! ```
 //!

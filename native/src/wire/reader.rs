@@ -198,7 +198,7 @@ mod tests {
             let (mut outgoing, mut wire) = (Outgoing::new(), Vec::new());
             direction
                 .encoder(&mut outgoing)
-                .control(ControlKind::Farewell, 1, epoch, b"same");
+                .control(ControlKind::OutdateNotice, 1, epoch, b"same");
             assert_eq!(
                 outgoing.write_to(&mut wire, &[]).expect("in-memory I/O"),
                 Progress::Done
@@ -236,7 +236,7 @@ mod tests {
     #[test]
     fn detects_lost_repeated_and_reordered_frames() {
         let error = |expected, found| {
-            let kind = FrameKind::Farewell;
+            let kind = FrameKind::OutdateNotice;
             Some(FrameError::Sequence {
                 kind,
                 expected,
@@ -255,7 +255,7 @@ mod tests {
             (ControlKind::Input, FrameKind::Input),
             (ControlKind::Heartbeat, FrameKind::Heartbeat),
             (ControlKind::HandoverAck, FrameKind::HandoverAck),
-            (ControlKind::Farewell, FrameKind::Farewell),
+            (ControlKind::OutdateNotice, FrameKind::OutdateNotice),
         ] {
             let (mut direction, mut outgoing, mut wire) =
                 (SendState::new(), Outgoing::new(), Vec::new());

@@ -78,7 +78,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let outdated = [
         replica(),
         epoch(),
-        inbound(FrameKind::Farewell),
+        inbound(FrameKind::OutdateNotice),
         event(ENTER_SOLO, 1),
         replica(),
         epoch(),

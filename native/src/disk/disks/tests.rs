@@ -14,6 +14,7 @@ use super::*;
 use crate::disk::backend::backing::Backing;
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::frontend::server::Medium;
+use crate::disk::replication::copies::{DiskReplicas, Identity, ReplicaBitmap};
 use crate::disk::{Bitmap, Contents, Location};
 use crate::release::Awaited;
 use crate::wire::Header;

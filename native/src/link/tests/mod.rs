@@ -111,7 +111,7 @@ fn exchanges_frames_over_tcp_and_tls() {
             assert_eq!(next_payload(&mut server), [number; 3000]);
             server
                 .encoder()
-                .control(ControlKind::Farewell, 1, 1, &[number]);
+                .control(ControlKind::OutdateNotice, 1, 1, &[number]);
             server.flush(&[]).expect("flush");
             assert_eq!(next_payload(&mut client), [number]);
         }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  client ──► AgentServer ──────────────────────────────────────► QEMU ──► guest
-//!  client ◄── AgentServer ◄── outlet ◄── output buffer ◄── packet stream ◄── guest
+//!  client ◄── AgentServer ◄── egress ◄── output buffer ◄── packet stream ◄── guest
 //! ```
 //! A byte stream does not tolerate duplicates, so a failover repeats nothing. Requests bypass the packet stream and are not
 //! mirrored. Replayed replies are discarded, because the socket opens only after the promotion.

@@ -147,8 +147,12 @@ impl<P: Ports> Secondary<P> {
             link, generation, ..
         }) = &mut self.link
         {
-            link.encoder()
-                .control(ControlKind::Farewell, *generation, self.replica.epoch, &[]);
+            link.encoder().control(
+                ControlKind::OutdateNotice,
+                *generation,
+                self.replica.epoch,
+                &[],
+            );
             if let Err(error) = link.flush_all(&[], OUTDATE_NOTICE_TIMEOUT, &engine.clock, || {}) {
                 tracing::warn!(
                     error = report::chain(&error),

@@ -155,7 +155,7 @@ impl<P: Ports> Secondary<P> {
         // Frames received before a disconnection are still valid, so handle them before reporting the error.
         let filled = connection.link.fill();
         if matches!(filled, Ok(true)) {
-            self.strays.heard(engine.now());
+            self.ingress_buffer.record_traffic(engine.now());
         }
         while self.handle_frame(engine)? {}
         filled.map(|_| ())

@@ -72,7 +72,7 @@ impl Secondary<Host> {
         }
         let now = engine.now();
         let until_silence = self
-            .strays
+            .ingress_buffer
             .time_until_start(now)
             .filter(|_| self.replica.is_complete());
         let until_look = (self.link.as_ref())

@@ -23,7 +23,7 @@ fn check_frame_allowed(
 ) -> Result<(), LinkError> {
     let allowed_after_switchover = matches!(
         found.kind,
-        FrameKind::Input | FrameKind::Heartbeat | FrameKind::Farewell
+        FrameKind::Input | FrameKind::Heartbeat | FrameKind::OutdateNotice
     );
     let state = if state == ReplicaState::HandedOver && !allowed_after_switchover {
         "the guest has been handed over to this side"
@@ -129,7 +129,7 @@ impl<P: Ports> Secondary<P> {
                 self.prepare_role_reversal(engine, generation);
             }
             // The former primary has discarded the replica that it retained.
-            FrameKind::Farewell if self.replica_holder.take().is_some() => {
+            FrameKind::OutdateNotice if self.replica_holder.take().is_some() => {
                 self.publish_status(engine);
                 return Err(LinkError::Closed);
             }

@@ -9,7 +9,7 @@ use crate::limits::{MIRRORED_PACKET_MAX_BYTES, PACKETS_PER_TURN};
 impl<P: Ports> Secondary<P> {
     /// When the primary becomes unresponsive, makes the bridges flood the guest's frames to this host.
     pub(super) fn notice_silence(&mut self, engine: &Engine<P>) {
-        if !self.replica.is_complete() || !self.strays.begins(engine.now()) {
+        if !self.replica.is_complete() || !self.ingress_buffer.start_if_due(engine.now()) {
             return;
         }
         let interfaces = engine.spec.machine.interfaces.iter();
@@ -42,7 +42,7 @@ impl<P: Ports> Secondary<P> {
                     self.forward(&frame[..length]);
                 }
                 Ok(Some(length)) if length < frame.len() => {
-                    self.strays.take(&frame[..length], engine.now());
+                    self.ingress_buffer.take(&frame[..length], engine.now());
                 }
                 Ok(Some(_)) => {}
                 Ok(None) => break,

@@ -39,7 +39,7 @@ pub struct Secondary<P: Ports> {
     link: Option<Connection<P>>,
     test_restore: TestRestoreStage<P::TestRestore>,
     receiving_since: Instant,
-    strays: IngressBuffer,
+    ingress_buffer: IngressBuffer,
     refusals: Refusals,
     /// Health checks that await QEMU's reply.
     health_checks: Vec<ReplyHandle>,
@@ -100,7 +100,11 @@ impl<P: Ports> Secondary<P> {
             link: None,
             test_restore: TestRestoreStage::Absent,
             receiving_since: now,
-            strays: IngressBuffer::new(engine.spec.guest_addresses(), engine.spec.silence(), now),
+            ingress_buffer: IngressBuffer::new(
+                engine.spec.guest_addresses(),
+                engine.spec.silence(),
+                now,
+            ),
             refusals: Refusals::default(),
             health_checks: Vec::new(),
             stored_epoch: None,

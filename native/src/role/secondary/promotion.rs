@@ -188,13 +188,13 @@ impl<P: Ports> Secondary<P> {
             self.link = None;
         }
         let [latest, earlier] = &self.replica.inputs;
-        let mut strays = 0;
+        let mut buffered = 0;
         for packet in earlier.iter().chain(latest.iter()) {
             self.guest.deliver(packet).map_err(Fatal::Network)?;
         }
-        for packet in self.strays.recent(engine.now()) {
+        for packet in self.ingress_buffer.recent(engine.now()) {
             self.guest.deliver(packet).map_err(Fatal::Network)?;
-            strays += 1;
+            buffered += 1;
         }
         self.guest.start_vnc();
         let micros =
@@ -208,7 +208,7 @@ impl<P: Ports> Secondary<P> {
             from_epoch = self.replica.epoch,
             replayed = self.replica.unreleased.len(),
             inputs = latest.len() + earlier.len(),
-            strays,
+            strays = buffered,
             ?gap,
             host_clocks_agree = self.replica.clocks.agree(),
             "promoted"

@@ -17,8 +17,8 @@ pub enum ControlKind {
     Handover,
     /// See [`FrameKind::HandoverAck`].
     HandoverAck,
-    /// See [`FrameKind::Farewell`].
-    Farewell,
+    /// See [`FrameKind::OutdateNotice`].
+    OutdateNotice,
     /// See [`FrameKind::End`].
     End,
     /// See [`FrameKind::EndAck`].
@@ -66,7 +66,7 @@ impl ControlKind {
             Self::SyncBegin => FrameKind::SyncBegin,
             Self::Handover => FrameKind::Handover,
             Self::HandoverAck => FrameKind::HandoverAck,
-            Self::Farewell => FrameKind::Farewell,
+            Self::OutdateNotice => FrameKind::OutdateNotice,
             Self::End => FrameKind::End,
             Self::EndAck => FrameKind::EndAck,
             Self::Input => FrameKind::Input,

@@ -323,7 +323,7 @@ impl<P: Ports> Primary<P> {
             }
             FrameKind::HandoverAck => self.handle_handover_ack(&header)?,
             FrameKind::EndAck => self.handle_end_ack(engine, &header)?,
-            FrameKind::Farewell => self.handle_outdate_notice(engine, &header),
+            FrameKind::OutdateNotice => self.handle_outdate_notice(engine, &header),
             FrameKind::DiskMarks => {
                 let marked = decode_marks(frame.payload);
                 self.handle_dirty_bitmap(marked)?;

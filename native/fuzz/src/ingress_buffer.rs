@@ -14,7 +14,7 @@ const OTHER: [u8; 6] = [0x52, 0x54, 0, 0x6b, 0, 2];
 pub fn run(data: &[u8]) {
     let mut now = Instant::now();
     let silence = Duration::from_millis(350);
-    let mut strays = IngressBuffer::new(vec![OTHER, GUEST], silence, now);
+    let mut buffer = IngressBuffer::new(vec![OTHER, GUEST], silence, now);
     let mut given = Vec::new();
     let mut rest = data;
     // The assertions take quadratic time.
@@ -26,13 +26,13 @@ pub fn run(data: &[u8]) {
         rest = later;
         now += Duration::from_secs((*seconds).into());
         if what & 4 != 0 {
-            strays.heard(now);
+            buffer.record_traffic(now);
             given.clear();
-            assert!(strays.recent(now).next().is_none());
+            assert!(buffer.recent(now).next().is_none());
             continue;
         }
-        let patience = strays.time_until_start(now);
-        assert_eq!(strays.begins(now), patience == Some(Duration::ZERO));
+        let delay = buffer.time_until_start(now);
+        assert_eq!(buffer.start_if_due(now), delay == Some(Duration::ZERO));
         let address: &[u8] = match what & 3 {
             0 => &GUEST,
             1 => &[0xff; 6],
@@ -45,9 +45,9 @@ pub fn run(data: &[u8]) {
         if what & 8 != 0 {
             frame.resize(frame.len() + 60_000, *what);
         }
-        strays.take(&frame, now);
+        buffer.take(&frame, now);
         given.push(frame);
-        let kept: Vec<&[u8]> = strays.recent(now).collect();
+        let kept: Vec<&[u8]> = buffer.recent(now).collect();
         let bytes: usize = kept.iter().map(|frame| frame.len()).sum();
         assert!(bytes <= MIRRORED_INPUTS_MAX_BYTES);
         // The buffered frames must be a subsequence of the input.
