@@ -8,6 +8,8 @@ export interface InvalidateEvidence {
   /** The local replicated disks have no data. */
   readonly is_blank: boolean;
   readonly peers: NodeStates;
+  /** The nodes with an unfinished resync or restore. */
+  readonly inconsistent: ReadonlySet<string>;
   readonly force: boolean;
 }
 
@@ -25,8 +27,8 @@ function hasData({ sync, role, owner }: NodeState): boolean {
 }
 
 /**
- * Decides whether this node may discard its disk replicas. Only a running guest proves that another copy is complete:
- * a stopped node publishes the age of its copy, but not an interrupted resync or a replaced disk. Pure.
+ * Decides whether this node may discard its disk replicas. Only a running guest proves that another copy is current.
+ * Any other copy may be older, or its disk may have been replaced. Pure.
  */
 export function decideInvalidate(evidence: InvalidateEvidence): InvalidateDecision {
   const { resource, me, local, peers } = evidence;
@@ -38,16 +40,20 @@ export function decideInvalidate(evidence: InvalidateEvidence): InvalidateDecisi
   const known = [...peers].flatMap(([name, state]) => (state ? [{ name, ...state }] : []));
   const primary = known.find(({ role }) => role === 'primary');
   if (primary) return { kind: 'allow', source: primary.name };
-  const [newest] = known.filter(hasData).sort((one, other) => other.generation - one.generation);
+  const copies = known.filter(hasData).sort((one, other) => other.generation - one.generation);
+  const newest = copies.find(({ name }) => !evidence.inconsistent.has(name));
   if (!newest && !evidence.is_blank) {
     const absent = [...peers].find(([, state]) => !state)?.[0];
-    const why = absent === undefined ? 'no other node reports data' : `start ${absent} first`;
+    const unusable = copies[0]
+      ? `the copy on ${copies[0].name} is inconsistent`
+      : 'no other node reports data';
+    const why = absent === undefined ? unusable : `start ${absent} first`;
     return refuse(`${me} may have the only copy of ${resource}: ${why}`);
   }
   if (evidence.force) return { kind: 'allow', source: newest?.name };
   return refuse(
     newest
-      ? `the guest does not run on ${newest.name}, so its copy may be older or inconsistent: add --force to continue from it`
+      ? `the guest does not run on ${newest.name}, so its copy may be older: add --force to continue from it`
       : `no node is known to have data of ${resource}: add --force to start from blank disks`,
   );
 }

@@ -1,6 +1,5 @@
 import { existsSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import { writeDurably } from '../common/durable-file.js';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
@@ -8,14 +7,12 @@ import { isDevice } from '../config/nvram.js';
 import { NVRAM_NAME, inspectDiskReplicas } from '../config/replicated-disks.js';
 import { clusterView } from '../pacemaker/dc-query.js';
 import { removeConstraint } from '../pacemaker/update-constraint.js';
+import { INVALIDATED, bitmapPath } from '../state/bitmap-file.js';
 import { DurableStore, initialState } from '../state/durable-state.js';
 import { clearRestoreMarker, isRestoreIncomplete } from '../state/restore-marker.js';
 import type { ConfiguredVm } from './configured-vm.js';
 import { decideInvalidate } from './decide-invalidate.js';
-import { isActiveHere, peerStates, publishState, runsGuestHere } from './node-states.js';
-
-/** A bitmap file with these contents makes the engine treat the disk as inconsistent. See bitmap_file.rs. */
-export const INVALIDATED = 'KEMARI invalidated\n';
+import { inconsistentNodes, isActiveHere, peerStates, publishState, runsGuestHere } from './node-states.js';
 
 export interface Invalidated {
   readonly disks: readonly string[];
@@ -39,15 +36,16 @@ export async function invalidate(vm: ConfiguredVm, force: boolean): Promise<Inva
   const is_blank = (await inspectDiskReplicas(vm.vm, new Set(disks))) === 'blank';
   const { constraint } = await clusterView(resource, node, limits.cluster_tool_ms);
   const peers = await peerStates(vm);
+  const inconsistent = await inconsistentNodes(vm);
   const local = (await runsGuestHere(vm)) ? 'primary' : (await isActiveHere(vm)) ? 'active' : 'stopped';
-  const decision = decideInvalidate({ resource, me: node, local, is_blank, peers, force });
+  const decision = decideInvalidate({ resource, me: node, local, is_blank, peers, inconsistent, force });
   if (decision.kind === 'refuse') throw new AgentError('refused', decision.reason);
   const { source = null } = decision;
 
   // The bitmaps come first, so that an interruption cannot leave a bootable copy of unknown age.
   await mkdir(paths.state_dir, { recursive: true, mode: 0o700 });
   for (const name of disks) {
-    const marks = join(paths.state_dir, `${name}.marks`);
+    const marks = bitmapPath(paths, name);
     // Without a source, the blank disks must stay bootable for a new installation.
     await (source === null ? rm(marks, { force: true }) : writeDurably(marks, INVALIDATED, 0o600));
   }

@@ -7,7 +7,12 @@ import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { nodesOf } from '../config/sync-addresses.js';
 import { queryAttributes } from '../pacemaker/tools.js';
-import { nodeStateAttribute, parseNodeState, type NodeStates } from '../state/attribute.js';
+import {
+  inconsistencyAttribute,
+  nodeStateAttribute,
+  parseNodeState,
+  type NodeStates,
+} from '../state/attribute.js';
 import { DurableStore } from '../state/durable-state.js';
 import type { ConfiguredVm } from './configured-vm.js';
 
@@ -16,6 +21,11 @@ export async function peerStates({ paths, node, values }: ConfiguredVm): Promise
   const peers = (await nodesOf(values)).filter((name) => name !== node);
   const published = await queryAttributes(nodeStateAttribute(paths.resource));
   return new Map(peers.map((peer) => [peer, parseNodeState(published.get(peer))]));
+}
+
+/** The nodes that have an inconsistent disk replica. */
+export async function inconsistentNodes({ paths }: ConfiguredVm): Promise<ReadonlySet<string>> {
+  return new Set((await queryAttributes(inconsistencyAttribute(paths.resource))).keys());
 }
 
 /** Whether any process of the resource may run on this node. */

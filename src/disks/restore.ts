@@ -5,8 +5,9 @@ import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { clusterView } from '../pacemaker/dc-query.js';
 import { placeConstraint, removeConstraint } from '../pacemaker/update-constraint.js';
+import { bitmapPath } from '../state/bitmap-file.js';
 import { DurableStore, initialState } from '../state/durable-state.js';
-import { clearRestoreMarker, markRestoreIncomplete } from '../state/restore-marker.js';
+import { clearRestoreMarker, isRestoreIncomplete, markRestoreIncomplete } from '../state/restore-marker.js';
 import type { ConfiguredVm } from './configured-vm.js';
 import { decideRestore, whyBackupDiffers } from './decide-restore.js';
 import { DOMAIN_FILE, imageOf, readBackup, type Manifest } from './manifest.js';
@@ -48,7 +49,13 @@ export async function restore(
     report.warn(`${values.config} differs from ${DOMAIN_FILE} in the backup and stays unchanged`);
   if (signal.aborted) throw new AgentError('refused', 'cancelled');
 
+  const isRepeated = isRestoreIncomplete(paths);
   await markRestoreIncomplete(paths);
+  // A start that began before the marker existed has not seen it.
+  if (await isActiveHere(vm)) {
+    if (!isRepeated) await clearRestoreMarker(paths);
+    throw new AgentError('refused', `${paths.resource} was started meanwhile: stop it and try again`);
+  }
   try {
     await claim();
     const total = disks.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -59,7 +66,7 @@ export async function restore(
       });
       done += disk.bytes;
       // Without its bitmap, the replica gets a new ID, which forces a full resync of the other node.
-      await rm(join(paths.state_dir, `${disk.name}.marks`), { force: true });
+      await rm(bitmapPath(paths, disk.name), { force: true });
     }
     await clearRestoreMarker(paths);
   } catch (error) {
@@ -90,8 +97,6 @@ async function planClaim(vm: ConfiguredVm): Promise<() => Promise<void>> {
   if (decision.kind === 'refuse') throw new AgentError('refused', decision.reason);
   const { generation } = decision;
   return async () => {
-    // A start that began before the marker existed has not seen it.
-    if (await isActiveHere(vm)) throw new AgentError('refused', `${resource} was started meanwhile`);
     await store.write({ ...initialState(vm.vm.uuid), generation, owner: node, sync: 'clean' });
     await publishState(vm);
     // Unlike the node state attribute, the constraint also applies while this node is offline.

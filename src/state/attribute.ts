@@ -21,6 +21,11 @@ export function nodeStateAttribute(resource: string): string {
   return `kemari-${resource}-disk`;
 }
 
+/** A private attribute that exists while a disk replica of the node is inconsistent. */
+export function inconsistencyAttribute(resource: string): string {
+  return `kemari-inconsistent-${resource}`;
+}
+
 /** The name that Pacemaker's scheduler reads; crm_attribute --promotion writes the same. */
 export function scoreAttribute(resource: string): string {
   return `master-${resource}`;

@@ -15,7 +15,7 @@ import { openLog } from '../common/open-log.js';
 import { libraryDir, pathsOf, type Environment } from '../common/paths.js';
 import { AttributeReconciler, AttributeVerifier } from './cluster/attribute-reconciler.js';
 import { lastFailureAttribute, protectionAttribute, statusAttribute } from '../pacemaker/cluster-status.js';
-import { nodeStateAttribute, scoreAttribute } from '../state/attribute.js';
+import { inconsistencyAttribute, nodeStateAttribute, scoreAttribute } from '../state/attribute.js';
 import { DurableStore } from '../state/durable-state.js';
 import { readLaunch, readSpec } from '../state/launch.js';
 import { StateStore } from '../state/store.js';
@@ -63,6 +63,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     );
   const score = reconciler(scoreAttribute(launch.resource), setAttribute);
   const disk = reconciler(nodeStateAttribute(launch.resource), setPrivateAttribute);
+  const inconsistency = reconciler(inconsistencyAttribute(launch.resource), setPrivateAttribute);
   const generation = reconciler(generationAttribute(launch.resource), setDampenedAttribute);
   const shown = reconciler(statusAttribute(launch.resource), setDampenedAttribute);
   const stateStore = new StateStore(paths, launch, new DurableStore(paths), log);
@@ -80,6 +81,7 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     stateStore,
     score,
     disk,
+    inconsistency,
     generation,
     shown,
     protection,

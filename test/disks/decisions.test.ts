@@ -1,9 +1,7 @@
-import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import { parseRate } from '../../src/cli/rate-option.js';
 import { decideInvalidate, type InvalidateEvidence } from '../../src/disks/decide-invalidate.js';
 import { decideRestore, whyBackupDiffers, type RestoreEvidence } from '../../src/disks/decide-restore.js';
-import { INVALIDATED } from '../../src/disks/invalidate.js';
 import { parseNodeState } from '../../src/state/attribute.js';
 
 /** The states of n2, n3 and so on. An empty string is an offline node. */
@@ -34,10 +32,24 @@ test.each<[string, Partial<InvalidateEvidence>, string | undefined | RegExp]>([
     { is_blank: true, peers: peers('0:-:none:stopped') },
     /add --force to start from blank/,
   ],
+  [
+    'the resync of the peer is unfinished',
+    { peers: peers('3:n1:outdated:stopped'), inconsistent: new Set(['n2']), force: true },
+    /only copy of vm1: the copy on n2 is inconsistent/,
+  ],
+  [
+    'only an older copy is consistent',
+    {
+      peers: peers('2:n1:outdated:stopped', '3:n1:outdated:secondary'),
+      inconsistent: new Set(['n3']),
+      force: true,
+    },
+    'n2',
+  ],
   ['a forced reinstallation', { is_blank: true, peers: peers('0:-:none:stopped'), force: true }, undefined],
 ])('invalidate: %s', (_, given, expected) => {
   const base = { resource: 'vm1', me: 'n1', local: 'stopped', is_blank: false, force: false } as const;
-  const decision = decideInvalidate({ ...base, peers: peers(), ...given });
+  const decision = decideInvalidate({ ...base, peers: peers(), inconsistent: new Set(), ...given });
   if (expected instanceof RegExp) expect(decision.kind === 'refuse' && decision.reason).toMatch(expected);
   else expect(decision).toEqual({ kind: 'allow', source: expected });
 });
@@ -85,9 +97,4 @@ test('--rate takes whole MiB/s', () => {
   expect([[], ['0'], ['1', '50']].map(parseRate)).toEqual([0, 0, 50 * 2 ** 20]);
   for (const text of ['', '-1', '1.5', '5M', '1000000'])
     expect(() => parseRate([text])).toThrow(/invalid --rate/);
-});
-
-test('the engine knows the contents of an invalidated bitmap', async () => {
-  const source = await readFile('native/src/disk/replication/bitmap_file.rs', 'utf8');
-  expect(source).toContain(`b${JSON.stringify(INVALIDATED)}`);
 });

@@ -20,12 +20,15 @@ import { locateNvram } from '../../config/nvram.js';
 import { readVm } from '../../config/read-config.js';
 import { BANNED, decideScore } from '../../supervisor/cluster/decide-score.js';
 import {
+  inconsistencyAttribute,
   nodeStateAttribute,
   formatNodeState,
   parseNodeState,
   scoreAttribute,
   type NodeState,
 } from '../../state/attribute.js';
+import { hasInconsistentDisk } from '../../state/bitmap-file.js';
+import { isRestoreIncomplete } from '../../state/restore-marker.js';
 import { initialState, type DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
 import { findOrphans } from '../orphans.js';
@@ -75,6 +78,10 @@ async function publish(
   const known = durable ?? initialState('', await copiesHere(env).catch(() => 'written' as const));
   // After a guest has run, a stop must not touch its storage, which may hang.
   const nvram = when === 'probe' || isNew(known) ? await nvramHere(env).catch(() => undefined) : undefined;
+  // This precedes the node state, so that `kemari invalidate` never sees the state without it.
+  if (isRestoreIncomplete(paths) || (await hasInconsistentDisk(paths).catch(() => true)))
+    await setPrivateAttribute(inconsistencyAttribute(paths.resource), node, 'true');
+  else await deleteAttribute(inconsistencyAttribute(paths.resource), node);
   await setPrivateAttribute(
     nodeStateAttribute(paths.resource),
     node,

@@ -24,6 +24,8 @@ export interface PublisherParts {
   readonly stateStore: StateStore;
   readonly score: AttributeReconciler;
   readonly disk: AttributeReconciler;
+  /** The attribute that marks an inconsistent disk replica. It remains after a stop. */
+  readonly inconsistency: AttributeReconciler;
   /** The attribute that the fencing constraint's rule tests. */
   readonly generation: AttributeReconciler;
   /** The status attribute for `crm_mon -A`. */
@@ -108,7 +110,7 @@ export class Publisher {
    * @param mayRun the engine has failed, but its guest may still be running
    */
   publish(phase: Phase, engine: EngineStatus | undefined, mayRun = false): void {
-    const { launch, stateStore, score, disk, generation, shown } = this.#parts;
+    const { launch, stateStore, score, disk, inconsistency, generation, shown } = this.#parts;
     const { durable } = stateStore;
     if (!durable) return;
     const alive = phase === 'running' ? engine : undefined;
@@ -128,6 +130,7 @@ export class Publisher {
     });
     score.want(scoreAttributeValue(wanted, alive?.state));
     const role = mayRun ? 'primary' : roleOf(alive);
+    if (alive && launch.copies !== 'none') inconsistency.want(alive.half_copies ? 'true' : null);
     disk.want(formatNodeState(durable, role, blank_disks, nvram));
     generation.want(alive && role !== 'secondary' ? String(alive.generation) : null);
     const lacks_disks = this.#diskError !== null;

@@ -97,3 +97,32 @@ test('invalidate resolves a lost node state, but never discards the last copy', 
   await next.close();
   expect((await verify(older)).exit_code).toBe(0);
 });
+
+test('invalidate --force refuses while the resync of the other copy is unfinished', async () => {
+  const source = await guest.primary();
+  const target = guest.other(source);
+  await pcsResource(guest, 'ban', target);
+  expect((await kemari(guest, target, 'invalidate')).exit_code).toBe(0);
+  await shell(source, `pcs resource update ${RESOURCE} resync_rate=1`);
+  await pcsResource(guest, 'clear', target);
+  const isReceiving = async () => (await shell(target, `kemari status ${RESOURCE}`)).includes('receiving');
+  await waitFor('the resync', isReceiving, SLOW);
+
+  const refusal = `the copy on ${target} is inconsistent|no other node reports data`;
+  await pcsResource(guest, 'ban', source);
+  expectRefusal(await kemari(guest, source, 'invalidate', '--force'), new RegExp(refusal));
+  const query = `attrd_updater -Q -n kemari-inconsistent-${RESOURCE} -N ${target}`;
+  expect(await shell(source, query)).toContain('value="true"');
+  await pcsResource(guest, 'disable');
+  // A reboot loses the attribute, and the probe restores it.
+  await shell(source, `${query.replace('-Q', '-D')}; pcs resource refresh ${RESOURCE}`);
+  const isMarked = async () => (await shell(source, `${query} || true`)).includes('value="true"');
+  await waitFor('the probe', isMarked, SLOW);
+  expectRefusal(await kemari(guest, source, 'invalidate', '--force'), new RegExp(refusal));
+
+  await shell(source, `pcs resource update ${RESOURCE} resync_rate=`);
+  await pcsResource(guest, 'clear', source);
+  await pcsResource(guest, 'enable');
+  expect(await guest.protected()).toBe(source);
+  await waitFor('the removal of the attribute', async () => !(await isMarked()), SLOW);
+});
