@@ -1,16 +1,10 @@
 // Decides from the reports of all nodes whether a VM survives the loss of its primary.
 import { failuresOf, type ClusterStatus, type NodeStatus } from '../pacemaker/cluster-status.js';
-import type { DatedCondition } from '../supervisor/health/condition.js';
+import { constraintId } from '../pacemaker/fencing-constraint.js';
+import { primaryConditions, type DatedCondition } from '../supervisor/health/condition.js';
 
 export const vmStates = [
-  'protected',
-  /** The guest runs, and a replica is being built. */
-  'syncing',
-  /** The guest runs, but would not survive the loss of its node. */
-  'unprotected',
-  'frozen',
-  'crashed',
-  'unhealthy',
+  ...primaryConditions,
   /** The guest should run, but does not. */
   'down',
   /** The resource is disabled. */
@@ -74,18 +68,16 @@ function assessPrimary(
   evidence: VmEvidence,
   { node, status, condition }: InstanceReport,
 ): Verdict | undefined {
-  const { resource, cluster } = evidence;
+  const { resource } = evidence;
   // The protection attribute may lag behind the status attribute.
   const loss = condition?.name === 'protected' || condition?.name === 'unready' ? undefined : condition;
   const since_ms = loss?.since_ms ?? null;
   const reason = (otherwise: string) => loss?.reason ?? otherwise;
-  const vm = typeof cluster === 'string' ? undefined : cluster.vms.find(({ id }) => id === resource);
-  const restart = `pcs resource restart ${vm?.clone ?? resource}`;
   if (loss?.name === 'crashed')
     return verdict(
       'crashed',
       reason('the guest crashed'),
-      `read the console log on ${node}, then run: ${restart}`,
+      `read the console log on ${node}, then run there: kemari reset ${resource}`,
       since_ms,
     );
   if (status.startsWith('frozen')) {
@@ -130,6 +122,7 @@ function missingSecondary(
   const away = available.length === 0 ? others.map(unavailability).find(Boolean) : undefined;
   return (
     away ??
+    available.map(({ name }) => banOn(cluster, resource, name)).find(Boolean) ??
     lastFailedAction(cluster, resource, available) ?? [
       `no other node runs an instance of ${resource}`,
       'if none starts, check the location constraints: pcs constraint',
@@ -142,6 +135,15 @@ export function unavailability({ name, online, standby, maintenance }: NodeStatu
     return [`${name} is offline`, `find the cause on ${name}, then run: pcs cluster start ${name}`];
   if (standby) return [`${name} is in standby`, `pcs node unstandby ${name}`];
   return maintenance ? [`${name} is in maintenance`, `pcs node unmaintenance ${name}`] : undefined;
+}
+
+/** Ignores the fencing constraint, which the supervisor removes once the replica is complete. */
+function banOn({ bans, vms }: ClusterStatus, resource: string, node: string): Obstacle | undefined {
+  const names = [resource, vms.find(({ id }) => id === resource)?.clone];
+  const ban = bans.find(
+    (one) => one.node === node && names.includes(one.resource) && one.id !== constraintId(resource),
+  );
+  return ban && [`the constraint ${ban.id} bans ${resource} from ${node}`, `pcs constraint remove ${ban.id}`];
 }
 
 function lastFailedAction(
@@ -176,7 +178,8 @@ function assessFailover(
     return verdict('unprotected', why, `repair this on ${replica.node}`, replica.condition?.since_ms);
   }
   const away = cluster.nodes.filter(({ name }) => name === replica.node).map(unavailability)[0];
-  if (away) return verdict('unprotected', ...away);
+  const obstacle = away ?? banOn(cluster, resource, replica.node);
+  if (obstacle) return verdict('unprotected', ...obstacle);
   if (cluster.instances.some((one) => one.resource === resource && !one.managed))
     return verdict(
       'unprotected',

@@ -1,6 +1,9 @@
 import { descendants, type Element } from '../common/xml.js';
 import { exitCode } from './exit-codes.js';
 
+/** The score that Pacemaker treats as infinite. */
+const INFINITY = 1_000_000;
+
 export interface NodeStatus {
   readonly name: string;
   readonly online: boolean;
@@ -44,6 +47,13 @@ export interface ConfiguredVm {
   readonly disabled: boolean;
 }
 
+/** A location constraint that forbids a node to run or to promote a resource. */
+export interface Ban {
+  readonly id: string;
+  readonly resource: string;
+  readonly node: string;
+}
+
 export interface ClusterStatus {
   readonly quorate: boolean;
   readonly dc: string | undefined;
@@ -52,6 +62,7 @@ export interface ClusterStatus {
   readonly instances: readonly InstanceStatus[];
   readonly failures: readonly FailedOperation[];
   readonly attributes: readonly NodeAttribute[];
+  readonly bans: readonly Ban[];
 }
 
 /** The status attribute that `crm_mon -A` displays. */
@@ -133,6 +144,13 @@ export function readClusterStatus(document: Element): ClusterStatus {
       exit_code: Number(failure.attributes.get('exitcode')),
       exit_reason: failure.attributes.get('exitreason') ?? '',
     })),
+    bans: descendants(document, 'ban')
+      .filter(({ attributes }) => Number(attributes.get('weight')) <= -INFINITY)
+      .map(({ attributes }) => ({
+        id: attributes.get('id') ?? '',
+        resource: attributes.get('resource') ?? '',
+        node: attributes.get('node') ?? '',
+      })),
     attributes: descendants(document, 'node_attributes').flatMap((list) =>
       descendants(list, 'node').flatMap((node) =>
         descendants(node, 'attribute').map(({ attributes }) => ({

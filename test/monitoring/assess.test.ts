@@ -46,6 +46,15 @@ const SINCE = 'since 2026-01-02 03:04:05Z';
 const PROTECTED: Attributes = [['protected', `protected ${SINCE}`], ['in sync']];
 const failed = (operation: string, code: number, reason: string) =>
   `<failures><failure op_key="${operation}" node="n2" exitcode="${code}" exitreason="${reason}"/></failures>`;
+const ban = (id: string, node: string, weight = -1_000_000) =>
+  `<bans><ban id="${id}" resource="vm1-clone" node="${node}" weight="${weight}"/></bans>`;
+
+test.each([ban('kemari-claim-vm1', 'n2'), ban('avoid-n2', 'n2', -50), ban('spare', 'n3')])(
+  '%s does not prevent a failover',
+  (rest) => {
+    expect(protection(cluster({ rest }), PROTECTED).state).toBe('protected');
+  },
+);
 
 test('a protected VM is shown with both nodes', () => {
   expect(summarize({ resource: 'vm1', protection: protection(cluster(), PROTECTED) }).split('\n')).toEqual([
@@ -84,7 +93,7 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
     cluster(),
     [['protected', 'crashed: the guest panicked'], ['in sync']],
     'crashed',
-    /panicked.*restart/,
+    /panicked.*kemari reset vm1/,
   ],
   ['a silent agent', cluster(), [['protected', 'unhealthy: no agent'], ['in sync']], 'unhealthy', /no agent/],
   [
@@ -135,6 +144,20 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
     [['protected'], ['in sync', 'unready: ENOSPC']],
     'unprotected',
     /take over: ENOSPC/,
+  ],
+  [
+    'a promotion ban',
+    cluster({ rest: ban('cli-ban', 'n2') }),
+    PROTECTED,
+    'unprotected',
+    /from n2.*remove cli-ban/,
+  ],
+  [
+    'a banned node',
+    cluster({ instances: ['n1'], rest: ban('cli-ban', 'n2') }),
+    [['solo']],
+    'unprotected',
+    /remove cli-ban/,
   ],
   ['no quorum', cluster({ quorum: false }), PROTECTED, 'unprotected', /no quorum/],
   [

@@ -5,16 +5,19 @@ import { printable } from '../../common/printable.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { formatTimestamp } from '../cluster/status-attribute.js';
 
-/** `unready` describes a complete replica that cannot be promoted. The others describe a primary. */
-const conditionNames = [
+export const primaryConditions = [
   'protected',
+  /** The guest runs, and a replica is being built. */
   'syncing',
+  /** The guest runs, but would not survive the loss of its node. */
   'unprotected',
   'frozen',
   'crashed',
   'unhealthy',
-  'unready',
 ] as const;
+
+/** `unready` describes a complete replica that cannot be promoted. */
+const conditionNames = [...primaryConditions, 'unready'] as const;
 
 export const datedCondition = v.object({
   name: v.picklist(conditionNames),
