@@ -1,6 +1,7 @@
 import type { MonitorHandlers } from './actions/monitor/index.js';
 import { reportErrors } from './cli/report-errors.js';
 import { commands } from './cli/commands.js';
+import type { Command } from './cli/commands/command.js';
 import { AgentError } from './common/error.js';
 import type { Environment } from './common/paths.js';
 
@@ -16,6 +17,7 @@ export interface Program extends MonitorHandlers {
 /** Only operator commands and help load the argument parser. */
 async function run(argv: readonly string[], env: Environment): Promise<number> {
   const [name, ...rest] = argv;
+  if (name === 'help') return await run([...rest, '--help'], env);
   const command = commands.find((one) => one.name === name);
   if (command && command.kind !== 'operator' && !rest.includes('--help')) {
     return await command.run(env, { arguments: rest, switches: new Set(), options: new Map() });
@@ -27,13 +29,13 @@ async function run(argv: readonly string[], env: Environment): Promise<number> {
   return await runByYargs(argv, env);
 }
 
-function hasOwnCodes(argv: readonly string[]): boolean {
+function commandOf(argv: readonly string[]): Command | undefined {
   const name = argv.find((word) => !word.startsWith('-'));
-  return commands.find((one) => one.name === name)?.codes !== undefined;
+  return commands.find((one) => one.name === name);
 }
 
 export const program: Program = {
-  run: (argv, env) => reportErrors(() => run(argv, env), hasOwnCodes(argv)),
+  run: (argv, env) => reportErrors(() => run(argv, env), commandOf(argv)),
   monitorFallback: (env, why) =>
     reportErrors(async () => (await import('./actions/monitor/fallback.js')).monitorFallback(env, why)),
   monitorDeep: (env) =>

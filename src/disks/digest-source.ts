@@ -51,7 +51,7 @@ export class DigestSource {
     const child = execa(program, [...options, node, command], { reject: false, buffer: { stdout: false } });
     const why = async () => {
       const { stderr, shortMessage } = await child;
-      const cause = stderr.replace('ocf-exit-reason:', '') || (shortMessage ?? 'it exited');
+      const cause = stderr.replace(/^(?:ocf-exit-reason:|kemari: )/, '') || (shortMessage ?? 'it exited');
       return `${quote(cause)}; check that "${program} ${node} kemari --version" works, or use --rsh`;
     };
     return new DigestSource(node, [child.stdin, child.stdout], why, () => {

@@ -24,3 +24,14 @@ test.each(commands.filter(({ kind }) => kind === 'operator'))(
     for (const [line] of examples) expect(stdout).toContain(line);
   },
 );
+
+test.each(['', ' status'])('"kemari help%s" equals --help', async (topic) => {
+  const host = await Host.create();
+  expect(await host.run(`help${topic}`)).toEqual(await host.run(`${topic} --help`.trim()));
+});
+
+test('only an OCF action reports its error as an exit reason', async () => {
+  const host = await Host.create();
+  expect((await host.run('status --bogus')).stderr).toMatch(/^kemari: Unknown argument: bogus/);
+  expect((await host.run('promote')).stderr).toMatch(/^ocf-exit-reason:/);
+});
