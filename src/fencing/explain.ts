@@ -7,7 +7,7 @@ import type { Promotion } from './decide-promotion.js';
 import type { Evidence } from './evidence.js';
 import { downReason } from './proof.js';
 
-const PROOFS: Readonly<Record<SoloProof, string>> = {
+export const PROOFS: Readonly<Record<SoloProof, string>> = {
   farewell: 'the peer outdated its replica when it stopped',
   said: 'the peer acknowledged the outdate request',
   fenced: 'the peer is fenced',

@@ -19,7 +19,7 @@ const logEntry = v.pipe(
       undefined,
     ),
     generation: v.fallback(v.optional(v.number()), undefined),
-    ...{ guardian: text, protection: text, obstacle: text, mode: text, outcome: text, proof: text },
+    ...{ guardian: text, protection: text, obstacle: text, mode: text, outcome: text, evidence: text },
     ...{ sick: text, trouble: text },
   }),
 );
@@ -34,9 +34,7 @@ function summaryOf(entry: LogEntry): string | undefined {
   if (event) return `state: ${event.role}, ${event.state}, generation ${event.generation}`;
   if (guardian !== undefined) return `fencing: ${guardian}`;
   if (protection !== undefined) return `protection: ${protection}`;
-  // Every cold start retries once to verify its constraint.
-  if (entry.obstacle?.startsWith('the new fencing constraint is not verified') === true) return undefined;
-  const details = (['obstacle', 'mode', 'outcome', 'proof', 'sick', 'trouble'] as const).flatMap((name) =>
+  const details = (['obstacle', 'mode', 'outcome', 'evidence', 'sick', 'trouble'] as const).flatMap((name) =>
     entry[name] === undefined ? [] : [`${name}: ${entry[name]}`],
   );
   if (details.length === 0) return level >= ERROR ? msg : undefined;

@@ -11,12 +11,14 @@ test('state changes, fencing decisions and errors give one line each', () => {
     line(30, 'fencing step', { guardian: 'waiting for n2' }),
     line(30, 'promoted', { mode: 'hot', generation: 3 }),
     line(40, 'protection changed', { protection: 'frozen: lost' }),
+    line(40, 'unprotected', { proof: 'fenced', evidence: 'the peer is fenced' }),
     line(50, 'two\n<0>lines'),
   ]).toEqual([
     '<29>vm1: state: primary, frozen, generation 2\n',
     '<29>vm1: fencing: waiting for n2\n',
     '<29>vm1: promoted (mode: hot, generation: 3)\n',
     '<28>vm1: protection: frozen: lost\n',
+    '<28>vm1: unprotected (evidence: the peer is fenced)\n',
     '<27>vm1: two\\u{a}<0>lines\n',
   ]);
 });

@@ -48,6 +48,10 @@ type SayOutdated = Extract<Decision, { readonly kind: 'say-outdated' }>;
 /** A promotion decision that needs no further constraint change. */
 type PromotionVerdict = Exclude<Promotion | ColdStart, { readonly kind: 'place-claim' | 'replace-claim' }>;
 
+/** Every cold start retries once for this reason. It is an error only if the promote timeout has expired. */
+export const CONSTRAINT_UNVERIFIED =
+  'the new fencing constraint is not verified yet: increase the promote timeout';
+
 /** When to run the next step: immediately, after a delay, or at the next `watch` call. */
 type Pace = 'again' | 'later' | 'rest';
 
@@ -177,10 +181,7 @@ export class FencingCoordinator {
     if (promotion.kind !== 'place-claim' && promotion.kind !== 'replace-claim') return promotion;
     try {
       await this.#execute(promotion, undefined);
-      return {
-        kind: 'retry',
-        reason: 'the new fencing constraint is not verified yet: increase the promote timeout',
-      };
+      return { kind: 'retry', reason: CONSTRAINT_UNVERIFIED };
     } catch (error) {
       // Another node won the race, or the cluster failed. The next query shows which.
       return { kind: 'retry', reason: messageOf(error) };

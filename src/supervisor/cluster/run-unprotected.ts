@@ -1,5 +1,6 @@
 import { AgentError } from '../../common/error.js';
 import type { SoloProof } from '../../fencing/decide.js';
+import { PROOFS } from '../../fencing/explain.js';
 import { hasQuorum } from '../../pacemaker/tools.js';
 import type { EngineSession } from '../process/engine-session.js';
 import type { PublisherParts } from './publisher.js';
@@ -32,7 +33,7 @@ export async function runUnprotected(
   const begun = { generation, sync: 'solo' } as const;
   await stateStore.beginGeneration(begun, () => session.enterSolo(generation, connections), obstacle);
   log.warn(
-    { generation, proof },
+    { generation, proof, evidence: PROOFS[proof] },
     `running unprotected, without the replica on ${peer.node ?? 'the other node'}`,
   );
 }

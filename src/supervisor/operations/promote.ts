@@ -9,7 +9,7 @@ import { offeredScore } from '../cluster/decide-score.js';
 import { decidePromotion, type NewGeneration, type Promotion } from './plan-promotion.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { resumeGuest } from './resume-guest.js';
-import type { FencingCoordinator } from '../cluster/fencing-coordinator.js';
+import { CONSTRAINT_UNVERIFIED, type FencingCoordinator } from '../cluster/fencing-coordinator.js';
 import { queryCluster, type ClusterSnapshot } from '../cluster/snapshot.js';
 import type { ResourceState, SupervisorParts } from '../resource-state.js';
 
@@ -105,7 +105,7 @@ export class Promoter {
         const remainingMs = deadline - monotonic() - limits.promote_reserve_ms - limits.tick_ms;
         if (pause === undefined || remainingMs < 0) throw error;
         // Retries run several times a second, so log only changes.
-        if (messageOf(error) !== obstacle) {
+        if (messageOf(error) !== obstacle && messageOf(error) !== CONSTRAINT_UNVERIFIED) {
           obstacle = messageOf(error);
           this.#parts.log.warn({ obstacle }, 'promotion is blocked; retrying');
         }
