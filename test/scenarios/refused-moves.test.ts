@@ -5,6 +5,7 @@ import { waitFor } from '../lab/wait-for.js';
 import { ClusterActions } from './cluster-actions.js';
 import { startTraffic, useProtectedGuest } from './hooks.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
+import { expectRefusedMove } from './refused-move.js';
 
 const WAIT = { timeout_ms: 90_000 };
 const CLONE = `${RESOURCE}-clone`;
@@ -17,17 +18,6 @@ beforeAll(async () => {
 useProtectedGuest(() => guest);
 
 const run = (node: string, ...command: readonly string[]) => guest.lab.node(node).run(command, WAIT);
-
-async function expectRefusedMove(primary: string, target: string): Promise<void> {
-  await guest.state(target, ['empty'], WAIT.timeout_ms);
-  await guest.lab.settled(WAIT.timeout_ms);
-  const actions = await ClusterActions.since(guest.lab);
-  const move = await guest.lab.node(primary).exec(moveCommand(RESOURCE, target), WAIT);
-  expect(move.exit_code).toBe(1);
-  expect(move.stderr).toContain('Unable to move resource');
-  expect(await actions.list()).toEqual([]);
-  expect(await guest.engine(primary)).toMatchObject({ state: 'solo', guest: 'running' });
-}
 
 test('after a standby of the secondary, a move fails, and a preference waits for the replica', async () => {
   const primary = await guest.primary();
@@ -42,7 +32,7 @@ test('after a standby of the secondary, a move fails, and a preference waits for
   await run(primary, 'pcs', 'node', 'unstandby', secondary, '--wait');
   expect(await actions.list()).toEqual([`start ${secondary}`]);
   await run(primary, 'crm_resource', '--clear', '--resource', CLONE);
-  await expectRefusedMove(primary, secondary);
+  await expectRefusedMove(guest, primary, secondary);
 
   await run(primary, 'crm_resource', '--move', '--promoted', '--resource', CLONE, '--node', secondary);
   await guest.lab.power.uncut(secondary, 'sync');
@@ -59,7 +49,7 @@ test('after a failover, a move back fails until the replica is complete', async 
   await guest.promotedOn(survivor, WAIT.timeout_ms);
   await guest.lab.power.cut(survivor, 'sync');
   if (!(await guest.lab.power.isOn(failed))) await guest.lab.power.on(failed);
-  await expectRefusedMove(survivor, failed);
+  await expectRefusedMove(guest, survivor, failed);
   await guest.lab.power.uncut(survivor, 'sync');
   expect(await guest.protected()).toBe(survivor);
   await traffic.answered(50);

@@ -71,3 +71,19 @@ test('purging the .deb keeps the key and the state', async () => {
   expect(await node.run(['sha256sum', SYNC_KEY, state])).toBe(checksums);
   expect(await node.run(['find', '/usr/lib', '/usr/sbin', '-maxdepth', '3', '-name', 'kemari*'])).toBe('');
 });
+
+test('the .rpm fails a VM over, and its removal keeps the key and the state', async () => {
+  // The RPM database of a Debian node knows none of the dependencies.
+  const rpm = ['rpm', '--dbpath', '/var/lib/rpm', '--nodeps'];
+  const guest = await clusterWith(async (node) => {
+    await node.run([...rpm, '--install', `/run/project/${RPM}`]);
+  });
+  const node = guest.lab.node(await failOver(guest));
+  await node.run(['pcs', 'resource', 'update', 'vm1', 'force_stop=true', '--wait'], { timeout_ms: 120_000 });
+  await node.run(['pcs', 'resource', 'disable', 'vm1-clone', '--wait'], { timeout_ms: 120_000 });
+  const kept = [SYNC_KEY, '/var/lib/kemari/vm1/state.json'];
+  const checksums = await node.run(['sha256sum', ...kept]);
+  await node.run([...rpm, '--erase', 'kemari']);
+  expect(await node.run(['sha256sum', ...kept])).toBe(checksums);
+  expect(await node.run(['find', '/usr/lib', '/usr/sbin', '-maxdepth', '3', '-name', 'kemari*'])).toBe('');
+});

@@ -5,6 +5,7 @@ import { moveCommand } from '../../lab/kemari/resource.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { useProtectedGuest } from '../hooks.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
+import { expectRefusedMove } from '../refused-move.js';
 import { IMAGE, createImages, cutPower, rollingUpgrade, underLoad, upgradeNode } from './procedure.js';
 import { QEMU, installQemu10, rebuildQemu, updateFirmware } from './updates.js';
 
@@ -99,7 +100,7 @@ test('a cold boot applies the edited domain XML', async () => {
   }
 });
 
-test('a node without a back end for the running guest refuses by name', async () => {
+test('a node without a back end for the running guest refuses by name, and a move to it fails', async () => {
   const { lab } = guest;
   await underLoad(guest, async () => {
     const primary = await guest.primary();
@@ -116,6 +117,10 @@ test('a node without a back end for the running guest refuses by name', async ()
       async () =>
         (await guest.engine(primary)).last_error?.includes('lacks the interface "52:54:00:6b:01:01"'),
       { timeout_ms: 90_000 },
+    );
+    await expectRefusedMove(guest, primary, secondary);
+    expect(await lab.node(primary).run(['kemari', 'status', RESOURCE])).toMatch(
+      /NOT PROTECTED[^]*reason .*lacks the interface/,
     );
     await upgradeNode(guest, secondary, editXml('s/<!--//; s/-->//'));
   });
