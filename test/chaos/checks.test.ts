@@ -2,10 +2,10 @@
 import { expect, test } from 'vitest';
 import { Answers, assertConnectionIntact } from '../lab/traffic/answers.js';
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
-import { Voices } from '../scenarios/voices.js';
+import { SplitBrainDetector } from '../scenarios/split-brain-detector.js';
 
 /** Each line has the format of traffic.c: send time, round-trip time, request number and counter. */
-const judge = (lines: readonly string[]) => {
+const checkLines = (lines: readonly string[]) => {
   const answers = new Answers();
   for (const line of [...lines, 'end']) answers.take(line);
   return () => {
@@ -15,7 +15,7 @@ const judge = (lines: readonly string[]) => {
 const line = (number: number, counter = number + 6) => `${number}000000 900 ${number} ${counter}`;
 
 test('the connection check accepts one reply per request, in order', () => {
-  expect(judge([line(1), line(2), line(3)])).not.toThrow();
+  expect(checkLines([line(1), line(2), line(3)])).not.toThrow();
 });
 
 test.each([
@@ -26,7 +26,7 @@ test.each([
   ['a reply is malformed', [line(1), 'hello'], '"garbage":["hello"]'],
   ['the connection breaks', [line(1), 'broken reset by peer'], '"broken":"reset by peer"'],
 ])('the connection check fails if %s', (_, lines, why) => {
-  expect(judge(lines)).toThrow(why);
+  expect(checkLines(lines)).toThrow(why);
 });
 
 /** Mocks a guest with the given sender history and promotion count. */
@@ -44,13 +44,13 @@ const mockGuest = (nodes: readonly string[], promotions: () => number) =>
 test('the split-brain detector allows one sender change per promotion', async () => {
   const nodes = ['n1'];
   let promotions = 1;
-  const detector = await Voices.since(mockGuest(nodes, () => promotions));
-  await detector.judge();
+  const detector = await SplitBrainDetector.since(mockGuest(nodes, () => promotions));
+  await detector.check();
   nodes.push('n2');
-  await expect(detector.judge()).rejects.toThrow('guest packets came from n1, n2 in turn');
+  await expect(detector.check()).rejects.toThrow('guest packets came from n1, n2 in turn');
   promotions += 1;
-  await detector.judge();
+  await detector.check();
   // Both the old and the new primary send packets.
   nodes.push('n1', 'n2');
-  await expect(detector.judge()).rejects.toThrow('promoted 1 times');
+  await expect(detector.check()).rejects.toThrow('promoted 1 times');
 });

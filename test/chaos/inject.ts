@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Traffic } from '../lab/traffic/traffic.js';
 import { assertConnectionIntact, type Answers } from '../lab/traffic/answers.js';
 import type { ProtectedGuest } from '../scenarios/protected-guest.js';
-import { Voices } from '../scenarios/voices.js';
+import { SplitBrainDetector } from '../scenarios/split-brain-detector.js';
 import type { Fault, FaultContext } from './fault.js';
 
 export interface Outcome {
@@ -50,7 +50,7 @@ async function injectAndVerify(
 ): Promise<Outcome> {
   const { guest, primary, traffic } = context;
   const { lab } = guest;
-  const detector = await Voices.since(guest);
+  const detector = await SplitBrainDetector.since(guest);
   await sleep(rest_ms);
   const began_ms = Date.now();
   try {
@@ -76,7 +76,7 @@ async function injectAndVerify(
     hasEnded ? { ...verdict, broken: undefined, answers_lost: verdict.answers_lost - 1 } : verdict,
   );
   if (hasEnded) await assertNoRollback(guest, traffic.answers);
-  await detector.judge();
+  await detector.check();
   const moved = now !== primary;
   if (fault.then !== undefined && fault.then !== 'either' && moved !== (fault.then === 'moves'))
     throw new Error(`the guest has ${moved ? 'moved' : 'stayed'} unexpectedly`);

@@ -4,7 +4,7 @@ import { writeStory } from '../chaos/timeline.js';
 import { assertConnectionIntact } from '../lab/traffic/answers.js';
 import { Traffic } from '../lab/traffic/traffic.js';
 import type { ProtectedGuest } from './protected-guest.js';
-import { Voices } from './voices.js';
+import { SplitBrainDetector } from './split-brain-detector.js';
 
 /**
  * Waits for a protected guest before each test and stops the cluster after the last. Keeps the logs if a test failed.
@@ -35,13 +35,13 @@ export function useProtectedGuest(guest: () => ProtectedGuest): void {
 export async function startTraffic(guest: ProtectedGuest): Promise<Traffic> {
   const traffic = await Traffic.start(guest.lab, { address: guest.address });
   const began_ms = Date.now();
-  const voices = await Voices.since(guest);
+  const detector = await SplitBrainDetector.since(guest);
   onTestFinished(async () => {
     const verdict = await traffic.stop();
     const gap_ms = Math.round(traffic.answers.longestGap_ms(began_ms, Date.now()));
     console.log(`${guest.resource}: downtime: ${gap_ms} ms`);
     assertConnectionIntact(verdict);
-    await voices.judge();
+    await detector.check();
   });
   await traffic.answered(50);
   return traffic;

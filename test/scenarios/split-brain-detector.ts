@@ -6,7 +6,7 @@ import type { ProtectedGuest } from './protected-guest.js';
 /** The maximum delay between a guest's first packet and its entry in the event log. */
 const WAIT = { timeout_ms: 30_000 };
 
-export class Voices {
+export class SplitBrainDetector {
   readonly #guest: ProtectedGuest;
   /** The counts of sender changes and promotions when detection started. */
   readonly #changes: number;
@@ -19,13 +19,13 @@ export class Voices {
   }
 
   /** Starts detection. The guest must be sending traffic. */
-  static async since(guest: ProtectedGuest): Promise<Voices> {
+  static async since(guest: ProtectedGuest): Promise<SplitBrainDetector> {
     const senders = await currentSenders(guest);
-    return new Voices(guest, senders.length, await guest.promotions());
+    return new SplitBrainDetector(guest, senders.length, await guest.promotions());
   }
 
   /** Throws if there were more sender changes than promotions, or if the last sender is not the primary. */
-  async judge(): Promise<void> {
+  async check(): Promise<void> {
     const senders = await currentSenders(this.#guest);
     const promotions = (await this.#guest.promotions()) - this.#promotions;
     if (senders.length - this.#changes > promotions) {

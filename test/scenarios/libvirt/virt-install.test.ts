@@ -7,7 +7,7 @@ import { moveCommand } from '../../lab/kemari/resource.js';
 import type { Lab } from '../../lab/lab.js';
 import { guestEthernetAddress } from '../../lab/networks.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
-import { Voices } from '../voices.js';
+import { SplitBrainDetector } from '../split-brain-detector.js';
 import { createBootEntry, readInventory, type Inventory } from './inventory.js';
 import { BOOT_TIMEOUT_MS, reboot, ssh, waitForBoot } from './ssh.js';
 import { readStoredChecksum, SshStream } from './stream.js';
@@ -77,7 +77,7 @@ describe.each([
   test('keeps one SSH session through a power cut, a rejoin and a switchover', async () => {
     const first = await guest.protected();
     const second = guest.other(first);
-    const voices = await Voices.since(guest);
+    const detector = await SplitBrainDetector.since(guest);
     const stream = await SshStream.open(lab);
     if (uefi) await addBootEntry('before-failover');
     await stream.waitForProgress();
@@ -98,7 +98,7 @@ describe.each([
     const { exit_code, sent, echoed } = await stream.close();
     expect({ exit_code, echoed }).toEqual({ exit_code: 0, echoed: sent });
     checksum = sent;
-    await voices.judge();
+    await detector.check();
   });
 
   test('reboots with its data and boot entries intact', async () => {
