@@ -75,8 +75,13 @@ test('a node that lost its state blocks a boot from an older disk replica until 
   const verifier = await WriteVerifier.open(lab);
   await verifier.waitForEntries(100);
   const old = verifier.entries;
+  // A fencing reboot would bring the secondary back and let it resync.
+  const fenceBy = (action: string) =>
+    lab.node(last).run(['crm_attribute', '-n', 'stonith-action', '-v', action]);
+  await fenceBy('off');
   await lab.power.off(guest.other(last));
-  await guest.state(last, ['solo', 'syncing']);
+  await guest.state(last, ['solo']);
+  await fenceBy('reboot');
   await verifier.waitForEntries(1000);
   await verifier.close();
   await lab.power.off(last);
