@@ -1,6 +1,7 @@
 // The guest has booted from the blank disk before the operator sets disk_mode=replicated.
 import { expect, onTestFinished, test } from 'vitest';
 import { domainXml, writeDomain } from '../lab/kemari/domain.js';
+import { Traffic } from '../lab/traffic/traffic.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ProtectedGuest } from './protected-guest.js';
 
@@ -10,8 +11,10 @@ const IMAGE = '/var/lib/vm1.img';
 test('a late disk_mode=replicated does not copy the blank disk over the data', async () => {
   const guest = await ProtectedGuest.hosts();
   const { lab } = guest;
-  onTestFinished(async () => {
-    await lab.down();
+  onTestFinished(async ({ task }) => {
+    const keepLogs = task.result?.state === 'fail';
+    await lab.down({ keepLogs });
+    if (keepLogs) console.error(`the node logs are in ${lab.run}`);
   });
   const shell = (node: string, line: string) => lab.node(node).run(['sh', '-ec', line], WAIT);
   await shell('n1', `printf data >${IMAGE}`);
@@ -20,6 +23,10 @@ test('a late disk_mode=replicated does not copy the blank disk over the data', a
   await shell('n1', 'pcs resource create vm1 ocf:kemari:vm promotable --disabled');
   await shell('n1', 'pcs resource ban vm1-clone n1 --promoted; pcs resource enable vm1-clone');
   await guest.promotedOn('n2');
+  // A guest that is still booting would miss the power button, and the restart would wait for the stop timeout.
+  const traffic = await Traffic.start(lab, { address: guest.address });
+  await traffic.answered(1);
+  await traffic.stop();
   await shell('n1', 'pcs resource clear vm1-clone; pcs resource update vm1 disk_mode=replicated');
   const explain = () => lab.exec('n2', ['kemari', 'fence-peer', 'vm1', '--dry-run']);
   await waitFor(

@@ -155,7 +155,8 @@ export const MOVES: readonly Sequence[] = [
     then: 'moves',
     begin: async (context) => {
       const { guest, primary } = context;
-      await startThrottledSync(context);
+      // The sync must outlast pcs and the scheduler, also on a slow machine.
+      await startThrottledSync(context, '10mbit');
       const actions = await ClusterActions.since(guest.lab);
       await command(context, 'secondary', 'pcs', 'node', 'standby', primary);
       const isDue = async () => (await actions.list()).includes(`demote ${primary}`);

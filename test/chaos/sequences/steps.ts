@@ -65,8 +65,8 @@ const shapeLink = (context: FaultContext, change: 'add' | 'del', ...words: reado
   command(context, 'primary', 'tc', 'qdisc', change, 'dev', INTERFACES.sync, 'root', ...words);
 
 /** Throttles the link and kills the secondary engine, which keeps the primary in `syncing` for several seconds. */
-export async function startThrottledSync(context: FaultContext): Promise<void> {
-  await shapeLink(context, 'add', 'tbf', 'rate', '80mbit', 'burst', '64kb', 'latency', '400ms');
+export async function startThrottledSync(context: FaultContext, rate = '80mbit'): Promise<void> {
+  await shapeLink(context, 'add', 'tbf', 'rate', rate, 'burst', '64kb', 'latency', '400ms');
   await signal(context, 'secondary', 'engine', 'KILL');
   await context.guest.state(context.primary, ['syncing']);
 }
