@@ -27,7 +27,9 @@ pub const HOLD_MAX_BYTES: usize = 256 << 20;
 /// Multiple of the epoch size limit that a guest may dirty while the link is down. The epoch cannot end until the link
 /// returns, and the guest is then paused while all of it is sent.
 pub const FROZEN_EPOCHS: u64 = 16;
-/// Maximum interval between dirty-page scans of a running guest. An epoch can exceed its size limit by the pages dirtied in
+/// Maximum number of dirty pages in an epoch of an idle guest. A quarter of the epoch size limit applies if that is less.
+pub const IDLE_PAGES_MAX: u64 = 1024;
+/// Maximum interval between dirty-page scans of an active guest. An epoch can exceed its size limit by the pages dirtied in
 /// one interval.
 pub const SCAN_INTERVAL_MAX: Duration = Duration::from_millis(10);
 /// Minimum interval between dirty-page scans.

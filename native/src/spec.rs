@@ -295,6 +295,9 @@ pub enum TrackerPreference {
 pub struct UserLimits {
     /// Maximum interval between checkpoints, even without output.
     pub max_epoch_age_ms: u32,
+    /// Replaces `max_epoch_age_ms` for an idle guest, if it is longer.
+    #[serde(default)]
+    pub idle_epoch_age_ms: u32,
     /// Target limit on the bytes dirtied per epoch, estimated from the dirty rate of earlier epochs.
     pub max_epoch_bytes: u64,
     /// Size of the output buffer. The guest is paused when it fills.

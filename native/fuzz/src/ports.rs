@@ -103,6 +103,9 @@ impl Storage for IdleDisk {
     fn lost(&self) -> Option<WritebackError> {
         None
     }
+    fn has_buffered_writes(&self) -> bool {
+        false
+    }
     fn wants_checkpoint(&self) -> bool {
         false
     }

@@ -180,6 +180,11 @@ impl Policy {
             .set_limit(self.bounds.pages.saturating_mul(times));
     }
 
+    /// Sets the limit on the guest's run time, starting with the current epoch.
+    pub fn set_max_age(&mut self, age: Duration) {
+        self.bounds.age = age;
+    }
+
     /// When the next dirty-page scan is due, or `None` while the guest is paused.
     pub fn scan_due(&self) -> Option<Instant> {
         self.runs.then(|| self.when_run(self.growth.next_scan()))

@@ -272,6 +272,10 @@ impl Storage for Disks {
         self.shared.lock().refused.take()
     }
 
+    fn has_buffered_writes(&self) -> bool {
+        self.shared.lock().backlog.charged_to_epoch() > 0
+    }
+
     fn wants_checkpoint(&self) -> bool {
         self.shared.lock().wants_checkpoint()
     }

@@ -102,6 +102,9 @@ pub trait Storage: DiskReplicas {
         None
     }
 
+    /// Whether the current epoch has any buffered write.
+    fn has_buffered_writes(&self) -> bool;
+
     /// Whether the current epoch has enough buffered writes to need a checkpoint.
     fn wants_checkpoint(&self) -> bool;
 

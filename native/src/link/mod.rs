@@ -249,7 +249,14 @@ impl<T: Transport> Link<T> {
 
     /// Like [`Link::send_heartbeat`], but the heartbeat names the epoch that is being applied.
     pub fn send_progress_heartbeat(&mut self, now: Instant, generation: u64, epoch: u64) {
-        if self.heartbeat.is_due(self.outgoing.bytes_written(), now) && !self.wants_write() {
+        if self.heartbeat.is_due(self.outgoing.bytes_written(), now) {
+            self.send_heartbeat_now(generation, epoch);
+        }
+    }
+
+    /// Sends a heartbeat even if none is due, unless other data is queued.
+    pub fn send_heartbeat_now(&mut self, generation: u64, epoch: u64) {
+        if !self.wants_write() {
             self.encoder()
                 .control(ControlKind::Heartbeat, generation, epoch, &[]);
             if let Err(error) = self.flush(&[]) {

@@ -123,6 +123,12 @@ impl UserLimits {
                 "must be between 5 and 10000",
             ),
             (
+                "limits.idle_epoch_age_ms",
+                u64::from(self.idle_epoch_age_ms),
+                0..=10_000,
+                "must be between 0 and 10000",
+            ),
+            (
                 "limits.max_epoch_bytes",
                 self.max_epoch_bytes,
                 1 << 20..=1 << 30,

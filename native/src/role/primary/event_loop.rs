@@ -197,7 +197,7 @@ impl<P: Ports> Primary<P> {
                 EpochBound::Checkpoint => self.policy.full_at(),
                 EpochBound::Link => None,
             };
-            let bounds = [self.policy.scan_due(), age];
+            let bounds = [self.scan_due(), age];
             deadline = bounds.into_iter().flatten().fold(deadline, Instant::min);
         }
         // A demotion cannot advance until the disk write-back completes.

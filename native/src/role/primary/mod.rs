@@ -16,6 +16,7 @@ mod disk_health;
 mod epoch;
 mod event_loop;
 mod guest_agent;
+mod idle;
 mod ingress;
 mod initial_sync;
 mod packets;
@@ -33,6 +34,7 @@ use self::crash::Crash;
 use self::disk_health::DiskHealth;
 pub use self::epoch::PrimaryBuffers;
 use self::epoch::{Capture, Mode, OutputCommit};
+use self::idle::IdleDetector;
 use self::ingress::Ingress;
 use self::initial_sync::InitialSync;
 use self::pause::PauseReasons;
@@ -79,6 +81,7 @@ pub struct Primary<P: Ports> {
     sync_rejection: Option<String>,
     /// Schedules the checkpoints.
     policy: Policy,
+    idle: IdleDetector,
     pause_reasons: PauseReasons,
     /// Set once the guest must not resume on this host.
     halt: Option<Halt>,

@@ -131,6 +131,7 @@ impl<P: Ports> Primary<P> {
     /// Measures the current epoch when a scan is due. Pauses the guest if it reaches a limit while no checkpoint can be
     /// taken.
     pub(super) fn enforce_epoch_limit(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+        self.observe_activity(engine);
         let Some(bound) = self.epoch_bound() else {
             return self.end_epoch_pause(engine);
         };
@@ -139,13 +140,14 @@ impl<P: Ports> Primary<P> {
             EpochBound::Link => FROZEN_EPOCHS,
         });
         let now = engine.now();
-        if self.policy.scan_due().is_some_and(|due| now >= due) {
+        if self.scan_due().is_some_and(|due| now >= due) {
             match self.scan_dirty_pages(engine)? {
                 Ok(true) => self.policy.record_scan(self.capture.pending().count(), now),
                 // The output buffer limit is about to pause the guest.
                 Ok(false) => {}
                 Err(error) => return self.handle_tracking_error(engine, error),
             }
+            self.finish_scan(engine);
         }
         let must_wait = match bound {
             EpochBound::Checkpoint => !self.is_ready_for_checkpoint() && self.policy.is_full(now),

@@ -2,6 +2,7 @@
 
 use uuid::Uuid;
 
+use super::idle::IdleDetector;
 use super::pause::PauseReasons;
 use super::{
     DiskHealth, Engine, Halt, Ingress, Mode, Peer, PeerLink, Ports, Primary, PrimaryBuffers,
@@ -98,6 +99,7 @@ impl<P: Ports> Primary<P> {
             initial_sync: None,
             sync_rejection: None,
             policy: Policy::new(engine.tuning, engine.spec.epoch_bounds(), now),
+            idle: IdleDetector::of(&engine.spec, now),
             pause_reasons: PauseReasons::default(),
             halt: None,
             crash: None,

@@ -232,6 +232,10 @@ impl Storage for SimulatedDisks {
         })
     }
 
+    fn has_buffered_writes(&self) -> bool {
+        self.state.borrow().backlog.charged_to_epoch() > 0
+    }
+
     fn wants_checkpoint(&self) -> bool {
         let state = self.state.borrow();
         state.is_held && state.backlog.charged_to_epoch() >= BOUND_BYTES / 4

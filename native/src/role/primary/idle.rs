@@ -1,0 +1,135 @@
+//! Takes fewer checkpoints and dirty-page scans of an idle guest.
+//!
+//! A guest is idle if it has produced no output, no disk write and few dirty pages for `idle_epoch_age_ms`. No client
+//! waits for its checkpoints, so its epochs may last that long. Any activity restores the normal limits at once.
+
+use std::time::{Duration, Instant};
+
+use super::{Engine, Ports, Primary};
+use crate::disk::Storage;
+use crate::guest::Vm;
+use crate::limits::IDLE_PAGES_MAX;
+use crate::spec::Spec;
+
+/// Tracks whether the guest is idle. The caller supplies the time.
+#[derive(Debug)]
+pub(super) struct IdleDetector {
+    age: Duration,
+    idle_age: Duration,
+    active_at: Instant,
+    /// Set while the guest is idle.
+    next_poll: Option<Instant>,
+}
+
+impl IdleDetector {
+    pub(super) fn of(spec: &Spec, now: Instant) -> Self {
+        let idle_age = Duration::from_millis(u64::from(spec.limits.idle_epoch_age_ms));
+        Self::new(spec.epoch_bounds().age, idle_age, now)
+    }
+
+    /// The guest never counts as idle unless `idle_age` exceeds `age`.
+    fn new(age: Duration, idle_age: Duration, now: Instant) -> Self {
+        Self {
+            age,
+            idle_age,
+            active_at: now,
+            next_poll: None,
+        }
+    }
+
+    fn observe(&mut self, is_active: bool, now: Instant) {
+        if is_active || self.idle_age <= self.age {
+            (self.active_at, self.next_poll) = (now, None);
+        } else if now.saturating_duration_since(self.active_at) >= self.idle_age {
+            self.next_poll.get_or_insert(now + self.age);
+        }
+    }
+
+    /// Schedules the next scan of an idle guest. Returns false if the guest is active.
+    fn polled(&mut self, now: Instant) -> bool {
+        self.next_poll = self.next_poll.map(|_| now + self.age);
+        self.next_poll.is_some()
+    }
+
+    /// The limit on the guest's run time in the current epoch.
+    fn max_age(&self) -> Duration {
+        self.next_poll.map_or(self.age, |_| self.idle_age)
+    }
+}
+
+impl<P: Ports> Primary<P> {
+    /// Selects the age limit of the current epoch from the guest's activity.
+    pub(super) fn observe_activity(&mut self, engine: &Engine<P>) {
+        let pages_max = IDLE_PAGES_MAX.min(engine.spec.epoch_bounds().pages / 4);
+        let is_active = self.output.buffer().packets() > 0
+            || self.capture.pending().count() as u64 > pages_max
+            || self.peer.link().is_none()
+            || self.guest.disks().has_buffered_writes();
+        self.idle.observe(is_active, engine.now());
+        self.policy.set_max_age(self.idle.max_age());
+    }
+
+    /// When the next dirty-page scan is due, or `None` while the guest is paused.
+    pub(super) fn scan_due(&self) -> Option<Instant> {
+        let due = self.policy.scan_due()?;
+        Some(self.idle.next_poll.unwrap_or(due))
+    }
+
+    /// Follows each scan. An idle primary sends a heartbeat where an active one would send a checkpoint, because the
+    /// secondary expects traffic at that rate ([`Spec::silence`]).
+    pub(super) fn finish_scan(&mut self, engine: &Engine<P>) {
+        self.observe_activity(engine);
+        if self.idle.polled(engine.now())
+            && let Some(link) = self.peer.link_mut()
+        {
+            link.send_heartbeat_now(0, 0);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const AGE: Duration = Duration::from_millis(100);
+    const IDLE_AGE: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn guest_becomes_idle_after_the_idle_age() {
+        let start = Instant::now();
+        let mut idle = IdleDetector::new(AGE, IDLE_AGE, start);
+        idle.observe(false, start + AGE);
+        assert_eq!(idle.max_age(), AGE);
+        assert!(!idle.polled(start + AGE));
+        let now = start + IDLE_AGE;
+        idle.observe(false, now);
+        assert_eq!(idle.max_age(), IDLE_AGE);
+        // Other events do not postpone the scan.
+        idle.observe(false, now + AGE / 2);
+        assert_eq!(idle.next_poll, Some(now + AGE));
+        assert!(idle.polled(now + AGE));
+        assert_eq!(idle.next_poll, Some(now + 2 * AGE));
+    }
+
+    #[test]
+    fn activity_restores_the_limits_for_the_idle_age() {
+        let start = Instant::now();
+        let mut idle = IdleDetector::new(AGE, IDLE_AGE, start);
+        let now = start + IDLE_AGE;
+        idle.observe(false, now);
+        idle.observe(true, now);
+        assert_eq!((idle.max_age(), idle.next_poll), (AGE, None));
+        idle.observe(false, now + IDLE_AGE / 2);
+        assert_eq!(idle.max_age(), AGE);
+    }
+
+    #[test]
+    fn guest_is_never_idle_without_a_longer_idle_age() {
+        let start = Instant::now();
+        for idle_age in [Duration::ZERO, AGE] {
+            let mut idle = IdleDetector::new(AGE, idle_age, start);
+            idle.observe(false, start + IDLE_AGE);
+            assert_eq!((idle.max_age(), idle.next_poll), (AGE, None));
+        }
+    }
+}
