@@ -77,7 +77,7 @@ function assessPrimary(
     return verdict(
       'crashed',
       reason('the guest crashed'),
-      `read the console log on ${node}, then run there: kemari reset ${resource}`,
+      `on ${node}, read the console log, then run: kemari reset ${resource}`,
       since_ms,
     );
   if (status.startsWith('frozen')) {

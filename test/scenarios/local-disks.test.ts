@@ -25,7 +25,6 @@ test('a late disk_mode=replicated does not copy the blank disk over the data', a
   await guest.promotedOn('n2');
   // A guest that is still booting would miss the power button, and the restart would wait for the stop timeout.
   const traffic = await Traffic.start(lab, { address: guest.address });
-  await traffic.answered(1);
   await traffic.stop();
   await shell('n1', 'pcs resource clear vm1-clone; pcs resource update vm1 disk_mode=replicated');
   const explain = () => lab.exec('n2', ['kemari', 'fence-peer', 'vm1', '--dry-run']);

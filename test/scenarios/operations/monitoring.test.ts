@@ -45,7 +45,7 @@ beforeAll(async () => {
 });
 useProtectedGuest(() => guest);
 
-/** Runs a command line and prints the session, which is the source of the examples in docs/monitoring.md. */
+/** Runs a command line and prints the session, which is the source of the examples in the manual. */
 async function shell(node: string, line: string) {
   const result = await guest.lab.exec(node, ['sh', '-c', line], WAIT);
   console.log([`${node}# ${line}`, result.stderr, result.stdout].filter(Boolean).join('\n'));

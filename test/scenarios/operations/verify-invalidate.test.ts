@@ -1,5 +1,6 @@
 // Finds a damaged disk replica with `kemari verify`, and recovers with `kemari invalidate`.
 import { beforeAll, expect, test } from 'vitest';
+import { INTERFACES } from '../../lab/networks.js';
 import type { ExecResult } from '../../lab/place.js';
 import { VERIFIER_DISK_SIZE, WriteVerifier } from '../../lab/traffic/write-verifier.js';
 import { waitFor } from '../../lab/wait-for.js';
@@ -103,10 +104,13 @@ test('invalidate --force refuses while the resync of the other copy is unfinishe
   const target = guest.other(source);
   await pcsResource(guest, 'ban', target);
   expect((await kemari(guest, target, 'invalidate')).exit_code).toBe(0);
-  await shell(source, `pcs resource update ${RESOURCE} resync_rate=1`);
+  const qdisc = (change: string) => `tc qdisc ${change} dev ${INTERFACES.sync} root`;
+  await shell(source, `${qdisc('add')} tbf rate 5mbit burst 64kb latency 400ms`);
   await pcsResource(guest, 'clear', target);
   const isReceiving = async () => (await shell(target, `kemari status ${RESOURCE}`)).includes('receiving');
   await waitFor('the resync', isReceiving, SLOW);
+  await guest.lab.power.cut(target, 'sync');
+  await shell(source, qdisc('del'));
 
   const refusal = `the copy on ${target} is inconsistent|no other node reports data`;
   await pcsResource(guest, 'ban', source);
@@ -120,7 +124,7 @@ test('invalidate --force refuses while the resync of the other copy is unfinishe
   await waitFor('the probe', isMarked, SLOW);
   expectRefusal(await kemari(guest, source, 'invalidate', '--force'), new RegExp(refusal));
 
-  await shell(source, `pcs resource update ${RESOURCE} resync_rate=`);
+  await guest.lab.power.uncut(target, 'sync');
   await pcsResource(guest, 'clear', source);
   await pcsResource(guest, 'enable');
   expect(await guest.protected()).toBe(source);
