@@ -179,21 +179,19 @@ export class DemoScenario {
     const on_ms =
       this.#power.findLast((one) => one.event === 'on' && one.node === returned)?.time_ms ?? Date.now();
     let progress = '';
-    const timer = setInterval(() => {
-      resourceStatus(lab, survivor, RESOURCE).then(
-        ({ engine }) => (progress = engine?.sync_progress ? `copied ${engine.sync_progress.percent}%` : ''),
-        () => undefined,
-      );
-    }, 500);
-    await reporter
-      .wait(
-        'boot the host and build a new replica while the guest runs',
-        waitUntilProtected(lab, survivor, RESOURCE, 90_000),
-        () => progress,
-      )
-      .finally(() => {
-        clearInterval(timer);
-      });
+    const isProtected = async () => {
+      const { engine } = await resourceStatus(lab, survivor, RESOURCE);
+      progress = engine?.sync_progress ? `copied ${engine.sync_progress.percent}%` : '';
+      return engine?.state === 'protected';
+    };
+    await reporter.wait(
+      'boot the host and build a new replica while the guest runs',
+      waitFor(`${RESOURCE} on ${survivor} to be protected`, isProtected, {
+        timeout_ms: 90_000,
+        interval_ms: 150,
+      }),
+      () => progress,
+    );
     const protected_ms = Date.now();
     await waitUntilPlaced(lab, survivor, RESOURCE);
     await traffic.answered(1);
