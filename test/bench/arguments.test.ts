@@ -6,12 +6,14 @@ import { KVM } from './kvm/measure.js';
 import { NAMES } from './measures/all.js';
 import { FIELDS } from './report/fields.js';
 import { FULL, QUICK } from './settings.js';
+import { VERSUS } from './versus/run.js';
 
 const MEASURES = {
   engine: NAMES,
   agent: AGENT.map(({ name }) => name),
   cluster: CLUSTER.map(({ name }) => name),
   kvm: KVM.map(({ name }) => name),
+  versus: VERSUS,
 };
 
 describe('benchmark arguments', () => {
@@ -37,6 +39,9 @@ describe('benchmark arguments', () => {
     expect(parseArguments(['--only', 'cluster-move', '--cluster'], MEASURES)).toMatchObject({
       ...{ subject: 'cluster', only: ['cluster-move'] },
     });
+    expect(parseArguments(['--only', 'colo', '--versus', '--only', 'versus-echo'], MEASURES)).toMatchObject({
+      ...{ subject: 'versus', only: ['colo', 'versus-echo'] },
+    });
   });
 
   test.each([
@@ -45,6 +50,8 @@ describe('benchmark arguments', () => {
     [['--only', 'ech'], /--only needs one of: scan/],
     [['--only', 'echo', '--cluster'], /--only needs one of: cluster-failover, cluster-move/],
     [['--kvm', '--only', 'echo'], /--only needs one of: kvm-replies, kvm-writes/],
+    [['--versus', '--only', 'echo'], /--only needs one of: versus-echo, versus-differing, .*colo/],
+    [['--versus', '--sync-mode', 'event'], /--versus cannot be combined with --sync-mode/],
     [['--agent', '--sync-mode', 'event'], /--agent cannot be combined with --sync-mode/],
     [['--sync-mode', 'colo'], /--sync-mode needs one of: event, interval, adaptive/],
   ])('rejects %j with a usage error', (args, sentence) => {

@@ -1,11 +1,11 @@
-// The command line: npm run bench [-- --agent|--cluster|--kvm] [--quick] [--json] [--only NAME]... [--sync-mode MODE]
+// The command line: npm run bench [-- --agent|--cluster|--kvm|--versus] [--quick] [--json] [--only NAME]... [--sync-mode MODE]
 import { FULL, QUICK, type Settings } from './settings.js';
 
 export const SYNC_MODES = ['event', 'interval', 'adaptive'] as const;
 export type SyncMode = (typeof SYNC_MODES)[number];
 
-/** Selects protection overhead, agent overhead, failover time or KVM event counts. */
-export type Subject = 'engine' | 'agent' | 'cluster' | 'kvm';
+/** Selects protection overhead, agent overhead, failover time, KVM event counts or the comparison with peers. */
+export type Subject = 'engine' | 'agent' | 'cluster' | 'kvm' | 'versus';
 
 export interface Arguments {
   readonly settings: Settings;
@@ -46,13 +46,14 @@ export function parseArguments(
     else if (word === '--agent') subject = 'agent';
     else if (word === '--cluster') subject = 'cluster';
     else if (word === '--kvm') subject = 'kvm';
+    else if (word === '--versus') subject = 'versus';
     else if (word === '--only') only.push(left.shift());
     else if (word === '--sync-mode') {
       const value = oneOf(word, left.shift(), SYNC_MODES);
       sync_mode = SYNC_MODES.find((mode) => mode === value);
     } else {
       throw new UsageError(
-        `unknown argument ${word}; usage: npm run bench [-- --quick] [--json] [--only NAME]... [--sync-mode MODE] [--agent|--cluster|--kvm]`,
+        `unknown argument ${word}; usage: npm run bench [-- --quick] [--json] [--only NAME]... [--sync-mode MODE] [--agent|--cluster|--kvm|--versus]`,
       );
     }
   }

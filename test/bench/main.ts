@@ -2,6 +2,7 @@
 // npm run bench -- --agent [--quick] [--json] [--only NAME]: agent overhead.
 // npm run bench -- --cluster [--quick] [--json] [--only NAME]: failover and switchover downtime.
 // npm run bench -- --kvm [--quick] [--json] [--only NAME]: KVM events per checkpoint.
+// npm run bench -- --versus [--quick] [--json] [--only NAME]: comparison with COLO and VirtualDomain.
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
@@ -19,11 +20,14 @@ import { measureCluster } from './cluster/run.js';
 import { KVM } from './kvm/measure.js';
 import { measureKvm, rerunInHostVm } from './kvm/run.js';
 import { NAMES } from './measures/all.js';
-import { evaluate, type Field } from './report/fields.js';
+import { evaluate, measuresOf } from './report/fields.js';
 import { plot } from './report/plot.js';
 import { checkpointsTable, detailsTable, pausesTable, spreadsTable, targetsTable } from './report/table.js';
 import { measureAll, type Run } from './run.js';
 import { Testbed } from './testbed/testbed.js';
+import { plotComparisons } from './versus/plot.js';
+import { VERSUS, measureVersus } from './versus/run.js';
+import { comparisonTable } from './versus/table.js';
 
 const OUTPUT = join(PROJECT, 'cache/bench');
 
@@ -33,6 +37,7 @@ const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
   agent: AGENT.map(({ name }) => name),
   cluster: CLUSTER.map(({ name }) => name),
   kvm: KVM.map(({ name }) => name),
+  versus: VERSUS,
 };
 
 function parseArgumentsOrExit(): Arguments {
@@ -74,17 +79,12 @@ async function warnWhenBusy(): Promise<void> {
   );
 }
 
-/** Returns the subject whose benchmarks produce this metric. */
-function subjectOf({ measure }: Field): Subject {
-  if (AGENT.some(({ name }) => name === measure)) return 'agent';
-  if (KVM.some(({ name }) => name === measure)) return 'kvm';
-  return CLUSTER.some(({ name }) => name === measure) ? 'cluster' : 'engine';
-}
-
 async function report({ results, failures }: Run): Promise<void> {
-  const { rows, pauses, checkpoints, figures, reasons, accel } = results;
+  const { rows, pauses, checkpoints, comparisons, figures, reasons, accel } = results;
   // Metrics of other subjects appear only in the JSON, as not measured.
-  const verdicts = evaluate(figures).filter(({ field }) => subjectOf(field) === wanted.subject);
+  const verdicts = evaluate(figures).filter(({ field }) =>
+    measuresOf(field).some((name) => MEASURES[wanted.subject].includes(name)),
+  );
   const section = (title: string, some: readonly unknown[], table: () => string): void => {
     if (some.length === 0) return;
     reporter.title(title);
@@ -97,6 +97,7 @@ async function report({ results, failures }: Run): Promise<void> {
   section('Workloads: median (min - max) over all rounds', rows, () =>
     wanted.subject === 'engine' ? detailsTable(rows) : spreadsTable(rows),
   );
+  section('Comparison: median (share of unprotected)', comparisons, () => comparisonTable(comparisons));
   reporter.title('Results and targets');
   console.log(targetsTable(verdicts));
   const accelerator = `${accel ?? 'none'}${isInHostVm() ? ' (nested in the host VM)' : ''}`;
@@ -113,11 +114,12 @@ async function report({ results, failures }: Run): Promise<void> {
   };
   await mkdir(OUTPUT, { recursive: true });
   const picture = join(OUTPUT, 'bench.svg');
+  const title = `Kemari, ${run.rounds} rounds, ${accelerator}, ${run.processors} × ${run.processor}`;
   await writeFile(
     picture,
-    plot(verdicts, `Kemari, ${run.rounds} rounds, ${accelerator}, ${run.processors} × ${run.processor}`),
+    wanted.subject === 'versus' ? plotComparisons(comparisons, title) : plot(verdicts, title),
   );
-  const result = { ...figures, reasons, failures, run, loads: rows, pauses, checkpoints };
+  const result = { ...figures, reasons, failures, run, loads: rows, pauses, checkpoints, comparisons };
   await writeFile(join(OUTPUT, 'bench.json'), `${JSON.stringify(result, undefined, 2)}\n`);
   reporter.say(`chart written to ${picture}; total time ${run.seconds} s`);
   for (const failure of failures) reporter.verdict(false, failure);
@@ -135,6 +137,7 @@ async function measure(): Promise<Run> {
   }
   const testbed = await reporter.wait('start two hosts and a client', Testbed.up());
   place = testbed;
+  if (wanted.subject === 'versus') return await measureVersus(testbed, wanted, reporter);
   return await (wanted.subject === 'kvm' ? measureKvm : measureAll)(testbed, wanted, reporter);
 }
 

@@ -34,7 +34,8 @@ export async function alternate<T>(
   return values;
 }
 
-async function measured<T>(subject: Subject, measure: (subject: Subject) => Promise<T>): Promise<T> {
+/** Measures one round of one subject. Repeats it if the guest stalled and was restarted. */
+export async function measured<T>(subject: Subject, measure: (subject: Subject) => Promise<T>): Promise<T> {
   for (let restarts = 0; ; restarts += 1) {
     await subject.resume();
     try {

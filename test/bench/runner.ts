@@ -14,13 +14,35 @@ export class BenchmarkRunner {
 
   async make(
     { name, title }: { readonly name: string; readonly title: string },
-    measure: (results: Results) => Promise<void>,
+    measure: (results: Results, progress: (text: string) => void) => Promise<void>,
   ): Promise<void> {
+    let detail = '';
     try {
-      await this.#reporter.wait(title, measure(this.results));
+      const work = measure(this.results, (text) => (detail = text));
+      await this.#reporter.wait(title, work, () => detail);
     } catch (error) {
-      const reason = messagesOf(error);
-      this.#reporter.say(reason);
+      this.#fail([{ name }], error);
+    }
+  }
+
+  /** Creates what several benchmarks share. If that fails, records them all as failed and returns undefined. */
+  async setUp<T>(
+    title: string,
+    benchmarks: readonly { readonly name: string }[],
+    create: () => Promise<T>,
+  ): Promise<T | undefined> {
+    try {
+      return await this.#reporter.wait(title, create());
+    } catch (error) {
+      this.#fail(benchmarks, error);
+      return undefined;
+    }
+  }
+
+  #fail(benchmarks: readonly { readonly name: string }[], error: unknown): void {
+    const reason = messagesOf(error);
+    this.#reporter.say(reason);
+    for (const { name } of benchmarks) {
       this.failures.push(`${name}: ${reason}`);
       this.results.missing(name, reason);
     }

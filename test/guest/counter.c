@@ -13,6 +13,7 @@
  *                    "burn 1" | "burn 0"  -> "burn R", starts or stops a CPU load; R rounds so far
  *                    "fill M"     -> "fill M", allocates M MiB of random data; "fill -1" on failure
  *                    "entropy"    -> "entropy BYTES", hexadecimal, from /dev/hwrng; "entropy -" on failure
+ *                    "time 000"   -> "time NANOSECONDS", the monotonic clock, padded to the length of the request
  *                    "screen N"   -> "screen N", N lines have been written on the display
  *                    "note N"     -> "note N", writes verifier entry N durably; "note -1" on failure
  *                    "noted"      -> "noted N", the first N entries on disk are valid; "noted -1" on failure
@@ -39,6 +40,7 @@
 #include <sys/reboot.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "ledger.h"
@@ -174,6 +176,11 @@ static void line_answer(struct connection *c, const char *line)
 	} else if (!strncmp(line, "pages ", 6)) {
 		dirty_now(atol(line + 6));
 		c->out_bytes += (size_t)snprintf(room, room_bytes, "%s\n", line);
+	} else if (!strncmp(line, "time ", 5)) {
+		struct timespec now;
+		clock_gettime(CLOCK_MONOTONIC, &now);
+		c->out_bytes += (size_t)snprintf(room, room_bytes, "time %0*ld\n", (int)strlen(line + 5),
+						 now.tv_sec * 1000000000L + now.tv_nsec);
 	} else if (!strncmp(line, "screen ", 7)) {
 		c->out_bytes += (size_t)snprintf(room, room_bytes, "screen %ld\n", screen(atol(line + 7)));
 	} else if (!strncmp(line, "note ", 5)) {

@@ -70,6 +70,11 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
       // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.
       const memory_mib = 4600;
       const libvirt = ['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients'];
+      if (args.includes('--versus')) {
+        // COLO adds two more copies of that guest, and its secondary keeps a third as a cache.
+        const packages = [...bootstrap, ...libvirt, 'redis-tools', 'wrk'];
+        return withGuests(packages, ['build', 'guest-debian', 'guest-disk'], memory_mib + 3 * 1024);
+      }
       return args.includes('--agent') || args.includes('--cluster')
         ? withGuests([...CLUSTER, ...libvirt], ['build'], memory_mib)
         : withGuests(

@@ -5,11 +5,26 @@ import { execa } from 'execa';
 import { PROJECT } from '../../lab/project.js';
 
 /** Compiles a load generator into `folder` and returns its path. The host VM has no compiler and copies it instead. */
-export async function compile(program: string, folder: string): Promise<string> {
+export async function compile(
+  program: string,
+  folder: string,
+  options: readonly string[] = [],
+): Promise<string> {
   const source = join(PROJECT, `test/bench/load/${program}.c`);
   const outfile = join(folder, program);
   const prebuilt = process.env['KEMARI_BENCH_PROGRAMS'];
   if (prebuilt !== undefined) await copyFile(join(prebuilt, program), outfile);
-  else await execa('gcc', ['-std=gnu11', '-O2', '-Wall', '-Wextra', '-Werror', '-o', outfile, source]);
+  else
+    await execa('gcc', [
+      '-std=gnu11',
+      '-O2',
+      '-Wall',
+      '-Wextra',
+      '-Werror',
+      ...options,
+      '-o',
+      outfile,
+      source,
+    ]);
   return outfile;
 }

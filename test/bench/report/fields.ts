@@ -1,4 +1,5 @@
 // The benchmark metrics and their targets.
+import { RATIOS, VERSUS_FIELDS, VERSUS_FIELD_NAMES } from '../versus/fields.js';
 
 export interface Field {
   readonly name: FieldName;
@@ -64,6 +65,7 @@ export const FIELD_NAMES = [
   'kvm_scans',
   'kvm_nested_faults',
   'kvm_srcu_ioctls',
+  ...VERSUS_FIELD_NAMES,
 ] as const;
 export type FieldName = (typeof FIELD_NAMES)[number];
 
@@ -258,7 +260,13 @@ export const FIELDS: readonly Field[] = [
   { name: 'kvm_scans', title: 'scans', ...PER_KVM_CHECKPOINT },
   { name: 'kvm_nested_faults', title: 'nested page faults', ...PER_KVM_CHECKPOINT, target: { most: 66 } },
   { name: 'kvm_srcu_ioctls', title: 'ioctls that wait for SRCU', ...PER_KVM_CHECKPOINT, target: { most: 0 } },
+  ...VERSUS_FIELDS,
 ];
+
+/** The names of all benchmarks that produce a metric. */
+export function measuresOf({ name, measure }: Field): string[] {
+  return [measure, ...RATIOS.filter((ratio) => ratio.name === name).map((ratio) => ratio.measure)];
+}
 
 export type Figures = Readonly<Record<FieldName, number | null>>;
 

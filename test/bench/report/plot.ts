@@ -54,6 +54,6 @@ export function plot(verdicts: readonly Verdict[], title: string): string {
   ].join('\n');
 }
 
-function escaped(text: string): string {
+export function escaped(text: string): string {
   return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
 }

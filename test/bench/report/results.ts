@@ -2,7 +2,8 @@
 import { ratios, summarize, type Summary } from '../statistics.js';
 import { checkpointRow, pauseRow, pausesOf, type CheckpointRow, type PauseRow } from './checkpoints.js';
 import type { Window } from '../testbed/pair.js';
-import { FIELDS, FIELD_NAMES, type FieldName, type Figures } from './fields.js';
+import type { Comparison } from '../versus/comparison.js';
+import { FIELDS, FIELD_NAMES, measuresOf, type FieldName, type Figures } from './fields.js';
 
 /** One row of the details table. */
 export interface Row {
@@ -20,6 +21,7 @@ export class Results {
   readonly rows: Row[] = [];
   readonly pauses: PauseRow[] = [];
   readonly checkpoints: CheckpointRow[] = [];
+  readonly comparisons: Comparison[] = [];
   /** The accelerator of the guests, once one has run. */
   accel: string | undefined;
   readonly #figures = new Map<FieldName, number>();
@@ -30,10 +32,16 @@ export class Results {
     else this.#reasons.set(name, `the benchmark returned ${value}`);
   }
 
+  /** Records why one metric is missing. */
+  explain(name: FieldName, reason: string): void {
+    this.#reasons.set(name, reason);
+  }
+
   /** Records why a benchmark's metrics are missing. */
   missing(measure: string, reason: string): void {
     for (const field of FIELDS) {
-      if (field.measure === measure && !this.#figures.has(field.name)) this.#reasons.set(field.name, reason);
+      if (measuresOf(field).includes(measure) && !this.#figures.has(field.name))
+        this.#reasons.set(field.name, reason);
     }
   }
 

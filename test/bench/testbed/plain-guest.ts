@@ -20,8 +20,8 @@ export interface PlainOptions {
   readonly address: string;
   /** Its disk, if it has one. */
   readonly disk?: string | undefined;
-  /** Additional QEMU arguments. */
-  readonly more?: readonly string[];
+  /** Changes the QEMU command line. */
+  readonly adapt?: (command: readonly string[]) => readonly string[];
   /** Process id of the protected guest's QEMU, on the same host. */
   readonly like: number;
 }
@@ -52,8 +52,8 @@ export class PlainGuest {
     });
     await host.run(['ip', 'tuntap', 'add', 'dev', name, 'mode', 'tap']);
     await host.run(['ip', 'link', 'set', 'dev', name, 'master', 'br0', 'up']);
-    command.push(...(options.more ?? []));
-    const guest = new PlainGuest(host, address, command, join(testbed.run, `${name}.pid`));
+    const adapted = options.adapt?.(command) ?? command;
+    const guest = new PlainGuest(host, address, adapted, join(testbed.run, `${name}.pid`));
     await guest.#boot();
     return guest;
   }
@@ -87,11 +87,12 @@ export class PlainGuest {
   }
 
   async end(): Promise<void> {
-    await this.#signal('KILL');
+    // QEMU may have exited already.
+    await this.#host.exec(['kill', '-KILL', String(this.#pid)]);
     await this.#ended;
   }
 
-  async #signal(name: 'STOP' | 'CONT' | 'KILL'): Promise<void> {
+  async #signal(name: 'STOP' | 'CONT'): Promise<void> {
     await this.#host.run(['kill', `-${name}`, String(this.#pid)]);
   }
 }

@@ -1,0 +1,43 @@
+// The metrics of `--versus`. Each is the ratio of two contenders in one benchmark.
+import type { Field, FieldName } from '../report/fields.js';
+import type { Contender } from './comparison.js';
+
+export const VERSUS_FIELD_NAMES = [
+  'colo_equal_ratio',
+  'colo_differing_ratio',
+  'colo_best_differing_ratio',
+  'echo_1gbit_ratio',
+] as const;
+
+export interface Ratio {
+  readonly name: FieldName;
+  readonly measure: string;
+  readonly of: Contender;
+  /** If there are several, the metric takes the lowest ratio. */
+  readonly to: readonly Contender[];
+}
+
+const PLAIN = { of: 'kemari', to: ['plain'], unit: '× unprotected' } as const;
+const COLO = { of: 'kemari', to: ['colo', 'colo-10ms'], unit: '× the faster COLO' } as const;
+const SHAPED = { of: 'kemari-1gbit', to: ['kemari'], unit: '× unshaped link' } as const;
+const ECHO = { measure: 'versus-echo', title: 'echo, identical replies' };
+const DIFFERING = { measure: 'versus-differing', title: 'echo, differing replies' };
+
+const at1Gbit = ({ measure, title }: typeof ECHO) => ({ ...SHAPED, measure, title: `${title}, 1 Gbit/s` });
+
+export const VERSUS_FIELDS: readonly (Field & Ratio)[] = [
+  { name: 'colo_equal_ratio', ...ECHO, ...COLO, target: { least: 1.2 } },
+  {
+    name: 'colo_differing_ratio',
+    ...DIFFERING,
+    ...COLO,
+    to: ['colo'],
+    unit: '× COLO, 100 ms',
+    target: { least: 35 },
+  },
+  { name: 'colo_best_differing_ratio', ...DIFFERING, ...COLO, target: { least: 1 } },
+  { name: 'echo_1gbit_ratio', ...at1Gbit(ECHO), target: { least: 0.85 } },
+];
+
+/** Includes a metric that the engine benchmark defines and also measures. */
+export const RATIOS: readonly Ratio[] = [{ name: 'echo1_ratio', ...ECHO, ...PLAIN }, ...VERSUS_FIELDS];

@@ -1,0 +1,124 @@
+import { describe, expect, test } from 'vitest';
+import { Results } from '../report/results.js';
+import { coloCommand } from './colo-command.js';
+import { CONTENDERS, select, type Comparison, type Contender } from './comparison.js';
+import { compete, type Entrant } from './compete.js';
+import { plotComparisons } from './plot.js';
+import { record } from './record.js';
+import { comparisonTable } from './table.js';
+
+const ECHO: Comparison = {
+  ...{ measure: 'versus-echo', title: 'Echo', unit: 'requests/s', errors: {} },
+  rounds: {
+    plain: [1000, 2000],
+    kemari: [400, 800],
+    'kemari-1gbit': [300, 600],
+    colo: [500, 1000],
+    'remus-policy': [40, 40],
+  },
+};
+const SET: Comparison = {
+  ...{ measure: 'versus-redis', title: 'SET', unit: 'requests/s', errors: { colo: 'round 2: no reply' } },
+  rounds: { plain: [100], kemari: [70] },
+};
+const MOVE: Comparison = {
+  ...{ measure: 'versus-move', title: 'Move', unit: 'ms', errors: {} },
+  rounds: { plain: [100], kemari: [150] },
+};
+
+test.each([
+  [[], ['a', 'b'], CONTENDERS],
+  [['b'], ['b'], CONTENDERS],
+  [['colo'], ['a', 'b'], ['plain', 'kemari', 'colo']],
+  [['kemari-1gbit', 'a'], ['a'], ['plain', 'kemari', 'kemari-1gbit']],
+])('--only %j selects %j on %j', (only, measures, contenders) => {
+  expect(select(only, ['a', 'b'])).toEqual({ measures, contenders });
+});
+
+describe('a contest', () => {
+  const nothing = (): Promise<void> => Promise.resolve();
+  const entrants = (['plain', 'kemari', 'colo'] as const).map((name): Entrant => ({
+    name,
+    address: '',
+    resume: nothing,
+    pause: nothing,
+    restartIfStalled: () => Promise.resolve(false),
+  }));
+
+  /** Each round yields its position in the run. `failing` fails in its second round. */
+  function run(failing?: Contender): Promise<Comparison[]> {
+    const calls: Contender[] = [];
+    return compete({
+      ...{ measure: 'm', unit: 'ms', rounds: 3, entrants, progress: () => undefined },
+      load: ({ name }) => {
+        if (name === failing && calls.includes(name)) return Promise.reject(new Error('no reply'));
+        return Promise.resolve(new Map([['row', calls.push(name)]]));
+      },
+    });
+  }
+
+  test('reverses the order in every other round', async () => {
+    expect(await run()).toMatchObject([{ rounds: { plain: [1, 6, 7], kemari: [2, 5, 8], colo: [3, 4, 9] } }]);
+  });
+
+  test('keeps the error of COLO and none of its rounds', async () => {
+    const [{ rounds, errors } = ECHO] = await run('colo');
+    expect(rounds).toEqual({ plain: [1, 5, 6], kemari: [2, 4, 7] });
+    expect(errors).toEqual({ colo: 'round 2: no reply' });
+  });
+
+  test('fails if Kemari fails', async () => {
+    await expect(run('kemari')).rejects.toThrow('kemari failed in round 2');
+  });
+});
+
+test('a ratio to COLO uses its faster setting, unless the metric names one', () => {
+  const results = new Results();
+  const rounds = { plain: [1000], kemari: [400], colo: [10], 'colo-10ms': [50] };
+  record(results, [{ ...ECHO, measure: 'versus-differing', rounds }]);
+  expect(results.figures).toMatchObject({ colo_differing_ratio: 40, colo_best_differing_ratio: 8 });
+});
+
+test('the table shows shares, failures and the wins of peers', () => {
+  const table = comparisonTable([ECHO, SET, MOVE]).replace(/ +/g, ' ');
+  expect(table).toContain("| unprotected | Kemari | Kemari, 1 Gbit/s | COLO, 100 ms | Remus's policy |\n");
+  expect(table).toContain('| Echo | requests/s | 1500 | 600 (40%) | 450 (30%) | 750 (50%) | 40.0 (3.0%) |');
+  expect(table).toContain('| SET | requests/s | 100 | 70.0 (70%) | | failed | |');
+  expect(table).toContain('It is not Remus.');
+  expect(table).toContain('SET: COLO, 100 ms failed in round 2: no reply');
+  expect(table.match(/.* wins .*/g)).toEqual([
+    'Echo: COLO, 100 ms wins by a factor of 1.25.',
+    'Move: VirtualDomain wins by a factor of 1.50.',
+  ]);
+});
+
+test('the plot has one bar per measured rate', () => {
+  const picture = plotComparisons([ECHO, SET, MOVE], 'a < b');
+  expect(picture.match(/<rect x=/g)).toHaveLength(5);
+  expect(picture).toContain('>failed<');
+  expect(picture).toContain('a &lt; b');
+  expect(picture).not.toMatch(/NaN|undefined|Move/);
+});
+
+describe('the COLO command line', () => {
+  const plain = [
+    'qemu',
+    '-netdev',
+    'tap,id=net0',
+    '-blockdev',
+    'driver=file,node-name=disk0,filename=d',
+    '-device',
+    'virtio-blk-pci,drive=disk0',
+  ];
+
+  test.each(['primary', 'secondary'] as const)(
+    'of the %s keeps the devices and replicates the disk',
+    (role) => {
+      const line = coloCommand(plain, role, 'p').join(' ');
+      expect(line).toContain('-blockdev driver=file,node-name=image,filename=d -drive ');
+      expect(line).toMatch(/-drive if=none,id=disk0,driver=quorum,\S+ -device virtio-blk-pci,drive=disk0 /);
+      expect(line.includes('-incoming')).toBe(role === 'secondary');
+      expect(line.includes('driver=replication,mode=secondary')).toBe(role === 'secondary');
+    },
+  );
+});
