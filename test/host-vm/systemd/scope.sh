@@ -114,13 +114,13 @@ echo "qemu_capabilities=$(awk '/^CapPrm/ { print $2 }' "/proc/$(pid_of qemu)/sta
 systemctl show --property Before,Delegate,DelegateControllers,OOMPolicy "$scope"
 
 # A supervisor that starts outside the scope, as it does from an OCF action, joins the running engine.
-engine=$(pid_of engine) supervisor=$(pid_of supervisor)
+# It already waits for the lock, so it wins against the replacement that the engine would start.
+supervisor=$(pid_of supervisor)
 is_replaced() { [ "$(pid_of supervisor)" != "$supervisor" ] && in_scope; }
-kill -STOP "$engine"
-kill -KILL "$supervisor"
 flock --no-fork /run/kemari/vm1/supervisor.lock kemari supervise /run/kemari/vm1 >>/var/log/kemari/vm1.log 2>&1 &
+await grep -E -- "-> FLOCK.* $! " /proc/locks
+kill -KILL "$supervisor"
 await grep "$scope" "/proc/$!/cgroup"
-kill -CONT "$engine"
 await is_replaced
 echo "replaced=$(cgroups)"
 
