@@ -153,6 +153,11 @@ export async function deleteAttribute(name: string, node: string): Promise<void>
   await tool('attrd_updater', ['-n', name, '-N', node, '-D']);
 }
 
+/** attrd creates an unknown attribute to delete it. Without `-p`, it would then write all later values to the CIB. */
+export async function deletePrivateAttribute(name: string, node: string): Promise<void> {
+  await tool('attrd_updater', ['-p', '-n', name, '-N', node, '-D']);
+}
+
 /** @returns undefined when the node has no such attribute, or is not in the cluster now. */
 export async function queryAttribute(name: string, node: string): Promise<string | undefined> {
   return (await queryAttrd(['-n', name, '-N', node])).get(node);

@@ -4,6 +4,7 @@ import { pino } from 'pino';
 import { generationAttribute } from '../pacemaker/fencing-constraint.js';
 import {
   deleteAttribute,
+  deletePrivateAttribute,
   queryAttribute,
   setAttribute,
   setDampenedAttribute,
@@ -50,20 +51,24 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     { level: launch.log_level, base: { resource: launch.resource, pid: process.pid } },
     { write },
   );
-  const reconciler = (name: string, set: typeof setAttribute) =>
+  const reconciler = (name: string, set: typeof setAttribute, remove = deleteAttribute) =>
     new AttributeReconciler(
       {
         read: () => queryAttribute(name, launch.node),
         set: (value) => set(name, launch.node, value),
-        remove: () => deleteAttribute(name, launch.node),
+        remove: () => remove(name, launch.node),
       },
       (message) => {
         log.warn({ attribute: name }, message);
       },
     );
   const score = reconciler(scoreAttribute(launch.resource), setAttribute);
-  const disk = reconciler(nodeStateAttribute(launch.resource), setPrivateAttribute);
-  const inconsistency = reconciler(inconsistencyAttribute(launch.resource), setPrivateAttribute);
+  const disk = reconciler(nodeStateAttribute(launch.resource), setPrivateAttribute, deletePrivateAttribute);
+  const inconsistency = reconciler(
+    inconsistencyAttribute(launch.resource),
+    setPrivateAttribute,
+    deletePrivateAttribute,
+  );
   const generation = reconciler(generationAttribute(launch.resource), setDampenedAttribute);
   const shown = reconciler(statusAttribute(launch.resource), setDampenedAttribute);
   const stateStore = new StateStore(paths, launch, new DurableStore(paths), log);

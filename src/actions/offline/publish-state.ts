@@ -3,6 +3,7 @@ import { monotonic } from '../../common/clock.js';
 import { readParameters } from '../../pacemaker/parameters.js';
 import {
   deleteAttribute,
+  deletePrivateAttribute,
   queryAttributes,
   setAttribute,
   setPrivateAttribute,
@@ -71,7 +72,7 @@ async function publish(
   if (!(await isStopped())) return;
   // Withdraw the attribute if state.json is unreadable.
   if (durable === null) {
-    await deleteAttribute(nodeStateAttribute(paths.resource), node);
+    await deletePrivateAttribute(nodeStateAttribute(paths.resource), node);
     return;
   }
   // If the configuration or the disks are unavailable, assume that disk replicas hold data.
@@ -81,7 +82,7 @@ async function publish(
   // This precedes the node state, so that `kemari invalidate` never sees the state without it.
   if (isRestoreIncomplete(paths) || (await hasInconsistentDisk(paths).catch(() => true)))
     await setPrivateAttribute(inconsistencyAttribute(paths.resource), node, 'true');
-  else await deleteAttribute(inconsistencyAttribute(paths.resource), node);
+  else await deletePrivateAttribute(inconsistencyAttribute(paths.resource), node);
   await setPrivateAttribute(
     nodeStateAttribute(paths.resource),
     node,

@@ -1,7 +1,7 @@
 import type { Logger } from 'pino';
 import { messageOf } from '../../common/error.js';
 import { requestAttribute, formatToken, type OutdateToken } from '../../fencing/outdate-token.js';
-import { deleteAttribute, setPrivateAttribute } from '../../pacemaker/tools.js';
+import { deletePrivateAttribute, setPrivateAttribute } from '../../pacemaker/tools.js';
 import type { Launch } from '../../state/launch.js';
 
 /** The node attribute through which this node asks its peers to mark their replicas outdated. */
@@ -24,7 +24,7 @@ export class OutdateRequest {
   }
 
   async remove(): Promise<void> {
-    await deleteAttribute(this.#attribute, this.#node);
+    await deletePrivateAttribute(this.#attribute, this.#node);
   }
 
   /** Removes any request when the local guest stops or fails. Never throws. */

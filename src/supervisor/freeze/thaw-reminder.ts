@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AgentError } from '../../common/error.js';
-import { deleteAttribute, queryAttribute, setPrivateAttribute } from '../../pacemaker/tools.js';
+import { deletePrivateAttribute, queryAttribute, setPrivateAttribute } from '../../pacemaker/tools.js';
 import { nodeStateAttribute } from '../../state/attribute.js';
 import type { Launch } from '../../state/launch.js';
 
@@ -38,7 +38,7 @@ export function thawAttributes({ resource, node, peers }: Launch): ThawReminder 
       return (await queryAttribute(nodeStateAttribute(resource), node)) === undefined ? undefined : false;
     },
     async clear() {
-      for (const one of nodes) await deleteAttribute(name, one);
+      for (const one of nodes) await deletePrivateAttribute(name, one);
     },
   };
 }

@@ -260,6 +260,7 @@ test('a killed QEMU is named as the cause until the cleanup', async () => {
 test('a silent guest agent and a panic are reported on the other node', async () => {
   const { lab } = guest;
   const [primary, secondary] = await roles();
+  await waitFor('the guest to boot', async () => (await ask(lab, SHELL_PORT, 'echo up')) === 'up', WAIT);
   // The stand-in agent echoes each request, which contains the id, while /mute does not exist.
   // It first discards the waiting requests: the supervisor has given up on them, so a reply would not start its check.
   const agent =

@@ -102,6 +102,9 @@ test('invalidate resolves a lost node state, but never discards the last copy', 
 test('invalidate --force refuses while the resync of the other copy is unfinished', async () => {
   const source = await guest.primary();
   const target = guest.other(source);
+  const verifier = await WriteVerifier.open(guest.lab);
+  await verifier.waitForEntries(20);
+  await verifier.close();
   await pcsResource(guest, 'ban', target);
   expect((await kemari(guest, target, 'invalidate')).exit_code).toBe(0);
   const qdisc = (change: string) => `tc qdisc ${change} dev ${INTERFACES.sync} root`;
@@ -117,6 +120,7 @@ test('invalidate --force refuses while the resync of the other copy is unfinishe
   expectRefusal(await kemari(guest, source, 'invalidate', '--force'), new RegExp(refusal));
   const query = `attrd_updater -Q -n kemari-inconsistent-${RESOURCE} -N ${target}`;
   expect(await shell(source, query)).toContain('value="true"');
+  expect(await shell(source, 'cibadmin --query')).not.toContain('kemari-inconsistent');
   await pcsResource(guest, 'disable');
   // A reboot loses the attribute, and the probe restores it.
   await shell(source, `${query.replace('-Q', '-D')}; pcs resource refresh ${RESOURCE}`);
