@@ -7,7 +7,7 @@ const HEADER = `# Resource parameters
 <!-- Generated from src/pacemaker/parameters.ts. To update: npx vitest run test/pacemaker/parameter-reference.test.ts --update -->
 
 All parameters of \`ocf:kemari:vm\` are optional. Change one with \`pcs resource update vm1 NAME=VALUE\`.
-The agent applies a reloadable parameter to the running VM. **Changing any other parameter restarts the guest.**
+The agent applies a reloadable parameter to the running VM. **Changing any other parameter restarts the guest**, so [disable the resource first](operations.md#common-tasks).
 
 - Keywords and units are case-insensitive. Surrounding spaces are ignored. An empty value selects the default.
 - A time takes the unit \`us\`, \`ms\`, \`s\`, \`min\` or \`h\`, as in \`1.5s\`. A number without a unit is in seconds.

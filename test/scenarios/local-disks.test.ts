@@ -23,10 +23,11 @@ test('a late disk_mode=replicated does not copy the blank disk over the data', a
   await shell('n1', 'pcs resource create vm1 ocf:kemari:vm promotable --disabled');
   await shell('n1', 'pcs resource ban vm1-clone n1 --promoted; pcs resource enable vm1-clone');
   await guest.promotedOn('n2');
-  // A guest that is still booting would miss the power button, and the restart would wait for the stop timeout.
+  // A guest that is still booting would miss the power button, and its stop would wait for the timeout.
   const traffic = await Traffic.start(lab, { address: guest.address });
   await traffic.stop();
-  await shell('n1', 'pcs resource clear vm1-clone; pcs resource update vm1 disk_mode=replicated');
+  await shell('n1', 'pcs resource disable vm1-clone --wait; pcs resource clear vm1-clone');
+  await shell('n1', 'pcs resource update vm1 disk_mode=replicated; pcs resource enable vm1-clone');
   const explain = () => lab.exec('n2', ['kemari', 'fence-peer', 'vm1', '--dry-run']);
   await waitFor(
     'n2 to refuse the boot',
