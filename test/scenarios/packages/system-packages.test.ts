@@ -9,6 +9,22 @@ import { VERSION } from './workspace.js';
 
 const DEB = `dist/kemari_${VERSION}_amd64.deb`;
 const RPM = `dist/kemari-${VERSION}-1.x86_64.rpm`;
+/** The RPM database of a Debian node knows none of the dependencies. */
+const RPM_TOOL = ['rpm', '--dbpath', '/var/lib/rpm', '--nodeps'];
+const PACKAGES = [
+  {
+    name: '.deb',
+    install: ['dpkg', '--install', `/run/project/${DEB}`],
+    again: [],
+    remove: ['dpkg', '--purge'],
+  },
+  {
+    name: '.rpm',
+    install: [...RPM_TOOL, '--upgrade', `/run/project/${RPM}`],
+    again: ['--replacepkgs'],
+    remove: [...RPM_TOOL, '--erase'],
+  },
+];
 const run = execa({ cwd: PROJECT, all: true });
 
 beforeAll(async () => {
@@ -48,42 +64,28 @@ test('both packages contain the same programs, pages and settings, and require t
     for (const list of [depends, requires]) expect(list).toContain(name);
 });
 
-test('the .deb fails a VM over, and can be reinstalled while the guest runs', async () => {
-  const install = ['dpkg', '--install', `/run/project/${DEB}`];
-  const guest = await clusterWith(async (node) => {
-    await node.run(install);
-  });
-  const survivor = await failOver(guest);
-  const { qemu_pid } = await guest.engine(survivor);
-  await guest.lab.node(survivor).run(install);
-  expect(await guest.engine(survivor)).toMatchObject({ qemu_pid });
-});
+test.for(PACKAGES)(
+  'the $name fails a VM over, and can be reinstalled while the guest runs',
+  async ({ install, again }) => {
+    const guest = await clusterWith(async (node) => {
+      await node.run(install);
+    });
+    const survivor = await failOver(guest);
+    const { qemu_pid } = await guest.engine(survivor);
+    await guest.lab.node(survivor).run([...install, ...again]);
+    expect(await guest.engine(survivor)).toMatchObject({ qemu_pid });
+  },
+);
 
-test('purging the .deb keeps the key and the state', async () => {
+test.for(PACKAGES)('removing the $name keeps the key and the state', async ({ install, remove }) => {
   const { lab } = await clusterWith(async (node) => {
-    await node.run(['dpkg', '--install', `/run/project/${DEB}`]);
+    await node.run(install);
   });
   const node = lab.node('n1');
   const state = '/var/lib/kemari/vm1/state.json';
   await node.run(['install', '-D', '/etc/hostname', state]);
   const checksums = await node.run(['sha256sum', SYNC_KEY, state]);
-  await node.run(['dpkg', '--purge', 'kemari']);
+  await node.run([...remove, 'kemari']);
   expect(await node.run(['sha256sum', SYNC_KEY, state])).toBe(checksums);
-  expect(await node.run(['find', '/usr/lib', '/usr/sbin', '-maxdepth', '3', '-name', 'kemari*'])).toBe('');
-});
-
-test('the .rpm fails a VM over, and its removal keeps the key and the state', async () => {
-  // The RPM database of a Debian node knows none of the dependencies.
-  const rpm = ['rpm', '--dbpath', '/var/lib/rpm', '--nodeps'];
-  const guest = await clusterWith(async (node) => {
-    await node.run([...rpm, '--install', `/run/project/${RPM}`]);
-  });
-  const node = guest.lab.node(await failOver(guest));
-  await node.run(['pcs', 'resource', 'update', 'vm1', 'force_stop=true', '--wait'], { timeout_ms: 120_000 });
-  await node.run(['pcs', 'resource', 'disable', 'vm1-clone', '--wait'], { timeout_ms: 120_000 });
-  const kept = [SYNC_KEY, '/var/lib/kemari/vm1/state.json'];
-  const checksums = await node.run(['sha256sum', ...kept]);
-  await node.run([...rpm, '--erase', 'kemari']);
-  expect(await node.run(['sha256sum', ...kept])).toBe(checksums);
   expect(await node.run(['find', '/usr/lib', '/usr/sbin', '-maxdepth', '3', '-name', 'kemari*'])).toBe('');
 });
