@@ -49,12 +49,7 @@ impl DeltaCache {
 
     /// Clears the cache. Call this whenever the secondary's contents may differ from it.
     pub fn forget(&mut self) {
-        self.clear_pages();
         self.device_state_hash = None;
-    }
-
-    /// Clears the cached pages.
-    pub fn clear_pages(&mut self) {
         if self.now > 0 {
             self.entries.fill(Entry::default());
             self.now = 0;

@@ -11,9 +11,7 @@ mod statistics;
 mod tuning;
 
 pub use delta_cache::DeltaCache;
-pub use encoding::{
-    DrainRate, Encoding, EncodingName, EncodingSelector, LinkRate, UNKNOWN_LINK_NS_PER_BYTE,
-};
+pub use encoding::{DrainRate, EncodingName, EncodingSelector, LinkRate, UNKNOWN_LINK_NS_PER_BYTE};
 pub use paused_share::PausedShare;
 pub use policy::{EpochBounds, Policy};
 pub use staging::Staging;

@@ -117,3 +117,25 @@ fn slow_link_enables_compression_of_initial_sync_and_checkpoints() {
         traffic.finish();
     });
 }
+
+#[test]
+fn fast_link_carries_a_fraction_of_the_dirty_bytes() {
+    in_guest_lab(|lab| {
+        let (first, _second, _proxy, mut traffic) = protected(lab, "off", None);
+        let totals = || {
+            let status = first.status();
+            ["checkpoints", "checkpoint_pages", "checkpoint_bytes"]
+                .map(|field| status[field].as_u64().expect("a counter"))
+        };
+        traffic.wait_progress(100);
+        let before = totals();
+        let after = eventually("100 more checkpoints", || {
+            traffic.wait_progress(20);
+            Some(totals()).filter(|now| now[0] >= before[0] + 100)
+        });
+        let (pages, bytes) = (after[1] - before[1], after[2] - before[2]);
+        assert!(bytes < pages * 4096 / 3, "{bytes} bytes for {pages} pages");
+        assert_eq!(encoding(&first), "delta");
+        traffic.finish();
+    });
+}

@@ -36,10 +36,6 @@ impl Average {
     pub(super) fn or(&self, unknown: f64) -> f64 {
         self.mean.unwrap_or(unknown)
     }
-
-    pub(super) fn is_known(&self) -> bool {
-        self.mean.is_some()
-    }
 }
 
 #[cfg(test)]
@@ -49,7 +45,7 @@ mod tests {
     #[test]
     fn tracks_sustained_change_and_damps_outliers() {
         let mut average = Average::default();
-        assert_eq!((average.is_known(), average.or(7.0).round()), (false, 7.0));
+        assert!((average.or(7.0) - 7.0).abs() < f64::EPSILON);
         average.add(100.0);
         average.add(1e9);
         assert!(average.or(0.0) < 120.0);

@@ -5,16 +5,9 @@ use proptest::prelude::*;
 
 use super::*;
 
-const RAW: Encoding = Encoding {
-    changes: false,
-    codec: None,
-};
-
 /// One input to the selector.
 #[derive(Debug, Clone)]
 enum Measured {
-    Encoded(bool, u64, u64, u64),
-    Noted(u64, u64),
     Tried(Codec, u64, u64, u64),
     Link(f64),
     Settle,
@@ -33,12 +26,9 @@ fn compression() -> impl Strategy<Value = Compression> {
 }
 
 fn measured() -> impl Strategy<Value = Measured> {
-    let (pages, ns) = (0..5000u64, 0..10_000_000u64);
+    let ns = 0..10_000_000u64;
     let codec = prop::sample::select(&Codec::ALL[..]);
     prop_oneof![
-        4 => (any::<bool>(), pages.clone(), 0..20_000_000u64, ns.clone())
-            .prop_map(|(changes, pages, bytes, ns)| Measured::Encoded(changes, pages, bytes, ns)),
-        2 => (pages, ns.clone()).prop_map(|(pages, ns)| Measured::Noted(pages, ns)),
         2 => (codec, 0..100_000u64, 0..100_000u64, ns)
             .prop_map(|(codec, plain, compressed, ns)| Measured::Tried(codec, plain, compressed, ns)),
         2 => (0.0..1000.0f64).prop_map(Measured::Link),
@@ -49,11 +39,6 @@ fn measured() -> impl Strategy<Value = Measured> {
 
 fn take(chooser: &mut EncodingSelector, measured: &Measured) {
     match *measured {
-        Measured::Encoded(changes, pages, bytes, ns) => {
-            let codec = chooser.settled().codec;
-            chooser.encoded(Encoding { changes, codec }, pages, bytes, ns);
-        }
-        Measured::Noted(pages, ns) => chooser.record_cache_update(pages, ns),
         Measured::Tried(codec, plain, compressed, ns) => {
             chooser.record_probe(codec, plain, compressed, ns);
         }
@@ -65,24 +50,20 @@ fn take(chooser: &mut EncodingSelector, measured: &Measured) {
 
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 64, ..ProptestConfig::default() })]
-    /// The selected encoding is within the hysteresis margin of the cheapest. Every switch lowers the cost.
+    /// In `auto` mode, the selected codec is within the hysteresis margin of the cheapest, and every switch lowers the cost.
+    /// The other modes never switch.
     #[test]
-    fn selection_stays_within_hysteresis_of_cheapest(
-        compression in compression(),
-        epochs in any::<bool>(),
-        steps in vec(measured(), 1..200),
-    ) {
-        let mut chooser = EncodingSelector::new(compression, epochs);
+    fn selection_stays_within_hysteresis_of_cheapest(compression in compression(), steps in vec(measured(), 1..200)) {
+        let mut chooser = EncodingSelector::new(compression);
         for step in steps {
-            let before = chooser.settled();
+            let before = chooser.codec();
             take(&mut chooser, &step);
-            let after = chooser.settled();
-            prop_assert!(chooser.possible().any(|it| it == after));
-            prop_assert!(epochs || !chooser.next().changes);
-            prop_assert_eq!(chooser.next().codec, after.codec);
-            if matches!(step, Measured::Settle) {
+            let after = chooser.codec();
+            if chooser.compression != Compression::Auto {
+                prop_assert_eq!(after, EncodingSelector::new(chooser.compression).codec());
+            } else if matches!(step, Measured::Settle) {
                 let cost = chooser.cost(after);
-                for other in chooser.possible() {
+                for other in [None, Some(Codec::Lz4), Some(Codec::Zstd)] {
                     prop_assert!(cost * SWITCH_THRESHOLD <= chooser.cost(other), "{after:?}, not {other:?}");
                 }
                 if before != after {
@@ -94,35 +75,26 @@ proptest! {
 
     /// Measurement noise of ±5% does not cause repeated switches.
     #[test]
-    fn selection_does_not_oscillate(noise in vec(0.95..1.05f64, 600), link in 0.1..200.0f64, bytes in 50..4096u64) {
-        let (mut chooser, mut changes) = (EncodingSelector::for_epochs(Compression::Auto), 0);
+    fn selection_does_not_oscillate(noise in vec(0.95..1.05f64, 600), link in 0.1..200.0f64) {
+        let (mut chooser, mut changes) = (EncodingSelector::new(Compression::Auto), 0);
         for (round, noise) in noise.into_iter().enumerate() {
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "small and positive")]
             let noisy = |value: f64| (value * noise) as u64;
-            let before = chooser.settled();
-            chooser.encoded(chooser.next(), 100, bytes * 100, noisy(60_000.0));
-            chooser.record_cache_update(100, noisy(50_000.0));
+            let before = chooser.codec();
             chooser.record_probe(Codec::Lz4, 16_384, 7000, noisy(30_000.0));
             chooser.record_probe(Codec::Zstd, 16_384, 5500, noisy(90_000.0));
             chooser.link(link * noise);
             chooser.settle();
-            changes += usize::from(round > 50 && chooser.settled() != before);
+            changes += usize::from(round > 50 && chooser.codec() != before);
         }
         prop_assert!(changes <= 1, "{changes} changes");
     }
 }
 
-/// Models a test guest: 60 pages per epoch, 10% of each page changed, compressible to 45%.
-fn settle_over(link_ns_per_byte: f64, compression: Compression) -> Encoding {
-    let mut chooser = EncodingSelector::for_epochs(compression);
+/// Models data that compresses to 45% with LZ4 and to 30% with Zstandard.
+fn settle_over(link_ns_per_byte: f64, compression: Compression) -> EncodingName {
+    let mut chooser = EncodingSelector::new(compression);
     for _ in 0..600 {
-        let encoding = chooser.next();
-        let bytes = if encoding.changes { 400 } else { 4096 };
-        let ns = if encoding.changes { 700 } else { 400 };
-        chooser.encoded(encoding, 60, 60 * bytes, 60 * ns);
-        if encoding.changes {
-            chooser.record_cache_update(60, 60 * 600);
-        }
         if let Some(codec) = chooser.codec_to_probe() {
             let (compressed, ns) = match codec {
                 Codec::Lz4 => (7400, 30_000),
@@ -133,12 +105,12 @@ fn settle_over(link_ns_per_byte: f64, compression: Compression) -> Encoding {
         chooser.link(link_ns_per_byte);
         chooser.settle();
     }
-    chooser.settled()
+    chooser.name()
 }
 
 #[test]
-fn selects_deltas_on_fast_links_and_compression_on_slow_links() {
-    let names = [0.3, 1.0, 8.0, 80.0].map(|ns| settle_over(ns, Compression::Auto).shown());
+fn selects_compression_only_on_slow_links() {
+    let names = [0.3, 1.0, 8.0, 80.0].map(|ns| settle_over(ns, Compression::Auto));
     // Memory, 8 Gbit/s, 1 Gbit/s, 100 Mbit/s.
     assert_eq!(
         names,
@@ -155,46 +127,15 @@ fn selects_deltas_on_fast_links_and_compression_on_slow_links() {
         (Compression::Zstd, EncodingName::Zstd),
     ] {
         for ns in [0.3, 80.0] {
-            assert_eq!(settle_over(ns, wish).shown(), name);
+            assert_eq!(settle_over(ns, wish), name);
         }
     }
 }
 
 #[test]
-fn sends_rewritten_pages_whole_and_keeps_probing_deltas() {
-    let mut chooser = EncodingSelector::for_epochs(Compression::Off);
-    let mut probes = 0;
-    let epoch = |chooser: &mut EncodingSelector, changed_bytes: u64| {
-        let encoding = chooser.next();
-        let (bytes, ns) = if encoding.changes {
-            chooser.record_cache_update(60, 60 * 700);
-            (changed_bytes, 1100)
-        } else {
-            (4096, 400)
-        };
-        chooser.encoded(encoding, 60, 60 * bytes, 60 * ns);
-        chooser.link(1.0);
-        chooser.settle();
-        encoding.changes
-    };
-    for _ in 0..600 {
-        epoch(&mut chooser, 4096);
-    }
-    assert_eq!(chooser.settled(), RAW);
-    for _ in 0..EPOCHS_BETWEEN_PROBES * 4 {
-        probes += u32::from(epoch(&mut chooser, 4096));
-    }
-    assert_eq!(probes, 4);
-    for _ in 0..EPOCHS_BETWEEN_PROBES * 60 {
-        epoch(&mut chooser, 20);
-    }
-    assert!(chooser.settled().changes);
-}
-
-#[test]
 fn probes_codecs_at_start_and_periodically_only_in_auto_mode() {
     let probes = |compression| {
-        let mut chooser = EncodingSelector::for_initial_sync(compression);
+        let mut chooser = EncodingSelector::new(compression);
         (0..EPOCHS_BETWEEN_PROBES * 4)
             .filter_map(|epoch| {
                 let trial = chooser.codec_to_probe();

@@ -49,7 +49,7 @@ impl<P: Ports> Primary<P> {
             initial_sync.progress(self.capture.pending(), disk_pending, engine.now())
         });
         let encoding = match self.output.mode() {
-            Mode::Replicated => Some(self.capture.chooser().settled().shown()),
+            Mode::Replicated => Some(self.capture.chooser().name()),
             Mode::Solo(_) | Mode::EnteringSolo(_) | Mode::Parked | Mode::Ended => None,
         };
         engine.shared_status.update(|status| {

@@ -35,11 +35,6 @@ impl DeltaFrame {
         self.count = 0;
     }
 
-    /// Total size of the deltas, in bytes.
-    pub(in super::super) fn bytes(&self) -> usize {
-        self.payload.len() - 4
-    }
-
     /// Number of deltas.
     pub(in super::super) fn count(&self) -> u32 {
         self.count

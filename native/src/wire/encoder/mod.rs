@@ -58,8 +58,6 @@ pub struct SendState {
     deltas: DeltaFrame,
     compressor: PayloadCompressor,
     decompressor: PayloadDecompressor,
-    /// Size of all page frames before compression, in bytes.
-    plain_page_bytes: u64,
 }
 
 impl Default for SendState {
@@ -80,7 +78,6 @@ impl SendState {
             deltas: DeltaFrame::new(),
             compressor: PayloadCompressor::default(),
             decompressor: PayloadDecompressor::default(),
-            plain_page_bytes: 0,
         }
     }
 
@@ -120,15 +117,8 @@ impl Encoder<'_> {
         self.small_frame(kind.frame_kind(), EpochId { generation, epoch }, payload);
     }
 
-    /// Encodes initial sync pages, outside any transaction, in as many frames as needed. Returns the encoded size in bytes
-    /// before compression.
-    pub fn sync_pages(
-        &mut self,
-        generation: u64,
-        epoch: u64,
-        body: &[u8],
-        runs: &[CapturedRun],
-    ) -> u64 {
+    /// Encodes initial sync pages, outside any transaction, in as many frames as needed.
+    pub fn sync_pages(&mut self, generation: u64, epoch: u64, body: &[u8], runs: &[CapturedRun]) {
         assert!(
             self.direction.open.is_none(),
             "cannot send initial sync pages inside a transaction"
@@ -139,7 +129,7 @@ impl Encoder<'_> {
             body,
             runs,
             |_| None,
-        )
+        );
     }
 
     /// Starts a transaction.
@@ -157,15 +147,15 @@ impl Encoder<'_> {
 
     /// Encodes pages of the transaction in as many frames as needed. Zero pages are sent as a flag. Other pages are
     /// referenced in `body`. If `bases` returns the secondary's committed version of a page, the page may be sent as a
-    /// delta. Pass each page only once. Returns the encoded size in bytes before compression.
+    /// delta. Pass each page only once.
     pub fn pages<'b>(
         &mut self,
         body: &[u8],
         runs: &[CapturedRun],
         bases: impl Fn(u64) -> Option<Base<'b>>,
-    ) -> u64 {
+    ) {
         let epoch_id = self.epoch_id();
-        self.page_frames(FrameKind::Pages, epoch_id, body, runs, bases)
+        self.page_frames(FrameKind::Pages, epoch_id, body, runs, bases);
     }
 
     /// Encodes the device state by reference to the nonempty `range` of `body`. If `base` gives the secondary's committed

@@ -168,7 +168,7 @@ impl<P: Ports> Primary<P> {
                 if rest.is_none() {
                     self.encode_begin(awaited, &opening);
                 }
-                self.encode_pages(engine);
+                self.encode_pages();
                 self.send_pages(engine, rest.is_none());
                 self.encode_state()?;
                 self.flush_link(engine);

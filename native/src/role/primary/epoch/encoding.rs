@@ -1,5 +1,5 @@
-//! Selects the page encoding from measured costs. Encoding a checkpoint only reads the clock twice. The estimates are
-//! updated after the ack, so that they do not delay output.
+//! Encodes pages and selects the codec from measured costs. The estimates and the delta cache are updated after the ack, so
+//! that they do not delay output.
 
 use std::time::{Duration, Instant};
 
@@ -24,7 +24,7 @@ pub struct EncodingCosts {
 impl EncodingCosts {
     pub fn new(compression: Compression) -> Self {
         Self {
-            chooser: EncodingSelector::for_epochs(compression),
+            chooser: EncodingSelector::new(compression),
             link: LinkRate::with_prior(UNKNOWN_LINK_NS_PER_BYTE),
             writing: DrainRate::default(),
         }
@@ -61,7 +61,7 @@ pub struct ChunkCosts {
 impl ChunkCosts {
     pub fn new(compression: Compression) -> Self {
         Self {
-            chooser: EncodingSelector::for_initial_sync(compression),
+            chooser: EncodingSelector::new(compression),
             drain: DrainRate::default(),
             sent: None,
         }
@@ -92,21 +92,16 @@ impl<P: Ports> Primary<P> {
         else {
             return;
         };
-        let (encoding, trial) = (chunks.chooser.next(), chunks.chooser.codec_to_probe());
+        let (codec, trial) = (chunks.chooser.codec(), chunks.chooser.codec_to_probe());
         let (body, runs) = (self.capture.staging.body(), self.capture.staging.runs());
-        let (before, began) = (link.outgoing.bytes_encoded(), engine.now());
+        let before = link.outgoing.bytes_encoded();
         let mut encoder = link.encoder();
-        encoder.set_codec(encoding.codec);
+        encoder.set_codec(codec);
         if trial.is_some() {
             encoder.take_sample();
         }
-        let plain_bytes = encoder.sync_pages(self.generation, self.epoch + 1, body, runs);
-        let encoded_at = engine.now();
-        let pages = runs.iter().map(|run| u64::from(run.pages)).sum();
-        chunks
-            .chooser
-            .encoded(encoding, pages, plain_bytes, since(began, encoded_at));
-        chunks.sent = Some((link.outgoing.bytes_encoded() - before, encoded_at));
+        encoder.sync_pages(self.generation, self.epoch + 1, body, runs);
+        chunks.sent = Some((link.outgoing.bytes_encoded() - before, engine.now()));
         self.flush_link(engine);
         self.benchmark_codec(engine, trial);
     }
@@ -124,24 +119,15 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Encodes the staged pages for the current transaction.
-    pub(super) fn encode_pages(&mut self, engine: &Engine<P>) {
-        let Some(link) = self.peer.link_mut() else {
-            return;
-        };
-        let (body, runs, delta_cache) = (
-            self.capture.staging.body(),
-            self.capture.staging.runs(),
-            &self.capture.delta_cache,
-        );
-        let chooser = &mut self.capture.costs.chooser;
-        let (encoding, began) = (chooser.next(), engine.now());
-        let mut encoder = link.encoder();
-        encoder.set_codec(encoding.codec);
-        let base = |page| delta_cache.base(page).filter(|_| encoding.changes);
-        let plain_bytes = encoder.pages(body, runs, base);
-        let pages = runs.iter().map(|run| u64::from(run.pages)).sum();
-        chooser.encoded(encoding, pages, plain_bytes, since(began, engine.now()));
+    /// Encodes the staged pages for the current transaction, as deltas where the cache has a base.
+    pub(super) fn encode_pages(&mut self) {
+        let (staging, delta_cache) = (&self.capture.staging, &self.capture.delta_cache);
+        if let Some(link) = self.peer.link_mut() {
+            link.encoder()
+                .pages(staging.body(), staging.runs(), |page| {
+                    delta_cache.base(page)
+                });
+        }
     }
 
     /// Samples the next transaction if a codec benchmark is due.
@@ -176,32 +162,21 @@ impl<P: Ports> Primary<P> {
                 chooser.record_probe(codec, plain, packed, since(began, engine.now()));
             }
         }
-        let before = chooser.settled();
+        let before = chooser.name();
         chooser.settle();
-        let settled = chooser.settled();
-        if settled != before {
-            tracing::debug!(?settled, ns_per_byte, "encoding");
+        let encoding = chooser.name();
+        if encoding != before {
+            tracing::debug!(?encoding, ns_per_byte, "encoding");
             engine
                 .shared_status
-                .update(|status| status.encoding = Some(settled.shown()));
+                .update(|status| status.encoding = Some(encoding));
         }
         if is_injected(Fault::StaleBase) && !self.epoch.is_multiple_of(3) {
             return;
         }
-        if chooser.next().changes {
-            let began = engine.now();
-            let runs = self.capture.staging.runs();
-            self.capture
-                .delta_cache
-                .note(self.capture.staging.body(), runs);
-            let pages = runs.iter().map(|run| u64::from(run.pages)).sum();
-            chooser.record_cache_update(pages, since(began, engine.now()));
-        } else {
-            self.capture.delta_cache.clear_pages();
-        }
-        self.capture
-            .delta_cache
-            .store_device_state(self.capture.staging.device_state());
+        let (staging, delta_cache) = (&self.capture.staging, &mut self.capture.delta_cache);
+        delta_cache.note(staging.body(), staging.runs());
+        delta_cache.store_device_state(staging.device_state());
     }
 }
 

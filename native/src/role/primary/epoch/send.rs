@@ -17,7 +17,7 @@ impl<P: Ports> Primary<P> {
     /// Selects the codec and allocates the encoder's buffers before the guest is paused.
     pub(super) fn prepare_sending(&mut self, engine: &Engine<P>) {
         self.take_sample();
-        let codec = self.capture.costs.chooser.next().codec;
+        let codec = self.capture.costs.chooser.codec();
         if let Some(link) = self.peer.link_mut() {
             link.encoder().set_codec(codec);
         }
@@ -58,7 +58,7 @@ impl<P: Ports> Primary<P> {
                 excess.min(engine.sizes.initial_sync_chunk_pages),
             )
         {
-            self.encode_pages(engine);
+            self.encode_pages();
             self.flush_link_now(engine)?;
             excess -= pages_in(self.capture.staging.runs());
             from = next;
