@@ -158,6 +158,11 @@ impl Encoder<'_> {
         self.page_frames(FrameKind::Pages, epoch_id, body, runs, bases);
     }
 
+    /// Emits the page deltas now instead of with the device state. No pages may follow in this transaction.
+    pub fn end_pages(&mut self) {
+        self.finish_deltas(self.epoch_id());
+    }
+
     /// Encodes the device state by reference to the nonempty `range` of `body`. If `base` gives the secondary's committed
     /// state, sends a delta unless that exceeds half the state's size.
     pub fn device_state(&mut self, body: &[u8], range: Range<usize>, base: Option<DeviceBase<'_>>) {

@@ -168,10 +168,9 @@ impl<P: Ports> Primary<P> {
                 if rest.is_none() {
                     self.encode_begin(awaited, &opening);
                 }
-                self.encode_pages();
                 self.send_pages(engine, rest.is_none());
                 self.encode_state()?;
-                self.flush_link(engine);
+                self.flush_early(engine);
                 self.encode_commit(engine)?;
                 self.flush_link(engine);
             }

@@ -8,6 +8,10 @@ use crate::release::Awaited;
 use crate::role::primary::{Engine, Fatal, PeerLink, Ports, Primary};
 use crate::wire::{CapturedRun, TransactionHeader};
 
+/// Queued bytes of an unfinished transaction that are worth a write of their own. Each write costs a system call, a TLS record
+/// and a wake-up of the secondary.
+const EARLY_WRITE_MIN_BYTES: usize = 4 << 10;
+
 /// Total number of pages in `runs`.
 pub fn pages_in(runs: &[CapturedRun]) -> usize {
     runs.iter().map(|run| run.pages as usize).sum()
@@ -73,19 +77,31 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Sends the pages while QEMU is resuming the guest. `all` means that none were sent during the pause.
+    /// Sends the staged pages while QEMU is resuming the guest. `all` means that none were sent during the pause.
     pub(super) fn send_pages(&mut self, engine: &mut Engine<P>, all: bool) {
+        self.encode_pages();
+        if let Some(link) = self.peer.link_mut() {
+            link.encoder().end_pages();
+        }
         let began = engine.now();
         let written =
             |link: Option<&PeerLink<P>>| link.map_or(0, |link| link.outgoing.bytes_written());
         let before = written(self.peer.link());
-        self.flush_link(engine);
+        self.flush_early(engine);
         let bytes = written(self.peer.link()).saturating_sub(before);
         self.capture
             .costs
             .written(bytes, since(began, engine.now()));
         if all {
             self.output.record_burst(began);
+        }
+    }
+
+    /// Sends the queued frames before a wait for QEMU, unless they are small enough to join the next write.
+    pub(super) fn flush_early(&mut self, engine: &mut Engine<P>) {
+        let queued = (self.peer.link()).map_or(0, |link| link.outgoing.pending_bytes());
+        if queued >= EARLY_WRITE_MIN_BYTES {
+            self.flush_link(engine);
         }
     }
 
