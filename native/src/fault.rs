@@ -18,6 +18,8 @@ pub(crate) enum Fault {
     StaleBase,
     /// Do not resend the pages of a failed checkpoint.
     DropPendingPages,
+    /// Do not capture the pages that changed between the pre-copy and the pause.
+    KeepPreCopy,
     /// Resume a guest that was stopped permanently.
     ResumeAfterHalt,
     /// Terminate the guest when a checkpoint fails during the initial sync.

@@ -58,22 +58,65 @@ impl Staging {
             let Some(run) = pages.next_run(next, max_pages - copied) else {
                 break;
             };
-            let offset = copied * PAGE_BYTES;
-            let bytes = run.len() * PAGE_BYTES;
-            capture(
-                run.start * PAGE_BYTES,
-                &mut self.buffer[offset..offset + bytes],
-            );
-            self.runs.push(CapturedRun {
-                first_page: run.start as u64,
-                pages: u32::try_from(run.len()).expect("bounded by the staging area"),
-                body_offset: offset,
-            });
+            self.append(&mut capture, run.clone(), copied);
             copied += run.len();
             next = run.end;
             last = Some(run.end);
         }
         last
+    }
+
+    /// Adds `pages` to the most recent copy. Pages that it already holds are captured again in place. The runs stay in
+    /// ascending order.
+    ///
+    /// # Panics
+    /// If the result exceeds [`Staging::pages`].
+    pub fn update(&mut self, mut capture: impl FnMut(usize, &mut [u8]), pages: &PageSet) {
+        let staged = self.runs.len();
+        let mut used: usize = self.runs.iter().map(|run| pages_of(run).len()).sum();
+        let mut index = 0;
+        for mut rest in pages.runs() {
+            while !rest.is_empty() {
+                index +=
+                    self.runs[index..staged].partition_point(|run| pages_of(run).end <= rest.start);
+                let next = self.runs[index..staged].first();
+                rest.start = match next.map(|run| (pages_of(run), run.body_offset)) {
+                    Some((held, body_offset)) if held.start <= rest.start => {
+                        let end = rest.end.min(held.end);
+                        let into = &mut self.buffer[body_offset..][..held.len() * PAGE_BYTES];
+                        let part =
+                            (rest.start - held.start) * PAGE_BYTES..(end - held.start) * PAGE_BYTES;
+                        capture(rest.start * PAGE_BYTES, &mut into[part]);
+                        end
+                    }
+                    next => {
+                        let end = next.map_or(rest.end, |(held, _)| rest.end.min(held.start));
+                        self.append(&mut capture, rest.start..end, used);
+                        used += end - rest.start;
+                        end
+                    }
+                };
+            }
+        }
+        self.runs.sort_unstable_by_key(|run| run.first_page);
+    }
+
+    /// Captures `run` behind the first `used` pages of the buffer.
+    fn append(
+        &mut self,
+        capture: &mut impl FnMut(usize, &mut [u8]),
+        run: Range<usize>,
+        used: usize,
+    ) {
+        let body_offset = used * PAGE_BYTES;
+        let into =
+            &mut self.buffer[..self.pages * PAGE_BYTES][body_offset..][..run.len() * PAGE_BYTES];
+        capture(run.start * PAGE_BYTES, into);
+        self.runs.push(CapturedRun {
+            first_page: run.start as u64,
+            pages: u32::try_from(run.len()).expect("bounded by the staging area"),
+            body_offset,
+        });
     }
 
     /// The runs of the most recent copy.
@@ -103,10 +146,55 @@ impl Staging {
     }
 }
 
+/// The guest pages of `run`.
+fn pages_of(run: &CapturedRun) -> Range<usize> {
+    let first = usize::try_from(run.first_page).expect("the page index is within guest RAM");
+    first..first + run.pages as usize
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::sys::memory::{MemoryFile, SharedMapping};
+    use proptest::collection::btree_set;
+    use proptest::prelude::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+        #[test]
+        fn update_stages_each_page_once_with_its_latest_contents(
+            first in btree_set(0..32usize, 0..32),
+            second in btree_set(0..32usize, 0..32),
+        ) {
+            let [early, late] = [&first, &second].map(|numbers| {
+                let mut pages = PageSet::new(32);
+                for &page in numbers {
+                    pages.insert(page..page + 1);
+                }
+                pages
+            });
+            // Each page holds its number and the version.
+            let capture = |version: u8| move |offset: usize, into: &mut [u8]| {
+                for (page, contents) in (offset / PAGE_BYTES..).zip(into.chunks_mut(PAGE_BYTES)) {
+                    contents.fill(version);
+                    contents[0] = u8::try_from(page).expect("below 32");
+                }
+            };
+            let sizes = Sizes { staging_pages: 32, device_state_bytes: 0, ..Sizes::FULL };
+            let mut staging = Staging::new(sizes).expect("allocate the staging buffer");
+            staging.copy(capture(1), &early, 0, 32);
+            staging.update(capture(2), &late);
+            let mut found = Vec::new();
+            for run in staging.runs() {
+                for (page, contents) in pages_of(run).zip(staging.body()[run.body_offset..].chunks(PAGE_BYTES)) {
+                    found.push((page, usize::from(contents[0]), contents[PAGE_BYTES - 1]));
+                }
+            }
+            let version = |page| if second.contains(&page) { 2 } else { 1 };
+            let expected: Vec<_> = first.union(&second).map(|&page| (page, page, version(page))).collect();
+            prop_assert_eq!(found, expected);
+        }
+    }
 
     #[test]
     fn a_set_larger_than_the_area_is_copied_in_parts() {

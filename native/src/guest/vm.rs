@@ -151,6 +151,10 @@ pub trait Vm {
         let found = self.collect_dirty(pages, &mut || ());
         found.map(ControlFlow::Continue)
     }
+    /// The number of pages whose contents a dirty-page scan compares.
+    fn compared_pages(&self) -> usize {
+        self.pages()
+    }
     /// See [`Guest::take_write_faults`].
     fn take_write_faults(&mut self) -> WriteFaults {
         WriteFaults::default()
@@ -295,6 +299,10 @@ impl Vm for Guest {
         on_progress: &mut ProgressCallback<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
         Self::scan_dirty(self, pages, on_progress)
+    }
+
+    fn compared_pages(&self) -> usize {
+        (self.tracker_counts()).map_or_else(|| Self::pages(self), |counts| counts.compared_pages)
     }
 
     fn take_write_faults(&mut self) -> WriteFaults {

@@ -71,6 +71,11 @@ fn detects_pages_lost_with_failed_checkpoint() {
 }
 
 #[test]
+fn detects_outdated_pre_copy() {
+    assert_detected(Fault::KeepPreCopy, &[AtomicCheckpoint, NoPageLost]);
+}
+
+#[test]
 fn detects_resume_after_permanent_stop() {
     // Another host already owns the disks.
     assert_detected(

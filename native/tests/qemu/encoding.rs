@@ -139,3 +139,19 @@ fn fast_link_carries_a_fraction_of_the_dirty_bytes() {
         traffic.finish();
     });
 }
+
+/// Epochs of more than 512 pages are copied while the guest runs, and completed in the pause.
+#[test]
+fn pre_copy_of_large_epochs_keeps_the_replica_consistent() {
+    in_guest_lab(|lab| {
+        let (first, second, proxy, mut traffic) = protected(lab, "auto", None);
+        for _ in 0..30 {
+            guest_command("pages 1500", true);
+        }
+        guest_command("dirty 50000", true);
+        traffic.wait_progress(30);
+        switch_over_with_equal_ram(&first, &second, &proxy, 2);
+        traffic.wait_progress(30);
+        traffic.finish();
+    });
+}

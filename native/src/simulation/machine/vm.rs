@@ -324,6 +324,11 @@ impl Vm for SimulatedVm {
         found.map(ControlFlow::Continue)
     }
 
+    /// Varies, so that only some checkpoints have a pre-copy.
+    fn compared_pages(&self) -> usize {
+        self.world.below(16)
+    }
+
     fn time(&self) -> Option<GuestTime> {
         None
     }

@@ -47,6 +47,7 @@ impl PrimaryBuffers {
             costs: EncodingCosts::new(compression),
             pending: self.pending,
             captured: self.captured,
+            last_pages: 0,
         };
         (OutputCommit::new(mode, self.hold), capture, self.packet)
     }

@@ -1,8 +1,8 @@
 //! Takes one checkpoint.
 //!
 //! ```text
-//!  stop, save, drain, seal, scan, copy ── cont ──► encode and send ──► commit frame
-//!  └──────── the guest is paused ─────────┘
+//!  pre-copy ──► stop, save, drain, seal, scan, copy ── cont ──► encode and send ──► commit frame
+//!               └──────── the guest is paused ─────────┘
 //! ```
 //! Pages that do not fit in the staging area are sent in small chunks before `cont`. Their encoding buffers are reserved
 //! before the stop. TLS allocates a temporary buffer for each record. Nothing else allocates during the pause.
@@ -10,12 +10,14 @@
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant, SystemTime};
 
+use super::pre_copy::PreCopy;
 use crate::checkpoint::{Commit, Part, Stopwatch};
 use crate::clock::Clock;
 use crate::disk::Storage;
 use crate::fault::{Fault, is_injected};
 use crate::guest::{AfterSave, GuestError, Vm};
 use crate::limits::NET_SOCKET_BYTES;
+use crate::link::LinkError;
 use crate::release::{Awaited, Solo};
 use crate::role::primary::{Engine, Fatal, Halt, Mode, Ports, Primary, alive};
 use crate::wire::TransactionHeader;
@@ -58,7 +60,7 @@ impl<P: Ports> Primary<P> {
         engine: &mut Engine<P>,
     ) -> Result<(), Fatal> {
         let fallback = self.output.start_buffering();
-        match self.capture_and_send(engine, fallback) {
+        match self.capture_and_send(engine, fallback, PreCopy::Skipped) {
             // Guest errors occur only before the commit frame is encoded. No complete replica exists then, even in the
             // frozen state, so this guest must survive.
             Err(Fatal::Guest(error)) if !is_injected(Fault::KillOnFailedCheckpoint) => {
@@ -74,13 +76,17 @@ impl<P: Ports> Primary<P> {
         &mut self,
         engine: &mut Engine<P>,
     ) -> Result<(), Fatal> {
-        self.capture_and_send(engine, None)
+        match self.pre_copy(engine)? {
+            PreCopy::Failed => Ok(()),
+            pre_copy => self.capture_and_send(engine, None, pre_copy),
+        }
     }
 
     fn capture_and_send(
         &mut self,
         engine: &mut Engine<P>,
         fallback: Option<Solo>,
+        pre_copy: PreCopy,
     ) -> Result<(), Fatal> {
         if self.is_leaving() {
             // This is the final checkpoint. The guest does not resume on this host.
@@ -124,8 +130,6 @@ impl<P: Ports> Primary<P> {
         self.ingress.start_epoch();
         let opening = self.transaction_header(paused_at);
         stopwatch.lap(Part::Drain, engine.now());
-        std::mem::swap(&mut self.capture.captured, &mut self.capture.pending);
-        self.capture.pending.clear();
         let collected = self.collect_captured(engine);
         let pages = self.capture.captured.count();
         stopwatch.lap(Part::Scan, engine.now());
@@ -149,12 +153,8 @@ impl<P: Ports> Primary<P> {
         if !is_first {
             engine.statistics.record_epoch(ran);
         }
-        let excess = copied.and_then(|()| self.send_excess(engine, awaited, &opening));
-        if let Ok(rest) = &excess {
-            let limit = self.capture.staging.pages();
-            self.capture
-                .stage_captured(&mut self.guest, rest.unwrap_or(0), limit);
-        }
+        let excess = copied.and_then(|()| self.copy_pages(engine, awaited, &opening, pre_copy));
+        self.capture.pending.clear();
         stopwatch.lap(Part::Copy, engine.now());
         // Resume the guest before encoding and sending the staged pages.
         self.unblock_qemu(engine, resumes, paused_at, stopwatch)?;
@@ -189,11 +189,32 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Adds the pages dirtied since the last scan to the checkpoint.
+    /// Adds the pending pages and those dirtied since the last scan to the checkpoint.
     fn collect_captured(&mut self, engine: &Engine<P>) -> Result<(), GuestError> {
         let mut alive = alive(engine, self.peer.link_mut());
-        self.guest
-            .collect_dirty(&mut self.capture.captured, &mut alive)
+        let capture = &mut self.capture;
+        let collected = capture.collect_pending(&mut self.guest, &mut alive);
+        capture.captured.union_with(&capture.pending);
+        capture.last_pages = capture.captured.count();
+        collected
+    }
+
+    /// Copies the checkpoint's pages from the paused guest. Returns the result of [`Self::send_excess`].
+    fn copy_pages(
+        &mut self,
+        engine: &Engine<P>,
+        awaited: Awaited,
+        opening: &TransactionHeader,
+        pre_copy: PreCopy,
+    ) -> Result<Option<usize>, LinkError> {
+        if pre_copy == PreCopy::Staged && self.capture.complete_pre_copy(&mut self.guest) {
+            return Ok(None);
+        }
+        let rest = self.send_excess(engine, awaited, opening)?;
+        let limit = self.capture.staging.pages();
+        self.capture
+            .stage_captured(&mut self.guest, rest.unwrap_or(0), limit);
+        Ok(rest)
     }
 
     /// Abandons a checkpoint whose dirty-page scan failed.

@@ -1,10 +1,11 @@
-//! The checkpoint cycle. `capture` pauses the guest and copies its state. `send` and `encoding` transmit the copy.
+//! The checkpoint cycle. `pre_copy` and `capture` copy the guest's state. `send` and `encoding` transmit the copy.
 //! `output_commit` buffers the guest's output, handles the ack and releases the output.
 
 mod buffers;
 mod capture;
 mod encoding;
 mod output_commit;
+mod pre_copy;
 mod send;
 
 use std::ops::Range;
@@ -27,8 +28,10 @@ pub(super) struct Capture {
     costs: EncodingCosts,
     /// Pages still to send, in addition to those dirtied since the last scan (I5).
     pending: PageSet,
-    /// Pages of the transaction in flight.
+    /// Pages of the checkpoint that is being captured or is in flight.
     captured: PageSet,
+    /// Number of pages in the last checkpoint.
+    last_pages: usize,
 }
 
 impl Capture {

@@ -1,0 +1,88 @@
+//! Stages the dirty pages of a large epoch while the guest still runs. The pause then copies only the pages that have
+//! changed since.
+
+use super::Capture;
+use crate::fault::{Fault, is_injected};
+use crate::guest::Vm;
+use crate::role::primary::{Engine, Fatal, Ports, Primary};
+
+/// An epoch is large if it fills this fraction of the staging area. Copying a smaller one takes less time than QEMU's stop
+/// and save.
+const LARGE_EPOCH_DIVISOR: usize = 8;
+/// Comparing this many pages costs about as much as capturing one.
+const COMPARISONS_PER_COPY: usize = 2;
+
+/// The outcome of an attempt to pre-copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PreCopy {
+    /// The staging area holds the pages of [`Capture::captured`].
+    Staged,
+    /// Nothing was staged.
+    Skipped,
+    /// Dirty-page tracking failed, and the link is closed.
+    Failed,
+}
+
+/// Whether copying `expected` pages before the pause is worth a second scan, which compares `compared` pages.
+fn is_worthwhile(expected: usize, compared: usize, staging_pages: usize) -> bool {
+    expected >= staging_pages / LARGE_EPOCH_DIVISOR && compared <= expected * COMPARISONS_PER_COPY
+}
+
+impl<P: Ports> Primary<P> {
+    /// Stages the running guest's dirty pages if the epoch is expected to be large.
+    pub(super) fn pre_copy(&mut self, engine: &mut Engine<P>) -> Result<PreCopy, Fatal> {
+        let limit = self.capture.staging.pages();
+        let expected = self.capture.last_pages.max(self.capture.pending.count());
+        if self.pause_reasons.any() || !is_worthwhile(expected, self.guest.compared_pages(), limit)
+        {
+            return Ok(PreCopy::Skipped);
+        }
+        match self.scan_dirty_pages(engine)? {
+            Ok(true) if self.capture.pending.count() <= limit => {}
+            Ok(_) => return Ok(PreCopy::Skipped),
+            Err(error) => {
+                self.handle_tracking_error(engine, error)?;
+                return Ok(PreCopy::Failed);
+            }
+        }
+        let capture = &mut self.capture;
+        capture.captured.union_with(&capture.pending);
+        capture.pending.clear();
+        capture.stage_captured(&mut self.guest, 0, limit);
+        Ok(PreCopy::Staged)
+    }
+}
+
+impl Capture {
+    /// Completes a pre-copy with the pending pages of the paused guest. Returns false if the checkpoint no longer fits in the
+    /// staging area.
+    pub(super) fn complete_pre_copy(&mut self, guest: &mut impl Vm) -> bool {
+        let fits = self.captured.count() <= self.staging.pages();
+        if fits && !is_injected(Fault::KeepPreCopy) {
+            self.staging
+                .update(|offset, into| guest.capture(offset, into), &self.pending);
+        }
+        fits
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::STAGING_PAGES;
+
+    #[test]
+    fn only_a_large_epoch_with_a_cheap_scan_is_pre_copied() {
+        for (expected, compared, wanted) in [
+            (64, 0, false),
+            (2500, 0, true),
+            (600, 4096, false),
+            (2500, 4096, true),
+            // The compare tracker with 256 MiB of RAM.
+            (2500, 65_536, false),
+        ] {
+            let found = is_worthwhile(expected, compared, STAGING_PAGES);
+            assert_eq!(found, wanted, "{expected} dirty, {compared} compared");
+        }
+    }
+}
