@@ -56,24 +56,40 @@ pub enum DiskWritesError {
     },
 }
 
-/// Encodes `writes` and calls `send` for each payload. Overwrites the scratch buffer `payload`.
+/// An entry to send. It shares its data with the write buffer.
+#[derive(Debug)]
+pub(super) struct EncodedEntry {
+    pub(super) header: [u8; ENTRY_BYTES],
+    pub(super) data: Bytes,
+}
+
+impl EncodedEntry {
+    /// The entry's bytes in wire order.
+    pub(super) fn parts(&self) -> [&[u8]; 2] {
+        [&self.header, &self.data]
+    }
+}
+
+/// Encodes `writes` and calls `send` with the entries of each payload.
 ///
 /// # Panics
 /// If the guest has more than 256 disks.
-pub fn encode(writes: &Writes, payload: &mut Vec<u8>, mut send: impl FnMut(&[u8])) {
-    payload.clear();
-    let mut entry = |kind, disk: usize, range: Range<u64>, data: &[u8]| {
-        if payload.len() + ENTRY_BYTES + data.len() > DISK_WRITES_PER_FRAME {
-            send(payload);
+pub(super) fn encode(writes: &Writes, mut send: impl FnMut(&[EncodedEntry])) {
+    let (mut payload, mut payload_bytes) = (Vec::new(), 0);
+    let mut entry = |kind, disk: usize, range: Range<u64>, data: Bytes| {
+        if payload_bytes + ENTRY_BYTES + data.len() > DISK_WRITES_PER_FRAME {
+            send(&payload);
             payload.clear();
+            payload_bytes = 0;
         }
         let length = u32::try_from(range.end - range.start).expect("long ranges were split");
-        payload.push(kind);
-        payload.push(u8::try_from(disk).expect("at most 256 disks"));
-        payload.extend_from_slice(&[0; 2]);
-        payload.extend_from_slice(&length.to_le_bytes());
-        payload.extend_from_slice(&range.start.to_le_bytes());
-        payload.extend_from_slice(data);
+        let mut header = [0; ENTRY_BYTES];
+        header[0] = kind;
+        header[1] = u8::try_from(disk).expect("at most 256 disks");
+        header[4..8].copy_from_slice(&length.to_le_bytes());
+        header[8..].copy_from_slice(&range.start.to_le_bytes());
+        payload_bytes += ENTRY_BYTES + data.len();
+        payload.push(EncodedEntry { header, data });
     };
     for segment in writes.segments() {
         for (disk, part) in segment.disks.iter().enumerate() {
@@ -85,7 +101,7 @@ pub fn encode(writes: &Writes, payload: &mut Vec<u8>, mut send: impl FnMut(&[u8]
                         let mut from = range.start;
                         for piece in bytes.chunks(max_bytes) {
                             let end = from + piece.len() as u64;
-                            entry(DATA, disk, from..end, piece);
+                            entry(DATA, disk, from..end, bytes.slice_ref(piece));
                             from = end;
                         }
                     }
@@ -93,7 +109,7 @@ pub fn encode(writes: &Writes, payload: &mut Vec<u8>, mut send: impl FnMut(&[u8]
                         let kind = if *unmap { UNMAPPED } else { ZEROES };
                         for from in range.clone().step_by(ZEROES_MAX_BYTES) {
                             let end = range.end.min(from + ZEROES_MAX_BYTES as u64);
-                            entry(kind, disk, from..end, &[]);
+                            entry(kind, disk, from..end, Bytes::new());
                         }
                     }
                 }
@@ -101,13 +117,22 @@ pub fn encode(writes: &Writes, payload: &mut Vec<u8>, mut send: impl FnMut(&[u8]
         }
         for (disk, part) in segment.disks.iter().enumerate() {
             if part.flushed {
-                entry(FLUSH, disk, 0..0, &[]);
+                entry(FLUSH, disk, 0..0, Bytes::new());
             }
         }
     }
     if !payload.is_empty() {
-        send(payload);
+        send(&payload);
     }
+}
+
+/// Like [`encode`], but passes each payload as the receiver sees it.
+#[cfg(test)]
+pub(crate) fn encode_contiguous(writes: &Writes, mut send: impl FnMut(&[u8])) {
+    encode(writes, |entries| {
+        let parts: Vec<&[u8]> = entries.iter().flat_map(EncodedEntry::parts).collect();
+        send(&parts.concat());
+    });
 }
 
 /// Decodes a payload and appends it to `writes`. `disks` holds the size of each disk in bytes.
@@ -243,7 +268,7 @@ mod tests {
             let writes = written(&steps);
             let mut back = Writes::new(DISKS.len());
             let mut failed = None;
-            encode(&writes, &mut Vec::new(), |payload| {
+            encode_contiguous(&writes, |payload| {
                 assert!(payload.len() <= DISK_WRITES_PER_FRAME);
                 failed = failed.take().or(decode(payload, &DISKS, &mut back).err());
             });

@@ -36,8 +36,8 @@ pub const SAMPLE_BYTES: usize = 16 << 10;
 pub const MAX_PACKET: usize = 65_600;
 /// An `Outputs` frame is closed when its payload would grow beyond this, in bytes.
 pub const OUTPUTS_PER_FRAME: usize = 256 << 10;
-/// A `DiskWrites` frame is closed when its payload would grow beyond this, in bytes.
-pub const DISK_WRITES_PER_FRAME: usize = 1 << 20;
+/// A `DiskWrites` frame is closed when its payload would grow beyond this, in bytes. A write of 1 MiB fits in one frame.
+pub const DISK_WRITES_PER_FRAME: usize = MAX_PAYLOAD;
 /// Longest JSON payload (`Hello`, `Welcome`, `Refuse`), in bytes.
 pub const MAX_HELLO: usize = 64 << 10;
 /// Maximum number of characters in a refusal or test restore message. Each may need six bytes of JSON.
@@ -76,6 +76,5 @@ const _: () = assert!(MAX_DEVICE_STATE_PER_FRAME <= MAX_PAYLOAD);
 const _: () = assert!(MAX_DEVICE_DELTA_PAYLOAD <= MAX_PAYLOAD);
 const _: () = assert!(MAX_DEVICE_STATE <= u32::MAX as usize);
 const _: () = assert!(4 + OUTPUTS_PER_FRAME + 4 + MAX_PACKET <= MAX_PAYLOAD);
-const _: () = assert!(DISK_WRITES_PER_FRAME <= MAX_PAYLOAD);
 const _: () = assert!(MAX_HELLO <= MAX_PAYLOAD);
 const _: () = assert!(MESSAGE_MAX_CHARS * 6 + 100 <= MAX_HELLO);

@@ -1,8 +1,10 @@
 //! The send queue. It stores headers and small payloads in its own buffer (`head`). It refers to page data in the caller's
-//! staging buffer (`body`) without copying it.
+//! staging buffer (`body`) and to buffered disk writes without copying them.
 
 use std::io::{self, ErrorKind, IoSlice, Write};
 use std::ops::Range;
+
+use bytes::Bytes;
 
 use super::limits::{OUTGOING_COMPACT_MIN_BYTES, OUTGOING_RETAINED_BYTES, SEGMENTS_PER_WRITE};
 
@@ -19,19 +21,21 @@ pub enum Progress {
 enum Segment {
     Head(Range<usize>),
     Body(Range<usize>),
+    Shared(Bytes),
 }
 
 impl Segment {
     fn bytes(&self) -> usize {
         match self {
             Self::Head(range) | Self::Body(range) => range.len(),
+            Self::Shared(bytes) => bytes.len(),
         }
     }
 
     fn head(&self) -> Option<&Range<usize>> {
         match self {
             Self::Head(range) => Some(range),
-            Self::Body(_) => None,
+            Self::Body(_) | Self::Shared(_) => None,
         }
     }
 }
@@ -112,6 +116,7 @@ impl Outgoing {
                 *slice = IoSlice::new(match segment {
                     Segment::Head(range) => &self.head[range.start + skip..range.end],
                     Segment::Body(range) => &body[range.start + skip..range.end],
+                    Segment::Shared(bytes) => &bytes[skip..],
                 });
                 count += 1;
             }
@@ -179,6 +184,13 @@ impl Outgoing {
         }
     }
 
+    /// Queues `bytes` by reference. The queue drops the reference once they are written.
+    pub(super) fn push_shared(&mut self, bytes: Bytes) {
+        debug_assert!(!bytes.is_empty(), "shared bytes are empty");
+        self.pending_bytes += bytes.len();
+        self.segments.push(Segment::Shared(bytes));
+    }
+
     fn advance(&mut self, written: usize) {
         debug_assert!(
             written <= self.pending_bytes,
@@ -190,6 +202,9 @@ impl Outgoing {
         while let Some(bytes) = self.segments.get(self.first).map(Segment::bytes)
             && left >= bytes
         {
+            if let Segment::Shared(sent) = &mut self.segments[self.first] {
+                *sent = Bytes::new();
+            }
             left -= bytes;
             self.first += 1;
         }
@@ -255,6 +270,24 @@ mod tests {
         let mut socket = RecordingSocket::default();
         outgoing.write_to(&mut socket, &body).expect("written");
         assert_eq!(socket.0, [SEGMENTS_PER_WRITE; 2]);
+    }
+
+    #[test]
+    fn shared_bytes_are_released_while_the_queue_is_not_empty() {
+        let data = Bytes::from(vec![7; 100]);
+        let mut outgoing = Outgoing::new();
+        outgoing.push_shared(data.clone());
+        outgoing.push_shared(Bytes::from_static(&[8; 100]));
+        let mut socket = LimitedSocket {
+            taken: Vec::new(),
+            room: 0,
+        };
+        for (room, is_released) in [(99, false), (2, true), (99, true)] {
+            socket.room = room;
+            outgoing.write_to(&mut socket, &[]).expect("written");
+            assert_eq!(data.is_unique(), is_released);
+        }
+        assert_eq!(socket.taken, [[7; 100], [8; 100]].concat());
     }
 
     proptest! {

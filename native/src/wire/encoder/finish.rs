@@ -6,6 +6,7 @@ use std::ops::Range;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::super::compression::Codec;
+use super::super::disk_writes::EncodedEntry;
 use super::super::frame::{FrameKind, Header};
 use super::super::limits::{HEADER_BYTES, MAX_PAYLOAD};
 use super::{Encoder, EpochId};
@@ -86,6 +87,36 @@ impl Encoder<'_> {
         if codec.is_none() {
             for range in ranges {
                 self.outgoing.push_body(range.clone());
+            }
+        }
+        if kind.is_transaction() {
+            self.direction.tally.add_frame(kind, checksum);
+        }
+    }
+
+    /// Emits a frame of disk writes. The frame refers to their data in place unless the compressor needs the payload.
+    pub(super) fn disk_frame(
+        &mut self,
+        kind: FrameKind,
+        epoch_id: EpochId,
+        entries: &[EncodedEntry],
+    ) {
+        let parts = || entries.iter().flat_map(EncodedEntry::parts);
+        let payload_bytes = parts().map(<[u8]>::len).sum();
+        let header_at = self.reserve_header();
+        if self.direction.compressor.wants(payload_bytes) {
+            parts().for_each(|part| self.outgoing.head.extend_from_slice(part));
+            return self.finish_bulk(kind, epoch_id, header_at, &[], &[]);
+        }
+        let mut hasher = Xxh3::new();
+        parts().for_each(|part| hasher.update(part));
+        let checksum = hasher.digest();
+        self.finish(kind, None, epoch_id, header_at, payload_bytes, checksum);
+        for entry in entries {
+            self.outgoing.head.extend_from_slice(&entry.header);
+            self.outgoing.push_head();
+            if !entry.data.is_empty() {
+                self.outgoing.push_shared(entry.data.clone());
             }
         }
         if kind.is_transaction() {

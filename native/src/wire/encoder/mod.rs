@@ -193,10 +193,8 @@ impl Encoder<'_> {
     /// Encodes the epoch's disk writes in as many frames as needed.
     pub fn disk_writes(&mut self, writes: &Writes) {
         let epoch_id = self.epoch_id();
-        disk_writes::encode(writes, &mut Vec::new(), |payload| {
-            let header_at = self.reserve_header();
-            self.outgoing.head.extend_from_slice(payload);
-            self.finish_bulk(FrameKind::DiskWrites, epoch_id, header_at, &[], &[]);
+        disk_writes::encode(writes, |entries| {
+            self.disk_frame(FrameKind::DiskWrites, epoch_id, entries);
         });
     }
 
@@ -216,10 +214,8 @@ impl Encoder<'_> {
             generation,
             epoch: 0,
         };
-        disk_writes::encode(contents, &mut Vec::new(), |payload| {
-            let header_at = self.reserve_header();
-            self.outgoing.head.extend_from_slice(payload);
-            self.finish_bulk(FrameKind::DiskCopy, epoch_id, header_at, &[], &[]);
+        disk_writes::encode(contents, |entries| {
+            self.disk_frame(FrameKind::DiskCopy, epoch_id, entries);
         });
     }
 

@@ -15,7 +15,7 @@ use crate::disk::{Bitmap, Disks, Location, Storage, Store, batch_charge_max};
 use crate::release::{Acked, Awaited, Solo};
 use crate::wake::Wake;
 use crate::wire::Header;
-use crate::wire::disk_writes::{decode, encode};
+use crate::wire::disk_writes::{decode, encode_contiguous};
 
 const BLOCK: usize = 4096;
 const BYTES: u64 = 24 << 20;
@@ -114,7 +114,7 @@ fn deliver(to: &Host, batch: &Writes) -> u64 {
     let sizes = to.disks.sizes();
     let mut arrived = Writes::new(sizes.len());
     let mut batches = 0;
-    encode(batch, &mut Vec::new(), |payload| {
+    encode_contiguous(batch, |payload| {
         decode(payload, &sizes, &mut arrived).expect("well-formed");
         assert!(arrived.charged() as u64 <= batch_charge_max(&sizes));
         if arrived.is_flushed() {
