@@ -154,7 +154,7 @@ pub fn decode(payload: &[u8], disks: &[u64], writes: &mut Writes) -> Result<(), 
                     .take(entry.length as usize)
                     .ok_or(DiskWritesError::Truncated)?;
                 // Copy into a buffer that the storage backend accepts. This also avoids retaining the whole frame.
-                let mut own = Buffer::new(data.len());
+                let mut own = Buffer::for_write(data.len());
                 own.copy_from_slice(data);
                 writes.write(disk, range.start, Bytes::from_owner(own));
             }

@@ -1,26 +1,50 @@
 //! Aligned buffers for `O_DIRECT` I/O.
 
 use std::ops::{Deref, DerefMut};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::limits::PAGE_BYTES;
+use super::pool::{POOLED_MIN_BYTES, Pool};
+use crate::limits::{DISK_HOLD_BYTES, PAGE_BYTES};
 
-/// A zero-initialized buffer. It is page-aligned, which is sufficient for any disk.
+/// An engine serves one guest, so pooled memory never holds another guest's data.
+static POOL: Mutex<Pool> = Mutex::new(Pool::new(DISK_HOLD_BYTES));
+
+fn pool() -> MutexGuard<'static, Pool> {
+    POOL.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A page-aligned buffer. That alignment is sufficient for any disk.
 #[derive(Debug)]
 pub struct Buffer {
     memory: Vec<u8>,
     start: usize,
     bytes: usize,
+    is_pooled: bool,
 }
 
 impl Buffer {
-    /// Allocates `bytes` bytes.
+    /// Allocates `bytes` zeroed bytes.
     pub fn new(bytes: usize) -> Self {
-        let memory = vec![0; bytes + PAGE_BYTES - 1];
+        Self::within(vec![0; bytes + PAGE_BYTES - 1], bytes, false)
+    }
+
+    /// Allocates `bytes` bytes with unspecified contents for a guest's write. Large buffers reuse memory.
+    pub fn for_write(bytes: usize) -> Self {
+        if bytes < POOLED_MIN_BYTES {
+            return Self::new(bytes);
+        }
+        let padded = bytes + PAGE_BYTES - 1;
+        let reused = pool().take(padded);
+        Self::within(reused.unwrap_or_else(|| vec![0; padded]), bytes, true)
+    }
+
+    fn within(memory: Vec<u8>, bytes: usize, is_pooled: bool) -> Self {
         let start = memory.as_ptr().align_offset(PAGE_BYTES);
         Self {
             memory,
             start,
             bytes,
+            is_pooled,
         }
     }
 
@@ -30,6 +54,14 @@ impl Buffer {
             *self = Self::new(bytes);
         }
         self.bytes = bytes;
+    }
+}
+
+impl Drop for Buffer {
+    fn drop(&mut self) {
+        if self.is_pooled {
+            pool().put(std::mem::take(&mut self.memory));
+        }
     }
 }
 

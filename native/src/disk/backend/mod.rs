@@ -8,5 +8,6 @@ pub mod daemon;
 pub mod identity;
 pub mod location;
 pub mod lock;
+mod pool;
 pub mod store;
 pub mod store_error;

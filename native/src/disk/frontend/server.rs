@@ -164,7 +164,7 @@ fn receive(
     let Some(request) = request.filter(|request| request.command != Ok(Command::Disconnect)) else {
         return Ok(None);
     };
-    let mut data = Buffer::new(request.payload as usize);
+    let mut data = Buffer::for_write(request.payload as usize);
     stream.read_exact(&mut data)?;
     Ok(Some((request, data)))
 }
