@@ -167,8 +167,14 @@ impl Disks {
 
     /// Suspends or restores write throttling. Writes must not block while QEMU drains I/O to pause the guest.
     pub fn drain(&self, is_drained: bool) {
-        self.shared.lock().is_drained = is_drained;
-        self.shared.changed.notify_all();
+        let mut state = self.shared.lock();
+        let may_be_blocked = state.blocks_writes();
+        state.is_drained = is_drained;
+        drop(state);
+        // Every checkpoint calls this twice, and a notification also wakes the idle writeback thread.
+        if may_be_blocked {
+            self.shared.changed.notify_all();
+        }
     }
 }
 
@@ -226,8 +232,11 @@ impl Storage for Disks {
             state.acked_epoch = Some(permit.epoch());
             state.record_released(writes);
         }
+        let has_work = !state.backlog.is_settled();
         drop(state);
-        self.shared.changed.notify_all();
+        if has_work {
+            self.shared.changed.notify_all();
+        }
     }
 
     fn enable_write_through(&self, permit: &Solo) {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::common::disk::{
     ENTRIES, ENTRY_BYTES, WriteVerifier, store, stored, with_disk, with_replicated_disk,
 };
-use crate::common::engine::{CommandError, Engine, behind_proxy, spec};
+use crate::common::engine::{CommandError, Engine, behind_proxy, protected_pair, spec};
 use crate::common::proxy::Proxy;
 use crate::common::random::Random;
 use crate::common::{eventually, in_guest_lab};
@@ -280,5 +280,29 @@ fn resync_obeys_its_rate_limit_and_reports_progress() {
         let faster = json!({"command": "configure", "tuning": {"resync_mib_per_s": 0}});
         primary.command(faster).expect("configured");
         primary.wait_state("protected");
+    });
+}
+
+#[test]
+fn checkpoints_without_disk_writes_do_not_wake_the_writeback_thread() {
+    in_guest_lab(|lab| {
+        let (first, _second, mut traffic) = protected_pair(lab);
+        let wakeups = || {
+            let threads =
+                fs::read_dir(format!("/proc/{}/task", first.pid())).expect("list the threads");
+            let status = threads
+                .filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("status")).ok())
+                .find(|status| status.starts_with("Name:\tdisk-writes"))
+                .expect("find the writeback thread");
+            let line = status
+                .lines()
+                .find(|line| line.starts_with("voluntary_ctxt_switches"));
+            line.expect("find the counter").to_owned()
+        };
+        traffic.wait_progress(20);
+        let before = wakeups();
+        traffic.wait_progress(50);
+        assert_eq!(wakeups(), before);
+        traffic.finish();
     });
 }
