@@ -1,18 +1,25 @@
 // Detects processes, mounts and files that a test cluster has leaked.
 import { existsSync } from 'node:fs';
-import { readFile, readdir } from 'node:fs/promises';
+import { readFile, readdir, readlink } from 'node:fs/promises';
 import { expect } from 'vitest';
 
-/** Returns the command lines of all processes that have `run` in their arguments or mounts. */
+/**
+ * Returns the command lines of all processes that have `run` in their arguments or mounts. A confined QEMU sees no mounts, so
+ * the search includes every process in the same mount namespace.
+ */
 export async function processesOf(run: string): Promise<string[]> {
-  const found: string[] = [];
+  const processes: { line: string; namespace: string; is_mounted: boolean }[] = [];
   for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {
     const [line = '', mounts = ''] = await Promise.all(
       ['cmdline', 'mountinfo'].map((file) => readFile(`/proc/${pid}/${file}`, 'utf8').catch(() => '')),
     );
-    if (line.includes(run) || mounts.includes(run)) found.push(line.replaceAll('\0', ' '));
+    const namespace = await readlink(`/proc/${pid}/ns/mnt`).catch(() => pid);
+    processes.push({ line, namespace, is_mounted: mounts.includes(run) });
   }
-  return found;
+  const namespaces = new Set(processes.filter((one) => one.is_mounted).map((one) => one.namespace));
+  return processes
+    .filter(({ line, namespace }) => line.includes(run) || namespaces.has(namespace))
+    .map(({ line }) => line.replaceAll('\0', ' '));
 }
 
 export async function expectNoLeaks(run: string): Promise<void> {
