@@ -19,6 +19,7 @@ export type Tuning = v.InferOutput<typeof tuning>;
 /** The limits for epochs and buffered output. See `native/src/spec.rs`. */
 export const epochLimits = v.strictObject({
   max_epoch_age_ms: integer(5, 10_000),
+  idle_epoch_age_ms: v.exactOptional(integer(0, 10_000)),
   max_epoch_bytes: integer(1 << 20, 1 << 30),
   hold_bytes: integer(65_536, 256 << 20),
   ack_timeout_ms: integer(100, 60_000),

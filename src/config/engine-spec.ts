@@ -12,6 +12,8 @@ import type { SyncEndpoints } from './sync-endpoints.js';
 const MIB = 1 << 20;
 /** Microseconds. */
 const MS = 1000;
+/** The epoch limit of an idle guest, unless epoch_age is set. */
+const IDLE_EPOCH_AGE_MS = 1000;
 /** The BIOS of the standard VGA adapter. */
 export const VIDEO_FIRMWARE = '/usr/share/seabios/vgabios-stdvga.bin';
 
@@ -158,6 +160,7 @@ export function translate(
     tuning: tuningOf(values),
     limits: {
       max_epoch_age_ms: values.epoch_age / MS,
+      ...(!values.has_epoch_age && { idle_epoch_age_ms: IDLE_EPOCH_AGE_MS }),
       max_epoch_bytes: values.epoch_mib * MIB,
       hold_bytes: values.hold_mib * MIB,
       ack_timeout_ms: values.ack_timeout / MS,

@@ -144,7 +144,8 @@ primary measures which choice is fastest on this network.`,
     fallback: '100ms',
     short: 'Maximum time between checkpoints',
     long: `Maximum time that the guest runs between checkpoints, in any sync_mode. If the previous checkpoint is still
-unacknowledged at this limit, the primary pauses the guest.`,
+unacknowledged at this limit, the primary pauses the guest. If this parameter is not set, the limit for an idle guest
+is 1s. A guest is idle after one second without output, without disk writes, and with few dirty pages.`,
   }),
   epoch_mib: parameter({
     kind: mebibytes(1, 1024),
@@ -322,7 +323,11 @@ export type ParameterName = keyof typeof parameters;
 type ParsedValues = {
   readonly [Name in ParameterName]: (typeof parameters)[Name] extends Parameter<infer T> ? T : never;
 };
-export type ParameterValues = ParsedValues & { readonly config: string };
+export type ParameterValues = ParsedValues & {
+  readonly config: string;
+  /** epoch_age is set explicitly, so it also applies to an idle guest. */
+  readonly has_epoch_age: boolean;
+};
 
 /** The parameters and their names, in documentation order. */
 export const parameterList: readonly (readonly [ParameterName, Parameter])[] = Object.entries(parameters) as [
@@ -337,7 +342,8 @@ export function readParameters(env: Environment): ParameterValues {
   ) as unknown as ParsedValues;
   // A tool may validate the parameters before the resource has a name.
   const resource = env['OCF_RESOURCE_INSTANCE'] ? resourceName(env) : 'RESOURCE';
-  return { ...values, config: values.config ?? `/etc/kemari/${resource}.xml` };
+  const has_epoch_age = (env['OCF_RESKEY_epoch_age'] ?? '').trim() !== '';
+  return { ...values, config: values.config ?? `/etc/kemari/${resource}.xml`, has_epoch_age };
 }
 
 function valueOf(name: string, { kind, fallback }: Parameter, given: string): unknown {

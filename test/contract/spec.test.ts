@@ -17,12 +17,13 @@ describe.each([
     expect(v.parse(engineSpec, golden)).toEqual(golden);
   });
 
-  test('matches the translated example domain and parameters', async () => {
+  async function translated(epoch_age: string) {
     const file = new URL(`../../ocf/examples/${name}.xml`, import.meta.url);
     const vm = readDomain(await readFile(file, 'utf8'), `${name}.xml`);
     const values = readParameters({
       OCF_RESKEY_config: `/etc/kemari/${name}.xml`,
       OCF_RESKEY_disk_mode: disk_mode,
+      OCF_RESKEY_epoch_age: epoch_age,
       OCF_RESKEY_sync_address: 'n2:10.77.2.2;n1:10.77.2.1',
     });
     const ends = syncEndpoints(
@@ -32,6 +33,15 @@ describe.each([
     );
     const supervisor = ['kemari', 'supervise', `/run/kemari/${name}`];
     const description = { vm, values, node: 'n1', ends, supervisor };
-    expect(translate(description, pathsOf(name, {}), '/usr/lib/kemari')).toEqual(golden);
+    return translate(description, pathsOf(name, {}), '/usr/lib/kemari');
+  }
+
+  test('matches the translated example domain and parameters', async () => {
+    expect(await translated('100ms')).toEqual(golden);
+  });
+
+  test('allows longer idle epochs if epoch_age is not set', async () => {
+    const spec = v.parse(engineSpec, golden);
+    expect(await translated('')).toEqual({ ...spec, limits: { ...spec.limits, idle_epoch_age_ms: 1000 } });
   });
 });

@@ -20,6 +20,7 @@ test('missing and empty parameters use their defaults', () => {
     paused_max: 75,
     compression: 'auto',
     epoch_age: 100_000,
+    has_epoch_age: false,
     epoch_mib: 16,
     hold_mib: 4,
     ack_timeout: 3_000_000,
