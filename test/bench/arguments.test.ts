@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { AGENT } from './agent/measure.js';
 import { CLUSTER } from './cluster/measure.js';
 import { UsageError, parseArguments } from './arguments.js';
+import { DENSITY } from './density/measure.js';
 import { KVM } from './kvm/measure.js';
 import { NAMES } from './measures/all.js';
 import { FIELDS } from './report/fields.js';
@@ -12,6 +13,7 @@ const MEASURES = {
   engine: NAMES,
   agent: AGENT.map(({ name }) => name),
   cluster: CLUSTER.map(({ name }) => name),
+  density: DENSITY.map(({ name }) => name),
   kvm: KVM.map(({ name }) => name),
   versus: VERSUS,
 };
@@ -50,6 +52,7 @@ describe('benchmark arguments', () => {
     [['--only', 'ech'], /--only needs one of: scan/],
     [['--only', 'echo', '--cluster'], /--only needs one of: cluster-failover, cluster-move/],
     [['--kvm', '--only', 'echo'], /--only needs one of: kvm-replies, kvm-writes/],
+    [['--density', '--only', 'echo'], /--only needs one of: density-idle, density-resync/],
     [['--versus', '--only', 'echo'], /--only needs one of: versus-echo, versus-differing, .*colo/],
     [['--versus', '--sync-mode', 'event'], /--versus cannot be combined with --sync-mode/],
     [['--agent', '--sync-mode', 'event'], /--agent cannot be combined with --sync-mode/],

@@ -1,11 +1,11 @@
-// The command line: npm run bench [-- --agent|--cluster|--kvm|--versus] [--quick] [--json] [--only NAME]... [--sync-mode MODE]
+// The command line: npm run bench [-- --agent|--cluster|--density|--kvm|--versus] [--quick] [--json] [--only NAME]... [--sync-mode MODE]
 import { FULL, QUICK, type Settings } from './settings.js';
 
 export const SYNC_MODES = ['event', 'interval', 'adaptive'] as const;
 export type SyncMode = (typeof SYNC_MODES)[number];
 
-/** Selects protection overhead, agent overhead, failover time, KVM event counts or the comparison with peers. */
-export type Subject = 'engine' | 'agent' | 'cluster' | 'kvm' | 'versus';
+/** Selects protection overhead, agent overhead, failover time, many VMs, KVM event counts or the comparison with peers. */
+export type Subject = 'engine' | 'agent' | 'cluster' | 'density' | 'kvm' | 'versus';
 
 export interface Arguments {
   readonly settings: Settings;
@@ -45,6 +45,7 @@ export function parseArguments(
     else if (word === '--json') json = true;
     else if (word === '--agent') subject = 'agent';
     else if (word === '--cluster') subject = 'cluster';
+    else if (word === '--density') subject = 'density';
     else if (word === '--kvm') subject = 'kvm';
     else if (word === '--versus') subject = 'versus';
     else if (word === '--only') only.push(left.shift());
@@ -53,7 +54,7 @@ export function parseArguments(
       sync_mode = SYNC_MODES.find((mode) => mode === value);
     } else {
       throw new UsageError(
-        `unknown argument ${word}; usage: npm run bench [-- --quick] [--json] [--only NAME]... [--sync-mode MODE] [--agent|--cluster|--kvm|--versus]`,
+        `unknown argument ${word}; usage: npm run bench [-- --quick] [--json] [--only NAME]... [--sync-mode MODE] [--agent|--cluster|--density|--kvm|--versus]`,
       );
     }
   }

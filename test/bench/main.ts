@@ -3,6 +3,7 @@
 // npm run bench -- --cluster [--quick] [--json] [--only NAME]: failover and switchover downtime.
 // npm run bench -- --kvm [--quick] [--json] [--only NAME]: KVM events per checkpoint.
 // npm run bench -- --versus [--quick] [--json] [--only NAME]: comparison with COLO and VirtualDomain.
+// npm run bench -- --density [--quick] [--json] [--only NAME]: the cost of idle VMs, and concurrent initial syncs.
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
@@ -17,6 +18,7 @@ import { UsageError, parseArguments, type Arguments, type Subject } from './argu
 import { messagesOf } from './runner.js';
 import { CLUSTER } from './cluster/measure.js';
 import { measureCluster } from './cluster/run.js';
+import { DENSITY } from './density/measure.js';
 import { KVM } from './kvm/measure.js';
 import { measureKvm, rerunInHostVm } from './kvm/run.js';
 import { NAMES } from './measures/all.js';
@@ -36,6 +38,7 @@ const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
   engine: NAMES,
   agent: AGENT.map(({ name }) => name),
   cluster: CLUSTER.map(({ name }) => name),
+  density: DENSITY.map(({ name }) => name),
   kvm: KVM.map(({ name }) => name),
   versus: VERSUS,
 };
@@ -129,7 +132,8 @@ async function report({ results, failures }: Run): Promise<void> {
 
 /** Starts the test hosts and runs the selected benchmarks. */
 async function measure(): Promise<Run> {
-  if (wanted.subject === 'cluster') return await measureCluster(wanted, reporter);
+  if (wanted.subject === 'cluster') return await measureCluster(CLUSTER, wanted, reporter);
+  if (wanted.subject === 'density') return await measureCluster(DENSITY, wanted, reporter);
   if (wanted.subject === 'agent') {
     const lab = await reporter.wait('start a two-node cluster', Lab.up());
     place = lab;

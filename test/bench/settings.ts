@@ -22,12 +22,18 @@ export interface Settings {
   readonly agent_idle_ms: number;
   /** The number of failovers, about 12 s each. */
   readonly failovers: number;
+  /** The number of failovers on each side of the comparison of three nodes with two. */
+  readonly failover_pairs: number;
   /** The number of switchovers, about 12 s each. */
   readonly moves: number;
   /** The duration of the CPU contention test. */
   readonly contention_ms: number;
   /** Replies in the warm-up of a KVM benchmark, and checkpoints in its measurement. */
   readonly kvm_epochs: number;
+  /** The number of VMs in the density benchmarks. */
+  readonly density_guests: number;
+  /** The sampling period for idle VMs. It must be a multiple of the supervisor's longest interval, 30 s. */
+  readonly density_idle_ms: number;
 }
 
 export const FULL: Settings = {
@@ -44,9 +50,12 @@ export const FULL: Settings = {
   agent_idle_ms: 60_000,
   // Fewer samples do not give a reliable p95.
   failovers: 100,
+  failover_pairs: 15,
   moves: 20,
   contention_ms: 600_000,
   kvm_epochs: 100,
+  density_guests: 4,
+  density_idle_ms: 120_000,
 };
 
 /** Takes under three minutes on two idle cores. Rounds are short so that a brief slowdown affects only one. */
@@ -62,7 +71,10 @@ export const QUICK: Settings = {
   agent_requests: 3000,
   agent_idle_ms: 15_000,
   failovers: 4,
+  failover_pairs: 5,
   moves: 4,
   contention_ms: 30_000,
   kvm_epochs: 30,
+  density_guests: 4,
+  density_idle_ms: 30_000,
 };

@@ -16,6 +16,7 @@ export function corosyncConf(settings: LabSettings): string {
   cluster_name: lab
   transport: knet
   token: ${settings.token_ms}
+  token_coefficient: ${settings.token_coefficient_ms}
   consensus: ${settings.consensus_ms}
   crypto_cipher: aes256
   crypto_hash: sha256

@@ -5,6 +5,8 @@ export interface LabSettings {
   readonly nodes: number;
   /** Corosync's token time-out, in ms. */
   readonly token_ms: number;
+  /** What Corosync adds to the token time-out for each node beyond two, in ms. */
+  readonly token_coefficient_ms: number;
   /** Corosync's consensus time-out, in ms. */
   readonly consensus_ms: number;
   /**
@@ -21,6 +23,8 @@ export interface LabSettings {
 export interface LabOptions {
   nodes?: number;
   token_ms?: number;
+  /** Default: 650 ms, as in Corosync. */
+  token_coefficient_ms?: number;
   /**
    * Default: 150 ms for two nodes, 1.2 times the token for more. corosync.conf(5): "For two node clusters, a
    * consensus larger than the join timeout but less than token is safe"; join is 50 ms.
@@ -36,8 +40,8 @@ export function labSettings(options: LabOptions = {}): LabSettings {
   const nodes = options.nodes ?? 2;
   const consensus_ms = options.consensus_ms ?? (nodes === 2 ? 150 : Math.round(token_ms * 1.2));
   const boot_delay_ms = token_ms + consensus_ms + 1800;
-  const { own_clocks = false, debian } = options;
-  return { nodes, token_ms, consensus_ms, boot_delay_ms, own_clocks, debian };
+  const { token_coefficient_ms = 650, own_clocks = false, debian } = options;
+  return { nodes, token_ms, token_coefficient_ms, consensus_ms, boot_delay_ms, own_clocks, debian };
 }
 
 /** Names of the lab's nodes. */

@@ -8,6 +8,7 @@ import { Traffic } from '../../lab/traffic/traffic.js';
 import { ProtectedGuest } from '../../scenarios/protected-guest.js';
 import type { Results } from '../report/results.js';
 import type { Settings } from '../settings.js';
+import { measureThreeNodes } from './three-nodes.js';
 
 /** The shortest Corosync timeouts that are reliable on an idle network. */
 const FAST: LabOptions = { token_ms: 300, consensus_ms: 150 };
@@ -109,6 +110,7 @@ export const CLUSTER: readonly ClusterBenchmark[] = [
     run: measureFailovers,
   },
   { name: 'cluster-move', title: 'switchover', run: measureMoves },
+  { name: 'cluster-three-nodes', title: 'failover with three nodes and with two', run: measureThreeNodes },
   {
     name: 'cluster-burden',
     title: 'false failovers under CPU load (token 1000 ms)',

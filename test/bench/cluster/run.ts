@@ -3,11 +3,15 @@ import type { Reporter } from '../../scenarios/demo/reporter.js';
 import { isWanted, type Arguments } from '../arguments.js';
 import { BenchmarkRunner } from '../runner.js';
 import type { Run } from '../run.js';
-import { CLUSTER } from './measure.js';
+import type { ClusterBenchmark } from './measure.js';
 
-export async function measureCluster(wanted: Arguments, reporter: Reporter): Promise<Run> {
+export async function measureCluster(
+  benchmarks: readonly ClusterBenchmark[],
+  wanted: Arguments,
+  reporter: Reporter,
+): Promise<Run> {
   const runner = new BenchmarkRunner(reporter);
-  for (const measure of CLUSTER.filter(({ name }) => isWanted(wanted, name)))
+  for (const measure of benchmarks.filter(({ name }) => isWanted(wanted, name)))
     await runner.make(measure, (results) => measure.run(wanted.settings, results));
   const { results, failures } = runner;
   return { results, failures };

@@ -1,4 +1,5 @@
 // The benchmark metrics and their targets.
+import { DENSITY_FIELDS, DENSITY_FIELD_NAMES } from '../density/fields.js';
 import { RATIOS, VERSUS_FIELDS, VERSUS_FIELD_NAMES } from '../versus/fields.js';
 
 export interface Field {
@@ -65,6 +66,8 @@ export const FIELD_NAMES = [
   'kvm_scans',
   'kvm_nested_faults',
   'kvm_srcu_ioctls',
+  'failover_three_nodes_ratio',
+  ...DENSITY_FIELD_NAMES,
   ...VERSUS_FIELD_NAMES,
 ] as const;
 export type FieldName = (typeof FIELD_NAMES)[number];
@@ -260,6 +263,14 @@ export const FIELDS: readonly Field[] = [
   { name: 'kvm_scans', title: 'scans', ...PER_KVM_CHECKPOINT },
   { name: 'kvm_nested_faults', title: 'nested page faults', ...PER_KVM_CHECKPOINT, target: { most: 66 } },
   { name: 'kvm_srcu_ioctls', title: 'ioctls that wait for SRCU', ...PER_KVM_CHECKPOINT, target: { most: 0 } },
+  {
+    name: 'failover_three_nodes_ratio',
+    title: 'failover with three nodes, p50',
+    unit: '× two nodes',
+    measure: 'cluster-three-nodes',
+    target: { most: 1.5 },
+  },
+  ...DENSITY_FIELDS,
   ...VERSUS_FIELDS,
 ];
 

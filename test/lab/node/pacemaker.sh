@@ -2,6 +2,8 @@
 # Runs pacemakerd as its systemd unit does (Restart=on-failure). If pacemakerd is killed, its daemons keep running and
 # the next instance adopts them. Stops after a clean exit or exit code 100 (do not restart).
 export PCMK_logfile=/var/log/pacemaker/pacemaker.log PCMK_logfacility=none HA_LOGFACILITY=none
+# systemd would not pass this variable from the caller. It slows down every action.
+unset NODE_EXTRA_CA_CERTS
 exec >>/var/log/pacemaker/console.log 2>&1
 until pacemakerd -f; do
 	[ $? != 100 ] || exit 0

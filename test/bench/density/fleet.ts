@@ -1,0 +1,100 @@
+// A test cluster with many small protected guests. Pacemaker places them.
+import { statusAttribute, type ClusterStatus } from '../../../src/pacemaker/cluster-status.js';
+import { promotedNode, unpromotedNodes } from '../../lab/cluster-status.js';
+import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
+import { createCommand, type Parameters } from '../../lab/kemari/resource.js';
+import type { Lab } from '../../lab/lab.js';
+import { Traffic } from '../../lab/traffic/traffic.js';
+import { waitFor } from '../../lab/wait-for.js';
+import { ProtectedGuest } from '../../scenarios/protected-guest.js';
+
+export const GUEST_MIB = 128;
+/** Corosync's default. All nodes and guests share a few CPUs, so a shorter timeout causes false failures. */
+const TOKEN_MS = 3000;
+/** The monitor intervals of ocf/examples/create.sh, in seconds. */
+const MONITORS_S = [5, 10] as const;
+export const FLEET_TIMEOUT_MS = 600_000;
+
+/** The nodes of a protected guest. */
+export interface Placement {
+  readonly guest: ProtectedGuest;
+  readonly primary: string;
+  readonly secondary: string;
+}
+
+export class Fleet {
+  readonly lab: Lab;
+  readonly guests: ProtectedGuest[] = [];
+
+  private constructor(lab: Lab) {
+    this.lab = lab;
+  }
+
+  /** Starts a cluster without guests. */
+  static async up(nodes: number): Promise<Fleet> {
+    return new Fleet((await ProtectedGuest.hosts({ nodes, token_ms: TOKEN_MS })).lab);
+  }
+
+  /** Adds guests until there are `count`. Returns when all have booted and are protected. */
+  async growTo(count: number, parameters: Parameters = {}): Promise<void> {
+    const { lab, guests } = this;
+    while (guests.length < count) {
+      const number = guests.length + 1;
+      const guest = new ProtectedGuest(lab, number);
+      await writeDomain(lab, guest.resource, domainXml({ number, memory_mib: GUEST_MIB }));
+      await lab.node('n1').run(createCommand(lab, guest.resource, parameters, MONITORS_S));
+      guests.push(guest);
+    }
+    await this.protected('n1');
+    for (const { address } of guests) await Traffic.guestIsUp(lab, address);
+  }
+
+  /** Waits until `observer` sees every guest protected. One query covers all guests, to keep the load low. */
+  protected(observer: string): Promise<Placement[]> {
+    return waitFor(
+      'all guests to be protected',
+      async () => {
+        const status = await this.lab.status(observer);
+        return this.guests.map((guest) => placementOf(status, guest));
+      },
+      { timeout_ms: FLEET_TIMEOUT_MS, interval_ms: 1000 },
+    );
+  }
+
+  /** Waits until all nodes are online and Pacemaker has no more work. */
+  settled(): Promise<void> {
+    return this.lab.settled(FLEET_TIMEOUT_MS);
+  }
+
+  /** The accelerator of the guests. */
+  async accel(): Promise<string | undefined> {
+    const [first] = await this.protected('n1');
+    return first && (await first.guest.engine(first.primary)).accel;
+  }
+
+  /** Opens one connection to each guest, with ten requests per second. */
+  async startTraffic(guests: readonly ProtectedGuest[] = this.guests): Promise<Traffic[]> {
+    const traffics: Traffic[] = [];
+    for (const { address } of guests)
+      traffics.push(await Traffic.start(this.lab, { address, interval_us: 100_000 }));
+    return traffics;
+  }
+}
+
+/** @throws if the guest is not protected */
+function placementOf(status: ClusterStatus, guest: ProtectedGuest): Placement {
+  const { resource } = guest;
+  const stateOn = (node: string | undefined) =>
+    status.attributes.find((one) => one.node === node && one.name === statusAttribute(resource))?.value;
+  const primary = promotedNode(status, resource);
+  const secondary = unpromotedNodes(status, resource).find((node) => stateOn(node) === 'in sync');
+  if (primary !== undefined && secondary !== undefined && stateOn(primary)?.startsWith('protected') === true)
+    return { guest, primary, secondary };
+  throw new Error(`${resource} is ${stateOn(primary) ?? 'not running'}`);
+}
+
+/** Counts how often the guests' engines have entered the state `frozen`. */
+export async function countFreezes(guests: readonly ProtectedGuest[]): Promise<number> {
+  const logs = await Promise.all(guests.map((guest) => guest.supervisorLogs()));
+  return logs.join('').split('"state":"frozen"').length - 1;
+}

@@ -1,0 +1,73 @@
+// npm run bench -- --density: measures the cost of an idle VM, and concurrent initial syncs.
+import type { ClusterBenchmark } from '../cluster/measure.js';
+import type { Results } from '../report/results.js';
+import type { Settings } from '../settings.js';
+import { Fleet } from './fleet.js';
+import { measureIdleCost, startPlainGuest, vmCpuPercent, type IdleCost } from './idle.js';
+import { installQueryCounter } from './queries.js';
+import { resyncOnSlowLink } from './resync.js';
+
+/** Runs `work` on a new cluster. Keeps the logs if it fails. */
+async function withFleet<Result>(nodes: number, work: (fleet: Fleet) => Promise<Result>): Promise<Result> {
+  const fleet = await Fleet.up(nodes);
+  try {
+    await installQueryCounter(fleet.lab);
+    return await work(fleet);
+  } catch (error) {
+    await fleet.lab.down({ keepLogs: true });
+    throw new Error(`the logs are in ${fleet.lab.run}`, { cause: error });
+  } finally {
+    await fleet.lab.down();
+  }
+}
+
+function recordIdleCost(results: Results, label: string, cost: IdleCost): void {
+  const { qemu, engine, supervisor, actions, cluster } = cost.cpu_percent;
+  const parts = { QEMU: qemu, engines: engine, supervisors: supervisor, monitors: actions };
+  for (const [name, percent] of Object.entries({ ...parts, total: vmCpuPercent(cost) }))
+    results.record(`${label}: idle CPU per VM, ${name}`, '%', [percent]);
+  results.record(`${label}: idle CPU per VM, Corosync and Pacemaker`, '%', [cluster]);
+  results.record(`${label}: memory per VM without guest RAM`, 'MiB', [cost.memory_mib]);
+  results.record(`${label}: idle cluster queries per VM`, '/min', [cost.queries_per_minute]);
+}
+
+/** Observes a default guest, a guest without idle epochs and their unprotected copies at the same time. */
+async function measureIdle({ density_idle_ms }: Settings, results: Results): Promise<void> {
+  await withFleet(2, (normal) =>
+    withFleet(2, async (fixed) => {
+      await normal.growTo(1);
+      await fixed.growTo(1, { epoch_age: '100ms' });
+      for (const fleet of [normal, fixed])
+        for (const placement of await fleet.protected('n1')) await startPlainGuest(placement);
+      const addedBy = async (label: string, fleet: Fleet): Promise<number> => {
+        const cost = await measureIdleCost(fleet, density_idle_ms);
+        recordIdleCost(results, label, cost);
+        results.record(`${label}: idle CPU of plain QEMU`, '%', [cost.cpu_percent.plain]);
+        return vmCpuPercent(cost) - cost.cpu_percent.plain;
+      };
+      const [added, reference] = await Promise.all([
+        addedBy('default', normal),
+        addedBy('epoch_age=100ms', fixed),
+      ]);
+      results.figure('idle_added_cpu_percent', added);
+      results.figure('idle_added_cpu_ratio', added / reference);
+      results.accel = await normal.accel();
+    }),
+  );
+}
+
+async function measureResync(settings: Settings, results: Results): Promise<void> {
+  await withFleet(2, async (fleet) => {
+    await fleet.growTo(settings.density_guests, { compression: 'off' });
+    const { freezes, gap_ms, seconds } = await resyncOnSlowLink(fleet);
+    results.record('slow link: time until all are protected', 's', [seconds]);
+    results.record('slow link: longest gap of the protected VM', 'ms', [gap_ms]);
+    results.figure('resync_freezes', freezes);
+    results.accel = await fleet.accel();
+  });
+}
+
+export const DENSITY: readonly ClusterBenchmark[] = [
+  { name: 'density-idle', title: 'CPU time that protection adds to an idle guest', run: measureIdle },
+  { name: 'density-resync', title: 'concurrent initial syncs on a slow link', run: measureResync },
+];
