@@ -41,8 +41,8 @@ describe('benchmark arguments', () => {
     expect(parseArguments(['--only', 'cluster-move', '--cluster'], MEASURES)).toMatchObject({
       ...{ subject: 'cluster', only: ['cluster-move'] },
     });
-    expect(parseArguments(['--only', 'colo', '--versus', '--only', 'versus-echo'], MEASURES)).toMatchObject({
-      ...{ subject: 'versus', only: ['colo', 'versus-echo'] },
+    expect(parseArguments(['--only', 'colo', '--versus', '--only', 'versus-http'], MEASURES)).toMatchObject({
+      ...{ subject: 'versus', only: ['colo', 'versus-http'] },
     });
   });
 

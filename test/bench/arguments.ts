@@ -1,5 +1,5 @@
 // The command line: npm run bench [-- --agent|--cluster|--density|--kvm|--versus] [--quick] [--json] [--only NAME]... [--sync-mode MODE]
-import { FULL, QUICK, type Settings } from './settings.js';
+import { FULL, QUICK, QUICK_VERSUS, type Settings } from './settings.js';
 
 export const SYNC_MODES = ['event', 'interval', 'adaptive'] as const;
 export type SyncMode = (typeof SYNC_MODES)[number];
@@ -62,7 +62,8 @@ export function parseArguments(
     throw new UsageError(`--${subject} cannot be combined with --sync-mode`);
   }
   const names = only.map((name) => oneOf('--only', name, measures[subject]));
-  return { settings: quick ? QUICK : FULL, quick, json, subject, only: names, sync_mode };
+  const short = subject === 'versus' ? QUICK_VERSUS : QUICK;
+  return { settings: quick ? short : FULL, quick, json, subject, only: names, sync_mode };
 }
 
 /** Returns whether the named benchmark is selected. */

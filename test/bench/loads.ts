@@ -64,7 +64,12 @@ export async function bulk(
 ): Promise<number> {
   const times = [settings.warm_up_ms, settings.measured_ms];
   const [found] = await testbed.load('bulk', [address, way, ...times, connections]);
-  const { bytes, seconds } = v.parse(moved, found);
+  return parseBulk(found);
+}
+
+/** Returns the throughput in MB/s from the report of the `bulk` program. */
+export function parseBulk(report: unknown): number {
+  const { bytes, seconds } = v.parse(moved, report);
   return bytes / seconds / 1e6;
 }
 
@@ -124,17 +129,25 @@ export function parseRedis(output: string): ReadonlyMap<string, number> {
   return rates;
 }
 
+/** Sends `requests` requests of each kind and returns their rates. */
+export async function redisRequests(
+  testbed: Testbed,
+  address: string,
+  requests: number,
+  { connections, outstanding }: Concurrency = NARROW,
+  timeout_ms = 4 * TOOL_MARGIN_MS,
+): Promise<ReadonlyMap<string, number>> {
+  const concurrency = ['-c', connections, '-P', outstanding, '-n', requests].map(String);
+  const command = ['redis-benchmark', '-h', address, '-t', 'set,get', '-d', '64', ...concurrency, '--csv'];
+  return parseRedis(await testbed.client.run(command, { timeout_ms }));
+}
+
 export async function redis(
   testbed: Testbed,
   settings: Settings,
   address: string,
-  { connections, outstanding }: Concurrency = NARROW,
+  concurrency: Concurrency = NARROW,
 ): Promise<ReadonlyMap<string, number>> {
-  const run = (requests: number): Promise<string> => {
-    const concurrency = ['-c', connections, '-P', outstanding, '-n', requests].map(String);
-    const command = ['redis-benchmark', '-h', address, '-t', 'set,get', '-d', '64', ...concurrency, '--csv'];
-    return testbed.client.run(command, { timeout_ms: 4 * TOOL_MARGIN_MS });
-  };
-  await run(Math.ceil(settings.redis_requests / 10));
-  return parseRedis(await run(settings.redis_requests));
+  await redisRequests(testbed, address, Math.ceil(settings.redis_requests / 10), concurrency);
+  return redisRequests(testbed, address, settings.redis_requests, concurrency);
 }

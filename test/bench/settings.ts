@@ -78,3 +78,6 @@ export const QUICK: Settings = {
   density_guests: 4,
   density_idle_ms: 30_000,
 };
+
+/** `--versus` has many contenders, so it takes fewer rounds. They are longer, because COLO can take 0.1 s per reply. */
+export const QUICK_VERSUS: Settings = { ...QUICK, rounds: 3, measured_ms: 1000 };

@@ -1,4 +1,5 @@
 // Runs libvirtd on a test host. The daemon and its guests stop when the host is powered off.
+import { randomUUID } from 'node:crypto';
 import type { Place } from './place.js';
 import { waitFor } from './wait-for.js';
 
@@ -22,19 +23,28 @@ unix_sock_rw_perms = "0700"
 log_outputs = "2:file:/var/log/libvirtd.log"
 `;
 
+/** Accepts migrations on the isolated test networks. libvirt refuses to migrate between hosts with the same UUID. */
+const listenConf = (): string => `listen_tls = 0
+listen_tcp = 1
+auth_tcp = "none"
+host_uuid = "${randomUUID()}"
+`;
+
 /** Runs a virsh command and returns its output. */
 export async function virsh(host: Place, ...command: string[]): Promise<string> {
   return (await host.run(['virsh', `--connect=${LIBVIRT_URI}`, '--quiet', ...command])).trim();
 }
 
 /** Starts libvirtd and waits until it accepts connections. */
-export async function startLibvirtd(host: Place): Promise<void> {
+export async function startLibvirtd(host: Place, { listen = false } = {}): Promise<void> {
   await host.run(['tee', '/etc/libvirt/qemu.conf'], { input: QEMU_CONF });
-  await host.run(['tee', '/etc/libvirt/libvirtd.conf'], { input: LIBVIRTD_CONF });
+  await host.run(['tee', '/etc/libvirt/libvirtd.conf'], {
+    input: LIBVIRTD_CONF + (listen ? listenConf() : ''),
+  });
   // libvirtd always looks up this user. The tests do not install libvirt-daemon-system, which creates it.
   if ((await host.exec(['id', 'libvirt-qemu'])).exit_code !== 0)
     await host.run(['useradd', '--system', '--user-group', '--no-create-home', 'libvirt-qemu']);
-  await host.start(['libvirtd']);
+  await host.start(['libvirtd', ...(listen ? ['--listen'] : [])]);
   await waitFor('libvirtd to accept connections', () => virsh(host, 'list'), {
     timeout_ms: START_TIMEOUT_MS,
   });

@@ -2,17 +2,14 @@
 import { quantile } from 'simple-statistics';
 import type { Lab } from '../../lab/lab.js';
 import type { LabOptions } from '../../lab/settings.js';
-import { moveCommand } from '../../lab/kemari/resource.js';
 import { assertConnectionIntact } from '../../lab/traffic/answers.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { ProtectedGuest } from '../../scenarios/protected-guest.js';
 import type { Results } from '../report/results.js';
+import { repeated } from '../measures/benchmark.js';
 import type { Settings } from '../settings.js';
+import { FAST, failoverGap, switchoverGap } from './gaps.js';
 import { measureThreeNodes } from './three-nodes.js';
-
-/** The shortest Corosync timeouts that are reliable on an idle network. */
-const FAST: LabOptions = { token_ms: 300, consensus_ms: 150 };
-const SETTLED_MS = 120_000;
 
 /** Runs `work` with a protected guest on a new cluster. */
 async function withGuest(
@@ -30,25 +27,9 @@ async function withGuest(
   }
 }
 
-/** Returns the downtime that `happen` causes. Throws if the connection check fails. */
-async function gapOf(guest: ProtectedGuest, happen: (primary: string) => Promise<unknown>): Promise<number> {
-  const primary = await guest.protected();
-  await guest.lab.settled(SETTLED_MS);
-  const traffic = await Traffic.start(guest.lab);
-  const began_ms = Date.now();
-  await happen(primary);
-  await guest.promotedOn(guest.other(primary));
-  await traffic.answered(50);
-  const gap_ms = traffic.answers.longestGap_ms(began_ms, Date.now());
-  assertConnectionIntact(await traffic.stop());
-  return gap_ms;
-}
-
 async function measureFailovers(settings: Settings, results: Results): Promise<void> {
   await withGuest(FAST, results, async (guest) => {
-    const gaps: number[] = [];
-    for (let round = 0; round < settings.failovers; round += 1)
-      gaps.push(await gapOf(guest, (primary) => guest.lab.power.crash(primary)));
+    const gaps = await repeated(settings.failovers, () => failoverGap(guest));
     results.record('power failure to first reply', 'ms', gaps);
     results.figure('failover_p50_ms', quantile(gaps, 0.5));
     results.figure('failover_p95_ms', quantile(gaps, 0.95));
@@ -57,12 +38,7 @@ async function measureFailovers(settings: Settings, results: Results): Promise<v
 
 async function measureMoves(settings: Settings, results: Results): Promise<void> {
   await withGuest(FAST, results, async (guest) => {
-    const gaps: number[] = [];
-    for (let round = 0; round < settings.moves; round += 1) {
-      const move = (primary: string) =>
-        guest.lab.node(primary).run(moveCommand(guest.resource, guest.other(primary)));
-      gaps.push(await gapOf(guest, move));
-    }
+    const gaps = await repeated(settings.moves, () => switchoverGap(guest));
     results.record('switchover downtime', 'ms', gaps);
     results.record('switchover downtime, p95', 'ms', [quantile(gaps, 0.95)]);
     results.figure('move_p50_ms', quantile(gaps, 0.5));

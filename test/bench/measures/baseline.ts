@@ -1,10 +1,24 @@
 // Measures initial sync throughput. Fills guest memory with unique pages, restarts the secondary and counts the bytes
 // that it receives until the replica is complete.
-import { sendCommands } from '../loads.js';
+import { waitFor } from '../../lab/wait-for.js';
+import { parseBulk, sendCommands } from '../loads.js';
+import type { Settings } from '../settings.js';
+import type { Testbed } from '../testbed/testbed.js';
 import { repeated, type GuestBenchmark } from './benchmark.js';
 
 /** Leaves the rest of the guest's 1 GiB for its own programs. */
 const FILL_MIB = 640;
+
+/** Returns the rate of one plain TCP connection on the sync link, in GB/s. */
+async function linkRate(testbed: Testbed, { warm_up_ms, measured_ms }: Settings): Promise<number> {
+  const { child: sink } = await testbed.host('n2').start([testbed.program('sink')]);
+  const send = [testbed.program('bulk'), '10.77.2.2', 'send', warm_up_ms, measured_ms, 1].map(String);
+  const output = await waitFor('the sink to listen', () => testbed.host('n1').run(send), {
+    timeout_ms: 20_000,
+  });
+  await sink;
+  return parseBulk(JSON.parse(output)) / 1000;
+}
 
 export const baseline: GuestBenchmark = {
   name: 'baseline',
@@ -27,5 +41,7 @@ export const baseline: GuestBenchmark = {
       return bytes / elapsed_ms / 1e6;
     });
     results.figure('baseline_gbps', results.record('initial sync', 'GB/s', rates).median);
+    const link = await repeated(settings.heavy_rounds, () => linkRate(testbed, settings));
+    results.figure('link_gbps', results.record('plain TCP on the sync link', 'GB/s', link).median);
   },
 };

@@ -123,6 +123,8 @@ export const sharedDisk = diskMeasure(
   {
     disk_read_ratio: 'random reads, 4 KiB',
     disk_write_ratio: 'random writes, 4 KiB',
+    disk_sequential_read_ratio: 'sequential reads, 1 MiB',
+    disk_sequential_write_ratio: 'sequential writes, 1 MiB',
     pgbench_ratio: 'pgbench',
   },
 );
@@ -132,6 +134,8 @@ export const copiedDisk = diskMeasure(
   {
     copied_read_ratio: 'random reads, 4 KiB',
     copied_write_ratio: 'random writes, 4 KiB',
+    copied_sequential_read_ratio: 'sequential reads, 1 MiB',
+    copied_sequential_write_ratio: 'sequential writes, 1 MiB',
     copied_pgbench_ratio: 'pgbench',
   },
 );

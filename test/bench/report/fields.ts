@@ -1,4 +1,4 @@
-// The benchmark metrics and their targets.
+// The benchmark metrics and their targets. A target for a time or a rate is always relative to a figure of the same run.
 import { DENSITY_FIELDS, DENSITY_FIELD_NAMES } from '../density/fields.js';
 import { RATIOS, VERSUS_FIELDS, VERSUS_FIELD_NAMES } from '../versus/fields.js';
 
@@ -36,15 +36,20 @@ export const FIELD_NAMES = [
   'interval20_http_ratio',
   'interval20_bulk_ratio',
   'baseline_gbps',
+  'link_gbps',
   'scan_16gib_ms',
   'promote_to_packet_ms',
   'promote_to_answer_ms',
   'encode_ratio',
   'disk_read_ratio',
   'disk_write_ratio',
+  'disk_sequential_read_ratio',
+  'disk_sequential_write_ratio',
   'pgbench_ratio',
   'copied_read_ratio',
   'copied_write_ratio',
+  'copied_sequential_read_ratio',
+  'copied_sequential_write_ratio',
   'copied_pgbench_ratio',
   'backup_pgbench_ratio',
   'disk_mbps',
@@ -76,6 +81,7 @@ const times = '× unprotected';
 const AGENT_CALLS = 'agent-calls';
 const AGENT_SUPERVISOR = 'agent-supervisor';
 const CLUSTER_FAILOVER = 'cluster-failover';
+const SEQUENTIAL = { unit: times, target: { least: 0.6 } };
 const PER_KVM_CHECKPOINT = { unit: 'per checkpoint', measure: 'kvm-replies' };
 
 export const FIELDS: readonly Field[] = [
@@ -86,7 +92,7 @@ export const FIELDS: readonly Field[] = [
   },
   {
     ...{ name: 'pause_2500_p50_ms', title: 'pause, 2,500 dirty pages', unit: 'ms', measure: 'pause' },
-    target: { most: 3 },
+    target: { most: 2.5, times: 'floor_p50_ms' },
   },
   {
     name: 'layout_pause_ratio',
@@ -104,7 +110,7 @@ export const FIELDS: readonly Field[] = [
   },
   {
     ...{ name: 'echo1_ratio', title: 'echo rate, 1 connection', unit: times, measure: 'echo' },
-    target: { least: 0.3 },
+    target: { least: 0.45 },
   },
   {
     ...{ name: 'echo16_ratio', title: 'echo rate, 16 connections', unit: times, measure: 'echo' },
@@ -121,9 +127,9 @@ export const FIELDS: readonly Field[] = [
       unit: times,
       measure: 'redis',
     },
-    target: { least: 0.4 },
+    target: { least: 0.65 },
   },
-  { name: 'http_ratio', title: 'HTTP requests', unit: times, measure: 'http' },
+  { name: 'http_ratio', title: 'HTTP requests', unit: times, measure: 'http', target: { least: 0.8 } },
   { name: 'bulk_ratio', title: 'bulk transfer, worse direction', unit: times, measure: 'bulk' },
   {
     ...{ name: 'interval20_cpu_ratio', title: 'CPU load, a checkpoint every 20 ms', unit: times },
@@ -147,21 +153,22 @@ export const FIELDS: readonly Field[] = [
   },
   {
     ...{ name: 'baseline_gbps', title: 'initial sync', unit: 'GB/s', measure: 'baseline' },
-    target: { least: 1 },
+    target: { least: 0.5, times: 'link_gbps' },
   },
+  { name: 'link_gbps', title: 'plain TCP on the sync link', unit: 'GB/s', measure: 'baseline' },
   {
     ...{ name: 'scan_16gib_ms', title: 'scan of 16 GiB, mostly cold', unit: 'ms', measure: 'scan' },
-    target: { most: 2 },
+    target: { most: 1, times: 'floor_p50_ms' },
   },
   {
     ...{ name: 'promote_to_packet_ms', title: 'promote to first new packet', unit: 'ms' },
     measure: 'promote',
-    target: { most: 25 },
+    target: { most: 100, times: 'floor_p50_ms' },
   },
   {
     ...{ name: 'promote_to_answer_ms', title: 'promote to first ping reply', unit: 'ms' },
     measure: 'promote',
-    target: { most: 25 },
+    target: { most: 100, times: 'floor_p50_ms' },
   },
   { name: 'encode_ratio', title: 'bytes on the wire per byte of dirty pages', unit: '', measure: 'pause' },
   {
@@ -171,6 +178,18 @@ export const FIELDS: readonly Field[] = [
   {
     ...{ name: 'disk_write_ratio', title: 'random writes, without fsync', unit: times, measure: 'disk' },
     target: { least: 0.6 },
+  },
+  {
+    name: 'disk_sequential_read_ratio',
+    title: 'sequential reads, shared disk',
+    ...SEQUENTIAL,
+    measure: 'disk',
+  },
+  {
+    name: 'disk_sequential_write_ratio',
+    title: 'sequential writes, shared disk',
+    ...SEQUENTIAL,
+    measure: 'disk',
   },
   {
     ...{ name: 'pgbench_ratio', title: 'pgbench', unit: times, measure: 'disk' },
@@ -185,6 +204,18 @@ export const FIELDS: readonly Field[] = [
     ...{ name: 'copied_write_ratio', title: 'random writes, replicated disk', unit: times },
     measure: 'disk-copies',
     target: { least: 0.6 },
+  },
+  {
+    name: 'copied_sequential_read_ratio',
+    title: 'sequential reads, replicated disk',
+    ...SEQUENTIAL,
+    measure: 'disk-copies',
+  },
+  {
+    name: 'copied_sequential_write_ratio',
+    title: 'sequential writes, replicated disk',
+    ...SEQUENTIAL,
+    measure: 'disk-copies',
   },
   {
     ...{ name: 'copied_pgbench_ratio', title: 'pgbench, replicated disk', unit: times },
@@ -208,11 +239,11 @@ export const FIELDS: readonly Field[] = [
   },
   {
     ...{ name: 'monitor_ms', title: 'monitor', unit: 'ms', measure: AGENT_CALLS },
-    target: { most: 25 },
+    target: { most: 1.25, times: 'node_ms' },
   },
   {
     ...{ name: 'monitor_cpu_ms', title: 'monitor CPU time', unit: 'ms', measure: AGENT_CALLS },
-    target: { most: 25 },
+    target: { most: 1.25, times: 'node_ms' },
   },
   {
     ...{ name: 'monitor_of_virtualdomain', title: 'monitor relative to VirtualDomain', unit: 'times' },
@@ -220,7 +251,13 @@ export const FIELDS: readonly Field[] = [
     target: { most: 1 },
   },
   { name: 'virtualdomain_ms', title: 'VirtualDomain monitor', unit: 'ms', measure: AGENT_CALLS },
-  { name: 'metadata_ms', title: 'meta-data', unit: 'ms', measure: AGENT_CALLS, target: { most: 30 } },
+  {
+    name: 'metadata_ms',
+    title: 'meta-data',
+    unit: 'ms',
+    measure: AGENT_CALLS,
+    target: { most: 1.5, times: 'node_ms' },
+  },
   { name: 'node_ms', title: 'Node.js startup', unit: 'ms', measure: AGENT_CALLS },
   {
     ...{ name: 'supervisor_mib', title: 'supervisor RSS', unit: 'MiB', measure: AGENT_SUPERVISOR },
@@ -234,7 +271,6 @@ export const FIELDS: readonly Field[] = [
   {
     ...{ name: 'failover_p50_ms', title: 'power failure to first reply, p50', unit: 'ms' },
     measure: CLUSTER_FAILOVER,
-    target: { most: 900 },
   },
   {
     ...{
@@ -243,12 +279,9 @@ export const FIELDS: readonly Field[] = [
       unit: 'ms',
       measure: CLUSTER_FAILOVER,
     },
-    target: { most: 2000 },
+    target: { most: 2.25, times: 'failover_p50_ms' },
   },
-  {
-    ...{ name: 'move_p50_ms', title: 'switchover downtime, p50', unit: 'ms', measure: 'cluster-move' },
-    target: { most: 150 },
-  },
+  { name: 'move_p50_ms', title: 'switchover downtime, p50', unit: 'ms', measure: 'cluster-move' },
   {
     ...{
       name: 'false_failovers',

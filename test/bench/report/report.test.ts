@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { summarize } from '../statistics.js';
-import { FIELD_NAMES, evaluate, type FieldName, type Figures } from './fields.js';
+import { FIELDS, FIELD_NAMES, evaluate, type FieldName, type Figures } from './fields.js';
 import { Results } from './results.js';
 import { plot, shareOf } from './plot.js';
 import { detailsTable, pausesTable, targetsTable } from './table.js';
@@ -18,10 +18,10 @@ function outcomeOf(name: FieldName, some: Partial<Record<FieldName, number>>): s
 
 describe('target evaluation', () => {
   test.each([
-    ['echo1_ratio', { echo1_ratio: 0.3 }, 'met'],
-    ['echo1_ratio', { echo1_ratio: 0.299 }, 'missed'],
-    ['pause_2500_p50_ms', { pause_2500_p50_ms: 3 }, 'met'],
-    ['pause_2500_p50_ms', { pause_2500_p50_ms: 3.01 }, 'missed'],
+    ['echo1_ratio', { echo1_ratio: 0.45 }, 'met'],
+    ['echo1_ratio', { echo1_ratio: 0.449 }, 'missed'],
+    ['pause_2500_p50_ms', { floor_p50_ms: 0.4, pause_2500_p50_ms: 1 }, 'met'],
+    ['pause_2500_p50_ms', { floor_p50_ms: 0.4, pause_2500_p50_ms: 1.01 }, 'missed'],
     ['pause_64_p50_ms', { floor_p50_ms: 0.4, pause_64_p50_ms: 0.5 }, 'met'],
     ['pause_64_p50_ms', { floor_p50_ms: 0.4, pause_64_p50_ms: 0.51 }, 'missed'],
     ['pause_64_p50_ms', { pause_64_p50_ms: 0.5 }, 'reported'],
@@ -29,6 +29,12 @@ describe('target evaluation', () => {
     ['baseline_gbps', {}, 'not measured'],
   ] as const)('%s of %j is %s', (name, some, outcome) => {
     expect(outcomeOf(name, some)).toBe(outcome);
+  });
+
+  test('no time or rate has an absolute target', () => {
+    const timed = FIELDS.filter(({ unit }) => unit === 'ms' || unit.endsWith('/s'));
+    expect(timed).not.toEqual([]);
+    expect(timed.filter(({ target }) => target !== undefined && target.times === undefined)).toEqual([]);
   });
 });
 
@@ -58,9 +64,9 @@ describe('results', () => {
 
 test('the tables show values, ranges and missed targets', () => {
   const targets = targetsTable(evaluate(figures({ echo1_ratio: 0.1, cpu_ratio: 0.95 })));
-  expect(targets).toMatch(/echo rate, 1 connection .* 0\.100 .* ≥ 0\.3 .* MISSED/);
+  expect(targets).toMatch(/echo rate, 1 connection .* 0\.100 .* ≥ 0\.45 .* MISSED/);
   expect(targets).toMatch(/CPU load, idle network .* 0\.950 .* ≥ 0\.9 .* met/);
-  expect(targets).toMatch(/initial sync .* - .* ≥ 1 .* not measured/);
+  expect(targets).toMatch(/initial sync .* - .* ≥ 0\.5 × link .* not measured/);
   expect(targets).toMatch(/pause, at most 64 dirty pages .* ≤ 1\.25 × floor/);
   const rows = [{ what: 'echo', unit: '/s', plain: summarize([9]), guarded: summarize([1, 2, 6]) }];
   expect(detailsTable(rows)).toMatch(/echo .* 9\.00 .* 2\.00 \(1\.00 - 6\.00\)/);
@@ -73,7 +79,7 @@ test('the tables show values, ranges and missed targets', () => {
 
 describe('the chart', () => {
   const verdicts = evaluate(
-    figures({ floor_p50_ms: 0.4, pause_64_p50_ms: 0.6, echo1_ratio: 0.6, scan_16gib_ms: 20 }),
+    figures({ floor_p50_ms: 0.4, pause_64_p50_ms: 0.6, echo1_ratio: 0.9, scan_16gib_ms: 4 }),
   );
   const share = (name: FieldName): number | undefined => {
     const verdict = verdicts.find(({ field }) => field.name === name);

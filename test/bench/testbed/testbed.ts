@@ -11,7 +11,7 @@ import { waitFor } from '../../lab/wait-for.js';
 import { compile } from '../load/compile.js';
 import { syncKeyOf } from './machine.js';
 
-export const PROGRAMS = ['ask', 'await', 'bulk', 'tell'] as const;
+export const PROGRAMS = ['ask', 'await', 'bulk', 'sink', 'tell'] as const;
 export type Program = (typeof PROGRAMS)[number];
 
 export class Testbed {

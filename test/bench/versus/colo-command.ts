@@ -68,15 +68,15 @@ function secondaryOptions(): string[] {
 function diskOptions(image: string, role: ColoRole, prefix: string): string[] {
   const { active, hidden } = coloFiles(prefix, role);
   const quorum = 'if=none,id=disk0,driver=quorum,read-pattern=fifo,vote-threshold=1,children.0=';
-  const file = ['-blockdev', image.replace('node-name=disk0', 'node-name=image')];
-  if (role === 'primary') return [...file, '-drive', `${quorum}image`];
+  if (role === 'primary')
+    return ['-blockdev', image.replace('node-name=disk0', 'node-name=image'), '-drive', `${quorum}image`];
   const replication = [
     'if=none,id=replica,driver=replication,mode=secondary,top-id=disk0',
     `file.driver=qcow2,file.file.filename=${active}`,
     `file.backing.driver=qcow2,file.backing.file.filename=${hidden},file.backing.backing=parent`,
   ];
-  const parent = 'if=none,id=parent,driver=raw,file=image';
-  return [...file, ...each('-drive', [parent, replication.join(','), `${quorum}replica`])];
+  const parent = `if=none,${image.replace('node-name=disk0', 'id=parent')}`;
+  return each('-drive', [parent, replication.join(','), `${quorum}replica`]);
 }
 
 /**

@@ -6,7 +6,16 @@ export const VERSUS_FIELD_NAMES = [
   'colo_equal_ratio',
   'colo_differing_ratio',
   'colo_best_differing_ratio',
+  'colo_http_ratio',
+  'colo_redis_ratio',
+  'colo_pgbench_ratio',
+  'remote_pgbench_ratio',
   'echo_1gbit_ratio',
+  'http_1gbit_ratio',
+  'redis_1gbit_ratio',
+  'pgbench_1gbit_ratio',
+  'restart_ratio',
+  'migration_ratio',
 ] as const;
 
 export interface Ratio {
@@ -22,6 +31,9 @@ const COLO = { of: 'kemari', to: ['colo', 'colo-10ms'], unit: '× the faster COL
 const SHAPED = { of: 'kemari-1gbit', to: ['kemari'], unit: '× unshaped link' } as const;
 const ECHO = { measure: 'versus-echo', title: 'echo, identical replies' };
 const DIFFERING = { measure: 'versus-differing', title: 'echo, differing replies' };
+const HTTP = { measure: 'versus-http', title: 'HTTP' };
+const REDIS = { measure: 'versus-redis', title: 'Redis, the worse of SET and GET' };
+const PGBENCH = { measure: 'versus-pgbench', title: 'pgbench from another host' };
 
 const at1Gbit = ({ measure, title }: typeof ECHO) => ({ ...SHAPED, measure, title: `${title}, 1 Gbit/s` });
 
@@ -36,8 +48,28 @@ export const VERSUS_FIELDS: readonly (Field & Ratio)[] = [
     target: { least: 35 },
   },
   { name: 'colo_best_differing_ratio', ...DIFFERING, ...COLO, target: { least: 1 } },
+  { name: 'colo_http_ratio', ...HTTP, ...COLO, target: { least: 1 } },
+  { name: 'colo_redis_ratio', ...REDIS, ...COLO, target: { least: 1 } },
+  { name: 'colo_pgbench_ratio', ...PGBENCH, ...COLO, target: { least: 1 } },
+  { name: 'remote_pgbench_ratio', ...PGBENCH, ...PLAIN },
   { name: 'echo_1gbit_ratio', ...at1Gbit(ECHO), target: { least: 0.85 } },
+  { name: 'http_1gbit_ratio', ...at1Gbit(HTTP) },
+  { name: 'redis_1gbit_ratio', ...at1Gbit(REDIS), target: { least: 0.85 } },
+  { name: 'pgbench_1gbit_ratio', ...at1Gbit(PGBENCH) },
+  {
+    ...{ name: 'restart_ratio', title: 'downtime after a power cut', measure: 'versus-power' },
+    ...{ ...PLAIN, unit: '× VirtualDomain restart', target: { most: 1 } },
+  },
+  {
+    ...{ name: 'migration_ratio', title: 'downtime of a planned move', measure: 'versus-move' },
+    ...{ ...PLAIN, unit: '× live migration', target: { most: 1 } },
+  },
 ];
 
-/** Includes a metric that the engine benchmark defines and also measures. */
-export const RATIOS: readonly Ratio[] = [{ name: 'echo1_ratio', ...ECHO, ...PLAIN }, ...VERSUS_FIELDS];
+/** Includes three metrics that the engine benchmark defines and also measures. */
+export const RATIOS: readonly Ratio[] = [
+  { name: 'echo1_ratio', ...ECHO, ...PLAIN },
+  { name: 'http_ratio', ...HTTP, ...PLAIN },
+  { name: 'redis_ratio', ...REDIS, ...PLAIN },
+  ...VERSUS_FIELDS,
+];

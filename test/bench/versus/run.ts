@@ -8,11 +8,12 @@ import type { Window } from '../testbed/pair.js';
 import type { Testbed } from '../testbed/testbed.js';
 import { LABELS, OPTIONAL_CONTENDERS, select, type Contender } from './comparison.js';
 import { compete } from './compete.js';
+import { EVENTS, startClusters } from './downtime.js';
 import { bootLineup, type Guest, type Lineup } from './lineup.js';
 import { record } from './record.js';
 import { GROUPS, type Workload } from './workloads.js';
 
-const MEASURES = GROUPS.flatMap(({ workloads }) => workloads).map(({ name }) => name);
+const MEASURES = [...GROUPS.flatMap(({ workloads }) => workloads), ...EVENTS].map(({ name }) => name);
 /** The names that `--only` accepts. */
 export const VERSUS: readonly string[] = [...MEASURES, ...OPTIONAL_CONTENDERS];
 
@@ -43,12 +44,35 @@ async function compareRates(
   });
 }
 
+async function compareDowntimes(
+  runner: BenchmarkRunner,
+  events: readonly (typeof EVENTS)[number][],
+  { rounds }: Settings,
+): Promise<void> {
+  const setUp = await runner.setUp(
+    'start a cluster for Kemari and one for VirtualDomain',
+    events,
+    startClusters,
+  );
+  if (!setUp) return;
+  runner.results.accel = setUp.accel;
+  for (const { name, title } of events) {
+    await runner.make({ name, title }, async (results, progress) => {
+      const comparisons = await compete({
+        ...{ measure: name, unit: 'ms', rounds, entrants: setUp.clusters, progress },
+        load: async ({ downtime_ms }) => new Map([[title, await downtime_ms[name]()]]),
+      });
+      record(results, comparisons);
+    });
+  }
+  await setUp.end();
+}
+
 export async function measureVersus(testbed: Testbed, wanted: Arguments, reporter: Reporter): Promise<Run> {
   const runner = new BenchmarkRunner(reporter);
   const { measures, contenders } = select(wanted.only, MEASURES);
   const isSelected = ({ name }: { readonly name: string }): boolean => measures.includes(name);
-  // COLO can take a tenth of a second per reply, so the shortest rounds would count too few.
-  const settings = { ...wanted.settings, measured_ms: Math.max(1000, wanted.settings.measured_ms) };
+  const { settings } = wanted;
   for (const { machine, prepare, workloads } of GROUPS) {
     const selected = workloads.filter(isSelected);
     if (selected.length === 0) continue;
@@ -66,6 +90,11 @@ export async function measureVersus(testbed: Testbed, wanted: Arguments, reporte
     runner.results.accel = (await lineup.fixture.pair.primary.status()).accel;
     for (const workload of selected) await compareRates(runner, lineup, workload, settings);
     await lineup.end();
+  }
+  const events = EVENTS.filter(isSelected);
+  if (events.length > 0) {
+    reporter.title('clusters: token 300 ms, consensus 150 ms');
+    await compareDowntimes(runner, events, settings);
   }
   const { results, failures } = runner;
   return { results, failures };

@@ -21,6 +21,7 @@ const SET: Comparison = {
   ...{ measure: 'versus-redis', title: 'SET', unit: 'requests/s', errors: { colo: 'round 2: no reply' } },
   rounds: { plain: [100], kemari: [70] },
 };
+const GET: Comparison = { ...SET, title: 'GET', rounds: { plain: [100], kemari: [60] } };
 const MOVE: Comparison = {
   ...{ measure: 'versus-move', title: 'Move', unit: 'ms', errors: {} },
   rounds: { plain: [100], kemari: [150] },
@@ -72,6 +73,21 @@ describe('a contest', () => {
   });
 });
 
+test('metrics are ratios between contenders, or null with the reason', () => {
+  const results = new Results();
+  for (const comparisons of [[ECHO], [SET, GET], [MOVE]]) record(results, comparisons);
+  results.missing('versus-http', 'the guest did not boot');
+  expect(results.figures).toMatchObject({
+    ...{ echo1_ratio: 0.4, colo_equal_ratio: 0.8, echo_1gbit_ratio: 0.75, migration_ratio: 1.5 },
+    ...{ redis_ratio: 0.6, colo_redis_ratio: null, redis_1gbit_ratio: null },
+  });
+  expect(results.reasons).toMatchObject({
+    colo_redis_ratio: 'COLO, 100 ms: failed in round 2: no reply',
+    redis_1gbit_ratio: 'not measured in this run',
+    http_ratio: 'the guest did not boot',
+  });
+});
+
 test('a ratio to COLO uses its faster setting, unless the metric names one', () => {
   const results = new Results();
   const rounds = { plain: [1000], kemari: [400], colo: [10], 'colo-10ms': [50] };
@@ -115,10 +131,25 @@ describe('the COLO command line', () => {
     'of the %s keeps the devices and replicates the disk',
     (role) => {
       const line = coloCommand(plain, role, 'p').join(' ');
-      expect(line).toContain('-blockdev driver=file,node-name=image,filename=d -drive ');
+      expect(line).toMatch(/driver=file,(node-name=image|id=parent),filename=d -drive /);
       expect(line).toMatch(/-drive if=none,id=disk0,driver=quorum,\S+ -device virtio-blk-pci,drive=disk0 /);
       expect(line.includes('-incoming')).toBe(role === 'secondary');
       expect(line.includes('driver=replication,mode=secondary')).toBe(role === 'secondary');
     },
   );
+
+  test.each([
+    ['tcg,thread=multi', '262152K'],
+    ['kvm', '256M'],
+  ])('with -accel %s gives the guest %s of RAM', (accel, size) => {
+    const command = (ram: string) => [
+      '-accel',
+      accel,
+      '-m',
+      ram,
+      '-object',
+      `memory-backend-memfd,id=ram,size=${ram},share=on`,
+    ];
+    expect(coloCommand(command('256M'), 'primary', 'p').slice(0, 6)).toEqual(command(size));
+  });
 });

@@ -1,10 +1,11 @@
 // The loads of `--versus`. All clients run on another host, so every reply is subject to output commit.
-import { ECHO_PORT, SERVICE_PORT, measureRequests } from '../loads.js';
+import { ECHO_PORT, NARROW, SERVICE_PORT, http, measureRequests, redisRequests } from '../loads.js';
 import { ECHO_REQUEST } from '../measures/echo.js';
 import type { Settings } from '../settings.js';
-import { SMALL, type Machine } from '../testbed/machine.js';
+import { COPIES, DEBIAN, SMALL, type Machine } from '../testbed/machine.js';
 import type { Testbed } from '../testbed/testbed.js';
 import type { Comparison } from './comparison.js';
+import { preparePgbench, remotePgbench } from './pgbench.js';
 
 type Rates = ReadonlyMap<string, number>;
 
@@ -23,6 +24,8 @@ export interface WorkloadGroup {
 
 /** The guest replies with its clock, which differs between two running copies. The size equals that of an echo. */
 const TIME_REQUEST = 'time '.padEnd(ECHO_REQUEST.length, '0');
+const REDIS_REQUESTS_MIN = 10 * NARROW.connections;
+const REDIS_TIMEOUT_MS = 30_000;
 
 /** Defines a workload that has one rate. */
 function single(
@@ -44,6 +47,16 @@ function echo(name: string, title: string, port: number, request: string): Workl
   });
 }
 
+/** redis-benchmark takes a count and not a duration. The contenders' rates differ widely, so each run sizes the next. */
+async function timedRedis(testbed: Testbed, settings: Settings, address: string): Promise<Rates> {
+  let rates = await redisRequests(testbed, address, REDIS_REQUESTS_MIN, NARROW, REDIS_TIMEOUT_MS);
+  for (const span_ms of [settings.warm_up_ms / 2, settings.measured_ms]) {
+    const requests = Math.max(REDIS_REQUESTS_MIN, Math.round((Math.min(...rates.values()) * span_ms) / 1000));
+    rates = await redisRequests(testbed, address, requests, NARROW, REDIS_TIMEOUT_MS);
+  }
+  return new Map([...rates].map(([kind, rate]) => [`Redis ${kind}`, rate]));
+}
+
 export const GROUPS: readonly WorkloadGroup[] = [
   {
     machine: SMALL,
@@ -51,5 +64,17 @@ export const GROUPS: readonly WorkloadGroup[] = [
       echo('versus-echo', 'Echo, identical replies', ECHO_PORT, ECHO_REQUEST),
       echo('versus-differing', 'Echo, differing replies', SERVICE_PORT, TIME_REQUEST),
     ],
+  },
+  {
+    machine: DEBIAN,
+    workloads: [
+      single({ name: 'versus-http', title: 'HTTP' }, http),
+      { name: 'versus-redis', title: 'Redis', unit: 'requests/s', run: timedRedis },
+    ],
+  },
+  {
+    machine: COPIES,
+    prepare: preparePgbench,
+    workloads: [single({ name: 'versus-pgbench', title: 'pgbench', unit: 'transactions/s' }, remotePgbench)],
   },
 ];
