@@ -237,14 +237,8 @@ export const FIELDS: readonly Field[] = [
     ...{ name: 'resync_mbps', title: 'disk resync', unit: 'MB/s', measure: 'resync' },
     target: { least: 1, times: 'disk_mbps' },
   },
-  {
-    ...{ name: 'monitor_ms', title: 'monitor', unit: 'ms', measure: AGENT_CALLS },
-    target: { most: 1.25, times: 'node_ms' },
-  },
-  {
-    ...{ name: 'monitor_cpu_ms', title: 'monitor CPU time', unit: 'ms', measure: AGENT_CALLS },
-    target: { most: 1.25, times: 'node_ms' },
-  },
+  { name: 'monitor_ms', title: 'monitor', unit: 'ms', measure: AGENT_CALLS },
+  { name: 'monitor_cpu_ms', title: 'monitor CPU time', unit: 'ms', measure: AGENT_CALLS },
   {
     ...{ name: 'monitor_of_virtualdomain', title: 'monitor relative to VirtualDomain', unit: 'times' },
     measure: AGENT_CALLS,

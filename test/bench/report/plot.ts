@@ -1,8 +1,8 @@
 // Draws each metric relative to its target. A bar that ends before the line meets the target.
 import { formatNumber } from '../statistics.js';
 import type { Verdict } from './fields.js';
+import { WIDTH, svgDocument, text } from './svg.js';
 
-const WIDTH = 860;
 const ROW = 26;
 const LABEL = 300;
 const NUMBER = 150;
@@ -37,23 +37,15 @@ export function plot(verdicts: readonly Verdict[], title: string): string {
     const { field, value, wanted } = verdict;
     const number = `${formatNumber(value ?? NaN)} (${wanted})`;
     return [
-      `<text x="${LABEL - 8}" y="${y + 15}" text-anchor="end">${escaped(field.title)}</text>`,
+      text(LABEL - 8, y + 15, field.title, ' text-anchor="end"'),
       `<rect x="${LABEL}" y="${y + 3}" width="${(Math.min(share, LONGEST) * scale).toFixed(1)}" height="16" fill="${colour}"/>`,
-      `<text x="${WIDTH - NUMBER + 8}" y="${y + 15}">${escaped(number)}</text>`,
+      text(WIDTH - NUMBER + 8, y + 15, number),
     ].join('');
   });
   const bound = LABEL + scale;
-  return [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${height}" font-family="sans-serif" font-size="12">`,
-    `<rect width="${WIDTH}" height="${height}" fill="white"/>`,
-    `<text x="16" y="24" font-size="15">${escaped(title)}</text>`,
+  return svgDocument(title, height, [
     ...lines,
     `<line x1="${bound}" x2="${bound}" y1="${TOP - 6}" y2="${height - 10}" stroke="black" stroke-dasharray="4 3"/>`,
     `<text x="${bound}" y="${TOP - 10}" text-anchor="middle">target</text>`,
-    '</svg>\n',
-  ].join('\n');
-}
-
-export function escaped(text: string): string {
-  return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
+  ]);
 }

@@ -1,9 +1,8 @@
 // Draws each contender's rate as a share of the unprotected rate, with the range over the rounds.
-import { escaped } from '../report/plot.js';
+import { svgDocument, text } from '../report/svg.js';
 import { LABELS, REMUS_NOTE, ratioOf, type Comparison, type Contender } from './comparison.js';
 import { contendersOf, formatPercent } from './table.js';
 
-const WIDTH = 860;
 const LEFT = 340;
 /** The length of a bar at 100%. Longer bars end at `LONGEST`. */
 const FULL = 380;
@@ -22,8 +21,6 @@ const COLOURS: Readonly<Record<Contender, string>> = {
 };
 
 const xOf = (share: number): number => Math.round(LEFT + Math.min(share, LONGEST) * FULL);
-const text = (x: number, y: number, content: string, attributes = ''): string =>
-  `<text x="${x}" y="${y}"${attributes}>${escaped(content)}</text>`;
 
 function bar(comparison: Comparison, name: Contender, y: number): string {
   const label = text(LEFT - 8, y + 12, LABELS[name], ' text-anchor="end"');
@@ -44,10 +41,7 @@ export function plotComparisons(comparisons: readonly Comparison[], title: strin
   const step = names.length * ROW + GAP;
   const bottom = TOP + rates.length * step;
   const height = bottom + 44;
-  return [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${height}" font-family="sans-serif" font-size="12">`,
-    `<rect width="${WIDTH}" height="${height}" fill="white"/>`,
-    text(16, 24, title, ' font-size="15"'),
+  return svgDocument(title, height, [
     `<path d="M${xOf(1)} ${TOP - 4}V${bottom}" stroke="black" stroke-dasharray="4 3"/>`,
     text(xOf(1), TOP - 10, 'unprotected rate', ' text-anchor="middle"'),
     ...rates.flatMap((comparison, group) => [
@@ -56,6 +50,5 @@ export function plotComparisons(comparisons: readonly Comparison[], title: strin
     ]),
     text(16, bottom + 14, 'A bar shows the median, and a line shows the range over the rounds.'),
     text(16, bottom + 30, REMUS_NOTE),
-    '</svg>\n',
-  ].join('\n');
+  ]);
 }
