@@ -9,6 +9,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::Transport;
 use super::secure::SecureStream;
+use crate::sys::send_queue::unsent_bytes;
 
 /// A connection to the other engine.
 #[derive(Debug)]
@@ -61,6 +62,10 @@ impl Transport for Channel {
             Self::Plain(_) => false,
             Self::Secure(stream) => stream.wants_write(),
         }
+    }
+
+    fn queued_bytes(&self) -> u32 {
+        unsent_bytes(self.socket()).unwrap_or(0)
     }
 }
 

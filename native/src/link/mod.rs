@@ -221,6 +221,11 @@ impl<T: Transport> Link<T> {
         self.outgoing.bytes_written() - u64::from(self.transport.wants_write())
     }
 
+    /// See [`Transport::queued_bytes`].
+    pub fn queued_bytes(&self) -> u32 {
+        self.transport.queued_bytes()
+    }
+
     /// Checks the peer's liveness and sends a heartbeat if one is due. Call this in every event loop iteration, after
     /// reading.
     ///

@@ -14,4 +14,9 @@ pub trait Transport: Read + Write {
 
     /// Whether the transport buffers unsent data. If so, the peer cannot have received the last byte.
     fn wants_write(&self) -> bool;
+
+    /// The number of written bytes that still wait in the kernel, or 0 if that is unknown.
+    fn queued_bytes(&self) -> u32 {
+        0
+    }
 }

@@ -13,5 +13,6 @@ pub mod memory_lock;
 pub mod page_cache;
 pub mod pagemap;
 pub mod process;
+pub mod send_queue;
 pub mod userfault;
 pub mod wake_latency;

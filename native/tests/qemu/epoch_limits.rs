@@ -2,6 +2,7 @@
 
 use std::net::UdpSocket;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -61,6 +62,30 @@ fn full_epoch_statistics(engine: &Engine, proxy: &Proxy, pages_per_second: u32) 
         });
     }
     engine.status()
+}
+
+#[test]
+fn checkpoint_in_the_send_queue_does_not_time_out() {
+    in_guest_lab(|lab| {
+        let [first, _second] = [1, 2].map(|node| {
+            let mut spec = spec(lab, node);
+            spec["tuning"]["compression"] = json!("off");
+            Engine::start(&spec)
+        });
+        first.promote("cold", 1).expect("cold");
+        first.wait_state("protected");
+        // The first burst lets the kernel enlarge the socket's send buffer.
+        assert_eq!(guest_command("pages 3000", true), "pages 3000\n");
+        let connections = first.status()["peer"]["connections"].clone();
+        // At this rate, a send buffer of 4 MiB takes more than twice the ack timeout to drain.
+        let shaping = "qdisc add dev lo root tbf rate 8mbit burst 128kb limit 256kb";
+        let shaped = Command::new("tc").args(shaping.split(' ')).status();
+        assert!(shaped.expect("run tc").success());
+        assert_eq!(guest_command("pages 1500", true), "pages 1500\n");
+        let status = first.status();
+        assert_eq!(status["peer"]["connections"], connections, "{status}");
+        assert_eq!(first.log_count("has not acknowledged"), 0);
+    });
 }
 
 /// Inbound rate in bytes per second, several times the link rate.

@@ -1,5 +1,7 @@
 //! The ack timeout. The secondary acknowledges a transaction before applying it and reads nothing until it has
-//! finished. The timeout is therefore extended while the secondary is applying. The caller supplies the time.
+//! finished. The timeout is therefore extended while the secondary is applying. It is also extended while the kernel is
+//! still transmitting the transaction, which takes seconds if many initial syncs share the link. The caller supplies
+//! the time.
 
 use std::time::{Duration, Instant};
 
@@ -8,18 +10,41 @@ use crate::limits::APPLY_TIMEOUT;
 /// Assumed rate of a slow secondary: 256 MiB/s.
 const APPLIED_PAGES_PER_SECOND: usize = 1 << 16;
 
-/// The progress that the secondary last reported.
+/// The wait for an ack after which the send queue is sampled. Most acks arrive earlier, which saves a system call.
+const SAMPLE_QUEUE_AFTER: Duration = Duration::from_millis(50);
+
+/// The last progress of the secondary or of the transmission.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct AckTimeout {
     last_progress: Option<Instant>,
     /// Pages in the last acknowledged transaction.
     pages: usize,
+    /// The last sample of the kernel's send queue during this wait.
+    queued_bytes: u32,
 }
 
 impl AckTimeout {
     /// Records that the secondary is still applying a transaction.
     pub(super) fn record_progress(&mut self, now: Instant) {
         self.last_progress = Some(now);
+    }
+
+    /// Counts a shrinking send queue as progress.
+    pub(super) fn watch_queue(
+        &mut self,
+        waited: Duration,
+        now: Instant,
+        sample: impl FnOnce() -> u32,
+    ) {
+        if waited < SAMPLE_QUEUE_AFTER {
+            self.queued_bytes = 0;
+            return;
+        }
+        let queued_bytes = sample();
+        if queued_bytes < self.queued_bytes {
+            self.record_progress(now);
+        }
+        self.queued_bytes = queued_bytes;
     }
 
     /// Records the ack of a transaction with `pages` pages.
@@ -58,6 +83,26 @@ mod tests {
                 "{pages}"
             );
         }
+    }
+
+    #[test]
+    fn only_a_shrinking_send_queue_extends_the_timeout() {
+        let (began, timeout) = (Instant::now(), Duration::from_secs(3));
+        let expires_after = |samples: [u32; 8]| {
+            let mut ack_timeout = AckTimeout::default();
+            (0..).zip(samples).find_map(|(seconds, bytes)| {
+                let waited = Duration::from_secs(seconds);
+                ack_timeout.watch_queue(waited, began + waited, || bytes);
+                (ack_timeout.is_over(waited, timeout, began + waited)).then_some(seconds)
+            })
+        };
+        assert_eq!(expires_after([400, 300, 200, 100, 0, 0, 0, 0]), Some(7));
+        assert_eq!(expires_after([0; 8]), Some(3));
+        // Heartbeats accumulate if the peer has failed.
+        assert_eq!(
+            expires_after([400, 401, 402, 403, 404, 405, 406, 407]),
+            Some(3)
+        );
     }
 
     #[test]

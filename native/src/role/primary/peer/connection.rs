@@ -72,12 +72,11 @@ impl<P: Ports> Primary<P> {
 
     /// Returns the time waited if the ack has timed out.
     fn overdue(&mut self, engine: &Engine<P>) -> Option<Duration> {
-        let sent = self.peer.link.as_ref()?.sent_at_most();
-        let (waited, now) = self.output.ack_wait(sent, &engine.clock)?;
-        let is_over = self
-            .peer
-            .ack_timeout
-            .is_over(waited, ack_timeout(engine), now);
+        let link = self.peer.link.as_ref()?;
+        let (waited, now) = self.output.ack_wait(link.sent_at_most(), &engine.clock)?;
+        let timer = &mut self.peer.ack_timeout;
+        timer.watch_queue(waited, now, || link.queued_bytes());
+        let is_over = timer.is_over(waited, ack_timeout(engine), now);
         is_over.then_some(waited)
     }
 
