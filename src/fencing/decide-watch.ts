@@ -10,19 +10,25 @@ export interface WatchEvidence {
   readonly has_outdate_notice: boolean;
   /** A check for a stale fencing constraint is due. */
   readonly needs_cleanup: boolean;
+  /** A peer reported that it runs the guest. Current only while the engine is empty. */
+  readonly peer_runs_guest?: boolean;
 }
 
 /**
  * A connected, protected pair polls nothing. A node polls if it may get an outdate request or have to fail over.
  * Pure.
  */
-export function decideWatch({ engine, has_outdate_notice, needs_cleanup }: WatchEvidence): Watch {
+export function decideWatch(evidence: WatchEvidence): Watch {
+  const { engine, has_outdate_notice, needs_cleanup, peer_runs_guest = false } = evidence;
   switch (engine?.state) {
     // The supervisor of a dead engine must still answer outdate requests.
     case undefined:
-    case 'empty':
-    case 'receiving':
       return needs_cleanup ? 'everything' : 'requests';
+    // A primary maintains the constraint itself. Reading the whole CIB for each VM would cost quadratic time.
+    case 'empty':
+      return needs_cleanup && !peer_runs_guest ? 'everything' : 'requests';
+    case 'receiving':
+      return needs_cleanup && !engine.connected ? 'everything' : 'requests';
     case 'in-sync':
     case 'handed-over':
       return engine.connected ? 'nothing' : 'everything';

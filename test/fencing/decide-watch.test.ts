@@ -21,13 +21,16 @@ test.each<[string, string, Readonly<Record<string, boolean>>, Watch]>([
   ['an empty secondary may get an outdate request', 'empty', GONE, 'requests'],
   ['a syncing secondary may get an outdate request', 'receiving', CONNECTED, 'requests'],
   ['an empty secondary may own a stale constraint', 'empty', { ...GONE, needs_cleanup: true }, 'everything'],
+  ['a spare reads no CIB', 'empty', { ...GONE, needs_cleanup: true, peer_runs_guest: true }, 'requests'],
+  ['a syncing secondary reads no CIB', 'receiving', { ...CONNECTED, needs_cleanup: true }, 'requests'],
   ['an unprotected primary polls nothing', 'solo', GONE, 'nothing'],
   ['the initial sync is running', 'syncing', CONNECTED, 'nothing'],
   ['the guest is paused here', 'parked', GONE, 'nothing'],
   ['the guest has powered off', 'ended', GONE, 'nothing'],
-])('%s (%s)', (_, state, { has_outdate_notice = false, needs_cleanup = false, ...link }, watch) => {
+])('%s (%s)', (_, state, flags, watch) => {
+  const { has_outdate_notice = false, needs_cleanup = false, peer_runs_guest = false, ...link } = flags;
   const engine = { state, ...link } as unknown as Parameters<typeof decideWatch>[0]['engine'];
-  expect(decideWatch({ engine, has_outdate_notice, needs_cleanup })).toBe(watch);
+  expect(decideWatch({ engine, has_outdate_notice, needs_cleanup, peer_runs_guest })).toBe(watch);
 });
 
 test('the supervisor of a dead engine polls for outdate requests', () => {

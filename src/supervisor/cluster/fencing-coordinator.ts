@@ -240,7 +240,10 @@ export class FencingCoordinator {
     if (isBarred || (status?.role === 'primary' && status.state !== 'protected')) this.#needsCleanup = true;
     const engine = status && { state: status.state, ...status.peer };
     const has_outdate_notice = status !== undefined && this.hasOutdateNotice(status.generation);
-    return decideWatch({ engine, has_outdate_notice, needs_cleanup: this.#needsCleanup });
+    const peer_runs_guest = [...this.#state.publisher.peerStates.values()].some(
+      (one) => one?.role === 'primary',
+    );
+    return decideWatch({ engine, has_outdate_notice, needs_cleanup: this.#needsCleanup, peer_runs_guest });
   }
 
   async #step(): Promise<Pace> {

@@ -29,8 +29,9 @@ export async function queryCluster(
   watch: Watch | 'others',
   dc_ms: number = limits.cluster_tool_ms,
 ): Promise<ClusterSnapshot> {
+  if (watch === 'requests') return await queryRequests(resource);
   const isAll = watch === 'everything' || watch === 'others';
-  const needsRequests = watch === 'everything' || watch === 'requests';
+  const needsRequests = watch === 'everything';
   const [view, quorate, requests, acks, others] = await Promise.all([
     isAll
       ? clusterView(resource, node, dc_ms, peers).then(
@@ -38,12 +39,19 @@ export async function queryCluster(
           (error: unknown) => ({ cluster: undefined, cluster_error: messageOf(error) }),
         )
       : { cluster: undefined },
-    watch !== 'requests' && hasQuorum(),
+    hasQuorum(),
     needsRequests ? queryTokens(requestAttribute(resource)) : new Map<string, never>(),
     needsRequests ? queryTokens(outdatedAttribute(resource)) : new Map<string, never>(),
     isAll ? queryNodeStates(resource) : new Map<string, never>(),
   ]);
   return { ...view, quorate, requests, acks, others };
+}
+
+/** A secondary without a replica polls this once a second. It needs the acknowledgements only if there is a request. */
+async function queryRequests(resource: string): Promise<ClusterSnapshot> {
+  const requests = await queryTokens(requestAttribute(resource));
+  const acks = requests.size > 0 ? await queryTokens(outdatedAttribute(resource)) : new Map<string, never>();
+  return { cluster: undefined, quorate: false, requests, acks, others: new Map() };
 }
 
 async function queryTokens(attribute: string): Promise<OutdateTokens> {
