@@ -17,6 +17,7 @@ async function main(argv: readonly string[]): Promise<number> {
       return await reportErrors(async () =>
         (await import('./actions/monitor/index.js')).monitor(process.env, {
           monitorFallback: async (...known) => await (await program()).monitorFallback(...known),
+          isStartDeferred: async (env) => await (await program()).isStartDeferred(env),
           monitorDeep: async (env) => await (await program()).monitorDeep(env),
           monitorUnstarted: async (env) => await (await program()).monitorUnstarted(env),
         }),

@@ -38,6 +38,7 @@ export const program: Program = {
   run: (argv, env) => reportErrors(() => run(argv, env), commandOf(argv)),
   monitorFallback: (env, why) =>
     reportErrors(async () => (await import('./actions/monitor/fallback.js')).monitorFallback(env, why)),
+  isStartDeferred: async (env) => (await import('./actions/deferred-start.js')).isStartDeferred(env),
   monitorDeep: (env) =>
     reportErrors(async () => (await import('./actions/monitor/deep.js')).monitorDeep(env)),
   monitorUnstarted: (env) =>

@@ -99,8 +99,8 @@ test('only the listed modules spawn processes', async () => {
     if (targets.includes('execa')) starters.push(file);
   }
   expect(starters.sort()).toEqual([
+    'actions/background-process.ts',
     'actions/monitor/scripts.ts',
-    'actions/offline/background-publisher.ts',
     'actions/offline/state-process.ts',
     'cli/guest/console.ts',
     'disks/copy-process.ts',

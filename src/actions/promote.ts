@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { monotonic } from '../common/clock.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
@@ -12,11 +13,13 @@ import { watchSupervisor } from '../supervisor/client/watch-supervisor.js';
 /** This action adds to the failover time, so it sends the request before doing any other work. */
 export async function promote(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
+  const deadline = monotonic() + actionBudget(env);
+  if (existsSync(paths.deferred_start))
+    await (await import('./deferred-start.js')).awaitDeferredStart(paths, deadline);
   if (!wasStarted(paths)) {
     const { noRunDirError } = await import('./orphans.js');
     throw await noRunDirError(paths, ': start it before promoting it');
   }
-  const deadline = monotonic() + actionBudget(env);
   const ask = async () => {
     const left = deadline - monotonic();
     const timeout_ms = Math.max(Math.floor(left - limits.answer_ms), 1);

@@ -17,6 +17,7 @@ import { askSupervisor } from '../supervisor/client/client.js';
 import { noRunDirError } from './orphans.js';
 import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { contextOf, wasStarted } from './context.js';
+import { awaitDeferredStart } from './deferred-start.js';
 import { publishUtilization } from './utilization.js';
 
 /**
@@ -25,8 +26,9 @@ import { publishUtilization } from './utilization.js';
  */
 export async function reloadAgent(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
-  if (!wasStarted(paths)) throw await noRunDirError(paths);
   const deadline = monotonic() + actionBudget(env);
+  await awaitDeferredStart(paths, deadline);
+  if (!wasStarted(paths)) throw await noRunDirError(paths);
   await ensureSupervisor(paths, env, deadline - monotonic());
   recordParameters(paths.run_dir, env);
   await applyParameters(paths, env, deadline);

@@ -1,4 +1,4 @@
-import { mkdir, open } from 'node:fs/promises';
+import { mkdir, open, rm } from 'node:fs/promises';
 import { monotonic } from '../common/clock.js';
 import { replicatedDisks, inspectDiskReplicas, sharedDisks } from '../config/replicated-disks.js';
 import { translate } from '../config/engine-spec.js';
@@ -25,6 +25,7 @@ import { isEngineAlive, orphanReason, findOrphans } from './orphans.js';
 import { awaitSupervisor, ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { cibIfAvailable, notPromotableReason, requireClusterNode, requireFencing } from './cluster-checks.js';
 import { contextOf, wasStarted } from './context.js';
+import { awaitDeferredStart, awaitPromotion, deferStart } from './deferred-start.js';
 import { logNotices } from './log-notices.js';
 import { retryUntil } from './retry.js';
 import { chooseEndpoints } from './choose-endpoints.js';
@@ -34,11 +35,27 @@ import { awaitPublisher } from './offline/background-publisher.js';
 import { publishUtilization } from './utilization.js';
 
 /** Starts supervisor and engine, as a secondary with an empty replica. Never waits for a sync. */
-export async function start(env: Environment): Promise<number> {
+export function start(env: Environment): Promise<number> {
+  return startInstance(env, 'action');
+}
+
+/** `kemari finish-start`: the background process of a deferred start. */
+export async function finishStart(env: Environment): Promise<number> {
+  const { paths } = contextOf(env);
+  try {
+    await awaitPromotion(paths);
+    return await bounded('the deferred start', startInstance(env, 'background'), actionBudget(env));
+  } finally {
+    await rm(paths.deferred_start, { force: true });
+  }
+}
+
+async function startInstance(env: Environment, caller: 'action' | 'background'): Promise<number> {
   const { paths, resource } = contextOf(env);
   const values = readParameters(env);
   requireRoot();
   const deadline = monotonic() + actionBudget(env);
+  if (caller === 'action') await awaitDeferredStart(paths, deadline);
   await awaitPublisher(paths, env);
 
   if (wasStarted(paths)) {
@@ -52,6 +69,7 @@ export async function start(env: Environment): Promise<number> {
   // A remote node has no domain XML either, and that error would mislead.
   const cib = await cibIfAvailable(env, deadline);
   if (cib) requireClusterNode(cib, env);
+  if (cib && caller === 'action' && (await deferStart(paths, env, cib))) return exitCode.ok;
   const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
   const vm = requireVm(report, values.config);
   await checkRequirements(vm, values);

@@ -15,6 +15,7 @@ import { findProcesses, readProcessRecord } from '../state/process-record.js';
 import { killAll } from '../supervisor/process/kill-all.js';
 import { ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { pathsIfStartable, wasStarted } from './context.js';
+import { cancelDeferredStart } from './deferred-start.js';
 import { isForced } from './force-stop.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
@@ -37,6 +38,7 @@ export async function stop(given: Environment): Promise<number> {
   const plan = planStop(budget);
   const began = monotonic();
   const node = nodeOf(env).catch(() => undefined);
+  await cancelDeferredStart(paths);
   try {
     await stopGracefully(paths, env, plan, began);
   } catch {

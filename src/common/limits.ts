@@ -107,6 +107,9 @@ export const limits = {
   peer_states_ms: 3_000,
   /** How long a start waits for the background publisher of a probe. */
   publisher_ms: 10_000,
+  /** How long a deferred start waits for the promotion of the replica, and its poll interval. */
+  deferred_start_ms: 10_000,
+  deferred_start_poll_ms: 500,
   /** Interval for verifying that a node attribute still exists. The score is verified every second time. */
   verify_ms: 30_000,
   /** Time for a lost link to reconnect before the primary prepares to run unprotected. */

@@ -16,6 +16,8 @@ export interface ResourcePaths {
   /** The PIDs and start times of the supervisor, the engine and QEMU. */
   readonly processes: string;
   readonly spec: string;
+  /** The PID file of a deferred start. It exists before the run directory does. */
+  readonly deferred_start: string;
   readonly state_dir: string;
   readonly state: string;
   readonly log_dir: string;
@@ -53,6 +55,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
     launch: `${runDir}/launch.json`,
     processes: `${runDir}/processes.json`,
     spec: `${runDir}/engine.json`,
+    deferred_start: `${runRoot(env)}/.${resource}.starting`,
     state_dir: stateDir,
     state: `${stateDir}/state.json`,
     log_dir: logDir,

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { forgetDegraded, isFirstDegraded } from '../../pacemaker/degraded-monitors.js';
 import {
   actionBudget,
@@ -19,12 +20,14 @@ import { pathsIfStartable, wasStarted } from '../context.js';
 /** Why the supervisor did not answer. Plain data, because it is passed between the two bundles. */
 export type NoAnswer = Pick<AgentError, 'code' | 'message'>;
 
-/** The less common cases, which load the full program. Each returns the exit code. */
+/** The less common cases, which load the full program. Each monitor returns the exit code. */
 export interface MonitorHandlers {
   /** The supervisor did not answer. */
   monitorFallback(env: Environment, why: NoAnswer): Promise<number>;
   /** The run directory does not exist. */
   monitorUnstarted(env: Environment): Promise<number>;
+  /** Whether a deferred start is in progress. */
+  isStartDeferred(env: Environment): Promise<boolean>;
   /** OCF_CHECK_LEVEL is 10 or higher. */
   monitorDeep(env: Environment): Promise<number>;
 }
@@ -49,6 +52,7 @@ const PROBE = { command: 'status', probe: true } as const;
 /** Runs every few seconds, so it imports few modules and sends a single request. */
 export async function monitor(env: Environment, handlers: MonitorHandlers): Promise<number> {
   const paths = pathsIfStartable(env);
+  if (paths && existsSync(paths.deferred_start) && (await handlers.isStartDeferred(env))) return exitCode.ok;
   if (!paths || !wasStarted(paths)) return await handlers.monitorUnstarted(env);
   if (checkLevel(env) >= QEMU_LEVEL) return await handlers.monitorDeep(env);
   if (isRecurring(env)) recordParameters(paths.run_dir, env);

@@ -42,4 +42,10 @@ export const internalCommands: readonly Command[] = [
     run: async (env) =>
       (await import('../../actions/offline/background-publisher.js')).publishStateCommand(env),
   },
+  {
+    name: 'finish-start',
+    summary: 'Start an instance after the failover that deferred its start',
+    kind: 'internal',
+    run: async (env) => (await import('../../actions/start.js')).finishStart(env),
+  },
 ];

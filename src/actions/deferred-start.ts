@@ -1,0 +1,57 @@
+// Pacemaker promotes a replica only after all starts of the clone have finished. If a node failure makes it start an
+// instance on a spare node, that start action returns at once. A background process starts the instance after the
+// promotion. Meanwhile, monitors report the instance as running. If the process fails, the next monitor reports the
+// instance as stopped, and Pacemaker repeats the start.
+import { rm } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { monotonic } from '../common/clock.js';
+import { AgentError } from '../common/error.js';
+import { limits } from '../common/limits.js';
+import type { Environment, ResourcePaths } from '../common/paths.js';
+import { awaitExit, killAndWait } from '../common/process-identity.js';
+import type { Element } from '../common/xml.js';
+import { isRunByPacemaker, metaAttribute } from '../pacemaker/environment.js';
+import { nodeAwaitingPromotion } from '../pacemaker/pending-failover.js';
+import { queryAttributes } from '../pacemaker/tools.js';
+import { nodeStateAttribute, parseNodeState } from '../state/attribute.js';
+import { survivorError } from '../supervisor/process/survivor-error.js';
+import { findBackground, spawnBackground } from './background-process.js';
+import { contextOf } from './context.js';
+
+/** Defers the start if a failover waits for it. @returns false if the caller must start the instance */
+export async function deferStart(paths: ResourcePaths, env: Environment, cib: Element): Promise<boolean> {
+  const me = metaAttribute(env, 'on_node') ?? '';
+  if (!isRunByPacemaker(env) || nodeAwaitingPromotion(cib, paths.resource, me) === undefined) return false;
+  return await spawnBackground('finish-start', paths.deferred_start, env).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** Waits a limited time for the promotion. A starting instance changes node attributes, which would abort the transition. */
+export async function awaitPromotion({ resource }: ResourcePaths): Promise<void> {
+  const deadline = monotonic() + limits.deferred_start_ms;
+  while (monotonic() < deadline) {
+    await sleep(limits.deferred_start_poll_ms);
+    const states = await queryAttributes(nodeStateAttribute(resource));
+    if (![...states.values()].some((text) => parseNodeState(text)?.role === 'replica')) return;
+  }
+}
+
+export async function isStartDeferred(env: Environment): Promise<boolean> {
+  return (await findBackground(contextOf(env).paths.deferred_start)).length > 0;
+}
+
+/** @throws AgentError timeout: the deferred start is still in progress at the deadline */
+export async function awaitDeferredStart(paths: ResourcePaths, deadline: number): Promise<void> {
+  const running = await awaitExit(await findBackground(paths.deferred_start), deadline - monotonic());
+  if (running.length > 0)
+    throw new AgentError('timeout', `${paths.resource} is still starting on this node: see ${paths.log}`);
+}
+
+/** Kills the background process, so that it cannot start the instance after a stop. @throws AgentError survivor */
+export async function cancelDeferredStart(paths: ResourcePaths): Promise<void> {
+  const survivors = await killAndWait(await findBackground(paths.deferred_start));
+  if (survivors.length > 0) throw survivorError(paths.resource, survivors);
+  await rm(paths.deferred_start, { force: true });
+}
