@@ -52,7 +52,7 @@ describe('benchmark arguments', () => {
     [['--only', 'ech'], /--only needs one of: scan/],
     [['--only', 'echo', '--cluster'], /--only needs one of: cluster-failover, cluster-move/],
     [['--kvm', '--only', 'echo'], /--only needs one of: kvm-replies, kvm-writes/],
-    [['--density', '--only', 'echo'], /--only needs one of: density-idle, density-resync/],
+    [['--density', '--only', 'echo'], /--only needs one of: density-idle, density-2, density-4/],
     [['--versus', '--only', 'echo'], /--only needs one of: versus-echo, versus-differing, .*colo/],
     [['--versus', '--sync-mode', 'event'], /--versus cannot be combined with --sync-mode/],
     [['--agent', '--sync-mode', 'event'], /--agent cannot be combined with --sync-mode/],

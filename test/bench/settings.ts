@@ -54,7 +54,7 @@ export const FULL: Settings = {
   moves: 20,
   contention_ms: 600_000,
   kvm_epochs: 100,
-  density_guests: 4,
+  density_guests: 10,
   density_idle_ms: 120_000,
 };
 
@@ -75,7 +75,7 @@ export const QUICK: Settings = {
   moves: 4,
   contention_ms: 30_000,
   kvm_epochs: 30,
-  density_guests: 4,
+  density_guests: 10,
   density_idle_ms: 30_000,
 };
 

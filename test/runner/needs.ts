@@ -67,8 +67,8 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
           ? withGuests([], ['build'])
           : withGuests(HOST_VM.packages, ['build', ...HOST_VM.images], HOST_VM.memory_mib);
       }
-      // Four small guests, each with two instances.
-      if (args.includes('--density')) return withGuests(CLUSTER, ['build'], 3000);
+      // Ten small guests, each with two instances.
+      if (args.includes('--density')) return withGuests(CLUSTER, ['build'], 7000);
       // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.
       const memory_mib = 4600;
       const libvirt = ['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients'];

@@ -1,9 +1,32 @@
 // The metrics of npm run bench -- --density.
 import type { Field } from '../report/fields.js';
 
+const NODES = [2, 4] as const;
+/** What each growth metric divides: the cost per VM with many VMs by the cost of a single VM. */
+const COSTS = [
+  ['cpu', 'idle CPU'],
+  ['memory', 'memory'],
+  ['queries', 'idle cluster queries'],
+  ['recovery_queries', 'recovery queries'],
+] as const;
+/** Linear growth is 1. The rest allows for the noise of a short observation. */
+const GROWTH_MAX = 1.1;
+
+const GROWTH_FIELDS = NODES.flatMap((nodes) =>
+  COSTS.map(([cost, title]) => ({
+    name: `density${nodes}_${cost}_growth` as const,
+    title: `${title} per VM, ${nodes} nodes`,
+    unit: '× one VM',
+    measure: `density-${nodes}`,
+    target: { most: GROWTH_MAX },
+  })),
+);
+
 export const DENSITY_FIELD_NAMES = [
   'idle_added_cpu_percent',
   'idle_added_cpu_ratio',
+  ...GROWTH_FIELDS.map(({ name }) => name),
+  'bystander_freezes',
   'resync_freezes',
 ] as const;
 
@@ -20,6 +43,14 @@ export const DENSITY_FIELDS: readonly Field[] = [
     unit: '× epoch_age=100ms',
     measure: 'density-idle',
     target: { most: 0.5 },
+  },
+  ...GROWTH_FIELDS,
+  {
+    name: 'bystander_freezes',
+    title: 'freezes of VMs on the surviving nodes',
+    unit: '',
+    measure: 'density-4',
+    target: { most: 0 },
   },
   {
     name: 'resync_freezes',

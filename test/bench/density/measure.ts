@@ -1,9 +1,10 @@
-// npm run bench -- --density: measures the cost of an idle VM, and concurrent initial syncs.
+// npm run bench -- --density: measures the cost per VM with one and with many VMs, and their recovery from a power failure.
 import type { ClusterBenchmark } from '../cluster/measure.js';
 import type { Results } from '../report/results.js';
 import type { Settings } from '../settings.js';
 import { Fleet } from './fleet.js';
 import { measureIdleCost, startPlainGuest, vmCpuPercent, type IdleCost } from './idle.js';
+import { cutPower, type Recovery } from './power-cut.js';
 import { installQueryCounter } from './queries.js';
 import { resyncOnSlowLink } from './resync.js';
 
@@ -31,6 +32,12 @@ function recordIdleCost(results: Results, label: string, cost: IdleCost): void {
   results.record(`${label}: idle cluster queries per VM`, '/min', [cost.queries_per_minute]);
 }
 
+function recordRecovery(results: Results, label: string, recovery: Recovery): void {
+  results.record(`${label}: longest gap of each VM`, 'ms', recovery.gaps_ms);
+  results.record(`${label}: power failure until all are protected`, 's', [recovery.seconds]);
+  results.record(`${label}: recovery queries per affected VM`, '', [recovery.queries]);
+}
+
 /** Observes a default guest, a guest without idle epochs and their unprotected copies at the same time. */
 async function measureIdle({ density_idle_ms }: Settings, results: Results): Promise<void> {
   await withFleet(2, (normal) =>
@@ -56,6 +63,32 @@ async function measureIdle({ density_idle_ms }: Settings, results: Results): Pro
   );
 }
 
+async function measureGrowth(nodes: 2 | 4, settings: Settings, results: Results): Promise<void> {
+  await withFleet(nodes, async (fleet) => {
+    const measure = async (count: number) => {
+      const label = `${nodes} nodes, ${count} VM${count === 1 ? '' : 's'}`;
+      await fleet.growTo(count);
+      const cost = await measureIdleCost(fleet, settings.density_idle_ms);
+      recordIdleCost(results, label, cost);
+      const recovery = await cutPower(fleet);
+      recordRecovery(results, label, recovery);
+      await fleet.settled();
+      return { cost, recovery };
+    };
+    const one = await measure(1);
+    const many = await measure(settings.density_guests);
+    results.figure(`density${nodes}_cpu_growth`, vmCpuPercent(many.cost) / vmCpuPercent(one.cost));
+    results.figure(`density${nodes}_memory_growth`, many.cost.memory_mib / one.cost.memory_mib);
+    results.figure(
+      `density${nodes}_queries_growth`,
+      many.cost.queries_per_minute / one.cost.queries_per_minute,
+    );
+    results.figure(`density${nodes}_recovery_queries_growth`, many.recovery.queries / one.recovery.queries);
+    if (nodes > 2) results.figure('bystander_freezes', many.recovery.bystander_freezes);
+    results.accel = await fleet.accel();
+  });
+}
+
 async function measureResync(settings: Settings, results: Results): Promise<void> {
   await withFleet(2, async (fleet) => {
     await fleet.growTo(settings.density_guests, { compression: 'off' });
@@ -69,5 +102,15 @@ async function measureResync(settings: Settings, results: Results): Promise<void
 
 export const DENSITY: readonly ClusterBenchmark[] = [
   { name: 'density-idle', title: 'CPU time that protection adds to an idle guest', run: measureIdle },
+  {
+    name: 'density-2',
+    title: 'one VM and many VMs on two nodes',
+    run: (settings, results) => measureGrowth(2, settings, results),
+  },
+  {
+    name: 'density-4',
+    title: 'one VM and many VMs on four nodes',
+    run: (settings, results) => measureGrowth(4, settings, results),
+  },
   { name: 'density-resync', title: 'concurrent initial syncs on a slow link', run: measureResync },
 ];
