@@ -87,8 +87,13 @@ impl Overhead {
             return Duration::ZERO;
         }
         let max_percent = f64::from(max_percent.max(1));
-        let useful_s = (self.pause_s + self.recovery_s()) * (100.0 - max_percent) / max_percent;
+        let useful_s = self.cost_s() * (100.0 - max_percent) / max_percent;
         Duration::from_secs_f64(self.recovery_s() + useful_s)
+    }
+
+    /// The guest time that one checkpoint consumes.
+    pub(super) fn cost_s(&self) -> f64 {
+        self.pause_s + self.recovery_s()
     }
 
     fn recovery_s(&self) -> f64 {

@@ -23,6 +23,10 @@ const FALL: f64 = 0.25;
 const SAMPLE_WEIGHT: f64 = 0.25;
 /// Idle time that ends a burst, as a multiple of the mean gap between outputs.
 const SILENCE_GAPS: f64 = 3.0;
+/// Idle time that ends a burst, in checkpoint costs per missing output after the first, and its upper limit. Output often
+/// comes in batches, so the mean gap is much shorter than the gap between batches.
+const SILENCE_COSTS_PER_OUTPUT: f64 = 0.5;
+const SILENCE_COSTS_MAX: f64 = 2.0;
 /// Minimum idle time that ends a burst. The engine needs this long to detect an output.
 const SILENCE_MIN: Duration = Duration::from_micros(50);
 
@@ -279,10 +283,13 @@ impl Policy {
     }
 
     fn burst_complete(&self, open: &PendingOutput) -> Instant {
-        if f64::from(open.count) + 0.5 >= self.burst {
+        let missing = self.burst - f64::from(open.count);
+        if missing <= 0.5 {
             return open.first;
         }
-        let silence = Duration::from_secs_f64(self.gap_s * SILENCE_GAPS).max(SILENCE_MIN);
+        let costs = ((missing - 1.0) * SILENCE_COSTS_PER_OUTPUT).min(SILENCE_COSTS_MAX);
+        let silence_s = (self.gap_s * SILENCE_GAPS).max(costs * self.overhead.cost_s());
+        let silence = Duration::from_secs_f64(silence_s).max(SILENCE_MIN);
         (open.last.max(self.runs_since) + silence).min(open.first + self.tuning.latency_budget())
     }
 

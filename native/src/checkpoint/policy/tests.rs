@@ -118,6 +118,25 @@ fn many_clients_are_served_with_fewer_checkpoints_and_faster() {
 }
 
 #[test]
+fn wait_for_a_burst_grows_with_the_missing_outputs() {
+    let wait_with = |burst| {
+        let begin = Instant::now();
+        let mut policy = Policy::new(tuning(SyncMode::Adaptive), BOUNDS, begin);
+        policy.captured(60, SCAN, begin);
+        let now = begin + PAUSE;
+        policy.resumed(now);
+        policy.burst = burst;
+        policy.output(1, now);
+        policy.due() - now
+    };
+    assert_eq!(wait_with(1.0), Duration::ZERO);
+    // A single client sometimes gets a TCP acknowledgement before its reply.
+    assert_eq!(wait_with(2.0), SILENCE_MIN);
+    assert_eq!(wait_with(4.0), PAUSE);
+    assert_eq!(wait_with(64.0), 2 * PAUSE);
+}
+
+#[test]
 fn burst_estimate_decays_after_clients_leave() {
     let begin = Instant::now();
     let mut policy = Policy::new(tuning(SyncMode::Adaptive), BOUNDS, begin);
