@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use crate::disk::{Disks, Storage};
 use crate::guest::clock::{CapturedAt, GuestTime};
 use crate::guest::cpu::Cpu;
-use crate::guest::dirty::WriteFaults;
+use crate::guest::dirty::{Purpose, WriteFaults};
 use crate::guest::error::GuestError;
 use crate::guest::monitor::AfterSave;
 use crate::guest::pages::PageSet;
@@ -146,6 +146,7 @@ pub trait Vm {
     fn scan_dirty(
         &mut self,
         pages: &mut PageSet,
+        _: Purpose,
         _: &mut ProgressCallback<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
         let found = self.collect_dirty(pages, &mut || ());
@@ -296,9 +297,10 @@ impl Vm for Guest {
     fn scan_dirty(
         &mut self,
         pages: &mut PageSet,
+        purpose: Purpose,
         on_progress: &mut ProgressCallback<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
-        Self::scan_dirty(self, pages, on_progress)
+        Self::scan_dirty(self, pages, purpose, on_progress)
     }
 
     fn compared_pages(&self) -> usize {

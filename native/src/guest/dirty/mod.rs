@@ -71,6 +71,15 @@ impl TrackerError {
     }
 }
 
+/// Why the caller scans for dirty pages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// To capture them. The next scan reports only later changes.
+    Capture,
+    /// To count them. The tracker may leave them writable, which saves their next faults, and then reports them again.
+    Count,
+}
+
 /// Finds the changed pages.
 #[derive(Debug)]
 pub enum Tracker {
@@ -132,7 +141,7 @@ impl Tracker {
             on_progress();
             ControlFlow::Continue(())
         };
-        self.scan(pages, &mut on).map(|_| ())
+        self.scan(pages, Purpose::Capture, &mut on).map(|_| ())
     }
 
     /// Like [`Tracker::collect`], but stops if `on_progress` returns `Break`. The next call finds the skipped pages.
@@ -142,10 +151,11 @@ impl Tracker {
     pub fn scan(
         &mut self,
         pages: &mut PageSet,
+        purpose: Purpose,
         on_progress: &mut dyn FnMut() -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, TrackerError> {
         match self {
-            Self::PageTables(tracker) => tracker.collect(pages).map(ControlFlow::Continue),
+            Self::PageTables(tracker) => tracker.collect(pages, purpose).map(ControlFlow::Continue),
             Self::Compare(tracker) => Ok(tracker.scan(pages, on_progress)),
         }
     }

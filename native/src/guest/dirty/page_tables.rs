@@ -4,13 +4,13 @@ use std::ops::Range;
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
 
-use super::TrackerError;
 use super::fault_handler::FaultHandler;
 use super::layout::Layout;
 use super::ram_lock::RamLock;
 use super::strategy::Strategy;
 use super::tracked_ram::{Counts, Parts, Scanner, TrackedRam};
 use super::write_faults::WriteFaults;
+use super::{Purpose, TrackerError};
 use crate::guest::pages::PageSet;
 use crate::limits::QEMU_MAPPINGS;
 use crate::sys::memory::{MemoryFile, SharedMapping};
@@ -110,8 +110,12 @@ impl PageTables {
     }
 
     /// See [`super::Tracker::collect`].
-    pub(super) fn collect(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
-        self.ram_lock.lock().collect(pages)
+    pub(super) fn collect(
+        &mut self,
+        pages: &mut PageSet,
+        purpose: Purpose,
+    ) -> Result<(), TrackerError> {
+        self.ram_lock.lock().collect(pages, purpose)
     }
 
     /// Copies pages with hot/cold transitions blocked. See [`super::Tracker::capture`].

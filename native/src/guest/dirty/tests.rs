@@ -206,6 +206,28 @@ fn dirty_pages_are_reported_exactly_once() {
 }
 
 #[test]
+fn counting_scan_loses_no_page() {
+    Rig::each(|mut rig| {
+        rig.mark_hot(&[5, 6]);
+        rig.write_all([5, 2000]);
+        let mut pages = PageSet::new(PAGES);
+        let mut proceed = || ControlFlow::Continue(());
+        let scan = rig.tracker.scan(&mut pages, Purpose::Count, &mut proceed);
+        assert!(scan.expect("scan").is_continue());
+        assert_eq!(pages.runs().flatten().collect::<Vec<_>>(), [5, 2000]);
+        rig.capture(&pages);
+        rig.write(6);
+        // Only this strategy leaves the hot page writable.
+        let is_writable = rig.name == format!("{:?}", Some(Strategy::Scan));
+        let expected: &[usize] = if is_writable { &[5, 6] } else { &[6] };
+        assert_eq!(rig.collect(), expected, "{}", rig.name);
+        rig.write_all([5, 2000]);
+        assert_eq!(rig.collect(), [5, 2000], "{}", rig.name);
+        assert_eq!(rig.missed(), Vec::<usize>::new(), "{}", rig.name);
+    });
+}
+
+#[test]
 fn changed_pages_are_reported_among_pages_rewritten_with_the_same_data() {
     Rig::each(|mut rig| {
         // The chunks turn hot during the first rounds.

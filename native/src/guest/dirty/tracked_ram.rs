@@ -22,11 +22,11 @@ use std::io;
 use std::ops::Range;
 use std::time::Instant;
 
-use super::TrackerError;
 use super::hotness::{FaultAction, Hotness};
 use super::layout::{Layout, Span};
 use super::working_set::WorkingSet;
 use super::write_faults::WriteFaults;
+use super::{Purpose, TrackerError};
 use crate::guest::pages::PageSet;
 use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES, SCAN_REGIONS};
 use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
@@ -191,11 +191,15 @@ impl TrackedRam {
     /// Adds every page changed since the last call to `pages`.
     ///
     /// After an error, every collection fails until a reset.
-    pub(super) fn collect(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
+    pub(super) fn collect(
+        &mut self,
+        pages: &mut PageSet,
+        purpose: Purpose,
+    ) -> Result<(), TrackerError> {
         if self.failed {
             return Err(self.failure.take().unwrap_or(TrackerError::Lost));
         }
-        let collected = self.find_written(pages);
+        let collected = self.find_written(pages, purpose);
         self.checked(collected)
     }
 

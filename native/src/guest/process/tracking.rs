@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use super::Guest;
 use super::network::receive;
-use crate::guest::dirty::{Counts, PageTables, Tracker, TrackerError, WriteFaults};
+use crate::guest::dirty::{Counts, PageTables, Purpose, Tracker, TrackerError, WriteFaults};
 use crate::guest::error::GuestError;
 use crate::guest::pages::PageSet;
 use crate::guest::vm::ProgressCallback;
@@ -70,11 +70,14 @@ impl Guest {
     pub fn scan_dirty(
         &mut self,
         pages: &mut PageSet,
+        purpose: Purpose,
         on_progress: &mut ProgressCallback<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
         let tracker = self.tracker.as_mut().expect("tracking has begun");
         let net = &self.net;
-        let found = tracker.scan(pages, &mut || on_progress(&|into| receive(net, into)));
+        let found = tracker.scan(pages, purpose, &mut || {
+            on_progress(&|into| receive(net, into))
+        });
         Ok(found?)
     }
 

@@ -9,6 +9,7 @@ use crate::control::messages::PausedFor;
 use crate::disk::Storage;
 use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
+use crate::guest::dirty::Purpose;
 use crate::limits::FROZEN_EPOCHS;
 
 /// The reasons for which the guest is paused. It resumes when none is set.
@@ -141,7 +142,7 @@ impl<P: Ports> Primary<P> {
         });
         let now = engine.now();
         if self.scan_due().is_some_and(|due| now >= due) {
-            match self.scan_dirty_pages(engine)? {
+            match self.scan_dirty_pages(engine, Purpose::Count)? {
                 Ok(true) => self.policy.record_scan(self.capture.pending().count(), now),
                 // The output buffer limit is about to pause the guest.
                 Ok(false) => {}

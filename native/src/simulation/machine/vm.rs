@@ -13,7 +13,7 @@ use super::{Machine, QUEUE, SimulatedDisks};
 use crate::clock::Clock;
 use crate::fault::{Fault, rarely};
 use crate::guest::clock::{CapturedAt, GuestTime};
-use crate::guest::dirty::TrackerError;
+use crate::guest::dirty::{Purpose, TrackerError};
 use crate::guest::pages::PageSet;
 use crate::guest::{AfterSave, GuestError, ProgressCallback, Ram, RunState, Start, Vm};
 use crate::qmp::GuestEvent;
@@ -308,6 +308,7 @@ impl Vm for SimulatedVm {
     fn scan_dirty(
         &mut self,
         pages: &mut PageSet,
+        purpose: Purpose,
         meanwhile: &mut ProgressCallback<'_>,
     ) -> Result<ControlFlow<()>, GuestError> {
         // Occasionally simulate a full RAM comparison, during which the guest sends more packets than the socket holds.
@@ -320,7 +321,11 @@ impl Vm for SimulatedVm {
                 self.ram.0.borrow_mut().send_burst(&self.world);
             }
         }
+        let dirty = self.ram.0.borrow().dirty.clone();
         let found = self.collect_dirty(pages, &mut || ());
+        if found.is_ok() && purpose == Purpose::Count && self.world.one_in(2) {
+            self.ram.0.borrow_mut().dirty = dirty;
+        }
         found.map(ControlFlow::Continue)
     }
 

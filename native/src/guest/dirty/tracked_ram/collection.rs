@@ -3,14 +3,18 @@
 use std::io;
 
 use super::{HookPoint, TrackedRam};
-use crate::guest::dirty::TrackerError;
 use crate::guest::dirty::layout::Span;
+use crate::guest::dirty::{Purpose, TrackerError};
 use crate::guest::pages::PageSet;
 use crate::sys::pagemap::{Rearm, Region};
 
 impl TrackedRam {
-    pub(super) fn find_written(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
-        self.scan_hot_chunks(pages)?;
+    pub(super) fn find_written(
+        &mut self,
+        pages: &mut PageSet,
+        purpose: Purpose,
+    ) -> Result<(), TrackerError> {
+        self.scan_hot_chunks(pages, purpose)?;
         if let Some(working_set) = &mut self.working_set {
             self.write_faults.add(working_set.admit(&mut self.dirty));
         }
@@ -30,39 +34,54 @@ impl TrackedRam {
         self.compare_working_set(pages)
     }
 
-    /// Adds the written pages of hot chunks to `pages` if the scan protects them, and otherwise to `dirty`.
-    fn scan_hot_chunks(&mut self, pages: &mut PageSet) -> Result<(), TrackerError> {
+    /// Adds the written pages of hot chunks to `dirty` if the caller must protect them, and otherwise to `pages`.
+    fn scan_hot_chunks(
+        &mut self,
+        pages: &mut PageSet,
+        purpose: Purpose,
+    ) -> Result<(), TrackerError> {
         let mut next = 0;
         while let Some(run) = self.hotness.next_hot(next) {
             next = run.end;
             let mut rest = run;
             while let Some(span) = self.layout.first_span(rest.clone()) {
                 rest.start = span.page_at(span.end);
-                self.scan(span, pages)?;
+                self.scan(span, pages, purpose)?;
             }
         }
         self.hotness.tick();
         Ok(())
     }
 
-    fn scan(&mut self, span: Span, pages: &mut PageSet) -> Result<(), TrackerError> {
+    fn scan(
+        &mut self,
+        span: Span,
+        pages: &mut PageSet,
+        purpose: Purpose,
+    ) -> Result<(), TrackerError> {
         let scanner = self.scanner.as_ref().expect("hot chunks need a scanner");
+        let rearm = match purpose {
+            Purpose::Capture => scanner.rearm,
+            Purpose::Count => Rearm::ByCaller,
+        };
         let mut from = span.start;
         while from < span.end {
             let (count, walked) = scanner
                 .pagemap
-                .scan(from, span.end, scanner.rearm, &mut self.regions)
+                .scan(from, span.end, rearm, &mut self.regions)
                 .map_err(TrackerError::call("PAGEMAP_SCAN"))?;
             for &Region { start, end, .. } in &self.regions[..count] {
                 let written = span.page_at(start)..span.page_at(end);
                 self.hook(HookPoint::Found, &written);
                 self.hotness.written(written.clone());
-                match scanner.rearm {
-                    Rearm::Atomically => {
+                match (scanner.rearm, purpose) {
+                    (Rearm::Atomically, Purpose::Capture) => {
                         self.write_faults.add(written.len());
                         pages.insert(written);
                     }
-                    Rearm::ByCaller => self.dirty.insert(written),
+                    (Rearm::Atomically, Purpose::Count) => pages.insert(written),
+                    // Protecting takes a call per run of pages, which is too slow to leave for the pause.
+                    (Rearm::ByCaller, _) => self.dirty.insert(written),
                 }
             }
             from = step(from, walked)?;

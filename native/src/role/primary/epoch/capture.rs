@@ -15,6 +15,7 @@ use crate::checkpoint::{Commit, Part, Stopwatch};
 use crate::clock::Clock;
 use crate::disk::Storage;
 use crate::fault::{Fault, is_injected};
+use crate::guest::dirty::Purpose;
 use crate::guest::{AfterSave, GuestError, Vm};
 use crate::limits::NET_SOCKET_BYTES;
 use crate::link::LinkError;
@@ -316,6 +317,7 @@ impl<P: Ports> Primary<P> {
     pub(in crate::role::primary) fn scan_dirty_pages(
         &mut self,
         engine: &mut Engine<P>,
+        purpose: Purpose,
     ) -> Result<Result<bool, GuestError>, Fatal> {
         let before = self.output.buffer().packets();
         let drains = !is_injected(Fault::NoDrainDuringScan);
@@ -330,7 +332,7 @@ impl<P: Ports> Primary<P> {
             ..
         } = self;
         let mut failed = None;
-        let found = guest.scan_dirty(&mut capture.pending, &mut |receive| {
+        let found = guest.scan_dirty(&mut capture.pending, purpose, &mut |receive| {
             engine.shared_status.beat();
             if let Some(link) = peer.link_mut() {
                 link.send_heartbeat(engine.clock.now());

@@ -4,6 +4,7 @@
 use super::Capture;
 use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
+use crate::guest::dirty::Purpose;
 use crate::role::primary::{Engine, Fatal, Ports, Primary};
 
 /// An epoch is large if it fills this fraction of the staging area. Copying a smaller one takes less time than QEMU's stop
@@ -37,7 +38,7 @@ impl<P: Ports> Primary<P> {
         {
             return Ok(PreCopy::Skipped);
         }
-        match self.scan_dirty_pages(engine)? {
+        match self.scan_dirty_pages(engine, Purpose::Capture)? {
             Ok(true) if self.capture.pending.count() <= limit => {}
             Ok(_) => return Ok(PreCopy::Skipped),
             Err(error) => {

@@ -14,6 +14,7 @@ use crate::checkpoint::Compression;
 use crate::control::messages::SyncProgress;
 use crate::disk::{ReplicaBitmap, Storage};
 use crate::fault::{Fault, is_injected};
+use crate::guest::dirty::Purpose;
 use crate::guest::pages::PageSet;
 use crate::guest::{GuestError, Vm};
 use crate::limits::{PAGE_BYTES, TEST_RESTORE_BACKOFF};
@@ -314,7 +315,7 @@ impl<P: Ports> Primary<P> {
             initial_sync.awaits_disk_batch = true;
             return Ok(());
         }
-        match self.scan_dirty_pages(engine)? {
+        match self.scan_dirty_pages(engine, Purpose::Capture)? {
             Ok(true) => {}
             // The output buffer is nearly full. The next iteration pauses the guest.
             Ok(false) => return Ok(()),
