@@ -122,9 +122,6 @@ pub const DISK_WORKERS: usize = 16;
 pub const DISK_WRITERS: usize = 8;
 /// Largest read buffer that an NBD worker keeps for reuse.
 pub const DISK_READ_KEPT_BYTES: usize = 1 << 20;
-/// Send buffer size at both ends of a disk's socket. With the default, a 1 MiB request takes several round trips between
-/// QEMU and the engine.
-pub const DISK_SOCKET_BYTES: usize = 2 << 20;
 /// Size of the NBD server's receive buffer.
 pub const DISK_RECEIVE_BYTES: usize = 64 << 10;
 /// Write size for emulating write-zeroes on a backend that lacks it.

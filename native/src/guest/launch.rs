@@ -22,7 +22,7 @@ use crate::guest::output::last_line;
 use crate::guest::platform::Platform;
 use crate::guest::process::Start;
 use crate::guest::state_gate::{StateGate, WORKING_DIRECTORY};
-use crate::limits::{DISK_SOCKET_BYTES, NET_SOCKET_BYTES, QEMU_START_TIMEOUT};
+use crate::limits::{NET_SOCKET_BYTES, QEMU_START_TIMEOUT};
 use crate::qmp::{Events, Qmp};
 use crate::spec::Spec;
 use crate::sys::descriptor;
@@ -201,7 +201,7 @@ pub(super) fn network(spec: &Spec) -> io::Result<(Vec<OwnedFd>, Vec<OwnedFd>)> {
 /// Creates a socket pair per disk. Returns the engine's ends, then QEMU's.
 pub(super) fn disk_sockets(spec: &Spec) -> io::Result<(Vec<UnixStream>, Vec<UnixStream>)> {
     let pairs = (spec.machine.disks.iter())
-        .map(|_| descriptor::stream_pair(DISK_SOCKET_BYTES))
+        .map(|_| UnixStream::pair())
         .collect::<io::Result<Vec<_>>>()?;
     Ok(pairs.into_iter().unzip())
 }

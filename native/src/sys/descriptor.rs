@@ -28,18 +28,6 @@ pub fn datagram_pair(bytes: usize) -> io::Result<(OwnedFd, OwnedFd)> {
     Ok((one, other))
 }
 
-/// A connected pair of stream sockets, each able to queue `bytes` bytes.
-///
-/// # Errors
-/// See [`datagram_pair`].
-pub fn stream_pair(bytes: usize) -> io::Result<(UnixStream, UnixStream)> {
-    let (one, other) = UnixStream::pair()?;
-    for end in [&one, &other] {
-        rustix::net::sockopt::set_socket_send_buffer_size_force(end, bytes)?;
-    }
-    Ok((one, other))
-}
-
 /// A connected pair of `SOCK_SEQPACKET` sockets, which preserve message boundaries and report a closed peer.
 ///
 /// # Errors
