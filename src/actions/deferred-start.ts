@@ -1,8 +1,9 @@
 // Pacemaker promotes a replica only after all starts of the clone have finished. If a node failure makes it start an
 // instance on a spare node, that start action returns at once. A background process starts the instance after the
 // promotion. Meanwhile, monitors report the instance as running. If the process fails, the next monitor reports the
-// instance as stopped, and Pacemaker repeats the start.
-import { rm } from 'node:fs/promises';
+// instance as stopped, and Pacemaker repeats the start. Only a successful process removes its PID file.
+import { existsSync } from 'node:fs';
+import { rm, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../common/clock.js';
 import { AgentError } from '../common/error.js';
@@ -14,7 +15,6 @@ import { isRunByPacemaker, metaAttribute } from '../pacemaker/environment.js';
 import { nodeAwaitingPromotion } from '../pacemaker/pending-failover.js';
 import { queryAttributes } from '../pacemaker/tools.js';
 import { nodeStateAttribute, parseNodeState } from '../state/attribute.js';
-import { survivorError } from '../supervisor/process/survivor-error.js';
 import { findBackground, spawnBackground } from './background-process.js';
 import { contextOf } from './context.js';
 
@@ -46,12 +46,23 @@ export async function isStartDeferred(env: Environment): Promise<boolean> {
 export async function awaitDeferredStart(paths: ResourcePaths, deadline: number): Promise<void> {
   const running = await awaitExit(await findBackground(paths.deferred_start), deadline - monotonic());
   if (running.length > 0)
-    throw new AgentError('timeout', `${paths.resource} is still starting on this node: see ${paths.log}`);
+    throw new AgentError('timeout', `${paths.resource} is still starting on this node: try again later`);
 }
 
-/** Kills the background process, so that it cannot start the instance after a stop. @throws AgentError survivor */
+/**
+ * Waits for an earlier deferred start and removes its PID file.
+ * @returns true if it did not succeed. The caller must then start the instance itself, so that Pacemaker gets the error.
+ */
+export async function settleDeferredStart(paths: ResourcePaths, deadline: number): Promise<boolean> {
+  await awaitDeferredStart(paths, deadline);
+  const hasFailed = existsSync(paths.deferred_start);
+  await rm(paths.deferred_start, { force: true });
+  return hasFailed;
+}
+
+/** Kills the background process. If it is blocked in the kernel, the pending signal still keeps it from starting anything. */
 export async function cancelDeferredStart(paths: ResourcePaths): Promise<void> {
   const survivors = await killAndWait(await findBackground(paths.deferred_start));
-  if (survivors.length > 0) throw survivorError(paths.resource, survivors);
-  await rm(paths.deferred_start, { force: true });
+  // A monitor must not report a survivor as a running instance.
+  if (survivors.length > 0) await writeFile(paths.deferred_start, '');
 }

@@ -25,8 +25,8 @@ import { isEngineAlive, orphanReason, findOrphans } from './orphans.js';
 import { awaitSupervisor, ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { cibIfAvailable, notPromotableReason, requireClusterNode, requireFencing } from './cluster-checks.js';
 import { contextOf, wasStarted } from './context.js';
-import { awaitDeferredStart, awaitPromotion, deferStart } from './deferred-start.js';
-import { logNotices } from './log-notices.js';
+import { awaitPromotion, deferStart, settleDeferredStart } from './deferred-start.js';
+import { logFailedStart, logNotices } from './action-log.js';
 import { retryUntil } from './retry.js';
 import { chooseEndpoints } from './choose-endpoints.js';
 import { writeSyncRecord } from '../state/sync-record.js';
@@ -44,9 +44,13 @@ export async function finishStart(env: Environment): Promise<number> {
   const { paths } = contextOf(env);
   try {
     await awaitPromotion(paths);
-    return await bounded('the deferred start', startInstance(env, 'background'), actionBudget(env));
-  } finally {
-    await rm(paths.deferred_start, { force: true });
+    const code = await bounded('the deferred start', startInstance(env, 'background'), actionBudget(env));
+    if (code === exitCode.ok) await rm(paths.deferred_start, { force: true });
+    return code;
+  } catch (error) {
+    await createLogDir(paths.log_dir);
+    logFailedStart(paths, error);
+    throw error;
   }
 }
 
@@ -55,7 +59,7 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
   const values = readParameters(env);
   requireRoot();
   const deadline = monotonic() + actionBudget(env);
-  if (caller === 'action') await awaitDeferredStart(paths, deadline);
+  const mayDefer = caller === 'action' && !(await settleDeferredStart(paths, deadline));
   await awaitPublisher(paths, env);
 
   if (wasStarted(paths)) {
@@ -69,7 +73,7 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
   // A remote node has no domain XML either, and that error would mislead.
   const cib = await cibIfAvailable(env, deadline);
   if (cib) requireClusterNode(cib, env);
-  if (cib && caller === 'action' && (await deferStart(paths, env, cib))) return exitCode.ok;
+  if (cib && mayDefer && (await deferStart(paths, env, cib))) return exitCode.ok;
   const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
   const vm = requireVm(report, values.config);
   await checkRequirements(vm, values);

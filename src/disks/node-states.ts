@@ -1,4 +1,5 @@
 // Reads and publishes the nodes' persistent states for the disk commands.
+import { findBackground } from '../actions/background-process.js';
 import { wasStarted } from '../actions/context.js';
 import { publishStoppedState } from '../actions/offline/publish-state.js';
 import { findOrphans } from '../actions/orphans.js';
@@ -30,6 +31,7 @@ export async function inconsistentNodes({ paths }: ConfiguredVm): Promise<Readon
 
 /** Whether any process of the resource may run on this node. */
 export async function isActiveHere({ paths }: ConfiguredVm): Promise<boolean> {
+  if ((await findBackground(paths.deferred_start)).length > 0) return true;
   return wasStarted(paths) || (await findOrphans(paths)).length > 0 || wasStarted(paths);
 }
 

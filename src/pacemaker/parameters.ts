@@ -165,7 +165,8 @@ half full, the primary pauses the guest until the acknowledgement arrives. No ou
     kind: time(MS, 100 * MS, 60 * S),
     fallback: '3s',
     short: 'Checkpoint acknowledgement timeout',
-    long: `The primary considers the secondary unreachable if a checkpoint is not acknowledged within this time.`,
+    long: `The primary considers the secondary unreachable if a checkpoint is not acknowledged within this time. The
+time restarts while the checkpoint is still being transmitted or applied, for up to 60 s in total.`,
   }),
   freeze_timeout: parameter({
     kind: time(MS, 0, 86_400 * S),

@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { findBackground } from '../../src/actions/background-process.js';
 import { cancelDeferredStart } from '../../src/actions/deferred-start.js';
@@ -26,7 +26,10 @@ async function promotePeer(host: Host): Promise<void> {
 }
 
 const finished = (host: Host) =>
-  eventually('the end of the deferred start', () => !existsSync(host.paths.deferred_start));
+  eventually(
+    'the end of the deferred start',
+    async () => (await findBackground(host.paths.deferred_start)).length === 0,
+  );
 
 test('a spare node starts its engine after the promotion, and monitors succeed throughout', async () => {
   const host = await startDuringFailover();
@@ -54,6 +57,10 @@ test('a failed deferred start fails the monitor, and the next start reports the 
   await promotePeer(host);
   await finished(host);
   expect(await host.run('monitor', RECURRING)).toMatchObject({ code: 7 });
+  expect(readFileSync(host.paths.log, 'utf8')).toMatch(/the deferred start failed: .*no userfaultfd/);
+  // The next start must not be deferred, even if a promotion is pending again.
+  await host.setCib('fenced', () => failoverCib());
+  expect(await host.run('stop')).toMatchObject({ code: 0 });
   expect((await host.run('start', PROMOTABLE)).reason).toContain('the kernel has no userfaultfd');
 });
 
