@@ -5,6 +5,7 @@ const NODES = [2, 4] as const;
 /** What each growth metric divides: the cost per VM with many VMs by the cost of a single VM. */
 const COSTS = [
   ['cpu', 'idle CPU'],
+  ['cluster_cpu', 'idle CPU of Corosync and Pacemaker'],
   ['memory', 'memory'],
   ['queries', 'idle cluster queries'],
   ['recovery_queries', 'recovery queries'],
@@ -25,9 +26,11 @@ const GROWTH_FIELDS = NODES.flatMap((nodes) =>
 export const DENSITY_FIELD_NAMES = [
   'idle_added_cpu_percent',
   'idle_added_cpu_ratio',
+  'idle_added_daemon_cpu_ratio',
   ...GROWTH_FIELDS.map(({ name }) => name),
   'bystander_freezes',
   'resync_freezes',
+  'resync_delay_ratio',
 ] as const;
 
 export const DENSITY_FIELDS: readonly Field[] = [
@@ -40,6 +43,13 @@ export const DENSITY_FIELDS: readonly Field[] = [
   {
     name: 'idle_added_cpu_ratio',
     title: 'the same, relative to a fixed epoch limit',
+    unit: '× epoch_age=100ms',
+    measure: 'density-idle',
+    target: { most: 0.5 },
+  },
+  {
+    name: 'idle_added_daemon_cpu_ratio',
+    title: 'the same, without the monitor actions',
     unit: '× epoch_age=100ms',
     measure: 'density-idle',
     target: { most: 0.5 },
@@ -58,5 +68,11 @@ export const DENSITY_FIELDS: readonly Field[] = [
     unit: '',
     measure: 'density-resync',
     target: { most: 0 },
+  },
+  {
+    name: 'resync_delay_ratio',
+    title: 'longest gap in replies during these syncs',
+    unit: '× without syncs',
+    measure: 'density-resync',
   },
 ];

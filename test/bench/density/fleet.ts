@@ -13,6 +13,8 @@ export const GUEST_MIB = 128;
 const TOKEN_MS = 3000;
 /** The monitor intervals of ocf/examples/create.sh, in seconds. */
 const MONITORS_S = [5, 10] as const;
+/** The settings of docs/sizing.md. By default, a busy node runs one action at a time, and each promotion waits its turn. */
+const PROPERTIES = ['load-threshold=1000%', 'node-action-limit=32'];
 export const FLEET_TIMEOUT_MS = 600_000;
 
 /** The nodes of a protected guest. */
@@ -32,7 +34,14 @@ export class Fleet {
 
   /** Starts a cluster without guests. */
   static async up(nodes: number): Promise<Fleet> {
-    return new Fleet((await ProtectedGuest.hosts({ nodes, token_ms: TOKEN_MS })).lab);
+    const { lab } = await ProtectedGuest.hosts({ nodes, token_ms: TOKEN_MS });
+    try {
+      await lab.node('n1').run(['pcs', 'property', 'set', ...PROPERTIES]);
+    } catch (error) {
+      await lab.down();
+      throw error;
+    }
+    return new Fleet(lab);
   }
 
   /** Adds guests until there are `count`. Returns when all have booted and are protected. */

@@ -46,18 +46,20 @@ async function measureIdle({ density_idle_ms }: Settings, results: Results): Pro
       await fixed.growTo(1, { epoch_age: '100ms' });
       for (const fleet of [normal, fixed])
         for (const placement of await fleet.protected('n1')) await startPlainGuest(placement);
-      const addedBy = async (label: string, fleet: Fleet): Promise<number> => {
+      const addedBy = async (label: string, fleet: Fleet) => {
         const cost = await measureIdleCost(fleet, density_idle_ms);
         recordIdleCost(results, label, cost);
         results.record(`${label}: idle CPU of plain QEMU`, '%', [cost.cpu_percent.plain]);
-        return vmCpuPercent(cost) - cost.cpu_percent.plain;
+        const all = vmCpuPercent(cost) - cost.cpu_percent.plain;
+        return { all, daemons: all - cost.cpu_percent.actions };
       };
       const [added, reference] = await Promise.all([
         addedBy('default', normal),
         addedBy('epoch_age=100ms', fixed),
       ]);
-      results.figure('idle_added_cpu_percent', added);
-      results.figure('idle_added_cpu_ratio', added / reference);
+      results.figure('idle_added_cpu_percent', added.all);
+      results.figure('idle_added_cpu_ratio', added.all / reference.all);
+      results.figure('idle_added_daemon_cpu_ratio', added.daemons / reference.daemons);
       results.accel = await normal.accel();
     }),
   );
@@ -78,13 +80,18 @@ async function measureGrowth(nodes: 2 | 4, settings: Settings, results: Results)
     const one = await measure(1);
     const many = await measure(settings.density_guests);
     results.figure(`density${nodes}_cpu_growth`, vmCpuPercent(many.cost) / vmCpuPercent(one.cost));
+    results.figure(
+      `density${nodes}_cluster_cpu_growth`,
+      many.cost.cpu_percent.cluster / one.cost.cpu_percent.cluster,
+    );
     results.figure(`density${nodes}_memory_growth`, many.cost.memory_mib / one.cost.memory_mib);
     results.figure(
       `density${nodes}_queries_growth`,
       many.cost.queries_per_minute / one.cost.queries_per_minute,
     );
     results.figure(`density${nodes}_recovery_queries_growth`, many.recovery.queries / one.recovery.queries);
-    if (nodes > 2) results.figure('bystander_freezes', many.recovery.bystander_freezes);
+    const { bystander_freezes } = many.recovery;
+    if (bystander_freezes !== undefined) results.figure('bystander_freezes', bystander_freezes);
     results.accel = await fleet.accel();
   });
 }
@@ -92,10 +99,13 @@ async function measureGrowth(nodes: 2 | 4, settings: Settings, results: Results)
 async function measureResync(settings: Settings, results: Results): Promise<void> {
   await withFleet(2, async (fleet) => {
     await fleet.growTo(settings.density_guests, { compression: 'off' });
-    const { freezes, gap_ms, seconds } = await resyncOnSlowLink(fleet);
+    const { freezes, gap_ms, gap_alone_ms, competing, seconds } = await resyncOnSlowLink(fleet);
     results.record('slow link: time until all are protected', 's', [seconds]);
     results.record('slow link: longest gap of the protected VM', 'ms', [gap_ms]);
+    results.record('slow link: the same without initial syncs', 'ms', [gap_alone_ms]);
+    results.record('slow link: initial syncs from the node of that VM', '', [competing]);
     results.figure('resync_freezes', freezes);
+    results.figure('resync_delay_ratio', gap_ms / gap_alone_ms);
     results.accel = await fleet.accel();
   });
 }

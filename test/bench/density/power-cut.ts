@@ -11,8 +11,8 @@ export interface Recovery {
   readonly seconds: number;
   /** Cluster queries in that time, per guest that lost its primary or its replica. */
   readonly queries: number;
-  /** Freezes of guests that had no instance on the failed node. */
-  readonly bystander_freezes: number;
+  /** Freezes of guests that had no instance on the failed node, if there are any. */
+  readonly bystander_freezes: number | undefined;
 }
 
 /** @throws if a connection breaks, or a guest is not protected again */
@@ -37,5 +37,6 @@ export async function cutPower(fleet: Fleet): Promise<Recovery> {
   await Promise.all(traffics.map((traffic) => traffic.answered(10)));
   const gaps_ms = traffics.map(({ answers }) => answers.longestGap_ms(began_ms, Date.now()));
   for (const traffic of traffics) assertConnectionIntact(await traffic.stop());
-  return { gaps_ms, seconds, queries, bystander_freezes: (await countFreezes(bystanders)) - before.freezes };
+  const freezes = (await countFreezes(bystanders)) - before.freezes;
+  return { gaps_ms, seconds, queries, bystander_freezes: bystanders.length > 0 ? freezes : undefined };
 }

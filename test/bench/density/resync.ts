@@ -16,6 +16,10 @@ export interface SharedLink {
   readonly freezes: number;
   /** The longest time without a reply from the busy guest. */
   readonly gap_ms: number;
+  /** The same before the initial syncs. */
+  readonly gap_alone_ms: number;
+  /** The initial syncs that use the link in the same direction as the busy guest. */
+  readonly competing: number;
   /** The time until every guest is protected. */
   readonly seconds: number;
 }
@@ -38,10 +42,18 @@ export async function resyncOnSlowLink(fleet: Fleet): Promise<SharedLink> {
   const { lab } = fleet;
   const [busy, ...others] = await fleet.protected('n1');
   if (!busy) throw new Error('the cluster has no guest');
+  const competing = others.filter(({ primary }) => primary === busy.primary).length;
+  if (competing === 0) throw new Error(`no other guest runs on ${busy.primary}`);
   // A fast link lets the kernel grow the socket's send buffer to its maximum.
   await writeBurst(busy.guest);
   await shapeSyncLink(lab, MBIT_PER_GUEST * fleet.guests.length);
   const traffics = await fleet.startTraffic([busy.guest]);
+  const longestGapSince = (began_ms: number): number =>
+    Math.max(...traffics.map(({ answers }) => answers.longestGap_ms(began_ms, Date.now())));
+  const alone_ms = Date.now();
+  await writeBurst(busy.guest);
+  await Promise.all(traffics.map((traffic) => traffic.answered(5)));
+  const gap_alone_ms = longestGapSince(alone_ms);
   const freezes = await countFreezes([busy.guest]);
   const began_ms = Date.now();
   await Promise.all(others.map(({ guest, secondary }) => guest.killQemu(secondary)));
@@ -57,7 +69,7 @@ export async function resyncOnSlowLink(fleet: Fleet): Promise<SharedLink> {
     { timeout_ms: FLEET_TIMEOUT_MS, interval_ms: 2000 },
   );
   const seconds = (Date.now() - began_ms) / 1000;
-  const gap_ms = Math.max(...traffics.map(({ answers }) => answers.longestGap_ms(began_ms, Date.now())));
+  const gap_ms = longestGapSince(began_ms);
   for (const traffic of traffics) assertConnectionIntact(await traffic.stop());
-  return { freezes: (await countFreezes([busy.guest])) - freezes, gap_ms, seconds };
+  return { freezes: (await countFreezes([busy.guest])) - freezes, gap_ms, gap_alone_ms, competing, seconds };
 }

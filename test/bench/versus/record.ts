@@ -10,7 +10,7 @@ export function record(results: Results, comparisons: readonly Comparison[]): vo
   for (const { name, of, to } of RATIOS.filter(({ measure }) => measure === first?.measure)) {
     const medians = comparisons.flatMap((one) => to.flatMap((base) => ratioOf(one, of, base)?.median ?? []));
     const failed = to.find((base) => first?.errors[base] !== undefined);
-    if (medians.length > 0) results.figure(name, Math.min(...medians));
-    else if (failed) results.explain(name, `${LABELS[failed]}: failed in ${first?.errors[failed] ?? ''}`);
+    if (failed) results.explain(name, `${LABELS[failed]}: failed in ${first?.errors[failed] ?? ''}`);
+    else if (medians.length > 0) results.figure(name, Math.min(...medians));
   }
 }

@@ -95,6 +95,12 @@ test('a ratio to COLO uses its faster setting, unless the metric names one', () 
   expect(results.figures).toMatchObject({ colo_differing_ratio: 40, colo_best_differing_ratio: 8 });
 });
 
+test('a ratio to the faster COLO has no value if either setting failed', () => {
+  const results = new Results();
+  record(results, [{ ...ECHO, errors: { 'colo-10ms': 'round 1: no reply' } }]);
+  expect(results.figures).toMatchObject({ colo_equal_ratio: null, echo1_ratio: 0.4 });
+});
+
 test('the table shows shares, failures and the wins of peers', () => {
   const table = comparisonTable([ECHO, SET, MOVE]).replace(/ +/g, ' ');
   expect(table).toContain("| unprotected | Kemari | Kemari, 1 Gbit/s | COLO, 100 ms | Remus's policy |\n");
