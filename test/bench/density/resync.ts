@@ -55,15 +55,20 @@ export async function resyncOnSlowLink(fleet: Fleet): Promise<SharedLink> {
   await Promise.all(traffics.map((traffic) => traffic.answered(5)));
   const gap_alone_ms = longestGapSince(alone_ms);
   const freezes = await countFreezes([busy.guest]);
+  const generations = await Promise.all(
+    others.map(async ({ guest, primary }) => (await guest.engine(primary)).generation),
+  );
   const began_ms = Date.now();
   await Promise.all(others.map(({ guest, secondary }) => guest.killQemu(secondary)));
-  for (const { guest, primary } of others) await guest.state(primary, ['syncing'], FLEET_TIMEOUT_MS);
   await waitFor(
     'the initial syncs to finish',
     async () => {
       await writeBurst(busy.guest);
-      for (const { guest, primary } of others)
-        if ((await guest.engine(primary)).state !== 'protected') return false;
+      for (const [index, { guest, primary }] of others.entries()) {
+        // A primary starts a new generation when it gives up its replica.
+        const { state, generation } = await guest.engine(primary);
+        if (state !== 'protected' || generation === generations[index]) return false;
+      }
       return true;
     },
     { timeout_ms: FLEET_TIMEOUT_MS, interval_ms: 2000 },
