@@ -35,10 +35,14 @@ function page(
 
 /** ocf_kemari_vm(7): generated from the parameter, action and exit code tables. */
 export function agentPage(): string {
-  const parameters = parameterList.map(([name, { kind, fallback, reloadable = false, long }]) => {
+  const parameters = parameterList.map(([name, { kind, fallback, needs_cold_boot = false, long }]) => {
     const words = kind.words === undefined ? (kind.noun ?? kind.type) : kind.words.join(' | ');
     const otherwise = fallback === '' ? 'optional' : `default ${fallback}`;
-    return item(name, `(${words}; ${otherwise}${reloadable ? '; reloadable' : ''})`, long);
+    return item(
+      name,
+      `(${words}; ${otherwise}${needs_cold_boot ? '; applies at the next cold boot' : ''})`,
+      long,
+    );
   });
   const actions = advice.map(({ name, timeout, interval, role, depth, on_fail }) =>
     item(

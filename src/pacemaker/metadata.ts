@@ -55,9 +55,10 @@ function sentence(text: string): string {
   return escape(text.replaceAll('\n', ' '));
 }
 
+/** Every parameter is reloadable. Pacemaker would restart the resource, and so reboot the guest, for any other. */
 function parameterXml([name, one]: (typeof parameterList)[number]): string {
-  const { kind, fallback, reloadable = false, short, long } = one;
-  const flags = { name, required: '0', reloadable: reloadable ? '1' : '0' };
+  const { kind, fallback, short, long } = one;
+  const flags = { name, required: '0', reloadable: '1' };
   const content = { type: kind.type, default: fallback === '' ? undefined : fallback };
   return `    <parameter${attributes(flags)}>
       <longdesc lang="en">${sentence(long)}</longdesc>

@@ -25,8 +25,8 @@ export interface Parameter<T = unknown> {
   readonly kind: Kind<T>;
   /** The default value. Empty if there is none, or if it is determined at run time. */
   readonly fallback: string;
-  /** Whether reload-agent applies a change to the running VM. Changing any other parameter restarts the VM. */
-  readonly reloadable?: boolean;
+  /** A change applies at the next cold boot. A change of any other parameter applies to the running VM. */
+  readonly needs_cold_boot?: boolean;
   readonly short: string;
   readonly long: string;
 }
@@ -43,6 +43,7 @@ export const parameters = {
   config: parameter({
     kind: optional(path('/etc/kemari/vm1.xml')),
     fallback: '',
+    needs_cold_boot: true,
     short: 'Path of the libvirt domain XML',
     long: `Path of the libvirt domain XML file that defines the VM. The file must be identical on every node. The
 default is /etc/kemari/RESOURCE.xml, where RESOURCE is the resource name. Run "kemari check-config FILE" to check the
@@ -92,7 +93,6 @@ to root.`,
   sync_mode: parameter({
     kind: oneOf('adaptive', 'event', 'interval'),
     fallback: 'adaptive',
-    reloadable: true,
     short: 'Checkpoint trigger',
     long: `Determines when the primary takes a checkpoint. With "event", any guest output triggers a checkpoint
 immediately. With "adaptive", the primary waits up to latency_budget if it expects more output. With "interval", a
@@ -101,7 +101,6 @@ timer triggers checkpoints.`,
   commit: parameter({
     kind: oneOf('pipelined', 'sync'),
     fallback: 'pipelined',
-    reloadable: true,
     short: 'Whether the guest waits for each acknowledgement',
     long: `With "pipelined", the guest resumes as soon as a checkpoint is captured, and only its output waits for the
 acknowledgement. With "sync", the guest stays paused until the secondary acknowledges the checkpoint. If the link
@@ -111,21 +110,18 @@ require a full resync.`,
   latency_budget: parameter({
     kind: time(MS, 0, S),
     fallback: '5ms',
-    reloadable: true,
     short: 'Maximum delay for batching output',
     long: `Maximum time for which sync_mode=adaptive delays a checkpoint to collect more output.`,
   }),
   interval: parameter({
     kind: time(MS, MS, 10 * S),
     fallback: '20ms',
-    reloadable: true,
     short: 'Checkpoint interval',
     long: `Time between checkpoints with sync_mode=interval.`,
   }),
   paused_max: parameter({
     kind: percent(10, 100),
     fallback: '75',
-    reloadable: true,
     short: 'Maximum share of time paused for checkpoints (percent)',
     long: `Maximum percentage of time that the guest spends paused for checkpoints. On a slow host, this includes the
 page faults after each pause. The primary delays checkpoints to stay within this limit, but epoch_age and epoch_mib
@@ -134,7 +130,6 @@ take precedence. 100 disables the limit.`,
   compression: parameter({
     kind: oneOf('auto', 'off', 'lz4', 'zstd'),
     fallback: 'auto',
-    reloadable: true,
     short: 'Checkpoint compression',
     long: `Compression algorithm for checkpoints. Data that does not shrink is sent uncompressed. With "auto", the
 primary measures which choice is fastest on this network.`,
@@ -171,7 +166,6 @@ time restarts while the checkpoint is still being transmitted or applied, for up
   freeze_timeout: parameter({
     kind: time(MS, 0, 86_400 * S),
     fallback: '60s',
-    reloadable: true,
     short: 'Time until a guest with suspended output is paused',
     long: `How long the guest keeps running with its output held after the secondary becomes unreachable (state
 "frozen"). The primary then pauses the guest. The guest resumes when replication recovers or the secondary is
@@ -180,6 +174,7 @@ confirmed outdated, stopped or fenced. 0 disables this timeout; the buffer limit
   disk_mode: parameter({
     kind: diskModes,
     fallback: 'auto',
+    needs_cold_boot: true,
     short: 'Shared or replicated disks',
     long: `With "shared", all nodes access the same storage, such as a LUN or a file on a shared mount. "auto" is like
 "shared", but the start fails if the agent cannot identify the storage. Examples are a device without a WWID and a
@@ -192,7 +187,6 @@ The UEFI NVRAM file is shared if it is on shared storage, and replicated otherwi
   flush: parameter({
     kind: oneOf('strict', 'memory'),
     fallback: 'strict',
-    reloadable: true,
     short: 'Durability of flushed disk writes',
     long: `With "strict", output that follows a flush is held until the flushed data is on stable storage, on both
 nodes if the disk is replicated. If both nodes lose power, only writes after the last released output can be lost,
@@ -204,7 +198,6 @@ that has just ended. The setting applies to all disks, because output waits for 
   resync_rate: parameter({
     kind: mebibytesPerSecond(0, 100_000),
     fallback: '0',
-    reloadable: true,
     short: 'Maximum disk resync rate (MiB/s)',
     long: `Maximum rate in MiB/s for resynchronizing a replicated disk. Set it to leave disk and network bandwidth for
 other uses. 0 means unlimited.`,
@@ -227,6 +220,7 @@ management unchanged.`,
   tracker: parameter({
     kind: oneOf('auto', 'pagemap-scan', 'userfaultfd', 'compare'),
     fallback: 'auto',
+    needs_cold_boot: true,
     short: 'Dirty page tracking method',
     long: `"pagemap-scan" queries the kernel for dirty pages and requires Linux 6.7 or later. "userfaultfd" requires
 Linux 6.1 or later. It is slower for guests that keep writing to new pages. "compare" compares all guest RAM with a
@@ -243,6 +237,7 @@ corrupt its data. Use this only for tests.`,
   allow_qemu_commandline: parameter({
     kind: flag,
     fallback: 'false',
+    needs_cold_boot: true,
     short: 'Allow QEMU arguments in the domain XML',
     long: `If true, the agent passes the arguments in the qemu:commandline element to QEMU on every node. It accepts
 only arguments that cannot bypass replication, such as -fw_cfg, -smbios, -rtc and some -device types. Run "kemari
@@ -260,7 +255,6 @@ With a replicated NVRAM file, the other node boots with the UEFI variables of it
   monitor_scripts: parameter({
     kind: paths('/etc/kemari/vm1-web /etc/kemari/vm1-db', 16),
     fallback: '',
-    reloadable: true,
     short: 'Guest health check programs',
     long: `Space-separated absolute paths of programs that check the guest. A monitor with OCF_CHECK_LEVEL=20 runs
 them in sequence on the primary, within its timeout. If a program fails, the cluster stops the guest, discards its
@@ -269,7 +263,6 @@ replica and boots it again. A promote that boots the guest completes only when a
   host_scripts: parameter({
     kind: paths('/etc/kemari/check-disks', 16),
     fallback: '',
-    reloadable: true,
     short: 'Host health check programs',
     long: `Space-separated absolute paths of programs that check the host. A monitor with OCF_CHECK_LEVEL=20 runs them
 in addition to its built-in checks. Those cover memory errors, machine checks, temperatures and, if smartctl is
@@ -278,7 +271,6 @@ installed, disk health. If a program fails, a protected guest switches over to t
   autoset_utilization_cpu: parameter({
     kind: flag,
     fallback: 'true',
-    reloadable: true,
     short: 'Set the cpu utilization attribute',
     long: `If true, the agent sets the utilization attribute "cpu" of the resource to the number of vCPUs. The value
 also applies to the secondary, which needs the CPUs after a failover.`,
@@ -286,7 +278,6 @@ also applies to the secondary, which needs the CPUs after a failover.`,
   autoset_utilization_hv_memory: parameter({
     kind: flag,
     fallback: 'true',
-    reloadable: true,
     short: 'Set the hv_memory utilization attribute',
     long: `If true, the agent sets the utilization attribute "hv_memory" of the resource to the guest RAM in MiB. Both
 the primary and the secondary use this much memory.`,
@@ -294,7 +285,6 @@ the primary and the secondary use this much memory.`,
   force_stop: parameter({
     kind: flag,
     fallback: 'false',
-    reloadable: true,
     short: 'Stop the guest without a graceful shutdown',
     long: `If false, the stop action asks the guest to shut down (see shutdown_mode). It forces the guest off shortly
 before the operation times out. If true, it forces the guest off immediately.`,
@@ -306,7 +296,6 @@ before the operation times out. If true, it forces the guest off immediately.`,
       'which Kemari does not support: use acpi or agent',
     ),
     fallback: 'acpi',
-    reloadable: true,
     short: 'How to request a guest shutdown',
     long: `"acpi" presses the ACPI power button. "agent" sends guest-shutdown to the QEMU guest agent. It falls back to
 "acpi" if the domain has no agent channel, or if the guest agent fails or does not reply within 5 seconds.`,
@@ -314,7 +303,6 @@ before the operation times out. If true, it forces the guest off immediately.`,
   log_level: parameter({
     kind: oneOf(...logLevels),
     fallback: 'info',
-    reloadable: true,
     short: 'Log level',
     long: `Minimum severity of the messages written to /var/log/kemari: ${logLevels.join(', ')}.`,
   }),

@@ -76,11 +76,8 @@ test('every parameter has a type that OCF 1.1 knows', async () => {
   for (const type of types) expect(['boolean', 'integer', 'string']).toContain(type);
 });
 
-test('tuning parameters are reloadable, and structural parameters are not', async () => {
+test('every parameter is reloadable', async () => {
   const xml = await metadata();
-  for (const name of ['sync_mode', 'commit', 'latency_budget', 'interval', 'paused_max', 'compression'])
+  for (const [name] of parameterList)
     expect(xml).toContain(`<parameter name="${name}" required="0" reloadable="1">`);
-  for (const name of ['sync_address', 'key', 'transport'])
-    expect(xml).toContain(`<parameter name="${name}" required="0" reloadable="0">`);
-  expect(xml).toContain('<parameter name="config" required="0" reloadable="0">');
 });

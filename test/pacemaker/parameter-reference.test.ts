@@ -7,7 +7,7 @@ const HEADER = `# Resource parameters
 <!-- Generated from src/pacemaker/parameters.ts. To update: npx vitest run test/pacemaker/parameter-reference.test.ts --update -->
 
 All parameters of \`ocf:kemari:vm\` are optional. Change one with \`pcs resource update vm1 NAME=VALUE\`.
-The agent applies a reloadable parameter to the running VM. **Changing any other parameter restarts the guest**, so [disable the resource first](operations.md#common-tasks).
+No change reboots the guest. A change applies to the running VM at once, unless this page says that it applies at the next cold boot.
 
 - Keywords and units are case-insensitive. Surrounding spaces are ignored. An empty value selects the default.
 - A time takes the unit \`us\`, \`ms\`, \`s\`, \`min\` or \`h\`, as in \`1.5s\`. A number without a unit is in seconds.
@@ -19,13 +19,13 @@ The agent applies a reloadable parameter to the running VM. **Changing any other
 
 function section([
   name,
-  { kind, fallback, reloadable = false, long },
+  { kind, fallback, needs_cold_boot = false, long },
 ]: (typeof parameterList)[number]): string {
   const values = kind.words?.map((word) => `\`${String(word)}\``).join(', ') ?? kind.noun ?? kind.type;
   const facts = [
     `Value: ${values}.`,
     ...(fallback === '' ? [] : [`Default: \`${fallback}\`.`]),
-    ...(reloadable ? ['Reloadable.'] : []),
+    ...(needs_cold_boot ? ['Applies at the next cold boot.'] : []),
   ];
   const description = long.replaceAll('\n', ' ').replaceAll('"', '`');
   return `## ${name}\n\n${facts.join(' ')}\n\n${description}\n`;
