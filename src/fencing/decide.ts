@@ -1,4 +1,4 @@
-import type { FencingConstraint } from '../pacemaker/fencing-constraint.js';
+import { isRestoring, type FencingConstraint } from '../pacemaker/fencing-constraint.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import { limits } from '../common/limits.js';
 import { mayHaveCopy } from './peer-state.js';
@@ -191,6 +191,8 @@ function decideSecondary(evidence: Evidence, engine: EngineEvidence | undefined)
       return wait(`${requester} sent an outdate request, but may be about to be fenced`);
     return { kind: 'say-outdated', last_copy, ...request };
   }
+  // Only this constraint keeps the other nodes from booting a partly restored shared disk.
+  if (cluster?.constraint && isRestoring(cluster.constraint)) return NOTHING;
   return (
     (engine && decideTakeOver(evidence, engine)) ??
     decideUnusedConstraint(evidence) ??

@@ -12,6 +12,14 @@ export interface FencingConstraint {
   readonly engine_id: string;
 }
 
+/** Takes the place of `engine_id` while `kemari restore` writes the disks. */
+export const RESTORE_IN_PROGRESS = '00000000-0000-0000-0000-000000000000';
+
+/** Whether the owner has begun a restore and not completed it. Shared disks are then unusable on every node. */
+export function isRestoring({ engine_id }: FencingConstraint): boolean {
+  return engine_id === RESTORE_IN_PROGRESS;
+}
+
 export function constraintId(resource: string): string {
   return `kemari-claim-${resource}`;
 }
