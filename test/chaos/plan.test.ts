@@ -36,7 +36,7 @@ test('the timeline merges all logs in chronological order', async () => {
   }
   const lab = {
     run: folder,
-    nodes: ['n1', 'n2'],
+    machines: ['n1', 'n2'],
     events: () => Promise.resolve([{ time_ms: BEGAN + 10, node: 'n1', event: 'cut sync' }]),
     onDisk: (node: string, path: string) => join(folder, node, path),
   };

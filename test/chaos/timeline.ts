@@ -36,7 +36,7 @@ function messagesOf(error: unknown): readonly string[] {
 async function timeline(lab: Lab, since_ms: number): Promise<readonly string[]> {
   const events = await lab.events();
   const entries = await Promise.all(
-    lab.nodes.map((node) => logged(lab, node, clocksOf(node, events), since_ms)),
+    lab.machines.map((node) => logged(lab, node, clocksOf(node, events), since_ms)),
   );
   const done = events.map(({ time_ms, event, node }) => ({ at_ms: time_ms, line: `${node} === ${event}` }));
   return [...entries.flat(), ...done]

@@ -1,16 +1,40 @@
-// Generates corosync.conf: encrypted knet and, for two nodes, two_node (which implies wait_for_all).
-import { nodeAddress } from './networks.js';
-import { nodeNames, type LabSettings } from './settings.js';
+// Generates corosync.conf with encrypted knet. Like pcs, it sets two_node (which implies wait_for_all) for two nodes
+// without a quorum device.
+import type { Inventory } from './inventory.js';
+import { QNETD_ADDRESS, nodeNumber } from './networks.js';
+import type { LabSettings } from './settings.js';
 
-export function corosyncConf(settings: LabSettings): string {
-  const nodes = nodeNames(settings).map(
-    (name, index) => `  node {
-    nodeid: ${index + 1}
+/**
+ * With a short token, knet's default link timeouts mistake a busy host for a failed link. Two links need the defaults,
+ * because knet must change the link before the token expires.
+ */
+const SINGLE_LINK = `  interface {
+    linknumber: 0
+    knet_ping_interval: 500
+    knet_ping_timeout: 2000
+    knet_pong_count: 2
+  }`;
+
+const device = ({ qdevice_timeout_ms }: LabSettings) => `  device {
+    model: net
+    votes: 1
+    timeout: ${qdevice_timeout_ms}
+    net {
+      host: ${QNETD_ADDRESS}
+      algorithm: ffsplit
+      tls: off
+    }
+  }`;
+
+export function corosyncConf(settings: LabSettings, inventory: Inventory): string {
+  const { members } = inventory;
+  const nodes = members.map(
+    (name) => `  node {
+    nodeid: ${nodeNumber(name)}
     name: ${name}
-    ring0_addr: ${nodeAddress('ring', index + 1)}
+${settings.rings.map((ring, number) => `    ring${number}_addr: ${inventory.address(name, ring)}`).join('\n')}
   }`,
   );
-  // With a short token, knet's default link timeouts mistake a busy host for a failed link.
   return `totem {
   version: 2
   cluster_name: lab
@@ -20,19 +44,14 @@ export function corosyncConf(settings: LabSettings): string {
   consensus: ${settings.consensus_ms}
   crypto_cipher: aes256
   crypto_hash: sha256
-  interface {
-    linknumber: 0
-    knet_ping_interval: 500
-    knet_ping_timeout: 2000
-    knet_pong_count: 2
-  }
+${settings.rings.length === 1 ? SINGLE_LINK : ''}
 }
 nodelist {
 ${nodes.join('\n')}
 }
 quorum {
   provider: corosync_votequorum
-  ${settings.nodes === 2 ? 'two_node: 1' : 'two_node: 0'}
+${settings.qdevice ? device(settings) : `  two_node: ${members.length === 2 ? 1 : 0}`}
 }
 logging {
   to_stderr: no

@@ -2,11 +2,12 @@
 // pcs commands would cause.
 import type { Lab } from './lab.js';
 
-function device(node: string): string {
+function device(node: string, duration_s: number): string {
   const id = `fence-${node}`;
   return `<primitive id="${id}" class="stonith" type="fence_lab">
   <instance_attributes id="${id}-attributes">
     <nvpair id="${id}-plug" name="plug" value="${node}"/>
+    <nvpair id="${id}-duration" name="duration_s" value="${duration_s}"/>
     <nvpair id="${id}-hosts" name="pcmk_host_list" value="${node}"/>
   </instance_attributes>
   <operations><op id="${id}-monitor" name="monitor" interval="60s" timeout="20s"/></operations>
@@ -24,13 +25,13 @@ export async function configureFencing(lab: Lab): Promise<void> {
     ([name, value]) => `<nvpair id="lab-${name}" name="${name}" value="${value}"/>`,
   );
   // No node runs the device that fences itself.
-  const constraints = lab.nodes.map(
+  const constraints = lab.machines.map(
     (node) =>
       `<rsc_location id="fence-${node}-elsewhere" rsc="fence-${node}" node="${node}" score="-INFINITY"/>`,
   );
   const configuration = `<configuration>
 <crm_config><cluster_property_set id="lab-properties">${properties.join('')}</cluster_property_set></crm_config>
-<resources>${lab.nodes.map(device).join('')}</resources>
+<resources>${lab.machines.map((node) => device(node, lab.settings.fence_duration_s)).join('')}</resources>
 <constraints>${constraints.join('')}</constraints>
 </configuration>`;
   const command = ['cibadmin', '--modify', '--allow-create', '--xml-text', configuration];

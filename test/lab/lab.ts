@@ -10,11 +10,13 @@ import { parseXml } from '../../src/common/xml.js';
 import { readClusterStatus, type ClusterStatus } from '../../src/pacemaker/cluster-status.js';
 import { corosyncConf } from './corosync-conf.js';
 import { Hub } from './hub.js';
+import { Inventory } from './inventory.js';
 import { nodeAddress } from './networks.js';
 import { Place, type ExecOptions, type ExecResult } from './place.js';
 import { Power, type PowerEvent } from './power/client.js';
 import { PROJECT } from './project.js';
-import { labSettings, nodeNames, type LabOptions, type LabSettings } from './settings.js';
+import { Qnetd } from './qnetd.js';
+import { labSettings, machineNames, type LabOptions, type LabSettings } from './settings.js';
 import { waitFor } from './wait-for.js';
 
 const UP_TIMEOUT_MS = 30_000;
@@ -37,8 +39,11 @@ const PENDING = ' rc-code="193"';
 
 export class Lab {
   readonly settings: LabSettings;
-  /** Names of the hosts: n1, n2, … */
-  readonly nodes: readonly string[];
+  /** Names of all hosts, including the spare nodes: n1, n2, … */
+  readonly machines: readonly string[];
+  readonly inventory: Inventory;
+  /** The server of the quorum device. It runs from the start if the cluster has that device. */
+  readonly qnetd: Qnetd;
   /** The run directory: node consoles, events and, with `keepLogs`, node logs. */
   readonly run: string;
   readonly power: Power;
@@ -50,12 +55,19 @@ export class Lab {
 
   private constructor(settings: LabSettings, run: string, hub: Hub) {
     this.settings = settings;
-    this.nodes = nodeNames(settings);
+    this.machines = machineNames(settings);
+    this.inventory = new Inventory(settings);
+    this.qnetd = new Qnetd(Place.hub(hub.pid), run);
     this.run = run;
     this.power = new Power(join(run, 'power.sock'));
     this.client = Place.namespace(hub.pid, 'client');
     this.#hub = hub;
-    this.#places = new Map(this.nodes.map((name) => [name, Place.node(run, hub.pid, name)]));
+    this.#places = new Map(this.machines.map((name) => [name, Place.node(run, hub.pid, name)]));
+  }
+
+  /** Names of the hosts that are in the cluster. */
+  get nodes(): readonly string[] {
+    return this.inventory.members;
   }
 
   /** Starts a cluster and waits until it has quorum and all nodes are online. */
@@ -71,7 +83,7 @@ export class Lab {
       await Hub.start(run, [...inDebian(settings, run), join(PROJECT, 'test/lab/hub.sh'), run, program]),
     );
     try {
-      await Promise.race([lab.#waitUntilOnline(), lab.#endedEarly()]);
+      await Promise.race([lab.#waitUntilReady(), lab.#endedEarly()]);
       return lab;
     } catch (error) {
       await lab.down({ keepLogs: true });
@@ -159,6 +171,15 @@ export class Lab {
     return this.#down;
   }
 
+  async #waitUntilReady(): Promise<void> {
+    if (this.settings.qdevice) {
+      // The socket appears once the networks exist.
+      await waitFor('the power controller', () => this.power.isOn('n1'), { timeout_ms: UP_TIMEOUT_MS });
+      await this.qnetd.start(this.nodes.map((name) => this.node(name)));
+    }
+    await this.#waitUntilOnline();
+  }
+
   async #waitUntilOnline(timeout_ms = UP_TIMEOUT_MS): Promise<void> {
     await waitFor(
       `${this.nodes.join(', ')} online in a cluster with quorum`,
@@ -199,7 +220,7 @@ async function bundlePower(program: string): Promise<void> {
 }
 
 async function writeFiles(settings: LabSettings, run: string): Promise<void> {
-  const hosts = nodeNames(settings).map((name, index) => `${nodeAddress('ring', index + 1)} ${name}\n`);
+  const hosts = machineNames(settings).map((name, index) => `${nodeAddress('ring', index + 1)} ${name}\n`);
   const lab = {
     settings,
     boot: join(PROJECT, 'test/lab/node/boot.sh'),
@@ -209,7 +230,7 @@ async function writeFiles(settings: LabSettings, run: string): Promise<void> {
   await Promise.all([
     settings.own_clocks && execa('gcc', ['-std=gnu11', '-O2', '-shared', '-fPIC', ...wallClock]),
     writeFile(join(run, 'lab.json'), JSON.stringify(lab)),
-    writeFile(join(run, 'corosync.conf'), corosyncConf(settings)),
+    writeFile(join(run, 'corosync.conf'), corosyncConf(settings, new Inventory(settings))),
     writeFile(join(run, 'authkey'), randomBytes(256), { mode: 0o400 }),
     writeFile(join(run, 'hosts'), `127.0.0.1 localhost\n${hosts.join('')}`),
   ]);

@@ -1,7 +1,8 @@
 // The test networks. Each is a bridge in the switch namespace. Node N has address .N on every network except `lan`,
-// where only the guests and the client have addresses.
+// where only the guests and the client have addresses. `ring` and `ring1` carry the Corosync links, `mgmt` the fence
+// requests, and `quorum` the connections to corosync-qnetd.
 
-export const NETWORKS = ['ring', 'mgmt', 'sync', 'lan'] as const;
+export const NETWORKS = ['ring', 'mgmt', 'sync', 'lan', 'ring1', 'quorum'] as const;
 export type Network = (typeof NETWORKS)[number];
 
 /** First three bytes of each network's addresses. */
@@ -10,10 +11,19 @@ export const SUBNETS: Record<Network, string> = {
   mgmt: '10.77.1',
   sync: '10.77.2',
   lan: '10.77.3',
+  ring1: '10.77.4',
+  quorum: '10.77.5',
 };
 
 /** The node's interface on each network. */
-export const INTERFACES: Record<Network, string> = { ring: 'eth0', mgmt: 'eth1', sync: 'eth2', lan: 'eth3' };
+export const INTERFACES: Record<Network, string> = {
+  ring: 'eth0',
+  mgmt: 'eth1',
+  sync: 'eth2',
+  lan: 'eth3',
+  ring1: 'eth4',
+  quorum: 'eth5',
+};
 
 /** Returns the MAC address of host `number` on a network. */
 function ethernetAddress(network: Network, number: number): string {
@@ -44,6 +54,7 @@ export function guestEthernetAddress(number: number): string {
 export const GUEST_ADDRESS = guestAddress(1);
 export const POWER_ADDRESS = `${SUBNETS.mgmt}.254`;
 export const POWER_PORT = 7777;
+export const QNETD_ADDRESS = `${SUBNETS.quorum}.254`;
 
 /** Address of node `number` (1, 2, …) on a network. */
 export function nodeAddress(network: Network, number: number): string {

@@ -24,6 +24,8 @@ export interface ExecOptions {
   readonly timeout_ms?: number;
 }
 
+const enterHub = (hubPid: number) => ['--target', String(hubPid), '--mount', '--pid', '--net', '--'];
+
 export class Place {
   readonly name: string;
   /** Returns the nsenter arguments for this host. */
@@ -41,27 +43,20 @@ export class Place {
         throw new Error(`${name} is off`);
       });
       return [
-        ...['--target', String(hubPid), '--mount', '--pid', '--net', '--'],
+        ...enterHub(hubPid),
         ...['nsenter', '--target', init.trim(), '--mount', '--uts', '--ipc', '--net', '--pid', '--'],
       ];
     });
   }
 
+  /** Returns the hub, which has the bridges and the power controller. */
+  static hub(hubPid: number): Place {
+    return new Place('hub', () => Promise.resolve(enterHub(hubPid)));
+  }
+
   /** Returns a named network namespace inside the hub. */
   static namespace(hubPid: number, name: string): Place {
-    const enter = [
-      '--target',
-      String(hubPid),
-      '--mount',
-      '--pid',
-      '--net',
-      '--',
-      'ip',
-      'netns',
-      'exec',
-      name,
-    ];
-    return new Place(name, () => Promise.resolve(enter));
+    return new Place(name, () => Promise.resolve([...enterHub(hubPid), 'ip', 'netns', 'exec', name]));
   }
 
   /** Runs a command and waits up to `timeout_ms` for it to exit. */

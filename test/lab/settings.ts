@@ -1,8 +1,19 @@
 // Test cluster settings and their defaults.
+import type { Network } from './networks.js';
 
 export interface LabSettings {
   /** Hosts in the cluster; named n1, n2, … */
   readonly nodes: number;
+  /** Further hosts that are powered on, but outside the cluster until `addNode` adds them. */
+  readonly spare_nodes: number;
+  /** The network of each Corosync link. */
+  readonly rings: readonly Network[];
+  /** Gives the cluster a quorum device: corosync-qnetd with the algorithm ffsplit. */
+  readonly qdevice: boolean;
+  /** `quorum.device.timeout`, in ms. corosync-qnetd drops a silent node after 1.2 times this time. */
+  readonly qdevice_timeout_ms: number;
+  /** The time that the fence agent takes before it powers a node off. */
+  readonly fence_duration_s: number;
   /** Corosync's token time-out, in ms. */
   readonly token_ms: number;
   /** What Corosync adds to the token time-out for each node beyond two, in ms. */
@@ -22,11 +33,19 @@ export interface LabSettings {
 
 export interface LabOptions {
   nodes?: number;
+  spare_nodes?: number;
+  /** The number of Corosync links. Default: 1. */
+  links?: 1 | 2;
+  qdevice?: boolean;
+  /** Default: 10 s, as in Corosync. */
+  qdevice_timeout_ms?: number;
+  fence_duration_s?: number;
+  /** Default: 1 s with one link, 2 s with two. */
   token_ms?: number;
   /** Default: 650 ms, as in Corosync. */
   token_coefficient_ms?: number;
   /**
-   * Default: 150 ms for two nodes, 1.2 times the token for more. corosync.conf(5): "For two node clusters, a
+   * Default: 150 ms for two nodes without spares, 1.2 times the token for more. corosync.conf(5): "For two node clusters, a
    * consensus larger than the join timeout but less than token is safe"; join is 50 ms.
    */
   consensus_ms?: number;
@@ -36,15 +55,21 @@ export interface LabOptions {
 
 /** Applies the defaults. */
 export function labSettings(options: LabOptions = {}): LabSettings {
-  const token_ms = options.token_ms ?? 1000;
+  const token_ms = options.token_ms ?? (options.links === 2 ? 2000 : 1000);
   const nodes = options.nodes ?? 2;
-  const consensus_ms = options.consensus_ms ?? (nodes === 2 ? 150 : Math.round(token_ms * 1.2));
+  const spare_nodes = options.spare_nodes ?? 0;
+  const consensus_ms = options.consensus_ms ?? (nodes + spare_nodes === 2 ? 150 : Math.round(token_ms * 1.2));
   const boot_delay_ms = token_ms + consensus_ms + 1800;
   const { token_coefficient_ms = 650, own_clocks = false, debian } = options;
-  return { nodes, token_ms, token_coefficient_ms, consensus_ms, boot_delay_ms, own_clocks, debian };
+  const { links = 1, qdevice = false, qdevice_timeout_ms = 10_000, fence_duration_s = 0 } = options;
+  return {
+    ...{ nodes, spare_nodes, own_clocks, debian, qdevice, qdevice_timeout_ms, fence_duration_s },
+    ...{ token_ms, token_coefficient_ms, consensus_ms, boot_delay_ms },
+    rings: links === 2 ? ['ring', 'ring1'] : ['ring'],
+  };
 }
 
-/** Names of the lab's nodes. */
-export function nodeNames(settings: Pick<LabSettings, 'nodes'>): string[] {
-  return Array.from({ length: settings.nodes }, (_, index) => `n${index + 1}`);
+/** Names of all hosts. The spare nodes come last. */
+export function machineNames({ nodes, spare_nodes }: LabSettings): string[] {
+  return Array.from({ length: nodes + spare_nodes }, (_, index) => `n${index + 1}`);
 }

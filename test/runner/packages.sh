@@ -38,7 +38,7 @@ fi
 
 # Keep the services from starting at boot.
 if [ -d /run/systemd/system ]; then
-	for service in corosync pacemaker pcsd prometheus; do
+	for service in corosync corosync-qdevice corosync-qnetd pacemaker pcsd prometheus; do
 		case " ${missing[*]} " in *" ${service/pcsd/pcs} "*) systemctl disable --now "$service" || true ;; esac
 	done
 fi

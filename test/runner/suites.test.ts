@@ -68,6 +68,7 @@ test.for([
   ['guest-disk', /\bcreateWithDatabases\b/],
   ['debian-13', /'trixie'/],
   ['ovmf', /\/usr\/share\/OVMF/],
+  ['corosync-qnetd', /\bqdevice: true\b/],
   ['nbdkit', /\bnbdkit\b/],
   ['crmsh', /'crm'|\bSHELLS\b/],
 ] as const)('the suites that use %s provide it', ([need, pattern]) => {

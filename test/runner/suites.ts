@@ -49,6 +49,9 @@ export const CLUSTER = [
   ...['pcs', 'resource-agents', 'libxml2-utils'],
 ];
 
+/** The additional packages of a test cluster with a quorum device. */
+export const QUORUM_DEVICE = ['corosync-qdevice', 'corosync-qnetd'];
+
 /** The Rust unit tests also use these clients. */
 export const NBD_CLIENTS = ['qemu-utils', 'libnbd-bin', 'python3-libnbd'];
 
@@ -139,6 +142,12 @@ export const LONG_SUITES: readonly Suite[] = [
     images: ['guest-disk'],
     memory_mib: 3600,
     vitest: ['test/scenarios/operations/', ...scenarios('operator', 'conformance', 'bad-input', 'scheduler')],
+  },
+  {
+    name: 'admin',
+    description: 'Administration under a running guest: parameters, constraints, node changes, recovery',
+    packages: [...CLUSTER, ...QUORUM_DEVICE],
+    vitest: ['test/scenarios/admin/'],
   },
   {
     name: 'faults',

@@ -148,7 +148,7 @@ export class ProtectedGuest {
     const path = `/var/log/kemari/${this.resource}.log`;
     // A node that never ran the resource has no log.
     const read = (name: string) => readFile(this.lab.onDisk(name, path), 'utf8').catch(() => '');
-    return (await Promise.all(this.lab.nodes.map(read))).join('');
+    return (await Promise.all(this.lab.machines.map(read))).join('');
   }
 
   /** Counts the promotions that resumed a replica, on all nodes. */

@@ -12,7 +12,7 @@ output=$here/../../../cache/debian-$suite
 say() { echo "hosts with $suite: $*" >&2; }
 
 packages=(
-	corosync pacemaker pacemaker-cli-utils pacemaker-resource-agents pcs resource-agents libxml2-utils
+	corosync corosync-qdevice corosync-qnetd pacemaker pacemaker-cli-utils pacemaker-resource-agents pcs resource-agents libxml2-utils
 	qemu-system-x86 seabios iproute2 util-linux procps nodejs
 	# debootstrap does not resolve virtual packages.
 	python3-cffi-backend

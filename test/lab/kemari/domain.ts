@@ -70,7 +70,7 @@ export function domainXml(options: DomainOptions = {}): string {
 
 /** Writes the domain XML to all nodes. */
 export async function writeDomain(lab: Lab, resource: string, xml: string): Promise<void> {
-  for (const node of lab.nodes) {
+  for (const node of lab.machines) {
     await lab.node(node).run(['mkdir', '-p', '/etc/kemari']);
     await lab.node(node).run(['tee', domainPath(resource)], { input: xml });
   }

@@ -14,7 +14,7 @@ export const GUEST_INITRD = `${IMAGES}/initrd.gz`;
 
 export async function installKemari(lab: Lab): Promise<void> {
   await Promise.all(
-    lab.nodes.map(async (name) => {
+    lab.machines.map(async (name) => {
       const node = lab.node(name);
       await node.run(['bash', '/run/project/packaging/install.sh']);
       await node.run(['install', '-D', '-m', '644', '/run/project/cache/guest/vmlinuz', GUEST_KERNEL]);
@@ -26,7 +26,7 @@ export async function installKemari(lab: Lab): Promise<void> {
 
 /** Runs `kemari keygen` on the first host and copies the key to the others. */
 export async function shareKey(lab: Lab): Promise<void> {
-  const [first, ...others] = lab.nodes;
+  const [first, ...others] = lab.machines;
   if (first === undefined) return;
   await lab.node(first).run(['kemari', 'keygen', '--force']);
   const key = await lab.node(first).run(['cat', SYNC_KEY]);

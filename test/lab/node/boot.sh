@@ -74,22 +74,14 @@ mount -o remount,bind,ro /run/project
 # Mount /tmp last, because the disk and the source tree may be under it.
 mount -t tmpfs -o mode=1777 tmpfs /tmp
 
-corosync -f >>/var/log/corosync/console.log 2>&1 &
-corosync=$!
-for ((i = 0; i < 200; i++)); do
-	! corosync-cfgtool -s >/dev/null 2>&1 || break
-	sleep 0.05
-done
-/run/project/test/lab/node/pacemaker.sh &
-pacemaker=$!
-echo "node $number: corosync $corosync, pacemaker $pacemaker"
-# Keep reaping orphans after the cluster stack exits. Only the power controller stops PID 1.
+# Restore the addresses that a test has changed.
+[ ! -e /etc/lab-addresses ] || ip -batch /etc/lab-addresses
+
+# A spare node stays outside the cluster.
+! grep -qx " *name: $node" /etc/corosync/corosync.conf || /run/project/test/lab/node/start-cluster.sh
+echo "node $number has booted"
+# Keep reaping orphans. Only the power controller stops PID 1.
 trap ':' TERM INT HUP
-while :; do
-	wait -n || :
-	kill -0 "$corosync" 2>/dev/null || kill -0 "$pacemaker" 2>/dev/null || break
-done
-echo "node $number: the cluster stack has stopped"
 while :; do
 	sleep 3600 &
 	wait $! || :

@@ -64,15 +64,17 @@ export class Power {
   #request(line: string): Promise<string> {
     return new Promise((resolve, reject) => {
       const socket = createConnection(this.#path);
-      socket.once('error', reject);
       socket.once('close', () => {
         reject(new Error(`the power controller did not answer "${line}"`));
       });
-      createInterface({ input: socket }).once('line', (answer) => {
-        socket.destroy();
-        if (answer.startsWith('OK')) resolve(answer);
-        else reject(new Error(`the power controller refused "${line}": ${answer}`));
-      });
+      // The interface repeats the errors of its socket.
+      createInterface({ input: socket })
+        .on('error', reject)
+        .once('line', (answer) => {
+          socket.destroy();
+          if (answer.startsWith('OK')) resolve(answer);
+          else reject(new Error(`the power controller refused "${line}": ${answer}`));
+        });
       socket.write(`${line}\n`);
     });
   }

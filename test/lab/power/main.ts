@@ -7,7 +7,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { POWER_ADDRESS, POWER_PORT } from '../networks.js';
-import { nodeNames, type LabSettings } from '../settings.js';
+import { machineNames, type LabSettings } from '../settings.js';
 import { PowerController } from './controller.js';
 import { listen } from './listen.js';
 import { buildSwitch } from './network.js';
@@ -28,7 +28,7 @@ function record(event: string, node: string): void {
   for (const watcher of watchers) watcher.write(line);
 }
 
-const names = nodeNames(settings);
+const names = machineNames(settings);
 for (const file of files) await cp(join(run, file), join(run, 'disks', file));
 await buildSwitch();
 listen((guest, node) => {

@@ -1,0 +1,7 @@
+#!/bin/bash
+# Stops Pacemaker, corosync-qdevice and Corosync, like `pcs cluster stop` under systemd.
+set -eu
+for daemon in pacemakerd corosync-qdevice corosync; do
+	for pid in $(pidof "$daemon"); do kill -TERM "$pid"; done
+	while pidof "$daemon" >/dev/null; do sleep 0.05; done
+done
