@@ -1,6 +1,6 @@
 #!/bin/sh
-# Creates the resource vm1 with the recommended production settings. Run it once, on one node of a cluster with fencing.
-# The minimal form is: pcs resource create vm1 ocf:kemari:vm promotable
+# Creates the resource vm1 with every setting spelled out. Run it once, on one node of a cluster with fencing.
+# Apart from sync_address, this command gives the same settings: pcs resource create vm1 ocf:kemari:vm promotable
 set -eu
 
 # /etc/kemari/vm1.xml and /etc/kemari/sync.key must be identical on both nodes.
@@ -8,6 +8,7 @@ pcs property set stonith-enabled=true
 
 # sync_address keeps checkpoints off the Corosync links.
 # on-fail=demote speeds up failover from a hung primary, and keeps the replica after a failed promote.
+# interleave and resource-stickiness keep the primary running when a node rejoins.
 # notify=true would delay every failover. priority is used by priority-fencing-delay (docs/fencing.md).
 pcs resource create vm1 ocf:kemari:vm \
   config=/etc/kemari/vm1.xml \
@@ -19,7 +20,7 @@ pcs resource create vm1 ocf:kemari:vm \
   op monitor interval=10s timeout=20s role=Unpromoted \
   op monitor interval=5s timeout=20s role=Promoted on-fail=demote \
   op monitor interval=31s timeout=30s role=Promoted OCF_CHECK_LEVEL=20 \
-  promotable promoted-max=1 clone-max=2 interleave=true notify=false priority=1
+  promotable promoted-max=1 interleave=true resource-stickiness=INFINITY notify=false priority=1
 
 # To check the VM and to switch it over:
 #   crm_mon -1A           scores and states

@@ -24,6 +24,7 @@ import { killAll } from '../supervisor/process/kill-all.js';
 import { isEngineAlive, orphanReason, findOrphans } from './orphans.js';
 import { awaitSupervisor, ensureSupervisor } from '../supervisor/client/await-supervisor.js';
 import { cibIfAvailable, notPromotableReason, requireClusterNode, requireFencing } from './cluster-checks.js';
+import { completeSettingsAtStart } from './complete-settings.js';
 import { contextOf, wasStarted } from './context.js';
 import { awaitPromotion, deferStart, settleDeferredStart } from './deferred-start.js';
 import { logFailedStart, logNotices } from './action-log.js';
@@ -84,6 +85,7 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
     return exitCode.configured;
   }
   if (cib && !values.allow_unfenced) requireFencing(cib);
+  await completeSettingsAtStart(cib, env);
   const {
     node,
     ends,

@@ -121,7 +121,7 @@ test('the example script has the recommended operations', async () => {
     'config=/etc/kemari/vm1.xml',
     "sync_address='n1:10.77.2.1;n2:10.77.2.2'",
     ...operations,
-    'promotable promoted-max=1 clone-max=2 interleave=true notify=false priority=1',
+    'promotable promoted-max=1 interleave=true resource-stickiness=INFINITY notify=false priority=1',
   ];
   expect(script).toContain(lines.join(' \\\n  '));
 });
