@@ -11,7 +11,7 @@ const TIMEOUT_MS = 180_000;
 
 let hosts: ProtectedGuest;
 beforeAll(async () => {
-  hosts = await ProtectedGuest.hosts();
+  hosts = await ProtectedGuest.hosts({ sync_attributes: false });
 });
 afterAll(() => hosts.lab.down());
 
@@ -21,7 +21,7 @@ afterAll(() => hosts.lab.down());
  */
 async function failureOf(resource: string, parameters: Parameters = {}): Promise<FailedOperation> {
   const { lab } = hosts;
-  await lab.node('n1').run(createCommand(lab, resource, parameters));
+  await lab.node('n1').run(createCommand(resource, parameters));
   const failure = await waitFor(
     `a failure of ${resource} in crm_mon`,
     async () => (await lab.status('n1')).failures.find((one) => one.operation.startsWith(resource)),
@@ -82,7 +82,7 @@ test('reports a sync address attribute on only one node', async () => {
     hosts.lab.node('n1').run(['pcs', 'node', 'attribute', 'n1', `kemari-sync-address=${value}`]);
   await set('10.77.2.1');
   try {
-    const { exit_reason } = await failureOf('lonely', { sync_address: '' });
+    const { exit_reason } = await failureOf('lonely');
     expect(exit_reason).toMatch(/only n1 has a sync address.*kemari-sync-address=ADDRESS$/);
   } finally {
     await set('');

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parameterList } from '../../src/pacemaker/parameters.js';
 import { domainPath, domainXml, writeDomain } from '../lab/kemari/domain.js';
 import { AGENT } from '../lab/kemari/install.js';
-import { neededParameters } from '../lab/kemari/resource.js';
+import { explicitParameters } from '../lab/kemari/resource.js';
 import type { ExecResult } from '../lab/place.js';
 import { ProtectedGuest } from './protected-guest.js';
 
@@ -88,7 +88,7 @@ test('the agent rejects an unknown action and ignores extra arguments', async ()
 test('ocf-tester passes on a cluster with the real engine and QEMU', async () => {
   const { lab } = hosts;
   await writeDomain(lab, 'vm', domainXml());
-  const parameters = Object.entries(neededParameters(lab, 'vm'));
+  const parameters = Object.entries(explicitParameters(lab, 'vm'));
   // Probe the peer, as Pacemaker does before the first start, so that it publishes its empty state.
   const env = parameters.map(([name, value]) => `OCF_RESKEY_${name}=${value}`);
   const probe = ['env', 'OCF_ROOT=/usr/lib/ocf', 'OCF_RESOURCE_INSTANCE=vm', ...env, AGENT, 'monitor'];

@@ -2,7 +2,7 @@
 // recovery. The replica must be promoted before a failed primary restarts. A failed secondary must restart in place.
 import { beforeAll, expect, test } from 'vitest';
 import { domainXml, writeDomain } from '../lab/kemari/domain.js';
-import { createCommand, moveCommand } from '../lab/kemari/resource.js';
+import { moveCommand, tunedCommand } from '../lab/kemari/resource.js';
 import { waitFor } from '../lab/wait-for.js';
 import { ClusterActions } from './cluster-actions.js';
 import { ProtectedGuest, RESOURCE } from './protected-guest.js';
@@ -15,7 +15,7 @@ beforeAll(async () => {
   guest = await ProtectedGuest.hosts();
   const { lab } = guest;
   await writeDomain(lab, RESOURCE, domainXml());
-  await lab.node('n1').run(createCommand(lab, RESOURCE, {}, NEVER_S));
+  await lab.node('n1').run(tunedCommand(lab, RESOURCE, {}, NEVER_S));
 });
 useProtectedGuest(() => guest);
 

@@ -20,8 +20,8 @@ const RAN_FLAG = '/run/asked';
 
 let guest: ProtectedGuest;
 beforeAll(async () => {
-  guest = await ProtectedGuest.hosts();
-  const script = `#!/bin/sh\n[ -n "$OCF_RESKEY_config" ] || exit 4\ntouch ${RAN_FLAG}\n! test -e ${UNHEALTHY_FLAG} || { echo no answer; exit 1; }\n`;
+  guest = await ProtectedGuest.hosts({ sync_attributes: false });
+  const script = `#!/bin/sh\n[ -n "$OCF_RESKEY_monitor_scripts" ] || exit 4\ntouch ${RAN_FLAG}\n! test -e ${UNHEALTHY_FLAG} || { echo no answer; exit 1; }\n`;
   const names = guest.lab.nodes
     .map((name) => `${nodeAddress('sync', nodeNumber(name))} ${name}-checkpoints\n`)
     .join('');
@@ -38,12 +38,12 @@ beforeAll(async () => {
     {
       monitor_scripts: SCRIPT,
       host_scripts: HOST_SCRIPT,
-      sync_address: '',
       migration_network_suffix: '-checkpoints',
     },
   );
   const deepMonitor = ['monitor', 'interval=7s', 'timeout=20s', 'role=Promoted', 'OCF_CHECK_LEVEL=20'];
-  await guest.lab.node('n1').run(['pcs', 'resource', 'op', 'add', RESOURCE, ...deepMonitor]);
+  // The default level 20 monitor stays. pcs needs --force for a second one.
+  await guest.lab.node('n1').run(['pcs', 'resource', 'op', 'add', RESOURCE, ...deepMonitor, '--force']);
 });
 useProtectedGuest(() => guest);
 

@@ -6,6 +6,7 @@ import { domainXml, writeDomain, type DomainOptions } from '../lab/kemari/domain
 import { installKemari } from '../lab/kemari/install.js';
 import { createCommand, waitUntilPlaced, type Parameters } from '../lab/kemari/resource.js';
 import { resourceStatus, waitForState, waitUntilProtected, type EngineStatus } from '../lab/kemari/status.js';
+import { publishSyncAddresses } from '../lab/kemari/sync-network.js';
 import { Lab } from '../lab/lab.js';
 import { guestAddress, guestEthernetAddress } from '../lab/networks.js';
 import type { LabOptions } from '../lab/settings.js';
@@ -20,6 +21,11 @@ export const DATABASES = { shared: '/srv/vm1.img', replicated: '/var/lib/vm1.img
 export type DiskMode = keyof typeof DATABASES;
 /** CRM_EX_NOSUCH of Pacemaker's tools. */
 const NO_SUCH_OBJECT = 105;
+
+export interface HostOptions extends LabOptions {
+  /** Sets kemari-sync-address on every node. With false, checkpoints use a Corosync link. Default: true. */
+  readonly sync_attributes?: boolean;
+}
 
 export class ProtectedGuest {
   readonly lab: Lab;
@@ -36,10 +42,14 @@ export class ProtectedGuest {
   }
 
   /** Starts a cluster with Kemari installed and fencing configured, but no resource. */
-  static async hosts(options: LabOptions = {}): Promise<ProtectedGuest> {
+  static async hosts(options: HostOptions = {}): Promise<ProtectedGuest> {
     const lab = await Lab.up(options);
     try {
-      await Promise.all([configureFencing(lab), installKemari(lab)]);
+      await Promise.all([
+        configureFencing(lab),
+        installKemari(lab),
+        (options.sync_attributes ?? true) && publishSyncAddresses(lab),
+      ]);
     } catch (error) {
       await lab.down();
       throw error;
@@ -47,17 +57,21 @@ export class ProtectedGuest {
     return new ProtectedGuest(lab);
   }
 
-  /** Creates the resource and returns when its guest is protected. */
-  async create(options: DomainOptions = {}, parameters: Parameters = {}): Promise<void> {
+  /** Creates the resource with the README's command, and returns when its guest is protected. */
+  async create(
+    options: DomainOptions = {},
+    parameters: Parameters = {},
+    meta: Parameters = {},
+  ): Promise<void> {
     await writeDomain(this.lab, this.resource, domainXml(options));
-    await this.lab.node('n1').run(createCommand(this.lab, this.resource, parameters));
+    await this.lab.node('n1').run(createCommand(this.resource, parameters, meta));
     await this.protected();
   }
 
   /** Like `create`, for the database guest. A replicated disk starts empty on all nodes but the first. */
   async createWithDatabases(disk_mode: DiskMode): Promise<void> {
     const source = DATABASES[disk_mode];
-    const [first = '', ...others] = this.lab.nodes;
+    const [first = '', ...others] = this.lab.machines;
     await this.lab
       .node(first)
       .run(['cp', '--sparse=always', '/run/project/cache/guest-disk/disk.img', source]);
@@ -98,7 +112,10 @@ export class ProtectedGuest {
 
   /** The node that has the replica. */
   async secondary(): Promise<string> {
-    const [node] = unpromotedNodes(await this.lab.status(await this.primary()), this.resource);
+    const primary = await this.primary();
+    const nodes = unpromotedNodes(await this.lab.status(primary), this.resource);
+    // With more than two instances, only the primary knows which one it has chosen.
+    const node = nodes.length > 1 ? (await this.engine(primary)).peer?.node : nodes[0];
     if (node === undefined) throw new Error(`${this.resource} has no second instance`);
     return node;
   }

@@ -1,5 +1,5 @@
 // Equivalent pcs and crmsh commands.
-import { createCommand, moveCommand, neededParameters } from '../lab/kemari/resource.js';
+import { createCommand, moveCommand, explicitParameters } from '../lab/kemari/resource.js';
 import type { Lab } from '../lab/lab.js';
 import { RESOURCE } from './protected-guest.js';
 
@@ -30,7 +30,7 @@ const CLONE = `${RESOURCE}-clone`;
 
 const pcs: Shell = {
   name: 'pcs',
-  create: (lab) => createCommand(lab, RESOURCE),
+  create: () => createCommand(RESOURCE),
   set: (parameter, value) => ['pcs', 'resource', 'update', RESOURCE, `${parameter}=${value}`],
   move: (node) => moveCommand(RESOURCE, node),
   ban: (node) => [['pcs', 'resource', 'ban', CLONE, node, '--promoted']],
@@ -78,7 +78,7 @@ const crmsh: Shell = {
 };
 
 function configurationOf(lab: Lab): string {
-  const parameters = Object.entries(neededParameters(lab, RESOURCE)).map(
+  const parameters = Object.entries(explicitParameters(lab, RESOURCE)).map(
     ([name, value]) => `${name}="${value}"`,
   );
   return [

@@ -16,7 +16,7 @@ let vm1: ProtectedGuest;
 let vm2: ProtectedGuest;
 let failed = false;
 beforeAll(async () => {
-  vm1 = await ProtectedGuest.hosts();
+  vm1 = await ProtectedGuest.hosts({ sync_attributes: false });
   vm2 = new ProtectedGuest(vm1.lab, 2);
   for (const number of [1, 2, 3]) await writeDomain(vm1.lab, `vm${number}`, domainXml({ number }));
 });

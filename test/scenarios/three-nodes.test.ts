@@ -12,7 +12,7 @@ const WAIT = { timeout_ms: 90_000 };
 let guest: ProtectedGuest;
 beforeAll(async () => {
   guest = await ProtectedGuest.hosts({ nodes: 3 });
-  await guest.create();
+  await guest.create({}, {}, { 'clone-max': '2' });
 });
 useProtectedGuest(() => guest);
 

@@ -14,7 +14,7 @@ beforeAll(async () => {
   second = new ProtectedGuest(lab, 2);
   await first.create();
   await writeDomain(lab, 'vm2', domainXml({ number: 2 }));
-  await lab.node('n1').run(createCommand(lab, 'vm2', { sync_port: '7901' }));
+  await lab.node('n1').run(createCommand('vm2'));
   await second.protected();
 });
 useProtectedGuest(() => first);

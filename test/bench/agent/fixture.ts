@@ -31,7 +31,7 @@ export const KEMARI: readonly string[] = [
 export async function createFixture(lab: Lab): Promise<AgentFixture> {
   await Promise.all([configureFencing(lab), installKemari(lab)]);
   await writeDomain(lab, RESOURCE, domainXml());
-  await lab.node('n1').run(createCommand(lab, RESOURCE));
+  await lab.node('n1').run(createCommand(RESOURCE));
   const primary = await waitUntilPlaced(lab, 'n1', RESOURCE, PLACED_TIMEOUT_MS);
   const { accel } = await waitUntilProtected(lab, primary, RESOURCE, PLACED_TIMEOUT_MS);
   await startLibvirtGuest(lab.node(primary));

@@ -16,7 +16,7 @@ export async function measureThreeNodes(settings: Settings, results: Results): P
     for (const options of [FAST, THREE]) {
       const guest = await ProtectedGuest.hosts(options);
       clusters.push({ guest, gaps: [] });
-      await guest.create();
+      await guest.create({}, {}, { 'clone-max': '2' });
       await Traffic.guestIsUp(guest.lab);
       await guest.lab.settled(SETTLED_MS);
       results.accel = (await guest.engine(await guest.primary())).accel;

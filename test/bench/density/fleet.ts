@@ -2,7 +2,7 @@
 import { statusAttribute, type ClusterStatus } from '../../../src/pacemaker/cluster-status.js';
 import { promotedNode, unpromotedNodes } from '../../lab/cluster-status.js';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
-import { createCommand, type Parameters } from '../../lab/kemari/resource.js';
+import { tunedCommand, type Parameters } from '../../lab/kemari/resource.js';
 import type { Lab } from '../../lab/lab.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { waitFor } from '../../lab/wait-for.js';
@@ -51,7 +51,7 @@ export class Fleet {
       const number = guests.length + 1;
       const guest = new ProtectedGuest(lab, number);
       await writeDomain(lab, guest.resource, domainXml({ number, memory_mib: GUEST_MIB }));
-      await lab.node('n1').run(createCommand(lab, guest.resource, parameters, MONITORS_S));
+      await lab.node('n1').run(tunedCommand(lab, guest.resource, parameters, MONITORS_S));
       guests.push(guest);
     }
     await this.protected('n1');

@@ -245,6 +245,15 @@ export const FENCING: readonly Sequence[] = [
     name: 'the hosts lose each other, and the one with the guest is the last to be fenced',
     then: 'stays',
     begin: async (context) => {
+      await command(
+        context,
+        'primary',
+        'pcs',
+        'resource',
+        'meta',
+        `${context.guest.resource}-clone`,
+        'priority=1',
+      );
       await command(context, 'primary', 'pcs', 'property', 'set', 'priority-fencing-delay=4s');
       await cut(context, 'secondary', 'ring', 'sync');
     },

@@ -2,41 +2,44 @@
 import type { Lab } from '../lab.js';
 import { promotedNode, unpromotedNodes } from '../cluster-status.js';
 import { waitFor } from '../wait-for.js';
-import { nodeAddress, nodeNumber } from '../networks.js';
 import { domainPath } from './domain.js';
 
 /** OCF parameters by name. */
 export type Parameters = Readonly<Record<string, string>>;
 
-/** Returns the domain XML path and the replication addresses for this cluster. */
-export function neededParameters(lab: Lab, resource: string): Parameters {
-  const addresses = lab.nodes.map((node) => `${node}:${nodeAddress('sync', nodeNumber(node))}`);
+const assignments = (parameters: Parameters) =>
+  Object.entries(parameters).map(([name, value]) => `${name}=${value}`);
+
+/** Returns the README's command, plus the parameters and the clone's meta attributes that a test is about. */
+export function createCommand(
+  resource: string,
+  parameters: Parameters = {},
+  meta: Parameters = {},
+): string[] {
+  return [
+    ...['pcs', 'resource', 'create', resource, 'ocf:kemari:vm', ...assignments(parameters)],
+    ...['promotable', ...assignments(meta)],
+  ];
+}
+
+/** Returns the domain XML path and the replication addresses as parameters. */
+export function explicitParameters(lab: Lab, resource: string): Parameters {
+  const addresses = lab.nodes.map((node) => `${node}:${lab.inventory.address(node, 'sync')}`);
   return { config: domainPath(resource), sync_address: addresses.join(';') };
 }
 
-/** Returns `pcs resource create` with the on-fail settings of ocf/examples/create.sh. */
-export function createCommand(
+/** Returns a command that leaves nothing to the agent. It serves tests of monitor intervals and of release 0.1.0. */
+export function tunedCommand(
   lab: Lab,
   resource: string,
   parameters: Parameters = {},
   monitor_s: readonly [promoted: number, unpromoted: number] = [5, 6],
 ): string[] {
-  const given = { ...neededParameters(lab, resource), ...parameters };
   return [
     ...['pcs', 'resource', 'create', resource, 'ocf:kemari:vm'],
-    ...Object.entries(given).flatMap(([name, value]) => (value === '' ? [] : [`${name}=${value}`])),
-    ...[
-      'op',
-      'start',
-      'timeout=120s',
-      'promote',
-      'timeout=60s',
-      'on-fail=demote',
-      'demote',
-      'timeout=120s',
-      'stop',
-      'timeout=120s',
-    ],
+    ...assignments({ ...explicitParameters(lab, resource), ...parameters }),
+    ...['op', 'start', 'timeout=120s', 'promote', 'timeout=60s', 'on-fail=demote'],
+    ...['demote', 'timeout=120s', 'stop', 'timeout=120s'],
     ...['monitor', `interval=${monitor_s[0]}s`, 'role=Promoted', 'timeout=20s', 'on-fail=demote'],
     ...['monitor', `interval=${monitor_s[1]}s`, 'role=Unpromoted', 'timeout=20s'],
     ...['promotable', 'promoted-max=1', 'clone-max=2', 'notify=false', 'priority=1'],
@@ -56,11 +59,11 @@ export function waitUntilPlaced(
   timeout_ms = 60_000,
 ): Promise<string> {
   return waitFor(
-    `${resource} to run on two nodes`,
+    `${resource} to run on two nodes or more`,
     async () => {
       const status = await lab.status(observer);
       const promoted = promotedNode(status, resource);
-      return unpromotedNodes(status, resource).length === 1 && promoted;
+      return unpromotedNodes(status, resource).length > 0 && promoted;
     },
     { timeout_ms },
   );

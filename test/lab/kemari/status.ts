@@ -12,6 +12,7 @@ export interface EngineStatus {
   readonly generation: number;
   readonly accel: string;
   readonly accel_reason: string | null;
+  readonly peer: { readonly node: string } | null;
   readonly qemu_pid: number;
   readonly checkpoints: number;
   readonly held_packets: number;

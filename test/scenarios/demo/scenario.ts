@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promotedNode } from '../../lab/cluster-status.js';
 import { configureFencing } from '../../lab/fencing.js';
+import { publishSyncAddresses } from '../../lab/kemari/sync-network.js';
 import { domainPath, domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { installKemari } from '../../lab/kemari/install.js';
 import { createCommand, moveCommand, waitUntilPlaced } from '../../lab/kemari/resource.js';
@@ -77,19 +78,20 @@ export class DemoScenario {
     this.#reporter.title('Two hosts with Corosync, Pacemaker and fencing');
     await this.#reporter.wait(
       'install Kemari, the guest image and a shared key (kemari keygen) on both hosts',
-      Promise.all([configureFencing(lab), installKemari(lab)]),
+      Promise.all([configureFencing(lab), installKemari(lab), publishSyncAddresses(lab)]),
     );
     await writeDomain(lab, RESOURCE, domainXml());
     this.#reporter.say(
       `the guest's libvirt domain XML is ${domainPath(RESOURCE)}, the same file on both hosts`,
     );
+    this.#reporter.say('the node attribute kemari-sync-address puts checkpoints on a network of their own');
   }
 
   async #create(): Promise<string> {
     const lab = this.#lab;
     const reporter = this.#reporter;
     reporter.title('A protected virtual machine');
-    const create = createCommand(lab, RESOURCE);
+    const create = createCommand(RESOURCE);
     reporter.command('n1', create);
     await lab.node('n1').run(create);
     const promoted = await reporter.wait('start and promote', waitUntilPlaced(lab, 'n1', RESOURCE, 120_000));

@@ -29,7 +29,7 @@ beforeAll(async () => {
     .replace('</cmdline>', ' kemari.modules=virtio_console</cmdline>')
     .replace('</devices>', `${CHANNEL}</devices>`);
   await writeDomain(lab, RESOURCE, xml);
-  await lab.node('n1').run(createCommand(lab, RESOURCE, { disk_mode: 'replicated' }));
+  await lab.node('n1').run(createCommand(RESOURCE, { disk_mode: 'replicated' }));
   await guest.state('n1', ['protected'], SLOW.timeout_ms);
 });
 useProtectedGuest(() => guest);

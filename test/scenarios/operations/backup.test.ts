@@ -22,7 +22,7 @@ beforeAll(async () => {
   await shell('n1', `qemu-img create -f qcow2 ${IMAGE} ${VERIFIER_DISK_SIZE}`);
   const xml = domainXml({ disk: { source: IMAGE, format: 'qcow2' } }).replace('</os>', `${UEFI}</os>`);
   await writeDomain(lab, RESOURCE, xml);
-  await lab.node('n1').run(createCommand(lab, RESOURCE, { disk_mode: 'vda:shared;nvram:replicated' }));
+  await lab.node('n1').run(createCommand(RESOURCE, { disk_mode: 'vda:shared;nvram:replicated' }));
   const answers = async () => (await WriteVerifier.open(lab)).close().then(() => true);
   await waitFor('the guest to boot', answers, SLOW);
 });

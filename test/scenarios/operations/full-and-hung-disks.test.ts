@@ -29,7 +29,7 @@ beforeAll(async () => {
     .replace(/<disk.*<\/disk>/s, (disk) => disk + disk.replace(`${FULL}`, `${HUNG}`).replace('vda', 'vdb'))
     .replace('</cmdline>', ' kemari.shell=1</cmdline>');
   await writeDomain(lab, RESOURCE, xml);
-  await lab.node('n1').run(createCommand(lab, RESOURCE, { disk_mode: 'shared' }));
+  await lab.node('n1').run(createCommand(RESOURCE, { disk_mode: 'shared' }));
 });
 useProtectedGuest(() => guest);
 

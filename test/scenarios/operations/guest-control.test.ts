@@ -15,7 +15,7 @@ let guest: ProtectedGuest;
 beforeAll(async () => {
   guest = await ProtectedGuest.hosts();
   await writeDomain(guest.lab, RESOURCE, domainXml().replace('</cmdline>', ' kemari.shell=1</cmdline>'));
-  await guest.lab.node('n1').run(createCommand(guest.lab, RESOURCE));
+  await guest.lab.node('n1').run(createCommand(RESOURCE));
 });
 useProtectedGuest(() => guest);
 

@@ -19,7 +19,7 @@ test('invalidate lets the data of the node that never ran the guest win', async 
   for (const node of lab.nodes)
     await lab.node(node).run(['bash', '-c', `printf ${node} >${IMAGE}; truncate -s 16M ${IMAGE}`]);
   await writeDomain(lab, RESOURCE, domainXml({ disk: { source: IMAGE } }));
-  await lab.node('n1').run(createCommand(lab, RESOURCE));
+  await lab.node('n1').run(createCommand(RESOURCE));
   const wrong = await waitFor('the first boot', () => guest.primary(), SLOW);
   const right = guest.other(wrong);
 

@@ -41,7 +41,7 @@ beforeAll(async () => {
   const { lab } = guest;
   for (const node of lab.nodes) await startDaemon(lab, node, ['python3', '-c', SYSLOG_SERVER]);
   await writeDomain(lab, RESOURCE, DOMAIN);
-  await lab.node('n1').run(createCommand(lab, RESOURCE, { force_stop: 'true' }));
+  await lab.node('n1').run(createCommand(RESOURCE, { force_stop: 'true' }));
 });
 useProtectedGuest(() => guest);
 

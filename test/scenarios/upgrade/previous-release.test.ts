@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished, test, type TestContext } from 'vitest';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
-import { createCommand, moveCommand } from '../../lab/kemari/resource.js';
+import { tunedCommand, moveCommand } from '../../lab/kemari/resource.js';
 import { PROJECT } from '../../lab/project.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { ProtectedGuest, RESOURCE } from '../protected-guest.js';
@@ -38,7 +38,7 @@ async function startPrevious(context: TestContext): Promise<ProtectedGuest> {
   }
   await createImages(guest);
   await writeDomain(lab, RESOURCE, XML);
-  await lab.node('n1').run(createCommand(lab, RESOURCE, { disk_mode: 'replicated' }));
+  await lab.node('n1').run(tunedCommand(lab, RESOURCE, { disk_mode: 'replicated' }));
   await guest.protected();
   return guest;
 }
