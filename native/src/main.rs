@@ -30,6 +30,12 @@ struct Arguments {
     /// Reject replicas up to this generation, which this node has reported to the cluster as outdated.
     #[arg(long, value_name = "GENERATION", default_value_t = 0)]
     outdated_through: u64,
+    /// Reject a primary below this generation, until the command accept-generations changes the range.
+    #[arg(long, value_name = "GENERATION", default_value_t = 0)]
+    accept_first: u64,
+    /// Reject a primary above this generation, until the command accept-generations changes the range.
+    #[arg(long, value_name = "GENERATION", default_value_t = u64::MAX)]
+    accept_last: u64,
     #[command(subcommand)]
     tool: Option<Tool>,
 }
@@ -103,7 +109,13 @@ fn main() -> ExitCode {
         // This fails only if the subscriber has been dropped.
         let _ = handle.reload(level);
     };
-    match run::engine(&spec, arguments.outdated_through, Box::new(set_log_level)) {
+    let accepted = arguments.accept_first..=arguments.accept_last;
+    match run::engine(
+        &spec,
+        arguments.outdated_through,
+        accepted,
+        Box::new(set_log_level),
+    ) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // The supervisor uses the last line on stderr as the exit reason.

@@ -107,13 +107,14 @@ impl EngineError {
 }
 
 /// Runs the engine until it exits. Control clients can invoke `set_log_level`. Replicas up to generation `outdated_through`
-/// are rejected.
+/// are rejected, and so are those outside `accepted_generations`.
 ///
 /// # Errors
 /// An [`EngineError`].
 pub fn engine(
     spec_path: &Path,
     outdated_through: u64,
+    accepted_generations: std::ops::RangeInclusive<u64>,
     set_log_level: SetLogLevel,
 ) -> Result<(), EngineError> {
     let mut spec = Spec::read(spec_path)?;
@@ -195,6 +196,7 @@ pub fn engine(
         promotion: None,
         failed_guest: None,
         outdated_through,
+        accepted_generations,
     };
     tracing::info!(engine_id = %id, resource = engine.spec.resource, node = engine.spec.node, "ready");
     let result = run_roles(&mut engine, guest);

@@ -131,6 +131,11 @@ export class EngineClient {
     await this.#ask({ command: 'outdate', through }, emptyReply, limits.engine_command_ms);
   }
 
+  /** Refuses every later connection from a primary whose generation is outside this range. */
+  async acceptGenerations(first: number, last: number): Promise<void> {
+    await this.#ask({ command: 'accept-generations', first, last }, emptyReply, limits.engine_command_ms);
+  }
+
   /** Changes the replication settings until the engine exits. */
   async configure(tuning: TuningChange): Promise<void> {
     await this.#ask({ command: 'configure', tuning }, configureReply, limits.engine_command_ms);

@@ -187,6 +187,7 @@ export const engineRequest = v.variant('command', [
   v.strictObject({ ...command('enter-solo'), generation, connections: v.optional(count) }),
   v.strictObject({ ...command('admit-replica'), generation }),
   v.strictObject({ ...command('outdate'), through: count }),
+  v.strictObject({ ...command('accept-generations'), first: count, last: count }),
   v.strictObject(command('restart-statistics')),
   v.strictObject({ ...command('configure'), tuning: tuningChange }),
   v.strictObject({ ...command('log-level'), level: v.picklist(logLevels) }),

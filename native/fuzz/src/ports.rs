@@ -254,6 +254,7 @@ where
         promotion: None,
         failed_guest: None,
         outdated_through: 0,
+        accepted_generations: 0..=u64::MAX,
         spec,
     }
 }

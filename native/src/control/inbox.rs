@@ -56,6 +56,13 @@ pub enum EngineCommand {
         /// The highest outdated generation.
         through: u64,
     },
+    /// Accept only a primary whose generation is in this range.
+    AcceptGenerations {
+        /// The lowest accepted generation.
+        first: u64,
+        /// The highest accepted generation.
+        last: u64,
+    },
     /// Reset the quantiles.
     RestartStatistics,
     /// Change the replication settings.

@@ -275,6 +275,9 @@ impl<W: AsFd> EventLoop<W> {
             },
             Command::AdmitReplica { generation } => EngineCommand::AdmitReplica { generation },
             Command::Outdate { through } => EngineCommand::Outdate { through },
+            Command::AcceptGenerations { first, last } => {
+                EngineCommand::AcceptGenerations { first, last }
+            }
             Command::RestartStatistics {} => EngineCommand::RestartStatistics,
             Command::Configure { tuning } => EngineCommand::Configure { tuning },
             Command::PressPowerButton {} => EngineCommand::PressPowerButton,

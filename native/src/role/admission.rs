@@ -1,5 +1,7 @@
 //! Decides whether to accept the handshake of a primary. Performs no I/O.
 
+use std::ops::RangeInclusive;
+
 use uuid::Uuid;
 
 use crate::guest::cpu::Cpu;
@@ -78,6 +80,7 @@ pub fn admit(
     local: &LocalIdentity<'_>,
     replica: &Replica,
     outdated_through: u64,
+    accepted: &RangeInclusive<u64>,
     hello: &Hello,
 ) -> Result<Admission, (RefuseCode, String)> {
     identify(local, hello)?;
@@ -85,6 +88,13 @@ pub fn admit(
         let message = format!(
             "generation {outdated_through} is marked outdated on this node; {} must start a newer generation",
             hello.node
+        );
+        return Err((RefuseCode::Generation, message));
+    }
+    if !accepted.contains(&hello.generation) {
+        let message = format!(
+            "{} keeps its disks, because they may have diverged at a forced boot: see kemari status {}",
+            local.node, local.resource
         );
         return Err((RefuseCode::Generation, message));
     }
@@ -160,7 +170,7 @@ mod tests {
             fingerprint: &none,
             cpu: None,
         };
-        admit(&local, replica, 2, hello).map_err(|(code, _)| code)
+        admit(&local, replica, 2, &(2..=9), hello).map_err(|(code, _)| code)
     }
 
     #[test]
@@ -186,11 +196,13 @@ mod tests {
     }
 
     #[test]
-    fn outdated_generations_are_refused() {
+    fn outdated_and_unaccepted_generations_are_refused() {
         for (generation, expected) in [
             (1, Err(RefuseCode::Generation)),
             (2, Err(RefuseCode::Generation)),
             (3, Ok(Admission::Fresh)),
+            (9, Ok(Admission::Fresh)),
+            (10, Err(RefuseCode::Generation)),
         ] {
             let empty = replica(ReplicaState::Empty, 0, 0);
             assert_eq!(decide(&empty, &hello(generation, 7)), expected);

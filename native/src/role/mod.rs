@@ -113,6 +113,8 @@ pub struct Engine<P: Ports> {
     pub failed_guest: Option<Box<dyn Any>>,
     /// Replicas up to this generation were reported as outdated and must not be promoted.
     pub outdated_through: u64,
+    /// A primary of any other generation is refused, because its disks may have diverged from the local ones.
+    pub accepted_generations: std::ops::RangeInclusive<u64>,
 }
 
 /// The role-specific part of the status.

@@ -197,6 +197,7 @@ impl Node {
             promotion: None,
             failed_guest: None,
             outdated_through: 0,
+            accepted_generations: 0..=u64::MAX,
         };
         let secondary = Secondary::start(&engine, None).expect("a simulated guest starts");
         Self {

@@ -69,6 +69,13 @@ pub enum Command {
         /// The highest outdated generation.
         through: u64,
     },
+    /// Accept only a primary whose generation is in this range.
+    AcceptGenerations {
+        /// The lowest accepted generation.
+        first: u64,
+        /// The highest accepted generation.
+        last: u64,
+    },
     /// Reset the quantiles in `status`.
     RestartStatistics {},
     /// Change the replication settings.

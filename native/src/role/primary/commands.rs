@@ -50,6 +50,10 @@ impl<P: Ports> Primary<P> {
                     }
                     reply.ok(OkBody::Empty);
                 }
+                EngineCommand::AcceptGenerations { first, last } => {
+                    engine.accepted_generations = first..=last;
+                    reply.ok(OkBody::Empty);
+                }
                 EngineCommand::Outdate { .. } => reply.error(
                     ErrorCode::WrongRole,
                     "cannot outdate: this engine has the guest, not a replica",

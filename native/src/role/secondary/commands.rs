@@ -76,6 +76,10 @@ impl<P: Ports> Secondary<P> {
                     order.reply.ok(OkBody::Empty);
                 }
             }
+            EngineCommand::AcceptGenerations { first, last } => {
+                engine.accepted_generations = first..=last;
+                order.reply.ok(OkBody::Empty);
+            }
             EngineCommand::CheckGuest => self.ping_qemu(order.reply)?,
             EngineCommand::Configure { tuning } => {
                 order.reply.configured(engine.configure(&tuning));

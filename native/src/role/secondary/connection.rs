@@ -39,6 +39,7 @@ impl<P: Ports> Secondary<P> {
             &local,
             &self.replica,
             engine.outdated_through,
+            &engine.accepted_generations,
             &caller.hello,
         ) {
             Err((code, message)) => {
