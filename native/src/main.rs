@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use kemari_engine::console::client::{self, Ending};
-use kemari_engine::{backup, report, run};
+use kemari_engine::{backup, disk, report, run};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -60,6 +60,11 @@ enum Tool {
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
+    /// Print the storage identity of an image or a device, for `kemari invalidate` and `kemari restore`.
+    Identify {
+        /// The image or the device.
+        path: PathBuf,
+    },
 }
 
 fn run_tool(tool: Tool) -> ExitCode {
@@ -71,6 +76,10 @@ fn run_tool(tool: Tool) -> ExitCode {
         } => backup::run(&socket, &files, rate)
             .map(|()| ExitCode::SUCCESS)
             .map_err(|error| report::chain(&error)),
+        Tool::Identify { path } => disk::identity_of(&path)
+            .and_then(|identity| writeln!(std::io::stdout(), "{identity}"))
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| format!("failed to identify {}: {error}", path.display())),
         Tool::Console { socket } => match client::attach(&socket) {
             Ok(Ending::Left) => Ok(ExitCode::SUCCESS),
             Ok(Ending::Disconnected) => Ok(ExitCode::from(4)),

@@ -24,6 +24,8 @@ pub use frontend::server;
 pub use replication::bitmap::{Bitmap, BitmapError, Contents, chunk_bytes};
 pub use replication::bitmap_file::{DiskReplicaState, PreviousState};
 pub use replication::copies::{DiskReplicas, Identity, ReplicaBitmap, Rest, Stored};
+pub use replication::overwrite::label_of;
+pub use replication::recognition::bitmap_for;
 pub use replication::sending::batch_charge_max;
 pub use shared::GuestIoError;
 pub use storage::{Storage, TakeOverError};

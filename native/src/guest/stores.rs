@@ -11,8 +11,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::disk::{
-    Bitmap, Contents, Disks, Image, Location, PreviousState, StorageIdentity, Store, StoreError,
-    has_unique_identity,
+    Bitmap, Disks, Image, Location, Store, StoreError, bitmap_for, has_unique_identity,
 };
 use crate::guest::error::{GuestError, call};
 use crate::limits::DISK_HOLD_BYTES;
@@ -66,34 +65,10 @@ pub fn marks(spec: &Spec) -> Result<Vec<Option<Arc<Bitmap>>>, GuestError> {
         };
         let store = find(spec, disk)?;
         let known = store.known(&spec.machine.uuid.to_string())?;
-        let marks = marks_of(&store, path, &known)?;
+        let marks = bitmap_for(&store, path, &known)?;
         Ok(Some(Arc::new(marks)))
     });
     marks.collect()
-}
-
-fn marks_of(store: &Store, path: &Path, known: &StorageIdentity) -> Result<Bitmap, GuestError> {
-    if let Some(marks) = Bitmap::find(path, store.bytes(), known)? {
-        // A blank device without a stable identity may be the replacement for a failed disk.
-        let is_sure = known.has_unique_identity || !marks.has_content() || !store.is_blank();
-        if is_sure {
-            return Ok(marks);
-        }
-    }
-    let contents = match (PreviousState::read(path, known), store.is_blank()) {
-        // The guest had data on this disk, which is now blank or inconsistent.
-        (PreviousState::Inconsistent, _) | (PreviousState::Used, true) => Contents::Lost,
-        (PreviousState::New, true) => Contents::Blank,
-        (PreviousState::Used | PreviousState::New, false) => Contents::Data,
-    };
-    if contents == Contents::Lost {
-        let disk = store.name();
-        tracing::warn!(
-            disk,
-            "the local disk replica is blank or inconsistent and needs a resync"
-        );
-    }
-    Ok(Bitmap::create(path, store.bytes(), known, contents)?)
 }
 
 /// Whether `source` refers to the same storage on every host that can reach it.
@@ -134,7 +109,13 @@ fn find(spec: &Spec, disk: &Disk) -> Result<Store, StoreError> {
         let (store, bytes) = (store.name(), store.bytes());
         return Err(StoreError::FlashSize { store, bytes });
     }
-    Ok(store)
+    // A new NVRAM file is a copy of its template and never blank.
+    let is_file = matches!(&disk.source, DiskSource::Local { path } if path.is_file());
+    Ok(if is_flash(disk) && is_file {
+        store.expendable()
+    } else {
+        store
+    })
 }
 
 /// Returns the disk's QEMU blockdev options.
@@ -167,7 +148,6 @@ fn local(path: &Path) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::DiskReplicaState;
 
     #[test]
     fn loopback_nbd_server_is_not_assumed_to_be_shared() {
@@ -182,76 +162,5 @@ mod tests {
         let own = ["127.0.0.1", "127.0.1.1", "::1", "localhost"].map(is_same);
         assert_eq!(own, [false; 4]);
         assert!(is_same("10.77.2.9") && is_same("san.example.org"));
-    }
-
-    /// A blank replacement for a failed disk is not bootable. An image restored from a backup is.
-    #[test]
-    fn replacement_disk_is_consistent_only_if_it_has_data() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let [path, marks] = ["disk", "marks"].map(|name| folder.path().join(name));
-        let put = |content: u8| {
-            let _ = fs::remove_file(&path);
-            fs::write(&path, vec![content; 1 << 21]).expect("written");
-        };
-        let is_consistent = |owner| {
-            let store = Store::find(Location::Raw(path.clone()), false).expect("a store");
-            let known = store.known(owner).expect("known");
-            let marks = marks_of(&store, &marks, &known).expect("marks");
-            marks.copy().is_consistent
-        };
-        for whose in ["a new guest", "one that has never used this disk"] {
-            put(0);
-            assert!(is_consistent("a guest"), "{whose}");
-        }
-        put(1);
-        assert!(is_consistent("a guest"));
-        put(0);
-        assert!(!is_consistent("a guest"));
-        assert!(!is_consistent("a guest"), "must stay inconsistent");
-        assert!(is_consistent("another guest"));
-    }
-
-    /// A device without a stable identity counts as unchanged while it has data.
-    #[test]
-    fn blank_device_without_an_identity_counts_as_replaced() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let [path, marks] = ["disk", "marks"].map(|name| folder.path().join(name));
-        let known = StorageIdentity {
-            owner: "a guest".to_owned(),
-            name: "a device".to_owned(),
-            has_unique_identity: false,
-            written_ns: 0,
-        };
-        let found = |content: u8| {
-            fs::write(&path, vec![content; 1 << 21]).expect("written");
-            let store = Store::find(Location::Raw(path.clone()), false).expect("a store");
-            let marks = marks_of(&store, &marks, &known).expect("marks");
-            marks.copy()
-        };
-        let copy = found(1);
-        assert_eq!(found(1), copy);
-        let other = found(0);
-        assert!(other.id != copy.id && !other.is_consistent, "{other:?}");
-    }
-
-    #[test]
-    fn inconsistent_replica_stays_inconsistent_after_a_resize() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let [path, marks] = ["disk", "marks"].map(|name| folder.path().join(name));
-        fs::write(&path, vec![1; 1 << 21]).expect("written");
-        let found = || {
-            let store = Store::find(Location::Raw(path.clone()), false).expect("a store");
-            let known = store.known("a guest").expect("known");
-            marks_of(&store, &marks, &known).expect("marks")
-        };
-        let copy = found();
-        let half = DiskReplicaState {
-            is_consistent: false,
-            ..copy.copy()
-        };
-        copy.set_copy(half).expect("written");
-        let file = fs::File::options().write(true).open(&path).expect("open");
-        file.set_len(1 << 22).expect("resize");
-        assert!(!found().copy().is_consistent);
     }
 }

@@ -105,7 +105,8 @@ pub struct StorageIdentity {
     pub name: String,
     /// Whether `name` is unique to this backend.
     pub has_unique_identity: bool,
-    /// The modification time in ns since 1970, or 0 if unavailable.
+    /// The modification time in ns since 1970, or 0 if unavailable. For a backend without a unique identity,
+    /// [`Store::known`](crate::disk::Store::known) substitutes a digest of its first MiB.
     pub written_ns: i64,
 }
 

@@ -8,6 +8,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::activity::Activity;
 #[cfg(test)]
@@ -21,6 +22,7 @@ use super::store_error::StoreError;
 use crate::disk::frontend::server::Medium;
 use crate::disk::nbd::{Export, Failure};
 use crate::disk::replication::bitmap::{Bitmap, InFlightWrite};
+use crate::disk::replication::overwrite::revoke_permit;
 use crate::disk::writeback::apply::WritebackError;
 use crate::report;
 
@@ -35,6 +37,8 @@ pub struct Store {
     read_only: bool,
     /// The dirty bitmap, if the disk is replicated.
     marks: Option<Arc<Bitmap>>,
+    /// See [`Store::expendable`].
+    is_expendable: bool,
     /// Each I/O operation holds the read lock.
     opened: RwLock<Option<Opened>>,
     activity: Arc<Activity>,
@@ -67,6 +71,7 @@ impl Store {
             block_bytes,
             read_only,
             marks: None,
+            is_expendable: false,
             opened: RwLock::default(),
             activity: Arc::default(),
         })
@@ -81,6 +86,20 @@ impl Store {
             marks: Some(marks),
             ..self
         }
+    }
+
+    /// Lets any resync overwrite this small file. Unknown contents are saved in a copy when the engine starts.
+    #[must_use]
+    pub fn expendable(self) -> Self {
+        Self {
+            is_expendable: true,
+            ..self
+        }
+    }
+
+    /// See [`Store::expendable`].
+    pub fn is_expendable(&self) -> bool {
+        self.is_expendable
     }
 
     /// Opens the store on a mock backend.
@@ -124,33 +143,50 @@ impl Store {
     /// # Errors
     /// A [`StoreError`] that names the store.
     pub fn known(&self, owner: &str) -> Result<StorageIdentity, StoreError> {
-        let Some(path) = self.place.file() else {
-            return Ok(StorageIdentity {
+        let failed = |source| StoreError::Find {
+            store: self.name(),
+            source,
+        };
+        let mut known = match self.place.file() {
+            Some(path) => identify_storage(path, owner).map_err(failed)?,
+            None => StorageIdentity {
                 owner: owner.to_owned(),
-                name: self.place.name(),
+                name: self.name(),
                 has_unique_identity: false,
                 written_ns: 0,
-            });
+            },
         };
-        identify_storage(path, owner).map_err(|source| StoreError::Find {
-            store: self.place.name(),
-            source,
-        })
+        if !known.has_unique_identity {
+            known.written_ns = xxh3_64(&self.beginning().map_err(failed)?).cast_signed();
+        }
+        Ok(known)
     }
 
-    /// Whether the start of the disk is all zeroes. Any partition table, file system or volume leaves data there. Returns
-    /// false if the read fails.
+    /// Whether the start of the disk is all zeroes. Partition tables, file systems and volume managers leave data there.
+    /// Returns false if the read fails.
     pub fn is_blank(&self) -> bool {
-        let bytes = self.bytes.min(BEGINNING_BYTES);
-        let mut beginning = Buffer::new(in_memory(bytes));
-        let opened = self.place.open(true);
-        let read = opened.and_then(|(backing, _)| backing.read(0, &mut beginning));
-        read.is_ok() && is_zero(&beginning)
+        self.read_is_blank().unwrap_or(false)
+    }
+
+    /// See [`Store::is_blank`].
+    ///
+    /// # Errors
+    /// The I/O error of the backend.
+    pub fn read_is_blank(&self) -> io::Result<bool> {
+        Ok(is_zero(&self.beginning()?))
+    }
+
+    fn beginning(&self) -> io::Result<Buffer> {
+        let mut beginning = Buffer::new(in_memory(self.bytes.min(BEGINNING_BYTES)));
+        let (backing, _) = self.place.open(true)?;
+        backing.read(0, &mut beginning)?;
+        Ok(beginning)
     }
 
     /// Records a clean close, so that later external writes can be detected. The bitmap does not cover such writes.
     pub fn record_clean_close(&self) {
         if let Some(marks) = &self.marks
+            && !marks.is_in_use()
             && let Ok(known) = self.known("")
             && let Err(error) = marks.record_clean_close(known.written_ns)
         {
@@ -166,13 +202,11 @@ impl Store {
     /// # Errors
     /// A [`StoreError`] that names the backend. With [`OtherHolders::Live`], a lock conflict yields [`StoreError::InUse`].
     pub fn open(&self, others: OtherHolders) -> Result<(), StoreError> {
-        if let Some(marks) = &self.marks
-            && !marks.copy().is_consistent
-        {
-            return Err(StoreError::Inconsistent {
-                store: self.place.name(),
-                bitmap: marks.path().to_owned(),
-            });
+        if let Some(marks) = &self.marks {
+            if !marks.copy().is_consistent {
+                return Err(StoreError::Inconsistent { store: self.name() });
+            }
+            revoke_permit(marks.path());
         }
         self.open_for_resync(others)
     }

@@ -1,7 +1,6 @@
 //! Storage backend errors.
 
 use std::io;
-use std::path::PathBuf;
 
 use super::lock::LockHolder;
 
@@ -68,13 +67,11 @@ pub enum StoreError {
     },
     /// The replica is partly resynced, or is a blank replacement for a used disk.
     #[error(
-        "{store} is inconsistent: start the guest on the other host, or copy the disk from there and remove {bitmap}"
+        "{store} is inconsistent: start the resource on a node with a complete copy, or use kemari restore"
     )]
     Inconsistent {
         /// The backend name.
         store: String,
-        /// The bitmap file that records the inconsistency.
-        bitmap: PathBuf,
     },
     /// The backend has no unique identity. The peer could resume the guest on a different disk with the same path.
     #[error(

@@ -28,7 +28,7 @@ pub(super) struct Replication {
 impl Disks {
     /// Secondary: opens the disk replicas in the background, as the next received write would.
     pub fn open_replicas(&self) {
-        self.receiving(|_| {});
+        self.receiving(Receiver::open);
     }
 
     fn replication(&self) -> MutexGuard<'_, Replication> {

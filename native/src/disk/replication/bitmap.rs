@@ -21,6 +21,7 @@ use super::bitmap_file::{
     full, open, page_of, put_page, replace_file,
 };
 use super::dirty_set::DirtySet;
+use super::lineage::new_lineage;
 use crate::disk::backend::identity::StorageIdentity;
 
 /// Minimum chunk size. A large disk uses larger chunks to stay within the maximum chunk count.
@@ -124,7 +125,7 @@ impl Drop for InFlightWrite<'_> {
 }
 
 impl Bitmap {
-    /// Creates a fully dirty bitmap with a new replica ID, for the backend `known` of size `bytes`.
+    /// Creates a fully dirty bitmap with a new lineage, for the backend `known` of size `bytes`.
     ///
     /// # Errors
     /// A [`BitmapError`]. The previous file is preserved.
@@ -134,8 +135,19 @@ impl Bitmap {
         known: &StorageIdentity,
         contents: Contents,
     ) -> Result<Self, BitmapError> {
+        Self::create_with_id(path, bytes, known, contents, new_lineage())
+    }
+
+    /// Like [`Bitmap::create`], with the replica ID `id`.
+    pub(super) fn create_with_id(
+        path: &Path,
+        bytes: u64,
+        known: &StorageIdentity,
+        contents: Contents,
+        id: Uuid,
+    ) -> Result<Self, BitmapError> {
         let copy = DiskReplicaState {
-            id: Uuid::new_v4(),
+            id,
             is_consistent: contents != Contents::Lost,
         };
         let marks = full(chunks(bytes));
@@ -269,13 +281,18 @@ impl Bitmap {
         self.users.fetch_sub(1, Ordering::SeqCst);
     }
 
+    /// Whether any handle to the disk is open.
+    pub fn is_in_use(&self) -> bool {
+        self.users.load(Ordering::SeqCst) > 0
+    }
+
     /// Records a clean close with the modification time [`StorageIdentity::written_ns`]. Does nothing while the disk is open.
     ///
     /// # Errors
     /// A [`BitmapError`].
     pub fn record_clean_close(&self, written_ns: i64) -> Result<(), BitmapError> {
         self.change_header(|header| {
-            if self.users.load(Ordering::SeqCst) == 0 {
+            if !self.is_in_use() {
                 header.closed_mtime_ns = written_ns;
             }
         })
@@ -468,7 +485,7 @@ impl Bitmap {
     }
 }
 
-fn of_path(path: &Path, source: io::Error) -> BitmapError {
+pub(super) fn of_path(path: &Path, source: io::Error) -> BitmapError {
     BitmapError {
         path: path.to_owned(),
         source,

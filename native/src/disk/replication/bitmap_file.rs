@@ -4,7 +4,8 @@
 //! one page: header (see `encode_header()`)
 //! then one bit per chunk, least significant bit first
 //! ```
-//! `kemari invalidate` replaces the file with the line [`INVALIDATED`].
+//! `kemari invalidate` replaces the file with the line [`INVALIDATED`]. `kemari restore` replaces it with [`RESTORED`], the
+//! previous replica ID, a newline and the disk's [label](super::overwrite::label_of).
 //!
 //! Bitmap pages are updated in place. A torn write leaves a mix of old and new bits, which is safe. No caller relies on a
 //! new bit before the write completes, and a bit that is being cleared is already obsolete.
@@ -24,6 +25,8 @@ const MAGIC: [u8; 8] = *b"KEMARIbm";
 const VERSION: u32 = 3;
 /// Declares the disk inconsistent. A release that does not know this line treats the bitmap as lost.
 const INVALIDATED: &[u8] = b"KEMARI invalidated\n";
+/// Declares that the disk has new contents but keeps its lineage.
+const RESTORED: &str = "KEMARI restored ";
 pub(super) const PAGE_BYTES: usize = 4096;
 pub(super) const PAGE_BITS: usize = PAGE_BYTES * 8;
 
@@ -31,6 +34,7 @@ pub(super) const PAGE_BITS: usize = PAGE_BYTES * 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskReplicaState {
     /// Assigned to both replicas by a full sync. The two bitmaps cover all differences only if the IDs match.
+    /// Its upper half is the [lineage](super::lineage).
     pub id: Uuid,
     /// Whether the replica is consistent, that is, not partway through a resync. Only a consistent replica records dirty
     /// bits. During a resync, the source records them.
@@ -58,7 +62,7 @@ impl Header {
         Self {
             bytes,
             copy,
-            store: xxh3_64(format!("{}: {}", known.owner, known.name).as_bytes()),
+            store: store_digest(known),
             owner: xxh3_64(known.owner.as_bytes()),
             has_content: false,
             closed_mtime_ns: 0,
@@ -67,9 +71,60 @@ impl Header {
 
     /// Whether the header matches the backend and shows no external modification.
     pub(super) fn matches(&self, bytes: u64, known: &StorageIdentity) -> bool {
-        let now = Self::new(bytes, self.copy, known);
-        let is_untouched = [0, known.written_ns].contains(&self.closed_mtime_ns);
-        (now.bytes, now.store) == (self.bytes, self.store) && is_untouched
+        (bytes, store_digest(known)) == (self.bytes, self.store) && self.is_untouched(known)
+    }
+
+    /// Whether the header describes the backend before a resize. A resize changes the modification time of an image, but
+    /// not the digest of a disk without a unique identity.
+    pub(super) fn has_grown(&self, bytes: u64, known: &StorageIdentity) -> bool {
+        let is_same = known.has_unique_identity || self.is_untouched(known);
+        is_same && store_digest(known) == self.store && bytes > self.bytes
+    }
+
+    fn is_untouched(&self, known: &StorageIdentity) -> bool {
+        [0, known.written_ns].contains(&self.closed_mtime_ns)
+    }
+}
+
+/// See [`Header::store`].
+pub(super) fn store_digest(known: &StorageIdentity) -> u64 {
+    xxh3_64(format!("{}: {}", known.owner, known.name).as_bytes())
+}
+
+/// What a bitmap file records, whichever disk it describes.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Record {
+    Bitmap(Header),
+    Invalidated,
+    /// `id` is the replica ID before the restore, and `disk` is the label of the restored disk.
+    Restored {
+        id: Uuid,
+        disk: String,
+    },
+    /// The file is missing, unreadable or corrupt.
+    Nothing,
+}
+
+impl Record {
+    pub(super) fn read(path: &Path) -> Self {
+        let mut page = Vec::new();
+        let read = open(path).and_then(|file| file.take(PAGE_BYTES as u64).read_to_end(&mut page));
+        let record = read.ok().and_then(|_| Self::decode(&page));
+        record.unwrap_or(Self::Nothing)
+    }
+
+    fn decode(page: &[u8]) -> Option<Self> {
+        if page == INVALIDATED {
+            return Some(Self::Invalidated);
+        }
+        let Some(rest) = page.strip_prefix(RESTORED.as_bytes()) else {
+            return decode_header(page.first_chunk()?).map(Self::Bitmap);
+        };
+        let (id, disk) = str::from_utf8(rest).ok()?.split_once('\n')?;
+        Some(Self::Restored {
+            id: id.parse().ok()?,
+            disk: disk.to_owned(),
+        })
     }
 }
 
@@ -87,13 +142,10 @@ pub enum PreviousState {
 impl PreviousState {
     /// Reads the state of backend `known` from the bitmap at `path`. A missing or unreadable file yields [`PreviousState::New`].
     pub fn read(path: &Path, known: &StorageIdentity) -> Self {
-        let mut page = Vec::new();
-        let read = open(path).and_then(|file| file.take(PAGE_BYTES as u64).read_to_end(&mut page));
-        if page == INVALIDATED {
-            return Self::Inconsistent;
-        }
-        let Some(header) = read.ok().and_then(|_| decode_header(page.first_chunk()?)) else {
-            return Self::New;
+        let header = match Record::read(path) {
+            Record::Bitmap(header) => header,
+            Record::Invalidated => return Self::Inconsistent,
+            Record::Restored { .. } | Record::Nothing => return Self::New,
         };
         let now = Header::new(0, header.copy, known);
         if header.store == now.store && !header.copy.is_consistent {

@@ -4,5 +4,8 @@ pub mod bitmap;
 pub mod bitmap_file;
 pub mod copies;
 pub mod dirty_set;
+pub mod lineage;
+pub mod overwrite;
 pub mod receiving;
+pub mod recognition;
 pub mod sending;

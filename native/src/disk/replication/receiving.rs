@@ -6,9 +6,13 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use uuid::Uuid;
+
 use super::bitmap::Bitmap;
 use super::bitmap_file::DiskReplicaState;
 use super::copies::{Identity, Stored};
+use super::overwrite::{admit, forget_refusal, revoke_permit};
+use super::recognition::forget_former_disks;
 use super::sending::{BitmapCleaner, marked};
 use crate::disk::backend::lock::OtherHolders;
 use crate::disk::backend::store::Store;
@@ -20,6 +24,8 @@ use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT};
 
 #[derive(Debug)]
 enum Item {
+    /// Only opens the replicas.
+    Open,
     /// Adopts these replica IDs. The replicas are inconsistent until the first epoch arrives.
     BeginResync(Vec<Identity>),
     Parts(Writes),
@@ -73,7 +79,7 @@ pub struct Receiver {
 }
 
 impl Receiver {
-    /// Starts the writer thread, which opens the replicas.
+    /// Starts the writer thread. It opens the replicas for the first item.
     ///
     /// # Errors
     /// If the thread cannot be spawned.
@@ -104,6 +110,11 @@ impl Receiver {
             let _ = former.join();
         }
         Ok(())
+    }
+
+    /// Opens the replicas without writing to them.
+    pub fn open(&self) {
+        self.put(Item::Open);
     }
 
     /// See [`crate::disk::DiskReplicas::receive`].
@@ -185,6 +196,17 @@ fn write(inner: &Arc<Inner>, is_retry: bool) -> io::Result<JoinHandle<()>> {
     })
 }
 
+/// The replicas that a resync overwrites, each with the replica ID of its source.
+fn targets<'a>(
+    stores: &'a [Store],
+    copies: &'a [Identity],
+) -> impl Iterator<Item = (&'a Store, &'a Bitmap, Uuid)> {
+    copies.iter().filter_map(|Identity { disk, id }| {
+        let store = stores.get(usize::from(*disk))?;
+        Some((store, store.marks()?, *id))
+    })
+}
+
 impl Inner {
     /// Returns an error if I/O has made no progress for `after`.
     fn stuck(&self, state: &mut State, after: Duration) -> Option<WritebackError> {
@@ -204,16 +226,7 @@ impl Inner {
 
     fn write_loop(&self, mut is_retry: bool) {
         let stores = &self.disks.stores;
-        // Allow extra time, because opening an image starts a storage daemon.
-        let opened_by = Instant::now() + DISK_IO_TIMEOUT;
-        self.lock().busy = Some(Busy::since(opened_by, stores));
-        let copies = stores.iter();
-        let mut failure = copies
-            .filter(|store| store.marks().is_some())
-            .find_map(|store| {
-                let source = store.open_for_resync(OtherHolders::Live).err()?;
-                Some(store.lost(io::Error::other(source)))
-            });
+        let (mut is_open, mut failure) = (false, None);
         let mut cleaner = BitmapCleaner::now();
         loop {
             if let Some(lost) = failure.take() {
@@ -229,17 +242,31 @@ impl Inner {
             let state = self.changed.wait_while(state, waits);
             let mut state = state.unwrap_or_else(PoisonError::into_inner);
             let next = state.queue.pop_front();
-            state.busy = next.is_some().then(|| Busy::since(Instant::now(), stores));
+            is_open &= !matches!(next, Some(Item::BeginResync(_)));
+            // Allow extra time, because opening an image starts a storage daemon.
+            let extra = if is_open {
+                Duration::ZERO
+            } else {
+                DISK_IO_TIMEOUT
+            };
+            state.busy = (next.is_some()).then(|| Busy::since(Instant::now() + extra, stores));
             drop(state);
             let Some(item) = next else { return };
-            if let Err(lost) = self.store(&item, std::mem::take(&mut is_retry)) {
+            let opened = if std::mem::replace(&mut is_open, true) {
+                Ok(())
+            } else {
+                self.open(&item)
+            };
+            if let Err(lost) =
+                opened.and_then(|()| self.store(&item, std::mem::take(&mut is_retry)))
+            {
                 self.lock().queue.push_front(item);
                 failure = Some(lost);
                 continue;
             }
             let mut state = self.lock();
             match item {
-                Item::BeginResync(_) => {}
+                Item::Open | Item::BeginResync(_) => {}
                 Item::Parts(_) => state.stored.batches += 1,
                 Item::Epoch(epoch, _) => state.stored.epoch = Some(epoch),
             }
@@ -248,6 +275,34 @@ impl Inner {
             // The stall timer is still running: the bitmap may be on another device, which can also hang.
             cleaner.run_if_due(stores);
         }
+    }
+
+    /// Opens the replicas for `item`. A resync must be admitted first, because opening an image can already modify it.
+    fn open(&self, item: &Item) -> Result<(), WritebackError> {
+        let stores = &self.disks.stores;
+        if let Item::BeginResync(copies) = item {
+            let mut foreign = Vec::new();
+            for (store, marks, source) in targets(stores, copies) {
+                let name = store.name();
+                let is_admitted = admit(store, marks, source).map_err(|source| {
+                    let store = name.clone();
+                    WritebackError::Unreadable { store, source }
+                })?;
+                if !is_admitted {
+                    let target = marks.path().file_stem().unwrap_or_default();
+                    foreign.push(format!("{} ({name})", target.display()));
+                }
+            }
+            if !foreign.is_empty() {
+                let disks = foreign.join(", ");
+                return Err(WritebackError::Foreign { disks });
+            }
+        }
+        let mut copies = stores.iter().filter(|store| store.marks().is_some());
+        copies.try_for_each(|store| {
+            let opened = store.open_for_resync(OtherHolders::Live);
+            opened.map_err(|source| store.lost(io::Error::other(source)))
+        })
     }
 
     fn store(&self, item: &Item, is_retry: bool) -> Result<(), WritebackError> {
@@ -259,17 +314,13 @@ impl Inner {
             }
         }
         match item {
+            Item::Open => Ok(()),
             Item::BeginResync(copies) => {
-                for Identity { disk, id } in copies {
-                    let store = stores.get(usize::from(*disk));
-                    let Some((store, marks)) =
-                        store.and_then(|store| Some((store, store.marks()?)))
-                    else {
-                        continue;
-                    };
+                for (store, marks, id) in targets(stores, copies) {
+                    forget_former_disks(marks.path()).map_err(|error| store.lost(error))?;
                     // From now on, the primary's bitmap covers all differences.
                     let copy = DiskReplicaState {
-                        id: *id,
+                        id,
                         is_consistent: false,
                     };
                     let done = marks.set_copy(copy).and_then(|()| {
@@ -277,6 +328,9 @@ impl Inner {
                         marks.save_cleared()
                     });
                     done.map_err(|error| store.lost(io::Error::other(error)))?;
+                    // The disk now has the source's lineage, which admits a repeated resync.
+                    revoke_permit(marks.path());
+                    forget_refusal(marks.path());
                 }
                 Ok(())
             }

@@ -8,11 +8,11 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use uuid::Uuid;
 
 use super::bitmap::{Bitmap, chunk_bytes};
 use super::bitmap_file::DiskReplicaState;
 use super::copies::{Identity, ReplicaBitmap, Rest};
+use super::lineage::renew;
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store::Store;
 use crate::disk::nbd::Failure;
@@ -264,8 +264,8 @@ impl BitmapCleaner {
     }
 }
 
-/// Durably merges the peer's bitmaps into the local ones. Unrelated replicas are marked fully dirty. They get a new common
-/// ID, because a third replica may have the old one.
+/// Durably merges the peer's bitmaps into the local ones. Replicas with different IDs are marked fully dirty. They get a
+/// new common ID, because a third replica may have the old one.
 fn merge_bitmaps(stores: &[Store], theirs: &[ReplicaBitmap]) -> io::Result<Vec<Identity>> {
     let mut copies = Vec::new();
     for ReplicaBitmap { copy, marks } in theirs {
@@ -273,7 +273,7 @@ fn merge_bitmaps(stores: &[Store], theirs: &[ReplicaBitmap]) -> io::Result<Vec<I
         let Some(ours) = store else { continue };
         let is_same = ours.copy().id == copy.id;
         if !is_same {
-            let id = Uuid::new_v4();
+            let id = renew(ours.copy().id);
             let is_consistent = true;
             ours.set_copy(DiskReplicaState { id, is_consistent })
                 .map_err(io::Error::other)?;

@@ -34,6 +34,12 @@ pub enum WritebackError {
         #[source]
         source: io::Error,
     },
+    /// A resync would overwrite data that may exist nowhere else. Nothing was written.
+    #[error("unknown data on {disks}, which is not a copy of the guest's disk")]
+    Foreign {
+        /// The target names and backend names.
+        disks: String,
+    },
     /// The backend hangs, so the outcome of the write is unknown.
     #[error("I/O to the local disk replicas has stalled for {} s", waited.as_secs())]
     Stuck {

@@ -3,7 +3,7 @@
 use super::super::{Engine, Fatal, Ports};
 use super::Secondary;
 use super::connection::Connection;
-use crate::disk::{DiskReplicas, Storage, Stored, Writes, batch_charge_max};
+use crate::disk::{DiskReplicas, Storage, Stored, WritebackError, Writes, batch_charge_max};
 use crate::guest::Vm;
 use crate::link::LinkError;
 use crate::report;
@@ -62,6 +62,13 @@ impl<P: Ports> Secondary<P> {
             Err(lost) if self.replica.is_complete() => {
                 self.send_outdate_notice(engine);
                 return Err(lost.into());
+            }
+            Err(foreign @ WritebackError::Foreign { .. }) => {
+                let (node, resource) = (&engine.spec.node, &engine.spec.resource);
+                let remedy =
+                    format!("to overwrite it, run on {node}: kemari invalidate {resource}");
+                self.reject_initial_sync(engine, format!("{foreign}; {remedy}"));
+                return Ok(());
             }
             Err(lost) => {
                 self.reject_initial_sync(engine, report::chain(&lost));

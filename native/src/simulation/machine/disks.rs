@@ -3,7 +3,6 @@
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::ops::Range;
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -174,8 +173,8 @@ impl Storage for SimulatedDisks {
     fn take_over(&self, last: &Writes, _: OtherHolders) -> Result<(), TakeOverError> {
         self.store_all();
         if !self.are_consistent() {
-            let (store, bitmap) = ("disk-1".to_owned(), PathBuf::from("marks-1"));
-            return Err(StoreError::Inconsistent { store, bitmap }.into());
+            let store = "disk-1".to_owned();
+            return Err(StoreError::Inconsistent { store }.into());
         }
         self.state.borrow_mut().is_open = true;
         self.carry_out(last);

@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
+use kemari_engine::disk::{identity_of, label_of};
 use serde_json::{Value, json};
 
 use super::Lab;
@@ -39,6 +40,9 @@ pub fn with_replicated_disk(spec: Value, lab: &Lab, node: u8) -> (Value, PathBuf
     let marks = lab.folder().join(format!("copy-{node}.marks"));
     // The replicas start with different contents and no valid entries.
     fs::write(&path, vec![node - 1; ENTRIES * ENTRY_BYTES]).expect("a copy");
+    let identity = identity_of(&path).expect("identify the copy");
+    let permit = label_of(&path.display().to_string(), &identity);
+    fs::write(marks.with_extension("overwrite"), permit).expect("permit the resync");
     let source = json!({"kind": "local", "path": path});
     let disk = json!({"source": source, "format": "raw", "read_only": false, "serial": "copied", "marks": marks});
     (with(spec, disk), path)

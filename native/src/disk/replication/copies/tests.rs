@@ -364,6 +364,32 @@ fn replaced_disk_gets_full_resync() {
 }
 
 #[test]
+fn resync_leaves_a_foreign_disk_untouched_until_it_is_permitted() {
+    let (one, other) = (Host::new(), Host::new());
+    one.disks.open(OtherHolders::Live).expect("open");
+    one.disks.enable_write_through(&Solo::cold_start(1));
+    let foreign = vec![9; usize::try_from(BYTES).expect("fits")];
+    // The disk was still blank when the engine started.
+    fs::write(other.path(), &foreign).expect("write");
+    one.disks.send(other.disks.marks());
+    other.disks.receive(until(|| one.disks.begun()));
+    deliver_rest(&one, &other);
+    let refusal = until(|| other.disks.stored().err());
+    assert!(
+        matches!(refusal, WritebackError::Foreign { .. }),
+        "{refusal}"
+    );
+    one.disks.end_sending();
+    assert!(other.disks.are_consistent() && other.contents() == foreign);
+
+    let permit = other.path().with_extension("overwrite");
+    fs::copy(other.path().with_extension("foreign"), &permit).expect("permit");
+    resync(&one, &other, 1);
+    assert_equal(&one, &other);
+    assert!(!permit.exists(), "a permit serves once");
+}
+
+#[test]
 fn hot_region_does_not_starve_resync() {
     let (one, other) = (Host::with_disks(2), Host::with_disks(2));
     one.disks.open(OtherHolders::Live).expect("open");

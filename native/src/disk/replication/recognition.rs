@@ -1,0 +1,143 @@
+//! Matches the disk that the configuration names with the bitmap files of its target, when the engine starts.
+//!
+//! | The disk | Bitmap | Lineage |
+//! |---|---|---|
+//! | is unchanged, or its host has crashed | loaded | kept |
+//! | has grown, or `kemari restore` has written it | new | kept |
+//! | was modified externally, or is another disk | new | new |
+//!
+//! The bitmap of a displaced disk is kept as `DISK.DIGEST.former` until a resync overwrites its successor. The disk is
+//! therefore recognized again after the operator has corrected a wrong path.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::bitmap::{Bitmap, BitmapError, Contents, of_path};
+use super::bitmap_file::{PreviousState, Record, store_digest};
+use super::lineage::{new_lineage, renew};
+use super::overwrite::{forget_refusal, label_of, permit_if_absent};
+use crate::disk::backend::identity::StorageIdentity;
+use crate::disk::backend::store::Store;
+
+const FORMER: &str = "former";
+
+/// Loads or creates the bitmap at `path` for `store`, whose identity is `known`.
+///
+/// # Errors
+/// A [`BitmapError`].
+pub fn bitmap_for(
+    store: &Store,
+    path: &Path,
+    known: &StorageIdentity,
+) -> Result<Bitmap, BitmapError> {
+    let failed = |source| of_path(path, source);
+    forget_refusal(path);
+    let is_displaced = select_bitmap(path, known).map_err(failed)?;
+    if let Some(marks) = Bitmap::find(path, store.bytes(), known)? {
+        // A blank device without a stable identity may be the replacement for a failed disk.
+        let is_sure = known.has_unique_identity || !marks.has_content() || !store.is_blank();
+        if is_sure {
+            if is_displaced {
+                // The guest may have written to the disk under another target name.
+                marks.add(None)?;
+            }
+            return Ok(marks);
+        }
+    }
+    let label = label_of(&store.name(), &known.name);
+    let record = Record::read(path);
+    let inherited = match &record {
+        Record::Bitmap(header) if header.has_grown(store.bytes(), known) => Some(header.copy.id),
+        Record::Restored { id, disk } if *disk == label => Some(*id),
+        _ => None,
+    };
+    if record == Record::Invalidated {
+        permit_if_absent(path, &label).map_err(failed)?;
+    }
+    let is_replaced = matches!(record, Record::Bitmap(_)) && inherited.is_none();
+    if is_replaced && store.is_expendable() {
+        save_copy(Path::new(&store.name())).map_err(failed)?;
+    }
+    let contents = match (PreviousState::read(path, known), store.is_blank()) {
+        // The guest had data on this disk, which is now blank or inconsistent.
+        (PreviousState::Inconsistent, _) | (PreviousState::Used, true) => Contents::Lost,
+        (PreviousState::New, true) => Contents::Blank,
+        (PreviousState::Used | PreviousState::New, false) => Contents::Data,
+    };
+    let disk = store.name();
+    if contents == Contents::Lost {
+        tracing::warn!(
+            disk,
+            "the local disk replica is blank or inconsistent and needs a resync"
+        );
+    } else if is_replaced && contents == Contents::Data {
+        tracing::warn!(
+            disk,
+            "the disk was replaced or modified outside Kemari and no longer counts as a copy"
+        );
+    }
+    let id = inherited.map_or_else(new_lineage, renew);
+    Bitmap::create_with_id(path, store.bytes(), known, contents, id)
+}
+
+/// If the bitmap at `path` describes another disk, keeps it and brings back the former bitmap of this disk, if any.
+/// Returns whether it described another disk.
+fn select_bitmap(path: &Path, known: &StorageIdentity) -> io::Result<bool> {
+    let Record::Bitmap(header) = Record::read(path) else {
+        // The agent has reset the target, so the former bitmaps may lack writes.
+        return forget_former_disks(path).map(|()| false);
+    };
+    let former = |store: u64| path.with_extension(format!("{store:016x}.{FORMER}"));
+    let store = store_digest(known);
+    if header.store == store {
+        return Ok(false);
+    }
+    unless_missing(fs::remove_file(former(header.store)))?;
+    // A link keeps `path` in place, because a missing bitmap would declare an inconsistent disk usable.
+    fs::hard_link(path, former(header.store))?;
+    unless_missing(fs::rename(former(store), path))?;
+    fs::File::open(folder_of(path))?.sync_all()?;
+    Ok(true)
+}
+
+/// Deletes the former bitmaps of the target whose bitmap is `path`. Their disks then count as unrelated.
+pub(super) fn forget_former_disks(path: &Path) -> io::Result<()> {
+    let mut has_changed = false;
+    for entry in fs::read_dir(folder_of(path))? {
+        let file = entry?.path();
+        let is_former = file.extension().is_some_and(|suffix| suffix == FORMER);
+        if is_former && file.with_extension("").file_stem() == path.file_stem() {
+            fs::remove_file(file)?;
+            has_changed = true;
+        }
+    }
+    if has_changed {
+        fs::File::open(folder_of(path))?.sync_all()?;
+    }
+    Ok(())
+}
+
+/// Copies `file` to the first free name `FILE.before-kemari.NUMBER`.
+fn save_copy(file: &Path) -> io::Result<()> {
+    let name = |number| PathBuf::from(format!("{}.before-kemari.{number}", file.display()));
+    let free = (1..=u32::MAX).map(name).find(|copy| !copy.exists());
+    let copy = free.ok_or(io::ErrorKind::AlreadyExists)?;
+    fs::copy(file, &copy)?;
+    fs::File::open(&copy)?.sync_all()?;
+    fs::File::open(folder_of(file))?.sync_all()
+}
+
+fn folder_of(path: &Path) -> &Path {
+    path.parent().unwrap_or(Path::new("/"))
+}
+
+fn unless_missing(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests;
