@@ -103,9 +103,16 @@ function assessPrimary(
   if (!status.startsWith('solo')) return undefined;
   const [why, next] = missingSecondary(evidence, node) ?? [
     reason('no secondary is connected'),
-    `check the sync link and the other node; ${node} retries automatically (see docs/troubleshooting.md)`,
+    overwriteAdvice(loss?.reason) ??
+      `check the sync link and the other node; ${node} retries automatically (see docs/troubleshooting.md)`,
   ];
   return verdict('unprotected', why, next, since_ms);
+}
+
+/** The secondary's engine words this refusal; see role/secondary/disks.rs. Either node may have the wrong disk. */
+function overwriteAdvice(reason: string | null | undefined): string | undefined {
+  const [command] = /run on \S+: kemari invalidate \S+/.exec(reason ?? '') ?? [];
+  return command && `check the disk paths on both nodes; if they are right, ${command}`;
 }
 
 type Obstacle = readonly [reason: string, next_step: string];
