@@ -29,6 +29,7 @@ import { contextOf, wasStarted } from './context.js';
 import { awaitPromotion, deferStart, settleDeferredStart } from './deferred-start.js';
 import { logFailedStart, logNotices } from './action-log.js';
 import { retryUntil } from './retry.js';
+import { dropSupersededRestore } from './superseded-restore.js';
 import { chooseEndpoints } from './choose-endpoints.js';
 import { writeSyncRecord } from '../state/sync-record.js';
 import { publishStoppedState } from './offline/publish-state.js';
@@ -102,6 +103,7 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
   const { log_level } = values;
   const peers = spec.peers.map((peer) => peer.node);
   const { allow_unfenced, boot_elsewhere } = values;
+  await dropSupersededRestore(paths, node);
   const copied = replicatedDisks(vm, values);
   const nvram = await locateNvram(vm, values);
   const sharedNvram = nvram && nvram.mode !== 'replicated' ? [nvram.path] : [];

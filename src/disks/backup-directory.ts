@@ -2,7 +2,10 @@ import { mkdir, readdir, rename, rm, rmdir, stat, writeFile } from 'node:fs/prom
 import { join } from 'node:path';
 import { writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
+import { openBackupFile } from './backup-file.js';
+import { imageChecksum } from './checksum.js';
 import { DOMAIN_FILE, MANIFEST_FILE, imageOf, type Manifest } from './manifest.js';
+import type { Reporter } from './reporter.js';
 
 /** A backup in progress. Its images get their final names only when all of them are complete. */
 export class BackupDirectory {
@@ -38,18 +41,37 @@ export class BackupDirectory {
     return this.#disks.map((name) => this.#partial(name));
   }
 
-  /** @throws AgentError refused */
-  async complete(details: Omit<Manifest, 'disks'>): Promise<Manifest> {
+  /**
+   * Computes the checksums and writes the manifest.
+   * @param mounts the mount point of each disk that is an image file
+   * @throws AgentError refused
+   */
+  async complete(
+    details: Omit<Manifest, 'disks'>,
+    mounts: ReadonlyMap<string, string>,
+    signal: AbortSignal,
+    report: Reporter,
+  ): Promise<Manifest> {
     try {
+      const sizes = await Promise.all(this.partialImages.map(async (image) => (await stat(image)).size));
+      const total = sizes.reduce((sum, bytes) => sum + bytes, 0);
       const disks = [];
+      let done = 0;
       for (const name of this.#disks) {
-        await rename(this.#partial(name), imageOf(this.#path, name));
-        disks.push({ name, bytes: (await stat(imageOf(this.#path, name))).size });
+        const image = await openBackupFile(this.#partial(name));
+        if (!image) throw new Error(`${this.#partial(name)} is missing`);
+        const checksum = await imageChecksum(image, signal, (offset) => {
+          report.progress('Computing checksums', done + offset, total);
+        }).finally(() => image.handle.close());
+        done += image.bytes;
+        disks.push({ name, bytes: image.bytes, checksum, mount: mounts.get(name) });
       }
+      for (const name of this.#disks) await rename(this.#partial(name), imageOf(this.#path, name));
       const manifest = { ...details, disks };
       await writeDurably(join(this.#path, MANIFEST_FILE), `${JSON.stringify(manifest, null, 2)}\n`, 0o600);
       return manifest;
     } catch (error) {
+      if (signal.aborted) throw new AgentError('refused', 'cancelled');
       const message = `failed to complete ${this.#path}: ${messageOf(error)}`;
       throw new AgentError('refused', message, { cause: error });
     }

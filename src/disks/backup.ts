@@ -1,13 +1,14 @@
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { AgentError, messageOf } from '../common/error.js';
-import { libraryDir } from '../common/paths.js';
+import { mountContaining } from '../host/mounts.js';
 import { readSpec } from '../state/launch.js';
 import { pendingChanges } from '../state/pending-changes.js';
 import { askSupervisor } from '../supervisor/client/client.js';
 import { FREEZE_TIMES } from '../supervisor/freeze/file-system-freeze.js';
 import { BackupDirectory } from './backup-directory.js';
-import type { ConfiguredVm } from './configured-vm.js';
+import { imageFileOf } from './check-storage.js';
+import { sha256 } from './checksum.js';
+import { engineOf, type ConfiguredVm } from './configured-vm.js';
 import { copyDisks } from './copy-process.js';
 import type { Manifest } from './manifest.js';
 import { requirePrimary } from './node-states.js';
@@ -49,10 +50,11 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
   const lease = { isHeld: false };
 
   const names = disks.map(({ name }) => name);
-  const directory = await BackupDirectory.create(options.directory, names, await readFile(values.config));
+  const [xml, mounts] = [await readFile(values.config), await mountsOfImages(vm)];
+  const directory = await BackupDirectory.create(options.directory, names, xml);
   try {
     await copyDisks({
-      engine: join(libraryDir(vm.env), 'kemari-engine'),
+      engine: engineOf(vm),
       socket,
       images: directory.partialImages,
       bytes_per_s: options.bytes_per_s,
@@ -78,13 +80,13 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
           point.frozen_file_systems = notFrozen('the file systems were thawed before the copy was complete');
       },
     });
-    return await directory.complete({
-      version: 1,
-      resource: paths.resource,
-      vm_uuid: vm.vm.uuid,
-      node,
-      ...point,
-    });
+    const details = { version: 1, resource: paths.resource, vm_uuid: vm.vm.uuid, node, ...point } as const;
+    return await directory.complete(
+      { ...details, domain_sha256: sha256(xml) },
+      mounts,
+      options.signal,
+      report,
+    );
   } catch (error) {
     // If this request fails, the supervisor of the primary thaws the guest by itself.
     if (lease.isHeld) await ask('thaw').catch(() => undefined);
@@ -94,4 +96,15 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
       cause: error,
     });
   }
+}
+
+/** A restore compares these mount points with the current ones before it creates a missing image. */
+async function mountsOfImages({ disks }: ConfiguredVm): Promise<ReadonlyMap<string, string>> {
+  const mounts = new Map<string, string>();
+  for (const disk of disks) {
+    const file = imageFileOf(disk);
+    const mount = file === undefined ? undefined : await mountContaining(file).catch(() => undefined);
+    if (mount) mounts.set(disk.name, mount.target);
+  }
+  return mounts;
 }

@@ -1,7 +1,8 @@
 // Reads the configuration of a VM for a command that Pacemaker does not run.
+import { join } from 'node:path';
 import { resourceOfArgument } from '../actions/context.js';
 import { AgentError, quote } from '../common/error.js';
-import { pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
+import { libraryDir, pathsOf, type Environment, type ResourcePaths } from '../common/paths.js';
 import { locateNvram } from '../config/nvram.js';
 import { readVm } from '../config/read-config.js';
 import { NVRAM_NAME, replicatedDisks } from '../config/replicated-disks.js';
@@ -29,6 +30,11 @@ export interface ConfiguredVm {
   readonly vm: Vm;
   /** In the order of the engine's disk numbers. */
   readonly disks: readonly NamedDisk[];
+}
+
+/** The path of the engine's executable. */
+export function engineOf({ env }: ConfiguredVm): string {
+  return join(libraryDir(env), 'kemari-engine');
 }
 
 /** @throws AgentError not-permitted */

@@ -1,3 +1,4 @@
+import type { DiskCheck } from '../actions/offline/check-disks.js';
 import type { NodeState, NodeStates } from '../state/attribute.js';
 
 export interface InvalidateEvidence {
@@ -10,6 +11,8 @@ export interface InvalidateEvidence {
   readonly peers: NodeStates;
   /** The nodes with an unfinished resync or restore. */
   readonly inconsistent: ReadonlySet<string>;
+  /** The answers of the stopped nodes that were asked to check their disks. Undefined means no answer. */
+  readonly checks?: ReadonlyMap<string, DiskCheck | undefined>;
   readonly force: boolean;
 }
 
@@ -41,12 +44,19 @@ export function decideInvalidate(evidence: InvalidateEvidence): InvalidateDecisi
   const primary = known.find(({ role }) => role === 'primary');
   if (primary) return { kind: 'allow', source: primary.name };
   const copies = known.filter(hasData).sort((one, other) => other.generation - one.generation);
-  const newest = copies.find(({ name }) => !evidence.inconsistent.has(name));
+  const flawOf = (name: string): string | undefined => {
+    if (evidence.inconsistent.has(name)) return `the copy on ${name} is inconsistent`;
+    if (evidence.checks?.get(name) === 'missing') return `a disk on ${name} is blank or missing`;
+    return undefined;
+  };
+  const newest = copies.find(({ name }) => flawOf(name) === undefined);
+  if (newest && evidence.checks?.has(newest.name) === true && evidence.checks.get(newest.name) === undefined)
+    return refuse(
+      `${newest.name} has not checked its disks: ban ${resource}-clone from ${me}, let it start on ${newest.name}, and try again`,
+    );
   if (!newest && !evidence.is_blank) {
     const absent = [...peers].find(([, state]) => !state)?.[0];
-    const unusable = copies[0]
-      ? `the copy on ${copies[0].name} is inconsistent`
-      : 'no other node reports data';
+    const unusable = (copies[0] && flawOf(copies[0].name)) ?? 'no other node reports data';
     const why = absent === undefined ? unusable : `start ${absent} first`;
     return refuse(`${me} may have the only copy of ${resource}: ${why}`);
   }

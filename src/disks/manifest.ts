@@ -1,9 +1,9 @@
 // The layout of a backup directory.
-import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
+import { AgentError, messageOf, quote } from '../common/error.js';
 import { limits } from '../common/limits.js';
+import { readBackupFile } from './backup-file.js';
 
 /** Written last. A directory without it is not a backup. */
 export const MANIFEST_FILE = 'backup.json';
@@ -11,6 +11,18 @@ export const DOMAIN_FILE = 'domain.xml';
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 
+const digest = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
+
+const disk = v.object({
+  name: v.pipe(v.string(), v.regex(/^[\w-]{1,64}$/)),
+  bytes: count,
+  /** See `imageChecksum`. */
+  checksum: v.optional(digest),
+  /** The mount point of the file system that held the guest's image file. */
+  mount: v.optional(v.string()),
+});
+
+/** Release 0.2.0 writes none of the optional fields, and ignores them. */
 const manifest = v.object({
   version: v.literal(1),
   resource: v.string(),
@@ -21,7 +33,8 @@ const manifest = v.object({
   /** The acknowledged checkpoint, or null if the guest was unprotected. */
   checkpoint: v.nullable(count),
   frozen_file_systems: count,
-  disks: v.array(v.object({ name: v.pipe(v.string(), v.regex(/^[\w-]{1,64}$/)), bytes: count })),
+  domain_sha256: v.optional(digest),
+  disks: v.array(disk),
 });
 export type Manifest = v.InferOutput<typeof manifest>;
 
@@ -30,30 +43,19 @@ export function imageOf(directory: string, disk: string): string {
   return join(directory, `${disk}.img`);
 }
 
-/** Reads the manifest and checks that each image has its size. @throws AgentError refused */
-export async function readBackup(directory: string): Promise<Manifest> {
-  const found = await readManifest(directory);
-  for (const { name, bytes } of found.disks) {
-    const image = imageOf(directory, name);
-    const size = (await stat(image).catch(() => undefined))?.size;
-    if (size === bytes) continue;
-    const problem = size === undefined ? 'is missing' : `has ${size} bytes instead of ${bytes}`;
-    throw new AgentError('refused', `${image} ${problem}: use another backup`);
-  }
-  return found;
-}
-
-async function readManifest(directory: string): Promise<Manifest> {
+/** @throws AgentError refused */
+export async function readManifest(directory: string): Promise<Manifest> {
   const path = join(directory, MANIFEST_FILE);
+  const text = await readBackupFile(path, limits.record_bytes);
+  if (!text)
+    throw new AgentError('refused', `${directory} is not a complete backup: it has no ${MANIFEST_FILE}`);
   try {
-    const file = await stat(path);
-    if (!file.isFile() || file.size > limits.record_bytes) throw new Error('not a small regular file');
-    return v.parse(manifest, JSON.parse(await readFile(path, 'utf8')));
+    const found = v.parse(manifest, JSON.parse(text.toString()));
+    const hasChecksums = found.domain_sha256 !== undefined;
+    if (found.disks.some(({ checksum }) => (checksum !== undefined) !== hasChecksums))
+      throw new Error('a checksum is missing');
+    return found;
   } catch (error) {
-    const message =
-      systemCodeOf(error) === 'ENOENT'
-        ? `${directory} is not a complete backup: it has no ${MANIFEST_FILE}`
-        : `failed to read ${path}: ${quote(messageOf(error))}`;
-    throw new AgentError('refused', message, { cause: error });
+    throw new AgentError('refused', `failed to read ${path}: ${quote(messageOf(error))}`, { cause: error });
   }
 }

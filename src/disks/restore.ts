@@ -1,19 +1,27 @@
 import { randomUUID } from 'node:crypto';
-import { readFile, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { readFile } from 'node:fs/promises';
 import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { clusterView } from '../pacemaker/dc-query.js';
+import { RESTORE_IN_PROGRESS } from '../pacemaker/fencing-constraint.js';
 import { placeConstraint, removeConstraint } from '../pacemaker/update-constraint.js';
-import { bitmapPath } from '../state/bitmap-file.js';
+import { markRestored } from '../state/bitmap-file.js';
 import { DurableStore, initialState } from '../state/durable-state.js';
-import { clearRestoreMarker, isRestoreIncomplete, markRestoreIncomplete } from '../state/restore-marker.js';
-import type { ConfiguredVm } from './configured-vm.js';
+import { labelOf, permitOverwrite, revokePermit } from '../state/overwrite-permit.js';
+import {
+  clearRestoreMarker,
+  isRestoreIncomplete,
+  markRestoreIncomplete,
+  requireNoRunningRestore,
+} from '../state/restore-marker.js';
+import { checkStorage } from './check-storage.js';
+import { engineOf, type ConfiguredVm, type NamedDisk } from './configured-vm.js';
 import { decideRestore, whyBackupDiffers } from './decide-restore.js';
-import { DOMAIN_FILE, imageOf, readBackup, type Manifest } from './manifest.js';
+import { DOMAIN_FILE, type Manifest } from './manifest.js';
 import { isActiveHere, peerStates, publishState } from './node-states.js';
 import type { Reporter } from './reporter.js';
-import { checkTarget, writeImage } from './write-image.js';
+import { StoredBackup } from './stored-backup.js';
+import { checkTarget, createMissingImage, writeImage } from './write-image.js';
 
 export interface RestoreOptions {
   /** An absolute path. */
@@ -34,53 +42,105 @@ export async function restore(
   options: RestoreOptions,
   report: Reporter,
 ): Promise<Restored> {
-  const { paths, values } = vm;
-  const { directory, signal } = options;
-  const backup = await readBackup(directory);
-  const differs = whyBackupDiffers(backup, { uuid: vm.vm.uuid, disks: vm.disks }, options.force);
-  if (differs !== undefined) throw new AgentError('refused', differs);
-  const disks = vm.disks
-    .filter(({ read_only }) => !read_only)
-    .map((disk) => ({ ...disk, bytes: backup.disks.find(({ name }) => name === disk.name)?.bytes ?? 0 }));
-  const claim = await planClaim(vm);
-  for (const disk of disks) await checkTarget(disk, disk.bytes);
-  const xml = await readFile(join(directory, DOMAIN_FILE)).catch(() => undefined);
-  if (xml?.equals(await readFile(values.config)) === false)
-    report.warn(`${values.config} differs from ${DOMAIN_FILE} in the backup and stays unchanged`);
-  if (signal.aborted) throw new AgentError('refused', 'cancelled');
+  const backup = await StoredBackup.open(options.directory);
+  try {
+    const disks = await checkRestore(vm, backup, options, report);
+    await writeDisks(vm, backup, disks, options.signal, report);
+    return { backup: backup.manifest, disks: disks.map(({ name }) => name) };
+  } finally {
+    await backup.close();
+  }
+}
 
+/** Changes nothing. @returns the disks to write @throws AgentError refused */
+async function checkRestore(
+  vm: ConfiguredVm,
+  backup: StoredBackup,
+  { force, signal }: RestoreOptions,
+  report: Reporter,
+): Promise<NamedDisk[]> {
+  const { manifest, xml } = backup;
+  const differs = whyBackupDiffers(manifest, { uuid: vm.vm.uuid, disks: vm.disks }, force);
+  if (differs !== undefined) throw new AgentError('refused', differs);
+  const disks = vm.disks.filter(({ read_only }) => !read_only);
+  const checkTargets = async () => {
+    for (const disk of disks) {
+      const { bytes } = backup.image(disk.name);
+      await checkStorage(disk, bytes, manifest.disks.find(({ name }) => name === disk.name)?.mount);
+      await checkTarget(disk, bytes);
+    }
+  };
+  // The verification can take hours, so the quick checks run before and after it.
+  await planClaim(vm);
+  await checkTargets();
+  if (xml?.equals(await readFile(vm.values.config)) === false)
+    report.warn(`${vm.values.config} differs from ${DOMAIN_FILE} in the backup and stays unchanged`);
+  const names = disks.map(({ name }) => name);
+  await backup.verify(names, signal, report);
+  await checkTargets();
+  return disks;
+}
+
+async function writeDisks(
+  vm: ConfiguredVm,
+  backup: StoredBackup,
+  disks: readonly NamedDisk[],
+  signal: AbortSignal,
+  report: Reporter,
+): Promise<void> {
+  const { paths } = vm;
+  const claim = await planClaim(vm);
+  if (signal.aborted) throw new AgentError('refused', 'cancelled');
   const isRepeated = isRestoreIncomplete(paths);
-  await markRestoreIncomplete(paths);
+  await markRestoreIncomplete(paths, claim.generation);
   // A start that began before the marker existed has not seen it.
   if (await isActiveHere(vm)) {
     if (!isRepeated) await clearRestoreMarker(paths);
     throw new AgentError('refused', `${paths.resource} was started meanwhile: stop it and try again`);
   }
   try {
-    await claim();
-    const total = disks.reduce((sum, { bytes }) => sum + bytes, 0);
-    let done = 0;
+    await claim.begin();
+    const targets = [];
     for (const disk of disks) {
-      await writeImage(imageOf(directory, disk.name), disk, signal, (share) => {
-        report.progress('Restoring', done + share * disk.bytes, total);
-      });
-      done += disk.bytes;
-      // Without its bitmap, the replica gets a new ID, which forces a full resync of the other node.
-      await rm(bitmapPath(paths, disk.name), { force: true });
+      const image = backup.image(disk.name);
+      targets.push({ ...disk, image, is_new: await createMissingImage(disk, image.bytes) });
     }
+    // If a restore on another node supersedes this one, a resync must replace the half-restored data.
+    const replicated = disks.filter(({ is_replicated }) => is_replicated);
+    await permitOverwrite(paths, engineOf(vm), replicated);
+    const total = targets.reduce((sum, { image }) => sum + image.bytes, 0);
+    let done = 0;
+    for (const { image, ...disk } of targets) {
+      await writeImage(image.descriptor_path, disk, signal, (share) => {
+        report.progress('Restoring', done + share * image.bytes, total);
+      });
+      done += image.bytes;
+    }
+    for (const { name, source } of replicated) {
+      await markRestored(paths, name, await labelOf(engineOf(vm), source));
+      await revokePermit(paths, name);
+    }
+    await claim.complete();
     await clearRestoreMarker(paths);
   } catch (error) {
     const message = `restore failed, and ${paths.resource} cannot start until you repeat it on ${vm.node}: ${messageOf(error)}`;
     throw new AgentError('refused', message, { cause: error });
   }
   await publishState(vm);
-  return { backup, disks: disks.map(({ name }) => name) };
 }
 
-/** Checks that the VM is stopped everywhere. Returns the step that bars the other nodes from booting it. */
-async function planClaim(vm: ConfiguredVm): Promise<() => Promise<void>> {
+/** The steps that bar the other nodes from booting the VM. */
+interface Claim {
+  readonly generation: number;
+  begin(): Promise<void>;
+  complete(): Promise<void>;
+}
+
+/** Checks that the VM is stopped everywhere. Changes nothing. */
+async function planClaim(vm: ConfiguredVm): Promise<Claim> {
   const { paths, node } = vm;
   const { resource } = paths;
+  await requireNoRunningRestore(paths);
   const store = new DurableStore(paths);
   const peers = await peerStates(vm);
   const { nodes, constraint, target } = await clusterView(resource, node, limits.cluster_tool_ms);
@@ -96,11 +156,19 @@ async function planClaim(vm: ConfiguredVm): Promise<() => Promise<void>> {
   });
   if (decision.kind === 'refuse') throw new AgentError('refused', decision.reason);
   const { generation } = decision;
-  return async () => {
-    await store.write({ ...initialState(vm.vm.uuid), generation, owner: node, sync: 'clean' });
-    await publishState(vm);
-    // Unlike the node state attribute, the constraint also applies while this node is offline.
-    if (constraint) await removeConstraint(resource, constraint);
-    await placeConstraint(resource, target, { owner: node, generation, engine_id: randomUUID() });
+  const unfinished = { owner: node, generation, engine_id: RESTORE_IN_PROGRESS };
+  return {
+    generation,
+    async begin() {
+      await store.write({ ...initialState(vm.vm.uuid), generation, owner: node, sync: 'clean' });
+      await publishState(vm);
+      // Unlike the node state attribute, the constraint also applies while this node is offline.
+      if (constraint) await removeConstraint(resource, constraint);
+      await placeConstraint(resource, target, unfinished);
+    },
+    async complete() {
+      await removeConstraint(resource, unfinished);
+      await placeConstraint(resource, target, { ...unfinished, engine_id: randomUUID() });
+    },
   };
 }

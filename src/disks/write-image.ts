@@ -1,19 +1,19 @@
 // Writes the image of a backup to a guest disk with qemu-img.
 import { existsSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, open, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { execa } from 'execa';
 import * as v from 'valibot';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
-import { isDevice } from '../config/nvram.js';
 import { nameOfSource } from '../domain/disk-source.js';
+import { imageFileOf } from './check-storage.js';
 import type { NamedDisk } from './configured-vm.js';
 
 /** The path of an image file that does not exist yet. */
-function missingFile({ source }: NamedDisk): string | undefined {
-  const isMissing = source.kind === 'local' && !isDevice(source.path) && !existsSync(source.path);
-  return isMissing ? source.path : undefined;
+function missingFile(disk: NamedDisk): string | undefined {
+  const file = imageFileOf(disk);
+  return file === undefined || existsSync(file) ? undefined : file;
 }
 
 function failure(
@@ -35,21 +35,44 @@ export async function checkTarget(disk: NamedDisk, bytes: number): Promise<void>
     throw new AgentError('refused', `${target} has ${size} bytes, but the backup needs ${bytes}: grow it`);
 }
 
-/** Overwrites the disk in place, or creates a missing image file. @throws AgentError refused */
+/**
+ * Creates a missing image file as a blank disk. An interruption leaves no partial image.
+ * @returns whether the file was missing
+ * @throws AgentError refused
+ */
+export async function createMissingImage(disk: NamedDisk, bytes: number): Promise<boolean> {
+  const path = missingFile(disk);
+  if (path === undefined) return false;
+  const temporary = `${path}.kemari-new`;
+  await mkdir(dirname(path), { recursive: true, mode: 0o755 });
+  await rm(temporary, { force: true });
+  // qemu-img would make the file readable for all users.
+  await writeFile(temporary, '', { flag: 'wx', mode: 0o600 });
+  const args = ['create', '-f', disk.format, temporary, String(bytes)];
+  const result = await execa('qemu-img', args, { reject: false, timeout: limits.action_ms });
+  if (result.failed) throw failure(`failed to create ${path}`, result);
+  await flush(temporary);
+  await rename(temporary, path);
+  await flush(dirname(path));
+  return true;
+}
+
+async function flush(path: string): Promise<void> {
+  const file = await open(path);
+  await file.sync().finally(() => file.close());
+}
+
+/** Overwrites the disk in place. `is_new` means that it contains only zeroes. @throws AgentError refused */
 export async function writeImage(
   image: string,
-  disk: NamedDisk,
+  disk: NamedDisk & { readonly is_new: boolean },
   signal: AbortSignal,
   onProgress: (share: number) => void,
 ): Promise<void> {
-  const [target, created] = [nameOfSource(disk.source), missingFile(disk)];
-  if (created !== undefined) {
-    await mkdir(dirname(created), { recursive: true, mode: 0o755 });
-    // qemu-img would make the file readable for all users.
-    await writeFile(created, '', { flag: 'wx', mode: 0o600, flush: true });
-  }
+  const target = nameOfSource(disk.source);
   // The default cache mode of `convert` never flushes.
-  const how = ['-p', '-t', 'none', '-f', 'raw', '-O', disk.format, ...(created === undefined ? ['-n'] : [])];
+  const how = ['-p', '-n', '-t', 'none', '-f', 'raw', '-O', disk.format];
+  if (disk.is_new) how.push('--target-is-zero');
   const child = execa('qemu-img', ['convert', ...how, image, target], {
     reject: false,
     stdin: 'ignore',

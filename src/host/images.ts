@@ -25,3 +25,21 @@ export async function convertImage(
 ): Promise<void> {
   await execa('qemu-img', ['convert', '-f', from, '-O', to, source, target], { timeout: limits.mounts_ms });
 }
+
+const extent = v.object({ start: v.number(), length: v.number(), zero: v.boolean() });
+
+/** Lists the ranges of a raw image that are not holes, in ascending order. */
+export async function* dataExtents(image: string): AsyncGenerator<{ start: number; length: number }> {
+  const args = ['map', '--force-share', '--output=json', '-f', 'raw', image];
+  const child = execa('qemu-img', args, { stdin: 'ignore', buffer: { stdout: false } });
+  try {
+    // qemu-img prints one extent per line. The whole list of a fragmented image may not fit in memory.
+    for await (const line of child) {
+      const [text] = /\{.*\}/.exec(line) ?? [];
+      const found = text === undefined ? undefined : v.parse(extent, JSON.parse(text));
+      if (found?.zero === false) yield found;
+    }
+  } finally {
+    child.kill();
+  }
+}

@@ -1,5 +1,5 @@
-import { stat } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { realpath, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { execa } from 'execa';
 import * as v from 'valibot';
 import { AgentError, messageOf } from '../common/error.js';
@@ -61,4 +61,15 @@ export async function mountContaining(path: string): Promise<v.InferOutput<typeo
     const message = `findmnt failed on ${existing}: check the mount and util-linux (${messageOf(error)})`;
     throw new AgentError('missing-requirement', message, { cause: error });
   }
+}
+
+/** The mount points in /etc/fstab, whether or not they are mounted. */
+export async function fstabMountPoints(): Promise<readonly string[]> {
+  return await lines('findmnt', ['--fstab', '--list', '--noheadings', '--output', 'TARGET']);
+}
+
+/** Resolves the symbolic links in the part of `path` that exists. */
+export async function resolvePath(path: string): Promise<string> {
+  if (path === dirname(path)) return path;
+  return await realpath(path).catch(async () => join(await resolvePath(dirname(path)), basename(path)));
 }

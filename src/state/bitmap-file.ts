@@ -1,36 +1,81 @@
-// The consistency flag of the dirty bitmap files. The engine owns their format; see bitmap_file.rs.
-import { open, readdir } from 'node:fs/promises';
+// What the agent reads and writes of the dirty bitmap files. The engine owns their format; see bitmap_file.rs.
+import { open, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { writeDurably } from '../common/durable-file.js';
 import { systemCodeOf } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
 
-const SUFFIX = '.marks';
+export const BITMAP_SUFFIX = '.marks';
 const MAGIC = 'KEMARIbm';
 const CONSISTENT_OFFSET = 12;
+const HAS_CONTENT_OFFSET = 14;
+const ID_RANGE = [16, 32] as const;
+const READ_BYTES = 64;
 
 /** A bitmap file with these contents makes the engine treat the disk as inconsistent. */
 export const INVALIDATED = 'KEMARI invalidated\n';
+/** Precedes the replica ID and the label of a restored disk. */
+export const RESTORED = 'KEMARI restored ';
 
 export function bitmapPath({ state_dir }: ResourcePaths, disk: string): string {
-  return join(state_dir, `${disk}${SUFFIX}`);
+  return join(state_dir, `${disk}${BITMAP_SUFFIX}`);
 }
 
-/** Whether a local disk replica is invalidated or the target of an unfinished resync. */
-export async function hasInconsistentDisk({ state_dir }: ResourcePaths): Promise<boolean> {
-  const names = await readdir(state_dir).catch((error: unknown) => {
+/** The target names of the files in the state directory that end in one of the suffixes. */
+export async function disksWithFile({ state_dir }: ResourcePaths, ...suffixes: string[]): Promise<string[]> {
+  const files = await readdir(state_dir).catch((error: unknown) => {
     if (systemCodeOf(error) === 'ENOENT') return [];
     throw error;
   });
-  const bitmaps = names.filter((name) => name.endsWith(SUFFIX)).map((name) => join(state_dir, name));
-  return (await Promise.all(bitmaps.map(isInconsistent))).includes(true);
+  const namesOf = (suffix: string) =>
+    files.filter((file) => file.endsWith(suffix)).map((file) => file.slice(0, -suffix.length));
+  return [...new Set(suffixes.flatMap(namesOf))];
 }
 
-async function isInconsistent(path: string): Promise<boolean> {
-  const file = await open(path);
+/** Whether a local disk replica is invalidated or the target of an unfinished resync. */
+export async function hasInconsistentDisk(paths: ResourcePaths): Promise<boolean> {
+  const disks = await disksWithFile(paths, BITMAP_SUFFIX);
+  const headers = await Promise.all(disks.map((disk) => readHeader(paths, disk)));
+  return headers.some(
+    (header) => header === INVALIDATED || (header.startsWith(MAGIC) && header[CONSISTENT_OFFSET] === '\0'),
+  );
+}
+
+/** Whether the engine has seen data on this disk. */
+export async function hadContent(paths: ResourcePaths, disk: string): Promise<boolean> {
+  const header = await readHeader(paths, disk);
+  return header.startsWith(MAGIC) && header[HAS_CONTENT_OFFSET] === '\x01';
+}
+
+/** Declares the disk inconsistent until a resync completes. */
+export async function markInvalidated(paths: ResourcePaths, disk: string): Promise<void> {
+  await writeDurably(bitmapPath(paths, disk), INVALIDATED, 0o600);
+}
+
+/** Forces a full resync from the disk with `label`. The disk keeps its lineage, so that the other copies accept it. */
+export async function markRestored(paths: ResourcePaths, disk: string, label: string): Promise<void> {
+  const id = replicaIdOf(await readHeader(paths, disk));
+  const path = bitmapPath(paths, disk);
+  await (id === undefined
+    ? rm(path, { force: true })
+    : writeDurably(path, `${RESTORED}${id}\n${label}`, 0o600));
+}
+
+function replicaIdOf(header: string): string | undefined {
+  if (header.startsWith(RESTORED)) return /^[0-9a-f]{32}/.exec(header.slice(RESTORED.length))?.[0];
+  if (!header.startsWith(MAGIC)) return undefined;
+  return Buffer.from(header.slice(...ID_RANGE), 'latin1').toString('hex');
+}
+
+/** @returns the first bytes in Latin-1, or an empty string if the file is missing */
+async function readHeader(paths: ResourcePaths, disk: string): Promise<string> {
+  const file = await open(bitmapPath(paths, disk)).catch((error: unknown) => {
+    if (systemCodeOf(error) !== 'ENOENT') throw error;
+  });
+  if (!file) return '';
   try {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(INVALIDATED.length));
-    const header = buffer.toString('latin1', 0, bytesRead);
-    return header === INVALIDATED || (header.startsWith(MAGIC) && header[CONSISTENT_OFFSET] === '\0');
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(READ_BYTES));
+    return buffer.toString('latin1', 0, bytesRead);
   } finally {
     await file.close();
   }

@@ -1,10 +1,24 @@
 // A file that exists while `kemari restore` writes the disks. It keeps a half-restored VM from starting.
 import { existsSync } from 'node:fs';
-import { mkdir, open, rm } from 'node:fs/promises';
+import { mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import * as v from 'valibot';
 import { writeDurably } from '../common/durable-file.js';
 import { AgentError } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
+import { identify, isAlive } from '../common/process-identity.js';
+
+/** Release 0.2.0 leaves the file empty. */
+const marker = v.object({
+  generation: v.number(),
+  process: v.optional(v.object({ pid: v.number(), start_time: v.number() })),
+});
+
+export interface UnfinishedRestore {
+  /** The generation of the restored disks, if the marker records it. */
+  readonly generation: number | undefined;
+  readonly is_running: boolean;
+}
 
 function markerOf({ state_dir }: ResourcePaths): string {
   return join(state_dir, 'restore-incomplete');
@@ -14,9 +28,23 @@ export function isRestoreIncomplete(paths: ResourcePaths): boolean {
   return existsSync(markerOf(paths));
 }
 
-export async function markRestoreIncomplete(paths: ResourcePaths): Promise<void> {
+/** @returns undefined if no restore is running or was interrupted on this node */
+export async function readUnfinishedRestore(paths: ResourcePaths): Promise<UnfinishedRestore | undefined> {
+  if (!isRestoreIncomplete(paths)) return undefined;
+  const found = await readFile(markerOf(paths), 'utf8')
+    .then((text) => v.parse(marker, JSON.parse(text)))
+    .catch(() => undefined);
+  return {
+    generation: found?.generation,
+    is_running: found?.process !== undefined && isAlive(found.process),
+  };
+}
+
+/** Records that this process restores the disks as `generation`. */
+export async function markRestoreIncomplete(paths: ResourcePaths, generation: number): Promise<void> {
   await mkdir(paths.state_dir, { recursive: true, mode: 0o700 });
-  await writeDurably(markerOf(paths), '', 0o600);
+  const record = { generation, process: identify(process.pid) };
+  await writeDurably(markerOf(paths), `${JSON.stringify(record)}\n`, 0o600);
 }
 
 /** Also makes earlier deletions in the state directory durable, before the marker goes. */
@@ -29,6 +57,12 @@ export async function clearRestoreMarker(paths: ResourcePaths): Promise<void> {
   } finally {
     await folder.close();
   }
+}
+
+/** @throws AgentError refused */
+export async function requireNoRunningRestore(paths: ResourcePaths): Promise<void> {
+  if ((await readUnfinishedRestore(paths))?.is_running !== true) return;
+  throw new AgentError('refused', `a restore of ${paths.resource} is running on this node: wait for it`);
 }
 
 /** @throws AgentError state-unusable */

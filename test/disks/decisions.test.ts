@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
+import { supersedingNode, type SupersedingEvidence } from '../../src/actions/superseded-restore.js';
 import { parseRate } from '../../src/cli/rate-option.js';
+import { decideStorage, type StorageEvidence } from '../../src/disks/check-storage.js';
 import { decideInvalidate, type InvalidateEvidence } from '../../src/disks/decide-invalidate.js';
 import { decideRestore, whyBackupDiffers, type RestoreEvidence } from '../../src/disks/decide-restore.js';
 import { parseNodeState } from '../../src/state/attribute.js';
@@ -46,6 +48,21 @@ test.each<[string, Partial<InvalidateEvidence>, string | undefined | RegExp]>([
     },
     'n2',
   ],
+  [
+    'the disk of the stopped peer was replaced',
+    { peers: peers('4:n2:clean:stopped'), checks: new Map([['n2', 'missing']]), force: true },
+    /only copy of vm1: a disk on n2 is blank or missing/,
+  ],
+  [
+    'the stopped peer does not check its disks',
+    { peers: peers('4:n2:clean:stopped'), checks: new Map([['n2', undefined]]), force: true },
+    /n2 has not checked its disks/,
+  ],
+  [
+    'the stopped peer has its data',
+    { peers: peers('4:n2:clean:stopped'), checks: new Map([['n2', 'present']]), force: true },
+    'n2',
+  ],
   ['a forced reinstallation', { is_blank: true, peers: peers('0:-:none:stopped'), force: true }, undefined],
 ])('invalidate: %s', (_, given, expected) => {
   const base = { resource: 'vm1', me: 'n1', local: 'stopped', is_blank: false, force: false } as const;
@@ -82,6 +99,42 @@ test.each<[string, Partial<RestoreEvidence>, number | RegExp]>([
   });
   if (expected instanceof RegExp) expect(decision.kind === 'refuse' && decision.reason).toMatch(expected);
   else expect(decision).toEqual({ kind: 'allow', generation: expected });
+});
+
+test.each<[string, Partial<SupersedingEvidence>, string | undefined]>([
+  ['the peer is older', { peers: peers('4:n2:clean:stopped') }, undefined],
+  ['the peer has completed a restore', {}, 'n2'],
+  ['the restore of the peer is unfinished too', { inconsistent: new Set(['n2']) }, undefined],
+  ['the peer is offline', { peers: peers('') }, undefined],
+  ['the peer runs the guest', { peers: peers('3:n2:solo:primary') }, 'n2'],
+  ['the restore still runs', { restore: { generation: 5, is_running: true } }, undefined],
+  ['release 0.2.0 wrote the marker', { restore: { generation: undefined, is_running: false } }, 'n2'],
+  [
+    'release 0.2.0 wrote the marker, and the peer is not newer',
+    { restore: { generation: undefined, is_running: false }, generation: 6 },
+    undefined,
+  ],
+])('interrupted restore: %s', (_, given, expected) => {
+  const base = { me: 'n1', restore: { generation: 5, is_running: false }, generation: 5 };
+  const evidence = { ...base, peers: peers('6:n2:clean:stopped'), inconsistent: new Set<string>(), ...given };
+  expect(supersedingNode(evidence)).toBe(expected);
+});
+
+test.each<[string, Partial<StorageEvidence>, string]>([
+  ['the image exists', { found: 'image' }, 'present'],
+  ['the directory has other files', {}, 'present'],
+  ['the directory is empty', { found: 'empty directory' }, 'doubtful'],
+  ['the directory is missing', { found: 'nothing' }, 'doubtful'],
+  ['an empty file system is mounted', { found: 'empty directory', mount: '/srv/vm' }, 'present'],
+  ['the mount point of the backup is in use', { found: 'nothing', recorded: '/' }, 'present'],
+  ['the mount point of the backup is unused', { recorded: '/srv' }, 'doubtful'],
+  ['the operator has created the image anyway', { recorded: '/srv', found: 'image' }, 'present'],
+  ['a configured mount point hides the image', { configured: ['/', '/srv'], found: 'image' }, 'unmounted'],
+  ['a configured mount point is in use', { configured: ['/', '/srv'], mount: '/srv' }, 'present'],
+  ['another mount point is unused', { configured: ['/srv/v', '/mnt'] }, 'present'],
+])('storage: %s', (_, given, expected) => {
+  const base = { path: '/srv/vm/vda.img', mount: '/', configured: [], recorded: undefined };
+  expect(decideStorage({ ...base, found: 'directory', ...given }).kind).toBe(expected);
 });
 
 test('--force accepts the backup of another VM, but not other disks', () => {

@@ -6,6 +6,7 @@ import { actionBudget } from '../../pacemaker/environment.js';
 import { findBackground, spawnBackground } from '../background-process.js';
 import { contextOf } from '../context.js';
 import { reportPortsAfterProbe } from '../choose-endpoints.js';
+import { answerDiskCheck } from './check-disks.js';
 import { publishStoppedState } from './publish-state.js';
 
 /** The publisher's PID file. A stopped resource has no run directory, and no resource name starts with a dot. */
@@ -24,6 +25,7 @@ export async function publishStateCommand(env: Environment): Promise<number> {
   await Promise.all([
     publishStoppedState(contextOf(env).paths, env, 'probe', monotonic() + actionBudget(env)),
     reportPortsAfterProbe(env),
+    answerDiskCheck(contextOf(env).paths, env),
   ]);
   return 0;
 }

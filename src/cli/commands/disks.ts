@@ -42,7 +42,7 @@ export const diskCommands: readonly Command[] = [
     name: 'restore',
     summary: 'Overwrite the disks of a stopped VM with a backup',
     description:
-      'Overwrite the writable disks and the UEFI variables of a stopped VM with a backup. The guest next boots on this node, and the other node receives a full copy of each replicated disk. The domain XML stays unchanged.',
+      'Overwrite the writable disks and the UEFI variables of a stopped VM with a backup. The command first verifies the checksums. The guest next boots on this node, and the other node receives a full copy of each replicated disk. The domain XML stays unchanged.',
     kind: 'operator',
     arguments: [
       { name: 'resource', required: true, summary: 'Resource that is stopped on all nodes' },
@@ -102,9 +102,9 @@ export const diskCommands: readonly Command[] = [
     name: 'invalidate',
     summary: "Discard this node's copy of the replicated disks",
     description:
-      "Discard this node's copy of the replicated disks, so that it receives a full copy from the other node. The resource must be stopped on this node. The command refuses to discard the only copy.",
+      "Discard this node's copy of the replicated disks, so that it receives a full copy from the other node. The resource must be stopped on this node, unless the node has refused to overwrite unknown data. In that case the command discards only that data. The command refuses to discard the only copy.",
     kind: 'operator',
-    arguments: [{ name: 'resource', required: true, summary: 'Resource that is stopped on this node' }],
+    arguments: [{ name: 'resource', required: true, summary: 'Resource whose local copy to discard' }],
     switches: [{ name: 'force', summary: 'Continue although the guest does not run on another node' }, json],
     examples: [['kemari invalidate vm1', 'Run after pcs resource ban vm1-clone NODE --wait']],
     codes: [
