@@ -1,15 +1,18 @@
+import { availableParallelism } from 'node:os';
 import { addressesOf } from '../config/sync-addresses.js';
 import { runningInstanceReport } from '../actions/sync-reports.js';
 import type { Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
 import { examineHost, type HostEvidence } from '../doctor/examine-host.js';
+import { examineThrottle } from '../doctor/examine-throttle.js';
 import { examine } from '../doctor/examine.js';
 import type { DoctorEvidence, Finding } from '../doctor/finding.js';
 import { readCorosync } from '../doctor/corosync.js';
 import { readSettings, type VmSettings } from '../doctor/settings.js';
 import { readOverview } from '../monitoring/overview.js';
 import { readParameters } from '../pacemaker/parameters.js';
+import { quorumVotes } from '../pacemaker/quorum-votes.js';
 import { cib, clusterStatus, corosyncMap, fencersOf, fencingRecords } from '../pacemaker/tools.js';
 import { collectHostEvidence, type VmAddresses } from './host-evidence.js';
 
@@ -20,16 +23,18 @@ import { collectHostEvidence, type VmAddresses } from './host-evidence.js';
  */
 export async function doctor({ json }: { readonly json: boolean }, env: Environment): Promise<number> {
   const { cluster, host } = await collectEvidence(env);
-  const findings = [...examine(cluster), ...examineHost(host)];
+  const throttle = examineThrottle(cluster.settings, availableParallelism());
+  const findings = [...examine(cluster), ...throttle, ...examineHost(host)];
   writeAll(1, json ? `${JSON.stringify(findings)}\n` : `${findings.map(describe).join('\n')}\n`);
   return findings.every(({ verdict }) => verdict === 'good') ? 0 : 1;
 }
 
 async function collectEvidence(env: Environment): Promise<{ cluster: DoctorEvidence; host: HostEvidence }> {
   const settings = readSettings(await cib());
-  const [status, corosync, records, fencers, sync] = await Promise.all([
+  const [status, corosync, votes, records, fencers, sync] = await Promise.all([
     clusterStatus(),
     corosyncMap().then(readCorosync, () => undefined),
+    quorumVotes(),
     fencingRecords(),
     Promise.all(settings.nodes.map(async (node) => [node, await fencersOf(node)] as const)),
     Promise.all(settings.vms.map(syncAddressesOf)),
@@ -39,6 +44,7 @@ async function collectEvidence(env: Environment): Promise<{ cluster: DoctorEvide
     settings,
     status,
     corosync,
+    votes,
     records,
     fencers: new Map(fencers),
     sync: new Set(sync.flatMap(({ addresses }) => [...addresses.values()])),

@@ -6,6 +6,7 @@ import { writeAll } from '../common/write-all.js';
 import { formatTimestamp } from '../supervisor/cluster/status-attribute.js';
 import { resourceOfArgument } from '../actions/context.js';
 import { readOverview, type Overview, type VmOverview } from '../monitoring/overview.js';
+import { readHazards, type Hazards } from '../monitoring/read-hazards.js';
 import { summarize } from '../monitoring/summary.js';
 import { awaitProtection, obstacles } from './check-protection.js';
 
@@ -22,7 +23,8 @@ export interface StatusOptions {
 
 /**
  * `kemari status`: prints the protection of every VM, and the details of the instances on this node.
- * @returns 7 if no instance runs here; with `check` or `wait`, 1 unless all VMs are protected
+ * @returns 7 if no instance runs here; with `check` or `wait`, 1 unless all VMs are protected; with `check`,
+ * also 1 if there is a hazard
  */
 export async function status(options: StatusOptions, env: Environment): Promise<number> {
   const resource = options.resource === undefined ? undefined : resourceOfArgument(options.resource, env);
@@ -30,13 +32,20 @@ export async function status(options: StatusOptions, env: Environment): Promise<
   const overview = await (options.wait
     ? awaitProtection(env, resource, timeout_ms)
     : readOverview(env, resource));
+  const hazards = await readHazards(overview);
   const isCheck = options.check || options.wait;
   if (options.json) {
     const listed = overview.vms
       .filter(({ is_local }) => is_local || isCheck || options.all || resource !== undefined)
-      .map(({ local, protection }) => ({ ...local.details, protection }));
+      .map((vm) => ({
+        ...vm.local.details,
+        protection: vm.protection,
+        hazards: hazards.get(vm.resource) ?? [],
+      }));
     writeAll(1, `${JSON.stringify(resource === undefined ? listed : listed[0])}\n`);
-  } else writeAll(1, `${format(overview, isCheck)}\n`);
+  } else writeAll(1, `${format(overview, hazards, isCheck)}\n`);
+  // A hazard does not pass by itself, so `--wait` alone ignores it.
+  if (options.check && [...hazards.values()].some((list) => list.length > 0)) return exitCode.generic;
   if (isCheck)
     return obstacles(overview, resource !== undefined).length === 0 ? exitCode.ok : exitCode.generic;
   return overview.vms.some(({ local }) => local.details['phase'] !== 'none')
@@ -54,7 +63,7 @@ function timeoutOf({ wait, timeout }: StatusOptions): number {
   );
 }
 
-function format({ cluster, vms }: Overview, isBrief: boolean): string {
+function format({ cluster, vms }: Overview, hazards: Hazards, isBrief: boolean): string {
   if (vms.length === 0) {
     const why =
       typeof cluster === 'string'
@@ -66,7 +75,7 @@ function format({ cluster, vms }: Overview, isBrief: boolean): string {
   const hasDetails = ({ is_local, protection }: VmOverview) =>
     !isBrief && (is_local || protection.state === 'unknown');
   const details = vms.filter(hasDetails).map(({ local }) => describe(local.details));
-  return [...vms.map(summarize), ...details].join('\n\n');
+  return [...vms.map((vm) => summarize(vm, hazards.get(vm.resource))), ...details].join('\n\n');
 }
 
 type Fields = Readonly<Record<string, unknown>>;

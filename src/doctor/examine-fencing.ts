@@ -7,13 +7,14 @@ const OWN_POWER =
 /** Checks that each node can be fenced, which every failover requires. */
 export function examineFencing(evidence: DoctorEvidence): readonly Finding[] {
   const { fencing, non_power_agent } = evidence.settings;
+  const fabric = [...evidence.settings.devices.values()].find(({ agent }) => agent === non_power_agent);
   if (fencing && non_power_agent !== undefined)
     return [
       {
         about: 'fencing',
         verdict: 'bad',
         says: `${non_power_agent} may be the only device that fences a node, and it does not power the node off. The guest could keep running there, so Kemari refuses to fail over`,
-        remedy: `for each node, combine it with a power fencing device in one level: pcs stonith level add 1 NODE POWER-DEVICE,${non_power_agent}`,
+        remedy: `for each node, combine it with a power fencing device in one level: pcs stonith level add 1 NODE POWER-DEVICE ${fabric?.id ?? 'FABRIC-DEVICE'}`,
       },
     ];
   if (fencing)
@@ -50,7 +51,7 @@ function examineNode(
     return {
       verdict: 'bad',
       says: `the last fencing of ${node} failed${record.reason === undefined ? '' : ` (${record.reason})`}`,
-      remedy: `repair the device, then test it (this reboots the node): pcs stonith fence ${node}`,
+      remedy: `repair the device; the test reboots the node, so wait until its guests are protected: pcs stonith fence ${node}`,
     };
   const known = devices.flatMap((id) => settings.devices.get(id) ?? []);
   // A device that is not a resource, such as the SBD watchdog, does not need to be started.
@@ -67,7 +68,7 @@ function examineNode(
     return {
       verdict: 'weak',
       says: `only its own management controller (${and(new Set(known.map(({ agent }) => agent)))}) can fence ${node}. If ${node} loses power, fencing fails and its guests stay down until an administrator confirms that it is off`,
-      remedy: `add a device with independent power, such as a switched PDU or SBD: pcs stonith level add 2 ${node} DEVICE`,
+      remedy: `add a device with independent power, such as a switched PDU or SBD: pcs stonith level add 1 ${node} ${devices[0] ?? ''}; pcs stonith level add 2 ${node} DEVICE`,
     };
   return { verdict: 'good', says: `${and(devices)} can fence ${node}` };
 }

@@ -1,3 +1,4 @@
+import { quorumHazard, type QuorumVotes } from '../pacemaker/quorum-votes.js';
 import type { CorosyncSettings } from './corosync.js';
 import { and, seconds, type DoctorEvidence, type Finding } from './finding.js';
 import type { ClusterSettings } from './settings.js';
@@ -6,8 +7,8 @@ const CONF = 'in the quorum section of /etc/corosync/corosync.conf, on every nod
 const ADD_QDEVICE = 'pcs quorum device add model net host=THIRD-HOST algorithm=ffsplit';
 
 /** Checks the quorum settings and the redundancy of the Corosync links. */
-export function examineQuorum({ settings, corosync, sync }: DoctorEvidence): readonly Finding[] {
-  if (corosync) return [...examineVotes(settings, corosync), ...examineLinks(corosync, sync)];
+export function examineQuorum({ settings, corosync, votes, sync }: DoctorEvidence): readonly Finding[] {
+  if (corosync) return [...examineVotes(settings, corosync, votes), ...examineLinks(corosync, sync)];
   return [
     {
       about: 'quorum',
@@ -18,7 +19,11 @@ export function examineQuorum({ settings, corosync, sync }: DoctorEvidence): rea
   ];
 }
 
-function examineVotes(settings: ClusterSettings, corosync: CorosyncSettings): readonly Finding[] {
+function examineVotes(
+  settings: ClusterSettings,
+  corosync: CorosyncSettings,
+  current: QuorumVotes | undefined,
+): readonly Finding[] {
   const { nodes, no_quorum_policy, diskless } = settings;
   const isPair = nodes.length === 2 && !corosync.qdevice;
   const wrong: Omit<Finding, 'about' | 'verdict'>[] = [];
@@ -35,18 +40,20 @@ function examineVotes(settings: ClusterSettings, corosync: CorosyncSettings): re
   if (isPair && !corosync.two_node)
     wrong.push({
       says: 'two_node is not set: if one node fails, the other loses quorum and cannot promote its replica',
-      remedy: `set two_node: 1 ${CONF}`,
+      remedy: `set two_node: 1 ${CONF}, then run: pcs cluster reload corosync`,
     });
   if (isPair && corosync.two_node && !corosync.wait_for_all)
     wrong.push({
       says: 'wait_for_all is off: during a network partition, the nodes can fence each other in a loop',
-      remedy: `set wait_for_all: 1 ${CONF}`,
+      remedy: `set wait_for_all: 1 ${CONF}; it takes effect when Corosync next starts`,
     });
   if (isPair && diskless)
     wrong.push({
       says: 'SBD has no disk and the cluster has only two votes: when one node fails, SBD resets the surviving node too, and the guest is lost',
       remedy: `add a quorum device (${ADD_QDEVICE}), a shared disk for SBD, or another fencing device`,
     });
+  const hazard = current && quorumHazard(current, corosync.qdevice);
+  if (hazard && wrong.length === 0) wrong.push({ says: hazard.reason, remedy: hazard.next_step });
   if (wrong.length > 0) return wrong.map((one) => ({ about: 'quorum', verdict: 'bad', ...one }));
   const votes = `${nodes.length} nodes${corosync.qdevice ? ' and a quorum device' : ''}`;
   const { detection_ms } = corosync;
@@ -77,7 +84,8 @@ function examineLinks({ links }: CorosyncSettings, sync: ReadonlySet<string>): r
         about: 'links',
         verdict: 'weak',
         says: `all Corosync links also carry checkpoints (${and(shared)}): a busy guest can delay cluster traffic`,
-        remedy: 'set the parameter sync_address to a dedicated network',
+        remedy:
+          "give each VM a dedicated network: pcs resource update VM sync_address='NODE1:ADDRESS;NODE2:ADDRESS'",
       },
     ];
   return [

@@ -1,7 +1,7 @@
 import { fencersElsewhere, fencersOf, seconds, type DoctorEvidence, type Finding } from './finding.js';
 
 const BREAK_TIE =
-  'set pcmk_delay_base=2s on one of the two fencing devices, or avoid the race without a delay: pcs quorum device add';
+  'set pcmk_delay_base=2s on one of the two fencing devices, or avoid the race with a third vote: pcs quorum device add model net host=THIRD-HOST algorithm=ffsplit';
 
 /** In a two-node partition, each node tries to fence the other. The guest survives unless both succeed. */
 export function examineRace(evidence: DoctorEvidence): readonly Finding[] {

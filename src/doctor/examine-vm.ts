@@ -1,69 +1,105 @@
 import type { Verdict } from '../monitoring/assess.js';
+import { isYes } from '../pacemaker/cib.js';
 import { failuresOf } from '../pacemaker/cluster-status.js';
-import type { DoctorEvidence, Finding } from './finding.js';
+import { parseScore } from '../pacemaker/resource-settings.js';
+import { examineOperations } from './examine-operations.js';
+import { and, type DoctorEvidence, type Finding } from './finding.js';
 import type { VmSettings } from './settings.js';
 
+type Problem = Omit<Finding, 'about'>;
+
+/** The promotion score with which a stopped node asks for an instance. */
+const PLACEMENT_SCORE = 900;
+
 /** Checks the configuration and the state of one VM. */
-export function examineVm(
-  vm: VmSettings,
-  { status, default_links, protection }: DoctorEvidence,
-): readonly Finding[] {
-  const { id, notify, on_fail, promote, make_promotable } = vm;
-  const problems: Omit<Finding, 'about'>[] = [
-    ...failuresOf(status, id).map(({ summary }) => ({
+export function examineVm(vm: VmSettings, evidence: DoctorEvidence): readonly Finding[] {
+  const { id, resource, environment } = vm;
+  const protection = evidence.protection.get(id);
+  const problems: Problem[] = [
+    ...failuresOf(evidence.status, id).map(({ summary }) => ({
       verdict: 'weak' as const,
       says: summary,
       remedy: `fix the cause, then clear the failure: pcs resource cleanup ${id}`,
     })),
-    ...protectionFindings(protection.get(id)),
+    ...protectionFindings(protection),
+    ...vm.hazards.map(({ reason, next_step }) => ({
+      verdict: 'bad' as const,
+      says: reason,
+      remedy: next_step,
+    })),
+    ...examineClone(vm),
+    ...examineLink(id, evidence),
+    ...examineOperations(resource, (environment['OCF_RESKEY_monitor_scripts'] ?? '').trim() !== ''),
+    ...examineReload(vm),
   ];
+  const says =
+    protection?.state === 'stopped'
+      ? 'the resource is disabled'
+      : 'the replica is promoted as soon as a failed primary is fenced';
+  const summary: Problem[] = problems.every(({ note }) => note) ? [{ verdict: 'good', says }] : [];
+  return [...summary, ...problems].map((one) => ({ about: `resource ${id}`, ...one }));
+}
+
+function examineClone({ id, resource, make_promotable }: VmSettings): Problem[] {
   if (make_promotable !== undefined)
-    problems.push({
-      verdict: 'bad',
-      says: 'the resource is not a promotable clone: its guest never boots',
-      remedy: make_promotable,
-    });
-  const link = default_links.get(id);
-  if (link !== undefined)
-    problems.push({
-      verdict: 'weak',
-      says: `checkpoints share Corosync link ${link}: a busy guest can delay cluster traffic and cause fencing`,
-      remedy: `use a dedicated network (this restarts the guest): pcs resource update ${id} sync_address='NODE1:ADDRESS;NODE2:ADDRESS'`,
-    });
-  if (on_fail !== 'demote')
-    problems.push({
-      verdict: 'weak',
-      says: `the monitor of the Promoted role has ${on_fail === undefined ? 'no on-fail' : `on-fail=${on_fail}`}: failover from a hung primary waits until that instance has restarted`,
-      remedy: `pcs resource update ${id} op monitor interval=5s role=Promoted timeout=20s on-fail=demote`,
-    });
-  // Reported only with the previous finding, so that a cluster that passed under release 0.1.0 still exits 0.
-  if (on_fail !== 'demote' && promote.on_fail === undefined)
-    problems.push({
-      verdict: 'weak',
-      says: 'the promote operation has no on-fail: if a promotion fails, Pacemaker discards the replica, which may be the last copy of the guest',
-      remedy: `pcs resource update ${id} op promote timeout=${promote.timeout ?? '120s'} on-fail=demote`,
-    });
-  if (notify)
+    return [
+      {
+        verdict: 'bad',
+        says: 'the resource is not a promotable clone: its guest never boots',
+        remedy: make_promotable,
+      },
+    ];
+  const { meta, cloneMeta, clone = id } = resource;
+  const set = (name: string, value: string) =>
+    `pcs resource meta ${meta(name) === cloneMeta(name) ? clone : id} ${name}=${value}`;
+  const problems: Problem[] = [];
+  if (isYes(meta('notify')))
     problems.push({
       verdict: 'weak',
       says: 'notify is true: every failover waits for five notifications between fencing and promote',
-      remedy: `pcs resource meta ${vm.clone ?? id} notify=false`,
+      remedy: set('notify', 'false'),
     });
-  const about = `resource ${id}`;
-  if (problems.length > 0) return problems.map((one) => ({ about, ...one }));
-  if (protection.get(id)?.state === 'stopped')
-    return [{ about, verdict: 'good', says: 'the resource is disabled' }];
+  if (resource.has_spare_nodes && parseScore(meta('resource-stickiness')) >= PLACEMENT_SCORE)
+    problems.push({
+      verdict: 'weak',
+      says: 'with clone-max, the stickiness can keep Pacemaker from starting an instance on the only node that may boot the guest',
+      remedy: set('resource-stickiness', '100'),
+    });
+  return problems;
+}
+
+/** Sharing a link is harmless while Corosync has another one. The check of the links reports when it has none left. */
+function examineLink(id: string, { default_links, corosync }: DoctorEvidence): Problem[] {
+  const link = default_links.get(id);
+  if (link === undefined) return [];
+  const remedy = `use a dedicated network: pcs resource update ${id} sync_address='NODE1:ADDRESS;NODE2:ADDRESS'`;
+  const says = `checkpoints share Corosync link ${link}`;
+  return [
+    corosync?.links.every((addresses) => addresses.length > 1)
+      ? { verdict: 'good', note: true, says: `${says}: a busy guest can impair that link`, remedy }
+      : {
+          verdict: 'weak',
+          says: `${says}: a busy guest can delay cluster traffic and cause fencing`,
+          remedy,
+        },
+  ];
+}
+
+/** A note, because every rolling upgrade passes through this state. */
+function examineReload({ nodes_without_reload: nodes }: VmSettings): Problem[] {
+  if (nodes.length === 0) return [];
   return [
     {
-      about,
       verdict: 'good',
-      says: 'the replica is promoted as soon as a failed primary is fenced',
+      note: true,
+      says: `an earlier release started the instance on ${and(nodes)}: Pacemaker restarts it for some parameter changes`,
+      remedy: 'finish the upgrade before you change a parameter (see docs/upgrading.md)',
     },
   ];
 }
 
 /** A running initial sync ends by itself. A disabled VM is as the operator wants it. */
-function protectionFindings(now: Verdict | undefined): Omit<Finding, 'about'>[] {
+function protectionFindings(now: Verdict | undefined): Problem[] {
   if (!now || now.state === 'protected' || now.state === 'stopped') return [];
   return [
     {

@@ -1,6 +1,7 @@
 import type { Verdict } from '../monitoring/assess.js';
 import type { ClusterStatus } from '../pacemaker/cluster-status.js';
 import type { FencingRecord } from '../pacemaker/fencing-history.js';
+import type { QuorumVotes } from '../pacemaker/quorum-votes.js';
 import type { CorosyncSettings } from './corosync.js';
 import type { ClusterSettings } from './settings.js';
 
@@ -26,6 +27,8 @@ export interface DoctorEvidence {
   readonly status: ClusterStatus;
   /** Undefined if corosync-cmapctl failed. */
   readonly corosync: CorosyncSettings | undefined;
+  /** The current votes. Absent if corosync-quorumtool failed, as it does without quorum. */
+  readonly votes?: QuorumVotes | undefined;
   /** Fencing devices by target node. The local fencer omits devices that are banned from this node. */
   readonly fencers: ReadonlyMap<string, readonly string[]>;
   readonly records: ReadonlyMap<string, FencingRecord>;

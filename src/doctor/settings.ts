@@ -1,13 +1,9 @@
 import { descendants, type Element } from '../common/xml.js';
 import { isNo, isUnfenced, isYes } from '../pacemaker/cib.js';
+import { hazardsOf, type Hazard } from '../pacemaker/hazards.js';
 import { time } from '../pacemaker/quantities.js';
-import {
-  makePromotableCommand,
-  pairsOf,
-  parentOf,
-  vmResources,
-  type VmResource,
-} from '../pacemaker/resources.js';
+import { parseScore, readResourceSettings, type ResourceSettings } from '../pacemaker/resource-settings.js';
+import { makePromotableCommand, pairsOf, vmResources, type VmResource } from '../pacemaker/resources.js';
 import { nonPowerFenceAgent } from '../pacemaker/power-fencing.js';
 
 export interface FencingDevice {
@@ -24,15 +20,13 @@ export interface FencingDevice {
 
 export interface VmSettings {
   readonly id: string;
-  /** Its clone's id. */
-  readonly clone: string | undefined;
+  readonly resource: ResourceSettings;
+  readonly hazards: readonly Hazard[];
   /** Set if the resource is not a promotable clone: the command that fixes this. */
   readonly make_promotable: string | undefined;
-  readonly promote: { readonly timeout: string | undefined; readonly on_fail: string | undefined };
   readonly priority: number;
-  readonly notify: boolean;
-  /** on-fail of the level 0 monitor of the Promoted role. */
-  readonly on_fail: string | undefined;
+  /** The nodes whose instance Pacemaker has started with the metadata of release 0.2.0 or earlier. */
+  readonly nodes_without_reload: readonly string[];
   /** Its parameters, as the agent gets them. */
   readonly environment: Readonly<Record<string, string>>;
 }
@@ -50,6 +44,8 @@ export interface ClusterSettings {
   /** priority-fencing-delay. */
   readonly priority_delay_ms: number;
   readonly record_pending: boolean;
+  /** load-threshold and node-action-limit. Without a limit, Pacemaker runs two actions per core. */
+  readonly throttle: { readonly threshold_percent: number; readonly action_limit: number | undefined };
   readonly devices: ReadonlyMap<string, FencingDevice>;
   readonly vms: readonly VmSettings[];
 }
@@ -72,6 +68,7 @@ export function readSettings(cib: Element): ClusterSettings {
   const primitives = descendants(cib, 'primitive');
   const watchdog = either('stonith-watchdog-timeout', 'fencing-watchdog-timeout') ?? '0';
   const defaults = section('op_defaults');
+  const action_limit = Number(values.get('node-action-limit'));
   return {
     nodes: descendants(cib, 'node').flatMap(({ attributes }) =>
       attributes.get('type') === 'remote' ? [] : (attributes.get('uname') ?? []),
@@ -83,13 +80,17 @@ export function readSettings(cib: Element): ClusterSettings {
     diskless: isYes(values.get('have-watchdog')) && (watchdog.startsWith('-') || timeOf(watchdog) > 0),
     priority_delay_ms: timeOf(values.get('priority-fencing-delay')),
     record_pending: !defaults || !isNo(pairsOf(defaults).get('record-pending')),
+    throttle: {
+      threshold_percent: Number.parseFloat(values.get('load-threshold') ?? '80%'),
+      action_limit: action_limit > 0 ? action_limit : undefined,
+    },
     devices: new Map(
       primitives
         .filter(({ attributes }) => attributes.get('class') === 'stonith')
         .map(readDevice)
         .map((device) => [device.id, device]),
     ),
-    vms: vmResources(cib).map((vm) => readVm(cib, vm)),
+    vms: vmResources(cib).flatMap((vm) => readVm(cib, vm)),
   };
 }
 
@@ -117,32 +118,29 @@ function readDevice(primitive: Element): FencingDevice {
   };
 }
 
-/** Pacemaker 2.1 renamed Master to Promoted. */
-const PROMOTED: readonly string[] = ['Promoted', 'Master'];
+function readVm(cib: Element, { id, primitive, parameters }: VmResource): VmSettings[] {
+  const resource = readResourceSettings(cib, id);
+  if (!resource) return [];
+  const variables = [...parameters].map(([name, value]) => [`OCF_RESKEY_${name}`, value] as const);
+  return [
+    {
+      ...{ id, resource, hazards: hazardsOf(cib, resource) },
+      make_promotable: makePromotableCommand(cib, primitive),
+      priority: parseScore(resource.meta('priority')),
+      nodes_without_reload: nodesWithoutReload(cib, id),
+      environment: { OCF_RESOURCE_INSTANCE: id, ...Object.fromEntries(variables) },
+    },
+  ];
+}
 
-/** Meta attributes of the primitive override those of the clone, which override the defaults. */
-function readVm(cib: Element, { id, primitive, parameters }: VmResource): VmSettings {
-  const clone = parentOf(cib, primitive, 'clone', 'master');
-  const [defaults] = descendants(cib, 'rsc_defaults');
-  const meta = [primitive, ...(clone ? [clone] : [])].map((place) => pairsOf(place, 'meta_attributes'));
-  if (defaults) meta.push(pairsOf(defaults));
-  const valueOf = (name: string) => meta.map((one) => one.get(name)).find((value) => value !== undefined);
-  // Deeper monitors need the default recovery, which reboots the guest.
-  const monitor = descendants(primitive, 'op').find(
-    (op) =>
-      op.attributes.get('name') === 'monitor' &&
-      PROMOTED.includes(op.attributes.get('role') ?? '') &&
-      Number(pairsOf(op).get('OCF_CHECK_LEVEL') ?? 0) === 0,
-  );
-  const promote = descendants(primitive, 'op').find((op) => op.attributes.get('name') === 'promote');
-  return {
-    id,
-    make_promotable: makePromotableCommand(cib, primitive),
-    promote: { timeout: promote?.attributes.get('timeout'), on_fail: promote?.attributes.get('on-fail') },
-    clone: clone?.attributes.get('id'),
-    priority: Number.parseInt(valueOf('priority') ?? '', 10) || 0,
-    notify: isYes(valueOf('notify')),
-    on_fail: monitor?.attributes.get('on-fail'),
-    environment: Object.fromEntries([...parameters].map(([name, value]) => [`OCF_RESKEY_${name}`, value])),
-  };
+/** The scheduler takes the list of non-reloadable parameters from the operation history, not from the metadata. */
+function nodesWithoutReload(cib: Element, resource: string): string[] {
+  const isOld = ({ attributes }: Element) =>
+    attributes.get('id') === `${resource}_last_0` &&
+    attributes.get('operation') !== 'stop' &&
+    ['0', '8'].includes(attributes.get('rc-code') ?? '') &&
+    (attributes.get('op-force-restart') ?? '').trim() !== '';
+  return descendants(cib, 'node_state')
+    .filter((state) => descendants(state, 'lrm_rsc_op').some(isOld))
+    .flatMap(({ attributes }) => attributes.get('uname') ?? []);
 }

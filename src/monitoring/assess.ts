@@ -129,7 +129,7 @@ function missingSecondary(
   const away = available.length === 0 ? others.map(unavailability).find(Boolean) : undefined;
   return (
     away ??
-    available.map(({ name }) => banOn(cluster, resource, name)).find(Boolean) ??
+    available.map(({ name }) => banOn(cluster, resource, name, 'secondary')).find(Boolean) ??
     lastFailedAction(cluster, resource, available) ?? [
       `no other node runs an instance of ${resource}`,
       'if none starts, check the location constraints: pcs constraint',
@@ -145,11 +145,17 @@ export function unavailability({ name, online, standby, maintenance }: NodeStatu
 }
 
 /** Ignores the fencing constraint, which the supervisor removes once the replica is complete. */
-function banOn({ bans, vms }: ClusterStatus, resource: string, node: string): Obstacle | undefined {
+function banOn(
+  { bans, vms }: ClusterStatus,
+  resource: string,
+  node: string,
+  role: 'primary' | 'secondary',
+): Obstacle | undefined {
   const names = [resource, vms.find(({ id }) => id === resource)?.clone];
-  const ban = bans.find(
-    (one) => one.node === node && names.includes(one.resource) && one.id !== constraintId(resource),
-  );
+  const ban = bans
+    .filter(({ id }) => !`${id}-`.startsWith(`${constraintId(resource)}-`))
+    .filter(({ promoted_only }) => role === 'primary' || !promoted_only)
+    .find((one) => one.node === node && names.includes(one.resource));
   return ban && [`the constraint ${ban.id} bans ${resource} from ${node}`, `pcs constraint remove ${ban.id}`];
 }
 
@@ -185,7 +191,7 @@ function assessFailover(
     return verdict('unprotected', why, `repair this on ${replica.node}`, replica.condition?.since_ms);
   }
   const away = cluster.nodes.filter(({ name }) => name === replica.node).map(unavailability)[0];
-  const obstacle = away ?? banOn(cluster, resource, replica.node);
+  const obstacle = away ?? banOn(cluster, resource, replica.node, 'primary');
   if (obstacle) return verdict('unprotected', ...obstacle);
   if (cluster.instances.some((one) => one.resource === resource && !one.managed))
     return verdict(

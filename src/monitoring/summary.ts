@@ -1,4 +1,5 @@
 import { printable } from '../common/printable.js';
+import type { Hazard } from '../pacemaker/hazards.js';
 import { formatTimestamp } from '../supervisor/cluster/status-attribute.js';
 import type { Protection, VmOverview } from './overview.js';
 
@@ -9,8 +10,11 @@ export function headline(resource: string, { state, since_ms }: Protection): str
   return `${resource}: ${label}${since_ms === null ? '' : ` since ${formatTimestamp(since_ms)}`}`;
 }
 
-/** Formats the protection of one VM and its state on each node. */
-export function summarize({ resource, protection }: Pick<VmOverview, 'resource' | 'protection'>): string {
+/** Formats the protection of one VM, its state on each node, and its hazards. */
+export function summarize(
+  { resource, protection }: Pick<VmOverview, 'resource' | 'protection'>,
+  hazards: readonly Hazard[] = [],
+): string {
   const { reason, next_step, nodes } = protection;
   const rows: (readonly [string, string | null])[] = [
     ['reason', reason],
@@ -18,6 +22,13 @@ export function summarize({ resource, protection }: Pick<VmOverview, 'resource' 
     ...nodes.map(({ node, role, status }) => [node, role === null ? status : `${role}, ${status}`] as const),
     ...nodes.map(
       ({ node, last_failure }) => ['last failure', last_failure && `${node}, ${last_failure}`] as const,
+    ),
+    ...hazards.flatMap(
+      (one) =>
+        [
+          ['HAZARD', one.reason],
+          ['next step', one.next_step],
+        ] as const,
     ),
   ];
   const lines = rows.flatMap(([name, value]) => (value === null ? [] : [`  ${name.padEnd(12)} ${value}`]));

@@ -1,8 +1,6 @@
 import { descendants, type Element } from '../common/xml.js';
 import { exitCode } from './exit-codes.js';
-
-/** The score that Pacemaker treats as infinite. */
-const INFINITY = 1_000_000;
+import { INFINITY } from './resource-settings.js';
 
 export interface NodeStatus {
   readonly name: string;
@@ -49,9 +47,12 @@ export interface ConfiguredVm {
 
 /** A location constraint that forbids a node to run or to promote a resource. */
 export interface Ban {
+  /** If the constraint has a rule, this is the id of the rule. */
   readonly id: string;
   readonly resource: string;
   readonly node: string;
+  /** The node may still run a secondary. */
+  readonly promoted_only: boolean;
 }
 
 export interface ClusterStatus {
@@ -150,6 +151,7 @@ export function readClusterStatus(document: Element): ClusterStatus {
         id: attributes.get('id') ?? '',
         resource: attributes.get('resource') ?? '',
         node: attributes.get('node') ?? '',
+        promoted_only: attributes.get('promoted-only') === 'true',
       })),
     attributes: descendants(document, 'node_attributes').flatMap((list) =>
       descendants(list, 'node').flatMap((node) =>

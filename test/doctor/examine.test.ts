@@ -3,15 +3,17 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parseXml } from '../../src/common/xml.js';
 import { readCorosync } from '../../src/doctor/corosync.js';
+import { examineThrottle } from '../../src/doctor/examine-throttle.js';
 import { examine } from '../../src/doctor/examine.js';
 import type { DoctorEvidence } from '../../src/doctor/finding.js';
 import { readSettings } from '../../src/doctor/settings.js';
 import { readClusterStatus } from '../../src/pacemaker/cluster-status.js';
+import { readParameters } from '../../src/pacemaker/parameters.js';
+import { readVotes } from '../../src/pacemaker/quorum-votes.js';
 
-const CIB = readFileSync(new URL('../fixtures/cib/protected.xml', import.meta.url), 'utf8').replace(
-  '<op name="promote"',
-  '<op on-fail="demote" name="promote"',
-);
+const CIB = readFileSync(new URL('../fixtures/cib/protected.xml', import.meta.url), 'utf8')
+  .replace('<op name="promote"', '<op on-fail="demote" name="promote"')
+  .replaceAll(/op-force-restart="[^"]*"/g, 'op-force-restart=""');
 const property = (name: string, value: string) =>
   `<nvpair id="extra-${name}" name="${name}" value="${value}"/>`;
 
@@ -31,6 +33,16 @@ nodelist.node.0.ring1_addr (str) = 10.77.1.1
 nodelist.node.1.ring0_addr (str) = 10.77.0.2
 nodelist.node.1.ring1_addr (str) = 10.77.1.2`;
 const TWO_NODE = 'quorum.two_node (u8) = 1';
+const DEVICE = 'quorum.device.model (str) = net';
+const votes = (total: number, needed: number, ...device: readonly string[]) =>
+  readVotes(`Total votes:      ${total}
+Quorum:           ${needed}  
+Flags:            Quorate Qdevice 
+
+    Nodeid      Votes    Qdevice Name
+         1          1 ${(device[0] ?? '').padStart(10)} n1 (local)
+         2          1 ${(device[1] ?? '').padStart(10)} n2
+         0          1            Qdevice`);
 const TIMES = `runtime.config.totem.consensus (u32) = 1200
 runtime.config.totem.token (u32) = 1000`;
 const corosync = (...lines: readonly string[]) => readCorosync(lines.join('\n'));
@@ -271,11 +283,38 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
     /record-pending is false/,
   ],
   [
-    'a default sync address',
-    { default_links: new Map([['vm1', 1]]) },
+    'the quorum device is down',
+    { corosync: corosync(LINKS, DEVICE), votes: votes(2, 2, 'A,NV,NMW', 'A,NV,NMW') },
+    'quorum',
+    'bad',
+    /^the quorum device does not vote for n1 and n2: if the primary fails/,
+  ],
+  [
+    'one node cannot reach the quorum device',
+    { corosync: corosync(LINKS, DEVICE), votes: votes(3, 2, 'A,V,NMW', 'A,NV,NMW') },
+    'quorum',
+    'bad',
+    /^the quorum device does not vote for n2$/,
+  ],
+  [
+    'corosync-qdevice runs nowhere',
+    { corosync: corosync(LINKS, DEVICE), votes: votes(2, 2, '', '') },
+    'quorum',
+    'bad',
+    /does not vote for n1 and n2/,
+  ],
+  ['no vote to spare', { votes: votes(2, 2, '', '') }, 'quorum', 'bad', /has 2 votes and needs 2/],
+  [
+    'a hazard',
+    {
+      settings: cib('', ...ADVISED, [
+        '<constraints>',
+        '<constraints><rsc_order id="o" first="fence-n1" then="vm1-clone"/>',
+      ]),
+    },
     'resource vm1',
-    'weak',
-    /share Corosync link 1/,
+    'bad',
+    /order constraint o reboots the guest/,
   ],
   [
     'a clone that is not promotable',
@@ -302,8 +341,10 @@ test.each<[string, Partial<DoctorEvidence>, string, 'weak' | 'bad', RegExp]>([
 test.each<[string, Partial<DoctorEvidence>]>([
   [
     'a third vote needs neither two_node nor a delay',
-    { settings: withoutTie, corosync: corosync(LINKS, 'quorum.device.model (str) = net') },
+    { settings: withoutTie, corosync: corosync(LINKS, DEVICE), votes: votes(3, 2, 'A,V,NMW', 'A,V,NMW') },
   ],
+  ['two_node needs one vote', { votes: votes(2, 1, '', '') }],
+  ['checkpoints share one of two links', { default_links: new Map([['vm1', 1]]) }],
   [
     'the host with the guest is fenced last',
     { settings: cib(property('priority-fencing-delay', '10s'), ADVISED[0], priority, randomDelay) },
@@ -343,4 +384,42 @@ test('a missing on-fail for promote is reported only if the monitor lacks it too
     );
   expect(warnings(...ADVISED)).toEqual([]);
   expect(warnings(ADVISED[1]).at(-1)?.says).toContain('promote operation has no on-fail');
+});
+
+test('checkpoints on the only Corosync link are a warning', () => {
+  const one = corosync(LINKS.replaceAll(/.*ring1.*/g, ''), TWO_NODE);
+  expect(found({ corosync: one, default_links: new Map([['vm1', 0]]) }).at(-1)).toMatchObject({
+    verdict: 'weak',
+    says: expect.stringContaining('share Corosync link 0') as string,
+  });
+});
+
+test('the default domain XML is named after the resource', () => {
+  const [vm] = cib('', ['name="config"', 'name="other"']).vms;
+  expect(readParameters(vm?.environment ?? {}).config).toBe('/etc/kemari/vm1.xml');
+});
+
+test('an instance that an earlier release started is a note', () => {
+  const settings = cib('', ...ADVISED, ['op-force-restart=""', 'op-force-restart=" config "']);
+  expect(found({ settings }).at(-1)).toMatchObject({
+    note: true,
+    says: expect.stringContaining('n1 and n2') as string,
+  });
+});
+
+test.each([
+  ['', 1, { verdict: 'good', note: true, remedy: 'pcs property set load-threshold=1000%' }],
+  ['', 5, { verdict: 'weak', remedy: 'pcs property set load-threshold=1000% node-action-limit=32' }],
+  [
+    property('load-threshold', '1000%'),
+    5,
+    { verdict: 'weak', remedy: 'pcs property set node-action-limit=32' },
+  ],
+  [property('load-threshold', '1000%') + property('node-action-limit', '32'), 5, { verdict: 'good' }],
+])('the load throttle with %j and %i VMs on two cores', (properties, count, expected) => {
+  const settings = cib(properties);
+  const vms = Array.from({ length: count }, () => settings.vms).flat();
+  expect(examineThrottle({ ...settings, vms }, 2)).toEqual([
+    { about: 'load throttle', says: expect.any(String) as string, ...expected },
+  ]);
 });

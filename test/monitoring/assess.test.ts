@@ -56,6 +56,20 @@ test.each([ban('kemari-claim-vm1', 'n2'), ban('avoid-n2', 'n2', -50), ban('spare
   },
 );
 
+test('status never advises removing the fencing constraint, which crm_mon lists by the id of its rule', () => {
+  const rest = ban('kemari-claim-vm1-2-0d6c2a54-88c3-4a5e-9e5a-3d1f0c2b7a11', 'n2');
+  expect(protection(cluster({ rest }), PROTECTED).state).toBe('protected');
+  expect(protection(cluster({ rest, instances: ['n1'] }), [['solo']]).next_step).not.toContain(
+    'kemari-claim',
+  );
+});
+
+test('a ban of the Promoted role does not explain a missing secondary', () => {
+  const rest = ban('moved', 'n2').replace('<ban ', '<ban promoted-only="true" ');
+  expect(protection(cluster({ rest }), PROTECTED).reason).toContain('moved');
+  expect(protection(cluster({ rest, instances: ['n1'] }), [['solo']]).reason).not.toContain('moved');
+});
+
 test('a protected VM is shown with both nodes', () => {
   expect(summarize({ resource: 'vm1', protection: protection(cluster(), PROTECTED) }).split('\n')).toEqual([
     `vm1: protected ${SINCE}`,

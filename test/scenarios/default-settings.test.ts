@@ -1,4 +1,4 @@
-// A resource with only the settings that pcs derives from the metadata, on three nodes: three instances and no on-fail.
+// A resource with only the settings that pcs and the agent add, on three nodes, each of which runs an instance.
 import { afterAll, beforeAll, beforeEach, expect, onTestFailed, test } from 'vitest';
 import type { Finding } from '../../src/doctor/finding.js';
 import { domainXml, writeDomain } from '../lab/kemari/domain.js';
@@ -65,7 +65,9 @@ test('a connection survives a hung primary and then a power cut', async () => {
   await connection.answered(50);
 });
 
-test("doctor's on-fail remedies keep the guest running and keep the level 20 monitor", async () => {
+test("doctor's on-fail remedy keeps the guest running and keeps the level 20 monitor", async () => {
+  const monitor = '<op id="vm1-monitor-interval-5s" on-fail="restart"/>';
+  await shell(`cibadmin --modify --xml-text '${monitor}'`);
   const remedies = async () => {
     const { stdout } = await guest.lab.exec('n1', ['kemari', 'doctor', '--json']);
     return (JSON.parse(stdout) as Finding[])
@@ -74,7 +76,7 @@ test("doctor's on-fail remedies keep the guest running and keep the level 20 mon
   };
   const promotions = await guest.promotions();
   const commands = await remedies();
-  expect(commands).toHaveLength(2);
+  expect(commands).toHaveLength(1);
   for (const command of commands) await shell(command);
   await guest.lab.settled(WAIT.timeout_ms);
   expect(await remedies()).toEqual([]);

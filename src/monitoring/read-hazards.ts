@@ -1,0 +1,28 @@
+// Collects the hazards that `kemari status` reports: settings and faults that would cost a guest later.
+import { parseCmap } from '../pacemaker/corosync-links.js';
+import { hazardsOf, type Hazard } from '../pacemaker/hazards.js';
+import { quorumHazard, quorumVotes } from '../pacemaker/quorum-votes.js';
+import { readResourceSettings } from '../pacemaker/resource-settings.js';
+import { cib, corosyncMap } from '../pacemaker/tools.js';
+import type { Overview } from './overview.js';
+
+/** By resource. */
+export type Hazards = ReadonlyMap<string, readonly Hazard[]>;
+
+/** A disabled VM has no hazards. Never throws: the overview reports a cluster that does not answer. */
+export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> {
+  const enabled = vms.filter(({ protection }) => protection.state !== 'stopped');
+  if (typeof cluster === 'string' || enabled.length === 0) return new Map();
+  const [root, votes, map] = await Promise.all([
+    cib().catch(() => undefined),
+    quorumVotes(),
+    corosyncMap().catch(() => ''),
+  ]);
+  const quorum = votes && quorumHazard(votes, parseCmap(map).has('quorum.device.model'));
+  return new Map(
+    enabled.map(({ resource }) => {
+      const vm = root && readResourceSettings(root, resource);
+      return [resource, [...(quorum ? [quorum] : []), ...(root && vm ? hazardsOf(root, vm) : [])]];
+    }),
+  );
+}

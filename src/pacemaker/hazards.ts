@@ -1,0 +1,136 @@
+// Finds the settings with which Pacemaker would end a healthy guest, and against which the agent has no defence. Pure.
+import { descendants, type Element } from '../common/xml.js';
+import { isYes } from './cib.js';
+import { colocationsOf, preferencesOf, restartOrdersOf, type Dependency } from './constraints.js';
+import { INFINITY, parseScore, type ResourceSettings } from './resource-settings.js';
+import { idOf, pairsOf } from './resources.js';
+
+export interface Hazard {
+  readonly reason: string;
+  /** Following it does not end the guest. */
+  readonly next_step: string;
+}
+
+/** The lowest promotion score of an instance that holds a copy of the guest. It adds to the stickiness. */
+const LOWEST_REPLICA_SCORE = 100;
+
+/** @param cib the CIB or its configuration section */
+export function hazardsOf(cib: Element, vm: ResourceSettings): Hazard[] {
+  const [clone] = vm.path;
+  if (!clone) return [];
+  const hazards = [
+    ...restartOrdersOf(cib, clone).flatMap((order) => orderHazards(cib, vm, idOf(clone), order)),
+    ...colocationHazards(cib, clone),
+    ...preferenceHazards(cib, vm, clone),
+    ...operationHazards(vm),
+  ];
+  return [...new Map(hazards.map((hazard) => [hazard.next_step, hazard])).values()];
+}
+
+/** Whether the other resource is active on each node, so that one node's instance does not matter to the others. */
+function isOnEachNode({ other, is_on_promotion }: Dependency): boolean {
+  return ['clone', 'master'].includes(other.name) && !is_on_promotion;
+}
+
+function orderHazards(cib: Element, vm: ResourceSettings, clone: string, order: Dependency): Hazard[] {
+  const other = idOf(order.other);
+  if (!isOnEachNode(order))
+    return [
+      {
+        reason: `the order constraint ${order.id} reboots the guest whenever ${other} moves or restarts`,
+        next_step: `remove it, and create it again with kind=Optional: pcs constraint remove ${order.id}`,
+      },
+    ];
+  if (!isYes(vm.cloneMeta('interleave')))
+    return [
+      {
+        reason: `${clone} is ordered after ${other} without interleave: Pacemaker restarts the primary when ${other} starts on any node`,
+        next_step: `pcs resource meta ${clone} interleave=true`,
+      },
+    ];
+  const stickiness = [order.other, ...descendants(cib, 'rsc_defaults')]
+    .map((place) => pairsOf(place, 'meta_attributes').get('resource-stickiness'))
+    .find((value) => value !== undefined);
+  const [preference] = placementPreferences(cib, order.other, parseScore(stickiness ?? '1'));
+  if (preference === undefined || !shufflesInstances(cib)) return [];
+  return [
+    {
+      reason: `the constraint ${preference} restarts ${other} when the preferred node rejoins, and the primary is ordered after it`,
+      next_step: `pcs resource meta ${other} resource-stickiness=INFINITY`,
+    },
+  ];
+}
+
+function colocationHazards(cib: Element, clone: Element): Hazard[] {
+  return colocationsOf(cib, clone).flatMap((colocation) => {
+    const { id, is_promoted_role, is_negative } = colocation;
+    const other = idOf(colocation.other);
+    if (isOnEachNode(colocation) || (is_promoted_role && is_negative)) return [];
+    const effect = is_promoted_role
+      ? `pauses the guest for as long as ${other} is stopped or on a node without a replica`
+      : `can shut the guest down when ${other} moves`;
+    const score = is_negative ? -50_000 : 50_000;
+    const change = is_promoted_role ? `with the score ${score}` : 'for the Promoted role';
+    const finite = is_promoted_role || is_negative ? '' : `, with the score ${score}`;
+    return {
+      reason: `the mandatory colocation ${id} ${effect}`,
+      next_step: `remove it, and create it again ${change}${finite}: pcs constraint remove ${id}`,
+    };
+  });
+}
+
+/** Pacemaker before 2.1.7 moves a running instance to a better node, and then starts another one in its place. */
+function shufflesInstances(cib: Element): boolean {
+  const version = descendants(cib, 'crm_config').map((section) => pairsOf(section).get('dc-version'))[0];
+  return (version ?? '').localeCompare('2.1.7', 'en', { numeric: true }) < 0;
+}
+
+/** The ids of the preferences that outweigh a running instance's score. */
+function placementPreferences(cib: Element, clone: Element, instanceScore: number): string[] {
+  return preferencesOf(cib, clone)
+    .filter(({ score, is_promoted_role }) => !is_promoted_role && score > instanceScore)
+    .map(({ id }) => id);
+}
+
+function stickinessOf(vm: ResourceSettings): number {
+  return parseScore(vm.meta('resource-stickiness'));
+}
+
+function preferenceHazards(cib: Element, vm: ResourceSettings, clone: Element): Hazard[] {
+  const ids = placementPreferences(cib, clone, stickinessOf(vm) + LOWEST_REPLICA_SCORE);
+  // With spare nodes, any version can move both instances to two preferred nodes.
+  const id = shufflesInstances(cib) ? ids[0] : vm.has_spare_nodes ? ids[1] : undefined;
+  if (id === undefined) return [];
+  const isInherited = vm.meta('resource-stickiness') === vm.cloneMeta('resource-stickiness');
+  return [
+    {
+      reason: `the constraint ${id} outweighs the stickiness: when the preferred node rejoins, Pacemaker can restart the last copy of the guest`,
+      next_step: vm.has_spare_nodes
+        ? `pcs constraint remove ${id}`
+        : `pcs resource meta ${isInherited ? idOf(clone) : vm.id} resource-stickiness=INFINITY`,
+    },
+  ];
+}
+
+/** Pacemaker does not reload an instance whose start, promote or probe has its own instance attributes. */
+function operationHazards({ id: resource, operations }: ResourceSettings): Hazard[] {
+  return operations
+    .filter(({ name, interval }) => ['start', 'promote', 'monitor'].includes(name) && interval === undefined)
+    .filter(({ parameter_names }) => parameter_names.length > 0)
+    .map(({ id, name, timeout = '120s', parameter_names }) => ({
+      reason: `the operation ${id} sets ${parameter_names.join(', ')}: any parameter change restarts the primary`,
+      next_step: `pcs resource op remove ${id}${name === 'monitor' ? '' : `; pcs resource op add ${resource} ${name} timeout=${timeout}`}`,
+    }));
+}
+
+/**
+ * Whether a constraint could outweigh the usual promotion score of a node that has the only copy of the guest. Low
+ * stickiness counts even without a constraint, because the operator may add one just before a node rejoins.
+ */
+export function canOutweighSoleCopy(cib: Element, vm: ResourceSettings): boolean {
+  const [clone] = vm.path;
+  if (!clone) return false;
+  const hasLowStickiness =
+    stickinessOf(vm) < INFINITY && (vm.has_spare_nodes || vm.meta('resource-stickiness') !== undefined);
+  return hasLowStickiness || preferencesOf(cib, clone).some(({ is_promoted_role }) => is_promoted_role);
+}
