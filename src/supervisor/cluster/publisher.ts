@@ -40,6 +40,7 @@ export class Publisher {
   #peerStates: NodeStates;
   #hostWarning: string | null = null;
   #diskError: string | null = null;
+  #needsTopScore = false;
 
   constructor(parts: PublisherParts) {
     this.#parts = parts;
@@ -86,6 +87,11 @@ export class Publisher {
       );
   }
 
+  /** Records whether a constraint could outweigh the usual score of the guest's only copy. */
+  noteConstraints(needsTopScore: boolean): void {
+    this.#needsTopScore = needsTopScore;
+  }
+
   noteHost(trouble: string | null): void {
     if (trouble === this.#hostWarning) return;
     this.#hostWarning = trouble;
@@ -128,7 +134,7 @@ export class Publisher {
       blank_disks,
       nvram,
     });
-    score.want(scoreAttributeValue(wanted, alive?.state));
+    score.want(scoreAttributeValue(wanted, alive?.state, this.#needsTopScore));
     const role = mayRun ? 'primary' : roleOf(alive);
     if (alive && launch.copies !== 'none') inconsistency.want(alive.half_copies ? 'true' : null);
     disk.want(formatNodeState(durable, role, blank_disks, nvram));

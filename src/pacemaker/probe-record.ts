@@ -1,0 +1,112 @@
+// Keeps a probe from turning the next parameter change into a restart.
+//
+// A refresh, a cleanup and a restart of Pacemaker probe the running instance. Pacemaker expects "not running", so it
+// stores the result twice: as the last operation and as the last failure. Only the first record gets a restart digest.
+// The scheduler compares both with the configuration, and restarts the instance if a record without that digest differs
+// (pcmk__check_action_config in 2.1.5 and 3.0.0).
+//
+// 1. While the probe is pending, the supervisor creates the failure record with the digest. The controller merges the
+//    result into it, so the scheduler never sees the record without the digest.
+// 2. The controller rewrites the history from its memory when a node joins, which drops the digest again. The supervisor
+//    therefore makes Pacemaker reload the instance once. The scheduler ignores all records that precede a reload.
+import { descendants, type Element } from '../common/xml.js';
+import { limits } from '../common/limits.js';
+import { parseCib } from './cib.js';
+import { exitCode } from './exit-codes.js';
+import type { CibUpdate } from './production-settings.js';
+import { idOf } from './resources.js';
+import { tool } from './tools.js';
+
+const PENDING = '-1';
+const RESTART_DIGEST = 'op-restart-digest';
+/** Differs from every real digest. Pacemaker logs it as the reason for the reload. */
+const STALE_DIGEST = 'kemari-reload-after-probe';
+
+export type ProbeStep =
+  /** The history has no probe that the scheduler compares with the configuration. */
+  | { readonly kind: 'done' }
+  | { readonly kind: 'wait' }
+  /** Step 1. */
+  | ({ readonly kind: 'prepare' } & CibUpdate)
+  /** Restores the digest, requests the reload, or both. */
+  | ({ readonly kind: 'repair' } & CibUpdate)
+  /** The prepared record received no result, because the probe found what Pacemaker expected. */
+  | { readonly kind: 'delete'; readonly xpath: string };
+
+/** A node name may contain either kind of quotation mark, and XPath 1.0 has no escapes. */
+function historyPath(resource: string, node: string): string {
+  const literal = `concat('',${node
+    .split("'")
+    .map((part) => `'${part}'`)
+    .join(`,"'",`)})`;
+  return `//node_state[@uname=${literal}]//lrm_resource[@id='${resource}']`;
+}
+
+function recordXml(attributes: Iterable<readonly [string, string]>): string {
+  const escape = (text: string) => text.replace(/[<>&"]/g, (sign) => `&#${sign.charCodeAt(0)};`);
+  return `<lrm_rsc_op ${[...attributes].map(([name, value]) => `${name}="${escape(value)}"`).join(' ')}/>`;
+}
+
+const isPending = ({ attributes }: Element) => attributes.get('op-status') === PENDING;
+const isRecurring = ({ attributes }: Element) => attributes.get('interval') !== '0';
+const isProbe = (record: Element) => record.attributes.get('operation') === 'monitor' && !isRecurring(record);
+
+/**
+ * Each update matches only while the last operation is still the one that was read. Pure.
+ * @param history the lrm_resource element of this node
+ * @param isProbeRunning the probe is waiting for the supervisor, which will report a running instance
+ */
+export function nextProbeStep(history: Element, node: string, isProbeRunning: boolean): ProbeStep {
+  const resource = idOf(history);
+  const records = descendants(history, 'lrm_rsc_op');
+  const [lastId, failureId] = [`${resource}_last_0`, `${resource}_last_failure_0`];
+  const [last, failure] = [lastId, failureId].map((id) => records.find((one) => idOf(one) === id));
+  if (!last) return { kind: 'done' };
+  const of = (name: string) => last.attributes.get(name) ?? '';
+  const path = `${historyPath(resource, node)}[lrm_rsc_op[@id='${lastId}' and @transition-magic='${of('transition-magic')}']]`;
+  const update = (xml: string) => ({
+    xpath: path,
+    xml: `<lrm_resource id="${resource}">${xml}</lrm_resource>`,
+  });
+  const digest = ['op-force-restart', RESTART_DIGEST].map((name) => [name, of(name)] as const);
+  const digestXml = recordXml([['id', failureId], ...digest]);
+  const hasDigest = last.attributes.has(RESTART_DIGEST);
+
+  if (isPending(last)) {
+    // The third field of the transition key is the expected exit code.
+    const isUnexpected = of('transition-key').split(':')[2] === String(exitCode.not_running);
+    if (!isProbeRunning || !isProbe(last) || !isUnexpected || !hasDigest) return { kind: 'wait' };
+    const copy = recordXml(new Map([...last.attributes, ['id', failureId]]));
+    return { kind: 'prepare', ...update(failure ? digestXml : copy) };
+  }
+  if (failure && isPending(failure))
+    return { kind: 'delete', xpath: `${path}/lrm_rsc_op[@id='${failureId}' and @op-status='${PENDING}']` };
+  const isRunning = [exitCode.ok, exitCode.promoted].map(String).includes(of('rc-code'));
+  if (!failure || !isProbe(failure) || !isProbe(last) || !isRunning || !hasDigest) return { kind: 'done' };
+  // A reload replaces the last operation with a start. Only a recurring monitor then records the role.
+  const isMonitored = records.some((one) => isRecurring(one) && !isPending(one));
+  const staleXml = recordXml(Object.entries({ id: lastId, 'op-digest': STALE_DIGEST }));
+  const xml =
+    (failure.attributes.has(RESTART_DIGEST) ? '' : digestXml) +
+    (isMonitored && of('op-digest') !== STALE_DIGEST ? staleXml : '');
+  return xml === '' ? { kind: 'wait' } : { kind: 'repair', ...update(xml) };
+}
+
+/**
+ * Reads the history and takes the next step.
+ * @throws AgentError if the cluster does not answer, or if the history has changed meanwhile
+ */
+export async function mendProbeRecord(
+  resource: string,
+  node: string,
+  isProbeRunning: boolean,
+): Promise<ProbeStep['kind']> {
+  // The query also matches the cluster properties, so that a missing history differs from a failed query.
+  const xpath = `${historyPath(resource, node)}|/cib/configuration/crm_config`;
+  const answer = parseCib(await tool('cibadmin', ['--query', '--xpath', xpath], limits.cib_bytes));
+  const [history] = descendants(answer, 'lrm_resource');
+  const step = history ? nextProbeStep(history, node, isProbeRunning) : ({ kind: 'done' } as const);
+  if ('xml' in step) await tool('cibadmin', ['--modify', '--xpath', step.xpath, '--xml-text', step.xml]);
+  else if ('xpath' in step) await tool('cibadmin', ['--delete', '--xpath', step.xpath]);
+  return step.kind;
+}
