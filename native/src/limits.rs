@@ -188,6 +188,8 @@ pub const PEER_QUIET: Duration = Duration::from_millis(600);
 pub const APPLY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause between two attempts to reach the peer.
 pub const REDIAL_PAUSE: Duration = Duration::from_millis(250);
+/// Pause between two attempts to replace an established link after its settings have changed.
+pub const RELINK_PAUSE: Duration = Duration::from_secs(1);
 /// Output buffer fill level at which the guest is paused. The remaining space must fit the packets that QEMU has queued.
 pub const HOLD_HIGH_WATER_PERCENT: usize = 50;
 /// How long the old primary forwards inbound packets after a switchover.

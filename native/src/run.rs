@@ -26,7 +26,7 @@ use crate::link::{Dialer, Key, KeyError, ListenError, Listener};
 use crate::release::{AgentServer, Egress, HostDevice};
 use crate::report;
 use crate::respawn::Respawner;
-use crate::role::{Engine, Fatal, Next, PeerCaller, Secondary};
+use crate::role::{Engine, Fatal, LinkRevisions, Next, PeerCaller, Secondary};
 use crate::spec::{Spec, SpecError, TransportChoice};
 use crate::sys::interface::Tap;
 use crate::wake::Wake;
@@ -128,7 +128,7 @@ pub fn engine(
     if let Some(reason) = &accel.reason {
         tracing::warn!("using software emulation (TCG): {reason}");
     }
-    check_transport(&spec.transport)?;
+    check_transport(&spec.transport, &spec.resource)?;
     let id = Uuid::new_v4();
     let wake = Wake::new().map_err(EngineError::Setup)?;
     let listener = Listener::start(&spec, wake.clone())?;
@@ -164,7 +164,7 @@ pub fn engine(
                 source,
             },
         )?;
-    let dialer = Dialer::start(&spec, &definitions, wake.clone()).map_err(EngineError::Setup)?;
+    let dialer = Dialer::start(definitions.clone(), wake.clone()).map_err(EngineError::Setup)?;
     let tuning = spec.tuning;
     let agent_socket = (spec.machine.guest_agent.as_ref()).map(|agent| agent.socket.clone());
     let agent = Rc::new(RefCell::new(AgentServer::new(agent_socket)));
@@ -197,6 +197,7 @@ pub fn engine(
         failed_guest: None,
         outdated_through,
         accepted_generations,
+        link_revisions: LinkRevisions::default(),
     };
     tracing::info!(engine_id = %id, resource = engine.spec.resource, node = engine.spec.node, "ready");
     let result = run_roles(&mut engine, guest);
@@ -235,14 +236,14 @@ fn read_definition(path: &Path, spec: &mut Spec) -> Result<Arc<Registry>, Engine
 }
 
 /// Verifies at startup that the key is readable. Each connection rereads the key, so key rotation needs no restart.
-fn check_transport(choice: &TransportChoice) -> Result<(), KeyError> {
+fn check_transport(choice: &TransportChoice, resource: &str) -> Result<(), KeyError> {
     match choice {
         TransportChoice::Tls { key } => {
             let fingerprint = Key::read(key)?.fingerprint().to_owned();
             tracing::info!(fingerprint, "the link to the other host is encrypted");
         }
         TransportChoice::Plain => tracing::warn!(
-            "the link to the other host is plain TCP: anyone on its network can read and modify guest memory; remove \"transport\" from the VM's config to encrypt it"
+            "the link to the other host is plain TCP: anyone on its network can read and modify guest memory; to encrypt it, run: pcs resource update {resource} transport=tls"
         ),
     }
     Ok(())

@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 pub use self::actions::{CrashAction, WatchdogAction};
 use self::check_devices::parse_mac;
@@ -103,7 +103,7 @@ pub struct SupervisorCommand {
 }
 
 /// A TCP endpoint.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Endpoint {
     /// Address.
@@ -120,7 +120,7 @@ impl Endpoint {
 }
 
 /// Another node.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Peer {
     /// Its name in the cluster.
@@ -139,7 +139,7 @@ impl Peer {
 }
 
 /// The transport of the replication link.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 pub enum TransportChoice {
     /// TLS 1.3; each side proves that it has the key in this file.
@@ -149,6 +149,20 @@ pub enum TransportChoice {
     },
     /// Unencrypted TCP. Anyone on the network path can read and modify the guest.
     Plain,
+}
+
+/// Replacements for the fields of a [`Spec`] that describe the sync link.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LinkSettings {
+    /// See [`Spec::listen`].
+    pub listen: Endpoint,
+    /// The nodes that may receive a new replica. A node that may hold the replica is dialed even if it is not listed.
+    pub peers: Vec<Peer>,
+    /// See [`Spec::transport`].
+    pub transport: TransportChoice,
+    /// The key file has new contents, so the link must be established again.
+    pub key_replaced: bool,
 }
 
 /// The guest's hardware.
@@ -290,7 +304,7 @@ pub enum TrackerPreference {
 }
 
 /// User-configurable limits.
-#[derive(Debug, Clone, Copy, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UserLimits {
     /// Maximum interval between checkpoints, even without output.

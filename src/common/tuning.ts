@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { integer } from './integer.js';
 
-/** The reloadable replication settings. See `native/src/checkpoint/tuning.rs`. */
+/** The replication settings. See `native/src/checkpoint/tuning.rs`. */
 export const tuning = v.strictObject({
   sync_mode: v.picklist(['event', 'interval', 'adaptive'], 'must be event, interval or adaptive'),
   commit: v.picklist(['pipelined', 'sync'], 'must be pipelined or sync'),
@@ -26,3 +26,15 @@ export const epochLimits = v.strictObject({
   time_catch_up_max_ms: integer(0, 86_400_000),
   wake_latency_us: integer(0, 2_000_000_000),
 });
+
+const endpoint = { address: v.string(), port: v.number() };
+
+/** The fields that describe the sync link. See `native/src/spec.rs`. */
+export const linkSettings = {
+  listen: v.strictObject(endpoint),
+  peers: v.array(v.strictObject({ node: v.string(), ...endpoint })),
+  transport: v.variant('kind', [
+    v.strictObject({ kind: v.literal('tls'), key: v.string() }),
+    v.strictObject({ kind: v.literal('plain') }),
+  ]),
+};

@@ -17,6 +17,8 @@ import {
   nothingChangedCodes,
   type EngineEvent,
   type EngineStatus,
+  type EpochLimits,
+  type LinkChange,
   type TuningChange,
 } from './messages.js';
 
@@ -139,6 +141,15 @@ export class EngineClient {
   /** Changes the replication settings until the engine exits. */
   async configure(tuning: TuningChange): Promise<void> {
     await this.#ask({ command: 'configure', tuning }, configureReply, limits.engine_command_ms);
+  }
+
+  async setLimits(values: EpochLimits): Promise<void> {
+    await this.#ask({ command: 'set-limits', limits: values }, emptyReply, limits.engine_command_ms);
+  }
+
+  /** The established link stays in use until the new settings work. @throws EngineRefusal the engine cannot listen */
+  async setLink(link: LinkChange): Promise<void> {
+    await this.#ask({ command: 'set-link', link }, emptyReply, limits.engine_command_ms);
   }
 
   /** Presses the ACPI power button. Does not wait for the shutdown. */

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { logLevels } from '../common/log-level.js';
-import { tuning } from '../common/tuning.js';
+import { epochLimits, linkSettings, tuning } from '../common/tuning.js';
 
 /**
  * Version 1 of the engine's control protocol. The Rust and TypeScript tests share the samples in test/contract/control.
@@ -28,6 +28,10 @@ export type EngineState = (typeof states)[number];
 
 const tuningChange = v.partial(tuning);
 export type TuningChange = v.InferOutput<typeof tuningChange>;
+
+export type EpochLimits = v.InferOutput<typeof epochLimits>;
+const linkChange = v.strictObject({ ...linkSettings, key_replaced: v.boolean() });
+export type LinkChange = v.InferOutput<typeof linkChange>;
 
 export const engineStatus = v.object({
   engine_id: v.string(),
@@ -190,6 +194,8 @@ export const engineRequest = v.variant('command', [
   v.strictObject({ ...command('accept-generations'), first: count, last: count }),
   v.strictObject(command('restart-statistics')),
   v.strictObject({ ...command('configure'), tuning: tuningChange }),
+  v.strictObject({ ...command('set-limits'), limits: epochLimits }),
+  v.strictObject({ ...command('set-link'), link: linkChange }),
   v.strictObject({ ...command('log-level'), level: v.picklist(logLevels) }),
   v.strictObject(command('press-power-button')),
   v.strictObject(command('agent-shutdown')),

@@ -22,7 +22,7 @@ use kemari_engine::guest::{Platform, Ram, Standby};
 use kemari_engine::limits::Sizes;
 use kemari_engine::link::{Accept, IncomingPeer, Opened, Transport};
 use kemari_engine::release::{Acked, Egress, Solo};
-use kemari_engine::role::{Engine, Ports};
+use kemari_engine::role::{Engine, LinkRevisions, Ports};
 use kemari_engine::run::first_status;
 use kemari_engine::spec::Spec;
 use kemari_engine::wire::{FrameReader, limits};
@@ -255,6 +255,7 @@ where
         failed_guest: None,
         outdated_through: 0,
         accepted_generations: 0..=u64::MAX,
+        link_revisions: LinkRevisions::default(),
         spec,
     }
 }

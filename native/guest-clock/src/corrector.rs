@@ -57,6 +57,11 @@ impl ClockCorrector {
         }
     }
 
+    /// Changes the largest step, starting with the next start.
+    pub const fn set_catch_up_max_ns(&mut self, catch_up_max_ns: u64) {
+        self.catch_up_max_ns = catch_up_max_ns;
+    }
+
     /// Handles a TSC read by QEMU's main thread, at time `now` and instruction address `site`. For a guest that has not run
     /// in this process, `initial_stop_ns` is when its clocks stopped. It is `None` until the engine prepares the first start.
     ///

@@ -108,6 +108,7 @@ pub(crate) fn read(site: usize, ticks: u64) -> u64 {
         ticks,
     };
     let reading = STATE.with(|state| {
+        state.corrector.set_catch_up_max_ns(page.catch_up_max_ns());
         let reading = state.corrector.read(site, now, page.initial_stop_ns())?;
         let timestamp = match reading {
             Reading::Stopped(timestamp) | Reading::Started { timestamp, .. } => timestamp,

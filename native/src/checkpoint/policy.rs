@@ -178,6 +178,12 @@ impl Policy {
         self.overhead.is_bottleneck()
     }
 
+    /// Replaces the configured limits, starting with the current epoch.
+    pub fn set_bounds(&mut self, bounds: EpochBounds) {
+        self.bounds = bounds;
+        self.growth.set_limit(bounds.pages);
+    }
+
     /// Sets the page limit to `times` the configured value.
     pub fn scale_page_limit(&mut self, times: u64) {
         self.growth

@@ -8,13 +8,14 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use rustix::event::{EventfdFlags, eventfd};
 
 use crate::checkpoint::{Tuning, TuningChange, TuningError};
+use crate::spec::{LinkSettings, UserLimits};
 
 use super::messages::{
     DemoteOutcome, ErrorBody, ErrorCode, Event, OkBody, Outcome, PromoteMode, Reply,
 };
 
 /// A command for the data thread.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EngineCommand {
     /// Durably store the guest's last disk writes.
     TakeOverDisks {
@@ -69,6 +70,16 @@ pub enum EngineCommand {
     Configure {
         /// The settings to change.
         tuning: TuningChange,
+    },
+    /// Replace the limits.
+    SetLimits {
+        /// The new limits.
+        limits: UserLimits,
+    },
+    /// Replace the addresses and the transport of the sync link.
+    SetLink {
+        /// The new settings.
+        link: LinkSettings,
     },
     /// Ask the guest to power itself off.
     PressPowerButton,

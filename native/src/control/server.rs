@@ -280,6 +280,8 @@ impl<W: AsFd> EventLoop<W> {
             }
             Command::RestartStatistics {} => EngineCommand::RestartStatistics,
             Command::Configure { tuning } => EngineCommand::Configure { tuning },
+            Command::SetLimits { limits } => EngineCommand::SetLimits { limits },
+            Command::SetLink { link } => EngineCommand::SetLink { link },
             Command::PressPowerButton {} => EngineCommand::PressPowerButton,
             Command::AgentShutdown {} => EngineCommand::AgentShutdown,
             Command::RebootGuest { agent } => EngineCommand::RebootGuest { agent },

@@ -48,6 +48,11 @@ impl GuestClock {
         })
     }
 
+    /// Changes the largest step, starting with the next resume.
+    pub fn set_catch_up_max(&self, max: Duration) {
+        self.page.set_catch_up_max_ns(nanoseconds(max));
+    }
+
     /// The page shared with the preload library, which also holds the network offload flags.
     pub fn page(&self) -> &Page {
         &self.page

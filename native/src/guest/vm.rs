@@ -2,7 +2,7 @@
 
 use std::io;
 use std::ops::ControlFlow;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::disk::{Disks, Storage};
 use crate::guest::clock::{CapturedAt, GuestTime};
@@ -164,6 +164,8 @@ pub trait Vm {
     fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError>;
     /// Guest clock statistics, or `None` if clock correction is inactive.
     fn time(&self) -> Option<GuestTime>;
+    /// Sets the largest step by which a resume advances the guest's clocks.
+    fn set_time_catch_up(&self, _max: Duration) {}
     /// The wall-clock start of the current pause, if known.
     fn stopped_at(&self) -> Option<SystemTime>;
     /// Presses the ACPI power button. The guest may ignore it.
@@ -317,6 +319,10 @@ impl Vm for Guest {
 
     fn time(&self) -> Option<GuestTime> {
         self.clock.time()
+    }
+
+    fn set_time_catch_up(&self, max: Duration) {
+        self.clock.set_catch_up_max(max);
     }
 
     fn stopped_at(&self) -> Option<SystemTime> {

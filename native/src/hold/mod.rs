@@ -34,6 +34,14 @@ impl OutputBuffer {
         }
     }
 
+    /// Changes the limit. Buffered packets stay, even if they exceed it.
+    pub fn resize(&mut self, bound_bytes: usize) {
+        self.bound_bytes = bound_bytes;
+        let most = bound_bytes.max(self.charged()) + PACKET_MAX_BYTES;
+        self.open.set_capacity(most);
+        self.sealed.set_capacity(most);
+    }
+
     /// Adds a packet to the current epoch. The caller must check [`Self::is_full`] first.
     pub fn push(&mut self, packet: &[u8]) {
         debug_assert!(!self.is_full(), "the output buffer is full");
@@ -169,6 +177,19 @@ mod tests {
         assert!(hold.is_above_high_water() && !hold.is_full());
         hold.push(&vec![0; 33_000]);
         assert!(hold.is_full());
+    }
+
+    #[test]
+    fn resizing_keeps_the_buffered_packets() {
+        let mut hold = OutputBuffer::new(1 << 20);
+        hold.push(&vec![1; 40_000]);
+        hold.seal(1);
+        hold.push(&vec![2; 40_000]);
+        hold.resize(65_536);
+        assert!(hold.is_full());
+        hold.resize(4 << 20);
+        assert!(!hold.is_above_high_water());
+        assert_eq!(drained(&mut hold), [vec![1; 40_000], vec![2; 40_000]]);
     }
 
     #[test]

@@ -22,6 +22,16 @@ impl PacketLog {
         }
     }
 
+    /// Grows or shrinks the allocation to that of [`Self::with_capacity`], and keeps the packets.
+    pub fn set_capacity(&mut self, bytes: usize) {
+        fn fit<T>(list: &mut Vec<T>, capacity: usize) {
+            list.shrink_to(capacity);
+            list.reserve_exact(capacity.saturating_sub(list.len()));
+        }
+        fit(&mut self.bytes, bytes);
+        fit(&mut self.ends, bytes.div_ceil(PACKET_MIN_BYTES));
+    }
+
     /// Adds a packet at the end.
     pub fn push(&mut self, packet: &[u8]) {
         self.bytes.extend_from_slice(packet);

@@ -64,8 +64,8 @@ pub trait Dial<T: Transport> {
     /// Whether an attempt is under way.
     fn is_busy(&self) -> bool;
 
-    /// Starts one connection attempt. `peer` is an index into the specification's peers.
-    fn dial(&mut self, peer: usize, hello: Hello);
+    /// Starts one connection attempt, with the local address and the transport of `spec`.
+    fn dial(&mut self, spec: &Spec, peer: &Peer, hello: Hello);
 
     /// Takes the result of the attempt, if it has finished.
     fn result(&mut self) -> Option<Dialed<T>>;
@@ -74,7 +74,8 @@ pub trait Dial<T: Transport> {
 /// A thread that makes connection attempts on request.
 #[derive(Debug)]
 pub struct Dialer {
-    requests: Sender<(usize, Hello)>,
+    definitions: Arc<Registry>,
+    requests: Sender<(Route, Hello)>,
     results: Receiver<Dialed<Channel>>,
     busy: bool,
 }
@@ -84,21 +85,14 @@ impl Dialer {
     ///
     /// # Errors
     /// If the thread cannot be spawned.
-    pub fn start(spec: &Spec, definitions: &Arc<Registry>, wake: Wake) -> io::Result<Self> {
-        let route = |peer: &Peer| Route {
-            from: spec.listen.address,
-            address: peer.socket_address(),
-            choice: spec.transport.clone(),
-            definitions: Some(definitions.clone()),
-        };
-        let routes: Vec<Route> = spec.peers.iter().map(route).collect();
-        let (requests, inbox) = channel::<(usize, Hello)>();
+    pub fn start(definitions: Arc<Registry>, wake: Wake) -> io::Result<Self> {
+        let (requests, inbox) = channel::<(Route, Hello)>();
         let (outbox, results) = channel();
         thread::Builder::new()
             .name("dialer".to_owned())
             .spawn(move || {
-                while let Ok((peer, hello)) = inbox.recv() {
-                    let result = dial(&routes[peer], &hello);
+                while let Ok((route, hello)) = inbox.recv() {
+                    let result = dial(&route, &hello);
                     if result.is_err() {
                         thread::sleep(REDIAL_PAUSE);
                     }
@@ -109,6 +103,7 @@ impl Dialer {
                 }
             })?;
         Ok(Self {
+            definitions,
             requests,
             results,
             busy: false,
@@ -121,8 +116,14 @@ impl Dial<Channel> for Dialer {
         self.busy
     }
 
-    fn dial(&mut self, peer: usize, hello: Hello) {
-        self.busy = self.requests.send((peer, hello)).is_ok();
+    fn dial(&mut self, spec: &Spec, peer: &Peer, hello: Hello) {
+        let route = Route {
+            from: spec.listen.address,
+            address: peer.socket_address(),
+            choice: spec.transport.clone(),
+            definitions: Some(self.definitions.clone()),
+        };
+        self.busy = self.requests.send((route, hello)).is_ok();
     }
 
     fn result(&mut self) -> Option<Dialed<Channel>> {
@@ -137,6 +138,7 @@ impl Dial<Channel> for Dialer {
 }
 
 /// The connection parameters for one peer.
+#[derive(Debug)]
 pub(super) struct Route {
     /// The local sync address. The peer reserves handshake slots for it.
     pub(super) from: IpAddr,

@@ -58,8 +58,8 @@ pub enum HandshakeError {
     Key(#[from] KeyError),
 }
 
-const WITHOUT_TLS: &str = "this node uses TLS but its peer uses plain TCP: set the same \"transport\" in the VM's config on both hosts";
-const WITH_TLS: &str = "this node uses plain TCP but its peer uses TLS: set the same \"transport\" in the VM's config on both hosts";
+const WITHOUT_TLS: &str = "this node uses TLS but its peer uses plain TCP: correct the parameter that kemari status on either node shows as rejected";
+const WITH_TLS: &str = "this node uses plain TCP but its peer uses TLS: correct the parameter that kemari status on either node shows as rejected";
 
 /// A connection and its framing state during the handshake.
 #[derive(Debug)]

@@ -2,10 +2,10 @@
 //! whether to accept it.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ use super::{Channel, Link, LinkError, Transport, transfer};
 use crate::definition::{Definition, Registry};
 use crate::limits::{ERROR_LOG_INTERVAL, HANDSHAKE_TIMEOUT};
 use crate::report;
-use crate::spec::{Spec, TransportChoice};
+use crate::spec::{LinkSettings, Spec, TransportChoice};
 use crate::wake::Wake;
 use crate::wire::{ControlKind, Frame, FrameKind, Hello, Progress, Refuse, RefuseCode, Welcome};
 
@@ -37,10 +37,10 @@ impl ListenError {
     fn new(address: SocketAddr, source: io::Error) -> Self {
         let hint = match source.kind() {
             io::ErrorKind::AddrInUse => {
-                "another program uses this port; stop it (see ss -ltnp) or choose another sync port"
+                "another program uses this port; stop it (see ss -ltnp) or change the parameter sync_port"
             }
             io::ErrorKind::AddrNotAvailable => {
-                "this host does not have that address; check its sync address in the VM's config"
+                "this host does not have that address; add it, or correct the parameter sync_address or the node attribute kemari-sync-address"
             }
             _ => "failed to set up the listener",
         };
@@ -112,6 +112,14 @@ impl<T: Transport> IncomingPeer<T> {
 pub trait Accept<T: Transport> {
     /// Returns the next connection that awaits a reply, if any.
     fn caller(&mut self) -> Option<IncomingPeer<T>>;
+
+    /// Uses `link` for future connections. Established connections stay open.
+    ///
+    /// # Errors
+    /// If the new endpoint cannot be bound. The old settings then remain.
+    fn reconfigure(&mut self, _link: &LinkSettings) -> Result<(), ListenError> {
+        Ok(())
+    }
 }
 
 /// A thread that accepts connections.
@@ -119,6 +127,26 @@ pub trait Accept<T: Transport> {
 pub struct Listener {
     callers: Receiver<IncomingPeer<Channel>>,
     fetcher: Fetcher,
+    address: SocketAddr,
+    changes: Sender<Change>,
+    /// Wakes the thread after a change.
+    changed: Wake,
+}
+
+/// New settings for the listener's thread.
+#[derive(Debug)]
+struct Change {
+    /// `None` keeps the current socket.
+    listener: Option<TcpListener>,
+    peers: Vec<IpAddr>,
+    choice: TransportChoice,
+}
+
+fn bind(address: SocketAddr) -> Result<TcpListener, ListenError> {
+    let failed = |source| ListenError::new(address, source);
+    let listener = TcpListener::bind(address).map_err(failed)?;
+    listener.set_nonblocking(true).map_err(failed)?;
+    Ok(listener)
 }
 
 /// Fetches a primary's definition in a background thread, one at a time.
@@ -161,8 +189,9 @@ impl Listener {
     pub fn start(spec: &Spec, wake: Wake) -> Result<Self, ListenError> {
         let address = spec.listen.socket_address();
         let failed = |source| ListenError::new(address, source);
-        let listener = TcpListener::bind(address).map_err(failed)?;
-        listener.set_nonblocking(true).map_err(failed)?;
+        let listener = bind(address)?;
+        let (sender, inbox) = channel();
+        let changed = Wake::new().map_err(failed)?;
         let (outbox, callers) = sync_channel(4);
         let fetcher = Fetcher {
             outbox: outbox.clone(),
@@ -171,6 +200,8 @@ impl Listener {
         };
         let accept_loop = AcceptLoop {
             listener,
+            changes: inbox,
+            changed: changed.clone(),
             rate_limiter: RateLimiter::new(
                 spec.peers.iter().map(|peer| peer.address),
                 Instant::now(),
@@ -186,7 +217,13 @@ impl Listener {
             .name("listener".to_owned())
             .spawn(move || accept_loop.run())
             .map_err(failed)?;
-        Ok(Self { callers, fetcher })
+        Ok(Self {
+            callers,
+            fetcher,
+            address,
+            changes: sender,
+            changed,
+        })
     }
 
     /// Returns the handle that fetches definitions from this listener's callers.
@@ -199,10 +236,28 @@ impl Accept<Channel> for Listener {
     fn caller(&mut self) -> Option<IncomingPeer<Channel>> {
         self.callers.try_recv().ok()
     }
+
+    fn reconfigure(&mut self, link: &LinkSettings) -> Result<(), ListenError> {
+        let address = link.listen.socket_address();
+        let listener = (address != self.address)
+            .then(|| bind(address))
+            .transpose()?;
+        self.address = address;
+        // The thread never exits.
+        let _ = self.changes.send(Change {
+            listener,
+            peers: link.peers.iter().map(|peer| peer.address).collect(),
+            choice: link.transport.clone(),
+        });
+        self.changed.signal();
+        Ok(())
+    }
 }
 
 struct AcceptLoop {
     listener: TcpListener,
+    changes: Receiver<Change>,
+    changed: Wake,
     rate_limiter: RateLimiter,
     handler: HandshakeHandler,
 }
@@ -215,6 +270,7 @@ impl AcceptLoop {
                 self.handler.log_error("wait", None, &error.into());
                 thread::sleep(Duration::from_millis(100));
             }
+            self.apply_changes();
             match self.listener.accept() {
                 Ok((socket, address)) => self.admit(socket, address),
                 Err(error) if handshake::is_timeout(&error) => {}
@@ -226,10 +282,24 @@ impl AcceptLoop {
         }
     }
 
-    /// Waits for a connection, or until the summary of suppressed errors is due.
+    fn apply_changes(&mut self) {
+        self.changed.clear();
+        for change in self.changes.try_iter() {
+            if let Some(listener) = change.listener {
+                self.listener = listener;
+            }
+            self.rate_limiter = RateLimiter::new(change.peers.into_iter(), Instant::now());
+            self.handler.choice = change.choice;
+        }
+    }
+
+    /// Waits for a connection or a change, or until the summary of suppressed errors is due.
     fn wait(&self) -> io::Result<()> {
         let timeout = Timespec::try_from(ERROR_LOG_INTERVAL).map_err(io::Error::other)?;
-        let mut polled = [PollFd::new(&self.listener, PollFlags::IN)];
+        let mut polled = [
+            PollFd::new(&self.listener, PollFlags::IN),
+            PollFd::new(&self.changed, PollFlags::IN),
+        ];
         match poll(&mut polled, Some(&timeout)) {
             Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
             Err(error) => Err(error.into()),

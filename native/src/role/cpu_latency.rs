@@ -79,9 +79,22 @@ impl CpuLatency {
         }
     }
 
+    /// Replaces the request if `max_us` has changed.
+    pub fn set_max(&mut self, max_us: i32, now: Instant) {
+        if max_us != self.max_us {
+            (self.request, self.max_us) = (Self::new(max_us, now).request, max_us);
+            self.apply(self.rate.is_alert);
+        }
+    }
+
     /// Call this in every iteration with the total checkpoint count. On a change, returns whether the rate is now high.
     pub fn sample(&mut self, checkpoints: u64, now: Instant) -> Option<bool> {
         let is_alert = self.rate.sample(checkpoints, now)?;
+        self.apply(is_alert);
+        Some(is_alert)
+    }
+
+    fn apply(&mut self, is_alert: bool) {
         if let Some(request) = &self.request {
             tracing::debug!(is_alert, "wake-up latency");
             if let Err(error) = request.set(if is_alert { self.max_us } else { ANY_US }) {
@@ -89,7 +102,6 @@ impl CpuLatency {
                 self.request = None;
             }
         }
-        Some(is_alert)
     }
 }
 

@@ -44,6 +44,11 @@ impl IngressBuffer {
         }
     }
 
+    /// Changes the time after which the primary counts as unresponsive.
+    pub fn set_silence(&mut self, silence: Duration) {
+        self.silence = silence;
+    }
+
     /// Records traffic from the primary. Drops the buffered frames, because senders can retransmit to the primary.
     pub fn record_traffic(&mut self, now: Instant) {
         self.last_received_at = now;

@@ -14,6 +14,7 @@ pub mod host_clocks;
 pub mod ingress_buffer;
 mod ports;
 mod primary;
+mod reconfigure;
 mod refusals;
 pub mod replica;
 mod secondary;
@@ -40,6 +41,7 @@ use crate::spec::Spec;
 pub use buffers::{BufferSizes, SecondaryBuffers};
 pub use ports::{Adoption, PeerCaller, PeerLink, Ports, Ready};
 pub use primary::{Primary, PrimaryBuffers, PrimaryInit, RetainedReplica};
+pub use reconfigure::LinkRevisions;
 pub use secondary::{Secondary, StepOutcome};
 
 /// An error that terminates the engine. QEMU has exited, or must be killed because its state is unknown.
@@ -115,6 +117,8 @@ pub struct Engine<P: Ports> {
     pub outdated_through: u64,
     /// A primary of any other generation is refused, because its disks may have diverged from the local ones.
     pub accepted_generations: std::ops::RangeInclusive<u64>,
+    /// Whether the established link uses the current link settings.
+    pub link_revisions: LinkRevisions,
 }
 
 /// The role-specific part of the status.
@@ -254,6 +258,8 @@ impl<P: Ports> Engine<P> {
     pub fn publish_peer(&self, connected: bool, node: Option<&str>, engine_id: Option<Uuid>) {
         if connected {
             self.shared_status.record_peer_activity(self.now());
+        } else {
+            self.publish_transport();
         }
         self.shared_status.update(|status| {
             status.peer.connected = connected;

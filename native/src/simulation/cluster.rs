@@ -16,7 +16,7 @@ use crate::control::{
 use crate::fault::{Fault, rarely};
 
 /// A command that awaits its reply.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct Pending {
     number: u64,
     node: usize,
@@ -236,7 +236,7 @@ impl Cluster {
             self.pending.push(Pending {
                 number: self.commands,
                 node,
-                command,
+                command: command.clone(),
                 since: self.world.elapsed(),
             });
             engine.order(self.commands, command);

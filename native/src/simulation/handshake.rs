@@ -11,6 +11,7 @@ use crate::clock::Clock;
 use crate::limits::{HANDSHAKE_TIMEOUT, REDIAL_PAUSE};
 use crate::link::{Accept, Dial, DialError, Dialed, HelloReply, IncomingPeer, Link, LinkError};
 use crate::link::{Opened, parse_hello, parse_hello_reply, queue_hello};
+use crate::spec::{Peer, Spec};
 use crate::wire::{Filled, FrameReader, Hello};
 
 /// A placeholder for error messages. It does not identify a node.
@@ -42,16 +43,13 @@ enum Attempt {
 /// Connects a primary to its peers.
 pub(super) struct SimulatedDialer {
     world: Rc<World>,
-    /// The local node.
-    node: usize,
     attempt: Attempt,
 }
 
 impl SimulatedDialer {
-    pub(super) fn new(world: &Rc<World>, node: usize) -> Self {
+    pub(super) fn new(world: &Rc<World>) -> Self {
         Self {
             world: Rc::clone(world),
-            node,
             attempt: Attempt::None,
         }
     }
@@ -110,13 +108,14 @@ impl Dial<SimulatedTransport> for SimulatedDialer {
         !matches!(self.attempt, Attempt::None)
     }
 
-    fn dial(&mut self, peer: usize, hello: Hello) {
+    fn dial(&mut self, _: &Spec, peer: &Peer, hello: Hello) {
         if self.world.network.borrow().partitioned {
             let error = Self::connect_error(io::ErrorKind::TimedOut);
             return self.fail(error, HANDSHAKE_TIMEOUT);
         }
-        // The specification's peer list omits the local node.
-        let peer = peer + usize::from(peer >= self.node);
+        let peer = peer.node[1..]
+            .parse()
+            .expect("a node is called n0, n1, ...");
         if self.world.machine(peer).is_none() {
             let error = Self::connect_error(io::ErrorKind::ConnectionRefused);
             return self.fail(error, Duration::ZERO);

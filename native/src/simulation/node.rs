@@ -27,8 +27,8 @@ use crate::guest::{GuestError, Platform, Start};
 use crate::limits::Sizes;
 use crate::release::{Device, Egress};
 use crate::role::{
-    BufferSizes, Engine, Fatal, Next, Ports, Primary, Ready, Secondary, SecondaryBuffers,
-    StepOutcome,
+    BufferSizes, Engine, Fatal, LinkRevisions, Next, Ports, Primary, Ready, Secondary,
+    SecondaryBuffers, StepOutcome,
 };
 use crate::run::first_status;
 use crate::spec::{Peer, Spec};
@@ -191,13 +191,14 @@ impl Node {
                 world: Rc::clone(world),
                 node: number,
             }),
-            dialer: SimulatedDialer::new(world, number),
+            dialer: SimulatedDialer::new(world),
             listener: SimulatedListener::new(world, number),
             statistics: Statistics::new(),
             promotion: None,
             failed_guest: None,
             outdated_through: 0,
             accepted_generations: 0..=u64::MAX,
+            link_revisions: LinkRevisions::default(),
         };
         let secondary = Secondary::start(&engine, None).expect("a simulated guest starts");
         Self {
@@ -408,6 +409,10 @@ impl Node {
         self.pending_commands.set(self.pending_commands.get() + 1);
         // The engine's end of the channel lives as long as the node.
         let _ = self.commands.send(order);
+    }
+
+    pub(super) fn spec(&self) -> &Spec {
+        &self.engine.spec
     }
 
     pub(super) fn next_output(&self) -> Option<ControlOutput> {

@@ -1,6 +1,6 @@
 //! Validates a specification.
 
-use super::{Spec, SpecError, UserLimits};
+use super::{LinkSettings, Peer, Spec, SpecError, UserLimits};
 use crate::limits;
 
 impl Spec {
@@ -76,45 +76,54 @@ impl Spec {
                 );
             }
         }
-        self.check_peers()?;
+        check_peers(&self.peers, &self.node)?;
         self.tuning.check()?;
         self.limits.check()
     }
+}
 
-    /// Requires at least one peer and no duplicates, because a replica is identified by its node.
-    fn check_peers(&self) -> Result<(), SpecError> {
-        let reject = |value: String, expected| {
-            Err(SpecError::Value {
-                field: "peers",
-                value,
-                expected,
-            })
-        };
-        let peers = &self.peers;
-        if !(1..=limits::PEERS_MAX).contains(&peers.len()) {
-            return reject(format!("{} nodes", peers.len()), "must be between 1 and 31");
+impl LinkSettings {
+    /// Validates the settings for the engine on `node`. The peer list may be empty.
+    pub(crate) fn check(&self, node: &str) -> Result<(), SpecError> {
+        if self.peers.is_empty() {
+            return Ok(());
         }
-        for (index, peer) in peers.iter().enumerate() {
-            if peer.node == self.node || peers[..index].iter().any(|one| one.node == peer.node) {
-                return reject(
-                    peer.node.clone(),
-                    "must list each peer once and exclude the local node",
-                );
-            }
-            let address = peer.socket_address();
-            if peers[..index]
-                .iter()
-                .any(|one| one.socket_address() == address)
-            {
-                return reject(address.to_string(), "each peer must have a unique address");
-            }
-        }
-        Ok(())
+        check_peers(&self.peers, node)
     }
 }
 
+/// Requires at least one peer and no duplicates, because a replica is identified by its node.
+fn check_peers(peers: &[Peer], node: &str) -> Result<(), SpecError> {
+    let reject = |value: String, expected| {
+        Err(SpecError::Value {
+            field: "peers",
+            value,
+            expected,
+        })
+    };
+    if !(1..=limits::PEERS_MAX).contains(&peers.len()) {
+        return reject(format!("{} nodes", peers.len()), "must be between 1 and 31");
+    }
+    for (index, peer) in peers.iter().enumerate() {
+        if peer.node == node || peers[..index].iter().any(|one| one.node == peer.node) {
+            return reject(
+                peer.node.clone(),
+                "must list each peer once and exclude the local node",
+            );
+        }
+        let address = peer.socket_address();
+        if peers[..index]
+            .iter()
+            .any(|one| one.socket_address() == address)
+        {
+            return reject(address.to_string(), "each peer must have a unique address");
+        }
+    }
+    Ok(())
+}
+
 impl UserLimits {
-    fn check(&self) -> Result<(), SpecError> {
+    pub(crate) fn check(&self) -> Result<(), SpecError> {
         for (field, value, range, expected) in [
             (
                 "limits.max_epoch_age_ms",

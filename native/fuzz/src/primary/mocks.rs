@@ -11,7 +11,7 @@ use kemari_engine::link::{
 };
 use kemari_engine::release::Device;
 use kemari_engine::role::{BufferSizes, Ports};
-use kemari_engine::spec::Spec;
+use kemari_engine::spec::{Peer, Spec};
 use kemari_engine::wire::{Fingerprint, FrameReader, Hello};
 
 use super::guest::BusyGuest;
@@ -95,7 +95,7 @@ impl Dial<Wire> for MockDialer {
     fn is_busy(&self) -> bool {
         self.busy
     }
-    fn dial(&mut self, _: usize, _: Hello) {
+    fn dial(&mut self, _: &Spec, _: &Peer, _: Hello) {
         self.busy = true;
         self.wire.inbound.borrow_mut().clear();
         self.sequence.set(0);

@@ -6,6 +6,7 @@ use tracing::level_filters::LevelFilter;
 
 use super::super::limits::CONTROL_VERSION;
 use crate::checkpoint::TuningChange;
+use crate::spec::{LinkSettings, UserLimits};
 
 /// How to promote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,7 +19,7 @@ pub enum PromoteMode {
 }
 
 /// A control command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Command {
     /// Return the engine's status.
@@ -83,6 +84,16 @@ pub enum Command {
         /// The settings to change. Omitted settings keep their values.
         tuning: TuningChange,
     },
+    /// Replace the limits.
+    SetLimits {
+        /// The new limits.
+        limits: UserLimits,
+    },
+    /// Replace the addresses and the transport of the sync link.
+    SetLink {
+        /// The new settings.
+        link: LinkSettings,
+    },
     /// Set the log level.
     LogLevel {
         /// The new level.
@@ -136,7 +147,7 @@ impl From<LogLevel> for LevelFilter {
 }
 
 /// A request: `{"v":1,"id":…,"command":…}`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
     /// Client-assigned id, echoed in the reply.
     pub id: u64,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::idle::IdleDetector;
 use super::restart::Reboot;
 use super::switchover::demotion::Demotion;
 use super::{Engine, Fatal, Mode, Next, PeerCaller, Ports, Primary};
@@ -14,6 +15,7 @@ use crate::release::{PeerOutdated, Promoted, Solo};
 use crate::report;
 use crate::role::admission::{LocalIdentity, identify};
 use crate::role::{check_guest, report_run_state};
+use crate::spec::UserLimits;
 use crate::wire::RefuseCode;
 
 const ALREADY_HAS_GUEST: &str = "this engine already has the guest";
@@ -95,6 +97,8 @@ impl<P: Ports> Primary<P> {
                     self.publish_status(engine);
                     reply.configured(configured);
                 }
+                EngineCommand::SetLimits { limits } => self.set_limits(engine, limits, reply),
+                EngineCommand::SetLink { link } => engine.set_link(link, reply),
                 EngineCommand::PressPowerButton => {
                     self.shut_down(engine, ShutdownMode::Acpi, reply)?;
                 }
@@ -124,6 +128,13 @@ impl<P: Ports> Primary<P> {
             }
         }
         Ok(None)
+    }
+
+    fn set_limits(&mut self, engine: &mut Engine<P>, limits: UserLimits, reply: ReplyHandle) {
+        engine.set_limits(&self.guest, limits, reply);
+        self.policy.set_bounds(engine.spec.epoch_bounds());
+        self.idle = IdleDetector::of(&engine.spec, engine.now());
+        self.output.resize_buffer(engine.spec.limits.hold_bytes);
     }
 
     /// Handles a connection from another primary. Only a parked guest yields, and only to a newer generation of the
@@ -265,7 +276,7 @@ impl<P: Ports> Primary<P> {
             let message = format!(
                 "cannot run unprotected: the replica of generation {} on {} is not confirmed outdated",
                 self.generation,
-                self.peer_name(engine)
+                self.peer_name()
             );
             return reply.error(ErrorCode::PeerNotOutdated, message);
         };

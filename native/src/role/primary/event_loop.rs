@@ -60,7 +60,9 @@ impl Primary<Host> {
             if let Some(next) = self.step(engine, ready)? {
                 return Ok(next);
             }
-            match cpu_latency.sample(engine.statistics.checkpoints(), Instant::now()) {
+            let now = Instant::now();
+            cpu_latency.set_max(engine.spec.limits.wake_latency_us, now);
+            match cpu_latency.sample(engine.statistics.checkpoints(), now) {
                 Some(true) => apart = self.separate_cpus(engine),
                 Some(false) => drop(apart.take()),
                 None => {}

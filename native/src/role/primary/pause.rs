@@ -208,7 +208,7 @@ impl<P: Ports> Primary<P> {
                 tracing::warn!(
                     after_ms = engine.tuning.freeze_timeout_ms,
                     "freeze_timeout expired; pausing the guest until {} reconnects or is confirmed outdated",
-                    self.peer_name(engine)
+                    self.peer_name()
                 );
                 self.pause_reasons.for_freeze = true;
                 self.pause_guest(engine)
@@ -245,7 +245,7 @@ impl<P: Ports> Primary<P> {
         if waits && !waited {
             tracing::warn!(
                 "commit is sync and the secondary is unavailable; pausing the guest until {} acknowledges a checkpoint or is confirmed outdated",
-                self.peer_name(engine)
+                self.peer_name()
             );
         }
         let is_paused = waits || (self.pause_reasons.for_ack && self.output.in_flight().is_some());

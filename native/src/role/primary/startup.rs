@@ -27,8 +27,8 @@ pub struct PeerReplica<P: Ports> {
     pub generation: u64,
     /// ID of the engine that holds the replica.
     pub holder: Uuid,
-    /// Index of its node in the peer list.
-    pub peer: usize,
+    /// Name of its node.
+    pub node: String,
     /// Kernel release of that node.
     pub kernel: Option<String>,
     /// The link to that node, if it is still connected.
@@ -53,7 +53,7 @@ impl<P: Ports> Primary<P> {
         beginning: PrimaryInit,
     ) -> Self {
         let mut primary = Self::new(engine, guest, kept.generation, Mode::Replicated, beginning);
-        primary.peer.adopt(engine.spec.peers.len(), kept);
+        primary.peer.adopt(&engine.spec.peers, kept);
         match primary.peer.link_mut() {
             // The switchover offer already confirmed that the replica is complete.
             Some(link) => link.confirmed = true,
@@ -85,16 +85,18 @@ impl<P: Ports> Primary<P> {
         beginning: PrimaryInit,
     ) -> Self {
         let now = engine.now();
-        let (output, capture, packet) = beginning
+        let (mut output, capture, packet) = beginning
             .primary_buffers
             .into_parts(mode, engine.tuning.compression);
+        // The limit may have changed since the secondary allocated the buffer.
+        output.resize_buffer(engine.spec.limits.hold_bytes);
         let primary = Self {
             fingerprint: beginning.fingerprint,
             generation,
             epoch: 0,
             output,
             capture,
-            peer: Peer::new(engine.spec.peers.len()),
+            peer: Peer::new(),
             ingress: Ingress::default(),
             initial_sync: None,
             sync_rejection: None,

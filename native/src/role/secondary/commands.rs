@@ -84,6 +84,11 @@ impl<P: Ports> Secondary<P> {
             EngineCommand::Configure { tuning } => {
                 order.reply.configured(engine.configure(&tuning));
             }
+            EngineCommand::SetLimits { limits } => {
+                engine.set_limits(&self.guest, limits, order.reply);
+                self.ingress_buffer.set_silence(engine.spec.silence());
+            }
+            EngineCommand::SetLink { link } => engine.set_link(link, order.reply),
             EngineCommand::Stop => {
                 self.send_outdate_notice(engine);
                 order.reply.ok(OkBody::Empty);

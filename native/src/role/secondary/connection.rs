@@ -99,6 +99,7 @@ impl<P: Ports> Secondary<P> {
                     self.assembly
                         .expect(self.replica.generation, self.replica.epoch + 1);
                 }
+                engine.note_established(engine.link_revisions.configured);
                 engine.publish_peer(true, Some(&hello.node), Some(hello.engine_id));
                 tracing::info!(
                     node = hello.node,
@@ -171,9 +172,9 @@ impl<P: Ports> Secondary<P> {
         if !self.replica.is_complete() {
             self.discard_replica();
         }
-        self.interrupt_role_reversal(engine, &connection.node);
+        self.interrupt_role_reversal(&connection.node);
         engine.publish_peer(false, None, None);
-        if !connection.sync_rejected {
+        if !connection.sync_rejected && !matches!(why, LinkError::Replaced) {
             engine.report_error(format!(
                 "the link from {} was lost: {}",
                 connection.node,

@@ -36,7 +36,9 @@ impl Secondary<Host> {
                 StepOutcome::Stay(same) => secondary = same,
                 StepOutcome::Leave(next) => return Ok(next),
             }
-            cpu_latency.sample(secondary.replica.epoch, engine.now());
+            let now = engine.now();
+            cpu_latency.set_max(engine.spec.limits.wake_latency_us, now);
+            cpu_latency.sample(secondary.replica.epoch, now);
         }
     }
 

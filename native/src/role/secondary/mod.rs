@@ -221,6 +221,7 @@ impl<P: Ports> Secondary<P> {
         let progress = is_receiving.then(|| self.progress(engine.now()));
         let swap_generation = self
             .replica_holder
+            .as_ref()
             .map(|replica_holder| replica_holder.generation);
         let half_copies = !self.guest.disks().are_consistent();
         engine.shared_status.update(|status| {

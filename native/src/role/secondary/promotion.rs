@@ -217,9 +217,9 @@ impl<P: Ports> Secondary<P> {
             fingerprint: self.fingerprint,
             primary_buffers: self.primary_buffers,
         };
-        let primary = match (permit, self.replica_holder) {
+        let primary = match (permit, self.replica_holder.take()) {
             (Some(permit), _) => Primary::begin(engine, self.guest, permit, beginning),
-            (None, Some(ReplicaHolder { generation, peer })) => {
+            (None, Some(ReplicaHolder { generation, node })) => {
                 let (link, kernel) = match self.link.take() {
                     Some(connection) => (Some(connection.link), connection.kernel),
                     None => (None, None),
@@ -227,7 +227,7 @@ impl<P: Ports> Secondary<P> {
                 let kept = PeerReplica {
                     generation,
                     holder: self.replica.primary_engine_id,
-                    peer,
+                    node,
                     kernel,
                     link,
                 };

@@ -26,19 +26,12 @@ pub(super) enum Tracking {
 }
 
 /// The former primary that holds a replica. Also set if the link failed after the preparation, when it may hold one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ReplicaHolder {
     /// The generation that this node must start.
     pub(super) generation: u64,
-    /// Index in the peer list.
-    pub(super) peer: usize,
-}
-
-impl ReplicaHolder {
-    fn on<P: Ports>(engine: &Engine<P>, node: &str, generation: u64) -> Option<Self> {
-        let peer = (engine.spec.peers.iter()).position(|peer| peer.node == node)?;
-        Some(Self { generation, peer })
-    }
+    /// Its name. It counts as the holder even if the peer list lacks it.
+    pub(super) node: String,
 }
 
 impl<P: Ports> Secondary<P> {
@@ -55,6 +48,8 @@ impl<P: Ports> Secondary<P> {
             new_primary,
             ..
         } = retained;
+        // The standby QEMU may have started before the limit changed.
+        (secondary.guest).set_time_catch_up(engine.spec.time_catch_up_max());
         secondary.assembly.expect(generation, 1);
         secondary.replica.begin(generation, new_primary);
         secondary
@@ -129,7 +124,8 @@ impl<P: Ports> Secondary<P> {
             (Some(generation), Tracking::On { generation: due }, Some(connection))
                 if generation == due && generation > self.replica.generation =>
             {
-                ReplicaHolder::on(engine, &connection.node, generation)
+                let node = connection.node.clone();
+                Some(ReplicaHolder { generation, node })
             }
             _ => {
                 return Err(LinkError::UnexpectedFrame {
@@ -144,12 +140,13 @@ impl<P: Ports> Secondary<P> {
 
     /// Handles a disconnection from `node` after a role reversal was prepared. That node may already have become a
     /// replica. After a promotion, output must therefore wait for its acks or for confirmation that it is outdated.
-    pub(super) fn interrupt_role_reversal(&mut self, engine: &Engine<P>, node: &str) {
+    pub(super) fn interrupt_role_reversal(&mut self, node: &str) {
         let tracking = std::mem::take(&mut self.tracking);
         if let (Tracking::On { generation }, ReplicaState::InSync) = (tracking, self.replica.state)
             && generation > self.replica.generation
         {
-            self.replica_holder = ReplicaHolder::on(engine, node, generation);
+            let node = node.to_owned();
+            self.replica_holder = Some(ReplicaHolder { generation, node });
         }
     }
 

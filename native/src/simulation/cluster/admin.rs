@@ -3,6 +3,7 @@
 use super::{Cluster, hot_promote};
 use crate::checkpoint::{Commit, Flush, SyncMode, TuningChange};
 use crate::control::{EngineCommand, State};
+use crate::spec::{LinkSettings, UserLimits};
 
 impl Cluster {
     /// Issues a random command, as an administrator or a degraded cluster might.
@@ -62,8 +63,8 @@ impl Cluster {
             15 => {
                 // Terminate the guest as unhealthy, or run a health check.
                 let commands = [EngineCommand::EndGuest, EngineCommand::CheckGuest];
-                let order = commands[self.world.below(2)];
-                if let (EngineCommand::EndGuest, Some(timeline)) = (order, self.timeline(owner)) {
+                let order = commands[self.world.below(2)].clone();
+                if let (EngineCommand::EndGuest, Some(timeline)) = (&order, self.timeline(owner)) {
                     self.world.oracle.borrow_mut().offer_end(timeline);
                 }
                 self.order(owner, order);
@@ -98,5 +99,25 @@ impl Cluster {
             ..TuningChange::default()
         });
         self.order(node, EngineCommand::Configure { tuning });
+        self.reconfigure(self.world.below(self.world.nodes));
+    }
+
+    /// Resizes the output buffer and makes the primary replace its link.
+    fn reconfigure(&mut self, node: usize) {
+        let Some(spec) = self.nodes[node].as_ref().map(|node| node.spec().clone()) else {
+            return;
+        };
+        let limits = UserLimits {
+            hold_bytes: [65_536, 1 << 20][self.world.below(2)],
+            ..spec.limits
+        };
+        self.order(node, EngineCommand::SetLimits { limits });
+        let link = LinkSettings {
+            listen: spec.listen,
+            peers: spec.peers,
+            transport: spec.transport,
+            key_replaced: true,
+        };
+        self.order(node, EngineCommand::SetLink { link });
     }
 }

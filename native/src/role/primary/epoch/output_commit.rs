@@ -137,6 +137,10 @@ impl OutputCommit {
         &self.hold
     }
 
+    pub fn resize_buffer(&mut self, bytes: usize) {
+        self.hold.resize(bytes);
+    }
+
     pub fn in_flight(&self) -> Option<&InFlight> {
         self.in_flight.as_ref()
     }

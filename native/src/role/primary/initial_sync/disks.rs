@@ -107,7 +107,7 @@ impl<P: Ports> Primary<P> {
             };
             engine.report_error(format!(
                 "guest disk writes exceed {speed} to {}; {then}",
-                self.peer_name(engine)
+                self.peer_name()
             ));
         }
         !is_bulk_phase

@@ -353,7 +353,7 @@ impl<P: Ports> Primary<P> {
             Verdict::Abort => {
                 let why = format!(
                     "initial sync to {} does not converge with the guest throttled to {}%; use a faster link",
-                    self.peer_name(engine),
+                    self.peer_name(),
                     100 - THROTTLE_MAX_PERCENT
                 );
                 self.abort_initial_sync(engine, &why);
@@ -380,8 +380,11 @@ impl<P: Ports> Primary<P> {
         self.drop_link(engine);
         engine.report_error(message);
         let is_solo = self.may_dial_others();
-        self.peer
-            .back_off(engine.now() + TEST_RESTORE_BACKOFF, is_solo);
+        self.peer.back_off(
+            engine.now() + TEST_RESTORE_BACKOFF,
+            &engine.spec.peers,
+            is_solo,
+        );
         self.publish_status(engine);
     }
 }

@@ -210,7 +210,7 @@ impl<P: Ports> Primary<P> {
             }
             (None, None) => return,
         };
-        let message = format!("{} cannot host a replica: {why}", self.peer_name(engine));
+        let message = format!("{} cannot host a replica: {why}", self.peer_name());
         self.abort_initial_sync(engine, &message);
     }
 }

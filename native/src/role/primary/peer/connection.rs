@@ -1,4 +1,4 @@
-//! Establishes the link to the secondary, dispatches its frames and handles disconnection.
+//! Maintains the link to the secondary, dispatches its frames and handles disconnection.
 
 use std::mem;
 use std::time::Duration;
@@ -8,19 +8,18 @@ use crate::control::Event;
 use crate::disk::DiskReplicas;
 use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
-use crate::limits::{PEER_QUIET, WRONG_PEER_BACKOFF};
+use crate::limits::PEER_QUIET;
+use crate::link::LinkError;
 use crate::link::log_limiter::LogLimiter;
-use crate::link::{Dial, DialError, LinkError};
 use crate::release::PeerOutdated;
 use crate::report;
 use crate::role::primary::initial_sync::InitialSync;
 use crate::role::primary::{Engine, Mode, PeerLink, Ports, Primary};
 use crate::wire::disk_copies::decode_marks;
-use crate::wire::limits::{PROTOCOL_MAX, PROTOCOL_MIN};
-use crate::wire::{ControlKind, FrameKind, Hello, HelloRole, TrialResult, Welcome};
+use crate::wire::{ControlKind, FrameKind, TrialResult, Welcome};
 
 impl<P: Ports> Primary<P> {
-    /// Dials if there is no link. Otherwise sends heartbeats and enforces the timeouts.
+    /// Sends heartbeats, enforces the timeouts, and dials if a new link is needed.
     pub(in crate::role::primary) fn maintain_link(&mut self, engine: &mut Engine<P>) {
         if let Some(link) = &mut self.peer.link {
             let now = engine.now();
@@ -54,20 +53,9 @@ impl<P: Ports> Primary<P> {
             if let Err(error) = kept {
                 self.lose_link(engine, &error);
             }
-            return;
         }
-        match engine.dialer.result() {
-            Some(Ok((link, welcome))) => self.on_connected(engine, link, &welcome),
-            Some(Err(error)) => self.note_dial_failure(engine, &error),
-            None => {}
-        }
-        let wanted = matches!(self.output.mode(), Mode::Solo(_) | Mode::Replicated);
-        let should_dial = wanted && !self.peer.reconnect.must_wait(engine.now());
-        if self.peer.link.is_none() && should_dial && !engine.dialer.is_busy() {
-            engine
-                .dialer
-                .dial(self.peer.reconnect.peer(), self.hello(engine));
-        }
+        self.take_dial_result(engine);
+        self.dial_if_due(engine);
     }
 
     /// Returns the time waited if the ack has timed out.
@@ -109,71 +97,17 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Name of the peer node that is connected or is being dialed.
-    pub(in crate::role::primary) fn peer_name<'a>(&self, engine: &'a Engine<P>) -> &'a str {
-        &engine.spec.peers[self.peer.reconnect.peer()].node
+    pub(in crate::role::primary) fn peer_name(&self) -> &str {
+        self.peer.reconnect.node()
     }
 
-    fn hello(&self, engine: &Engine<P>) -> Hello {
-        Hello {
-            protocol: PROTOCOL_MIN,
-            protocol_max: Some(PROTOCOL_MAX),
-            resource: engine.spec.resource.clone(),
-            vm_uuid: engine.spec.machine.uuid,
-            node: engine.spec.node.clone(),
-            engine_id: engine.id,
-            engine_version: env!("CARGO_PKG_VERSION").to_owned(),
-            role: HelloRole::Primary,
-            generation: self.generation,
-            acked_epoch: self.epoch,
-            fingerprint: self.fingerprint.clone(),
-            kernel: Some(engine.kernel.clone()),
-            cpu: self.guest.cpu().map(|cpu| cpu.properties().clone()),
-        }
-    }
-
-    fn note_dial_failure(&mut self, engine: &Engine<P>, error: &DialError) {
-        // Dialing is retried four times a second. Log each distinct error once, even if several alternate.
-        let message = format!(
-            "failed to connect to {}: {}",
-            self.peer_name(engine),
-            report::chain(error)
-        );
-        let now = engine.now();
-        self.peer.dial_errors.due(now);
-        if self.peer.dial_errors.note(message.clone(), now) {
-            engine.report_error(message);
-        }
-        self.peer.reconnect.failed(self.may_dial_others());
-    }
-
-    fn on_connected(&mut self, engine: &mut Engine<P>, link: PeerLink<P>, welcome: &Welcome) {
-        // The mode may have changed since dialing started.
-        if !matches!(self.output.mode(), Mode::Solo(_) | Mode::Replicated) {
-            return;
-        }
-        let expected = self.peer_name(engine);
-        let problem = if welcome.node != expected {
-            Some(format!(
-                "dialed {expected} but reached {}; check the sync addresses",
-                welcome.node
-            ))
-        } else if !(PROTOCOL_MIN..=PROTOCOL_MAX).contains(&welcome.protocol) {
-            Some(format!(
-                "{expected} selected unsupported protocol version {}",
-                welcome.protocol
-            ))
-        } else {
-            None
-        };
-        if let Some(problem) = problem {
-            engine.report_error(problem);
-            // An immediate retry would reach the same node.
-            let is_solo = self.may_dial_others();
-            return self
-                .peer
-                .reconnect
-                .back_off(engine.now() + WRONG_PEER_BACKOFF, is_solo);
-        }
+    /// Continues the replica on a new link, or starts an initial sync.
+    pub(super) fn on_connected(
+        &mut self,
+        engine: &mut Engine<P>,
+        link: PeerLink<P>,
+        welcome: &Welcome,
+    ) {
         self.peer.reconnect.connected();
         self.peer.kernel.clone_from(&welcome.kernel);
         self.peer.dial_errors = LogLimiter::default();
@@ -379,11 +313,17 @@ impl<P: Ports> Primary<P> {
     pub(in crate::role::primary) fn lose_link(&mut self, engine: &mut Engine<P>, why: &LinkError) {
         if self.drop_link(engine) {
             self.probe_disks();
-            engine.report_error(format!(
+            let message = format!(
                 "the link to {} was lost: {}",
-                self.peer_name(engine),
+                self.peer_name(),
                 report::chain(why)
-            ));
+            );
+            // The secondary closes the old link when it accepts the new one.
+            if self.peer.dialing.is_some() {
+                tracing::info!("{message}");
+            } else {
+                engine.report_error(message);
+            }
             self.publish_status(engine);
         }
     }

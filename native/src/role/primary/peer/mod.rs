@@ -2,6 +2,7 @@
 
 mod ack_timeout;
 mod connection;
+mod dial;
 mod reconnect;
 
 use std::time::Instant;
@@ -13,12 +14,17 @@ use self::reconnect::Reconnect;
 use super::{PeerLink, PeerReplica, Ports};
 use crate::link::log_limiter::LogLimiter;
 use crate::release::PeerOutdated;
+use crate::spec;
 
 /// The primary's view of its secondary.
 pub(super) struct Peer<P: Ports> {
     link: Option<PeerLink<P>>,
     ack_timeout: AckTimeout,
     reconnect: Reconnect,
+    /// The revision of the link settings with which the current connection attempt began.
+    dialing: Option<u64>,
+    /// The earliest time for another attempt to replace the established link.
+    relink_after: Option<Instant>,
     /// The peer's kernel release.
     kernel: Option<String>,
     /// The engine that holds the replica or is receiving it.
@@ -29,12 +35,14 @@ pub(super) struct Peer<P: Ports> {
 }
 
 impl<P: Ports> Peer<P> {
-    /// Starts disconnected. `peers` is the number of configured peers.
-    pub(super) fn new(peers: usize) -> Self {
+    /// Starts disconnected.
+    pub(super) fn new() -> Self {
         Self {
             link: None,
             ack_timeout: AckTimeout::default(),
-            reconnect: Reconnect::new(peers, 0),
+            reconnect: Reconnect::default(),
+            dialing: None,
+            relink_after: None,
             kernel: None,
             replica_holder: None,
             outdated: None,
@@ -43,9 +51,9 @@ impl<P: Ports> Peer<P> {
     }
 
     /// Adopts the former primary as the secondary after a role reversal.
-    pub(super) fn adopt(&mut self, peers: usize, kept: PeerReplica<P>) {
+    pub(super) fn adopt(&mut self, peers: &[spec::Peer], kept: PeerReplica<P>) {
         self.replica_holder = Some(kept.holder);
-        self.reconnect = Reconnect::new(peers, kept.peer);
+        self.reconnect = Reconnect::with_holder(kept.node, peers);
         (self.link, self.kernel) = (kept.link, kept.kernel);
     }
 
@@ -94,12 +102,12 @@ impl<P: Ports> Peer<P> {
     }
 
     /// Suspends dialing. Only a `solo` primary moves on to another peer.
-    pub(super) fn back_off(&mut self, until: Instant, solo: bool) {
-        self.reconnect.back_off(until, solo);
+    pub(super) fn back_off(&mut self, until: Instant, peers: &[spec::Peer], solo: bool) {
+        self.reconnect.back_off(until, peers, solo);
     }
 
     /// Whether every eligible peer has been dialed without success.
-    pub(super) fn attempts_exhausted(&self, solo: bool) -> bool {
-        self.reconnect.attempts_exhausted(solo)
+    pub(super) fn attempts_exhausted(&self, peers: &[spec::Peer], solo: bool) -> bool {
+        self.reconnect.attempts_exhausted(peers, solo)
     }
 }

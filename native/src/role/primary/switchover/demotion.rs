@@ -100,7 +100,7 @@ impl<P: Ports> Primary<P> {
             // The secondary has every acknowledged epoch, and no later output was released. Only the secondary may
             // resume.
             (Stage::Unknown, _) | (_, Mode::Ended) => Ok(Some(self.discard(engine))),
-            (Stage::Waiting, Mode::Solo(_)) if late || self.is_alone() => {
+            (Stage::Waiting, Mode::Solo(_)) if late || self.is_alone(engine) => {
                 self.park(engine)?;
                 Ok(None)
             }
@@ -125,8 +125,11 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Whether no peer is reachable.
-    fn is_alone(&self) -> bool {
-        self.peer.link().is_none() && self.peer.attempts_exhausted(self.may_dial_others())
+    fn is_alone(&self, engine: &Engine<P>) -> bool {
+        self.peer.link().is_none()
+            && self
+                .peer
+                .attempts_exhausted(&engine.spec.peers, self.may_dial_others())
     }
 
     /// Offers the guest to the secondary. The final checkpoint is acknowledged and its output released.

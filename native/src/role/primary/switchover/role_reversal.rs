@@ -193,7 +193,7 @@ impl<P: Ports> Primary<P> {
             captured: self.halted_at(engine),
             generation,
             new_primary: self.peer.replica_holder()?,
-            node: self.peer_name(engine).to_owned(),
+            node: self.peer_name().to_owned(),
             kernel: self.peer.kernel().map(str::to_owned),
             link: self.peer.take_link(),
         };

@@ -1,0 +1,134 @@
+//! Dials the secondary when there is no link, or when the established link uses old settings.
+//!
+//! In the second case, the old link stays in use until the secondary accepts the new one. Both sides then handle the
+//! replacement like a reconnection, so the replica is kept.
+
+use crate::control::State;
+use crate::guest::Vm;
+use crate::limits::{RELINK_PAUSE, WRONG_PEER_BACKOFF};
+use crate::link::Dial;
+use crate::report;
+use crate::role::primary::{Engine, Mode, Ports, Primary};
+use crate::wire::limits::{PROTOCOL_MAX, PROTOCOL_MIN};
+use crate::wire::{Hello, HelloRole, Welcome};
+
+impl<P: Ports> Primary<P> {
+    pub(super) fn dial_if_due(&mut self, engine: &mut Engine<P>) {
+        let is_linked = self.peer.link.is_some();
+        let is_due = if is_linked {
+            engine.link_revisions.is_link_stale() && self.may_replace_link(engine)
+        } else {
+            self.wants_link() && !self.peer.reconnect.must_wait(engine.now())
+        };
+        if !is_due || engine.dialer.is_busy() {
+            return;
+        }
+        let solo = !is_linked && self.may_dial_others();
+        if let Some(peer) = self.peer.reconnect.select(&engine.spec.peers, solo) {
+            self.peer.dialing = Some(engine.link_revisions.configured);
+            let hello = self.hello(engine);
+            engine.dialer.dial(&engine.spec, &peer, hello);
+        }
+    }
+
+    fn wants_link(&self) -> bool {
+        matches!(self.output.mode(), Mode::Solo(_) | Mode::Replicated)
+    }
+
+    /// A replacement would restart an initial sync, and disturb a switchover or a shutdown.
+    fn may_replace_link(&self, engine: &Engine<P>) -> bool {
+        self.state().1 == State::Protected
+            && self.initial_sync.is_none()
+            && self.demotion.is_none()
+            && self.halt.is_none()
+            && !self.pause_reasons.is_shutting_down()
+            && (self.peer.relink_after).is_none_or(|after| engine.now() >= after)
+    }
+
+    fn hello(&self, engine: &Engine<P>) -> Hello {
+        Hello {
+            protocol: PROTOCOL_MIN,
+            protocol_max: Some(PROTOCOL_MAX),
+            resource: engine.spec.resource.clone(),
+            vm_uuid: engine.spec.machine.uuid,
+            node: engine.spec.node.clone(),
+            engine_id: engine.id,
+            engine_version: env!("CARGO_PKG_VERSION").to_owned(),
+            role: HelloRole::Primary,
+            generation: self.generation,
+            acked_epoch: self.epoch,
+            fingerprint: self.fingerprint.clone(),
+            kernel: Some(engine.kernel.clone()),
+            cpu: self.guest.cpu().map(|cpu| cpu.properties().clone()),
+        }
+    }
+
+    pub(super) fn take_dial_result(&mut self, engine: &mut Engine<P>) {
+        if !engine.dialer.is_busy() {
+            return;
+        }
+        let Some(result) = engine.dialer.result() else {
+            return;
+        };
+        // Discard an attempt that this engine began before it last became primary.
+        let Some(revision) = self.peer.dialing.take() else {
+            return;
+        };
+        let (link, welcome) = match result {
+            Ok(connected) => connected,
+            Err(error) => {
+                let (node, why) = (self.peer_name(), report::chain(&error));
+                let message = format!("failed to connect to {node}: {why}");
+                return self.note_dial_failure(engine, message);
+            }
+        };
+        // The mode may have changed since dialing started.
+        if !self.wants_link() {
+            return;
+        }
+        if let Some(problem) = self.problem_with(&welcome) {
+            if self.peer.link.is_some() {
+                return self.note_dial_failure(engine, problem);
+            }
+            engine.report_error(problem);
+            // An immediate retry would reach the same node.
+            let (until, solo) = (engine.now() + WRONG_PEER_BACKOFF, self.may_dial_others());
+            return self.peer.back_off(until, &engine.spec.peers, solo);
+        }
+        self.drop_link(engine);
+        if engine.link_revisions.established.get() != revision {
+            engine
+                .shared_status
+                .update(|status| status.last_error = None);
+        }
+        engine.note_established(revision);
+        self.on_connected(engine, link, &welcome);
+    }
+
+    fn problem_with(&self, welcome: &Welcome) -> Option<String> {
+        let (expected, Welcome { node, protocol, .. }) = (self.peer_name(), welcome);
+        if node != expected {
+            return Some(format!(
+                "dialed {expected} but reached {node}; check the sync addresses"
+            ));
+        }
+        (!(PROTOCOL_MIN..=PROTOCOL_MAX).contains(protocol))
+            .then(|| format!("{expected} selected unsupported protocol version {protocol}"))
+    }
+
+    fn note_dial_failure(&mut self, engine: &Engine<P>, mut message: String) {
+        let now = engine.now();
+        if self.peer.link.is_some() {
+            message.insert_str(0, "the link keeps its previous settings: ");
+            self.peer.relink_after = Some(now + RELINK_PAUSE);
+        } else {
+            let solo = self.may_dial_others();
+            self.peer.reconnect.failed(&engine.spec.peers, solo);
+        }
+        // Dialing is retried four times a second. Log each distinct error once, even if several alternate.
+        self.peer.dial_errors.due(now);
+        if self.peer.dial_errors.note(message.clone(), now) {
+            engine.report_error(message);
+        }
+    }
+}
