@@ -1,5 +1,6 @@
 // The command line: npm run chaos -- --seed S --minutes M
 import yargs from 'yargs';
+import { adminStepOf } from './admin/plan.js';
 import { faultsNamed } from './plan.js';
 
 export interface Arguments {
@@ -13,6 +14,9 @@ export interface Arguments {
   readonly disk: 'shared' | 'replicated' | undefined;
   /** Selects faults whose name contains this text. */
   readonly fault: string;
+  /** Mixes the faults with administrative actions. */
+  readonly admin: boolean;
+  readonly pacemaker: '2.1' | '3.0';
   readonly json: boolean;
 }
 
@@ -34,23 +38,35 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
         describe: 'time limit; the current step always completes',
         defaultDescription: '10, or unlimited with --steps',
       },
-      steps: { type: 'number', describe: 'number of faults to inject' },
+      steps: { type: 'number', describe: 'number of steps to run' },
       from: { type: 'number', describe: 'number of the first step to run', default: 1 },
       disk: {
         choices: ['shared', 'replicated'] as const,
         describe: 'run a database workload with this disk mode',
       },
-      fault: { type: 'string', describe: 'inject only faults whose name contains this text', default: '' },
+      fault: { type: 'string', describe: 'run only steps whose name contains this text', default: '' },
+      admin: {
+        type: 'boolean',
+        describe: 'mix the faults with pcs commands, on a cluster with storage and a quorum device',
+        default: false,
+      },
+      pacemaker: {
+        type: 'string',
+        choices: ['2.1', '3.0'] as const,
+        describe: "2.1 runs the nodes on this machine's Debian 12, and 3.0 on Debian 13",
+        default: '2.1' as const,
+      },
       json: { type: 'boolean', describe: 'print the result as JSON on the last line', default: false },
     })
-    .check(({ seed, minutes, steps, from, fault }) => {
-      if (faultsNamed(fault).length === 0) throw new Error(`--fault: no fault name contains "${fault}"`);
+    .check(({ seed, minutes, steps, from, fault, admin }) => {
       if (!Number.isSafeInteger(seed) || seed < 0 || seed > 100_000)
         throw new Error('--seed must be an integer from 0 to 100000');
       if (minutes !== undefined && !(minutes > 0)) throw new Error('--minutes must be greater than 0');
       if (steps !== undefined && (!Number.isSafeInteger(steps) || steps < 1))
         throw new Error('--steps must be a positive integer');
       if (!Number.isSafeInteger(from) || from < 1) throw new Error('--from must be a positive integer');
+      if (admin ? !adminStepOf(seed, 1, fault) : faultsNamed(fault).length === 0)
+        throw new Error(`--fault: no step name contains "${fault}"`);
       return true;
     })
     .example('$0 --seed 17 --minutes 30', 'run seed 17 for 30 minutes')
@@ -59,6 +75,7 @@ export async function parseArguments(words: readonly string[]): Promise<Argument
       '$0 --disk shared --fault "power of the primary" --steps 100',
       'check database durability across 100 power failures',
     )
+    .example('$0 --admin --pacemaker 3.0 --steps 50', 'run 50 faults and pcs commands on Pacemaker 3.0')
     .strict()
     .version(false)
     .parse();

@@ -1,4 +1,5 @@
 // Runs and verifies the database workload during a fault.
+import { execa } from 'execa';
 import { ask } from '../lab/kemari/guest-shell.js';
 import type { Lab } from '../lab/lab.js';
 import { BACKEND_NAMES, WriteVerifier } from '../lab/traffic/write-verifier.js';
@@ -20,18 +21,23 @@ export async function assertNoFileSystemErrors(lab: Lab): Promise<void> {
   if (errors !== '0') throw new Error(`the guest's file system has ${errors} errors`);
 }
 
+/** Waits until the image is identical on all nodes. The guest must have stopped writing. */
+export async function waitForEqualCopies(lab: Lab, image: string): Promise<void> {
+  const sums = () => Promise.all(lab.nodes.map((name) => lab.node(name).run(['sha256sum', image])));
+  await waitFor('equal copies', async () => new Set(await sums()).size === 1, WAIT);
+}
+
 /** Checks that the idle guest's disk is identical on both hosts, then shuts it down and runs fsck. */
 export async function shutDownAndCheckDisk(guest: ProtectedGuest, disk_mode: DiskMode): Promise<void> {
   const { lab, resource } = guest;
   const image = DATABASES[disk_mode];
   const node = await guest.primary();
   await ask(lab, SHELL_PORT, 'sync; echo done');
-  const sums = () => Promise.all(lab.nodes.map((name) => lab.node(name).run(['sha256sum', image])));
-  await waitFor('equal copies', async () => new Set(await sums()).size === 1, WAIT);
+  await waitForEqualCopies(lab, image);
   await lab.node(node).run(['pcs', 'resource', 'disable', `${resource}-clone`]);
   await lab.settled(WAIT.timeout_ms);
   // Stopping the resource switches the guest over, so the other node has its last writes.
-  await lab.node(guest.other(node)).run(['e2fsck', '-fn', image]);
+  await execa('/sbin/e2fsck', ['-fn', lab.onDisk(guest.other(node), image)]);
 }
 
 /**

@@ -11,15 +11,17 @@ export interface FaultContext {
 }
 
 /** A temporary failure, after which the guest must become protected again. */
-export interface Fault {
+export interface Fault<Context extends FaultContext = FaultContext> {
   readonly name: string;
-  begin(context: FaultContext): Promise<unknown>;
+  begin(context: Context): Promise<unknown>;
   /** Undoes the fault, if that is necessary. */
-  end?(context: FaultContext): Promise<unknown>;
+  end?(context: Context): Promise<unknown>;
   /** The expected placement of the guest after recovery. Defaults to `either`. */
   readonly then?: 'stays' | 'moves' | 'either';
   /** The fault may destroy both copies or shut the guest down, so a reboot and broken connections are allowed. */
   readonly mayReboot?: true;
+  /** The fault relies on Corosync's two_node, with which both sides of a partition keep quorum. */
+  readonly needsTwoNode?: true;
 }
 
 export type Side = 'primary' | 'secondary';

@@ -16,7 +16,7 @@ import {
 } from './fault.js';
 import { startCluster, cut, dcLost, primaryIsDc, uncut } from './sequences/steps.js';
 
-function cables(side: Side, ...networks: readonly Network[]): Fault {
+export function cables(side: Side, ...networks: readonly Network[]): Fault {
   const { length } = networks;
   return {
     name: `${networks.join(' and ')} cable${length > 1 ? 's' : ''} of the ${side} host pulled`,
@@ -30,7 +30,7 @@ function cables(side: Side, ...networks: readonly Network[]): Fault {
 const afterLossOf = (side: Side, what: Process) =>
   side === 'primary' && what !== 'supervisor' ? 'moves' : 'stays';
 
-const killed = (side: Side, what: Process): Fault => ({
+export const killed = (side: Side, what: Process): Fault => ({
   name: `${what} of the ${side} killed`,
   then: afterLossOf(side, what),
   begin: (context) => signal(context, side, what, 'KILL'),
@@ -88,12 +88,14 @@ const hostHangs = (side: Side): Fault => ({
   end: ({ guest, [side]: node }) => ignoreErrors(guest.lab.power.unhang(node)),
 });
 
+export const powerLost = (side: Side): Fault => ({
+  name: `power of the ${side} host lost`,
+  then: side === 'primary' ? 'moves' : 'stays',
+  begin: ({ guest, [side]: node }) => guest.lab.power.crash(node),
+});
+
 const hosts = (side: Side): readonly Fault[] => [
-  {
-    name: `power of the ${side} host lost`,
-    then: side === 'primary' ? 'moves' : 'stays',
-    begin: ({ guest, [side]: node }) => guest.lab.power.crash(node),
-  },
+  powerLost(side),
   {
     name: `the ${side} host in standby`,
     then: side === 'primary' ? 'moves' : 'stays',

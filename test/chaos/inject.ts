@@ -16,10 +16,19 @@ export interface Outcome {
   readonly moved: boolean;
 }
 
-/** The duration of a fault and the delay before it. */
+/** The delay between requests, and the number of replies that show that the guest is running. */
+export interface Pace {
+  readonly interval_us: number;
+  readonly replies: number;
+}
+
+const FULL_SPEED: Pace = { interval_us: 0, replies: 50 };
+
+/** The duration of a fault, the delay before it, and the pace of the traffic. */
 export interface FaultTiming {
   readonly holds_ms: number;
   readonly rest_ms?: number;
+  readonly pace?: Pace;
 }
 
 const TIMEOUT_MS = 180_000;
@@ -34,7 +43,8 @@ export async function injectFault(
   timing: FaultTiming,
 ): Promise<Outcome> {
   const primary = await guest.protected();
-  const traffic = await Traffic.start(guest.lab, { address: guest.address });
+  const { interval_us } = timing.pace ?? FULL_SPEED;
+  const traffic = await Traffic.start(guest.lab, { address: guest.address, interval_us });
   try {
     return await injectAndVerify({ guest, primary, secondary: guest.other(primary), traffic }, fault, timing);
   } finally {
@@ -46,7 +56,7 @@ export async function injectFault(
 async function injectAndVerify(
   context: FaultContext,
   fault: Fault,
-  { holds_ms, rest_ms = 0 }: FaultTiming,
+  { holds_ms, rest_ms = 0, pace = FULL_SPEED }: FaultTiming,
 ): Promise<Outcome> {
   const { guest, primary, traffic } = context;
   const { lab } = guest;
@@ -62,12 +72,12 @@ async function injectAndVerify(
     throw error;
   }
   await fault.end?.(context);
-  if (!fault.mayReboot) await traffic.answered(50, TIMEOUT_MS);
+  if (!fault.mayReboot) await traffic.answered(pace.replies, TIMEOUT_MS);
   await lab.settled(TIMEOUT_MS);
   const now = await guest.protected();
   const protected_after_ms = Date.now() - began_ms;
   if (fault.mayReboot) await Traffic.guestIsUp(lab, guest.address);
-  else await traffic.answered(50);
+  else await traffic.answered(pace.replies);
   const up_ms = Date.now();
   const verdict = await traffic.stop();
   const hasEnded = fault.mayReboot === true && verdict.broken !== undefined;

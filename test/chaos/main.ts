@@ -1,28 +1,31 @@
 // npm run chaos: injects random faults under traffic. After each fault, the guest must be protected again with no lost
-// or repeated replies.
+// or repeated replies. With --admin, most steps are administrative actions.
 import { percentilesOf } from '../lab/traffic/answers.js';
 import { ProtectedGuest } from '../scenarios/protected-guest.js';
+import { ADMIN_CLUSTER } from './admin/cluster.js';
 import { parseArguments } from './arguments.js';
-import { injectFault, type Outcome } from './inject.js';
-import { planOf } from './plan.js';
+import { adminCampaign, faultCampaign } from './campaigns.js';
+import type { Outcome } from './inject.js';
 import { writeStory } from './timeline.js';
-import { injectFaultWithWrites, shutDownAndCheckDisk } from './databases.js';
 
 /** More steps than can run in a day. */
 const STEPS_MAX = 9999;
 
 const wanted = await parseArguments(process.argv.slice(2));
-const { seed, minutes = Infinity, steps = STEPS_MAX, from, disk, fault, json } = wanted;
+const { seed, minutes = Infinity, steps = STEPS_MAX, from, disk, fault, admin, pacemaker, json } = wanted;
 const end_ms = Date.now() + minutes * 60_000;
 const last = from + steps - 1;
 /** The command that reproduces this run. */
 const command = [
   `npm run chaos -- --seed ${seed}`,
+  ...(admin ? ['--admin'] : []),
+  ...(pacemaker === '2.1' ? [] : [`--pacemaker ${pacemaker}`]),
   ...(disk === undefined ? [] : [`--disk ${disk}`]),
   ...(fault === '' ? [] : [`--fault ${JSON.stringify(fault)}`]),
 ].join(' ');
 console.log(`seed ${seed}; to reproduce, run: ${command}`);
-const guest = await ProtectedGuest.hosts({ own_clocks: true });
+const debian = pacemaker === '3.0' ? 'trixie' : undefined;
+const guest = await ProtectedGuest.hosts({ ...(admin && ADMIN_CLUSTER), own_clocks: true, debian });
 const run = { interrupted: false };
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
   process.on(signal, () => {
@@ -32,40 +35,42 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
 
 const outcomes: Outcome[] = [];
 let failure: { step: number; fault: string; log: string } | undefined;
+/** The part of the run that is in progress, for the report of a failure. */
+let current = { step: from, name: 'setup', title: 'setup', began_ms: Date.now() };
 try {
-  await (disk === undefined ? guest.create() : guest.createWithDatabases(disk));
-  for (let number = from; Date.now() < end_ms && number <= last && !failure; number += 1) {
-    const step = planOf(seed, number, fault);
-    const began_ms = Date.now();
-    const title = `${String(number).padStart(4)}  ${step.fault.name}, for ${(step.holds_ms / 1000).toFixed(1)} s`;
-    try {
-      const outcome = await (disk === undefined ? injectFault : injectFaultWithWrites)(
-        guest,
-        step.fault,
-        step,
-      );
-      outcomes.push(outcome);
-      console.log(
-        `${title}: ${outcome.gap_ms} ms downtime, protected after ${(outcome.protected_after_ms / 1000).toFixed(1)} s`,
-      );
-    } catch (error) {
-      if (run.interrupted) break;
-      const log = await writeStory(guest.lab, `seed ${seed}, step ${title.trim()}`, began_ms, error);
-      failure = { step: number, fault: step.fault.name, log };
-      console.log(`${title}: FAILED: ${error instanceof Error ? error.message : String(error)}`);
-      console.log(`the event timeline is in ${log}; to reproduce, run: ${command} --from ${number}`);
-    }
+  const campaign = await (admin ? adminCampaign : faultCampaign)(guest, wanted);
+  for (let number = from; Date.now() < end_ms && number <= last; number += 1) {
+    const { name, holds_ms, inject } = campaign.step(number);
+    const duration = holds_ms > 0 ? `, for ${(holds_ms / 1000).toFixed(1)} s` : '';
+    current = {
+      step: number,
+      name,
+      title: `${String(number).padStart(4)}  ${name}${duration}`,
+      began_ms: Date.now(),
+    };
+    const outcome = await inject();
+    outcomes.push(outcome);
+    console.log(
+      `${current.title}: ${outcome.gap_ms} ms downtime, protected after ${(outcome.protected_after_ms / 1000).toFixed(1)} s`,
+    );
   }
-  if (disk !== undefined && !failure && !run.interrupted) {
-    await shutDownAndCheckDisk(guest, disk);
-    console.log('guest shut down: the disks match and the file system is clean');
+  current = { ...current, name: 'final check', title: 'final check' };
+  const summary = await campaign.finish();
+  if (summary !== undefined) console.log(summary);
+} catch (error) {
+  if (!run.interrupted) {
+    const { step, name, title, began_ms } = current;
+    const log = await writeStory(guest.lab, `seed ${seed}, step ${title.trim()}`, began_ms, error);
+    failure = { step, fault: name, log };
+    console.log(`${title}: FAILED: ${error instanceof Error ? error.message : String(error)}`);
+    console.log(`the event timeline is in ${log}; to reproduce, run: ${command} --from ${step}`);
   }
 } finally {
   await guest.lab.down({ keepLogs: failure !== undefined });
 }
 const gaps = percentilesOf(outcomes.map(({ gap_ms }) => gap_ms));
 console.log(
-  `${outcomes.length} faults survived, ${failure ? 1 : 0} failed; downtime: p50 ${gaps.p50} ms, longest ${gaps.max} ms`,
+  `${outcomes.length} ${admin ? 'steps' : 'faults'} survived, ${failure ? 1 : 0} failed; downtime: p50 ${gaps.p50} ms, longest ${gaps.max} ms`,
 );
 if (json) console.log(JSON.stringify({ seed, outcomes, failure: failure ?? null }));
 process.exitCode = failure ? 1 : 0;

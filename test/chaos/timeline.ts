@@ -10,13 +10,15 @@ interface Entry {
   readonly line: string;
 }
 
+/** Keeps a file name within the limit of 255 bytes. */
+const NAME_CHARACTERS_MAX = 200;
 const KEMARI_LOGS = '/var/log/kemari';
 const CLUSTER_LOGS = ['/var/log/pacemaker/pacemaker.log', '/var/log/corosync/corosync.log'];
 
 /** Writes the title, the error and the timeline from `since_ms` to a file, and returns its path. */
 export async function writeStory(lab: Lab, title: string, since_ms: number, error: unknown): Promise<string> {
   const folder = join(PROJECT, 'cache', 'chaos');
-  const file = join(folder, `${title.replaceAll(/\W+/g, '-')}.log`);
+  const file = join(folder, `${title.replaceAll(/\W+/g, '-').slice(0, NAME_CHARACTERS_MAX)}.log`);
   await mkdir(folder, { recursive: true });
   const all = `full node logs: ${join(lab.run, 'logs')}`;
   await writeFile(

@@ -1,7 +1,7 @@
 // What run.sh installs and builds before each npm script.
 import { hasKvm } from '../host-vm/host-vm.js';
 import { hostVmKernel } from './select.js';
-import { CLUSTER, NBD_CLIENTS, type Suite } from './suites.js';
+import { CLUSTER, NBD_CLIENTS, QUORUM_DEVICE, type Suite } from './suites.js';
 
 export interface Needs {
   /** Free memory for guests. 0 means that the script runs no guest and needs no test cluster. */
@@ -57,10 +57,15 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
       return { memory_mib: 0, packages: [...COMPILER, 'g++'], targets: ['fuzz'] };
     case 'demo':
       return withGuests(CLUSTER, ['build']);
-    case 'chaos':
-      return args.some((word) => word.startsWith('--disk'))
-        ? withGuests(bootstrap, ['build', 'guest-disk'])
-        : withGuests(CLUSTER, ['build']);
+    case 'chaos': {
+      const line = ` ${args.join(' ')}`;
+      const images = [
+        ...(line.includes(' --disk') ? ['guest-disk'] : []),
+        ...(/ --pacemaker[ =]3/.test(line) ? ['debian-13'] : []),
+      ];
+      const quorum = line.includes(' --admin') ? QUORUM_DEVICE : [];
+      return withGuests([...(images.length > 0 ? bootstrap : CLUSTER), ...quorum], ['build', ...images]);
+    }
     case 'bench': {
       if (args.includes('--kvm')) {
         return hasKvm()

@@ -173,6 +173,11 @@ export class ProtectedGuest {
     return (await this.supervisorLogs()).split('"mode":"hot"').length - 1;
   }
 
+  /** Counts the promotions that booted the guest, on all nodes. */
+  async coldBoots(): Promise<number> {
+    return (await this.supervisorLogs()).split('"mode":"cold"').length - 1;
+  }
+
   /** Counts all promotions, including cold boots. */
   async promotions(): Promise<number> {
     return (await this.supervisorLogs()).split(/"mode":"(?:hot|cold)"/).length - 1;

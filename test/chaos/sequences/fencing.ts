@@ -1,5 +1,6 @@
 // Failures while the primary creates its fencing constraint, outdates the replica or waits for fencing.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { publishSyncAddress } from '../../lab/kemari/sync-network.js';
 import { waitFor } from '../../lab/wait-for.js';
 import { command, ignoreErrors, onHost, otherSide, signal, type FaultContext, type Side } from '../fault.js';
 import {
@@ -42,6 +43,14 @@ async function unfenced(context: FaultContext, dead: Side, survivor: Side): Prom
   await assertNoOutput(context);
 }
 
+/** A removed node has lost its attributes, so its first start may fail. */
+async function restoreSyncAddress(context: FaultContext, side: Side): Promise<void> {
+  const { lab, resource } = context.guest;
+  await lab.settled(2 * WAIT.timeout_ms);
+  await publishSyncAddress(lab, context[side]);
+  await command(context, side, 'pcs', 'resource', 'cleanup', resource);
+}
+
 /**
  * Crashes a host and confirms the fencing manually. With `isRemoved`, the node is first removed from the cluster, so
  * no node record can show the confirmation.
@@ -63,6 +72,7 @@ const confirmed = (dead: Side, isRemoved = false): Pick<Sequence, 'begin' | 'end
     end: async (context) => {
       await uncut(context, survivor, 'mgmt');
       await powerOnAll(context);
+      if (isRemoved) await restoreSyncAddress(context, dead);
     },
   };
 };
@@ -216,6 +226,7 @@ export const FENCING: readonly Sequence[] = [
   },
   {
     name: 'the same, and a person has the host of the guest fenced by the one that has not heard of the claim',
+    needsTwoNode: true,
     then: 'moves',
     begin: async (context) => {
       await partitionWithStaleCib(context);
@@ -243,6 +254,7 @@ export const FENCING: readonly Sequence[] = [
   {
     // Without the delay, the first fencing request wins. It often comes from the newly elected DC.
     name: 'the hosts lose each other, and the one with the guest is the last to be fenced',
+    needsTwoNode: true,
     then: 'stays',
     begin: async (context) => {
       await command(

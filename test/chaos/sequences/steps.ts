@@ -18,10 +18,18 @@ export type Sequence = Fault & Required<Pick<Fault, 'then'>>;
 
 export const WAIT = { timeout_ms: 60_000, interval_ms: 20 };
 
+/** In a fault, `ring` stands for all Corosync links. */
+const cablesOf = ({ guest }: FaultContext, networks: readonly Network[]) =>
+  networks.flatMap((network) => (network === 'ring' ? guest.lab.settings.rings : [network]));
+
 export const cut = (context: FaultContext, side: Side, ...networks: readonly Network[]) =>
-  Promise.all(networks.map((network) => context.guest.lab.power.cut(context[side], network)));
+  Promise.all(
+    cablesOf(context, networks).map((network) => context.guest.lab.power.cut(context[side], network)),
+  );
 export const uncut = (context: FaultContext, side: Side, ...networks: readonly Network[]) =>
-  Promise.all(networks.map((network) => context.guest.lab.power.uncut(context[side], network)));
+  Promise.all(
+    cablesOf(context, networks).map((network) => context.guest.lab.power.uncut(context[side], network)),
+  );
 
 /** Powers on every host that is off. */
 export async function powerOnAll({ guest: { lab } }: FaultContext): Promise<void> {

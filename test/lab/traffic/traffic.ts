@@ -19,6 +19,16 @@ export interface TrafficOptions {
   readonly address?: string;
 }
 
+const compiled = new Map<string, Promise<unknown>>();
+
+/** Compiles traffic.c once for each cluster. */
+function compile(program: string): Promise<unknown> {
+  const source = join(PROJECT, 'test/lab/traffic/traffic.c');
+  const done = compiled.get(program) ?? execa('gcc', ['-std=gnu11', '-O2', '-o', program, source]);
+  compiled.set(program, done);
+  return done;
+}
+
 export class Traffic {
   readonly answers = new Answers();
   readonly #end: () => void;
@@ -42,7 +52,7 @@ export class Traffic {
   /** Connects and waits for the first reply. */
   static async start(lab: Lab, options: TrafficOptions = {}): Promise<Traffic> {
     const program = join(lab.run, 'traffic');
-    await execa('gcc', ['-std=gnu11', '-O2', '-o', program, join(PROJECT, 'test/lab/traffic/traffic.c')]);
+    await compile(program);
     const address = options.address ?? GUEST_ADDRESS;
     await Traffic.guestIsUp(lab, address);
     const { child } = await lab.client.start([

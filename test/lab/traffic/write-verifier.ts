@@ -38,6 +38,13 @@ const BACKENDS = {
 export type BackendName = keyof typeof BACKENDS;
 export const BACKEND_NAMES = Object.keys(BACKENDS) as readonly BackendName[];
 
+export interface WriterOptions {
+  /** The pause after each entry. Defaults to 0. */
+  readonly pause_s?: number;
+  /** The number of entries on disk, if a closed verifier has just counted them. */
+  readonly first?: number | undefined;
+}
+
 export class WriteVerifier {
   /** The number of consecutive entries that the guest has acknowledged as durable. */
   entries: number;
@@ -62,14 +69,18 @@ export class WriteVerifier {
   }
 
   /** Starts appending after the entries that are already on disk. */
-  static async open(lab: Lab, backend: BackendName = 'file'): Promise<WriteVerifier> {
+  static async open(
+    lab: Lab,
+    backend: BackendName = 'file',
+    { pause_s = 0, first }: WriterOptions = {},
+  ): Promise<WriteVerifier> {
     await Traffic.guestIsUp(lab);
-    const entries = await countOf(lab, backend);
+    const entries = first ?? (await countOf(lab, backend));
     const { port, request, answer } = BACKENDS[backend];
     const program = join(PROJECT, 'test/lab/traffic/write-verifier.sh');
     const { child } = await lab.client.start([
       ...['bash', program, GUEST_ADDRESS, String(port)],
-      ...[String(entries), request, answer],
+      ...[String(entries), request, answer, String(pause_s)],
     ]);
     const verifier = new WriteVerifier(lab, backend, entries, () => child.stdin.end(), child);
     createInterface({ input: child.stdout })
@@ -112,6 +123,7 @@ export class WriteVerifier {
     const found = await countOf(this.#lab, this.#backend);
     if (found < this.entries || found > this.entries + unacknowledged)
       throw new Error(`${this.#backend} holds ${found} entries but acknowledged ${this.entries}`);
+    this.entries = found;
   }
 }
 

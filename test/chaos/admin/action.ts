@@ -1,0 +1,56 @@
+// Administrative actions and the helpers that they share.
+import type { DiskMode } from '../../scenarios/protected-guest.js';
+import type { Fault, FaultContext } from '../fault.js';
+
+export interface AdminContext extends FaultContext {
+  /** The node on which the administrator is logged in. */
+  readonly shell: string;
+  readonly disk_mode: DiskMode;
+}
+
+/** One task of an administrator. Only parameter values, addresses and the choice of nodes outlast its `end`. */
+export interface Action extends Fault<AdminContext> {
+  readonly then: 'stays' | 'moves' | 'either';
+  /** The action needs only one node, so it can run while the cluster recovers from a fault. */
+  readonly overlaps?: true;
+}
+
+/** The clone that the VM is ordered after and colocated with. */
+export const STORAGE = 'storage';
+
+export const WAIT = { timeout_ms: 180_000, interval_ms: 200 };
+
+export const cloneOf = ({ guest }: FaultContext) => `${guest.resource}-clone`;
+
+/** Logs and runs a command in the administrator's shell. Throws on failure. */
+export async function run(
+  { guest: { lab }, shell }: AdminContext,
+  ...words: readonly string[]
+): Promise<string> {
+  await lab.note(shell, words.join(' '));
+  return lab.node(shell).run(words, WAIT);
+}
+
+/** Runs pcs with the words of `line`, followed by `words`, which may contain spaces. */
+export const pcs = (context: AdminContext, line: string, ...words: readonly string[]) =>
+  run(context, 'pcs', ...line.split(' '), ...words);
+
+/** Waits until Pacemaker has nothing left to do. Other nodes may be away. */
+export async function settle(context: AdminContext): Promise<void> {
+  await context.guest.lab.node(context.shell).run(['crm_resource', '--wait'], WAIT);
+  await context.guest.lab.idle(context.shell);
+}
+
+/** Returns the value of a parameter in the CIB, or '' if it is not set. */
+export async function parameterValue({ guest, shell }: AdminContext, name: string): Promise<string> {
+  const query = ['crm_resource', '--resource', guest.resource, '--get-parameter', name];
+  return (await guest.lab.exec(shell, query)).stdout.trim();
+}
+
+/** Clears failed starts, as an administrator does after correcting their cause. Pacemaker does not retry them. */
+export async function retryFailedStarts(context: AdminContext): Promise<void> {
+  await settle(context);
+  const { failures } = await context.guest.lab.status(context.shell);
+  if (failures.some(({ operation }) => operation === `${context.guest.resource}_start_0`))
+    await pcs(context, `resource cleanup ${context.guest.resource}`);
+}

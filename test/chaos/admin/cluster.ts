@@ -1,0 +1,66 @@
+// The cluster of `npm run chaos -- --admin`, which resembles a production cluster.
+import { domainPath } from '../../lab/kemari/domain.js';
+import { SYNC_KEY } from '../../lab/kemari/install.js';
+import type { Lab } from '../../lab/lab.js';
+import type { LabOptions } from '../../lab/settings.js';
+import type { DiskMode, ProtectedGuest } from '../../scenarios/protected-guest.js';
+import { STORAGE } from './action.js';
+
+/** The timeouts are shorter than Corosync's defaults to keep the steps short. Nodes fail only while there are two. */
+export const ADMIN_CLUSTER: LabOptions = {
+  links: 2,
+  qdevice: true,
+  fence_duration_s: 5,
+  spare_nodes: 1,
+  qdevice_timeout_ms: 3000,
+  token_coefficient_ms: 0,
+  consensus_ms: 300,
+};
+
+/** The small guest's disk. */
+export const IMAGE = '/var/lib/vm1.img';
+
+/** Alternative values for the parameters that name a file or a host. */
+export const OTHER_CONFIG = '/etc/kemari/other.xml';
+export const OTHER_KEY = '/etc/kemari/other.key';
+export const SUFFIX = '-sync';
+
+export interface GuestOptions {
+  /** Selects the database guest with this disk mode. */
+  readonly disk: DiskMode | undefined;
+  /** The size of the small guest's disk. */
+  readonly disk_mib: number;
+}
+
+/** Creates the storage clone and the VM, and returns when the guest is protected. */
+export async function createResources(
+  guest: ProtectedGuest,
+  { disk, disk_mib }: GuestOptions,
+): Promise<void> {
+  const { lab, resource } = guest;
+  const pcs = (line: string) => lab.node('n1').run(['pcs', ...line.split(' ')]);
+  const everywhere = (command: readonly string[], input = '') =>
+    Promise.all(lab.machines.map((node) => lab.node(node).run(command, { input })));
+  await pcs(`resource create ${STORAGE} ocf:pacemaker:Dummy op_sleep=1 clone`);
+  if (disk === undefined) {
+    await everywhere(['truncate', '-s', `${disk_mib}M`, IMAGE]);
+    await guest.create({ disk: { source: IMAGE } }, { disk_mode: 'replicated' });
+  } else await guest.createWithDatabases(disk);
+  await pcs(`constraint order ${STORAGE}-clone then ${resource}-clone`);
+  await pcs(`constraint colocation add ${resource}-clone with ${STORAGE}-clone`);
+
+  await everywhere(['cp', domainPath(resource), OTHER_CONFIG]);
+  const keygen = 'mv "$0" "$0.old" && kemari keygen >&2 && cat "$0" && mv "$0.old" "$0"';
+  const key = await lab.node(lab.machines.at(-1) ?? '').run(['sh', '-c', keygen, SYNC_KEY]);
+  await everywhere(['sh', '-c', 'umask 077 && cat >"$0"', OTHER_KEY], key);
+  await writeHostNames(lab);
+}
+
+/** Updates the names for migration_network_suffix in /etc/hosts on every host. */
+export async function writeHostNames(lab: Lab): Promise<void> {
+  const input = lab.machines
+    .map((node) => `${lab.inventory.address(node, 'sync')} ${node}${SUFFIX}\n`)
+    .join('');
+  const update = `grep -v -e '${SUFFIX}$' /etc/hosts >/etc/hosts.new && cat >>/etc/hosts.new && mv /etc/hosts.new /etc/hosts`;
+  await Promise.all(lab.machines.map((node) => lab.node(node).run(['sh', '-c', update], { input })));
+}

@@ -1,0 +1,36 @@
+import { expect, test } from 'vitest';
+import { parameterList } from '../../../src/pacemaker/parameters.js';
+import { ADDRESSES, DISK_MODE, VALUES, invalidValues } from './parameter-values.js';
+import { adminStepOf, roundOf } from './plan.js';
+
+const namesOf = (seed: number, round = 0) => roundOf(seed, round).map(({ fault }) => fault.name);
+
+test('the seed determines the steps', () => {
+  expect(namesOf(17)).toEqual(namesOf(17));
+  expect(namesOf(17)).not.toEqual(namesOf(18));
+  const first = namesOf(17);
+  expect(adminStepOf(17, 1)?.fault.name).toBe(first[0]);
+  expect(adminStepOf(17, first.length + 1)?.fault.name).toBe(namesOf(17, 1)[0]);
+  expect(adminStepOf(17, 9, 'standby')?.fault.name).toContain('standby');
+});
+
+test('every round changes every parameter, and takes less than 100 steps', () => {
+  const names = namesOf(17);
+  expect(names.length).toBeLessThan(100);
+  const isChanged = (parameter: string) =>
+    names.some((name) => new RegExp(`^(brief )?parameter ${parameter}=`).test(name));
+  expect(parameterList.map(([name]) => name).filter((name) => !isChanged(name))).toEqual([]);
+});
+
+test.for(parameterList)(
+  '%s has valid values other than its default, and invalid ones',
+  ([name, { kind, fallback }]) => {
+    const { lasting = [], brief = [], unusable = [] } = VALUES[name];
+    for (const value of [...lasting, ...brief, ...unusable]) {
+      const text = value.replace(ADDRESSES, 'n1:10.0.0.1;n2:10.0.0.2').replace(DISK_MODE, 'shared');
+      expect(kind.parse(text), text).toHaveProperty('value');
+    }
+    expect([...lasting, ...brief].filter((value) => value !== fallback)).not.toEqual([]);
+    expect(invalidValues(name)).not.toEqual([]);
+  },
+);

@@ -1,0 +1,95 @@
+// Derives the steps of `--admin` from the seed. A run consists of rounds. Each round has every kind of action once, in
+// random order, and a few random faults.
+import fc from 'fast-check';
+import { SIDES, otherSide, type Fault, type Side } from '../fault.js';
+import { cables, killed, powerLost } from '../faults.js';
+import { faultsNamed } from '../plan.js';
+import type { Action, AdminContext } from './action.js';
+import { NODE_ACTIONS } from './nodes.js';
+import { OTHER_RESOURCE_ACTIONS } from './other-resources.js';
+import { PARAMETER_ACTIONS } from './parameters.js';
+import { PLACEMENT_ACTIONS } from './placement.js';
+import { UPKEEP_ACTIONS } from './upkeep.js';
+
+export interface AdminStep {
+  readonly fault: Fault<AdminContext>;
+  readonly holds_ms: number;
+}
+
+const FAULTS_PER_ROUND = 9;
+const OVERLAPS_PER_ROUND = 6;
+/** A search for a name gives up after this many rounds. */
+const ROUNDS_MAX = 500;
+
+const ACTIONS = [
+  ...PARAMETER_ACTIONS,
+  ...PLACEMENT_ACTIONS,
+  ...UPKEEP_ACTIONS,
+  ...OTHER_RESOURCE_ACTIONS,
+  ...NODE_ACTIONS,
+];
+
+/** Runs an action on the other node while the cluster recovers from a fault of `side`. */
+function during(fault: Fault, side: Side, action: Action): Fault<AdminContext> {
+  const onOther = (context: AdminContext) => ({ ...context, shell: context[otherSide(side)] });
+  return {
+    name: `${fault.name}, and meanwhile: ${action.name}`,
+    begin: async (context) => {
+      await fault.begin(context);
+      await action.begin(onOther(context));
+    },
+    end: async (context) => {
+      await fault.end?.(context);
+      await action.end?.(onOther(context));
+    },
+  };
+}
+
+const singleFault = fc.constantFrom(
+  ...SIDES.flatMap((side) =>
+    [powerLost(side), cables(side, 'sync'), killed(side, 'engine'), killed(side, 'supervisor')].map(
+      (fault) => [fault, side] as const,
+    ),
+  ),
+);
+
+/** Parameter changes outnumber the other actions, so draw from the two groups alike. */
+const overlapping = fc
+  .oneof(
+    fc.oneof(...PARAMETER_ACTIONS),
+    fc.oneof(...ACTIONS.filter((one) => !PARAMETER_ACTIONS.includes(one))),
+  )
+  .filter(({ overlaps }) => overlaps === true);
+
+const overlap = fc
+  .tuple(singleFault, overlapping)
+  .map(([[fault, side], action]) => during(fault, side, action));
+const anyFault = fc.constantFrom(...faultsNamed('').filter(({ needsTwoNode }) => !needsTwoNode));
+
+const held = (fault: fc.Arbitrary<Fault<AdminContext>>, max_ms: number) =>
+  fc.record({ fault, holds_ms: fc.integer({ min: 0, max: max_ms }) });
+
+const ROUND = fc
+  .tuple(
+    ...ACTIONS.map((action) => held(action, 0)),
+    ...Array.from({ length: FAULTS_PER_ROUND }, () => held(anyFault, 6000)),
+    ...Array.from({ length: OVERLAPS_PER_ROUND }, () => held(overlap, 2000)),
+  )
+  .chain((steps) => fc.shuffledSubarray(steps, { minLength: steps.length }));
+
+export function roundOf(seed: number, number: number): readonly AdminStep[] {
+  // fast-check favours small numbers unless `unbiased` is set.
+  return fc.sample(ROUND, { seed: seed * 10_000 + number, numRuns: 1, unbiased: true }).flat();
+}
+
+/** Returns step `number` of a seed, counting only the steps whose name contains `named`. */
+export function adminStepOf(seed: number, number: number, named = ''): AdminStep | undefined {
+  let left = number;
+  for (let round = 0, misses = 0; misses < ROUNDS_MAX; round += 1) {
+    const steps = roundOf(seed, round).filter(({ fault }) => fault.name.includes(named));
+    if (left <= steps.length) return steps[left - 1];
+    left -= steps.length;
+    misses = steps.length === 0 ? misses + 1 : 0;
+  }
+  return undefined;
+}
