@@ -11,7 +11,7 @@ export interface Preference {
   readonly is_promoted_role: boolean;
 }
 
-/** A mandatory order or colocation, as seen from the resource that depends on `other`. */
+/** An order or a colocation, as seen from the resource that depends on `other`. */
 export interface Dependency {
   readonly id: string;
   /** A top-level resource. */
@@ -23,7 +23,7 @@ export interface Dependency {
 export interface Colocation extends Dependency {
   /** The constraint applies only to the promoted instance of the dependent resource. */
   readonly is_promoted_role: boolean;
-  readonly is_negative: boolean;
+  readonly score: number;
 }
 
 /** One side of a constraint: the ids that it names, and their action or role. */
@@ -132,19 +132,18 @@ export function restartOrdersOf(cib: Element, resource: Element): Dependency[] {
   });
 }
 
-/** The mandatory colocations that place `resource` by the location of another one. */
+/** The colocations that place `resource` by the location of another one. */
 export function colocationsOf(cib: Element, resource: Element): Colocation[] {
   return descendants(cib, 'rsc_colocation').flatMap((colocation) => {
     const { attributes } = colocation;
     const score = parseScore(attributes.get('score'));
-    if (Math.abs(score) < INFINITY) return [];
     const plain: [Side, Side] = [
       sideOf(colocation, 'with-rsc', attributes.get('with-rsc-role')),
       sideOf(colocation, 'rsc', attributes.get('rsc-role')),
     ];
     return [plain, ...pairsOfSets(colocation, 'role', true)].flatMap((pair) =>
       othersOf(cib, resource, pair).map((other) => ({
-        ...{ id: idOf(colocation), other, is_negative: score < 0 },
+        ...{ id: idOf(colocation), other, score },
         is_on_promotion: isPromotedRole(pair[0].detail),
         is_promoted_role: isPromotedRole(pair[1].detail),
       })),

@@ -13,6 +13,8 @@ export interface Hazard {
 
 /** The lowest promotion score of an instance that holds a copy of the guest. It adds to the stickiness. */
 const LOWEST_REPLICA_SCORE = 100;
+/** Outweighs the promotion score of a protected primary, but not that of the guest's only copy. */
+const ADVISED_COLOCATION_SCORE = 50_000;
 
 /** @param cib the CIB or its configuration section */
 export function hazardsOf(cib: Element, vm: ResourceSettings): Hazard[] {
@@ -63,18 +65,15 @@ function orderHazards(cib: Element, vm: ResourceSettings, clone: string, order: 
 
 function colocationHazards(cib: Element, clone: Element): Hazard[] {
   return colocationsOf(cib, clone).flatMap((colocation) => {
-    const { id, is_promoted_role, is_negative } = colocation;
+    const { id, is_promoted_role, score } = colocation;
     const other = idOf(colocation.other);
-    if (isOnEachNode(colocation) || (is_promoted_role && is_negative)) return [];
+    if (Math.abs(score) < INFINITY || isOnEachNode(colocation) || (is_promoted_role && score < 0)) return [];
     const effect = is_promoted_role
       ? `pauses the guest for as long as ${other} is stopped or on a node without a replica`
       : `can shut the guest down when ${other} moves`;
-    const score = is_negative ? -50_000 : 50_000;
-    const change = is_promoted_role ? `with the score ${score}` : 'for the Promoted role';
-    const finite = is_promoted_role || is_negative ? '' : `, with the score ${score}`;
     return {
       reason: `the mandatory colocation ${id} ${effect}`,
-      next_step: `remove it, and create it again ${change}${finite}: pcs constraint remove ${id}`,
+      next_step: `remove it, and create it again for the Promoted role with the score ${Math.sign(score) * ADVISED_COLOCATION_SCORE}: pcs constraint remove ${id}`,
     };
   });
 }
@@ -132,5 +131,6 @@ export function canOutweighSoleCopy(cib: Element, vm: ResourceSettings): boolean
   if (!clone) return false;
   const hasLowStickiness =
     stickinessOf(vm) < INFINITY && (vm.has_spare_nodes || vm.meta('resource-stickiness') !== undefined);
-  return hasLowStickiness || preferencesOf(cib, clone).some(({ is_promoted_role }) => is_promoted_role);
+  const constraints = [...preferencesOf(cib, clone), ...colocationsOf(cib, clone)];
+  return hasLowStickiness || constraints.some(({ is_promoted_role }) => is_promoted_role);
 }

@@ -11,8 +11,11 @@ export const monitoringCommands: readonly Command[] = [
     arguments: [{ name: 'resource', required: false, summary: 'Show only this resource' }],
     options: [{ name: 'timeout', value: 'SECONDS', summary: 'Limit of --wait (default: none)' }],
     switches: [
-      { name: 'check', summary: 'Exit with 0 if all enabled VMs are protected, otherwise with 1' },
-      { name: 'wait', summary: 'Wait until --check would pass, with progress on stderr' },
+      {
+        name: 'check',
+        summary: 'Exit with 0 if all enabled VMs are protected and have no hazard, otherwise with 1',
+      },
+      { name: 'wait', summary: 'Wait until all enabled VMs are protected, with progress on stderr' },
       {
         name: 'json',
         summary: 'Print a JSON array of the local instances, or one object for a named resource',

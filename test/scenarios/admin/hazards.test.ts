@@ -105,15 +105,6 @@ test.for<[string, Setup]>([
     'an address that follows the guest',
     { constraints: colocation('rsc="ip" with-rsc="vm1-clone" with-rsc-role="Promoted"') },
   ],
-  [
-    'a finite colocation of the Promoted role',
-    {
-      constraints: colocation('rsc="vm1-clone" rsc-role="Promoted" with-rsc="ip"').replace(
-        'INFINITY',
-        '50000',
-      ),
-    },
-  ],
 ])('%s is no hazard', async ([, setup]) => {
   const cib = await rejoined(setup);
   expect((await assess(cib)).hazards).toEqual([]);
@@ -123,6 +114,15 @@ test.for<[string, Setup]>([
 test.for<[string, Setup]>([
   ['low stickiness', { constraints: preferenceXml('n2'), defaults: LOW_STICKINESS }],
   ['a preference for the Promoted role', { constraints: preferenceXml('n2', 'INFINITY', 'Promoted') }],
+  [
+    'a finite colocation of the Promoted role',
+    {
+      constraints: colocation('rsc="vm1-clone" rsc-role="Promoted" with-rsc="ip"').replace(
+        'INFINITY',
+        '50000',
+      ),
+    },
+  ],
 ])('with %s, the top score keeps the only copy running', async ([, setup]) => {
   const cib = await rejoined(setup);
   expect((await assess(cib)).needs_top_score).toBe(true);
