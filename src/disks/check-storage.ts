@@ -93,7 +93,7 @@ export async function checkStorage(
     const remedy = 'mount it, or remove it from /etc/fstab and the Filesystem resources';
     throw new AgentError('refused', `${directory} holds ${file}, but is not mounted: ${remedy}`);
   }
-  const create = `mkdir -p ${shellWord(dirname(path))} && qemu-img create -f ${disk.format} ${shellWord(path)} ${bytes}`;
+  const create = `mkdir -p ${shellWord(dirname(path))} && (umask 077; qemu-img create -f ${disk.format} ${shellWord(path)} ${bytes})`;
   const message = `${file} is missing, and nothing is mounted on ${directory}: mount the storage, or create the image there: ${create}`;
   throw new AgentError('refused', message);
 }

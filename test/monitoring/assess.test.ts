@@ -86,6 +86,13 @@ test.each<[string, ClusterStatus | string, Attributes, VmState, RegExp]>([
     'unprotected',
     /keys differ/,
   ],
+  [
+    'a refused resync',
+    cluster(),
+    [['solo', 'unprotected: unknown data on vda; run on n2: kemari invalidate vm1 (retrying)'], ['empty']],
+    'unprotected',
+    /check the disk paths on both nodes; if they are right, run on n2: kemari invalidate vm1$/,
+  ],
   ['an older supervisor', cluster(), [['solo'], ['empty']], 'unprotected', /no secondary is connected/],
   [
     'a lagging attribute',
