@@ -1,6 +1,7 @@
 import {
   DOMParser,
   XMLSerializer,
+  type DOMParserOptions,
   type Document as Dom,
   type Element as Node,
   type Node as AnyNode,
@@ -102,17 +103,19 @@ function insertChild(parent: Node, name: string, after: string | undefined, dept
   return child;
 }
 
-function elementOf(node: Node, prefixes: Prefixes, depth: number): Element {
+/** @param isStrict whether to refuse deep nesting and processing instructions */
+function elementOf(node: Node, prefixes: Prefixes, depth: number, isStrict = true): Element {
   const line = node.lineNumber ?? 1;
-  if (depth > DEPTH_MAX) throw new XmlError(line, `more than ${DEPTH_MAX} levels of nested elements`);
+  if (isStrict && depth > DEPTH_MAX)
+    throw new XmlError(line, `more than ${DEPTH_MAX} levels of nested elements`);
   const inside = [...node.childNodes];
-  refuseInstructions(inside);
+  if (isStrict) refuseInstructions(inside);
   const attributes = [...node.attributes].filter((attribute) => !isDeclaration(attribute, prefixes));
   return {
     name: nameOf(node, prefixes),
     line,
     attributes: new Map(attributes.map(({ name, value }) => [name, value])),
-    children: inside.filter(isElement).map((child) => elementOf(child, prefixes, depth + 1)),
+    children: inside.filter(isElement).map((child) => elementOf(child, prefixes, depth + 1, isStrict)),
     text: inside
       .filter(({ nodeType }) => nodeType === TEXT || nodeType === CDATA)
       .map(({ nodeValue }) => nodeValue ?? '')
@@ -137,11 +140,13 @@ function elementOf(node: Node, prefixes: Prefixes, depth: number): Element {
   };
 }
 
-function parseDom(text: string): Dom {
+function parseDom(text: string, options: DOMParserOptions = {}, acceptsWarnings = false): Dom {
   let fault: XmlError | undefined;
   try {
     return new DOMParser({
-      onError: (_level, message, context: { locator?: { lineNumber?: number } } | undefined) => {
+      ...options,
+      onError: (level, message, context: { locator?: { lineNumber?: number } } | undefined) => {
+        if (acceptsWarnings && level === 'warning') return;
         fault ??= new XmlError(context?.locator?.lineNumber ?? 1, message);
         throw fault;
       },
@@ -198,6 +203,21 @@ export function parseDocument(text: string, prefixes: Prefixes = {}): XmlDocumen
 /** Parses a document for reading. @throws XmlError as {@link parseDocument} does. */
 export function parseXml(text: string, prefixes: Prefixes = {}): Element {
   return elementOf(parseRoot(text).root, prefixes, 1);
+}
+
+/** The prefix of an element or attribute name. */
+const PREFIX = /(?<=[<\s])(?!xml:|xmlns:)[\p{L}_][\p{L}\p{N}_.-]*(?=:)/gu;
+
+/**
+ * Parses the output of a trusted program that uses libxml2. That library accepts more than {@link parseXml} does: the
+ * character U+FFFD, undeclared prefixes, processing instructions and 256 levels of nesting. Elements have no line numbers.
+ * @throws XmlError if the text is malformed
+ */
+export function parseTrustedXml(text: string): Element {
+  const xmlns = Object.fromEntries((text.match(PREFIX) ?? []).map((prefix) => [prefix, `urn:${prefix}`]));
+  const { documentElement } = parseDom(text, { locator: false, xmlns }, true);
+  if (documentElement === null) throw new XmlError(1, 'it is empty');
+  return elementOf(documentElement, {}, 1, false);
 }
 
 /** All elements at a path of child names, such as `devices/disk`. */

@@ -1,10 +1,10 @@
 import { AgentError, quote } from '../common/error.js';
-import { XmlError, descendants, parseXml, type Element } from '../common/xml.js';
+import { XmlError, descendants, parseTrustedXml, type Element } from '../common/xml.js';
 
 /** Parses the XML output of a cluster tool. @throws AgentError missing-requirement: it is malformed */
 export function parseCib(output: string, tool = 'cibadmin'): Element {
   try {
-    return parseXml(output);
+    return parseTrustedXml(output);
   } catch (error) {
     if (!(error instanceof XmlError)) throw error;
     throw new AgentError(

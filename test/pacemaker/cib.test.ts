@@ -22,6 +22,18 @@ test('the permanent attribute of each node that has it', () => {
   ]);
 });
 
+test.each([
+  ['U+FFFD', '<a description="\uFFFD"/><!-- \uFFFD -->'],
+  ['control characters and noncharacters', '<a b="\u0001\u001b&#1;\u007f\u0085\u2028\uFFFF">\u0001</a>'],
+  ['undeclared prefixes', '<a:b c:d="1" xml:lang="en"/>'],
+  ['a processing instruction and CDATA', '<?a b?><![CDATA[<]]>'],
+  ['deeply nested rules', '<rule>'.repeat(250) + '</rule>'.repeat(250)],
+])('the output of a cluster tool may contain %s', (_, content) => {
+  const root = parseCib(nodes.replace('<nodes>', `<nodes>${content}`));
+  expect(attributesOfNodes(root, 'kemari-sync-address').size).toBe(2);
+});
+
 test('malformed XML is reported with the name of the tool', () => {
   expect(() => parseCib('Call cib_query failed')).toThrow('failed to parse the XML output of cibadmin');
+  expect(() => parseCib(nodes.slice(0, -10))).toThrow('failed to parse the XML output of cibadmin');
 });

@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import { limits } from '../../common/limits.js';
 import { printable } from '../../common/printable.js';
 import type { EngineStatus } from '../../engine/messages.js';
+import { asciiText } from '../../pacemaker/exit-reason.js';
 import { formatTimestamp } from '../cluster/status-attribute.js';
 
 export const primaryConditions = [
@@ -85,7 +86,7 @@ function kindOf({ name }: Condition): string {
 
 /** Makes external text safe and short enough for a node attribute. */
 export function attributeText(text: string): string {
-  return printable(text).slice(0, limits.attribute_reason_characters);
+  return asciiText(printable(text)).slice(0, limits.attribute_reason_characters);
 }
 
 export function formatCondition({ name, since_ms, reason }: DatedCondition): string {
