@@ -8,8 +8,8 @@ export const limits = {
   key_bytes: 4096,
   /** state.json and the files in the run directory. */
   record_bytes: 64 * 1024,
-  /** The whole CIB; one of a hundred resources has about 1 MiB. */
-  cib_bytes: 16 * 1024 * 1024,
+  /** The output of a cluster tool. Pacemaker does not limit the CIB; one of a hundred resources has about 1 MiB. */
+  cib_bytes: 256 * 1024 * 1024,
   /** Log data buffered while the disk is full. Further lines are dropped. */
   log_backlog_bytes: 1024 * 1024,
   /** The tail of the engine log that is searched for the exit reason. */
@@ -69,6 +69,8 @@ export const limits = {
   script_end_ms: 500,
   /** Time that clients need to recover after guest output resumes. */
   flow_settle_ms: 3_000,
+  /** Delay of guest output, beyond the configured one, above which a failed health check does not count. */
+  output_delay_ms: 1_000,
   /** Captured output of a monitor script. */
   script_output_bytes: 4_096,
   /** Length of a health check's failure message. */
@@ -83,6 +85,14 @@ export const limits = {
   fencing_answer_ms: 20_000,
   /** One call of a cluster tool. A healthy attrd or Corosync answers within 10 ms. */
   cluster_tool_ms: 2_000,
+  /** The limit to which the timeout of a CIB or fencer query grows while the cluster is slow. */
+  cluster_tool_max_ms: 30_000,
+  /** One call that processes the whole CIB. */
+  whole_cib_ms: 10_000,
+  /** Interval for checking that the DC is unchanged while a query waits for it. */
+  dc_check_ms: 500,
+  /** A fencing record that predates the peer's last message by more than this belongs to an earlier failure. */
+  fencing_record_slack_ms: 60_000,
   /** Initial timeout for a query to the DC, which may be the failed node. It grows with each retry. */
   dc_initial_ms: 400,
   /** Validity of a node's liveness check. Shorter than the failure detection time of any cluster. */
@@ -123,6 +133,9 @@ export const limits = {
   replica_check_ms: 15_000,
   /** One smartctl call. A failing disk may never answer. */
   smart_ms: 5_000,
+  /** How long all VMs of a host share one SMART result, and the number of disks that are checked at once. */
+  smart_valid_ms: 300_000,
+  smart_concurrency: 4,
   /** One query of the mounted file systems. */
   mounts_ms: 5_000,
   /** Run time and output of one query to QEMU or iproute2. */

@@ -54,7 +54,7 @@ export interface ClusterView {
   readonly fencings?: ReadonlyMap<string, number>;
 }
 
-/** Reads the CIB, of Pacemaker 2.1 and 3.0. Pure. */
+/** Reads the CIB of Pacemaker 2.1 and 3.0, or its excerpt. `cib-excerpt.ts` must select all that this reads. Pure. */
 export function viewCluster(cib: Element, resource: string): ClusterView {
   const section = (name: string) => descendants(cib, name)[0];
   const properties = section('crm_config');
@@ -165,6 +165,16 @@ export function confirmFenced(view: ClusterView, fenced: ReadonlyMap<string, num
     nodes: new Map([...view.nodes].map(([name, node]) => [name, confirm(name, node)])),
     fencings: fenced,
   };
+}
+
+/**
+ * Withdraws the confirmation for a node whose last fencing was before `since_ms`. The node has run since then, so the
+ * record does not explain its missing history. A record without a time still counts. Pure.
+ */
+export function ignoreEarlierFencing(view: ClusterView, name: string, since_ms: number): ClusterView {
+  const [node, at_ms = 0] = [view.nodes.get(name), view.fencings?.get(name)];
+  if (node?.membership !== 'fenced' || at_ms === 0 || at_ms >= since_ms) return view;
+  return { ...view, nodes: new Map([...view.nodes, [name, { ...node, membership: 'unconfirmed' }]]) };
 }
 
 /**

@@ -1,16 +1,22 @@
 // Queries that need an answer from another node. `cibadmin --node` is deprecated since Pacemaker 3.0.2, so each query
 // has a second form for versions without that option.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
+import { excerptOptions, nestExcerpt } from './cib-excerpt.js';
 import { parseCib } from './cib.js';
 import { confirmFenced, viewCluster, type ClusterView } from './cluster-view.js';
 import { fencedNodes } from './fencing-history.js';
+import { GrowingTimeout } from './growing-timeout.js';
 import { ToolUsageError, fencingHistory, tool } from './tools.js';
+
+const timeouts = { local: new GrowingTimeout(), dc: new GrowingTimeout(), fencer: new GrowingTimeout() };
 
 /**
  * Reads the state of a resource as the DC sees it, because the local copy of the CIB may be stale.
- * @param dc_ms the timeout for a remote DC, which may have just failed
+ * @param dc_ms the shortest timeout for a remote DC, which may have just failed
  * @param peers the nodes expected in the CIB
+ * @param max_ms the limit to which each timeout grows while the cluster is slow
  * @throws AgentError if the local cluster or the DC does not answer
  */
 export async function clusterView(
@@ -18,18 +24,26 @@ export async function clusterView(
   me: string,
   dc_ms: number,
   peers: readonly string[] = [],
+  max_ms: number = limits.cluster_tool_ms,
 ): Promise<ClusterView> {
-  const own = await queryView(resource, []);
-  const view = own.dc === undefined || own.dc === me ? own : await viewOfDc(resource, me, own.dc, dc_ms);
+  const local = { min_ms: limits.cluster_tool_ms, max_ms };
+  const own = await timeouts.local.run(local, (timeout) => queryView(resource, [], timeout));
+  const { dc = me } = own;
+  const view =
+    dc === me
+      ? own
+      : await timeouts.dc.run({ min_ms: dc_ms, max_ms }, (timeout) => viewOfDc(resource, me, dc, timeout));
   const isInDoubt =
     [...view.nodes.values()].some(({ membership }) => membership === 'unconfirmed') ||
     peers.some((peer) => (view.nodes.get(peer)?.role ?? 'unknown') === 'unknown');
   if (!isInDoubt) return view;
-  return confirmFenced(view, await fencingHistory().then(fencedNodes, () => new Map<string, never>()));
+  const history = timeouts.fencer.run(local, fencingHistory);
+  return confirmFenced(view, await history.then(fencedNodes, () => new Map<string, never>()));
 }
 
 /**
- * Queries another node directly, because the local membership may be stale.
+ * Queries another node directly, because the local membership may be stale. The timeout is fixed: a late answer does not
+ * show that the node is still alive.
  * @throws AgentError unavailable: the node does not answer
  */
 export async function checkNodeResponds(node: string): Promise<void> {
@@ -41,19 +55,36 @@ export async function checkNodeResponds(node: string): Promise<void> {
   }
 }
 
-async function queryView(resource: string, of: readonly string[], timeout?: number): Promise<ClusterView> {
-  return viewCluster(
-    parseCib(await tool('cibadmin', ['--query', ...of], limits.cib_bytes, timeout)),
-    resource,
-  );
+async function queryView(
+  resource: string,
+  of: readonly string[],
+  timeout_ms: number,
+  cancel?: AbortSignal,
+): Promise<ClusterView> {
+  const args = ['--query', ...of, ...excerptOptions(resource)];
+  const answer = await tool('cibadmin', args, limits.cib_bytes, timeout_ms, cancel);
+  return viewCluster(nestExcerpt(parseCib(answer)), resource);
 }
 
+/** A failed DC never answers, so a long wait ends as soon as the local CIB names another DC. */
 async function viewOfDc(resource: string, me: string, dc: string, dc_ms: number): Promise<ClusterView> {
-  try {
-    return await queryView(resource, ['--node', dc], dc_ms);
-  } catch (error) {
+  const end = new AbortController();
+  const query = queryView(resource, ['--node', dc], dc_ms, end.signal).catch((error: unknown) => {
     if (!(error instanceof ToolUsageError)) throw error;
-    return await synchronizedView(resource, me, dc, dc_ms);
+    return synchronizedView(resource, me, dc, dc_ms, end.signal);
+  });
+  try {
+    return await Promise.race([query, failWhenReplaced(resource, dc, end.signal)]);
+  } finally {
+    end.abort();
+  }
+}
+
+async function failWhenReplaced(resource: string, dc: string, signal: AbortSignal): Promise<never> {
+  for (;;) {
+    await sleep(limits.dc_check_ms, undefined, { signal });
+    const own = await queryView(resource, [], limits.cluster_tool_max_ms, signal).catch(() => undefined);
+    if (own && own.dc !== dc) throw new AgentError('unavailable', `${dc} is no longer the DC: try again`);
   }
 }
 
@@ -66,14 +97,15 @@ async function synchronizedView(
   me: string,
   dc: string,
   dc_ms: number,
+  cancel: AbortSignal,
 ): Promise<ClusterView> {
-  await pingController(dc, dc_ms);
-  await tool('cibadmin', ['--modify', '--xml-text', '<configuration/>'], limits.record_bytes, dc_ms);
-  const view = await queryView(resource, []);
+  await pingController(dc, dc_ms, cancel);
+  await tool('cibadmin', ['--modify', '--xml-text', '<configuration/>'], limits.cib_bytes, dc_ms, cancel);
+  const view = await queryView(resource, [], Math.max(dc_ms, limits.cluster_tool_ms), cancel);
   if (view.dc === dc && view.nodes.get(me)?.membership === 'online') return view;
   throw new AgentError('unavailable', `${me} has not joined the DC ${dc}: check crm_mon`);
 }
 
-async function pingController(node: string, timeout_ms: number): Promise<void> {
-  await tool('crmadmin', ['--status', node], limits.record_bytes, timeout_ms);
+async function pingController(node: string, timeout_ms: number, cancel?: AbortSignal): Promise<void> {
+  await tool('crmadmin', ['--status', node], limits.record_bytes, timeout_ms, cancel);
 }

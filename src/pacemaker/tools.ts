@@ -5,6 +5,7 @@ import { descendants, type Element } from '../common/xml.js';
 import { parseCib } from './cib.js';
 import { readClusterStatus, type ClusterStatus } from './cluster-status.js';
 import { lastFencings, type FencingRecord } from './fencing-history.js';
+import { ToolTimeoutError } from './growing-timeout.js';
 
 /** Spawn errors for a missing or non-executable program. */
 const NOT_INSTALLED: readonly (string | undefined)[] = ['ENOENT', 'EACCES'];
@@ -21,8 +22,9 @@ export class ToolUsageError extends AgentError {}
 export async function tool(
   name: string,
   args: readonly string[],
-  maxBuffer: number = limits.record_bytes,
+  maxBuffer: number = limits.cib_bytes,
   timeout: number = limits.cluster_tool_ms,
+  cancelSignal?: AbortSignal,
 ): Promise<string> {
   const result = await execa(name, args, {
     reject: false,
@@ -32,12 +34,14 @@ export async function tool(
     timeout,
     killSignal: 'SIGKILL',
     maxBuffer,
+    ...(cancelSignal && { cancelSignal }),
   });
   if (result.failed) {
     // The tool's own message comes first, because Pacemaker truncates exit reasons.
     const why = result.timedOut ? `did not answer within ${timeout} ms` : result.shortMessage;
     const message = `${name} failed: ${[result.stderr.trim(), why].filter(Boolean).join('; ')}`;
     if (result.exitCode === CRM_EX_USAGE) throw new ToolUsageError('unavailable', message);
+    if (result.timedOut) throw new ToolTimeoutError('unavailable', message);
     const code = NOT_INSTALLED.includes(result.code) ? 'missing-requirement' : 'unavailable';
     throw new AgentError(code, message, { cause: result.cause });
   }
@@ -71,7 +75,12 @@ export async function modifyCib({
   readonly xpath: string;
   readonly xml: string;
 }): Promise<undefined> {
-  await tool('cibadmin', ['--modify', '--xpath', xpath, '--xml-text', xml]);
+  await tool(
+    'cibadmin',
+    ['--modify', '--xpath', xpath, '--xml-text', xml],
+    limits.cib_bytes,
+    limits.whole_cib_ms,
+  );
 }
 
 /** Sets a utilization attribute if its value differs. @throws AgentError if the update fails */
@@ -85,12 +94,17 @@ export async function setUtilization(resource: string, name: string, value: stri
 
 /** The local copy of the CIB. @throws AgentError if the cluster does not answer */
 export async function cib(): Promise<Element> {
-  return parseCib(await tool('cibadmin', ['--query'], limits.cib_bytes));
+  return parseCib(await tool('cibadmin', ['--query'], limits.cib_bytes, limits.whole_cib_ms));
 }
 
 /** The status of all nodes and resources. @throws AgentError if the cluster does not answer */
 export async function clusterStatus(): Promise<ClusterStatus> {
-  const output = await tool('crm_mon', ['--one-shot', '--output-as=xml'], limits.cib_bytes);
+  const output = await tool(
+    'crm_mon',
+    ['--one-shot', '--output-as=xml'],
+    limits.cib_bytes,
+    limits.whole_cib_ms,
+  );
   return readClusterStatus(parseCib(output, 'crm_mon'));
 }
 
@@ -110,10 +124,10 @@ export async function fencersOf(node: string): Promise<readonly string[]> {
  * peers at start-up.
  * @throws AgentError if the fencer does not answer
  */
-export async function fencingHistory(): Promise<Element> {
+export async function fencingHistory(timeout_ms?: number): Promise<Element> {
   // Without --verbose, stonith_admin prints only one event in total.
   const args = ['--history', '*', '--verbose', '--output-as=xml'];
-  return parseCib(await tool('stonith_admin', args, limits.cib_bytes), 'stonith_admin');
+  return parseCib(await tool('stonith_admin', args, limits.cib_bytes, timeout_ms), 'stonith_admin');
 }
 
 /** The last fencing result of each node, for display. Empty if the fencer does not answer. */
@@ -166,6 +180,18 @@ export async function queryAttribute(name: string, node: string): Promise<string
 /** The values on all current members. Empty if the query fails. */
 export function queryAttributes(name: string): Promise<ReadonlyMap<string, string>> {
   return queryAttrd(['-n', name, '-A']);
+}
+
+/**
+ * A failed attribute query looks like a missing attribute, so this check must pass before an instance starts.
+ * @throws AgentError missing-requirement: attrd_updater has no XML output
+ */
+export async function requireAttributeQueries(): Promise<void> {
+  await tool('attrd_updater', ['--output-as=xml', '--version']).catch((error: unknown) => {
+    if (!(error instanceof ToolUsageError)) return;
+    const message = 'attrd_updater has no option --output-as: install Pacemaker 2.1.3 or later on this node';
+    throw new AgentError('missing-requirement', message, { cause: error });
+  });
 }
 
 async function queryAttrd(which: readonly string[]): Promise<ReadonlyMap<string, string>> {

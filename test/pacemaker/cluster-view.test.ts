@@ -5,6 +5,7 @@ import { parseCib } from '../../src/pacemaker/cib.js';
 import { constraintPath, formatConstraint, parseConstraint } from '../../src/pacemaker/fencing-constraint.js';
 import {
   confirmFenced,
+  ignoreEarlierFencing,
   markRecentlyFenced,
   recordedRole,
   viewCluster,
@@ -40,6 +41,17 @@ test('a degraded guest that was stopped, and is started again as a replica', () 
     .replace(/<lrm_rsc_op id="vm1_monitor_5000" .*\/>/, '');
   expect(restarted).toContain('id="vm1_last_failure_0" operation_key="vm1_monitor_5000"');
   expect(view(restarted).nodes.get('n1')?.role).toBe('unpromoted');
+});
+
+test('a fencing record does not count if the node has run since', () => {
+  const membership = (fenced_ms: number, name: string, since_ms: number) => {
+    const confirmed = confirmFenced(view(text('fenced')), new Map([['n2', fenced_ms]]));
+    return ignoreEarlierFencing(confirmed, name, since_ms).nodes.get('n2')?.membership;
+  };
+  expect(membership(1000, 'n2', 1001)).toBe('unconfirmed');
+  expect(membership(1000, 'n2', 1000)).toBe('fenced');
+  expect(membership(1000, 'n1', 1001)).toBe('fenced');
+  expect(membership(0, 'n2', 1001)).toBe('fenced');
 });
 
 test('the fencing history distinguishes a fenced node from a lost status section', () => {

@@ -26,7 +26,7 @@ import { outcomeOf, expectedOutcome, type Outcome } from '../../fencing/outcome.
 import { isLost } from '../../fencing/proof.js';
 import { formatToken, outdatedAttribute } from '../../fencing/outdate-token.js';
 import { placeConstraint, removeConstraint } from '../../pacemaker/update-constraint.js';
-import { markRecentlyFenced } from '../../pacemaker/cluster-view.js';
+import { ignoreEarlierFencing, markRecentlyFenced, type ClusterView } from '../../pacemaker/cluster-view.js';
 import { checkNodeResponds, clusterView } from '../../pacemaker/dc-query.js';
 import { fencingRecords, setPrivateAttribute } from '../../pacemaker/tools.js';
 import { runUnprotected, type UnprotectedParameters } from './run-unprotected.js';
@@ -71,7 +71,6 @@ export class FencingCoordinator {
   #needsCleanup = true;
   /** The monotonic time of the last check that found nothing stale. */
   #cleanedAt = 0;
-  #dc_ms: number = limits.dc_initial_ms;
   #isWatching = false;
   #isPromoting = false;
   #lastMessage = '';
@@ -250,8 +249,10 @@ export class FencingCoordinator {
     const status = await this.#state.engineStatus();
     const watch = this.#watchOf(status);
     if (watch === 'nothing') return 'rest';
-    const snapshot = await queryCluster(this.#launch, watch, this.#dc_ms);
-    this.#dc_ms = snapshot.cluster ? limits.dc_initial_ms : Math.min(2 * this.#dc_ms, limits.cluster_tool_ms);
+    // A secondary discards a complete replica only on recent evidence, because it may be the last copy.
+    const hasReplica = status?.role === 'secondary' && isComplete(status);
+    const max_ms = hasReplica ? limits.cluster_tool_ms : limits.cluster_tool_max_ms;
+    const snapshot = await queryCluster(this.#launch, watch, { dc_ms: limits.dc_initial_ms, max_ms });
     const evidence = this.#evidence(status, snapshot);
     const decision = decide(evidence);
     if (decision.kind === 'nothing') {
@@ -361,11 +362,9 @@ export class FencingCoordinator {
   #evidence(status: EngineStatus | undefined, snapshot: ClusterSnapshot): Evidence {
     const [launch, stateStore] = [this.#launch, this.#stateStore];
     const { generation, owner, outdated_through, sync } = stateStore.known();
-    const silence_ms = status?.peer.silence_ms ?? 0;
     return {
       ...snapshot,
-      cluster:
-        snapshot.cluster && markRecentlyFenced(snapshot.cluster, wallClock(), silence_ms, hasGuest(status)),
+      cluster: snapshot.cluster && dateFencings(snapshot.cluster, status),
       me: launch.node,
       peers: launch.peers,
       holder: status?.peer.node ?? undefined,
@@ -390,6 +389,17 @@ export class FencingCoordinator {
     this.#lastMessage = message;
     this.#log.info({ guardian: message }, 'fencing step');
   }
+}
+
+/** Compares the fencing records with the engine's last contact with its peer. */
+function dateFencings(cluster: ClusterView, status: EngineStatus | undefined): ClusterView {
+  const [now_ms, silence_ms] = [wallClock(), status?.peer.silence_ms ?? 0];
+  const view = markRecentlyFenced(cluster, now_ms, silence_ms, hasGuest(status));
+  // In these states, the peer had the other copy at the last contact.
+  const peer = status && ['protected', 'frozen', 'in-sync'].includes(status.state) ? status.peer.node : null;
+  return peer === null
+    ? view
+    : ignoreEarlierFencing(view, peer, now_ms - silence_ms - limits.fencing_record_slack_ms);
 }
 
 /** Whether the engine has the guest or a complete replica. Its peer then had the counterpart. */

@@ -1,3 +1,4 @@
+import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Watch } from '../../fencing/decide-watch.js';
@@ -20,6 +21,13 @@ export type ClusterSnapshot = Pick<
   'cluster' | 'cluster_error' | 'quorate' | 'requests' | 'acks' | 'others'
 >;
 
+export interface QueryTimeouts {
+  /** The shortest timeout for a remote DC. */
+  readonly dc_ms?: number;
+  /** The limit to which the timeouts of the CIB and fencer queries may grow. */
+  readonly max_ms?: number;
+}
+
 /**
  * Runs the cluster queries in parallel, each with its own timeout. A failed query yields no evidence. The scope
  * `others` covers everything except outdate requests and acknowledgements.
@@ -27,24 +35,37 @@ export type ClusterSnapshot = Pick<
 export async function queryCluster(
   { resource, node, peers }: Pick<Launch, 'resource' | 'node' | 'peers'>,
   watch: Watch | 'others',
-  dc_ms: number = limits.cluster_tool_ms,
+  { dc_ms = limits.cluster_tool_ms, max_ms = limits.cluster_tool_ms }: QueryTimeouts = {},
 ): Promise<ClusterSnapshot> {
   if (watch === 'requests') return await queryRequests(resource);
-  const isAll = watch === 'everything' || watch === 'others';
-  const needsRequests = watch === 'everything';
-  const [view, quorate, requests, acks, others] = await Promise.all([
-    isAll
-      ? clusterView(resource, node, dc_ms, peers).then(
+  const began = monotonic();
+  const [view, members] = await Promise.all([
+    watch === 'everything' || watch === 'others'
+      ? clusterView(resource, node, dc_ms, peers, max_ms).then(
           (cluster) => ({ cluster }),
           (error: unknown) => ({ cluster: undefined, cluster_error: messageOf(error) }),
         )
       : { cluster: undefined },
+    queryMembers(resource, watch),
+  ]);
+  // Quorum and the node attributes must not grow old while a slow CIB query runs.
+  const isOld = view.cluster !== undefined && monotonic() - began > limits.cluster_tool_ms;
+  return { ...view, ...(isOld ? await queryMembers(resource, watch) : members) };
+}
+
+/** The evidence that does not come from the CIB. */
+async function queryMembers(
+  resource: string,
+  watch: Watch | 'others',
+): Promise<Omit<ClusterSnapshot, 'cluster' | 'cluster_error'>> {
+  const needsRequests = watch === 'everything';
+  const [quorate, requests, acks, others] = await Promise.all([
     hasQuorum(),
     needsRequests ? queryTokens(requestAttribute(resource)) : new Map<string, never>(),
     needsRequests ? queryTokens(outdatedAttribute(resource)) : new Map<string, never>(),
-    isAll ? queryNodeStates(resource) : new Map<string, never>(),
+    needsRequests || watch === 'others' ? queryNodeStates(resource) : new Map<string, never>(),
   ]);
-  return { ...view, quorate, requests, acks, others };
+  return { quorate, requests, acks, others };
 }
 
 /** A secondary without a replica polls this once a second. It needs the acknowledgements only if there is a request. */

@@ -118,7 +118,8 @@ export class Promoter {
   async #promoteOnce(deadline: number): Promise<Promoted> {
     const session = this.#state.requireSession();
     const { launch, stateStore, log } = this.#parts;
-    const snapshot = queryCluster(launch, 'others');
+    const max_ms = Math.min(deadline - monotonic() - limits.promote_reserve_ms, limits.cluster_tool_max_ms);
+    const snapshot = queryCluster(launch, 'others', { max_ms });
     const wasPending = await this.#state.endEarlyResume();
     const engine = await this.#state.local.observe(session);
     // If the guest already runs, do not wait for a state write.
