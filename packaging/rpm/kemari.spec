@@ -17,11 +17,12 @@ Group:          System Environment/Daemons
 Packager:       %{maintainer}
 Requires:       corosync
 Requires:       iproute
-Requires:       pacemaker >= 2.1
+Requires:       pacemaker >= 2.1.3
 Requires:       pacemaker-cli
 Requires:       qemu-img
 Requires:       qemu-kvm-core
 Requires:       seabios-bin
+Requires:       seavgabios-bin
 Requires:       util-linux
 %if %{needs_node}
 Requires:       /usr/bin/node

@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import type { ResourcePaths } from '../common/paths.js';
 import { epochLimits, tuning, type Tuning } from '../common/tuning.js';
 import type { Cdrom, Vm } from '../domain/vm.js';
+import { videoBios } from '../host/video-bios.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { replicatedDisks, isAssumedShared } from './replicated-disks.js';
 import { machineSpec, type MachineSpec } from './machine-spec.js';
@@ -14,8 +15,6 @@ const MIB = 1 << 20;
 const MS = 1000;
 /** The epoch limit of an idle guest, unless epoch_age is set. */
 const IDLE_EPOCH_AGE_MS = 1000;
-/** The BIOS of the standard VGA adapter. */
-export const VIDEO_FIRMWARE = '/usr/share/seabios/vgabios-stdvga.bin';
 
 const endpoint = { address: v.string(), port: v.number() };
 
@@ -111,7 +110,7 @@ function machineOf(vm: Vm, values: ParameterValues, paths: ResourcePaths): Machi
       assumed_shared: isAssumedShared(name, values),
     })),
     rng: vm.rng ? { ...vm.rng, rate: vm.rng.rate ?? null } : null,
-    video: vm.video ? { ...vm.video, firmware: VIDEO_FIRMWARE } : null,
+    video: vm.video ? { ...vm.video, firmware: videoBios() } : null,
     vnc: vm.vnc ? { address: vm.vnc.address, port: vm.vnc.port ?? null } : null,
     qemu_arguments: [...vm.qemu_arguments],
     ...(vm.firmware_format && { firmware_format: vm.firmware_format }),

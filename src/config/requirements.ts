@@ -3,11 +3,13 @@ import { access, stat } from 'node:fs/promises';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { isRaw } from '../domain/disk-source.js';
 import type { Disk, Vm } from '../domain/vm.js';
+import { installCommand } from '../host/install-hint.js';
 import { mountsOf } from '../host/mounts.js';
 import { installedEmulator, isExecutable } from '../host/qemu.js';
+import { videoBios } from '../host/video-bios.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
 import { replicatedDisks } from './replicated-disks.js';
-import { STORAGE_DAEMON, VIDEO_FIRMWARE, qemuOf } from './engine-spec.js';
+import { STORAGE_DAEMON, qemuOf } from './engine-spec.js';
 import { checkNvram } from './nvram-file.js';
 import { checkSyncKey } from './sync-key.js';
 
@@ -28,8 +30,7 @@ export async function checkRequirements(vm: Vm, values: ParameterValues): Promis
   }
   const copied = replicatedDisks(vm, values);
   for (const disk of vm.disks) await checkDisk(disk, copied.has(disk.name));
-  if (!vm.disks.every(isRaw) || vm.nvram?.format === 'qcow2')
-    await checkProgram(STORAGE_DAEMON, 'qemu-utils');
+  if (!vm.disks.every(isRaw) || vm.nvram?.format === 'qcow2') await checkStorageDaemon();
   if (vm.nvram) await checkNvram(vm.nvram);
   if (vm.video) await checkVideoFirmware();
   for (const script of [...values.monitor_scripts, ...values.host_scripts]) await checkScript(script);
@@ -40,7 +41,7 @@ async function checkEmulator(vm: Vm): Promise<void> {
   if (await isExecutable(qemuOf(vm))) return;
   const installed = await installedEmulator();
   const remedy =
-    installed === undefined ? 'install QEMU (apt-get install qemu-system-x86)' : `set it to ${installed}`;
+    installed === undefined ? `install QEMU (${installCommand('qemu')})` : `set it to ${installed}`;
   throw new AgentError(
     'missing-requirement',
     `<emulator> ${qemuOf(vm)} cannot be run on this host: ${remedy}`,
@@ -61,11 +62,11 @@ async function checkMedium({ name, medium }: Vm['cdroms'][number]): Promise<void
   }
 }
 
-async function checkProgram(program: string, debianPackage: string): Promise<void> {
-  await access(program, constants.X_OK).catch((error: unknown) => {
+async function checkStorageDaemon(): Promise<void> {
+  await access(STORAGE_DAEMON, constants.X_OK).catch((error: unknown) => {
     throw new AgentError(
       'missing-requirement',
-      `${program} cannot be run (${systemCodeOf(error) ?? messageOf(error)}): install QEMU (apt-get install ${debianPackage})`,
+      `${STORAGE_DAEMON} cannot be run (${systemCodeOf(error) ?? messageOf(error)}): install QEMU (${installCommand('storage_daemon')})`,
       { cause: error },
     );
   });
@@ -110,10 +111,10 @@ async function checkDisk({ name, source, format, read_only }: Disk, isReplicated
 }
 
 async function checkVideoFirmware(): Promise<void> {
-  await access(VIDEO_FIRMWARE, constants.R_OK).catch((error: unknown) => {
+  await access(videoBios(), constants.R_OK).catch((error: unknown) => {
     throw new AgentError(
       'missing-requirement',
-      `cannot read the video BIOS ${VIDEO_FIRMWARE} (${systemCodeOf(error) ?? messageOf(error)}): install it (apt-get install seabios)`,
+      `cannot read the video BIOS ${videoBios()} (${systemCodeOf(error) ?? messageOf(error)}): run ${installCommand('video_bios')}`,
       { cause: error },
     );
   });

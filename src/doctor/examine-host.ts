@@ -121,7 +121,7 @@ function examineLink({
   if (!has_ping)
     return note(
       `MTU ${mtu}; the path to ${address} was not measured`,
-      'install ping (apt-get install iputils-ping)',
+      'install ping (the package iputils-ping, or iputils on RHEL)',
     );
   if (round_trip_ms === undefined)
     return note(`MTU ${mtu}; ${address} does not answer ping`, 'check the link, or allow ICMP echo on it');

@@ -1,6 +1,5 @@
 import { readFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { failingDisks } from './smart.js';
 
 /** The hardware health indicators of this host. */
 export interface HealthIndicators {
@@ -24,7 +23,10 @@ export interface HealthIndicators {
 }
 
 /** Reads sysfs and procfs under `root`. Ignores missing counters and never throws. */
-export async function readHealthIndicators(deadline: number, root = '/'): Promise<HealthIndicators> {
+export async function readHealthIndicators(
+  failing_disks: HealthIndicators['failing_disks'],
+  root = '/',
+): Promise<HealthIndicators> {
   const memory = await entries(join(root, 'sys/devices/system/edac/mc'), /^mc\d+$/, async (path, name) => {
     const [corrected, uncorrected] = [
       await count(join(path, 'ce_count')),
@@ -42,7 +44,7 @@ export async function readHealthIndicators(deadline: number, root = '/'): Promis
   });
   const uptime_s = Number.parseFloat((await text(join(root, 'proc/uptime'))) ?? '0');
   const machine_checks = machineChecks((await text(join(root, 'proc/interrupts'))) ?? '');
-  return { memory, zones, machine_checks, failing_disks: await failingDisks(deadline), uptime_s };
+  return { memory, zones, machine_checks, failing_disks, uptime_s };
 }
 
 /** Sums the per-CPU counts in the line `MCE: 0 0 … Machine check exceptions`. */

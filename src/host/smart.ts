@@ -1,3 +1,4 @@
+import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { execa } from 'execa';
 import * as v from 'valibot';
 import { bounded } from '../common/bounded.js';
@@ -33,13 +34,47 @@ async function smartctl<Schema extends v.GenericSchema>(
 export async function failingDisks(deadline: number): Promise<readonly string[] | undefined> {
   const found = await smartctl(devices, ['--scan'], deadline);
   if (found === 'late') return undefined;
-  const results = await Promise.all(
-    (found?.devices ?? []).map(async ({ name, type }) => {
-      const args = ['--health', '--nocheck=standby', '--device', type, name];
-      return { name, report: await smartctl(health, args, deadline) };
-    }),
-  );
-  const failing = results.filter(({ report }) => report !== 'late' && report?.smart_status.passed === false);
-  const isLate = failing.length === 0 && results.some(({ report }) => report === 'late');
-  return isLate ? undefined : failing.map(({ name }) => name);
+  const waiting = [...(found?.devices ?? [])];
+  const failing: string[] = [];
+  const checkInTurn = async (): Promise<'late' | 'done'> => {
+    for (let disk = waiting.shift(); disk; disk = waiting.shift()) {
+      const args = ['--health', '--nocheck=standby', '--device', disk.type, disk.name];
+      const report = await smartctl(health, args, deadline);
+      // The process may be unkillable, so it keeps its slot.
+      if (report === 'late') return 'late';
+      if (report?.smart_status.passed === false) failing.push(disk.name);
+    }
+    return 'done';
+  };
+  const outcomes = await Promise.all(Array.from({ length: limits.smart_concurrency }, checkInTurn));
+  return failing.length === 0 && outcomes.includes('late') ? undefined : failing.sort();
+}
+
+const sharedResult = v.pipe(
+  v.string(),
+  v.parseJson(),
+  v.object({ began_ms: v.number(), failing: v.optional(v.array(v.string())) }),
+);
+
+/** Like {@link failingDisks}, but the monitors of all VMs share each result through `file`. */
+export async function sharedFailingDisks(
+  file: string,
+  deadline: number,
+): Promise<readonly string[] | undefined> {
+  const parsed = v.safeParse(sharedResult, await readFile(file, 'utf8').catch(() => ''));
+  const last = parsed.success ? parsed.output : undefined;
+  const began_ms = monotonic();
+  if (last && Math.abs(began_ms - last.began_ms) < limits.smart_valid_ms) return last.failing;
+  const publish = async (failing: readonly string[] | undefined) => {
+    const temporary = `${file}.${process.pid}`;
+    // Without the file, each monitor runs its own check.
+    await writeFile(temporary, JSON.stringify({ began_ms, failing }))
+      .then(() => rename(temporary, file))
+      .catch(() => rm(temporary, { force: true }).catch(() => undefined));
+  };
+  // The other monitors use the previous result while this check runs.
+  await publish(last?.failing);
+  const failing = await failingDisks(deadline);
+  await publish(failing);
+  return failing;
 }

@@ -1,10 +1,11 @@
-import { chmod, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { monotonic } from '../../src/common/clock.js';
 import { hostHealthWarning } from '../../src/host/health-warning.js';
+import { limits } from '../../src/common/limits.js';
 import { readHealthIndicators, type HealthIndicators } from '../../src/host/health-indicators.js';
-import { failingDisks } from '../../src/host/smart.js';
+import { failingDisks, sharedFailingDisks } from '../../src/host/smart.js';
 
 const soon = () => monotonic() + 10_000;
 
@@ -69,14 +70,14 @@ test('indicators are read from sysfs and procfs, ignoring missing or invalid val
     await mkdir(dirname(join(root, file)), { recursive: true });
     await writeFile(join(root, file), content);
   }
-  expect(await readHealthIndicators(soon(), root)).toEqual({
+  expect(await readHealthIndicators([], root)).toEqual({
     memory: [{ name: 'mc0', corrected: 7, uncorrected: 0 }],
     zones: [{ name: 'acpitz', temperature: 45_000, critical: 105_000 }],
     machine_checks: 3,
     failing_disks: [],
     uptime_s: 123.45,
   });
-  expect(await readHealthIndicators(soon(), join(root, 'nowhere'))).toEqual({
+  expect(await readHealthIndicators([], join(root, 'nowhere'))).toEqual({
     memory: [],
     zones: [],
     machine_checks: 0,
@@ -125,4 +126,24 @@ test('a hung disk times out and does not hide a failing one', async () => {
   expect(await failingDisks(monotonic() + 8000)).toEqual(['/dev/nvme0']);
   await writeFile(tool, `#!/bin/sh\n${HANGS}`);
   expect(await failingDisks(monotonic() + 500)).toBeUndefined();
+});
+
+test('many disks are checked a few at a time, and once for all VMs', async () => {
+  const devices = Array.from({ length: 12 }, (_, number) => ({ name: `/dev/sd${number}`, type: 'sat' }));
+  const tool = await installSmartctl(`#!/bin/sh
+case "$*" in *--scan*) echo '${JSON.stringify({ devices })}'; exit ;; esac
+printf + >>"$0.calls"; sleep 0.05; printf - >>"$0.calls"
+case "$*" in *sd11) passed=false ;; *) passed=true ;; esac
+echo '{"smart_status":{"passed":'$passed'}}'
+`);
+  for (let vm = 0; vm < 3; vm += 1)
+    expect(await sharedFailingDisks(`${tool}.json`, soon())).toEqual(['/dev/sd11']);
+  const calls = await readFile(`${tool}.calls`, 'utf8');
+  expect(calls).toHaveLength(2 * devices.length);
+  let running = 0;
+  for (const sign of calls)
+    expect((running += sign === '+' ? 1 : -1)).toBeLessThanOrEqual(limits.smart_concurrency);
+  const old = { began_ms: monotonic() - limits.smart_valid_ms, failing: [] };
+  await writeFile(`${tool}.json`, JSON.stringify(old));
+  expect(await sharedFailingDisks(`${tool}.json`, soon())).toEqual(['/dev/sd11']);
 });

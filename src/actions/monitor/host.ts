@@ -1,9 +1,10 @@
 import { limits } from '../../common/limits.js';
 import { messageOf } from '../../common/error.js';
-import type { Environment, ResourcePaths } from '../../common/paths.js';
+import { runRoot, type Environment, type ResourcePaths } from '../../common/paths.js';
 import { writeAll } from '../../common/write-all.js';
 import { hostHealthWarning } from '../../host/health-warning.js';
 import { readHealthIndicators } from '../../host/health-indicators.js';
+import { sharedFailingDisks } from '../../host/smart.js';
 import { parameters } from '../../pacemaker/parameters.js';
 import { askSupervisor } from '../../supervisor/client/client.js';
 import { runMonitorScripts } from './scripts.js';
@@ -14,7 +15,9 @@ export async function checkHostHealth(
   env: Environment,
   deadline: number,
 ): Promise<void> {
-  const indicators = await readHealthIndicators(deadline);
+  const indicators = await readHealthIndicators(
+    await sharedFailingDisks(`${runRoot(env)}/.smart.json`, deadline),
+  );
   const trouble = hostHealthWarning(indicators) ?? (await runHostScripts(env, deadline));
   // An inconclusive check must not clear an earlier warning.
   if (trouble === undefined || (trouble === null && indicators.failing_disks === undefined)) return;
