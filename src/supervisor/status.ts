@@ -21,6 +21,8 @@ export function describe(
   health: GuestHealth,
   { phase, engine, verdict, failure = stateStore.failure, condition }: StatusInputs,
 ): Record<string, unknown> {
+  // A health check needs the output delay as of this reply.
+  if (engine) health.see(engine);
   return {
     phase,
     resource: launch.resource,

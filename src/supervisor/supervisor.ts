@@ -205,6 +205,7 @@ export class Supervisor {
 
   #verdict(engine: EngineStatus | undefined, statusError: string | undefined): MonitorVerdict {
     return decideMonitor({
+      resource: this.#parts.launch.resource,
       phase: this.#state.phase,
       engine,
       was_promoted: this.#state.local.wasPromoted,

@@ -470,7 +470,7 @@ describe('decideMonitor', () => {
     const engine = status({ role: 'primary', state: 'frozen', guest: 'paused', paused_for });
     const verdict = decideMonitor({ phase: 'running', engine, was_promoted: true, failure: undefined });
     expect(verdict).toMatchObject({ code: 8, recurring: 191 });
-    expect(verdict.reason).toContain('the guest is paused until the other node is back');
+    expect(verdict.reason).toContain('paused until the peer is back or fenced; run kemari fence-peer');
     expect(Buffer.byteLength(verdict.reason ?? '')).toBeLessThanOrEqual(128);
     // A pause for a checkpoint in flight is brief.
     const waits = status({ role: 'primary', state: 'protected', guest: 'paused', paused_for: 'ack' });

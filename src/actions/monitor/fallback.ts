@@ -67,6 +67,7 @@ export async function fallbackVerdict(
   await killHungSupervisor(paths, new AgentError(why.code, why.message));
   await startSupervisor(paths, env).catch(() => undefined);
   return decideMonitor({
+    resource: paths.resource,
     phase: 'running',
     engine: status,
     was_promoted: record.promoted,

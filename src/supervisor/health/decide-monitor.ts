@@ -6,6 +6,8 @@ import type { ReplicationState } from '../../state/durable-state.js';
 export type Phase = 'starting' | 'running' | 'failed' | 'lost' | 'stopping';
 
 export interface MonitorEvidence {
+  /** The name for the commands in a reason. */
+  readonly resource?: string;
   readonly phase: Phase;
   /** Undefined if the engine does not respond. */
   readonly engine:
@@ -104,10 +106,7 @@ function baseVerdict(evidence: MonitorEvidence): MonitorVerdict {
         ? {
             code: exitCode.promoted,
             recurring: exitCode.degraded_promoted,
-            reason:
-              engine.paused_for === 'freeze'
-                ? 'frozen for freeze_timeout: the guest is paused until the other node is back'
-                : 'frozen, and commit is sync: the guest is paused until the other node is back',
+            reason: `${engine.paused_for === 'freeze' ? 'frozen for freeze_timeout' : 'frozen with commit=sync'}: the guest is paused until the peer is back or fenced; run kemari fence-peer ${evidence.resource ?? 'RESOURCE'}`,
           }
         : plain(exitCode.promoted);
     case 'solo':

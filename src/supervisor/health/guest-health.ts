@@ -19,8 +19,9 @@ export class GuestHealth {
   }
 
   /** Must be called for every observed engine state. */
-  see({ state }: Pick<EngineStatus, 'state'> | Extract<EngineEvent, { event: 'state' }>): void {
-    this.#flow.see(state, monotonic());
+  see(seen: EngineStatus | Extract<EngineEvent, { event: 'state' }>): void {
+    this.#flow.see(seen.state, monotonic());
+    if (!('event' in seen)) this.#flow.sample(seen, monotonic());
   }
 
   /** The health fields of the status reply. */

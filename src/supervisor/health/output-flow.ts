@@ -1,9 +1,10 @@
-import type { EngineState } from '../../engine/messages.js';
+import type { EngineState, EngineStatus } from '../../engine/messages.js';
+import type { Tuning } from '../../common/tuning.js';
 import { limits } from '../../common/limits.js';
 
 /** A sample of the guest's output state. */
 export interface Flow {
-  /** How long output has flowed without suspension. Null if it is suspended or the guest does not run here. */
+  /** How long output has flowed without suspension or a long delay. Null if it is suspended or the guest does not run here. */
   readonly flowing_ms: number | null;
   /** Auto-converge is throttling the guest. */
   readonly braked: boolean;
@@ -12,12 +13,55 @@ export interface Flow {
 
 const FLOWING: readonly EngineState[] = ['solo', 'syncing', 'protected'];
 
-/** Tracks how long output has flowed. The caller must report every engine state. */
+/** The part of the engine's status that shows delayed output. */
+export type OutputSample = Pick<
+  EngineStatus,
+  | 'paused_for'
+  | 'held_packets'
+  | 'released_packets'
+  | 'checkpoints'
+  | 'disks_wait_ms'
+  | 'disks_refuse'
+  | 'totals'
+> & { readonly tuning: Pick<Tuning, 'sync_mode' | 'interval_ms' | 'latency_budget_ms'> };
+
+/** Tracks how long output has flowed. The caller must report every engine state, and a sample about once a second. */
 export class OutputFlow {
   #since: number | undefined;
+  #totals: OutputSample['totals'] = null;
+  /** The engine's progress counters while the guest or its packets wait, and when they were first seen. */
+  #wait: { readonly progress: string; readonly since: number } | undefined;
 
   see(state: EngineState, now: number): void {
     this.#since = FLOWING.includes(state) ? (this.#since ?? now) : undefined;
+  }
+
+  /** Restarts the flow time if the sync link or a disk delays the guest. */
+  sample(sample: OutputSample, now: number): void {
+    const { sync_mode, interval_ms, latency_budget_ms } = sample.tuning;
+    const limit_ms = limits.output_delay_ms + (sync_mode === 'interval' ? interval_ms : latency_budget_ms);
+    const delay_ms = Math.max(this.#currentWaitMs(sample, now), this.#recentDelayMs(sample));
+    const isDiskStalled = sample.disks_refuse || sample.disks_wait_ms >= limits.disk_stall_ms;
+    if (this.#since !== undefined && (delay_ms >= limit_ms || isDiskStalled)) this.#since = now;
+  }
+
+  /** How long the guest or its packets have waited without a checkpoint or a release. */
+  #currentWaitMs(
+    { paused_for, held_packets, released_packets, checkpoints }: OutputSample,
+    now: number,
+  ): number {
+    const progress = `${checkpoints} ${released_packets}`;
+    if (paused_for === null && held_packets === 0) this.#wait = undefined;
+    else if (this.#wait?.progress !== progress) this.#wait = { progress, since: now };
+    return now - (this.#wait?.since ?? now);
+  }
+
+  /** The mean delay of the releases since the previous sample. */
+  #recentDelayMs({ totals }: OutputSample): number {
+    const before = this.#totals;
+    this.#totals = totals;
+    if (!before || !totals || totals.releases <= before.releases) return 0;
+    return (totals.output_delay_us - before.output_delay_us) / (totals.releases - before.releases) / 1000;
   }
 
   flowingMs(now: number): number | null {
@@ -31,8 +75,8 @@ export function canCheckGuest(flow: Flow): boolean {
 }
 
 /**
- * Whether a failed health check counts against the guest. It does not if output was suspended during the check. Such
- * a guest may be healthy, and may be the only copy. Pure.
+ * Whether a failed health check counts against the guest. It does not if output was suspended or delayed during the
+ * check. Such a guest may be healthy, and may be the only copy. Pure.
  */
 export function isGuestFailure(before: Flow, after: Flow, tookMs: number): boolean {
   return (

@@ -1,7 +1,9 @@
-import { chmod, readFile, writeFile } from 'node:fs/promises';
+import { chmod, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.js';
+import { readStatus } from '../../../src/supervisor/client/read-status.js';
 import { identify } from '../../../src/common/process-identity.js';
 import { eventually } from '../../fixtures/eventually.js';
 import { Host, type ActionResult } from '../../fixtures/host.js';
@@ -283,6 +285,19 @@ test('scripts are skipped or ignored while guest output is suspended', async () 
   });
 });
 
+test('a script failure is ignored if packets wait for an ack meanwhile', async () => {
+  const host = await started(protectedPrimary);
+  await eventually('settled output', async () => {
+    const { flow } = readStatus(await host.status());
+    return (flow.flowing_ms ?? 0) > limits.flow_settle_ms;
+  });
+  await host.setEngineScript({ status: { ...protectedPrimary, held_packets: 2 } });
+  const env = { ...level20, OCF_RESKEY_monitor_scripts: await script(host, 'late', 'sleep 1.2; exit 28') };
+  const monitored = await host.run('monitor', env);
+  expect(monitored.code).toBe(8);
+  expect(monitored.stderr).toContain('ignored, because guest output was delayed');
+});
+
 test('promote waits for the scripts after a boot, but not after a failover', async () => {
   const cold = await Host.create();
   await cold.setAttribute('kemari-vm1-disk', 'n2', '0:-:none:secondary');
@@ -364,12 +379,15 @@ test('a host health warning lowers the score of a protected guest until it clear
 
 test('a hung smartctl neither blocks the monitor nor clears a warning', async () => {
   const host = await started(protectedPrimary);
-  const disk = (body: string) =>
-    script(
+  const disk = async (body: string) => {
+    // Monitors would otherwise reuse the previous result.
+    await rm(join(host.folder, 'run', '.smart.json'), { force: true });
+    await script(
       host,
       'bin/smartctl',
       `case "$*" in *--scan*) echo '{"devices":[{"name":"/dev/sda","type":"sat"}]}' ;; *) ${body} ;; esac`,
     );
+  };
   await disk(`echo '{"smart_status":{"passed":false}}'`);
   expect(await host.run('monitor', level20)).toMatchObject({ code: 8 });
   await host.awaitScore('500');

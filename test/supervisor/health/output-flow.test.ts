@@ -4,6 +4,7 @@ import {
   isGuestFailure,
   OutputFlow,
   type Flow,
+  type OutputSample,
 } from '../../../src/supervisor/health/output-flow.js';
 import { engines } from '../../fixtures/evidence.js';
 
@@ -55,4 +56,58 @@ test('the flow time resets in every state that suspends output', () => {
     expect(seen.flowingMs(5000)).toBe(flows ? 4000 : 1000);
   }
   expect(new OutputFlow().flowingMs(1)).toBeNull();
+});
+
+describe('output in the state protected', () => {
+  const tuning = { sync_mode: 'adaptive', interval_ms: 2000, latency_budget_ms: 10 } as const;
+  const quiet: OutputSample = {
+    ...{ paused_for: null, held_packets: 0, released_packets: 0, checkpoints: 0 },
+    ...{ disks_wait_ms: 0, disks_refuse: false, totals: null, tuning },
+  };
+  const releases = (releases: number, each_ms: number) => ({
+    checkpoints: releases,
+    totals: { pauses: 0, pause_us: 0, crashes: 0, releases, output_delay_us: releases * each_ms * 1000 },
+  });
+  /** Whether a check that fails after 5 s counts, with one sample a second. */
+  function counts(sampleAt: (second: number) => Partial<OutputSample>): boolean {
+    const seen = new OutputFlow();
+    seen.see('protected', -60_000);
+    for (let second = 0; second <= 5; second += 1)
+      seen.sample({ ...quiet, ...sampleAt(second) }, second * 1000);
+    return isGuestFailure(flow(), flow({ flowing_ms: seen.flowingMs(5000) }), 5000);
+  }
+  type Case = [string, (second: number) => Partial<OutputSample>];
+
+  test.each<Case>([
+    ['packets wait for an ack', () => ({ held_packets: 3 })],
+    ['the guest waits at its epoch limit', () => ({ paused_for: 'epoch' })],
+    ['a wait ended during the check', (second) => (second < 3 ? { held_packets: 1 } : { checkpoints: 1 })],
+    ['each checkpoint is slow', (second) => ({ held_packets: 1, ...releases(second, 1500) })],
+    ['a disk has stalled', () => ({ disks_wait_ms: 25_000 })],
+    ['a disk is full', () => ({ disks_refuse: true })],
+  ])('is delayed if %s', (_, sampleAt) => {
+    expect(counts(sampleAt)).toBe(false);
+  });
+
+  test.each<Case>([
+    ['the guest is silent', () => ({})],
+    [
+      'the guest is busy',
+      (second) => ({ held_packets: 50, disks_wait_ms: 20, ...releases(40 * second, 30) }),
+    ],
+    [
+      'commit=sync pauses the guest at each checkpoint',
+      (checkpoints) => ({ paused_for: 'ack', checkpoints }),
+    ],
+    [
+      'the operator chose long intervals',
+      (second) => ({
+        held_packets: 1,
+        ...releases(second >> 1, 2000),
+        tuning: { ...tuning, sync_mode: 'interval' },
+      }),
+    ],
+  ])('flows if %s', (_, sampleAt) => {
+    expect(counts(sampleAt)).toBe(true);
+  });
 });
