@@ -18,6 +18,9 @@ async function main(argv: readonly string[]): Promise<number> {
         (await import('./actions/monitor/index.js')).monitor(process.env, {
           monitorFallback: async (...known) => await (await program()).monitorFallback(...known),
           isStartDeferred: async (env) => await (await program()).isStartDeferred(env),
+          spawnRestart: async (env) => {
+            await (await program()).spawnRestart(env);
+          },
           monitorDeep: async (env) => await (await program()).monitorDeep(env),
           monitorUnstarted: async (env) => await (await program()).monitorUnstarted(env),
         }),

@@ -39,6 +39,7 @@ export const program: Program = {
   monitorFallback: (env, why) =>
     reportErrors(async () => (await import('./actions/monitor/fallback.js')).monitorFallback(env, why)),
   isStartDeferred: async (env) => (await import('./actions/deferred-start.js')).isStartDeferred(env),
+  spawnRestart: async (env) => (await import('./actions/restart-instance.js')).spawnRestart(env),
   monitorDeep: (env) =>
     reportErrors(async () => (await import('./actions/monitor/deep.js')).monitorDeep(env)),
   monitorUnstarted: (env) =>

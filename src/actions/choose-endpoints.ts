@@ -26,6 +26,8 @@ import { busyPortsOf, publishBusyPorts, publishReport, runningInstanceReport } f
 export interface Endpoints {
   readonly node: string;
   readonly ends: SyncEndpoints;
+  /** The port of every address that has none of its own. */
+  readonly port: number | undefined;
   /** Set if the addresses default to a Corosync link. */
   readonly corosync_link: number | undefined;
 }
@@ -53,7 +55,7 @@ export async function chooseEndpoints(
   }
   const ends = syncEndpoints(known, port, node);
   if (isAutomatic) await publishReport(resource, node, { port, link: known.corosync_link });
-  return { node, ends, corosync_link: known.corosync_link };
+  return { node, ends, port, corosync_link: known.corosync_link };
 }
 
 /** Pacemaker probes every node before the first start. That start can therefore avoid ports that are in use on any node. */

@@ -12,10 +12,12 @@ import { killHungSupervisor, ensureSupervisor } from '../supervisor/client/await
 import { contextOf, wasStarted } from './context.js';
 import { isForced } from './force-stop.js';
 import { withShutdownMode } from './shutdown-mode.js';
+import { withoutRejected } from './without-rejected.js';
 
 /** Also succeeds if the guest is dead, so that Pacemaker can promote the peer immediately. */
-export async function demote(env: Environment): Promise<number> {
-  const { paths } = contextOf(env);
+export async function demote(given: Environment): Promise<number> {
+  const { paths } = contextOf(given);
+  const env = withoutRejected(paths.run_dir, given);
   if (!wasStarted(paths)) throw await noRunDirError(paths);
   const deadline = monotonic() + actionBudget(env);
   try {

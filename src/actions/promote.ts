@@ -2,13 +2,20 @@ import { existsSync } from 'node:fs';
 import { monotonic } from '../common/clock.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { isReloadPending, recordParameters } from '../pacemaker/parameter-record.js';
+import { initialParameters, isReloadPending, recordParameters } from '../pacemaker/parameter-record.js';
 import { toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
-import type { Environment, ResourcePaths } from '../common/paths.js';
-import { askSupervisor, supervisorStatus } from '../supervisor/client/client.js';
+import type { Environment } from '../common/paths.js';
+import { askSupervisor } from '../supervisor/client/client.js';
 import { contextOf, wasStarted } from './context.js';
+import { isEmpty } from './is-empty.js';
+import { withoutRejected } from './without-rejected.js';
 import { watchSupervisor } from '../supervisor/client/watch-supervisor.js';
+
+/** The parameters with `needs_cold_boot`. Loading the parameter table would delay a failover. */
+export const COLD_BOOT_VARIABLES = ['config', 'disk_mode', 'tracker', 'allow_qemu_commandline'].map(
+  (name) => `OCF_RESKEY_${name}`,
+);
 
 /** This action adds to the failover time, so it sends the request before doing any other work. */
 export async function promote(env: Environment): Promise<number> {
@@ -20,13 +27,17 @@ export async function promote(env: Environment): Promise<number> {
     const { noRunDirError } = await import('./orphans.js');
     throw await noRunDirError(paths, ': start it before promoting it');
   }
+  const initial = initialParameters(paths.run_dir) ?? env;
+  if (COLD_BOOT_VARIABLES.some((name) => initial[name] !== env[name]))
+    await (await import('./restart-instance.js')).restartBeforeBoot(paths, env);
   const ask = async () => {
     const left = deadline - monotonic();
     const timeout_ms = Math.max(Math.floor(left - limits.answer_ms), 1);
     return await askSupervisor(paths.supervisor_socket, { command: 'promote', timeout_ms }, left);
   };
   const watch = watchSupervisor(paths);
-  const scripts = env['OCF_RESKEY_monitor_scripts'] ?? '';
+  const usable = withoutRejected(paths.run_dir, env);
+  const scripts = usable['OCF_RESKEY_monitor_scripts'] ?? '';
   let answer;
   let wasBooted = false;
   const asked = ask();
@@ -52,17 +63,7 @@ export async function promote(env: Environment): Promise<number> {
   }
   if ((answer['promoted'] === 'cold' || wasBooted) && scripts !== '') {
     const { awaitBoot } = await import('./await-boot.js');
-    await awaitBoot(paths, env, deadline);
+    await awaitBoot(paths, usable, deadline);
   }
   return exitCode.ok;
-}
-
-/** Whether the engine has neither a guest nor a replica, so that a promotion boots the guest. */
-async function isEmpty(paths: ResourcePaths): Promise<boolean> {
-  try {
-    const { details } = await supervisorStatus(paths.supervisor_socket, limits.status_ms);
-    return (details['engine'] as { readonly state?: unknown } | null)?.state === 'empty';
-  } catch {
-    return false;
-  }
 }

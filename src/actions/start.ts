@@ -9,7 +9,8 @@ import { checkRequirements } from '../config/requirements.js';
 import { requireVm } from '../domain/read-domain.js';
 import { actionBudget } from '../pacemaker/environment.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { readParameters } from '../pacemaker/parameters.js';
+import { recordInitialParameters, writeParameters } from '../pacemaker/parameter-record.js';
+import { valuesOf, withTexts } from '../pacemaker/parameter-texts.js';
 import { writeExitReason } from '../pacemaker/exit-reason.js';
 import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
@@ -28,9 +29,8 @@ import { completeSettingsAtStart } from './complete-settings.js';
 import { contextOf, wasStarted } from './context.js';
 import { awaitPromotion, deferStart, settleDeferredStart } from './deferred-start.js';
 import { logFailedStart, logNotices } from './action-log.js';
-import { retryUntil } from './retry.js';
 import { dropSupersededRestore } from './superseded-restore.js';
-import { chooseEndpoints } from './choose-endpoints.js';
+import { chooseParameters, chooseUsableEndpoints } from './start-settings.js';
 import { writeSyncRecord } from '../state/sync-record.js';
 import { publishStoppedState } from './offline/publish-state.js';
 import { awaitPublisher } from './offline/background-publisher.js';
@@ -58,7 +58,6 @@ export async function finishStart(env: Environment): Promise<number> {
 
 async function startInstance(env: Environment, caller: 'action' | 'background'): Promise<number> {
   const { paths, resource } = contextOf(env);
-  const values = readParameters(env);
   requireRoot();
   const deadline = monotonic() + actionBudget(env);
   const mayDefer = caller === 'action' && !(await settleDeferredStart(paths, deadline));
@@ -76,6 +75,8 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
   const cib = await cibIfAvailable(env, deadline);
   if (cib) requireClusterNode(cib, env);
   if (cib && mayDefer && (await deferStart(paths, env, cib))) return exitCode.ok;
+  const chosen = await chooseParameters(paths, env, cib);
+  const values = valuesOf(resource, chosen.texts);
   const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
   const vm = requireVm(report, values.config);
   await checkRequirements(vm, values);
@@ -87,11 +88,8 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
   }
   if (cib && !values.allow_unfenced) requireFencing(cib);
   await completeSettingsAtStart(cib, env);
-  const {
-    node,
-    ends,
-    corosync_link = null,
-  } = await retryUntil(() => chooseEndpoints(env, values, cib), deadline);
+  const endpoints = await chooseUsableEndpoints(paths, env, chosen, cib, deadline);
+  const { node, ends, port: default_port, corosync_link = null } = endpoints;
   const supervisor = supervisorCommand(paths);
   const spec = translate({ vm, values, node, ends, supervisor }, paths, libraryDir(env));
 
@@ -111,13 +109,17 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
     version: 1,
     ...{ resource, node, peers, vm_uuid, log_level },
     ...{ allow_unfenced, boot_elsewhere },
+    ...(chosen.local.length > 0 && { local_parameters: [...chosen.local] }),
     copies: await inspectDiskReplicas(vm, copied),
     shared_disks: sharedDisks(vm, copied).concat(sharedNvram),
     nvram: nvram && (await setUpNvram(nvram, paths)),
   } as const;
   await createRunDir(paths, launch, withNvram(spec, nvram, paths.state_dir));
   try {
-    await writeSyncRecord(paths, { ...ends.listen, corosync_link });
+    await writeSyncRecord(paths, { ...ends.listen, corosync_link, default_port });
+    recordInitialParameters(paths.run_dir, withTexts(env, endpoints.texts));
+    // The supervisor reports the configured values that this start could not use.
+    if (chosen.running) writeParameters(paths.run_dir, env);
     await recordDomain(paths, values.config);
     const child = await startSupervisor(paths, env);
     const status = await awaitSupervisor(paths, child, deadline - monotonic());

@@ -20,6 +20,7 @@ import { isForced } from './force-stop.js';
 import { nodeOf } from './node.js';
 import { planStop, shutdownTime, type StopPlan } from './plan-stop.js';
 import { shutdownMode, withShutdownMode } from './shutdown-mode.js';
+import { withoutRejected } from './without-rejected.js';
 import { startStateWriter } from './offline/state-process.js';
 import { publishStoppedState } from './offline/publish-state.js';
 
@@ -33,12 +34,22 @@ export async function stop(given: Environment): Promise<number> {
     writeAll(2, `${resourceName(given)} is not a valid resource name: nothing to stop\n`);
     return exitCode.ok;
   }
-  const env = withRecordedParameters(paths.run_dir, given, ['force_stop', 'shutdown_mode']);
+  const latest = withRecordedParameters(paths.run_dir, given, ['force_stop', 'shutdown_mode']);
+  const began = monotonic();
+  await cancelDeferredStart(paths);
+  await stopInstance(paths, withoutRejected(paths.run_dir, latest), began);
+  return exitCode.ok;
+}
+
+/** @param began the monotonic time from which the action's timeout counts */
+export async function stopInstance(
+  paths: ResourcePaths,
+  env: Environment,
+  began = monotonic(),
+): Promise<void> {
   const budget = actionBudget(env);
   const plan = planStop(budget);
-  const began = monotonic();
   const node = nodeOf(env).catch(() => undefined);
-  await cancelDeferredStart(paths);
   try {
     await stopGracefully(paths, env, plan, began);
   } catch {
@@ -50,7 +61,6 @@ export async function stop(given: Environment): Promise<number> {
   }
   await killAll(paths, await node, began + plan.exit_until_ms);
   await publishStoppedState(paths, env, 'stop', began + budget);
-  return exitCode.ok;
 }
 
 /** @throws AgentError if the supervisor does not complete the stop in time */

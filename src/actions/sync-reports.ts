@@ -7,6 +7,7 @@ import { listeningPorts } from '../host/listening-ports.js';
 import { FIRST_SYNC_PORT, LAST_SYNC_PORT } from '../pacemaker/parameters.js';
 import { queryAttributes, setPrivateAttribute } from '../pacemaker/tools.js';
 import { nodeStateAttribute, parseNodeState } from '../state/attribute.js';
+import { endpointAttribute } from '../supervisor/settings/peer-settings.js';
 
 const portNumber = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535));
 const syncReport = v.object({
@@ -18,16 +19,14 @@ const syncReport = v.object({
 });
 type SyncReport = v.InferOutput<typeof syncReport>;
 
-const attributeOf = (resource: string): string => `kemari-endpoint-${resource}`;
-
 /** Reports are advisory, so a failed write does not fail the action. */
 export async function publishReport(resource: string, node: string, report: SyncReport): Promise<void> {
-  await setPrivateAttribute(attributeOf(resource), node, JSON.stringify(report)).catch(() => undefined);
+  await setPrivateAttribute(endpointAttribute(resource), node, JSON.stringify(report)).catch(() => undefined);
 }
 
 async function readReports(resource: string): Promise<ReadonlyMap<string, SyncReport>> {
   const reports = new Map<string, SyncReport>();
-  for (const [node, text] of await queryAttributes(attributeOf(resource))) {
+  for (const [node, text] of await queryAttributes(endpointAttribute(resource))) {
     const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), syncReport), text);
     if (parsed.success) reports.set(node, parsed.output);
   }

@@ -177,6 +177,8 @@ export function describe(one: Fields): string {
   const pending = one['pending_changes'];
   if (Array.isArray(pending) && pending.length > 0)
     rows.push(['pending', `${pending.map(show).join(', ')} (applied at the next cold boot)`]);
+  for (const [name, reason] of Object.entries(fieldsOf(one['rejected_parameters']) ?? {}))
+    rows.push(['rejected', `${name} keeps its previous value: ${show(reason)}`]);
   if (durable)
     rows.push([
       'on disk',

@@ -79,6 +79,14 @@ export const limits = {
   end_guest_reserve_ms: 10_000,
   /** Resolution of the host names on the replication network. */
   look_up_ms: 5_000,
+  /** How often a supervisor rereads the sync addresses and the key. */
+  settings_poll_ms: 30_000,
+  /** The same interval on a primary that has no secondary. */
+  settings_unprotected_poll_ms: 10_000,
+  /** The same interval after a change, while the other nodes may still be applying it. */
+  settings_changing_poll_ms: 2_000,
+  /** The time for the stop and for the start of an instance that a monitor restarts. */
+  restart_instance_ms: 90_000,
   /** How long a start retries an unknown host name. DNS may be unavailable shortly after boot. */
   not_found_ms: 10_000,
   /** How long a start retries reading the fencing configuration. */

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import type { ResourcePaths } from '../common/paths.js';
-import { epochLimits, tuning, type Tuning } from '../common/tuning.js';
+import { epochLimits, linkSettings, tuning, type Tuning } from '../common/tuning.js';
 import type { Cdrom, Vm } from '../domain/vm.js';
 import { videoBios } from '../host/video-bios.js';
 import type { ParameterValues } from '../pacemaker/parameters.js';
@@ -16,19 +16,12 @@ const MS = 1000;
 /** The epoch limit of an idle guest, unless epoch_age is set. */
 const IDLE_EPOCH_AGE_MS = 1000;
 
-const endpoint = { address: v.string(), port: v.number() };
-
 /** The engine's configuration (`kemari-engine --spec FILE`). The golden sample is test/contract/spec/engine.json. */
 export const engineSpec = v.strictObject({
   version: v.literal(1),
   resource: v.string(),
   node: v.string(),
-  listen: v.strictObject(endpoint),
-  peers: v.array(v.strictObject({ node: v.string(), ...endpoint })),
-  transport: v.variant('kind', [
-    v.strictObject({ kind: v.literal('tls'), key: v.string() }),
-    v.strictObject({ kind: v.literal('plain') }),
-  ]),
+  ...linkSettings,
   runtime_dir: v.string(),
   control_socket: v.string(),
   supervisor: v.nullable(v.strictObject({ arguments: v.array(v.string()), log: v.string() })),
@@ -150,26 +143,33 @@ export function translate(
     node,
     listen: ends.listen,
     peers: [...ends.peers],
-    transport: values.transport === 'tls' ? { kind: 'tls', key: values.key } : { kind: 'plain' },
+    transport: transportOf(values),
     runtime_dir: paths.run_dir,
     control_socket: paths.engine_socket,
     supervisor: { arguments: [...supervisor], log: paths.log },
     preload: join(libraryDir, 'libkemari_qemu.so'),
     machine: machineOf(vm, values, paths),
     tuning: tuningOf(values),
-    limits: {
-      max_epoch_age_ms: values.epoch_age / MS,
-      ...(!values.has_epoch_age && { idle_epoch_age_ms: IDLE_EPOCH_AGE_MS }),
-      max_epoch_bytes: values.epoch_mib * MIB,
-      hold_bytes: values.hold_mib * MIB,
-      ack_timeout_ms: values.ack_timeout / MS,
-      time_catch_up_max_ms: values.time_catch_up / MS,
-      wake_latency_us: values.wake_latency,
-    },
+    limits: limitsOf(values),
   };
 }
 
-/** The settings that a running engine can reload. */
+export function transportOf({ transport, key }: ParameterValues): EngineSpec['transport'] {
+  return transport === 'tls' ? { kind: 'tls', key } : { kind: 'plain' };
+}
+
+export function limitsOf(values: ParameterValues): EngineSpec['limits'] {
+  return {
+    max_epoch_age_ms: values.epoch_age / MS,
+    ...(!values.has_epoch_age && { idle_epoch_age_ms: IDLE_EPOCH_AGE_MS }),
+    max_epoch_bytes: values.epoch_mib * MIB,
+    hold_bytes: values.hold_mib * MIB,
+    ack_timeout_ms: values.ack_timeout / MS,
+    time_catch_up_max_ms: values.time_catch_up / MS,
+    wake_latency_us: values.wake_latency,
+  };
+}
+
 export function tuningOf(values: ParameterValues): Tuning {
   return {
     sync_mode: values.sync_mode,

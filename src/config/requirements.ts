@@ -120,7 +120,8 @@ async function checkVideoFirmware(): Promise<void> {
   });
 }
 
-async function checkScript(script: string): Promise<void> {
+/** @throws AgentError missing-requirement */
+export async function checkScript(script: string): Promise<void> {
   try {
     if (!(await stat(script)).isFile()) throw new Error('not a regular file');
     await access(script, constants.X_OK);

@@ -5,6 +5,7 @@ import {
   generateKeyPairSync,
   type KeyObject,
 } from 'node:crypto';
+import { constants } from 'node:fs';
 import { link, mkdir, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
@@ -74,7 +75,8 @@ function refuseTaken(path: string): (error: unknown) => never {
 }
 
 async function readKey(path: string): Promise<{ pem: string; mode: number; uid: number }> {
-  const file = await open(path, 'r');
+  // Without O_NONBLOCK, opening a FIFO blocks until it has a writer.
+  const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
     const stat = await file.stat();
     if (!stat.isFile() || stat.size > limits.key_bytes) throw new Error('not a key file');
@@ -84,8 +86,12 @@ async function readKey(path: string): Promise<{ pem: string; mode: number; uid: 
   }
 }
 
-/** Checks the key's permissions and format. The engine repeats these checks. @throws AgentError missing-requirement */
-export async function checkSyncKey(path: string): Promise<void> {
+/**
+ * Checks the key's permissions and format. The engine repeats these checks.
+ * @returns the fingerprint
+ * @throws AgentError missing-requirement
+ */
+export async function checkSyncKey(path: string): Promise<string> {
   const failure = (what: string, cause?: unknown) =>
     new AgentError('missing-requirement', `the sync key ${path} ${what}`, { cause });
   const key = await readKey(path).catch((error: unknown) => {
@@ -100,7 +106,9 @@ export async function checkSyncKey(path: string): Promise<void> {
     );
   }
   try {
-    if (createPrivateKey(key.pem).asymmetricKeyType !== 'ed25519') throw new Error('not an Ed25519 key');
+    const parsed = createPrivateKey(key.pem);
+    if (parsed.asymmetricKeyType !== 'ed25519') throw new Error('not an Ed25519 key');
+    return fingerprintOf(parsed);
   } catch (error) {
     throw failure(`is invalid: ${remedy} (${messageOf(error)})`, error);
   }

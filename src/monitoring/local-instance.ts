@@ -8,6 +8,7 @@ import type { Message } from '../common/message.js';
 import { isValidResourceName, pathsOf, runRoot, type Environment } from '../common/paths.js';
 import { engineStatus, type EngineStatus } from '../engine/messages.js';
 import { pendingChanges } from '../state/pending-changes.js';
+import { readSettingsRecord } from '../state/settings-record.js';
 import { readSyncRecord } from '../state/sync-record.js';
 import { supervisorStatus } from '../supervisor/client/client.js';
 import { statusAttributeValue } from '../supervisor/cluster/status-attribute.js';
@@ -51,6 +52,7 @@ export async function readLocalInstance(resource: string, env: Environment): Pro
         ...details,
         sync_endpoint: await readSyncRecord(paths),
         pending_changes: await pendingChanges(paths),
+        rejected_parameters: (await readSettingsRecord(paths.run_dir))?.rejected ?? {},
       }),
       read_at_ms,
     };

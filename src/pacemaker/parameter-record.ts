@@ -1,40 +1,78 @@
-// Tracks parameter changes for which Pacemaker schedules no reload.
+// Records parameter values in the run directory, where the supervisor and later actions find them.
 //
 // Pacemaker does not reload an instance whose last operation was a demote, such as the secondary after a switchover. It only
 // restarts the recurring monitors with the new values. A later stop receives the values of the last start or reload.
-// The agent therefore records the latest values in the run directory, for promote and stop. No function here throws.
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+// The monitors therefore record their values too. Only `recordInitialParameters` throws.
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import type { Environment } from '../common/paths.js';
 import { isRunByPacemaker } from './environment.js';
 
-/** NUL-separated NAME=VALUE entries, as in /proc/PID/environ. */
+/** The latest values, as NUL-separated NAME=VALUE entries like those in /proc/PID/environ. */
 const RECORD = 'parameters';
+/** The values with which the instance started, in the same format. */
+const INITIAL = 'parameters.initial';
+/** A supervisor of release 0.2.0 or earlier does not read the record. The next promote sends it the values. */
 const RELOAD_PENDING = 'reload-pending';
 
-function readRecord(run_dir: string): string {
+function read(path: string): string | undefined {
   try {
-    return readFileSync(`${run_dir}/${RECORD}`, 'utf8');
+    return readFileSync(path, 'utf8');
   } catch {
-    return '';
+    return undefined;
   }
 }
 
-/** Records the parameters of a call from Pacemaker. If they have changed, a reload becomes pending. */
-export function recordParameters(run_dir: string, env: Environment): void {
-  if (!isRunByPacemaker(env)) return;
-  const current = Object.keys(env)
-    .filter((name) => name.startsWith('OCF_RESKEY_') && !name.startsWith('OCF_RESKEY_CRM_meta_'))
+function write(path: string, content: string): void {
+  const temporary = `${path}.${process.pid}`;
+  writeFileSync(temporary, content, { mode: 0o600 });
+  renameSync(temporary, path);
+}
+
+/** The instance name keeps the record from being empty when no parameter is set. */
+function format(env: Environment): string {
+  return Object.keys(env)
+    .filter(
+      (name) => /^OCF_(?:RESOURCE_INSTANCE$|RESKEY_(?!CRM_meta_))/.test(name) && env[name] !== undefined,
+    )
     .sort()
     .map((name) => `${name}=${env[name] ?? ''}\0`)
     .join('');
-  const previous = readRecord(run_dir);
+}
+
+function parse(record: string): Environment {
+  const entries = record.split('\0').slice(0, -1);
+  return Object.fromEntries(
+    entries.map((entry) => [entry.slice(0, entry.indexOf('=')), entry.slice(entry.indexOf('=') + 1)]),
+  );
+}
+
+/** Records the parameters of a call from Pacemaker. */
+export function recordParameters(run_dir: string, env: Environment): void {
+  if (isRunByPacemaker(env)) writeParameters(run_dir, env);
+}
+
+/** Records the parameters. If they have changed, a reload becomes pending. */
+export function writeParameters(run_dir: string, env: Environment): void {
+  const [current, previous] = [format(env), read(`${run_dir}/${RECORD}`)];
   if (current === previous) return;
   try {
-    if (previous !== '') writeFileSync(`${run_dir}/${RELOAD_PENDING}`, '', { mode: 0o600 });
-    writeFileSync(`${run_dir}/${RECORD}`, current, { mode: 0o600 });
+    if (previous !== undefined) writeFileSync(`${run_dir}/${RELOAD_PENDING}`, '', { mode: 0o600 });
+    // The start action of an earlier release records nothing.
+    if (!existsSync(`${run_dir}/${INITIAL}`)) write(`${run_dir}/${INITIAL}`, previous ?? current);
+    write(`${run_dir}/${RECORD}`, current);
   } catch {
     // A full /run must not fail the action. The next monitor tries again.
   }
+}
+
+export function recordInitialParameters(run_dir: string, env: Environment): void {
+  write(`${run_dir}/${INITIAL}`, format(env));
+}
+
+/** The parameters with which the instance started, as environment variables. */
+export function initialParameters(run_dir: string): Environment | undefined {
+  const record = read(`${run_dir}/${INITIAL}`);
+  return record === undefined ? undefined : parse(record);
 }
 
 export function isReloadPending(run_dir: string): boolean {
@@ -49,12 +87,9 @@ export function clearPendingReload(run_dir: string): void {
   }
 }
 
-/** The recorded parameters, as environment variables. */
+/** The recorded parameters, as environment variables. Empty if there is no record. */
 export function recordedParameters(run_dir: string): Environment {
-  const entries = readRecord(run_dir).split('\0').slice(0, -1);
-  return Object.fromEntries(
-    entries.map((entry) => [entry.slice(0, entry.indexOf('=')), entry.slice(entry.indexOf('=') + 1)]),
-  );
+  return parse(read(`${run_dir}/${RECORD}`) ?? '');
 }
 
 /** Replaces the named parameters of a call from Pacemaker with their recorded values. */

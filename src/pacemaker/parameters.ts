@@ -65,7 +65,7 @@ standby Corosync link. Use a dedicated network in production, because checkpoint
     short: 'Host name suffix for the replication network',
     long: `Suffix that turns a node name into its host name on the replication network. The agent inserts it before
 the first period: with "-sync", n1 becomes n1-sync and n1.example.org becomes n1-sync.example.org. The names of all
-cluster nodes must resolve when the resource starts. Ignored if sync_address is set.`,
+cluster nodes must resolve. Ignored if sync_address is set.`,
   }),
   sync_port: parameter({
     kind: optional(whole(1, 65_535)),

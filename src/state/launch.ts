@@ -3,13 +3,12 @@ import { join, basename, dirname } from 'node:path';
 import * as v from 'valibot';
 import { engineSpec, type EngineSpec } from '../config/engine-spec.js';
 import { nvramSummary } from '../config/nvram-file.js';
-import { logLevels, type LogLevel } from '../common/log-level.js';
-import type { Tuning } from '../common/tuning.js';
+import { logLevels } from '../common/log-level.js';
 import { AgentError, messageOf, quote, systemCodeOf } from '../common/error.js';
 import type { ResourcePaths } from '../common/paths.js';
 import { requireNoRestore } from './restore-marker.js';
 
-/** The runtime configuration in launch.json. `start` writes it, and every supervisor reads it until `stop`. */
+/** The runtime configuration in launch.json. `start` writes it, and the supervisor updates it until `stop`. */
 const launchRecord = v.strictObject({
   version: v.literal(1),
   resource: v.string(),
@@ -22,6 +21,8 @@ const launchRecord = v.strictObject({
   allow_unfenced: v.optional(v.boolean(), false),
   /** Any node may boot the guest. */
   boot_elsewhere: v.optional(v.boolean(), false),
+  /** The cold-boot parameters whose value on this node does not follow the other nodes. */
+  local_parameters: v.optional(v.array(v.string())),
   /** The contents of this node's replicated disks at start. */
   copies: v.optional(v.picklist(['none', 'blank', 'written']), 'none'),
   /** Unused. Accepted because an older version may have started the VM. */
@@ -91,30 +92,23 @@ export async function readSpec({ spec }: ResourcePaths): Promise<EngineSpec> {
   }
 }
 
-/** The settings that can change while the VM runs. */
-export interface Reloadable {
-  readonly tuning: Tuning;
-  readonly log_level: LogLevel;
+/** @throws AgentError state-unusable */
+export function saveLaunch(paths: ResourcePaths, launch: Launch): Promise<void> {
+  return replace(paths.launch, `${JSON.stringify(launch)}\n`);
 }
 
-/**
- * Saves reloaded settings for later supervisors.
- * @throws AgentError state-unusable
- */
-export async function saveReload(paths: ResourcePaths, { tuning, log_level }: Reloadable): Promise<void> {
-  const launch = await readLaunch(paths.launch);
-  try {
-    const spec = await readSpec(paths);
-    await replace(paths.spec, `${JSON.stringify({ ...spec, tuning }, null, 2)}\n`);
-    await replace(paths.launch, `${JSON.stringify({ ...launch, log_level })}\n`);
-  } catch (error) {
-    throw new AgentError('state-unusable', `failed to update ${paths.run_dir}: ${quote(messageOf(error))}`, {
-      cause: error,
-    });
-  }
+/** @throws AgentError state-unusable */
+export function saveSpec(paths: ResourcePaths, spec: EngineSpec): Promise<void> {
+  return replace(paths.spec, `${JSON.stringify(spec, null, 2)}\n`);
 }
 
 async function replace(path: string, content: string): Promise<void> {
-  await writeFile(`${path}.new`, content, { mode: 0o600 });
-  await rename(`${path}.new`, path);
+  try {
+    await writeFile(`${path}.new`, content, { mode: 0o600 });
+    await rename(`${path}.new`, path);
+  } catch (error) {
+    throw new AgentError('state-unusable', `failed to update ${path}: ${quote(messageOf(error))}`, {
+      cause: error,
+    });
+  }
 }

@@ -5,6 +5,7 @@ import * as v from 'valibot';
 import { bounded } from '../common/bounded.js';
 import { limits } from '../common/limits.js';
 import type { ResourcePaths } from '../common/paths.js';
+import { readSettingsRecord } from './settings-record.js';
 
 /** The domain XML may be on a network file system that hangs. */
 const READ_TIMEOUT_MS = 2000;
@@ -22,14 +23,15 @@ export async function recordDomain(paths: ResourcePaths, path: string): Promise<
 }
 
 /**
- * Returns the names of the changed parts, such as "memory". The name "domain XML" means that the file was edited after
+ * Returns the names of the changed parts, such as "memory" or "parameter tracker". The name "domain XML" means that the file was edited after
  * the instance started. An instance that release 0.1.0 started has no records, so its list is empty.
  */
 export async function pendingChanges(paths: ResourcePaths): Promise<string[]> {
   const parts = (await readRecord(engineFile(paths), v.array(v.string()))) ?? [];
   const domain = await readRecord(domainFile(paths), domainRecord);
   const isEdited = domain !== undefined && (await digestOf(domain.path)) !== domain.sha256;
-  return isEdited ? [...parts, 'domain XML'] : parts;
+  const parameters = (await readSettingsRecord(paths.run_dir))?.pending ?? [];
+  return [...parts, ...(isEdited ? ['domain XML'] : []), ...parameters.map((name) => `parameter ${name}`)];
 }
 
 async function readRecord<Output>(

@@ -1,4 +1,4 @@
-// `start` records the sync endpoint in the run directory, so that `status` can show it without querying the cluster.
+// The sync endpoint is recorded in the run directory, so that `status` can show it without querying the cluster.
 import { readFile, writeFile } from 'node:fs/promises';
 import * as v from 'valibot';
 import type { ResourcePaths } from '../common/paths.js';
@@ -8,6 +8,8 @@ const syncRecord = v.object({
   port: v.number(),
   /** Null unless the address defaults to a Corosync link. */
   corosync_link: v.nullable(v.number()),
+  /** The port of every address that has none of its own. */
+  default_port: v.optional(v.number()),
 });
 export type SyncRecord = v.InferOutput<typeof syncRecord>;
 

@@ -104,11 +104,13 @@ async function perform(
     case 'host':
       supervisor.noteHost(request.trouble);
       return {};
+    case 'apply-parameters':
+      return { rejection: (await supervisor.applyParameters()) ?? null };
     case 'unheeded':
       supervisor.noteReloadError(request.why);
       return {};
     case 'reload':
-      await supervisor.reload(request);
+      await supervisor.reload(request.tuning, request.log_level);
       return {};
     case 'stop':
       await supervisor.stop(request.shutdown_ms, request.shutdown_mode ?? 'acpi');

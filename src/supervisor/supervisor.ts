@@ -8,7 +8,11 @@ import { describe } from './status.js';
 import type { SessionOwner } from './process/engine-session.js';
 import { ConditionReporter, type ReporterParts } from './cluster/condition-reporter.js';
 import { FencingCoordinator } from './cluster/fencing-coordinator.js';
-import { saveReload, type Reloadable } from '../state/launch.js';
+import { bounded } from '../common/bounded.js';
+import { limits } from '../common/limits.js';
+import type { LogLevel } from '../common/log-level.js';
+import type { Tuning } from '../common/tuning.js';
+import { SettingsReconciler } from './settings/settings-reconciler.js';
 import { Promoter, type Promoted } from './operations/promote.js';
 import { ResourceState, type SupervisorParts } from './resource-state.js';
 import { Stopper } from './operations/stop.js';
@@ -26,7 +30,8 @@ export class Supervisor {
   readonly #promoter: Promoter;
   readonly #demoter: Demoter;
   readonly #stopper: Stopper;
-  /** Why the last parameter change could not be applied. */
+  readonly #settings: SettingsReconciler;
+  /** Why the agent of an earlier release could not apply the last parameter change. */
   #reloadError: string | undefined;
 
   readonly #owner: SessionOwner = {
@@ -48,12 +53,14 @@ export class Supervisor {
     this.#coordinator = new FencingCoordinator(parts.launch, parts.stateStore, parts.log, this.#state);
     this.#promoter = new Promoter(parts, this.#state, this.#coordinator);
     this.#demoter = new Demoter(parts, this.#state, this.#coordinator);
+    this.#settings = new SettingsReconciler(parts, this.#state);
     this.#stopper = new Stopper(parts, this.#state, this.#coordinator);
   }
 
   /** See {@link ResourceState.boot}. */
-  boot(): Promise<void> {
-    return this.#state.boot(this.#owner);
+  async boot(): Promise<void> {
+    await this.#state.boot(this.#owner);
+    void this.#settings.reconcile();
   }
 
   /** Runs about once a second. The refresh is skipped while the queue is busy. */
@@ -61,6 +68,7 @@ export class Supervisor {
     this.#reporter.tick();
     if (this.#state.phase === 'lost') void this.#coordinator.watch();
     if (this.#state.phase !== 'running') return;
+    if (!this.#promoter.isInProgress) this.#settings.tick();
     if (this.#state.earlyResume.hasTimedOut) this.#parkUnpromoted();
     // A demote occupies the queue and may be waiting for these steps.
     if (this.#state.isDemoting) {
@@ -83,13 +91,14 @@ export class Supervisor {
         statusError = messageOf(error);
       }
     }
-    return describe(this.#parts, this.#state.publisher, this.#state.health, {
+    const reply = describe(this.#parts, this.#state.publisher, this.#state.health, {
       phase: this.#state.reportedPhase,
       engine,
       verdict: this.#verdict(engine, statusError),
       failure: this.#state.failure,
       condition: this.#reporter.condition,
     });
+    return { ...reply, restart_due: this.#settings.isRestartDue };
   }
 
   /** Reports the fencing evidence and the next step. */
@@ -125,8 +134,13 @@ export class Supervisor {
     this.#state.refreshSoon();
   }
 
-  promote(timeoutMs: number): Promise<Promoted> {
-    return this.#promoter.promote(timeoutMs);
+  async promote(timeoutMs: number): Promise<Promoted> {
+    // Before a boot, let the engine learn which peers have other cold-boot parameters.
+    if (this.#state.local.seen?.state === 'empty')
+      await bounded('applying the settings', this.#settings.drain(), limits.cluster_tool_ms).catch(
+        () => undefined,
+      );
+    return await this.#promoter.promote(timeoutMs);
   }
 
   /** @param shutdownMs the graceful shutdown timeout for an unhealthy guest, which is not switched over */
@@ -141,16 +155,16 @@ export class Supervisor {
     this.#parts.log.error(why);
   }
 
-  /** Applies settings to the running VM and saves them for later supervisors. */
-  reload({ tuning, log_level }: Reloadable): Promise<void> {
-    return this.#state.queue.run(async () => {
-      const { paths, log } = this.#parts;
-      await this.#state.requireSession().reload(tuning, log_level);
-      await saveReload(paths, { tuning, log_level });
-      this.#reloadError = undefined;
-      log.level = log_level;
-      log.info({ tuning, log_level }, 'reloaded');
-    });
+  /** @returns why a recorded parameter value is not in effect */
+  async applyParameters(): Promise<string | undefined> {
+    this.#reloadError = undefined;
+    await this.#settings.reconcile();
+    return this.#settings.rejection;
+  }
+
+  async reload(tuning: Tuning, level: LogLevel): Promise<void> {
+    await this.#settings.setTuning(tuning, level);
+    this.#reloadError = undefined;
   }
 
   /** See {@link Stopper.stop}. */
@@ -213,7 +227,7 @@ export class Supervisor {
       is_demoted: this.#state.local.isDemoted,
       sync: this.#parts.stateStore.durable?.sync,
       report_due: this.#state.isReportDue,
-      unheeded: this.#reloadError,
+      unheeded: this.#reloadError ?? this.#settings.rejection,
       failure: this.#state.failure?.message ?? statusError,
     });
   }

@@ -1,6 +1,7 @@
 // Pacemaker does not reload a demoted instance. Only its recurring monitor and its next promote receive the new values.
 import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
+import { eventually } from '../fixtures/eventually.js';
 import { Host } from '../fixtures/host.js';
 
 const recurring = { OCF_RESKEY_CRM_meta_interval: '10000' };
@@ -38,17 +39,25 @@ test('a reload replaces the values of an earlier monitor', async () => {
 });
 
 test.each([
-  ['applies a changed value after the promotion', 'strict', 'strict', ['promote', 'configure']],
-  ['does not reload unchanged values', 'memory', 'memory', ['promote']],
-  ['succeeds with an invalid value', 'never', 'memory', ['promote']],
-])('promote %s', async (_, value, flush, expected) => {
+  ['a changed value', 'strict', 'strict', 1],
+  ['no unchanged value', 'memory', 'memory', 0],
+  ['no invalid value', 'never', 'memory', 0],
+])('after a promote, the engine has received %s', async (_, value, flush, changes) => {
   const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
   await host.run('start', { OCF_RESKEY_flush: 'memory' });
   await host.awaitState('protected', 2);
   await host.awaitScore('1000');
   await host.run('monitor', { ...recurring, OCF_RESKEY_flush: 'memory' });
-  await host.run('monitor', { ...recurring, OCF_RESKEY_flush: value });
   expect(await host.run('promote', { OCF_RESKEY_flush: value })).toMatchObject({ code: 0 });
-  expect((await commands(host)).filter((name) => ['promote', 'configure'].includes(name))).toEqual(expected);
+  expect((await commands(host)).filter((name) => name === 'configure')).toHaveLength(changes);
   expect(JSON.parse(await readFile(host.paths.spec, 'utf8'))).toMatchObject({ tuning: { flush } });
+});
+
+test('a secondary applies a value that only the monitor received', async () => {
+  const host = await Host.create({ status: { role: 'secondary', state: 'in-sync', generation: 2 } });
+  await host.run('start');
+  await host.run('monitor', { ...recurring, OCF_RESKEY_ack_timeout: '9s' });
+  await eventually('the new limit', async () =>
+    (await host.journal()).some((line) => line.includes('"ack_timeout_ms":9000')),
+  );
 });

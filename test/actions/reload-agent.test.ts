@@ -49,7 +49,7 @@ test('reload restarts a dead supervisor', async () => {
   expect((await host.journal()).some((line) => line.includes('"configure"'))).toBe(true);
 });
 
-test('a rejected value is reported and changes nothing', async () => {
+test('a rejected value is reported, and the previous one is kept', async () => {
   const refuse = { configure: { code: 'bad-request', message: 'interval_ms is too short' } };
   const host = await Host.create({ status: inSync, refuse });
   await host.run('start');
@@ -62,7 +62,9 @@ test('a rejected value is reported and changes nothing', async () => {
   };
   await isKept({ OCF_RESKEY_commit: 'never' }, /^parameter commit .*: the previous values remain in effect$/);
   await isKept(other, /^interval_ms is too short: the previous values/);
-  expect(JSON.parse(await readFile(host.paths.launch, 'utf8'))).toMatchObject({ log_level: 'info' });
+  // The other groups of parameters still change.
+  expect(JSON.parse(await readFile(host.paths.launch, 'utf8'))).toMatchObject({ log_level: 'debug' });
+  expect(JSON.parse(await readFile(host.paths.spec, 'utf8'))).toMatchObject({ tuning: { interval_ms: 20 } });
 });
 
 test('reload sets the utilization from the running VM', async () => {

@@ -7,6 +7,7 @@ import { exitCode } from '../../pacemaker/exit-codes.js';
 import { supervisorStatus } from '../../supervisor/client/client.js';
 import type { SupervisorStatus } from '../../supervisor/client/read-status.js';
 import { contextOf } from '../context.js';
+import { withoutRejected } from '../without-rejected.js';
 import { checkHostHealth } from './host.js';
 import { fallbackVerdict } from './fallback.js';
 import { checkGuestHealth } from './guest.js';
@@ -20,8 +21,9 @@ interface BasicResult extends MonitorResult {
 const HEALTHY: readonly number[] = [exitCode.ok, exitCode.promoted];
 
 /** The monitor action for OCF_CHECK_LEVEL 10 and above. */
-export async function monitorDeep(env: Environment): Promise<number> {
-  const { paths } = contextOf(env);
+export async function monitorDeep(given: Environment): Promise<number> {
+  const { paths } = contextOf(given);
+  const env = withoutRejected(paths.run_dir, given);
   const budget_ms = actionBudget(env);
   const deadline = monotonic() + budget_ms;
   const level = checkLevel(env);

@@ -28,6 +28,8 @@ export interface MonitorHandlers {
   monitorUnstarted(env: Environment): Promise<number>;
   /** Whether a deferred start is in progress. */
   isStartDeferred(env: Environment): Promise<boolean>;
+  /** The instance must restart before it can get a replica. */
+  spawnRestart(env: Environment): Promise<void>;
   /** OCF_CHECK_LEVEL is 10 or higher. */
   monitorDeep(env: Environment): Promise<number>;
 }
@@ -57,15 +59,16 @@ export async function monitor(env: Environment, handlers: MonitorHandlers): Prom
   if (checkLevel(env) >= QEMU_LEVEL) return await handlers.monitorDeep(env);
   if (isRecurring(env)) recordParameters(paths.run_dir, env);
   const budget = Math.min(actionBudget(env), limits.monitor_ms);
-  let found;
+  let status;
   try {
     const request = isRunByPacemaker(env) && !isRecurring(env) ? PROBE : STATUS;
-    found = readStatus(await askSupervisor(paths.supervisor_socket, request, budget)).monitor;
+    status = readStatus(await askSupervisor(paths.supervisor_socket, request, budget));
   } catch (error) {
     const { code, message } = toAgentError(error, 'engine-failed');
     return await handlers.monitorFallback(env, { code, message });
   }
-  return reportMonitorResult(found, env);
+  if (status.details['restart_due'] === true && isRecurring(env)) await handlers.spawnRestart(env);
+  return reportMonitorResult(status.monitor, env);
 }
 
 /**

@@ -90,7 +90,10 @@ async function publish(
   );
   // Do not delay or disturb a possible failover. After a clean shutdown, none is in progress.
   const affectsPlacement = !isNew(known) && (when === 'probe' || known.sync === 'clean');
-  const isNeeded = affectsPlacement ? await needsInstanceHere(paths, env, node, known) : undefined;
+  // An invalid parameter or sync address must not prevent the ban below.
+  const isNeeded = affectsPlacement
+    ? await needsInstanceHere(paths, env, node, known).catch(() => undefined)
+    : undefined;
   // Pacemaker plans a start and a promotion together, so the ban must exist before the next start.
   const isBanned = isNeeded !== true && (await runsElsewhere(paths.resource));
   if (!(await isStopped())) return;

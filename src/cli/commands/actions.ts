@@ -7,13 +7,14 @@ export const actionCommands: readonly Command[] = [
     summary: 'Report the state of the resource on this node (OCF action)',
     kind: 'action',
     run: async (env) => {
-      const [{ monitor }, fallback, deep, { isStartDeferred }] = await Promise.all([
+      const [{ monitor }, fallback, deep, { isStartDeferred }, { spawnRestart }] = await Promise.all([
         import('../../actions/monitor/index.js'),
         import('../../actions/monitor/fallback.js'),
         import('../../actions/monitor/deep.js'),
         import('../../actions/deferred-start.js'),
+        import('../../actions/restart-instance.js'),
       ]);
-      return await monitor(env, { ...fallback, ...deep, isStartDeferred });
+      return await monitor(env, { ...fallback, ...deep, isStartDeferred, spawnRestart });
     },
   },
   {
@@ -42,7 +43,7 @@ export const actionCommands: readonly Command[] = [
   },
   {
     name: 'reload-agent',
-    summary: 'Apply reloadable parameters without stopping the guest (OCF action)',
+    summary: 'Apply changed parameters without stopping the guest (OCF action)',
     kind: 'action',
     run: async (env) => (await import('../../actions/reload-agent.js')).reloadAgent(env),
   },

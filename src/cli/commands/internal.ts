@@ -43,6 +43,12 @@ export const internalCommands: readonly Command[] = [
       (await import('../../actions/offline/background-publisher.js')).publishStateCommand(env),
   },
   {
+    name: 'restart-instance',
+    summary: 'Restart an instance that has no replica, to apply cold-boot parameters',
+    kind: 'internal',
+    run: async (env) => (await import('../../actions/restart-instance.js')).restartInstance(env),
+  },
+  {
     name: 'finish-start',
     summary: 'Start an instance after the failover that deferred its start',
     kind: 'internal',

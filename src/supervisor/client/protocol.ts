@@ -44,13 +44,15 @@ export const supervisorRequest = v.variant('command', [
     command: v.literal('host'),
     trouble: v.nullable(v.pipe(v.string(), v.maxLength(limits.health_message_characters))),
   }),
-  /** Reports why a parameter change could not be applied. */
+  /** Applies the recorded parameters. Returns a `rejection` if a value is not in effect. */
+  v.strictObject({ ...envelope, command: v.literal('apply-parameters') }),
+  /** From an agent of release 0.2.0 or earlier: reports why a parameter change could not be applied. */
   v.strictObject({
     ...envelope,
     command: v.literal('unheeded'),
     why: v.pipe(v.string(), v.maxLength(limits.health_message_characters)),
   }),
-  /** Applies settings to the running VM. */
+  /** From an agent of release 0.2.0 or earlier: applies settings to the running VM. */
   v.strictObject({
     ...envelope,
     command: v.literal('reload'),

@@ -18,14 +18,15 @@ const CONFIRM_ATTEMPTS = 20;
 const CONFIRM_INTERVAL_MS = 100;
 
 /** Uses one private attribute for each node, because Pacemaker deletes the attributes of a failed node. */
-export function thawAttributes({ resource, node, peers }: Launch): ThawReminder {
+export function thawAttributes(launch: Launch): ThawReminder {
+  const { resource, node } = launch;
   const name = `kemari-thaw-${resource}`;
   // The local node comes last. The attribute manager delivers updates in order, so its value confirms the others.
-  const nodes = [...peers, node];
+  const nodes = () => [...launch.peers, node];
   return {
     async set() {
       const value = randomUUID();
-      for (const one of nodes) await setPrivateAttribute(name, one, value);
+      for (const one of nodes()) await setPrivateAttribute(name, one, value);
       for (let attempt = 0; attempt < CONFIRM_ATTEMPTS; attempt += 1) {
         if ((await queryAttribute(name, node)) === value) return;
         await sleep(CONFIRM_INTERVAL_MS);
@@ -38,7 +39,7 @@ export function thawAttributes({ resource, node, peers }: Launch): ThawReminder 
       return (await queryAttribute(nodeStateAttribute(resource), node)) === undefined ? undefined : false;
     },
     async clear() {
-      for (const one of nodes) await deletePrivateAttribute(name, one);
+      for (const one of nodes()) await deletePrivateAttribute(name, one);
     },
   };
 }

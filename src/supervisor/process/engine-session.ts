@@ -8,9 +8,7 @@ import type { DemoteOutcome, EngineEvent, EngineStatus, TuningChange } from '../
 import { endPriorityBoost, withPriorityBoost } from '../../engine/priority-boost.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import type { LogLevel } from '../../common/log-level.js';
 import type { ResourcePaths } from '../../common/paths.js';
-import type { Tuning } from '../../common/tuning.js';
 import { identify, isAlive, killAndWait, type ProcessIdentity } from '../../common/process-identity.js';
 import { childrenOf, storageDaemons } from '../../state/process-record.js';
 
@@ -164,14 +162,6 @@ export class EngineSession {
   /** Changes replication settings until the engine exits. */
   configure(change: TuningChange): Promise<void> {
     return this.#run((engine) => engine.configure(change));
-  }
-
-  /** Applies new replication settings and a new log level. */
-  reload(tuning: Tuning, level: LogLevel): Promise<void> {
-    return this.#run(async (engine) => {
-      await engine.configure(tuning);
-      await engine.logLevel(level);
-    });
   }
 
   /** Stops waiting for the current command, so that `stop` does not queue behind a `demote`. */

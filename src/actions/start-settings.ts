@@ -1,0 +1,165 @@
+// Chooses the parameter values and the endpoints of a starting instance.
+//
+// If no guest runs, they are the configured ones, and an invalid value fails the start. Otherwise the instance must be able
+// to hold a replica. It takes the cold-boot parameters from the running guest, and replaces each unusable value with one
+// that has worked. Its supervisor then reports the differences.
+import { once } from 'node:events';
+import { access } from 'node:fs/promises';
+import { createServer } from 'node:net';
+import { bounded } from '../common/bounded.js';
+import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
+import { limits } from '../common/limits.js';
+import type { Environment, ResourcePaths } from '../common/paths.js';
+import { descendants, type Element } from '../common/xml.js';
+import { checkScript } from '../config/requirements.js';
+import type { SyncEndpoints } from '../config/sync-endpoints.js';
+import { checkSyncKey } from '../config/sync-key.js';
+import { isRunByPacemaker } from '../pacemaker/environment.js';
+import {
+  coldBootNames,
+  parameterNames,
+  pickTexts,
+  syntaxError,
+  textsOf,
+  valuesOf,
+  withTexts,
+  type ParameterTexts,
+} from '../pacemaker/parameter-texts.js';
+import type { ParameterName, ParameterValues } from '../pacemaker/parameters.js';
+import { vmResources } from '../pacemaker/resources.js';
+import { readSettingsRecord, type SettingsRecord } from '../state/settings-record.js';
+import { ADDRESS_NAMES } from '../supervisor/settings/apply-settings.js';
+import { guestInstance, queryInstances } from '../supervisor/settings/peer-settings.js';
+import { chooseEndpoints, type Endpoints } from './choose-endpoints.js';
+import { nodeOf } from './node.js';
+import { retryUntil } from './retry.js';
+
+export interface StartParameters {
+  readonly texts: ParameterTexts;
+  /** The cold-boot parameters whose value on this node does not follow the other nodes. */
+  readonly local: readonly ParameterName[];
+  /** Set if a guest runs: the values of its node, and the last settings of this node. */
+  readonly running?: { readonly values: ParameterTexts; readonly last: SettingsRecord | undefined };
+}
+
+type Check = readonly [names: readonly ParameterName[], check: (values: ParameterValues) => Promise<unknown>];
+
+const CHECKS: readonly Check[] = [
+  [['transport', 'key'], async ({ transport, key }) => transport === 'plain' || (await checkSyncKey(key))],
+  [['monitor_scripts'], ({ monitor_scripts }) => Promise.all(monitor_scripts.map(checkScript))],
+  [['host_scripts'], ({ host_scripts }) => Promise.all(host_scripts.map(checkScript))],
+];
+
+export async function chooseParameters(
+  paths: ResourcePaths,
+  env: Environment,
+  cib: Element | undefined,
+): Promise<StartParameters> {
+  const { resource } = paths;
+  const configured = textsOf(env);
+  const local: ParameterName[] = cib && hasRules(cib, resource) ? ['config', 'tracker'] : [];
+  const guest = isRunByPacemaker(env)
+    ? guestInstance(await queryInstances(resource), await nodeOf(env))?.settings
+    : undefined;
+  if (!guest) return { texts: configured, local };
+  // The operator may have renamed the file.
+  if (await isMissing(resource, guest.values)) local.push('config');
+  const inherited = coldBootNames.filter((name) => !local.includes(name));
+  const reading = bounded('reading settings.json', readSettingsRecord(paths.state_dir), limits.disk_stuck_ms);
+  const last = await reading.catch(() => undefined);
+  const invalid = parameterNames.filter((name) => syntaxError(name, configured) !== undefined);
+  let texts = { ...configured, ...pickTexts(guest.values, [...inherited, ...invalid]) };
+  for (const [names, check] of CHECKS) {
+    const usable = await firstUsable([texts, guest.values, last?.values], async (source) => {
+      const candidate = { ...texts, ...pickTexts(source, names) };
+      await check(valuesOf(resource, candidate));
+      return candidate;
+    }).catch(() => undefined);
+    texts = usable ?? texts;
+  }
+  // The running guest has rejected boot_elsewhere=true if it has a replicated disk.
+  if (/replicated/i.test(texts['disk_mode'] ?? ''))
+    texts = { ...texts, ...pickTexts(guest.values, ['boot_elsewhere']) };
+  return { texts, local, running: { values: guest.values, last } };
+}
+
+/** Returns the endpoints, and the parameter values that produce them. @throws AgentError as `chooseEndpoints` */
+export async function chooseUsableEndpoints(
+  { resource }: ResourcePaths,
+  env: Environment,
+  { texts, running }: StartParameters,
+  cib: Element | undefined,
+  deadline: number,
+): Promise<Endpoints & { readonly texts: ParameterTexts }> {
+  const withAddresses = (source: ParameterTexts) => ({ ...texts, ...pickTexts(source, ADDRESS_NAMES) });
+  const choose = async (chosen: ParameterTexts) => ({
+    ...(await retryUntil(
+      () => chooseEndpoints(withTexts(env, chosen), valuesOf(resource, chosen), cib),
+      deadline,
+    )),
+    texts: chosen,
+  });
+  if (!running) return await choose(texts);
+  const { last } = running;
+  const node = await nodeOf(env);
+  const choices = [
+    () => choose(texts),
+    last &&
+      (() =>
+        Promise.resolve({
+          ...{ node, ends: last.ends, port: last.port, corosync_link: undefined },
+          texts: withAddresses(last.values),
+        })),
+    () => choose(withAddresses(running.values)),
+  ];
+  return await firstUsable(choices, async (choice) => {
+    const chosen = await choice();
+    await checkListen(chosen.ends.listen);
+    return chosen;
+  });
+}
+
+/** @throws the error of the first candidate, if all fail */
+async function firstUsable<Candidate, Result>(
+  candidates: readonly (Candidate | undefined)[],
+  use: (candidate: Candidate) => Promise<Result>,
+): Promise<Result> {
+  const errors: unknown[] = [];
+  for (const candidate of candidates) {
+    try {
+      if (candidate !== undefined) return await use(candidate);
+    } catch (error) {
+      errors.push(error);
+    }
+  }
+  throw errors[0];
+}
+
+/** @throws AgentError bad-config */
+async function checkListen({ address, port }: SyncEndpoints['listen']): Promise<void> {
+  const server = createServer().listen(port, address);
+  try {
+    await once(server, 'listening');
+  } catch (error) {
+    throw new AgentError(
+      'bad-config',
+      `cannot listen on ${address} port ${port} (${systemCodeOf(error) ?? messageOf(error)}): correct this node's sync address or sync_port`,
+      { cause: error },
+    );
+  }
+  server.close();
+}
+
+/** Rules can give each node its own value of a parameter. */
+function hasRules(cib: Element, resource: string): boolean {
+  const { primitive } = vmResources(cib).find(({ id }) => id === resource) ?? {};
+  const sets = primitive?.children.filter(({ name }) => name === 'instance_attributes') ?? [];
+  return sets.some((set) => descendants(set, 'rule').length > 0);
+}
+
+async function isMissing(resource: string, texts: ParameterTexts): Promise<boolean> {
+  return await access(valuesOf(resource, pickTexts(texts, ['config'])).config).then(
+    () => false,
+    () => true,
+  );
+}

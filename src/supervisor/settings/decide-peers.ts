@@ -1,0 +1,65 @@
+// Decides which nodes the engine dials and which nodes the fencing decisions consider. Pure.
+import type { SyncEndpoints } from '../../config/sync-endpoints.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import { coldBootNames, differingNames } from '../../pacemaker/parameter-texts.js';
+import type { Instances, PublishedSettings } from './peer-settings.js';
+
+type BootSettings = Pick<PublishedSettings, 'values' | 'shared'>;
+
+/** Whether two instances would boot different guests. A replica must then not be built: it could overwrite other disks. */
+export function bootsDifferently(resource: string, one: BootSettings, other: BootSettings): boolean {
+  const names = coldBootNames.filter((name) => one.shared.includes(name) && other.shared.includes(name));
+  return differingNames(resource, names, one.values, other.values).length > 0;
+}
+
+/** The nodes that may receive a replica. A running instance is dialed where it listens. */
+export function peersToDial(
+  resource: string,
+  configured: SyncEndpoints['peers'],
+  own: BootSettings,
+  instances: Instances,
+): SyncEndpoints['peers'] {
+  const peers = configured.flatMap((peer) => {
+    const settings = instances.get(peer.node)?.settings;
+    if (!settings) return [peer];
+    return bootsDifferently(resource, own, settings) ? [] : [{ node: peer.node, ...settings.listen }];
+  });
+  // A running instance may still listen on an endpoint that the configuration has given to a stopped node.
+  return peers.filter(
+    ({ node, address, port }) =>
+      instances.has(node) ||
+      !peers.some((other) => other.node !== node && other.address === address && other.port === port),
+  );
+}
+
+export interface MembershipEvidence {
+  readonly me: string;
+  /** The nodes that the fencing decisions have considered so far. */
+  readonly known: readonly string[];
+  readonly configured: readonly string[];
+  /** The nodes of the cluster, if they were queried. */
+  readonly members?: readonly string[] | undefined;
+  readonly instances: Instances;
+  readonly engine: Pick<EngineStatus, 'state' | 'peer'> | undefined;
+}
+
+/**
+ * The nodes that may have the guest or a replica. A node that leaves the configuration may still have either, or the
+ * newest disks. It is forgotten only in two cases:
+ * - This node and another one have the guest and its only replica.
+ * - This node has neither, and the operator has also removed that node from the cluster.
+ */
+export function peersToFence(evidence: MembershipEvidence): string[] {
+  const { me, known, configured, members, instances, engine } = evidence;
+  const isPaired =
+    (engine?.state === 'protected' || engine?.state === 'in-sync') &&
+    engine.peer.connected &&
+    !engine.peer.silent;
+  const partner = engine?.peer.node ?? undefined;
+  const holders = [...instances].filter(([, { role }]) => role !== 'secondary').map(([node]) => node);
+  const isRemoved = (node: string) => engine?.state === 'empty' && members?.includes(node) === false;
+  const kept = isPaired ? [] : known.filter((node) => !isRemoved(node));
+  const nodes = [...configured, ...kept, ...holders];
+  if (isPaired && partner !== undefined) nodes.push(partner);
+  return [...new Set(nodes)].filter((node) => node !== me);
+}

@@ -1,0 +1,110 @@
+// Applies the addresses and the transport of the sync link to the running engine.
+import { isDeepStrictEqual } from 'node:util';
+import { AgentError } from '../../common/error.js';
+import { transportOf } from '../../config/engine-spec.js';
+import { addressesOf } from '../../config/sync-addresses.js';
+import { syncEndpoints, type SyncEndpoints } from '../../config/sync-endpoints.js';
+import { checkSyncKey } from '../../config/sync-key.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import { namesOfNodes } from '../../pacemaker/cib.js';
+import type { ParameterValues } from '../../pacemaker/parameters.js';
+import { vmResources } from '../../pacemaker/resources.js';
+import { parsePort, reservationOf } from '../../pacemaker/sync-ports.js';
+import { cib, cibNodes, setPrivateAttribute } from '../../pacemaker/tools.js';
+import type { SettingsRecord } from '../../state/settings-record.js';
+import { readSyncRecord, writeSyncRecord } from '../../state/sync-record.js';
+import { peersToDial, peersToFence } from './decide-peers.js';
+import { olderReleaseReason, type LiveEngine, type LiveEngineParts } from './live-engine.js';
+import { endpointAttribute, type Instances, type PublishedSettings } from './peer-settings.js';
+
+export interface LinkContext extends LiveEngineParts {
+  readonly engine: LiveEngine;
+  readonly status: EngineStatus | undefined;
+  readonly instances: Instances;
+  readonly own: Pick<PublishedSettings, 'values' | 'shared'>;
+  /** The settings before this change. */
+  readonly record: SettingsRecord;
+}
+
+/** @throws AgentError if the key is unusable or the engine refuses */
+export async function applyTransport(
+  context: LinkContext,
+  values: ParameterValues,
+): Promise<Partial<SettingsRecord>> {
+  const { engine, record } = context;
+  const transport = transportOf(values);
+  if (transport.kind !== (await engine.spec()).transport.kind) requireCurrentPeers(context);
+  const key = transport.kind === 'tls' ? await checkSyncKey(transport.key) : undefined;
+  await engine.setLink({ transport }, key !== undefined && record.key !== undefined && key !== record.key);
+  return { key };
+}
+
+/**
+ * Reads the addresses from their source and applies them.
+ * @param isChanged the parameters differ from those in effect
+ * @throws AgentError if the addresses are invalid or unavailable, or the engine cannot listen
+ */
+export async function applyAddresses(
+  context: LinkContext,
+  values: ParameterValues,
+  isChanged: boolean,
+): Promise<Partial<SettingsRecord>> {
+  const { paths, launch, record } = context;
+  const before = await readSyncRecord(paths);
+  const reserved =
+    isChanged && values.sync_port === undefined ? await reservedPort(launch.resource) : undefined;
+  const port = values.sync_port ?? reserved ?? record.port ?? before?.default_port ?? record.ends.listen.port;
+  // An older release stays on its Corosync link.
+  const link = olderPeer(context) === undefined ? undefined : (before?.corosync_link ?? undefined);
+  const known = await addressesOf(values, link);
+  const ends = syncEndpoints(known, port, launch.node);
+  if (!isDeepStrictEqual(ends.listen, record.ends.listen)) requireCurrentPeers(context);
+  await applyEndpoints(context, ends);
+  const after = { ...ends.listen, corosync_link: known.corosync_link ?? null, default_port: port };
+  if (!isDeepStrictEqual(after, before)) {
+    await writeSyncRecord(paths, after);
+    const report = JSON.stringify({ port, link: known.corosync_link });
+    await setPrivateAttribute(endpointAttribute(launch.resource), launch.node, report).catch(() => undefined);
+  }
+  return { ends, port };
+}
+
+/** A node enters the fencing decisions before the engine can give it a replica. */
+export async function applyEndpoints(context: LinkContext, { listen, peers }: SyncEndpoints): Promise<void> {
+  const { launch, engine, status, instances, own } = context;
+  const before = await engine.spec();
+  const { node: me, peers: known } = launch;
+  const configured = peers.map(({ node }) => node);
+  const hasLeft = status?.state === 'empty' && known.some((node) => !configured.includes(node));
+  const members = hasLeft ? await cibNodes().then(namesOfNodes, () => undefined) : undefined;
+  const toFence = peersToFence({ me, known, configured, members, instances, engine: status });
+  await engine.setLaunch({ peers: [...new Set([...known, ...toFence])] });
+  // An instance of an older release keeps the endpoint with which it started.
+  const current = peers.map((peer) => {
+    const isFixed = instances.has(peer.node) && !instances.get(peer.node)?.settings;
+    return (isFixed ? before.peers.find(({ node }) => node === peer.node) : undefined) ?? peer;
+  });
+  try {
+    await engine.setLink({ listen, peers: [...peersToDial(launch.resource, current, own, instances)] });
+  } catch (error) {
+    // A mistyped node name must not block cold starts. After a timeout, the engine may still apply the list.
+    if (!(error instanceof AgentError) || error.code !== 'timeout') await engine.setLaunch({ peers: known });
+    throw error;
+  }
+  await engine.setLaunch({ peers: toFence });
+}
+
+function olderPeer({ launch, instances }: LinkContext): string | undefined {
+  return [...instances].find(([node, { settings }]) => node !== launch.node && !settings)?.[0];
+}
+
+/** @throws AgentError refused: a running peer could not reconnect after the change */
+function requireCurrentPeers(context: LinkContext): void {
+  const node = olderPeer(context);
+  if (node !== undefined) throw new AgentError('refused', olderReleaseReason(node));
+}
+
+async function reservedPort(resource: string): Promise<number | undefined> {
+  const vm = vmResources(await cib()).find(({ id }) => id === resource);
+  return parsePort(vm && reservationOf(vm));
+}

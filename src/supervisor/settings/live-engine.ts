@@ -1,0 +1,86 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { Logger } from 'pino';
+import { AgentError } from '../../common/error.js';
+import type { LogLevel } from '../../common/log-level.js';
+import type { ResourcePaths } from '../../common/paths.js';
+import type { Tuning } from '../../common/tuning.js';
+import type { EngineSpec } from '../../config/engine-spec.js';
+import { EngineRefusal, withEngine, type EngineClient } from '../../engine/client.js';
+import { readSpec, saveLaunch, saveSpec, type Launch } from '../../state/launch.js';
+
+export interface LiveEngineParts {
+  readonly paths: ResourcePaths;
+  readonly launch: Launch;
+  readonly log: Logger;
+}
+
+export type LinkSpec = Pick<EngineSpec, 'listen' | 'peers' | 'transport'>;
+
+/** The reason for rejecting a change that a process of an earlier release cannot apply. */
+export function olderReleaseReason(node: string): string {
+  return `${node} runs an older release: once the guest is protected, put ${node} in standby and back`;
+}
+
+/**
+ * Changes the settings of the running engine, and keeps engine.json and launch.json equal to them. A method sends
+ * nothing if its settings are unchanged. The caller serializes the calls.
+ */
+export class LiveEngine {
+  readonly #parts: LiveEngineParts;
+
+  constructor(parts: LiveEngineParts) {
+    this.#parts = parts;
+  }
+
+  spec(): Promise<EngineSpec> {
+    return readSpec(this.#parts.paths);
+  }
+
+  setTuning(tuning: Tuning): Promise<void> {
+    return this.#change({ tuning }, (engine) => engine.configure(tuning));
+  }
+
+  setLimits(limits: EngineSpec['limits']): Promise<void> {
+    return this.#change({ limits }, (engine) => engine.setLimits(limits));
+  }
+
+  /** @param key_replaced the key file has new contents */
+  async setLink(change: Partial<LinkSpec>, key_replaced = false): Promise<void> {
+    const { listen, peers, transport } = { ...(await this.spec()), ...change };
+    const link = { listen, peers, transport, key_replaced };
+    await this.#change(change, (engine) => engine.setLink(link), key_replaced);
+  }
+
+  async setLogLevel(log_level: LogLevel): Promise<void> {
+    const { paths, launch, log } = this.#parts;
+    if (log_level === launch.log_level) return;
+    await withEngine(paths.engine_socket, (engine) => engine.logLevel(log_level));
+    await this.setLaunch({ log_level });
+    log.level = log_level;
+  }
+
+  /** Updates the object that all parts of the supervisor read. */
+  async setLaunch(change: Partial<Launch>): Promise<void> {
+    const { paths, launch, log } = this.#parts;
+    if (isDeepStrictEqual({ ...launch, ...change }, launch)) return;
+    await saveLaunch(paths, { ...launch, ...change });
+    Object.assign(launch, change);
+    log.info(change, 'reloaded');
+  }
+
+  async #change(
+    change: Partial<EngineSpec>,
+    send: (engine: EngineClient) => Promise<void>,
+    isForced = false,
+  ): Promise<void> {
+    const { paths, launch, log } = this.#parts;
+    const spec = await this.spec();
+    if (!isForced && isDeepStrictEqual({ ...spec, ...change }, spec)) return;
+    await withEngine(paths.engine_socket, send).catch((error: unknown) => {
+      const isUnknown = error instanceof EngineRefusal && error.message.includes('unknown variant `set-');
+      throw isUnknown ? new AgentError('refused', olderReleaseReason(launch.node)) : error;
+    });
+    await saveSpec(paths, { ...spec, ...change });
+    log.info(change, 'reloaded');
+  }
+}

@@ -1,0 +1,47 @@
+// Each instance publishes the settings that it uses in a private node attribute. They can differ from the configuration,
+// because a node may have rejected a change or may not have received it yet.
+import * as v from 'valibot';
+import { queryAttributes } from '../../pacemaker/tools.js';
+import { nodeStateAttribute, parseNodeState, type NodeState } from '../../state/attribute.js';
+
+const publishedSettings = v.object({
+  listen: v.object({ address: v.string(), port: v.number() }),
+  values: v.record(v.string(), v.optional(v.string())),
+  /** The cold-boot parameters that must be equal on both nodes of a guest. */
+  shared: v.array(v.string()),
+});
+export type PublishedSettings = v.InferOutput<typeof publishedSettings>;
+
+export const settingsAttribute = (resource: string): string => `kemari-settings-${resource}`;
+/** See `sync-reports.ts`. */
+export const endpointAttribute = (resource: string): string => `kemari-endpoint-${resource}`;
+
+export interface Instance {
+  readonly role: NodeState['role'];
+  /** Undefined for a supervisor of release 0.2.0 or earlier. */
+  readonly settings: PublishedSettings | undefined;
+}
+
+/** The running instances, by node. Empty if the cluster does not answer. */
+export type Instances = ReadonlyMap<string, Instance>;
+
+export async function queryInstances(resource: string): Promise<Instances> {
+  const [states, published] = await Promise.all([
+    queryAttributes(nodeStateAttribute(resource)),
+    queryAttributes(settingsAttribute(resource)),
+  ]);
+  const instances = new Map<string, Instance>();
+  for (const [node, text] of states) {
+    const role = parseNodeState(text)?.role ?? 'stopped';
+    const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), publishedSettings), published.get(node));
+    if (role !== 'stopped')
+      instances.set(node, { role, settings: parsed.success ? parsed.output : undefined });
+  }
+  return instances;
+}
+
+/** Returns the instance on another node that runs the guest, or else one that holds a copy of it. Pure. */
+export function guestInstance(instances: Instances, me: string): Instance | undefined {
+  const others = [...instances].filter(([node]) => node !== me).map(([, instance]) => instance);
+  return others.find(({ role }) => role === 'primary') ?? others.find(({ role }) => role === 'replica');
+}

@@ -1,0 +1,106 @@
+// Changes that need the engine's link commands or a cold boot, with the mock engine and cluster.
+import { existsSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { readLaunch, readSpec } from '../../src/state/launch.js';
+import { pendingChanges } from '../../src/state/pending-changes.js';
+import { readSettingsRecord } from '../../src/state/settings-record.js';
+import { eventually } from '../fixtures/eventually.js';
+import { Host } from '../fixtures/host.js';
+
+const inSync = { role: 'secondary', state: 'in-sync', generation: 2 };
+const recurring = { OCF_RESKEY_CRM_meta_interval: '10000' };
+/** A start beside a running guest checks that it can listen. */
+const LOCAL = { OCF_RESKEY_sync_address: 'n1:127.0.0.1;n2:10.77.2.2', OCF_RESKEY_sync_port: '27913' };
+
+/** Makes n2 run the guest with the host's parameters and the given ones. */
+async function runGuestOnPeer(host: Host, values: Record<string, string> = {}): Promise<void> {
+  await host.setAttribute('kemari-vm1-disk', 'n2', '2:n2:protected:primary');
+  const { OCF_RESKEY_config: config, OCF_RESKEY_key: key } = host.env;
+  const settings = {
+    listen: { address: '10.77.2.2', port: 27_913 },
+    values: { config, key, sync_address: LOCAL.OCF_RESKEY_sync_address, sync_port: '27913', ...values },
+    shared: ['config', 'disk_mode', 'tracker', 'allow_qemu_commandline'],
+  };
+  await host.setAttribute('kemari-settings-vm1', 'n2', JSON.stringify(settings));
+}
+
+const rejected = async (host: Host) =>
+  Object.keys((await readSettingsRecord(host.paths.run_dir))?.rejected ?? {});
+
+test('a new node enters the fencing decisions and the peer list', async () => {
+  const host = await Host.create({ status: inSync });
+  await host.run('start');
+  const more = { OCF_RESKEY_sync_address: 'n1:10.77.2.1;n2:10.77.2.2;n3:10.77.2.3' };
+  expect(await host.run('reload-agent', more)).toMatchObject({ code: 0, reason: undefined });
+  expect((await readLaunch(host.paths.launch)).peers).toEqual(['n2', 'n3']);
+  expect((await readSpec(host.paths)).peers.map(({ node }) => node)).toEqual(['n2', 'n3']);
+});
+
+test.each([
+  ['peer', {}, { OCF_RESKEY_sync_port: '7950' }, /^n2 runs an older release/],
+  [
+    'engine',
+    { 'set-limits': { code: 'bad-request', message: 'request is not valid: unknown variant `set-limits`' } },
+    { OCF_RESKEY_hold_mib: '8' },
+    /^n1 runs an older release/,
+  ],
+])('a change is rejected if the %s has an older release', async (_, refuse, change, reason) => {
+  const host = await Host.create({ status: inSync, refuse });
+  await host.run('start');
+  const before = await readSpec(host.paths);
+  expect(await host.run('reload-agent', change)).toMatchObject({
+    code: 0,
+    reason: expect.stringMatching(reason) as string,
+  });
+  expect(await readSpec(host.paths)).toEqual(before);
+});
+
+test('beside a running guest, a start replaces invalid and pending values', async () => {
+  const host = await Host.create();
+  await runGuestOnPeer(host, { hold_mib: '8' });
+  const changed = {
+    ...LOCAL,
+    OCF_RESKEY_hold_mib: 'lots',
+    OCF_RESKEY_key: '/none.key',
+    OCF_RESKEY_monitor_scripts: '/none',
+    OCF_RESKEY_sync_address: 'n1:192.0.2.1;n3:10.77.2.3',
+    OCF_RESKEY_tracker: 'compare',
+  };
+  expect(await host.run('start', changed)).toMatchObject({ code: 0 });
+  expect(await readSpec(host.paths)).toMatchObject({
+    transport: { key: host.env['OCF_RESKEY_key'] },
+    limits: { hold_bytes: 8 << 20 },
+    machine: { tracker: 'auto' },
+  });
+  await eventually('the report', async () =>
+    (await pendingChanges(host.paths)).includes('parameter tracker'),
+  );
+  expect(await rejected(host)).toEqual(expect.arrayContaining(['hold_mib', 'key', 'monitor_scripts']));
+});
+
+test.each([
+  ['applies a pending value', { OCF_RESKEY_tracker: 'compare' }, 'compare'],
+  [
+    'keeps the old values if the new domain XML is missing',
+    { OCF_RESKEY_tracker: 'compare', OCF_RESKEY_config: '/none.xml' },
+    'auto',
+  ],
+])('a promote that boots the guest %s', async (_, change, tracker) => {
+  const host = await Host.create();
+  await host.run('start');
+  expect(await host.run('promote', change)).toMatchObject({ code: 0 });
+  expect(await host.status()).toMatchObject({ engine: { role: 'primary' } });
+  expect((await readSpec(host.paths)).machine.tracker).toBe(tracker);
+});
+
+test('a secondary restarts itself after the guest has booted with new values', async () => {
+  const host = await Host.create();
+  await host.run('start', LOCAL);
+  await runGuestOnPeer(host, { tracker: 'compare' });
+  const changed = { ...LOCAL, ...recurring, OCF_RESKEY_tracker: 'compare' };
+  await eventually('the restart', async () => {
+    expect(await host.run('monitor', changed)).toMatchObject({ code: 0 });
+    const spec = await readSpec(host.paths).catch(() => undefined);
+    return spec?.machine.tracker === 'compare' && !existsSync(host.paths.deferred_start);
+  });
+});
