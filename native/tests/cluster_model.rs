@@ -8,6 +8,9 @@
 //! limits the number of events, which are failures and administrator commands. Repairs, fencing, reboots and rejoins do not
 //! count.
 //!
+//! `recovery.rs` adds the operator's choices between disks. `spare_nodes.rs` is a separate, coarse model of more than two
+//! nodes.
+//!
 //! `service.rs` checks liveness and explains why it does not use stateright for that.
 //!
 //! Removing a guard must produce a counterexample. Guards that back each other up are removed in pairs. `REDUNDANT_GUARDS` lists
@@ -20,9 +23,10 @@ mod model;
 mod search;
 
 use model::{
-    ALL_EVENTS, BOUNDED, Cluster, Event, FAILED_SWITCHOVERS, Graph, Guard, LAST_COPY,
+    ALL_EVENTS, BOUNDED, Cluster, DATA_IS_KEPT, Event, FAILED_SWITCHOVERS, Graph, Guard, LAST_COPY,
     MOVE_IS_REFUSED, NO_SPLIT_BRAIN, NOT_BARRED, OUTPUT_COMMIT, PROMOTE_NEEDS_PROOF, PROTECTED,
-    SAFETY, SOLO_NEEDS_PROOF, WITH_FALSE_CONFIRMATIONS, WITH_LOST_CIB,
+    RESTORE_IS_COMPLETE, SAFETY, SOLO_NEEDS_PROOF, SpareNodes, WITH_FALSE_CONFIRMATIONS,
+    WITH_LOST_CIB,
 };
 use search::{assert_violated, search};
 use stateright::Checker;
@@ -53,6 +57,7 @@ fn with_all_events(missing: &'static [Guard], events_max: u8) -> Cluster {
         missing,
         events: ALL_EVENTS,
         events_max,
+        is_ordered: false,
         boots_elsewhere: false,
         is_new: false,
     }
@@ -82,6 +87,7 @@ fn assert_needed_against(
         missing,
         events,
         events_max,
+        is_ordered: false,
         boots_elsewhere: false,
         is_new: false,
     };
@@ -262,6 +268,7 @@ fn false_confirmation_does_not_cause_split_brain() {
         missing: &[],
         events: WITH_FALSE_CONFIRMATIONS,
         events_max: 2,
+        is_ordered: false,
         boots_elsewhere: false,
         is_new: false,
     };
@@ -431,4 +438,98 @@ fn target_must_assume_a_replica_after_a_lost_offer() {
         1,
         OUTPUT_COMMIT,
     );
+}
+
+const FORCED_BOOT: &[Event] = &[Event::PowerCut, Event::ForceBoot];
+
+/// The `events` occur in this order, each at any moment.
+fn in_order(events: &'static [Event], missing: &'static [Guard]) -> Cluster {
+    let events_max = u8::try_from(events.len()).expect("a sequence has few events");
+    Cluster {
+        events,
+        is_ordered: true,
+        ..with_all_events(missing, events_max)
+    }
+}
+
+/// The lost node may have a newer generation and the fencing constraint.
+const FORCED_BOOT_AFTER_SOLO: &[Event] = &[Event::SyncLink, Event::PowerCut, Event::ForceBoot];
+
+#[test]
+fn returning_node_never_undoes_a_forced_boot() {
+    assert_safe(in_order(FORCED_BOOT_AFTER_SOLO, &[]));
+    assert_safe(in_order(
+        &[Event::PowerCut, Event::ForceBoot, Event::Node],
+        &[],
+    ));
+    assert_service(&in_order(FORCED_BOOT, &[]));
+}
+
+#[test]
+fn forced_boot_must_start_an_era_that_the_returning_node_refuses() {
+    for missing in [&[Guard::ForceStartsEra], &[Guard::OtherEraIsRefused]] {
+        assert_violated(missing, in_order(FORCED_BOOT, missing), DATA_IS_KEPT);
+    }
+}
+
+#[test]
+fn returning_constraint_must_lose_or_be_removed() {
+    const BOTH: &[Guard] = &[Guard::ForcedCibWins, Guard::SupersededIsRemoved];
+    assert_service(&in_order(FORCED_BOOT_AFTER_SOLO, &BOTH[..1]));
+    let graph = Graph::of(&in_order(FORCED_BOOT_AFTER_SOLO, BOTH));
+    assert!(graph.path_to_no_service().is_some());
+}
+
+/// A node that returns while the forced node is off cannot know of the forced boot, and may boot its own disks.
+#[test]
+fn nodes_that_boot_in_turn_keep_both_disks() {
+    const EVENTS: &[Event] = &[
+        Event::PowerCut,
+        Event::ForceBoot,
+        Event::Node,
+        Event::UnblockQuorum,
+    ];
+    let checker = search(in_order(EVENTS, &[]), None);
+    for property in [DATA_IS_KEPT, NO_SPLIT_BRAIN, PROMOTE_NEEDS_PROOF] {
+        checker.assert_no_discovery(property);
+    }
+    checker.assert_any_discovery(OUTPUT_COMMIT);
+}
+
+#[test]
+fn different_disks_at_the_first_start_need_a_choice() {
+    const BOTH_ONLINE: &[Event] = &[Event::DifferentDisks, Event::ForceBoot];
+    const ONE_LOST: &[Event] = &[Event::DifferentDisks, Event::Node, Event::ForceBoot];
+    let cluster = |events, missing| Cluster {
+        is_new: true,
+        ..in_order(events, missing)
+    };
+    assert_safe(cluster(BOTH_ONLINE, &[]));
+    assert_safe(cluster(ONE_LOST, &[]));
+    let missing = &[Guard::CompareAtFirstStart];
+    assert_violated(missing, cluster(BOTH_ONLINE, missing), DATA_IS_KEPT);
+}
+
+#[test]
+fn interrupted_restore_must_bar_boot_elsewhere() {
+    let cluster = |missing| Cluster {
+        is_new: true,
+        boots_elsewhere: true,
+        ..in_order(&[Event::InterruptedRestore, Event::Node], missing)
+    };
+    search(cluster(&[]), None).assert_no_discovery(RESTORE_IS_COMPLETE);
+    assert_service(&Cluster {
+        events_max: 1,
+        ..cluster(&[])
+    });
+    let missing = &[Guard::RestoreKeepsConstraint];
+    assert_violated(missing, cluster(missing), RESTORE_IS_COMPLETE);
+}
+
+#[test]
+fn last_owner_may_boot_without_one_node_but_not_without_two() {
+    let model = |nodes, absent_max| SpareNodes { nodes, absent_max };
+    search(model(3, 1), None).assert_properties();
+    search(model(5, 1), None).assert_properties();
+    search(model(5, 2), Some(OUTPUT_COMMIT)).assert_any_discovery(OUTPUT_COMMIT);
 }

@@ -50,6 +50,8 @@ pub enum Action {
     Join { winner: Node },
     JoinAlone { node: Node },
     RepairFencing,
+    Invalidate { node: Node },
+    CompleteRestore { node: Node },
     // Failures and administrator commands, limited by `events_max`.
     CutSyncLink,
     CutClusterLink,
@@ -68,6 +70,11 @@ pub enum Action {
     LoseAttributes { node: Node },
     HandOver { node: Node },
     ForgetCib { node: Node },
+    CutPower,
+    UnblockQuorum { node: Node },
+    ForceBoot { node: Node },
+    WriteDifferentDisks,
+    InterruptRestore { node: Node },
 }
 
 impl Action {

@@ -65,6 +65,7 @@ impl Cluster {
             generation,
             owner: node,
             nonce_is_current: true,
+            is_restoring: false,
         });
         Some(())
     }

@@ -69,12 +69,22 @@ impl Cluster {
                 }
             }
             Engine::Receiving { .. } => match persisted.sync {
-                Sync::None => persisted,
+                Sync::None | Sync::Unknown => PersistentState {
+                    sync: Sync::None,
+                    ..persisted
+                },
                 _ => PersistentState {
                     sync: Sync::Outdated,
                     ..persisted
                 },
             },
+            // A forced boot elsewhere ends the right to boot alone.
+            Engine::Empty if persisted.sync == Sync::Solo && Self::sees_later_era(state, node) => {
+                PersistentState {
+                    sync: Sync::Outdated,
+                    ..persisted
+                }
+            }
             Engine::Empty | Engine::None => persisted,
         }
     }

@@ -3,7 +3,7 @@
 use super::Cluster;
 use super::action::Action;
 use super::guard::Guard;
-use super::state::{Engine, Host, Mode, Node, Operation, State, Step};
+use super::state::{Engine, Host, Mode, Node, Operation, State, Step, other};
 
 impl Cluster {
     pub fn early_resume_actions(&self, state: &State, node: Node, actions: &mut Vec<Action>) {
@@ -94,6 +94,12 @@ impl Cluster {
             // A cold start continues from the shared disks.
             state.hosts[node].current |=
                 self.boots_elsewhere && state.hosts[node].engine == Engine::Empty;
+            if !state.hosts[node].current && state.eras > 0 {
+                // The node has booted without knowledge of a forced boot.
+                state.hosts[node].has_unique_data = true;
+                let peer = &mut state.hosts[other(node)];
+                peer.has_unique_data |= peer.current;
+            }
             state.release_alone(node, generation);
         }
     }

@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use super::guard::Guard;
-use super::state::{Cib, Engine, Node, Operation, Proof, State, Step, Sync, other};
+use super::state::{Cib, Engine, Node, Operation, Proof, State, Step, Sync, era_of, other};
 
 impl State {
     /// Both nodes are in one partition.
@@ -96,6 +96,10 @@ impl Cluster {
         if !self.has_guard(Guard::NodeStateBeforeColdStart) {
             return true;
         }
+        let has_rival = Self::is_first_start(state) && peer.persisted.sync == Sync::Unknown;
+        if has_rival && self.has_guard(Guard::CompareAtFirstStart) {
+            return false;
+        }
         if self.boots_elsewhere {
             return self.may_boot_elsewhere(state, node);
         }
@@ -114,7 +118,8 @@ impl Cluster {
         };
         let may_boot_alone = !state.is_supervised(other(node))
             && peer.persisted.owner == other(node)
-            && peer.persisted.sync == Sync::Solo;
+            && peer.persisted.sync == Sync::Solo
+            && era_of(peer.persisted.generation) >= era_of(own.persisted.generation);
         !peer.engine.is_primary() && !is_newer && !may_boot_alone
     }
 

@@ -32,6 +32,16 @@ pub enum Event {
     FalseConfirmation,
     /// The CIB manager of an isolated node restarts. It keeps the configuration but loses the status section.
     Cib,
+    /// Both hosts lose power.
+    PowerCut,
+    /// The operator gives quorum to a node whose peer is off.
+    UnblockQuorum,
+    /// `kemari force-boot`, after `pcs quorum unblock` if the peer is off.
+    ForceBoot,
+    /// Each node has its own data before the first start.
+    DifferentDisks,
+    /// `kemari restore` fails after it has written a part of the disks.
+    InterruptedRestore,
 }
 
 /// The default events. The sets below add failed switchovers, CIB loss and false confirmations.
@@ -83,12 +93,28 @@ impl Cluster {
         if state.events >= self.events_max {
             return;
         }
-        for event in self.events {
+        let next = usize::from(state.events);
+        let events = if self.is_ordered {
+            &self.events[next..=next]
+        } else {
+            self.events
+        };
+        for event in events {
             match event {
                 Event::SyncLink if state.sync_link => actions.push(Action::CutSyncLink),
                 Event::ClusterLink if state.cluster_link => actions.push(Action::CutClusterLink),
                 Event::BothLinks if state.sync_link && state.cluster_link => {
                     actions.push(Action::CutBothLinks);
+                }
+                Event::PowerCut if state.hosts.iter().all(|host| host.powered) => {
+                    actions.push(Action::CutPower);
+                }
+                Event::DifferentDisks
+                    if state.events == 0
+                        && Self::are_at_rest(state)
+                        && Self::is_first_start(state) =>
+                {
+                    actions.push(Action::WriteDifferentDisks);
                 }
                 Event::Fencing if state.fencing_works => actions.push(Action::BreakFencing),
                 _ => actions.extend(
@@ -143,6 +169,13 @@ impl Cluster {
                 };
                 Self::can_switch_over(state, node).then_some(action)
             }
+            Event::UnblockQuorum => {
+                let is_alone = host.powered && !host.joined && !state.hosts[other(node)].powered;
+                is_alone.then_some(Action::UnblockQuorum { node })
+            }
+            Event::ForceBoot => Self::can_force(state, node).then_some(Action::ForceBoot { node }),
+            Event::InterruptedRestore => (Self::are_at_rest(state) && state.restoring.is_none())
+                .then_some(Action::InterruptRestore { node }),
             Event::FalseConfirmation => {
                 let peer = other(node);
                 let is_missed = !state.are_members() && !state.cib[peer].fenced[node];

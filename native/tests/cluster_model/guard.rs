@@ -97,4 +97,16 @@ pub enum Guard {
     ConstraintBeforeColdStart,
     /// Any constraint owned by the peer forbids a cold start.
     PeerConstraintBarsColdStart,
+    /// No node boots the guest for the first time while the peer has other data.
+    CompareAtFirstStart,
+    /// A forced boot starts a new era, which outranks every generation of the absent node.
+    ForceStartsEra,
+    /// A forced boot raises `admin_epoch`, so that the returning node adopts its CIB.
+    ForcedCibWins,
+    /// A node with data refuses a primary of another era, unless the forced disks include its generation.
+    OtherEraIsRefused,
+    /// A constraint from before a forced boot is removed.
+    SupersededIsRemoved,
+    /// The constraint of an unfinished restore stays, even with `boot_elsewhere`.
+    RestoreKeepsConstraint,
 }

@@ -10,10 +10,12 @@ mod guard;
 mod primary;
 mod promotion;
 mod properties;
+mod recovery;
 mod replication;
 mod scheduler;
 mod secondary;
 mod service;
+mod spare_nodes;
 mod state;
 
 use stateright::{Model, Property};
@@ -24,11 +26,12 @@ pub use self::failures::{
 };
 pub use self::guard::Guard;
 pub use self::properties::{
-    BOUNDED, LAST_COPY, MOVE_IS_REFUSED, NO_SPLIT_BRAIN, NOT_BARRED, OUTPUT_COMMIT,
-    PROMOTE_NEEDS_PROOF, PROTECTED, SAFETY, SOLO_NEEDS_PROOF,
+    BOUNDED, DATA_IS_KEPT, LAST_COPY, MOVE_IS_REFUSED, NO_SPLIT_BRAIN, NOT_BARRED, OUTPUT_COMMIT,
+    PROMOTE_NEEDS_PROOF, PROTECTED, RESTORE_IS_COMPLETE, SAFETY, SOLO_NEEDS_PROOF,
 };
 pub use self::service::Graph;
-use self::state::{GENERATIONS_MAX, NODES, State, Step, other};
+pub use self::spare_nodes::SpareNodes;
+use self::state::{ERA_GENERATIONS, GENERATIONS_MAX, NODES, State, Step, other};
 
 /// Model parameters. `missing` lists the disabled guards.
 #[derive(Debug, Clone, Copy)]
@@ -36,6 +39,8 @@ pub struct Cluster {
     pub missing: &'static [Guard],
     pub events: &'static [Event],
     pub events_max: u8,
+    /// Each event occurs once, in the listed order. This keeps a search of long sequences small.
+    pub is_ordered: bool,
     /// The guest may cold-start on a node other than its last one.
     pub boots_elsewhere: bool,
     /// The guest has never run, so either node may boot it.
@@ -78,6 +83,7 @@ impl Cluster {
             self.scheduler_actions(state, node, actions);
         }
         self.recoveries(state, actions);
+        self.remedies(state, actions);
     }
 
     fn take_step(&self, state: &mut State, action: Action) -> Option<()> {
@@ -132,6 +138,8 @@ impl Cluster {
             Action::Join { winner } => Self::join(state, winner),
             Action::JoinAlone { node } => Self::join_alone(state, node),
             Action::RepairFencing => state.fencing_works = true,
+            Action::Invalidate { node } => Self::invalidate(state, node),
+            Action::CompleteRestore { node } => Self::complete_restore(state, node),
             event => {
                 state.events += 1;
                 self.take_event(state, event)?;
@@ -173,6 +181,15 @@ impl Cluster {
             }
             Action::HandOver { node } => self.demote(state, node, false)?,
             Action::ForgetCib { node } => Self::forget_cib(state, node),
+            Action::CutPower => {
+                for node in NODES {
+                    Self::crash_node(state, node);
+                }
+            }
+            Action::UnblockQuorum { node } => Self::unblock_quorum(state, node),
+            Action::ForceBoot { node } => self.force_boot(state, node),
+            Action::WriteDifferentDisks => Self::differ(state),
+            Action::InterruptRestore { node } => Self::interrupt_restore(state, node),
             _ => return None,
         }
         Some(())
@@ -217,7 +234,7 @@ impl Model for Cluster {
         state
             .hosts
             .iter()
-            .all(|host| host.persisted.generation <= GENERATIONS_MAX)
+            .all(|host| host.persisted.generation % ERA_GENERATIONS <= GENERATIONS_MAX)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {

@@ -4,7 +4,8 @@ use stateright::Property;
 
 use super::Cluster;
 use super::state::{
-    Engine, GENERATIONS_MAX, Host, Mode, NODES, Operation, Proof, State, Step, other,
+    ERA_GENERATIONS, Engine, GENERATIONS_MAX, Host, Mode, NODES, Operation, Proof, State, Step,
+    other,
 };
 
 pub const OUTPUT_COMMIT: &str =
@@ -23,7 +24,11 @@ pub const MOVE_IS_REFUSED: &str = "no move demotes an unprotected guest";
 
 pub const BOUNDED: &str = "a finite number of failures starts a finite number of generations";
 
-pub const SAFETY: [&str; 8] = [
+pub const DATA_IS_KEPT: &str = "no resync overwrites data that only the operator may discard";
+
+pub const RESTORE_IS_COMPLETE: &str = "no guest runs on partly restored disks";
+
+pub const SAFETY: [&str; 10] = [
     OUTPUT_COMMIT,
     SOLO_NEEDS_PROOF,
     PROMOTE_NEEDS_PROOF,
@@ -32,6 +37,8 @@ pub const SAFETY: [&str; 8] = [
     LAST_COPY,
     NOT_BARRED,
     BOUNDED,
+    DATA_IS_KEPT,
+    RESTORE_IS_COMPLETE,
 ];
 
 pub fn has_service(state: &State) -> bool {
@@ -84,6 +91,12 @@ fn refuses_moves(cluster: &Cluster, state: &State) -> bool {
     })
 }
 
+fn keeps_data(_: &Cluster, state: &State) -> bool {
+    let is_overwritten =
+        |host: &Host| host.has_unique_data && matches!(host.engine, Engine::Receiving { .. });
+    !state.hosts.iter().any(is_overwritten)
+}
+
 fn is_promoting(state: &State, is_it: impl Fn(Engine) -> bool) -> bool {
     state
         .hosts
@@ -124,11 +137,15 @@ pub fn properties() -> Vec<Property<Cluster>> {
             })
         }),
         Property::always(MOVE_IS_REFUSED, refuses_moves),
+        Property::always(DATA_IS_KEPT, keeps_data),
+        Property::always(RESTORE_IS_COMPLETE, |_: &Cluster, state: &State| {
+            state.restoring.is_none() || state.primary().is_none()
+        }),
         Property::always(BOUNDED, |_: &Cluster, state: &State| {
             state
                 .hosts
                 .iter()
-                .all(|host| host.persisted.generation < GENERATIONS_MAX)
+                .all(|host| host.persisted.generation % ERA_GENERATIONS < GENERATIONS_MAX)
         }),
         Property::sometimes("a replica is promoted", |_: &Cluster, state: &State| {
             is_promoting(state, |engine| matches!(engine, Engine::InSync { .. }))

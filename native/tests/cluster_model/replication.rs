@@ -79,7 +79,10 @@ impl Cluster {
         let secondary = &state.hosts[other(node)];
         let is_outdated =
             secondary.engine_outdated >= generation && self.has_guard(Guard::OutdatedIsNotAcked);
-        if is_outdated || secondary.engine.is_primary() {
+        if is_outdated
+            || secondary.engine.is_primary()
+            || self.keeps_disks(state, other(node), generation)
+        {
             return None;
         }
         match (mode, secondary.engine.complete()) {
@@ -135,6 +138,7 @@ impl Cluster {
         let mode = Mode::Frozen;
         state.hosts[node].engine = Engine::Primary { mode, generation };
         let current = state.hosts[node].current;
+        state.hosts[node].has_unique_data = false;
         let secondary = &mut state.hosts[other(node)];
         (secondary.engine, secondary.current) = (Engine::InSync { generation }, current);
         Some(())

@@ -13,7 +13,9 @@ impl Cluster {
         let host = &state.hosts[node];
         let cib = &state.cib[state.dc_of(node)];
         match host.operation {
-            Operation::Stopped if cib.operations[node] == Operation::Stopped => {
+            Operation::Stopped
+                if cib.operations[node] == Operation::Stopped && state.restoring != Some(node) =>
+            {
                 actions.push(Action::Start { node });
             }
             Operation::Stopped => {}
@@ -59,7 +61,7 @@ impl Cluster {
         let host = &mut state.hosts[node];
         let is_replica = match host.engine {
             Engine::InSync { .. } | Engine::Offered { .. } | Engine::HandedOver { .. } => true,
-            Engine::Receiving { .. } => host.persisted.sync != Sync::None,
+            Engine::Receiving { .. } => !matches!(host.persisted.sync, Sync::None | Sync::Unknown),
             Engine::None => host.persisted.owner != node && host.persisted.sync == Sync::Protected,
             _ => false,
         };
@@ -112,7 +114,8 @@ impl Cluster {
     }
 
     pub fn may_win(state: &State, winner: Node) -> bool {
-        state.cib[winner].epoch >= state.cib[other(winner)].epoch
+        let version = |node: Node| (state.cib[node].admin_epoch, state.cib[node].epoch);
+        version(winner) >= version(other(winner))
     }
 
     pub fn crash_node(state: &mut State, node: Node) {

@@ -15,6 +15,15 @@ impl Cluster {
         if let Some(outdate_request) = Self::peer_request(state, node).filter(|_| is_heard) {
             self.answers(state, node, outdate_request.generation, actions);
         }
+        if self.is_superseded(state, node) {
+            actions.push(Action::RemoveClaim { node });
+        }
+        let constraint = self.read(state, node).and_then(|cib| cib.constraint);
+        if constraint.is_some_and(|constraint| constraint.is_restoring)
+            && self.has_guard(Guard::RestoreKeepsConstraint)
+        {
+            return;
+        }
         if self.has_guard(Guard::UnstartedIsRemoved) && self.is_unstarted(state, node) {
             actions.push(Action::RemoveClaim { node });
         }

@@ -15,6 +15,13 @@ const EPOCHS_MAX: u8 = 4;
 /// limit.
 pub const GENERATIONS_MAX: u8 = 13;
 
+/// A forced boot starts a new era of this many generations.
+pub const ERA_GENERATIONS: u8 = 16;
+
+pub fn era_of(generation: u8) -> u8 {
+    generation / ERA_GENERATIONS
+}
+
 pub fn other(node: Node) -> Node {
     1 - node
 }
@@ -23,6 +30,8 @@ pub fn other(node: Node) -> Node {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Sync {
     None,
+    /// The disks have data, but the node has no record of the guest.
+    Unknown,
     Protected,
     Solo,
     Outdated,
@@ -134,7 +143,19 @@ pub enum Operation {
     Pending,
 }
 
+/// forced-boot.json
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct ForcedBoot {
+    pub generation: u8,
+    /// The last generation whose output the chosen disks cover.
+    pub includes: Option<u8>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub struct Host {
     pub powered: bool,
     /// Corosync runs and has seen all nodes since its start, so that it has quorum: one node alone keeps it in `two_node` mode.
@@ -150,6 +171,9 @@ pub struct Host {
     pub outdate_ack: Option<OutdateAttribute>,
     /// This host's copy of the guest covers all released output.
     pub current: bool,
+    /// The disks have data that the peer lacks, and the operator has not discarded it. No decision may read this.
+    pub has_unique_data: bool,
+    pub forced_boot: Option<ForcedBoot>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -158,6 +182,8 @@ pub struct Constraint {
     pub owner: Node,
     /// The nonce is that of the engine that runs on the owner.
     pub nonce_is_current: bool,
+    /// The owner has not completed a restore.
+    pub is_restoring: bool,
 }
 
 /// A node's copy of the CIB.
@@ -165,6 +191,8 @@ pub struct Constraint {
 pub struct Cib {
     /// Changes of the configuration since both copies were the same.
     pub epoch: u8,
+    /// It takes precedence over `epoch`.
+    pub admin_epoch: u8,
     pub constraint: Option<Constraint>,
     /// `node_state` shows the node as expectedly down, and the fencing history confirms it.
     pub fenced: [bool; 2],
@@ -192,6 +220,10 @@ pub struct State {
     pub fencing_works: bool,
     /// A supervisor has discarded the last in-memory copy of the guest.
     pub last_copy_discarded: bool,
+    /// The era of the last forced boot. It stands for the clocks.
+    pub eras: u8,
+    /// The node whose restore has left the shared disks inconsistent.
+    pub restoring: Option<Node>,
     /// Number of failures and administrator commands so far.
     pub events: u8,
 }
@@ -290,6 +322,8 @@ impl State {
             outdate_request: None,
             outdate_ack: None,
             current: false,
+            has_unique_data: false,
+            forced_boot: None,
         };
         let primary = Host {
             persisted: PersistentState {
@@ -307,6 +341,7 @@ impl State {
         };
         let cib = Cib {
             epoch: 0,
+            admin_epoch: 0,
             constraint: None,
             fenced: [false; 2],
             forgotten: [false; 2],
@@ -322,6 +357,8 @@ impl State {
             outdate_notice: false,
             fencing_works: true,
             last_copy_discarded: false,
+            eras: 0,
+            restoring: None,
             events: 0,
         }
     }

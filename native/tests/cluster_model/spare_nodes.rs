@@ -1,0 +1,161 @@
+//! A coarse model of the cold start with more than two nodes. Each operation that the two-node model checks in steps is one
+//! transition here. A majority of the nodes stays online, so the fencing constraint is never lost.
+
+use stateright::{Model, Property};
+
+use super::properties::OUTPUT_COMMIT;
+
+const GENERATIONS_MAX: u8 = 4;
+
+const BOOTS_WITHOUT_A_NODE: &str = "the guest boots while a node is offline";
+
+#[derive(Debug, Clone, Copy)]
+pub struct SpareNodes {
+    pub nodes: usize,
+    /// How many nodes may be offline when the last owner cold-starts the guest.
+    pub absent_max: usize,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+struct Host {
+    is_offline: bool,
+    generation: u8,
+    /// `state.json` names this node as the owner, and says `solo` or `clean`.
+    was_last: bool,
+    /// The disks lack some released output.
+    is_stale: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct State {
+    hosts: Vec<Host>,
+    primary: Option<usize>,
+    secondary: Option<usize>,
+    constraint_owner: Option<usize>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action {
+    Boot(usize),
+    Replicate(usize),
+    /// The secondary sends an outdate notice, so the primary needs no constraint.
+    StopSecondary,
+    ShutDown,
+    Crash(usize),
+    Rejoin(usize),
+}
+
+impl State {
+    fn offline(&self) -> usize {
+        self.hosts.iter().filter(|host| host.is_offline).count()
+    }
+
+    fn run_unprotected(&mut self, node: usize) {
+        (self.primary, self.secondary) = (Some(node), None);
+        for (index, host) in self.hosts.iter_mut().enumerate() {
+            if index == node {
+                (host.generation, host.was_last) = (host.generation + 1, true);
+            } else {
+                host.is_stale = true;
+            }
+        }
+    }
+}
+
+impl SpareNodes {
+    fn may_boot(&self, state: &State, node: usize) -> bool {
+        let own = state.hosts[node];
+        let absent_max = if own.was_last { self.absent_max } else { 0 };
+        let is_newer = |host: &Host| !host.is_offline && host.generation > own.generation;
+        state.offline() <= absent_max
+            && state.constraint_owner.is_none_or(|owner| owner == node)
+            && !state.hosts.iter().any(is_newer)
+    }
+}
+
+impl Model for SpareNodes {
+    type State = State;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<State> {
+        vec![State {
+            hosts: vec![Host::default(); self.nodes],
+            primary: None,
+            secondary: None,
+            constraint_owner: None,
+        }]
+    }
+
+    fn actions(&self, state: &State, actions: &mut Vec<Action>) {
+        for (node, host) in state.hosts.iter().enumerate() {
+            if host.is_offline {
+                actions.push(Action::Rejoin(node));
+                continue;
+            }
+            if 2 * (state.offline() + 1) < self.nodes {
+                actions.push(Action::Crash(node));
+            }
+            match (state.primary, state.secondary) {
+                (None, _) if self.may_boot(state, node) => actions.push(Action::Boot(node)),
+                (Some(primary), None) if primary != node => actions.push(Action::Replicate(node)),
+                _ => {}
+            }
+        }
+        actions.extend(state.primary.map(|_| Action::ShutDown));
+        actions.extend(state.secondary.map(|_| Action::StopSecondary));
+    }
+
+    fn next_state(&self, last: &State, action: Action) -> Option<State> {
+        let mut state = last.clone();
+        match action {
+            Action::Boot(node) => {
+                state.constraint_owner = Some(node);
+                state.run_unprotected(node);
+            }
+            Action::Replicate(node) => {
+                let primary = state.primary?;
+                state.hosts[primary].was_last = false;
+                state.hosts[node] = state.hosts[primary];
+                (state.secondary, state.constraint_owner) = (Some(node), None);
+            }
+            Action::StopSecondary => state.run_unprotected(state.primary?),
+            Action::ShutDown => {
+                state.hosts[state.primary?].was_last = true;
+                (state.primary, state.secondary) = (None, None);
+            }
+            Action::Crash(node) => {
+                state.hosts[node].is_offline = true;
+                match (state.primary, state.secondary) {
+                    (Some(primary), Some(secondary)) if primary == node => {
+                        state.run_unprotected(secondary);
+                    }
+                    (Some(primary), Some(secondary)) if secondary == node => {
+                        state.constraint_owner = Some(primary);
+                        state.run_unprotected(primary);
+                    }
+                    (Some(primary), None) if primary == node => state.primary = None,
+                    _ => {}
+                }
+            }
+            Action::Rejoin(node) => state.hosts[node].is_offline = false,
+        }
+        Some(state)
+    }
+
+    fn within_boundary(&self, state: &State) -> bool {
+        (state.hosts.iter()).all(|host| host.generation <= GENERATIONS_MAX)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        vec![
+            Property::always(OUTPUT_COMMIT, |_, state: &State| {
+                (state.primary).is_none_or(|node| !state.hosts[node].is_stale)
+            }),
+            Property::sometimes(BOOTS_WITHOUT_A_NODE, |model: &Self, state: &State| {
+                let may_boot =
+                    |node: usize| !state.hosts[node].is_offline && model.may_boot(state, node);
+                state.primary.is_none() && state.offline() > 0 && (0..model.nodes).any(may_boot)
+            }),
+        ]
+    }
+}
