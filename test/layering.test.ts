@@ -109,6 +109,7 @@ test('only the listed modules spawn processes', async () => {
     'engine/child.ts',
     'engine/identify.ts',
     'host/bridges.ts',
+    'host/disk-facts.ts',
     'host/images.ts',
     'host/mounts.ts',
     'host/qemu.ts',

@@ -123,6 +123,8 @@ export const limits = {
   disk_stuck_ms: 5_000,
   /** Wait for the peers' node state attributes while the resource is stopped. */
   peer_states_ms: 3_000,
+  /** Interval for inspecting the disks again while the first start is undecided. */
+  candidate_check_ms: 10_000,
   /** How long a start waits for the background publisher of a probe. */
   publisher_ms: 10_000,
   /** How long a deferred start waits for the promotion of the replica, and its poll interval. */

@@ -70,7 +70,7 @@ export async function inspectDiskReplicas(
   return (await Promise.all(copies.map(isBlank))).every(Boolean) ? 'blank' : 'written';
 }
 
-async function isBlank({ source, format }: Disk): Promise<boolean> {
+export async function isBlank({ source, format }: Pick<Disk, 'source' | 'format'>): Promise<boolean> {
   if (source.kind === 'nbd' || format !== 'raw')
     return isUnwritten(nameOfSource(source), format, BEGINNING_BYTES);
   const file = await open(source.path);

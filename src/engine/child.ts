@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { execa } from 'execa';
 import { monotonic } from '../common/clock.js';
+import type { GenerationRange } from '../common/era.js';
 import { AgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import { openLog } from '../common/open-log.js';
@@ -19,6 +20,11 @@ export interface EngineChild {
   readonly ended: Promise<AgentError>;
 }
 
+/** The engine refuses a primary outside this range, and one whose generation is outdated. */
+export interface AcceptedGenerations extends GenerationRange {
+  readonly outdated_through: number;
+}
+
 /**
  * Starts the engine in its own session, so that the guest survives a supervisor crash. Output goes to a file, because a
  * broken pipe would kill the engine.
@@ -26,7 +32,7 @@ export interface EngineChild {
  */
 export async function startEngine(
   executable: string,
-  outdatedThrough: number,
+  { first, last, outdated_through }: AcceptedGenerations,
   paths: ResourcePaths,
   logLevel: string,
 ): Promise<EngineChild> {
@@ -34,7 +40,10 @@ export async function startEngine(
   const log = openLog(paths.engine_log);
   try {
     const offset = fstatSync(log).size;
-    const settings = ['--log-level', logLevel, '--outdated-through', String(outdatedThrough)];
+    const settings = [
+      ...['--log-level', logLevel, '--outdated-through', String(outdated_through)],
+      ...['--accept-first', String(first), '--accept-last', String(last)],
+    ];
     const child = execa(executable, ['--spec', paths.spec, ...settings], {
       detached: true,
       cleanup: false,

@@ -1,6 +1,7 @@
-import { sameConstraint, type FencingConstraint } from '../pacemaker/fencing-constraint.js';
+import { isRestoring, sameConstraint, type FencingConstraint } from '../pacemaker/fencing-constraint.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
 import {
+  CONSTRAINT_REMEDY,
   isComplete,
   isOwn,
   mayTakeOver,
@@ -64,7 +65,7 @@ export function decideHotPromotion(evidence: Evidence, resource: string): Promot
     return refuse(`${me} has no complete replica of ${resource}: wait for the initial sync`);
   if (engine.generation <= disk.outdated_through) {
     return refuse(
-      `the replica on ${me} is outdated since generation ${disk.outdated_through}: start the node that last ran ${resource}`,
+      `the local replica is outdated since generation ${disk.outdated_through}: start the node that last ran ${resource}`,
     );
   }
   const unquorate = whyNoQuorum(evidence);
@@ -80,7 +81,7 @@ export function decideHotPromotion(evidence: Evidence, resource: string): Promot
   }
   const { constraint } = cluster;
   if (constraint === null)
-    return refuse(`the fencing constraint of ${resource} is malformed: check the constraints in the CIB`);
+    return refuse(`the fencing constraint of ${resource} is malformed: ${CONSTRAINT_REMEDY}`);
   const isForeign = constraint !== undefined && constraint.owner !== me;
   if (
     isForeign &&
@@ -88,7 +89,7 @@ export function decideHotPromotion(evidence: Evidence, resource: string): Promot
     !mayTakeOver(evidence, cluster, engine, constraint)
   ) {
     return refuse(
-      `${constraint.owner} has claimed generation ${constraint.generation}, but the local replica has generation ${engine.generation}: start ${constraint.owner}`,
+      `${constraint.owner} has claimed generation ${constraint.generation}, and the local replica is older: start ${constraint.owner}`,
     );
   }
   const owner = disk.owner === me || disk.owner === null ? undefined : disk.owner;
@@ -119,17 +120,21 @@ export function decideColdStart(evidence: Evidence, resource: string, generation
   if (unquorate !== undefined) return { kind: 'retry', reason: unquorate };
   const { constraint, target } = cluster;
   if (constraint === null) {
-    const reason = `the fencing constraint of ${resource} is malformed: check the constraints in the CIB`;
+    const reason = `the fencing constraint of ${resource} is malformed: ${CONSTRAINT_REMEDY}`;
     return { kind: 'refuse', reason };
   }
   if (constraint && constraint.owner !== me) {
+    if (isRestoring(constraint)) {
+      const reason = `a restore on ${constraint.owner} is running or was interrupted: complete kemari restore there`;
+      return { kind: 'refuse', reason };
+    }
     if (evidence.others.get(constraint.owner)?.state_lost === true) {
-      const reason = `${constraint.owner} has claimed generation ${constraint.generation} of ${resource} but lost its state.json: see docs/troubleshooting.md`;
+      const reason = `${constraint.owner} has claimed the guest but lost its state.json: run kemari force-boot ${resource} on the node to keep`;
       return { kind: 'refuse', reason };
     }
     return {
       kind: 'refuse',
-      reason: `${constraint.owner} has claimed generation ${constraint.generation} of ${resource}, and this node has no replica: start ${constraint.owner}`,
+      reason: `${constraint.owner} has claimed the guest, and this node has no replica: start ${constraint.owner}, or use kemari force-boot`,
     };
   }
   const holder = evidence.peers.find((peer) => evidence.others.get(peer)?.has_copy);

@@ -1,5 +1,6 @@
 import { isRestoring, type FencingConstraint } from '../pacemaker/fencing-constraint.js';
 import type { ClusterView } from '../pacemaker/cluster-view.js';
+import { eraOf } from '../common/era.js';
 import { limits } from '../common/limits.js';
 import { mayHaveCopy } from './peer-state.js';
 import type { Evidence, EngineEvidence } from './evidence.js';
@@ -32,6 +33,8 @@ export type Decision =
   | ({ readonly kind: 'say-outdated'; readonly last_copy: boolean } & PeerRequest)
   | { readonly kind: 'enter-solo'; readonly generation: number; readonly proof: SoloProof }
   | { readonly kind: 'give-up'; readonly reason: string };
+
+export const CONSTRAINT_REMEDY = 'see "Bad fencing constraint" in docs/troubleshooting.md';
 
 const NOTHING: Decision = { kind: 'nothing' };
 
@@ -82,12 +85,11 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
   }
   if (cluster?.dc === undefined) return wait(whyNoCib(evidence));
   const { constraint, target } = cluster;
-  if (constraint === null)
-    return wait('the fencing constraint is malformed: check the constraints in the CIB');
+  if (constraint === null) return wait(`the fencing constraint is malformed: ${CONSTRAINT_REMEDY}`);
   if (constraint && constraint.owner !== me && constraint.generation > engine.generation) {
     return {
       kind: 'give-up',
-      reason: `${constraint.owner} took over the guest in generation ${constraint.generation} (local: ${engine.generation}): clean up the resource to resync this node`,
+      reason: `${constraint.owner} took over the guest in generation ${constraint.generation}: clean up the resource to resync this node`,
     };
   }
   const successor = successorOf(evidence, engine);
@@ -191,6 +193,8 @@ function decideSecondary(evidence: Evidence, engine: EngineEvidence | undefined)
       return wait(`${requester} sent an outdate request, but may be about to be fenced`);
     return { kind: 'say-outdated', last_copy, ...request };
   }
+  const superseded = decideSupersededConstraint(evidence);
+  if (superseded) return superseded;
   // Only this constraint keeps the other nodes from booting a partly restored shared disk.
   if (cluster?.constraint && isRestoring(cluster.constraint)) return NOTHING;
   return (
@@ -224,6 +228,15 @@ export function isComplete({ state }: Pick<EngineEvidence, 'state'>): boolean {
 function isNeeded(engine: EngineEvidence | undefined, request: OutdateToken): boolean {
   if (!engine || !isComplete(engine)) return false;
   return engine.connected || engine.state !== 'in-sync' || engine.generation > request.through;
+}
+
+/** Removes a constraint from before a forced boot. A returning node may bring it back with its CIB. */
+function decideSupersededConstraint({ cluster, quorate, disk }: Evidence): Decision | undefined {
+  const constraint = cluster?.constraint;
+  if (!constraint || !quorate || !cluster.quorate) return undefined;
+  return eraOf(constraint.generation) < eraOf(disk.generation)
+    ? { kind: 'remove-claim', constraint }
+    : undefined;
 }
 
 /** Removes a constraint whose guest stopped before that generation started. No output was released under it. */

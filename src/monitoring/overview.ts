@@ -10,6 +10,7 @@ import {
 } from '../pacemaker/cluster-status.js';
 import { clusterStatus, queryAttributes } from '../pacemaker/tools.js';
 import { parseCondition } from '../supervisor/health/condition.js';
+import { withBootAdvice } from './boot-advice.js';
 import { assess, runsGuest, type InstanceReport, type Verdict, type VmEvidence } from './assess.js';
 import { localResources, readLocalInstance, type LocalInstance } from './local-instance.js';
 
@@ -71,7 +72,7 @@ export async function readOverview(
     const evidence = evidenceOf(resource, await cluster, instance.report, published);
     return {
       resource,
-      protection: protectionOf(evidence),
+      protection: await withBootAdvice(evidence, protectionOf(evidence)),
       local: instance,
       is_local: local.includes(resource),
     };

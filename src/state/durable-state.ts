@@ -166,5 +166,5 @@ export class DurableStore {
 }
 
 function corrupt(path: string, why: string): string {
-  return `${path} is damaged: restore it, or remove it if the other node has the newer guest (${why})`;
+  return `${path} is damaged: see "Damaged state.json" in docs/troubleshooting.md (${why})`;
 }

@@ -55,6 +55,11 @@ export function isNew({ sync }: Pick<DurableState, 'sync'>): boolean {
   return sync === 'none' || sync === 'unknown';
 }
 
+/** Whether the node's disks count at a first start. An invalidated node names the source of its resync as the owner. */
+export function hasCandidate({ generation, owner }: Pick<DurableState, 'generation' | 'owner'>): boolean {
+  return generation === 0 && owner === null;
+}
+
 /**
  * Returns the state to persist before stopping the engine. The engine's outdate notice lets the primary run
  * unprotected, so state.json must record "outdated" first (I2). Pure.

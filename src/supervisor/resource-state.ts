@@ -1,6 +1,8 @@
 import { AgentError, messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
+import { BootWatch } from './boot/boot-watch.js';
+import { offeredScore } from './cluster/decide-score.js';
 import type { Phase } from './health/decide-monitor.js';
 import type { EngineSession, SessionOwner } from './process/engine-session.js';
 import { GuestHealth } from './health/guest-health.js';
@@ -27,6 +29,7 @@ export class ResourceState {
   readonly local: LocalEngine;
   readonly health: GuestHealth;
   readonly publisher: Publisher;
+  readonly bootWatch: BootWatch;
   readonly earlyResume: EarlyResume;
   readonly outdateRequest: OutdateRequest;
   readonly #parts: SupervisorParts;
@@ -47,7 +50,8 @@ export class ResourceState {
     this.#onRefresh = onRefresh;
     this.#parts = parts;
     this.health = new GuestHealth(parts.log);
-    this.publisher = new Publisher(parts);
+    this.bootWatch = new BootWatch(parts);
+    this.publisher = new Publisher(parts, this.bootWatch);
     this.#replica = new ReplicaWatch(parts.launch.shared_disks, (trouble) => {
       this.publisher.noteDisks(trouble);
     });
@@ -215,6 +219,7 @@ export class ResourceState {
       // Fencing must also proceed after a failed write.
       this.#onRefresh(engine);
     }
+    await this.bootWatch.apply(session, engine, offeredScore(this.#parts.score.wanted) !== null);
     await this.local.record();
     const failoverNode = await diskFailoverTarget(this.#parts.launch, engine);
     if (failoverNode !== undefined)

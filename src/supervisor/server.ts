@@ -89,6 +89,9 @@ async function perform(
     case 'demote':
       await supervisor.demote(request.timeout_ms, request.shutdown_ms, request.shutdown_mode ?? 'acpi');
       return {};
+    case 'force-boot':
+      await supervisor.forceBoot();
+      return {};
     case 'fencing':
       return { ...(await supervisor.fencing()) };
     case 'freeze':

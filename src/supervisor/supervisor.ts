@@ -143,6 +143,14 @@ export class Supervisor {
     return await this.#promoter.promote(timeoutMs);
   }
 
+  /** Applies the choice of `kemari force-boot`. */
+  forceBoot(): Promise<void> {
+    return this.#state.queue.run(async () => {
+      await this.#state.bootWatch.force(await this.#state.requireSession().status());
+      await this.#state.publishScore();
+    });
+  }
+
   /** @param shutdownMs the graceful shutdown timeout for an unhealthy guest, which is not switched over */
   demote(timeoutMs: number, shutdownMs: number, mode: ShutdownMode): Promise<void> {
     const now = monotonic();

@@ -59,7 +59,7 @@ const stateError = (content: object) => async () => {
 
 test.each<[cause: string, remedy: string, produce: () => unknown]>([
   ['unsupported version 3', 'install the newer kemari on this node again', stateError({ version: 3 })],
-  ['is damaged', 'remove it if the other node has the newer guest', stateError({ version: 2 })],
+  ['is damaged', 'see "Damaged state.json" in docs/troubleshooting.md', stateError({ version: 2 })],
   [
     'belongs to VM',
     'remove the file if that VM was deleted',

@@ -177,7 +177,7 @@ test('after a switchover, the source bans its own promotion and refuses to boot'
   // Pacemaker may already have scheduled a promote.
   expect(await host.run('promote')).toMatchObject({
     code: 1,
-    reason: 'n2 has newer state of vm1 (generation 2, here 2): promote n2',
+    reason: 'n2 has newer state of vm1: promote n2 (generation 2, here 2)',
   });
   expect((await host.journal()).filter((line) => line.includes('"promote"'))).toEqual([]);
 });

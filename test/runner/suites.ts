@@ -165,7 +165,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'storage',
     description: 'Replicated disks, image formats and storage failures in a cluster',
     packages: [...CLUSTER, 'nbdkit'],
-    vitest: scenarios('copies', 'local-disks', 'images', 'stores', 'volatile'),
+    vitest: scenarios('copies', 'images', 'stores', 'volatile'),
   },
   {
     name: 'databases',

@@ -87,7 +87,7 @@ test('a node that lost its state blocks a boot from an older disk replica until 
   await lab.power.off(last);
   await rm(lab.onDisk(last, `/var/lib/kemari/${RESOURCE}`), { recursive: true });
   await Promise.all(lab.nodes.map((node) => lab.power.on(node)));
-  const why = `cannot determine whether the disks on ${last} are newer`;
+  const why = `the disks on ${last} may be newer`;
   const asked = ['kemari', 'fence-peer', RESOURCE, '--dry-run'];
   await waitFor(why, async () => (await lab.exec(guest.other(last), asked)).stdout.includes(why), WAIT);
   await lab.power.off(last);

@@ -186,8 +186,9 @@ describe('a cold start among three nodes', () => {
       disk_writable: true,
     });
 
-  test('requires the state of every peer, regardless of the local state', () => {
-    for (const durable of allStates)
+  test('requires the state of every peer, except on the last owner', () => {
+    const wasLast = ({ owner, sync }: DurableState) => owner === 'n1' && ['solo', 'clean'].includes(sync);
+    for (const durable of allStates.filter((one) => !wasLast(one)))
       for (const said of words) {
         expect(score(durable, said, '-')).toBeNull();
         expect(score(durable, '-', said)).toBeNull();
@@ -224,7 +225,7 @@ describe('a cold start among three nodes', () => {
     const evidence = {
       resource: 'vm1',
       me: 'n1',
-      durable: persistentState(3, 'n1', 'clean'),
+      durable: persistentState(3, 'n1', 'protected'),
       engine: status({}),
     };
     const peer_disks = new Map([
@@ -261,7 +262,7 @@ describe('decidePromotion', () => {
     const later = { ...base, durable: persistentState(6, 'n1', 'protected'), engine };
     expect(decidePromotion(later)).toMatchObject({
       kind: 'refuse',
-      reason: expect.stringContaining('is older than generation 6 on n2') as string,
+      reason: expect.stringContaining('is older than the state on n2') as string,
     });
   });
 
@@ -304,8 +305,8 @@ describe('decidePromotion', () => {
   test.each([
     ['-', 'may have newer state: start n1'],
     ['4:n1:protected:primary', 'n1 runs the guest of vm1'],
-    ['0:-:unknown:secondary', 'whether the disks on n1 are newer than on n2'],
-    ['5:n1:solo:secondary', 'n1 has newer state of vm1 (generation 5, here 4): promote n1'],
+    ['0:-:unknown:secondary', 'the disks on n1 may be newer'],
+    ['5:n1:solo:secondary', 'n1 has newer state of vm1: promote n1 (generation 5, here 4)'],
   ])('a cold start is refused with peer state %s', (peer, reason) => {
     const decision = decidePromotion({
       ...base,
@@ -321,7 +322,7 @@ describe('decidePromotion', () => {
     const peer_disks = onlyPeer(nodeState('4:n2:outdated:secondary'), 'n1');
     expect(decidePromotion({ ...base, durable, engine: status({}), peer_disks })).toMatchObject({
       kind: 'refuse',
-      reason: expect.stringContaining('whether the disks on n2 are newer than on n1') as string,
+      reason: expect.stringContaining('the disks on n2 may be newer') as string,
     });
   });
 
@@ -380,7 +381,9 @@ describe('decidePromotion', () => {
     };
     expect(reasonAfter(4)).toContain('is outdated since generation 4: start n1');
     // The node has since run the guest and handed it over.
-    expect(reasonAfter(2)).toContain('may have newer state: start n1 (local state: generation 4, outdated)');
+    expect(reasonAfter(2)).toContain(
+      'may have newer state: start n1, or use kemari force-boot (local state: generation 4, outdated)',
+    );
   });
 
   test('an empty engine is promoted cold exactly when it has a score', () => {

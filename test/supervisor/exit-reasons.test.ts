@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import type { EngineStatus } from '../../src/engine/messages.js';
-import { decide } from '../../src/fencing/decide.js';
+import { CONSTRAINT_REMEDY, decide } from '../../src/fencing/decide.js';
 import { decideColdStart, decideHotPromotion } from '../../src/fencing/decide-promotion.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
 import { awaitTarget } from '../../src/supervisor/operations/await-target.js';
@@ -15,9 +15,11 @@ import { constraintOf, cluster, emptyPeer, engine, replica, unclear } from '../f
 import { persistentState, status } from '../fixtures/evidence.js';
 
 const [ME, PEER, RESOURCE] = ['node-a.example.com', 'node-b.example.com', 'customer-db01'];
-const GENERATION = 1000;
+/** A generation after a forced boot. */
+const GENERATION = 220_000_000_000_000;
 const NEXT = GENERATION + 1;
 const MANUAL = 'see docs/troubleshooting.md';
+const FORCE = `kemari force-boot ${RESOURCE} on the node to keep`;
 
 const truncate = (reason: string) => Buffer.from(reason).subarray(0, 128).toString();
 const reasonOf = ({ kind, reason }: { readonly kind: string; readonly reason?: string }) => reason ?? kind;
@@ -80,11 +82,11 @@ test.each<[cause: string, remedy: string, reason: string]>([
   ['no DC', 'check crm_mon', hot({ cluster: undefined })],
   ['no DC', 'check crm_mon', cold({ cluster: undefined })],
   ['is not in the CIB', 'configure it as a promotable clone', hot(cib({ target: undefined }))],
-  ['is malformed', 'check the constraints in the CIB', hot(cib({ constraint: null }))],
-  ['fencing constraint', 'check the constraints in the CIB', cold(cib({ constraint: null }))],
+  ['is malformed', CONSTRAINT_REMEDY, hot(cib({ constraint: null }))],
+  ['fencing constraint', CONSTRAINT_REMEDY, cold(cib({ constraint: null }))],
   ['has claimed generation', `start ${PEER}`, hot(claimed)],
   ['this node has no replica', `start ${PEER}`, cold(claimed)],
-  ['lost its state.json', MANUAL, cold({ ...claimed, ...peerReports({ state_lost: true }) })],
+  ['lost its state.json', FORCE, cold({ ...claimed, ...peerReports({ state_lost: true }) })],
   ['discard the in-memory copy', `promote ${PEER}`, cold(peerReports({ has_copy: true }))],
   ['took over the guest', 'clean up the resource to resync this node', primary(claimed)],
   [
@@ -102,7 +104,7 @@ test.each<[cause: string, remedy: string, reason: string]>([
   ['is inconsistent', MANUAL, withEngine({ half_copies: true })],
   ['runs the guest', `demote it before you promote ${ME}`, plan(`${NEXT}:${PEER}:solo:primary`)],
   ['discard the complete replica', `promote ${PEER}`, plan(`${NEXT}:${PEER}:protected:replica`)],
-  ['cannot determine whether', MANUAL, plan('0:-:unknown:secondary')],
+  ['may be newer', FORCE, plan('0:-:unknown:secondary')],
   ['has newer state', `promote ${PEER}`, plan(`${NEXT}:${PEER}:solo:secondary`)],
   [
     'disks are blank',
@@ -117,7 +119,7 @@ test.each<[cause: string, remedy: string, reason: string]>([
   ['are unknown', 'install its XML and refresh the resource', plan(undefined, template)],
   ['may boot it independently', `start ${PEER}`, plan(`${GENERATION}:${PEER}:clean:stopped`)],
   ['is outdated since', `start ${PEER}`, plan(undefined, { durable: outdated })],
-  ['may have newer state', `start ${PEER}`, plan(undefined)],
+  ['may have newer state', `start ${PEER}, or use kemari force-boot`, plan(undefined)],
   ['outlived SIGKILL', 'the node must be fenced', survivorError(RESOURCE, survivors).message],
   ['writes may be pending', 'the node must be fenced', lateWritesError(RESOURCE).message],
 ])('"%s" and "%s" fit in an exit reason', (cause, remedy, reason) => {

@@ -32,9 +32,11 @@ import { hasInconsistentDisk } from '../../state/bitmap-file.js';
 import { isRestoreIncomplete } from '../../state/restore-marker.js';
 import { initialState, type DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
+import { isForced, readForcedBoot } from '../../state/forced-boot.js';
 import { findOrphans } from '../orphans.js';
 import { wasStarted } from '../context.js';
 import { nodeOf } from '../node.js';
+import { publishDisks } from './publish-disks.js';
 import { readState } from './state-process.js';
 import { nodesOf } from '../../config/sync-addresses.js';
 
@@ -79,6 +81,8 @@ async function publish(
   const known = durable ?? initialState('', await copiesHere(env).catch(() => 'written' as const));
   // After a guest has run, a stop must not touch its storage, which may hang.
   const nvram = when === 'probe' || isNew(known) ? await nvramHere(env).catch(() => undefined) : undefined;
+  // A peer takes a node state without a candidate as a node without data.
+  if (when === 'probe') await publishDisks(paths, env, node, known);
   // This precedes the node state, so that `kemari invalidate` never sees the state without it.
   if (isRestoreIncomplete(paths) || (await hasInconsistentDisk(paths).catch(() => true)))
     await setPrivateAttribute(inconsistencyAttribute(paths.resource), node, 'true');
@@ -150,13 +154,15 @@ async function isWantedHere(
   boot_elsewhere: boolean,
 ): Promise<boolean> {
   const engine = { role: 'secondary', state: 'empty' } as const;
+  const is_forced = isForced(await readForcedBoot(paths), durable);
+  const boot = { is_forced, is_uncompared: false, rivals: [], inconsistent: new Set<string>() };
   const deadline = monotonic() + limits.peer_states_ms;
   for (;;) {
     const values = await queryAttributes(nodeStateAttribute(paths.resource));
     const peer_disks = new Map(peers.map((peer) => [peer, parseNodeState(values.get(peer))]));
     const runs = [...peer_disks].find(([, disk]) => disk?.role === 'primary');
     if (runs) return isAwaited(me, durable, runs);
-    const evidence = { me, engine, durable, peer_disks, disk_writable: true, boot_elsewhere };
+    const evidence = { me, engine, durable, peer_disks, disk_writable: true, boot_elsewhere, boot };
     if (decideScore(evidence) !== null) return true;
     if (![...peer_disks.values()].includes(undefined) || monotonic() >= deadline) return false;
     await sleep(limits.shutdown_poll_ms);

@@ -49,6 +49,12 @@ export const internalCommands: readonly Command[] = [
     run: async (env) => (await import('../../actions/restart-instance.js')).restartInstance(env),
   },
   {
+    name: 'compare-disks',
+    summary: 'Publish the digests of the disks of a stopped resource before its first start',
+    kind: 'internal',
+    run: async (env) => (await import('../../actions/offline/publish-disks.js')).compareDisksCommand(env),
+  },
+  {
     name: 'finish-start',
     summary: 'Start an instance after the failover that deferred its start',
     kind: 'internal',

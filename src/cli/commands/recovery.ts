@@ -24,4 +24,30 @@ export const recoveryCommands: readonly Command[] = [
         env,
       ),
   },
+  {
+    name: 'force-boot',
+    summary: "Boot the guest from this node's disks",
+    description:
+      "Declare this node's disks the newest, so that Pacemaker boots the guest here. Use it if a node is lost, or if the nodes have different data at the first start. Every absent node must be fenced or confirmed off. The command prints what the guest may lose. A returning node that may have newer writes keeps its disks until you run kemari invalidate there.",
+    kind: 'operator',
+    arguments: [{ name: 'resource', required: true, summary: 'Resource whose guest runs on no node' }],
+    switches: [
+      { name: 'dry-run', summary: 'Show what may be lost, and change nothing' },
+      { name: 'json', summary: 'Print one JSON object' },
+    ],
+    examples: [['kemari force-boot vm1', 'Run on the surviving node after pcs quorum unblock']],
+    codes: [
+      [0, 'This node is chosen, or would be with --dry-run.'],
+      [1, 'The command was refused or failed.'],
+    ],
+    run: async (env, given) =>
+      (await import('../force-boot.js')).forceBootCommand(
+        {
+          resource: given.arguments[0] ?? '',
+          dry_run: given.switches.has('dry-run'),
+          json: given.switches.has('json'),
+        },
+        env,
+      ),
+  },
 ];

@@ -24,6 +24,8 @@ export const supervisorRequest = v.variant('command', [
     timeout_ms: timeout,
     ...shutdown,
   }),
+  /** Adopts the generation in forced-boot.json. */
+  v.strictObject({ ...envelope, command: v.literal('force-boot') }),
   /** Returns the fencing evidence and the next step. */
   v.strictObject({ ...envelope, command: v.literal('fencing') }),
   /** Freezes the guest's file systems for a limited time and returns their `count`. */

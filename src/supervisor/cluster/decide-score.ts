@@ -1,8 +1,21 @@
+import { eraOf } from '../../common/era.js';
 import type { EngineRole, EngineState } from '../../engine/messages.js';
 import { peerWithBetterNvram, type NvramEvidence } from './decide-nvram.js';
 import type { NodeState, NodeStates } from '../../state/attribute.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
+
+/** The facts about the disks that generations do not cover. */
+export interface BootEvidence {
+  /** `kemari force-boot` has chosen this node, and the guest has not booted since. */
+  readonly is_forced: boolean;
+  /** This is the first start, and the nodes' disks have not been compared yet. */
+  readonly is_uncompared: boolean;
+  /** The peers whose data a first boot on this node would lose. */
+  readonly rivals: readonly string[];
+  /** The nodes with an unfinished resync or restore. Known only with boot_elsewhere. */
+  readonly inconsistent: ReadonlySet<string>;
+}
 
 export interface ScoreEvidence extends NvramEvidence {
   readonly me: string;
@@ -26,6 +39,7 @@ export interface ScoreEvidence extends NvramEvidence {
   readonly boot_elsewhere?: boolean;
   /** This node's replicated disks were blank at start. */
   readonly blank_disks?: boolean;
+  readonly boot?: BootEvidence;
 }
 
 /** null: this node must not be promoted. */
@@ -99,12 +113,31 @@ function scoreOf(evidence: ScoreEvidence): Score {
 
 /** With boot_elsewhere, Pacemaker fences lost nodes before any promote. `decideColdStart` verifies that. */
 function coldStartScore(evidence: ScoreEvidence): Score {
-  const { me, durable, peer_disks, boot_elsewhere = false } = evidence;
-  if (mayLackTheGuest(evidence) || peerWithBetterNvram(evidence) !== undefined) return null;
+  const { me, durable, peer_disks, boot, boot_elsewhere = false } = evidence;
   // A copy in memory is newer than any disk.
   const isThere = [...peer_disks.values()].some((one) => one?.role === 'primary' || one?.role === 'replica');
-  if (isThere) return null;
+  if (isThere || restoringPeer(evidence) !== undefined) return null;
+  if (boot?.is_forced)
+    return [...peer_disks.values()].some((one) => one && isNewer(one, durable, me)) ? null : 10;
+  if (boot && (boot.is_uncompared || boot.rivals.length > 0)) return null;
+  if (mayLackTheGuest(evidence) || peerWithBetterNvram(evidence) !== undefined) return null;
   return newestDiskScore(me, durable, peer_disks) ?? (boot_elsewhere ? 5 : null);
+}
+
+/** Finds a peer whose unfinished restore has left the shared disks inconsistent. A later restore supersedes it. */
+export function restoringPeer({
+  durable,
+  peer_disks,
+  boot,
+}: Pick<ScoreEvidence, 'durable' | 'peer_disks' | 'boot'>): string | undefined {
+  const newest = Math.max(...[...peer_disks.values()].map((one) => one?.generation ?? 0));
+  return [...peer_disks].find(
+    ([peer, one]) =>
+      boot?.inconsistent.has(peer) &&
+      one?.sync === 'clean' &&
+      one.generation === newest &&
+      newest > durable.generation,
+  )?.[0];
 }
 
 /**
@@ -125,19 +158,23 @@ export function mayLackTheGuest({
 
 /**
  * A cold start requires proof that no newer guest exists. Either all peers have published their state, or the local
- * state proves it. The local state suffices only with a single peer. Several peers may have started a newer
- * generation among themselves while this node was offline.
+ * state proves it. The local state suffices only if a single peer is unknown. A newer generation on that peer alone
+ * has a fencing constraint, and one with a replica is known to a second node. Two unknown peers may have started a
+ * newer generation between them.
  */
 function newestDiskScore(me: string, durable: DurableState, peers: NodeStates): Score {
   const iAmOwner = durable.owner === me;
-  const isUnknown = [...peers].some(([peer, one]) => !one || mayHaveLostState(peer, me, durable, peers));
-  const mayBeAlone = peers.size === 1 && iAmOwner && (durable.sync === 'solo' || durable.sync === 'clean');
-  if (isUnknown && !mayBeAlone) return null;
+  const unknown = [...peers].filter(([peer, one]) => !one || mayHaveLostState(peer, me, durable, peers));
+  const isWitnessed = [...peers].every(([peer, one]) => peer === unknown[0]?.[0] || one?.sync !== 'unknown');
+  const wasLast = iAmOwner && (durable.sync === 'solo' || durable.sync === 'clean');
+  if (unknown.length > 0 && !(wasLast && unknown.length === 1 && isWitnessed)) return null;
   const known = [...peers.values()].filter((one) => one !== undefined);
-  // The stopped peer may also boot on its own, and would not learn that this node has done so.
+  // The stopped peer may also boot on its own, and would not learn that this node has done so. A forced boot has
+  // accepted that risk.
   const [[peer, disk] = []] = peers.size === 1 ? [...peers] : [];
-  if (disk?.role === 'stopped' && disk.owner === peer && (disk.sync === 'solo' || disk.sync === 'clean'))
-    return null;
+  const mayBootAlone =
+    disk?.role === 'stopped' && disk.owner === peer && (disk.sync === 'solo' || disk.sync === 'clean');
+  if (mayBootAlone && eraOf(disk.generation) >= eraOf(durable.generation)) return null;
   if (known.some((one) => isNewer(one, durable, me))) return null;
   const isNewest = known.every(({ generation }) => generation < durable.generation);
   return iAmOwner || isNewest ? 10 : 5;

@@ -4,6 +4,7 @@ import { wallClock } from '../../common/clock.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
 import { limits } from '../../common/limits.js';
+import type { BootWatch } from '../boot/boot-watch.js';
 import type { AttributeReconciler } from './attribute-reconciler.js';
 import type { Phase } from '../health/decide-monitor.js';
 import { currentNvram } from './decide-nvram.js';
@@ -36,13 +37,15 @@ export interface PublisherParts {
 /** Publishes this node's attributes and caches the state attributes of its peers. */
 export class Publisher {
   readonly #parts: PublisherParts;
+  readonly #bootWatch: BootWatch;
   readonly #frozen = new FrozenSince();
   #peerStates: NodeStates;
   #hostWarning: string | null = null;
   #diskError: string | null = null;
   #needsTopScore = false;
 
-  constructor(parts: PublisherParts) {
+  constructor(parts: PublisherParts, bootWatch: BootWatch) {
+    this.#bootWatch = bootWatch;
     this.#parts = parts;
     this.#peerStates = new Map(parts.launch.peers.map((node) => [node, undefined]));
   }
@@ -107,8 +110,10 @@ export class Publisher {
   async queryPeerStates(): Promise<boolean> {
     const { resource, node: me, peers } = this.#parts.launch;
     const attributes = await queryAttributes(nodeStateAttribute(resource));
-    this.#peerStates = new Map(peers.map((node) => [node, parseNodeState(attributes.get(node))]));
-    return attributes.has(me);
+    const states = new Map(peers.map((node) => [node, parseNodeState(attributes.get(node))]));
+    await this.#bootWatch.query(states);
+    this.#peerStates = states;
+    return attributes.has(me) && !this.#bootWatch.evidence.is_uncompared;
   }
 
   /**
@@ -133,6 +138,7 @@ export class Publisher {
       boot_elsewhere: launch.boot_elsewhere,
       blank_disks,
       nvram,
+      boot: this.#bootWatch.evidence,
     });
     score.want(scoreAttributeValue(wanted, alive?.state, this.#needsTopScore));
     const role = mayRun ? 'primary' : roleOf(alive);
@@ -150,7 +156,7 @@ export class Publisher {
       await reconciler.verify();
       await reconciler.settle(limits.tick_ms);
     });
-    await Promise.race([Promise.all(repeated), sleep(limits.tick_ms)]);
+    await Promise.race([Promise.all([...repeated, this.#bootWatch.verify()]), sleep(limits.tick_ms)]);
   }
 
   /** Deletes all attributes. state.json may still change, so the stop action publishes it afterwards. */

@@ -1,7 +1,14 @@
 import type { EngineStatus } from '../../engine/messages.js';
 import { nvramRefusal, type NvramEvidence } from '../cluster/decide-nvram.js';
 import type { NodeStates } from '../../state/attribute.js';
-import { decideScore, isNewer, mayHaveLostState, mayLackTheGuest } from '../cluster/decide-score.js';
+import {
+  decideScore,
+  isNewer,
+  mayHaveLostState,
+  mayLackTheGuest,
+  restoringPeer,
+  type BootEvidence,
+} from '../cluster/decide-score.js';
 import type { DurableState } from '../../state/durable-state.js';
 
 export interface PromotionEvidence extends NvramEvidence {
@@ -13,6 +20,7 @@ export interface PromotionEvidence extends NvramEvidence {
   /** See [`ScoreEvidence`]. */
   readonly boot_elsewhere?: boolean;
   readonly blank_disks?: boolean;
+  readonly boot?: BootEvidence;
 }
 
 /** A generation to start, and the replication state to persist with it. */
@@ -62,7 +70,7 @@ export function decidePromotion(evidence: PromotionEvidence): Promotion {
     case 'parked': {
       const begun = nextGeneration(engine, durable);
       if (begun) return { kind: 'hot', ...begun };
-      const reason = `switchover generation ${engine.swap_generation} is older than generation ${durable.generation} on ${me}: promote the former primary`;
+      const reason = `switchover generation ${engine.swap_generation} is older than the state on ${me}: promote the former primary`;
       return { kind: 'refuse', reason };
     }
     case 'receiving': {
@@ -87,7 +95,7 @@ function newestGeneration({ engine, durable, peer_disks }: PromotionEvidence): n
 }
 
 function coldRefusal(evidence: PromotionEvidence): string {
-  const { resource, me, engine, durable, peer_disks } = evidence;
+  const { resource, me, engine, durable, peer_disks, boot } = evidence;
   if (engine.half_copies)
     return `a disk on ${me} is inconsistent: boot ${resource} on the other node, or see docs/troubleshooting.md`;
   for (const [peer, disk] of peer_disks) {
@@ -98,31 +106,38 @@ function coldRefusal(evidence: PromotionEvidence): string {
     if (disk?.role === 'replica')
       return `a cold start would discard the complete replica of ${resource} on ${peer}: promote ${peer}`;
   }
-  const unclear = (whose: string, than: string) =>
-    `cannot determine whether the disks on ${whose} are newer than on ${than}: see docs/troubleshooting.md`;
+  const restoring = restoringPeer(evidence);
+  if (restoring !== undefined)
+    return `a restore of ${resource} on ${restoring} is running or was interrupted: complete kemari restore there`;
+  const choose = `run kemari force-boot ${resource} on the node to keep`;
+  const unclear = (whose: string) => `the disks on ${whose} may be newer: ${choose}`;
   for (const [peer, disk] of peer_disks) {
     if (!disk || !isNewer(disk, durable, me)) continue;
     return durable.sync === 'unknown'
-      ? unclear(me, peer)
-      : `${peer} has newer state of ${resource} (generation ${disk.generation}, here ${durable.generation}): promote ${peer}`;
+      ? unclear(me)
+      : `${peer} has newer state of ${resource}: promote ${peer} (generation ${disk.generation}, here ${durable.generation})`;
   }
   if (mayLackTheGuest(evidence)) {
     const others = [...peer_disks].filter(([, disk]) => disk?.sync !== 'blank').map(([peer]) => peer);
-    const remedy = durable.sync === 'none' ? 'start it there first' : 'see docs/troubleshooting.md';
+    const remedy = durable.sync === 'none' ? 'start it there first' : 'run kemari force-boot there';
     return `the local disks are blank, and ${others.join(' and ')} may have the guest's data: ${remedy}`;
   }
+  if (boot?.is_uncompared) return `the disks of ${resource} have not been compared yet: see the log on ${me}`;
+  if (boot && boot.rivals.length > 0)
+    return `${boot.rivals.join(' and ')} may have data that ${me} lacks: see kemari status ${resource}`;
   const nvramReason = nvramRefusal(evidence, resource);
   if (nvramReason !== undefined) return nvramReason;
   const statelessPeer = [...peer_disks.keys()].find((peer) =>
     mayHaveLostState(peer, me, durable, peer_disks),
   );
-  if (statelessPeer !== undefined) return unclear(statelessPeer, me);
+  if (statelessPeer !== undefined) return unclear(statelessPeer);
   const [[stopped, disk] = []] = [...peer_disks];
   if (peer_disks.size === 1 && disk && stopped !== undefined)
     return `${resource} is stopped on ${stopped}, which may boot it independently: start ${stopped}`;
   const unknown = [...peer_disks].filter(([, disk]) => !disk).map(([peer]) => peer);
   const away = unknown.join(' and ');
+  const remedy = `start ${away}, or use kemari force-boot`;
   if (durable.sync === 'outdated' && durable.outdated_through >= durable.generation)
-    return `the local replica of ${resource} is outdated since generation ${durable.outdated_through}: start ${away}`;
-  return `no replica, and an absent node may have newer state: start ${away} (local state: generation ${durable.generation}, ${durable.sync})`;
+    return `the local replica is outdated since generation ${durable.outdated_through}: ${remedy}`;
+  return `no replica, and an absent node may have newer state: ${remedy} (local state: generation ${durable.generation}, ${durable.sync})`;
 }

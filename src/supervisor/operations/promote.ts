@@ -77,6 +77,7 @@ export class Promoter {
       ...{ resource, me, engine, durable, boot_elsewhere, blank_disks: copies === 'blank' },
       nvram: currentNvram(this.#parts.launch, durable),
       peer_disks: this.#state.publisher.peerStates,
+      boot: this.#state.bootWatch.evidence,
     });
   }
 

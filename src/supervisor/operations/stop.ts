@@ -57,7 +57,8 @@ export class Stopper {
         if (survivors.length === 0) this.#state.local.notePromoted(false);
         await this.#state.local.record();
       }
-      await Promise.all([this.#state.publisher.withdrawn(), this.#state.outdateRequest.withdraw()]);
+      const { publisher, outdateRequest, bootWatch } = this.#state;
+      await Promise.all([publisher.withdrawn(), outdateRequest.withdraw(), bootWatch.stop()]);
       this.#parts.log.info('stopped');
     });
   }

@@ -1,11 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from 'pino';
 import { monotonic } from '../../common/clock.js';
-import { awaitReady, startEngine } from '../../engine/child.js';
+import { awaitReady, startEngine, type AcceptedGenerations } from '../../engine/child.js';
 import { EngineClient, withEngine } from '../../engine/client.js';
 import { engineExitError, logSize, readExitReason } from '../../engine/exit-reason.js';
 import type { DemoteOutcome, EngineEvent, EngineStatus, TuningChange } from '../../engine/messages.js';
 import { endPriorityBoost, withPriorityBoost } from '../../engine/priority-boost.js';
+import type { GenerationRange } from '../../common/era.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
@@ -52,18 +53,17 @@ export class EngineSession {
   }
 
   /**
-   * @param outdatedThrough the engine rejects replicas up to this generation
    * @throws AgentError the engine's error if it exits before it is ready
    */
   static async start(
     executable: string,
-    outdatedThrough: number,
+    generations: AcceptedGenerations,
     paths: ResourcePaths,
     owner: SessionOwner,
     log: Logger,
     onStarted: (engine: ProcessIdentity) => Promise<void>,
   ): Promise<EngineSession> {
-    const child = await startEngine(executable, outdatedThrough, paths, log.level);
+    const child = await startEngine(executable, generations, paths, log.level);
     const session = new EngineSession(child.identity, child.log_offset, paths, owner, log);
     await onStarted(child.identity);
     log.info({ engine_pid: child.identity.pid }, 'engine started');
@@ -135,6 +135,10 @@ export class EngineSession {
 
   outdate(through: number): Promise<void> {
     return withEngine(this.#paths.engine_socket, (engine) => engine.outdate(through));
+  }
+
+  acceptGenerations({ first, last }: GenerationRange): Promise<void> {
+    return withEngine(this.#paths.engine_socket, (engine) => engine.acceptGenerations(first, last));
   }
 
   /** Asks the guest to power itself off. */

@@ -3,6 +3,7 @@ import { AgentError, messageOf, toAgentError } from '../../common/error.js';
 import type { ResourcePaths } from '../../common/paths.js';
 import { isAlive, type ProcessIdentity } from '../../common/process-identity.js';
 import type { EngineStatus } from '../../engine/messages.js';
+import { ownGenerations } from '../boot/decide-rejoin.js';
 import { EngineSession, type SessionOwner } from './engine-session.js';
 import type { GuestHealth } from '../health/guest-health.js';
 import { disksHang } from '../health/hanging-disks.js';
@@ -107,9 +108,13 @@ export class LocalEngine {
     const { paths, stateStore, log, engine_executable: executable } = this.#parts;
     await this.record();
     await stateStore.open();
-    const { outdated_through } = stateStore.known();
+    const durable = stateStore.known();
+    const generations = {
+      ...ownGenerations(this.#parts.launch, durable),
+      outdated_through: durable.outdated_through,
+    };
     const note = (engine: ProcessIdentity) => stateStore.record(engine, undefined, false);
-    this.#session = await EngineSession.start(executable, outdated_through, paths, owner, log, note);
+    this.#session = await EngineSession.start(executable, generations, paths, owner, log, note);
   }
 
   /** @throws AgentError if the engine does not respond */

@@ -1,0 +1,37 @@
+// Generations form eras. A forced boot starts a new era, so disks of different eras may have diverged. The era is part
+// of the generation number. It therefore reaches every replica, and outranks all that an absent node may have counted.
+
+const ERA_GENERATIONS = 1_000_000;
+/** Node attributes and the fencing constraint have 15 digits for a generation. */
+const ERA_MAX = 999_999_999;
+/** A clock that gives a later era is ignored, to leave room for further eras. */
+const CLOCK_ERA_MAX = 900_000_000;
+const CLOCK_ORIGIN_MS = Date.UTC(2020, 0);
+
+export interface GenerationRange {
+  readonly first: number;
+  readonly last: number;
+}
+
+export const ALL_GENERATIONS: GenerationRange = { first: 0, last: Number.MAX_SAFE_INTEGER };
+
+export function eraOf(generation: number): number {
+  return Math.floor(generation / ERA_GENERATIONS);
+}
+
+/** The generations in the era of `generation`. */
+export function eraAround(generation: number): GenerationRange {
+  const first = eraOf(generation) * ERA_GENERATIONS;
+  return { first, last: first + ERA_GENERATIONS - 1 };
+}
+
+/**
+ * The first generation of a new era. The era is the time in seconds, so that two nodes that are forced without knowledge
+ * of each other get different eras, and the later choice wins. Pure.
+ * @returns undefined if no era is left
+ */
+export function startEra(newest: number, now_ms: number): number | undefined {
+  const byClock = Math.floor((now_ms - CLOCK_ORIGIN_MS) / 1000);
+  const era = Math.max(eraOf(newest) + 1, byClock > CLOCK_ERA_MAX ? 0 : byClock);
+  return era > ERA_MAX ? undefined : era * ERA_GENERATIONS;
+}

@@ -1,0 +1,86 @@
+// A candidate is one node's data for the first start of a VM: its writable disks, unless disk_mode declares them shared.
+import { createHash } from 'node:crypto';
+import * as v from 'valibot';
+import { AgentError } from '../common/error.js';
+import { nameOfSource } from '../domain/disk-source.js';
+import type { Disk, Vm } from '../domain/vm.js';
+import { digestDisk, readDiskFacts, type DiskLocation } from '../host/disk-facts.js';
+import type { ParameterValues } from '../pacemaker/parameters.js';
+import type { EngineSpec } from './engine-spec.js';
+import { diskModeOf, isBlank } from './replicated-disks.js';
+
+const candidateDisk = v.object({
+  path: v.string(),
+  bytes: v.number(),
+  modified_ms: v.nullable(v.number()),
+  identity: v.nullable(v.string()),
+  is_replicated: v.boolean(),
+  is_blank: v.boolean(),
+  /** The SHA-256 digest of the whole disk. It is computed only if another node may have the same data. */
+  digest: v.optional(v.string()),
+});
+export const candidate = v.array(candidateDisk);
+export type CandidateDisk = v.InferOutput<typeof candidateDisk>;
+export type Candidate = readonly CandidateDisk[];
+
+export type LocalDisk = Pick<Disk, 'source' | 'format'> & { readonly is_replicated: boolean };
+
+export function localDisksOfDomain({ disks }: Vm, values: Pick<ParameterValues, 'disk_mode'>): LocalDisk[] {
+  return disks.flatMap(({ name, source, format, read_only }) => {
+    const mode = diskModeOf(name, values);
+    return read_only || mode === 'shared' ? [] : [{ source, format, is_replicated: mode === 'replicated' }];
+  });
+}
+
+/** The UEFI variables have their own rules; see decide-nvram.ts. */
+export function localDisksOfSpec({ machine }: EngineSpec): LocalDisk[] {
+  return machine.disks
+    .filter(
+      (disk) => !disk.read_only && disk.bus !== 'pflash' && (disk.marks !== null || disk.assumed_shared),
+    )
+    .map(({ source, format, marks }) => ({ source, format, is_replicated: marks !== null }));
+}
+
+function locationOf({ source, format }: LocalDisk): DiskLocation {
+  return { name: nameOfSource(source), format, is_nbd: source.kind === 'nbd' };
+}
+
+/** Reads only the metadata and the first MiB of each disk. */
+export function inspectCandidate(disks: readonly LocalDisk[]): Promise<Candidate> {
+  return Promise.all(
+    disks.map(async (disk) => ({
+      path: nameOfSource(disk.source),
+      ...(await readDiskFacts(locationOf(disk))),
+      is_replicated: disk.is_replicated,
+      is_blank: await isBlank(disk),
+    })),
+  );
+}
+
+/**
+ * Reads every disk with data completely, and adds its digest.
+ * @throws AgentError refused: a disk has changed since `inspected`
+ */
+export async function withDigests(
+  disks: readonly LocalDisk[],
+  inspected: Candidate,
+  signal: AbortSignal,
+): Promise<Candidate> {
+  const digested = [];
+  for (const [index, found] of inspected.entries()) {
+    const disk = disks[index];
+    const isRead = disk !== undefined && !found.is_blank;
+    digested.push(
+      isRead ? { ...found, digest: await digestDisk(locationOf(disk), found.bytes, signal) } : found,
+    );
+  }
+  if (fingerprintOf(await inspectCandidate(disks)) !== fingerprintOf(inspected))
+    throw new AgentError('refused', 'a disk changed while Kemari read it');
+  return digested;
+}
+
+/** Changes if a disk is replaced or an image file is modified. It does not depend on disk_mode. */
+export function fingerprintOf(disks: Candidate): string {
+  const facts = disks.map((disk) => [disk.path, disk.bytes, disk.modified_ms, disk.identity, disk.is_blank]);
+  return createHash('sha256').update(JSON.stringify(facts)).digest('hex');
+}

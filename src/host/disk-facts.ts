@@ -1,0 +1,121 @@
+// Reads the size, the identity and the contents of a guest disk without changing it.
+import { createHash, type Hash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { mkdtemp, readFile, rm, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { execa } from 'execa';
+import * as v from 'valibot';
+import { limits } from '../common/limits.js';
+import { isSharedFileSystem, mountContaining } from './mounts.js';
+
+/** A path or an NBD address, and the format of the data behind it. */
+export interface DiskLocation {
+  readonly name: string;
+  readonly format: 'raw' | 'qcow2';
+  readonly is_nbd: boolean;
+}
+
+export interface DiskFacts {
+  /** The size that the guest sees. */
+  readonly bytes: number;
+  /** Unix time. Null unless the disk is a file. */
+  readonly modified_ms: number | null;
+  /** Equal on all nodes if the storage is shared. Null for a device without a WWID or a device-mapper UUID. */
+  readonly identity: string | null;
+}
+
+const SECTOR_BYTES = 512;
+const READ_BYTES = 1 << 20;
+/** qemu-img cannot write to a pipe, so it converts one part of this size at a time. */
+const PART_BYTES = 64 << 20;
+
+const imageInfo = v.pipe(v.string(), v.parseJson(), v.object({ 'virtual-size': v.number() }));
+
+/** Identifies the storage by the same properties as the engine; see identity.rs. */
+export async function readDiskFacts(disk: DiskLocation): Promise<DiskFacts> {
+  if (disk.is_nbd) return { bytes: await virtualSize(disk), modified_ms: null, identity: disk.name };
+  const found = await stat(disk.name, { bigint: true });
+  if (!found.isFile()) {
+    const folder = sysfsFolder(found.rdev);
+    const bytes =
+      disk.format === 'raw'
+        ? Number(await readValue(folder, 'size')) * SECTOR_BYTES
+        : await virtualSize(disk);
+    return { bytes, modified_ms: null, identity: await deviceIdentity(folder) };
+  }
+  const mount = await mountContaining(disk.name).catch(() => undefined);
+  // New local file systems assign the same inode numbers. The clients of a file server may report different birth times.
+  const birth = mount && isSharedFileSystem(mount.fstype) ? '' : ` of ${found.birthtimeNs}`;
+  return {
+    bytes: disk.format === 'raw' ? Number(found.size) : await virtualSize(disk),
+    modified_ms: Number(found.mtimeMs),
+    identity: `inode ${found.ino}${birth}`,
+  };
+}
+
+async function virtualSize({ name, format }: DiskLocation): Promise<number> {
+  const args = ['info', '--force-share', '--output=json', '-f', format, '--', name];
+  const { stdout } = await execa('qemu-img', args, { timeout: limits.mounts_ms });
+  return v.parse(imageInfo, stdout)['virtual-size'];
+}
+
+/** Decodes the device number as makedev(3) encodes it. */
+function sysfsFolder(device: bigint): string {
+  const major = ((device >> 8n) & 0xfffn) | ((device >> 32n) & 0xfffff000n);
+  const minor = (device & 0xffn) | ((device >> 12n) & 0xffffff00n);
+  return `/sys/dev/block/${major}:${minor}`;
+}
+
+async function readValue(folder: string, file: string): Promise<string | null> {
+  // The path is not normalized, because the folder is a symbolic link and `file` may start with `..`.
+  const text = (await readFile(`${folder}/${file}`, 'utf8').catch(() => '')).trim();
+  return text === '' ? null : text;
+}
+
+async function deviceIdentity(folder: string): Promise<string | null> {
+  const volume = await readValue(folder, 'dm/uuid');
+  if (volume !== null) return volume;
+  const partition = await readValue(folder, 'partition');
+  const disk = partition === null ? folder : `${folder}/..`;
+  const wwid = (await readValue(disk, 'wwid')) ?? (await readValue(disk, 'device/wwid'));
+  return wwid === null || partition === null ? wwid : `${wwid}, partition ${partition}`;
+}
+
+/** The SHA-256 digest of all `bytes` that the guest sees, whatever the format. */
+export async function digestDisk(disk: DiskLocation, bytes: number, signal: AbortSignal): Promise<string> {
+  const hash = createHash('sha256');
+  if (disk.format === 'raw' && !disk.is_nbd) await addFile(hash, disk.name, signal);
+  else await addImage(hash, disk, bytes, signal);
+  return hash.digest('hex');
+}
+
+async function addFile(hash: Hash, path: string, signal: AbortSignal): Promise<void> {
+  for await (const chunk of createReadStream(path, { highWaterMark: READ_BYTES, signal }))
+    hash.update(chunk as Buffer);
+}
+
+async function addImage(hash: Hash, disk: DiskLocation, bytes: number, signal: AbortSignal): Promise<void> {
+  const folder = await mkdtemp(join(tmpdir(), 'kemari-digest-'));
+  const part = join(folder, 'part');
+  try {
+    for (let offset = 0; offset < bytes; offset += PART_BYTES) {
+      const size = Math.min(PART_BYTES, bytes - offset);
+      const file = { driver: disk.format, file: await protocolOf(disk) };
+      const source = `json:${JSON.stringify({ driver: 'raw', offset, size, file })}`;
+      await execa('qemu-img', ['convert', '--force-share', '-O', 'raw', source, part], {
+        timeout: limits.action_ms,
+        cancelSignal: signal,
+      });
+      await addFile(hash, part, signal);
+    }
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function protocolOf({ name, is_nbd }: DiskLocation): Promise<Record<string, unknown>> {
+  if (!is_nbd) return { driver: (await stat(name)).isFile() ? 'file' : 'host_device', filename: name };
+  const [, host = '', port, exported] = /^nbd:\/\/\[?(.*?)\]?:(\d+)\/(.*)$/s.exec(name) ?? [];
+  return { driver: 'nbd', server: { type: 'inet', host, port }, export: exported };
+}

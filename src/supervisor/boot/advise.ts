@@ -1,0 +1,104 @@
+// Tells the operator what to do when Kemari cannot choose between the nodes' disks. Pure.
+import { eraOf } from '../../common/era.js';
+import type { Candidate, CandidateDisk } from '../../config/candidate.js';
+import type { DurableState } from '../../state/durable-state.js';
+import { isNew } from '../../state/durable-transition.js';
+import { isNewer, mayHaveLostState } from '../cluster/decide-score.js';
+import { formatTimestamp } from '../cluster/status-attribute.js';
+import type { Advice } from './attributes.js';
+import {
+  covers,
+  lacksDigests,
+  needsDigests,
+  rivalsOf,
+  type FirstStartEvidence,
+} from './decide-first-start.js';
+
+export interface AdviceEvidence extends FirstStartEvidence {
+  readonly resource: string;
+  readonly durable: DurableState;
+  /** This node offers a cold start. */
+  readonly may_boot: boolean;
+  /** A local disk is inconsistent. */
+  readonly is_inconsistent: boolean;
+  /** See `Rejoin`. */
+  readonly kept_from: string | undefined;
+}
+
+/** For a node with an empty engine. Returns undefined if the cluster needs no decision of the operator. */
+export function advise(evidence: AdviceEvidence): Advice | undefined {
+  const { resource, me, durable, peer_disks, kept_from } = evidence;
+  if (kept_from !== undefined) {
+    const clone = `${resource}-clone`;
+    return {
+      reason: `${me} keeps its disks, because they may have writes that the force-booted copy on ${kept_from} lacks`,
+      next_step: `to discard them, run on ${me}: pcs resource ban ${clone} ${me} --wait && kemari invalidate ${resource} && pcs resource clear ${clone} ${me}`,
+    };
+  }
+  const [holder, held] =
+    [...peer_disks].find(([, one]) => one?.role === 'primary' || one?.role === 'replica') ?? [];
+  if (held) {
+    if (eraOf(held.generation) >= eraOf(durable.generation)) return undefined;
+    return {
+      reason: `split brain: ${holder} has booted the guest without the force-booted disks of ${me}`,
+      next_step: 'choose one copy: see "Split brain" in docs/troubleshooting.md',
+    };
+  }
+  if (evidence.may_boot || evidence.is_inconsistent) return undefined;
+  return rivalsOf(evidence).length > 0 ? adviseChoice(evidence) : adviseOnState(evidence);
+}
+
+function adviseChoice({ resource, me, peer_disks, candidates }: AdviceEvidence): Advice | undefined {
+  const own = candidates.get(me) ?? [];
+  const all = [...candidates.values()];
+  const [best] =
+    [...candidates].find(([node, one]) => node !== me && all.every((other) => covers(one, other))) ?? [];
+  if (best !== undefined) {
+    // With an instance, that node boots the guest by itself.
+    if (peer_disks.get(best)?.role !== 'stopped') return undefined;
+    return {
+      reason: `only ${best} has the guest's data, and ${resource} is stopped there`,
+      next_step: `let ${resource} start there; if other nodes hold all instances, run on ${best}: kemari force-boot ${resource}`,
+    };
+  }
+  const isComparing = all.some(
+    (other) => needsDigests(own, other) && (lacksDigests(own) || lacksDigests(other)),
+  );
+  const choose = `on the node whose data you want to keep, run: kemari force-boot ${resource}`;
+  const listed = describeCandidates(candidates);
+  return isComparing
+    ? {
+        reason: `several nodes have data, and Kemari is comparing it: ${listed}`,
+        next_step: `wait, because identical copies boot by themselves; or, ${choose}`,
+      }
+    : { reason: `the nodes have different data at the first start: ${listed}`, next_step: choose };
+}
+
+function adviseOnState({ resource, me, durable, peer_disks }: AdviceEvidence): Advice | undefined {
+  const peers = [...peer_disks];
+  const lost = peers.find(([peer]) => mayHaveLostState(peer, me, durable, peer_disks))?.[0];
+  if (lost !== undefined)
+    return {
+      reason: `${lost} has disk data but no state.json, so its data may be newer than that on ${me}`,
+      next_step: `on the node whose data you want to keep, run: kemari force-boot ${resource}`,
+    };
+  if (peers.some(([, one]) => one && isNewer(one, durable, me))) return undefined;
+  const absent = peers.flatMap(([peer, one]) => (one ? [] : [peer])).join(' and ');
+  if (absent === '') return undefined;
+  return {
+    reason: `${absent} has not reported its state, and may have ${isNew(durable) ? "the guest's" : 'newer'} data`,
+    next_step: `start ${absent}; if that is impossible, run on ${me}: kemari force-boot ${resource}`,
+  };
+}
+
+export function describeCandidates(candidates: ReadonlyMap<string, Candidate>): string {
+  return [...candidates]
+    .sort(([one], [other]) => (one < other ? -1 : 1))
+    .map(([node, disks]) => `${node} has ${disks.map(describeDisk).join(' and ')}`)
+    .join('; ');
+}
+
+function describeDisk({ path, bytes, modified_ms, is_blank }: CandidateDisk): string {
+  const modified = modified_ms === null ? [] : [`modified ${formatTimestamp(modified_ms)}`];
+  return `${path} (${[`${Math.ceil(bytes / 2 ** 20)} MiB`, ...(is_blank ? ['blank'] : modified)].join(', ')})`;
+}

@@ -1,0 +1,251 @@
+import { basename } from 'node:path';
+import { monotonic } from '../../common/clock.js';
+import type { GenerationRange } from '../../common/era.js';
+import { AgentError, messageOf } from '../../common/error.js';
+import { limits } from '../../common/limits.js';
+import type { Candidate } from '../../config/candidate.js';
+import type { EngineStatus } from '../../engine/messages.js';
+import {
+  deletePrivateAttribute,
+  queryAttribute,
+  queryAttributes,
+  setPrivateAttribute,
+} from '../../pacemaker/tools.js';
+import { inconsistencyAttribute, type NodeStates } from '../../state/attribute.js';
+import type { DurableState } from '../../state/durable-state.js';
+import { hasCandidate } from '../../state/durable-transition.js';
+import { isForced, readForcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
+import { permitConfiguredDisks, revokePermit } from '../../state/overwrite-permit.js';
+import { readSpec } from '../../state/launch.js';
+import { AttributeReconciler } from '../cluster/attribute-reconciler.js';
+import type { BootEvidence } from '../cluster/decide-score.js';
+import type { EngineSession } from '../process/engine-session.js';
+import type { LocalEngineParts } from '../process/local-engine.js';
+import { advise } from './advise.js';
+import { adviceAttribute, candidateAttribute, forcedBootAttribute } from './attributes.js';
+import {
+  isDiscarded,
+  isFirstStart,
+  isRedundant,
+  lacksDigests,
+  needsDigests,
+  rivalsOf,
+} from './decide-first-start.js';
+import { decideRejoin, hasReplicas, peerInLaterEra, type Rejoin } from './decide-rejoin.js';
+import { LocalCandidate } from './local-candidate.js';
+
+/**
+ * Collects and publishes the facts about the disks that generations do not cover: the candidates of a first start, a
+ * forced boot and an unfinished restore. It tells the engine which primaries may overwrite the local disks.
+ */
+export class BootWatch {
+  readonly #parts: LocalEngineParts;
+  readonly #local: LocalCandidate;
+  readonly #attributes: Readonly<Record<'candidate' | 'record' | 'advice', AttributeReconciler>>;
+  /** Null until forced-boot.json has been read. */
+  #record: ForcedBoot | undefined | null = null;
+  #peers: NodeStates = new Map();
+  #candidates: ReadonlyMap<string, Candidate> = new Map();
+  #records: readonly ForcedBoot[] = [];
+  #inconsistent: ReadonlySet<string> = new Set();
+  #accepted: GenerationRange | undefined;
+  #isCompared = false;
+  #hasPermitted = false;
+  #advice: { readonly text: string | null; readonly since: number } = { text: null, since: 0 };
+
+  constructor(parts: LocalEngineParts) {
+    const { launch, log, paths } = parts;
+    this.#parts = parts;
+    this.#local = new LocalCandidate(paths, log);
+    const reconciler = (name: string) =>
+      new AttributeReconciler(
+        {
+          read: () => queryAttribute(name, launch.node),
+          set: (value) => setPrivateAttribute(name, launch.node, value),
+          remove: () => deletePrivateAttribute(name, launch.node),
+        },
+        (message) => {
+          log.warn({ attribute: name }, message);
+        },
+      );
+    this.#attributes = {
+      candidate: reconciler(candidateAttribute.name(launch.resource)),
+      record: reconciler(forcedBootAttribute.name(launch.resource)),
+      advice: reconciler(adviceAttribute.name(launch.resource)),
+    };
+  }
+
+  /** The input to the cold-start decision, as of the last `query`. */
+  get evidence(): BootEvidence {
+    const durable = this.#parts.stateStore.known();
+    const firstStart = this.#firstStart(durable);
+    return {
+      is_forced: isForced(this.#record ?? undefined, durable),
+      is_uncompared: isFirstStart(firstStart) && !this.#isCompared,
+      rivals: rivalsOf(firstStart),
+      inconsistent: this.#inconsistent,
+    };
+  }
+
+  /**
+   * Runs while the engine is empty, after each query of the peers' states. Queries only what that state needs.
+   * Never throws.
+   */
+  async query(peers: NodeStates): Promise<void> {
+    const { launch, stateStore, paths } = this.#parts;
+    const { resource, node: me } = launch;
+    const durable = stateStore.known();
+    const hasGuestRun = !isFirstStart({ durable, peer_disks: peers });
+    const isCandidate = hasCandidate(durable) && (!hasGuestRun || launch.copies === 'written');
+    const own = isCandidate ? await this.#publishCandidate() : [];
+    const hasDisks = own !== undefined && own.length > 0;
+    const mayHaveDiverged =
+      hasReplicas(launch, durable) && peerInLaterEra(durable.generation, peers) !== undefined;
+    const mayBootElsewhere =
+      launch.boot_elsewhere && ![...peers.values()].some((one) => one?.role === 'primary');
+    const none = new Map<string, never>();
+    const [candidates, records, inconsistent] = await Promise.all([
+      hasDisks ? candidateAttribute.query(resource) : none,
+      mayHaveDiverged || (hasDisks && hasGuestRun) ? forcedBootAttribute.query(resource) : none,
+      mayBootElsewhere ? queryAttributes(inconsistencyAttribute(resource)) : none,
+    ]);
+    if (this.#record === null) this.#setRecord(await readForcedBoot(paths));
+    this.#peers = peers;
+    // This node's own attribute proves that the query worked.
+    this.#isCompared = own !== undefined && (!hasDisks || candidates.has(me));
+    this.#candidates = hasDisks ? new Map([...candidates, [me, own]]) : none;
+    this.#records = [...records.values()];
+    this.#inconsistent = new Set(inconsistent.keys());
+    if (!hasDisks || !lacksDigests(own)) return;
+    // A node that has run the guest computes no more digests.
+    const isComparable = ([node, other]: [string, Candidate]) =>
+      node !== me && needsDigests(own, other) && !(hasGuestRun && lacksDigests(other));
+    if ([...candidates].some(isComparable)) this.#local.digest();
+  }
+
+  /** Waits for the attribute, because the peers take a node state without a candidate as a node without data. */
+  async #publishCandidate(): Promise<Candidate | undefined> {
+    await this.#local.inspect();
+    const { current } = this.#local;
+    if (!current || current.length === 0) return current;
+    this.#attributes.candidate.want(JSON.stringify(current));
+    await this.#attributes.candidate.settle(limits.cluster_tool_ms);
+    return current;
+  }
+
+  #setRecord(record: ForcedBoot | undefined): void {
+    this.#record = record;
+    if (record) this.#attributes.record.want(JSON.stringify(record));
+  }
+
+  /**
+   * Acts on the last query, and publishes the advice. Never throws.
+   * @param mayBoot this node offers a promotion
+   */
+  async apply(session: EngineSession, engine: EngineStatus, mayBoot: boolean): Promise<void> {
+    const { launch, stateStore, log } = this.#parts;
+    try {
+      if (engine.state === 'empty') await this.#yieldToChoice();
+      else if (!hasCandidate(stateStore.known())) this.#local.cancel();
+      const durable = stateStore.known();
+      const rejoin = this.#rejoin(durable);
+      const facts = { may_boot: mayBoot, is_inconsistent: engine.half_copies, kept_from: rejoin.kept_from };
+      const evidence = { ...this.#firstStart(durable), ...facts, resource: launch.resource, durable };
+      this.#advise(engine.state === 'empty' ? advise(evidence) : undefined);
+      await this.#accept(session, rejoin.accepted);
+    } catch (error) {
+      if (error !== stateStore.failure) log.warn(messageOf(error));
+    }
+  }
+
+  /** Gives up the right to boot alone after a forced boot elsewhere, and releases disks that are not needed. */
+  async #yieldToChoice(): Promise<void> {
+    const { launch, stateStore, paths, engine_executable, log } = this.#parts;
+    const durable = stateStore.known();
+    const mayBootAlone = durable.sync === 'solo' || durable.sync === 'clean';
+    if (mayBootAlone && peerInLaterEra(durable.generation, this.#peers))
+      await stateStore.save({ sync: 'outdated' });
+    const isSpare = this.#isDiscarded() || isRedundant(this.#firstStart(durable));
+    const mayOverwrite = isSpare && launch.copies === 'written';
+    if (mayOverwrite === this.#hasPermitted) return;
+    if (mayOverwrite) {
+      await permitConfiguredDisks(paths, engine_executable);
+      log.info('a resync may overwrite the local disks: another node has the same data, or was chosen');
+    } else await this.#revokePermits();
+    this.#hasPermitted = mayOverwrite;
+  }
+
+  async #revokePermits(): Promise<void> {
+    const { paths } = this.#parts;
+    for (const { marks } of (await readSpec(paths)).machine.disks)
+      if (marks !== null) await revokePermit(paths, basename(marks, '.marks'));
+  }
+
+  async #accept(session: EngineSession, range: GenerationRange): Promise<void> {
+    if (this.#parts.launch.copies === 'none') return;
+    if (this.#accepted?.first === range.first && this.#accepted.last === range.last) return;
+    await session.acceptGenerations(range).catch((error: unknown) => {
+      // An engine of release 0.2.0 rejects the command, and accepts every generation.
+      if (!(error instanceof AgentError) || error.code === 'timeout' || error.code === 'not-running')
+        throw error;
+    });
+    this.#accepted = range;
+  }
+
+  /** Publishes advice once it has lasted, because the nodes of a starting cluster report one after the other. */
+  #advise(advice: ReturnType<typeof advise>): void {
+    const text = advice ? JSON.stringify(advice) : null;
+    if (text !== this.#advice.text) this.#advice = { text, since: monotonic() };
+    const attribute = this.#attributes.advice;
+    if (!advice) attribute.want(null);
+    else if (text !== attribute.wanted && monotonic() - this.#advice.since >= limits.peer_states_ms) {
+      this.#parts.log.warn(`${advice.reason}. Next step: ${advice.next_step}`);
+      attribute.want(text);
+    }
+  }
+
+  /**
+   * Adopts the generation in forced-boot.json, which permits a cold start without the peers.
+   * @throws AgentError refused, state-unusable
+   */
+  async force({ state, half_copies }: EngineStatus): Promise<void> {
+    const { launch, paths, stateStore, log } = this.#parts;
+    const record = await readForcedBoot(paths);
+    if (state !== 'empty' || half_copies || !record || record.generation <= stateStore.known().generation)
+      throw new AgentError(
+        'refused',
+        `the state of ${launch.resource} has changed: repeat kemari force-boot`,
+      );
+    await stateStore.save({ generation: record.generation, owner: launch.node, sync: 'clean' });
+    this.#setRecord(record);
+    log.warn({ generation: record.generation }, 'kemari force-boot has chosen the disks of this node');
+  }
+
+  /** Restores attributes that a Pacemaker restart may have dropped. */
+  async verify(): Promise<void> {
+    await Promise.all(Object.values(this.#attributes).map((attribute) => attribute.verify()));
+  }
+
+  /** Withdraws the advice, and a permit that would not notice a later change of the disks. Never throws. */
+  async stop(): Promise<void> {
+    this.#local.cancel();
+    this.#attributes.advice.want(null);
+    if (this.#hasPermitted) await this.#revokePermits().catch(() => undefined);
+    await this.#attributes.advice.settle(limits.cluster_tool_ms);
+  }
+
+  #firstStart(durable: DurableState) {
+    return { me: this.#parts.launch.node, durable, peer_disks: this.#peers, candidates: this.#candidates };
+  }
+
+  #isDiscarded(): boolean {
+    const { node } = this.#parts.launch;
+    const own = this.#candidates.get(node);
+    return own !== undefined && isDiscarded(node, own, this.#records);
+  }
+
+  #rejoin(durable: DurableState): Rejoin {
+    const facts = { peer_disks: this.#peers, records: this.#records, is_discarded: this.#isDiscarded() };
+    return decideRejoin({ durable, launch: this.#parts.launch, ...facts });
+  }
+}
