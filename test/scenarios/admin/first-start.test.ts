@@ -1,0 +1,61 @@
+// The first start of VMs whose nodes each have a local disk. Every test creates its own VM.
+import { beforeAll, expect, test } from 'vitest';
+import { ProtectedGuest } from '../protected-guest.js';
+import { awaitReason, awaitService, createWithDisks, shell, stamps, useCluster } from './boot-steps.js';
+
+const REPLICATED = { disk_mode: 'replicated' };
+
+let cluster: ProtectedGuest;
+beforeAll(async () => {
+  cluster = await ProtectedGuest.hosts();
+});
+useCluster(() => cluster);
+
+test('different disks boot only after force-boot has chosen one', async () => {
+  const guest = new ProtectedGuest(cluster.lab, 1);
+  await createWithDisks(guest, { n1: 'one', n2: 'two' }, REPLICATED);
+  const { state, reason, next_step } = await awaitReason(guest, 'n1', 'different data');
+  expect(state).toBe('down');
+  expect(reason).toMatch(/n1 has \S+vm1.img \(16 MiB, modified .*; n2 has \S+vm1.img \(16 MiB, modified /);
+  expect(next_step).toContain('kemari force-boot vm1');
+  expect(await guest.supervisorLogs()).toContain(reason);
+  expect(await shell(guest, 'n2', 'kemari force-boot vm1 --dry-run')).toMatch(
+    /n1 has .* overwrites this data/,
+  );
+  expect(await guest.promotions()).toBe(0);
+  expect(await stamps(guest)).toEqual(['one', 'two']);
+
+  await shell(guest, 'n2', 'kemari force-boot vm1');
+  expect(await guest.protected()).toBe('n2');
+  expect(await stamps(guest)).toEqual(['two', 'two']);
+});
+
+test('identical disks need no command', async () => {
+  const guest = new ProtectedGuest(cluster.lab, 2);
+  await createWithDisks(guest, { n1: 'same', n2: 'same' }, REPLICATED);
+  await guest.protected();
+  expect(await stamps(guest)).toEqual(['same', 'same']);
+});
+
+test('without disk_mode, the guest never boots from the blank disk', async () => {
+  const guest = new ProtectedGuest(cluster.lab, 3);
+  await createWithDisks(guest, { n2: 'two' });
+  await guest.promotedOn('n2');
+  expect(await shell(guest, 'n1', 'kemari status vm3 --json')).toContain('"promotion_score":null');
+  expect(await guest.promotions()).toBe(1);
+});
+
+// Follows "Local disks without disk_mode" in docs/troubleshooting.md.
+test('without disk_mode, different disks need a choice, which disk_mode=replicated keeps', async () => {
+  const guest = new ProtectedGuest(cluster.lab, 4);
+  await createWithDisks(guest, { n1: 'one', n2: 'two' });
+  await awaitReason(guest, 'n2', 'different data');
+  expect(await guest.promotions()).toBe(0);
+  await shell(guest, 'n2', 'kemari force-boot vm4');
+  await guest.promotedOn('n2');
+  await awaitService(guest);
+  await shell(guest, 'n1', 'pcs resource disable vm4-clone --wait');
+  await shell(guest, 'n1', 'pcs resource update vm4 disk_mode=replicated; pcs resource enable vm4-clone');
+  expect(await guest.protected()).toBe('n2');
+  expect(await stamps(guest)).toEqual(['two', 'two']);
+});

@@ -1,0 +1,92 @@
+// Follows "Split brain" in docs/troubleshooting.md. The tests share one VM with a replicated disk.
+import { beforeAll, expect, test } from 'vitest';
+import { waitFor } from '../../lab/wait-for.js';
+import { ProtectedGuest } from '../protected-guest.js';
+import {
+  WAIT,
+  awaitReason,
+  coldBoots,
+  createWithDisks,
+  shell,
+  stamp,
+  stamps,
+  startAlone,
+  useCluster,
+} from './boot-steps.js';
+
+let guest: ProtectedGuest;
+beforeAll(async () => {
+  guest = await ProtectedGuest.hosts();
+  await createWithDisks(guest, { n1: 'old' }, { disk_mode: 'replicated' });
+  await shell(guest, 'n1', 'pcs property set stonith-action=off');
+});
+useCluster(() => guest);
+
+async function discard(loser: string): Promise<void> {
+  await shell(guest, loser, `pcs resource ban vm1-clone ${loser} --wait`);
+  await shell(guest, loser, 'kemari invalidate vm1 --force');
+  await shell(guest, loser, `pcs resource clear vm1-clone ${loser}`);
+}
+
+test('after false confirmations on both nodes, the chosen guest keeps running', async () => {
+  const { lab } = guest;
+  const keeper = await guest.protected();
+  const loser = guest.other(keeper);
+  const boots = await coldBoots(guest);
+  const fenceDevices = (action: string) =>
+    shell(guest, keeper, `pcs stonith ${action} fence-n1 fence-n2 --wait`);
+  await fenceDevices('disable');
+  for (const network of ['ring', 'sync'] as const) await lab.power.cut(loser, network);
+  for (const node of lab.nodes) {
+    const isAlone = async () => (await lab.status(node)).nodes.some(({ unclean }) => unclean);
+    await waitFor(`${node} to lose its peer`, isAlone, WAIT);
+    await shell(guest, node, `stonith_admin --confirm ${guest.other(node)}`);
+  }
+  for (const node of lab.nodes) {
+    await guest.state(node, ['solo'], WAIT.timeout_ms);
+    await stamp(guest, node, `${node}-wrote`);
+  }
+  const { engine_id } = await guest.engine(keeper);
+
+  await lab.power.off(loser);
+  await shell(guest, keeper, `pcs resource ban vm1-clone ${loser}`);
+  await shell(guest, keeper, `cibadmin --modify --xml-text '<cib admin_epoch="admin_epoch++"/>'`);
+  for (const network of ['ring', 'sync'] as const) await lab.power.uncut(loser, network);
+  await fenceDevices('enable');
+  await lab.power.on(loser);
+  await lab.settled(WAIT.timeout_ms);
+  expect(await stamps(guest)).toEqual(['n1-wrote', 'n2-wrote']);
+  await shell(guest, loser, `kemari invalidate vm1 --force; pcs resource clear vm1-clone ${loser}`);
+  expect(await guest.protected()).toBe(keeper);
+  expect(await guest.engine(keeper)).toMatchObject({ engine_id });
+  expect(await stamps(guest)).toEqual([`${keeper}-wrote`, `${keeper}-wrote`]);
+  expect(await coldBoots(guest)).toBe(boots);
+});
+
+test('after the nodes have booted in turn, both disks stay until the operator discards one', async () => {
+  const { power } = guest.lab;
+  const keeper = await guest.protected();
+  const forced = guest.other(keeper);
+  await power.crash(forced);
+  await guest.state(keeper, ['solo']);
+  await power.crash(keeper);
+  await startAlone(guest, forced);
+  await awaitReason(guest, forced, 'has not reported its state');
+  await shell(guest, forced, 'kemari force-boot vm1');
+  await guest.promotedOn(forced);
+  await stamp(guest, forced, `${forced}-again`);
+  await power.crash(forced);
+  // This node cannot know of the forced boot.
+  await startAlone(guest, keeper);
+  await guest.promotedOn(keeper);
+  await stamp(guest, keeper, `${keeper}-again`);
+  const boots = await coldBoots(guest);
+
+  await power.on(forced);
+  await awaitReason(guest, keeper, 'split brain');
+  expect(await stamps(guest)).toEqual(['n1-again', 'n2-again']);
+  await discard(forced);
+  expect(await guest.protected()).toBe(keeper);
+  expect(await stamps(guest)).toEqual([`${keeper}-again`, `${keeper}-again`]);
+  expect(await coldBoots(guest)).toBe(boots);
+});
