@@ -27,10 +27,12 @@ const SIOCGIFFLAGS: Opcode = 0x8913;
 const SIOCSIFFLAGS: Opcode = 0x8914;
 const SIOCGIFMTU: Opcode = 0x8921;
 const SIOCSIFMTU: Opcode = 0x8922;
+const SIOCSIFHWADDR: Opcode = 0x8924;
+const SIOCGIFHWADDR: Opcode = 0x8927;
 const SIOCGIFINDEX: Opcode = 0x8933;
 const SIOCBRADDIF: Opcode = 0x89A2;
 
-/// `struct ifreq`, its union read as flags, an index or an MTU.
+/// `struct ifreq`, its union read as flags, an index, an MTU or the start of a hardware address.
 #[repr(C)]
 #[derive(Clone, Copy)]
 struct Request {
@@ -121,6 +123,8 @@ impl Tap {
             set_mtu(&control, name, mtu.min(MTU_MAX))
                 .map_err(explain(format!("failed to set the MTU of {name} to {mtu}")))?;
         }
+        raise_address(&control, name)
+            .map_err(explain(format!("failed to set the MAC address of {name}")))?;
         if let Some(bridge) = bridge {
             add_to_bridge(&control, name, bridge).map_err(explain(format!(
                 "cannot add {name} to the bridge {bridge} (does the bridge exist?)"
@@ -193,6 +197,18 @@ fn set_mtu(control: &OwnedFd, name: &str, mtu: i32) -> io::Result<()> {
     let mut request = Request::named(name)?;
     request.value = mtu;
     request.call::<SIOCSIFMTU>(control)
+}
+
+/// Makes the MAC address begin with `fe`, as libvirt does. A bridge without a fixed address takes the lowest one among its
+/// ports (`br_stp_recalculate_bridge_id`, `net/bridge/br_stp_if.c`), and neighbours would lose the host whenever that changes.
+fn raise_address(control: &OwnedFd, name: &str) -> io::Result<()> {
+    let mut request = Request::named(name)?;
+    request.call::<SIOCGIFHWADDR>(control)?;
+    // The address follows the two bytes of the address family.
+    let mut start = request.value.to_ne_bytes();
+    start[2] = 0xfe;
+    request.value = i32::from_ne_bytes(start);
+    request.call::<SIOCSIFHWADDR>(control)
 }
 
 fn add_to_bridge(control: &OwnedFd, name: &str, bridge: &str) -> io::Result<()> {
