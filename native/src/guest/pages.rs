@@ -91,8 +91,8 @@ impl PageSet {
     /// Returns the first run of pages at or after `from`, truncated to `longest` pages.
     pub fn next_run(&self, from: usize, longest: usize) -> Option<Range<usize>> {
         let start = self.first_in(from)?;
-        let end = self.first_not_in(start);
-        Some(start..end.min(start.saturating_add(longest)))
+        let limit = start.saturating_add(longest).min(self.pages);
+        Some(start..self.first_not_in(start..limit))
     }
 
     /// All runs in ascending order.
@@ -141,19 +141,13 @@ impl PageSet {
         Some(word * WORD_BITS + self.words[word].trailing_zeros() as usize)
     }
 
-    /// Returns the first page at or after `from` that is not in the set, or the capacity if there is none.
-    fn first_not_in(&self, from: usize) -> usize {
-        let start = from / WORD_BITS;
-        let mut gaps = !self.words[start] & (u64::MAX << (from % WORD_BITS));
-        let mut word = start;
-        while gaps == 0 {
-            word += 1;
-            let Some(bits) = self.words.get(word) else {
-                return self.pages;
-            };
-            gaps = !bits;
-        }
-        (word * WORD_BITS + gaps.trailing_zeros() as usize).min(self.pages)
+    /// Returns the first page of `range` that is not in the set, or the end of `range`.
+    fn first_not_in(&self, range: Range<usize>) -> usize {
+        let gap = parts(range.clone()).find_map(|(word, bits)| {
+            let gaps = bits & !self.words[word];
+            (gaps != 0).then(|| word * WORD_BITS + gaps.trailing_zeros() as usize)
+        });
+        gap.unwrap_or(range.end)
     }
 }
 
@@ -229,5 +223,19 @@ mod tests {
         assert_eq!(set.runs().collect::<Vec<_>>(), [0..PAGES]);
         assert_eq!(set.next_run(10, 5), Some(10..15));
         assert_eq!(set.next_run(PAGES, 5), None);
+    }
+
+    /// A search that ran to the end of the whole run for each chunk would take an hour.
+    #[test]
+    fn a_full_set_of_one_tebibyte_is_walked_in_chunks() {
+        let pages = 1 << 28;
+        let mut set = PageSet::new(pages);
+        set.fill();
+        let mut next = 0;
+        while let Some(run) = set.next_run(next, 256) {
+            assert_eq!(run, next..next + 256);
+            next = run.end;
+        }
+        assert_eq!(next, pages);
     }
 }
