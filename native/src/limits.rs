@@ -66,7 +66,7 @@ pub const DELTA_CACHE_PAGES: usize = 2048;
 /// Capacity of the device state pipe while the engine captures guest RAM. One page is the kernel's minimum. The device state
 /// of any PC is larger.
 pub const DEVICE_STATE_GATE_BYTES: usize = 4096;
-/// Capacity of that pipe after the RAM capture. Nearly every device state fits.
+/// Capacity of that pipe after the RAM capture, until a larger device state has been read.
 pub const DEVICE_STATE_PIPE_BYTES: usize = 128 << 10;
 /// Largest device state of a guest.
 pub const DEVICE_STATE_MAX_BYTES: usize = crate::wire::limits::MAX_DEVICE_STATE;

@@ -10,7 +10,7 @@
 //! thus replace stop, save and cont. QEMU closes the pipe before it resumes the guest, so an open write end proves that the
 //! guest is still paused.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::ffi::CString;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -34,6 +34,8 @@ pub struct StateGate {
     placeholder_writer: RefCell<Option<OwnedFd>>,
     /// The pipe's path in the engine.
     path: CString,
+    /// The capacity of the open gate. If the state did not fit, the guest would stay paused until the engine reads it.
+    open_bytes: Cell<usize>,
 }
 
 impl StateGate {
@@ -50,6 +52,7 @@ impl StateGate {
             reader,
             placeholder_writer: RefCell::default(),
             path: CString::new(path)?,
+            open_bytes: Cell::new(DEVICE_STATE_PIPE_BYTES),
         })
     }
 
@@ -117,7 +120,14 @@ impl StateGate {
     /// Returns the error from `fcntl(2)`.
     pub fn open(&self) -> io::Result<()> {
         self.placeholder_writer.take();
-        Ok(fcntl_setpipe_size(&self.reader, DEVICE_STATE_PIPE_BYTES).map(|_| ())?)
+        let mut bytes = self.open_bytes.get();
+        loop {
+            match fcntl_setpipe_size(&self.reader, bytes) {
+                // A size above fs.pipe-max-size needs CAP_SYS_RESOURCE.
+                Err(rustix::io::Errno::PERM) if bytes > DEVICE_STATE_PIPE_BYTES => bytes /= 2,
+                result => return Ok(result.map(|_| ())?),
+            }
+        }
     }
 
     /// Reads the state to its end into `into`, waiting for QEMU to write it; returns its length.
@@ -131,13 +141,22 @@ impl StateGate {
                 return Err(io::ErrorKind::FileTooLarge.into());
             }
             match rustix::io::read(&self.reader, &mut into[length..]) {
-                Ok(0) => return Ok(length),
+                Ok(0) => {
+                    self.make_room_for(length);
+                    return Ok(length);
+                }
                 Ok(count) => length += count,
                 Err(rustix::io::Errno::AGAIN) => self.wait(deadline)?,
                 Err(rustix::io::Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
             }
         }
+    }
+
+    /// Sizes the open gate for the next state. That state may be larger, and QEMU's writes can leave pages partly empty.
+    fn make_room_for(&self, state_bytes: usize) {
+        let wanted = (state_bytes + state_bytes / 4).next_power_of_two();
+        self.open_bytes.set(wanted.max(self.open_bytes.get()));
     }
 
     /// Discards the data in the pipe.
@@ -257,6 +276,27 @@ mod tests {
             assert!(!gate.holds().expect("poll"));
             // The writer may finish after the reader has seen end of file.
             saving.join().expect("writer finished");
+        }
+    }
+
+    #[test]
+    fn open_gate_takes_a_whole_state_as_large_as_the_last() {
+        static FINISHED: AtomicBool = AtomicBool::new(false);
+        let gate = StateGate::create().expect("pipe");
+        let bytes = 3 * DEVICE_STATE_PIPE_BYTES;
+        for is_known in [false, true] {
+            gate.shut().expect("empty");
+            let saving = save(&gate, vec![7; bytes], &FINISHED);
+            reached(&gate);
+            gate.release(7).expect("held until now");
+            let deadline = test_deadline();
+            while is_known && gate.holds().expect("poll") {
+                assert!(Instant::now() < deadline, "the writer waits for a reader");
+                std::thread::yield_now();
+            }
+            let length = gate.read(&mut vec![0; bytes + 1], deadline).expect("read");
+            assert_eq!(length, bytes);
+            saving.join().expect("written");
         }
     }
 
