@@ -159,7 +159,7 @@ fn now_ns(clock: libc::clockid_t) -> u64 {
 }
 
 /// Looks up the original of an interposed function.
-fn next(name: &CStr) -> *mut c_void {
+pub(crate) fn next(name: &CStr) -> *mut c_void {
     // SAFETY: a NUL-terminated name.
     unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) }
 }

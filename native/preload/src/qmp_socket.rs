@@ -4,8 +4,18 @@
 //! packet at once, but other processes could reach a real UDP socket. QEMU's first request for a UDP socket therefore
 //! returns one end of a socket pair inherited from the engine.
 
-use std::ffi::c_int;
+use std::ffi::{c_char, c_int, c_void};
+use std::mem::transmute;
 use std::sync::atomic::{AtomicI32, Ordering};
+
+use crate::clock;
+
+type Getaddrinfo = unsafe extern "C" fn(
+    *const c_char,
+    *const c_char,
+    *const libc::addrinfo,
+    *mut *mut libc::addrinfo,
+) -> c_int;
 
 const NONE: c_int = -1;
 
@@ -21,6 +31,37 @@ pub(crate) fn init(descriptor: c_int) {
 
 fn is_substituted(descriptor: c_int) -> bool {
     descriptor != NONE && descriptor == SUBSTITUTED.load(Ordering::Acquire)
+}
+
+/// Interposes getaddrinfo(3). QEMU resolves the monitor's placeholder address with `AI_ADDRCONFIG`, which rejects it on a host
+/// without IPv4.
+///
+/// # Safety
+/// The requirements of the libc function apply.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn getaddrinfo(
+    node: *const c_char,
+    service: *const c_char,
+    hints: *const libc::addrinfo,
+    result: *mut *mut libc::addrinfo,
+) -> c_int {
+    // SAFETY: the symbol is null or has this signature.
+    let real =
+        unsafe { transmute::<*mut c_void, Option<Getaddrinfo>>(clock::next(c"getaddrinfo")) };
+    let Some(real) = real else {
+        return libc::EAI_FAIL;
+    };
+    // SAFETY: the caller guarantees that `hints` is null or readable.
+    let mut hints = unsafe { hints.as_ref() }.copied();
+    if let Some(hints) = &mut hints
+        && hints.ai_socktype == libc::SOCK_DGRAM
+        && PENDING.load(Ordering::Acquire) != NONE
+    {
+        hints.ai_flags &= !libc::AI_ADDRCONFIG;
+    }
+    let hints = hints.as_ref().map_or(std::ptr::null(), std::ptr::from_ref);
+    // SAFETY: `hints` is null or a local copy, and the other arguments are the caller's.
+    unsafe { real(node, service, hints, result) }
 }
 
 /// Interposes socket(2).

@@ -21,6 +21,7 @@ mod fencing_confirmation;
 mod floor;
 mod guest_agent;
 mod host_cpu;
+mod host_network;
 mod idle;
 mod ingress_buffer;
 mod interfaces;
