@@ -14,7 +14,8 @@
 //! same. No error accumulates, no thread sees guest time go backwards, and both clocks stay consistent. After a pause longer
 //! than the catch-up limit, the clocks advance only by that limit. A loaded state counts as paused since its capture.
 //!
-//! [`ClockCorrector`] implements the arithmetic. [`Page`] holds the clock and network state that the engine shares with the library.
+//! [`ClockCorrector`] implements the arithmetic. [`Page`] holds the clock, network and vCPU state that the engine shares with
+//! the library.
 
 mod corrector;
 mod page;

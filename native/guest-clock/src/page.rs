@@ -22,6 +22,8 @@ pub struct Page {
     paused_ns: AtomicU64,
     lost_ns: AtomicU64,
     offloads: [AtomicU32; INTERFACES],
+    cached_vcpus: AtomicU32,
+    vcpus_held: AtomicU32,
 }
 
 impl Page {
@@ -80,6 +82,31 @@ impl Page {
     /// Returns the flags from [`Page::set_offloads`].
     pub fn offloads(&self, interface: usize) -> u32 {
         self.offloads[interface].load(Ordering::Acquire)
+    }
+
+    /// Records that QEMU has read the registers of one vCPU from KVM, or has written them back. Called in QEMU.
+    pub fn note_vcpu_cached(&self, is_cached: bool) {
+        if is_cached {
+            self.cached_vcpus.fetch_add(1, Ordering::AcqRel);
+        } else {
+            self.cached_vcpus.fetch_sub(1, Ordering::AcqRel);
+        }
+    }
+
+    /// Whether a save would repeat the earlier state of a vCPU instead of reading it from KVM.
+    pub fn has_cached_vcpus(&self) -> bool {
+        self.cached_vcpus.load(Ordering::Acquire) != 0
+    }
+
+    /// Sets whether KVM must return to QEMU without running guest code. The engine calls this while the guest is stopped.
+    pub fn hold_vcpus(&self, are_held: bool) {
+        self.vcpus_held
+            .store(u32::from(are_held), Ordering::Release);
+    }
+
+    /// Returns the value from [`Page::hold_vcpus`].
+    pub fn are_vcpus_held(&self) -> bool {
+        self.vcpus_held.load(Ordering::Acquire) != 0
     }
 }
 

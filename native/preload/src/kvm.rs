@@ -1,8 +1,10 @@
 //! Adapts QEMU's KVM requests to frequent, short pauses. QEMU treats every resume like the end of a migration.
 
+mod events;
 mod kvmclock;
 mod pit;
 mod tsc;
+mod vcpu_cache;
 
 use std::ffi::{c_int, c_void};
 
@@ -50,6 +52,13 @@ pub(crate) unsafe fn forward(descriptor: c_int, request: u64, argument: *mut c_v
                 tsc::advance_if_loading(descriptor, argument.cast());
                 real(descriptor, request, argument)
             }
+            events::GET_VCPU_EVENTS => events::get(descriptor, argument.cast()),
+            events::SET_VCPU_EVENTS => events::set(descriptor, argument.cast()),
+            vcpu_cache::GET_REGS | vcpu_cache::SET_REGS => {
+                vcpu_cache::note(request == vcpu_cache::GET_REGS);
+                real(descriptor, request, argument)
+            }
+            vcpu_cache::RUN => vcpu_cache::run(descriptor),
             _ => real(descriptor, request, argument),
         }
     }

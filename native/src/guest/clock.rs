@@ -53,7 +53,7 @@ impl GuestClock {
         self.page.set_catch_up_max_ns(nanoseconds(max));
     }
 
-    /// The page shared with the preload library, which also holds the network offload flags.
+    /// The page shared with the preload library, which also holds the network offload flags and the vCPU flags.
     pub fn page(&self) -> &Page {
         &self.page
     }

@@ -149,17 +149,36 @@ impl Monitor {
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn stop(&mut self) -> Result<(), QmpError> {
         while self.running {
-            let sent_at = Instant::now();
-            let ticket = self.run_control.send(STOP, &Value::Null)?;
-            let mut answer = self.run_control.wait(ticket, STOP);
-            while matches!(answer, Err(QmpError::Timeout { .. })) && self.should_wait(sent_at) {
-                answer = self.run_control.wait(ticket, STOP);
-            }
-            answer?;
+            self.control(STOP)?;
             self.general.pump()?;
             self.running = self.wake_up()?;
         }
         Ok(())
+    }
+
+    /// Runs a command after all earlier stops and resumes, and waits for slow disks.
+    fn control(&mut self, command: &'static str) -> Result<Value, QmpError> {
+        let sent_at = Instant::now();
+        let ticket = self.run_control.send(command, &Value::Null)?;
+        loop {
+            match self.run_control.wait(ticket, command) {
+                Err(QmpError::Timeout { .. }) if self.should_wait(sent_at) => {}
+                answer => return answer,
+            }
+        }
+    }
+
+    /// Whether the engine has let the guest run. The guest may have stopped by itself since.
+    pub fn should_run(&self) -> bool {
+        self.running
+    }
+
+    /// Whether QEMU is in the run state `state` (`RunState` in qapi/run-state.json).
+    ///
+    /// # Errors
+    /// Fails if QEMU rejects a command, times out or disconnects.
+    pub fn is_in_state(&mut self, state: &str) -> Result<bool, QmpError> {
+        Ok(self.control(STATUS)?["status"] == state)
     }
 
     /// Whether the guest should run but has suspended to RAM. Its saved state would be marked as running, and would hang
@@ -197,7 +216,7 @@ impl Monitor {
         if self.run_control.is_running() {
             return Ok(false);
         }
-        Ok(self.run_control.execute(STATUS, &Value::Null)?["status"] == INTERNAL_ERROR)
+        self.is_in_state(INTERNAL_ERROR)
     }
 
     /// Makes QEMU stop the vCPUs and write the device state to the shut `gate`. Returns when QEMU blocks there. With

@@ -3,6 +3,7 @@
 mod network;
 mod saving;
 mod tracking;
+mod vcpu_cache;
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -247,6 +248,7 @@ impl Guest {
     /// A [`GuestError`].
     pub fn resume(&mut self) -> Result<(), GuestError> {
         self.clock.start();
+        self.clock.page().hold_vcpus(false);
         self.disks.drain(false);
         Ok(self.monitor.cont()?)
     }

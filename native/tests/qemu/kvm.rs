@@ -3,6 +3,8 @@
 mod checkpoints;
 mod clocks;
 pub mod firmware;
+mod interrupts;
+mod starved;
 
 use std::io::Write;
 use std::process::{Command, Stdio};

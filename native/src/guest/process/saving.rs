@@ -23,11 +23,12 @@ impl Guest {
         loop {
             self.discard_state()?;
             self.monitor.wake_up()?;
+            self.disks.drain(true);
+            self.drop_cached_vcpus()?;
             if let Some(tracker) = &mut self.tracker {
                 tracker.begin_pause();
             }
             self.gate.shut().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
-            self.disks.drain(true);
             self.monitor.stop_and_save(after, &self.gate)?;
             if !self.monitor.is_suspended() {
                 return Ok(());

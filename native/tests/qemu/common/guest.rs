@@ -21,12 +21,24 @@ pub fn start(
     accel: Accel,
     kind: Kind,
 ) -> Result<(Guest, Spec), GuestError> {
+    start_as(lab, spec, &Platform::of(accel, kind), Start::Cold)
+}
+
+/// Like [`start`], and also for a QEMU that waits for a device state.
+///
+/// # Errors
+/// Fails if this host cannot start the guest.
+pub fn start_as(
+    lab: &Lab,
+    spec: &Value,
+    platform: &Platform,
+    how: Start,
+) -> Result<(Guest, Spec), GuestError> {
     let file = lab.folder().join("spec.json");
     fs::write(&file, spec.to_string()).expect("write");
     let spec = Spec::read(&file).expect("valid");
-    let platform = Platform::of(accel, kind);
     let wake = Wake::new().expect("an eventfd");
-    let guest = Guest::start(&spec, &platform, Start::Cold, wake)?;
+    let guest = Guest::start(&spec, platform, how, wake)?;
     Ok((guest, spec))
 }
 
