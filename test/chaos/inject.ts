@@ -29,6 +29,8 @@ export interface FaultTiming {
   readonly holds_ms: number;
   readonly rest_ms?: number;
   readonly pace?: Pace;
+  /** No node fails, so the cluster has recovered as soon as the DC is idle. That check is seconds faster. */
+  readonly is_planned?: boolean;
 }
 
 const TIMEOUT_MS = 180_000;
@@ -56,7 +58,7 @@ export async function injectFault(
 async function injectAndVerify(
   context: FaultContext,
   fault: Fault,
-  { holds_ms, rest_ms = 0, pace = FULL_SPEED }: FaultTiming,
+  { holds_ms, rest_ms = 0, pace = FULL_SPEED, is_planned = false }: FaultTiming,
 ): Promise<Outcome> {
   const { guest, primary, traffic } = context;
   const { lab } = guest;
@@ -73,7 +75,7 @@ async function injectAndVerify(
   }
   await fault.end?.(context);
   if (!fault.mayReboot) await traffic.answered(pace.replies, TIMEOUT_MS);
-  await lab.settled(TIMEOUT_MS);
+  await (is_planned ? lab.idle(lab.nodes[0] ?? '') : lab.settled(TIMEOUT_MS));
   const now = await guest.protected();
   const protected_after_ms = Date.now() - began_ms;
   if (fault.mayReboot) await Traffic.guestIsUp(lab, guest.address);

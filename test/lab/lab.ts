@@ -111,13 +111,15 @@ export class Lab {
   /** Waits until every node is online and no operation is scheduled or pending. */
   async settled(timeout_ms: number): Promise<void> {
     await this.#waitUntilOnline(timeout_ms);
-    for (const node of this.nodes) {
-      if (!(await this.power.isOn(node))) continue;
+    const settle = async (node: string) => {
+      if (!(await this.power.isOn(node))) return;
       await this.node(node).run(['crm_resource', '--wait'], { timeout_ms });
       // crm_resource --wait covers pending operations only since Pacemaker 2.1.7.
       const hasEnded = async () => !(await this.node(node).run(['cibadmin', '--query'])).includes(PENDING);
       await waitFor('pending operations to finish', hasEnded, { timeout_ms });
-    }
+    };
+    // crm_resource --wait takes at least 2 s.
+    await Promise.all(this.nodes.map(settle));
   }
 
   /** Waits until the DC is idle. Also works in maintenance mode, where actions may be blocked. */
@@ -128,7 +130,7 @@ export class Lab {
         const { dc } = await this.status(node);
         return (await this.node(node).run(['crmadmin', '--status', dc ?? ''])).includes('S_IDLE');
       },
-      { timeout_ms: IDLE_TIMEOUT_MS },
+      { timeout_ms: IDLE_TIMEOUT_MS, interval_ms: 250 },
     );
   }
 

@@ -35,11 +35,8 @@ export async function run(
 export const pcs = (context: AdminContext, line: string, ...words: readonly string[]) =>
   run(context, 'pcs', ...line.split(' '), ...words);
 
-/** Waits until Pacemaker has nothing left to do. Other nodes may be away. */
-export async function settle(context: AdminContext): Promise<void> {
-  await context.guest.lab.node(context.shell).run(['crm_resource', '--wait'], WAIT);
-  await context.guest.lab.idle(context.shell);
-}
+/** Waits until Pacemaker has acted on the last command. Other nodes may be away. */
+export const settle = ({ guest, shell }: AdminContext) => guest.lab.idle(shell);
 
 /** Returns the value of a parameter in the CIB, or '' if it is not set. */
 export async function parameterValue({ guest, shell }: AdminContext, name: string): Promise<string> {

@@ -14,6 +14,8 @@ import { UPKEEP_ACTIONS } from './upkeep.js';
 export interface AdminStep {
   readonly fault: Fault<AdminContext>;
   readonly holds_ms: number;
+  /** The step is an action without a fault. */
+  readonly is_planned: boolean;
 }
 
 const FAULTS_PER_ROUND = 9;
@@ -67,7 +69,7 @@ const overlap = fc
 const anyFault = fc.constantFrom(...faultsNamed('').filter(({ needsTwoNode }) => !needsTwoNode));
 
 const held = (fault: fc.Arbitrary<Fault<AdminContext>>, max_ms: number) =>
-  fc.record({ fault, holds_ms: fc.integer({ min: 0, max: max_ms }) });
+  fc.record({ fault, holds_ms: fc.integer({ min: 0, max: max_ms }), is_planned: fc.constant(max_ms === 0) });
 
 const ROUND = fc
   .tuple(

@@ -30,17 +30,19 @@ export class AdminSession {
 
   static async start(guest: ProtectedGuest, options: GuestOptions): Promise<AdminSession> {
     await createResources(guest, options);
+    // As in traffic.c, cap the retransmission backoff of the writers. Kernels before Linux 6.15 lack this setting.
+    await guest.lab.client.exec(['sh', '-c', 'echo 5000 >/proc/sys/net/ipv4/tcp_rto_max_ms']);
     const session = new AdminSession(guest, options.disk);
     await session.#openVerifiers();
     return session;
   }
 
-  async run({ fault, holds_ms }: AdminStep): Promise<Outcome> {
+  async run({ fault, ...timing }: AdminStep): Promise<Outcome> {
     const disk_mode = this.#disk ?? 'replicated';
     const admin = (context: FaultContext) => ({ ...context, shell: context.primary, disk_mode });
     const begin = (context: FaultContext) => fault.begin(admin(context));
     const end = async (context: FaultContext) => fault.end?.(admin(context));
-    const outcome = await injectFault(this.#guest, { ...fault, begin, end }, { holds_ms, pace: PACE });
+    const outcome = await injectFault(this.#guest, { ...fault, begin, end }, { ...timing, pace: PACE });
     await this.#checkBoots(fault.mayReboot === true);
     await this.#checkWrites(fault.mayReboot === true);
     return outcome;

@@ -41,7 +41,7 @@ const MODES = [
 function maintenance([enter, leave]: (typeof MODES)[number], work: string): Action {
   const pcsAndIdle = async (context: AdminContext, line: string) => {
     await pcs(context, expand(context, line));
-    await context.guest.lab.idle(context.shell);
+    await settle(context);
   };
   return {
     name: `maintenance (pcs ${enter}) with pcs ${work}`,
