@@ -173,6 +173,12 @@ export const limits = {
   /** Time from the recovery of protection to the deletion of degraded monitor entries, and between further attempts. */
   degraded_settle_ms: 10_000,
   degraded_check_ms: 30_000,
+  /** First and longest interval of the check of the resource's settings in the CIB. The interval doubles each time. */
+  cib_settings_first_ms: 5_000,
+  cib_settings_max_ms: 300_000,
+  /** Interval of the checks of a probe's record until a reload supersedes it, and the tries to find a pending probe. */
+  probe_record_ms: 2_000,
+  probe_record_tries: 5,
   /** Length of a syslog line, lines queued for syslog, and the run time of one logger(1) call. */
   syslog_line_characters: 800,
   syslog_backlog_lines: 200,

@@ -104,7 +104,7 @@ export async function mendProbeRecord(
   // The query also matches the cluster properties, so that a missing history differs from a failed query.
   const xpath = `${historyPath(resource, node)}|/cib/configuration/crm_config`;
   const answer = parseCib(await tool('cibadmin', ['--query', '--xpath', xpath], limits.cib_bytes));
-  const [history] = descendants(answer, 'lrm_resource');
+  const history = descendants(answer, 'lrm_resource').find((one) => idOf(one) === resource);
   const step = history ? nextProbeStep(history, node, isProbeRunning) : ({ kind: 'done' } as const);
   if ('xml' in step) await tool('cibadmin', ['--modify', '--xpath', step.xpath, '--xml-text', step.xml]);
   else if ('xpath' in step) await tool('cibadmin', ['--delete', '--xpath', step.xpath]);

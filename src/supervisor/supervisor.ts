@@ -1,12 +1,15 @@
 import { monotonic } from '../common/clock.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { messageOf } from '../common/error.js';
+import { exitCode } from '../pacemaker/exit-codes.js';
 import type { ShutdownMode } from '../engine/power-off.js';
 import { decideMonitor, type MonitorVerdict } from './health/decide-monitor.js';
 import { Demoter } from './operations/demote.js';
 import { describe } from './status.js';
 import type { SessionOwner } from './process/engine-session.js';
 import { ConditionReporter, type ReporterParts } from './cluster/condition-reporter.js';
+import { isSoleCopy } from './cluster/decide-score.js';
+import { SchedulerGuard } from './cluster/scheduler-guard.js';
 import { FencingCoordinator } from './cluster/fencing-coordinator.js';
 import { bounded } from '../common/bounded.js';
 import { limits } from '../common/limits.js';
@@ -27,6 +30,7 @@ export class Supervisor {
   readonly #state: ResourceState;
   readonly #coordinator: FencingCoordinator;
   readonly #reporter: ConditionReporter;
+  readonly #guard: SchedulerGuard;
   readonly #promoter: Promoter;
   readonly #demoter: Demoter;
   readonly #stopper: Stopper;
@@ -50,6 +54,9 @@ export class Supervisor {
       this.#reporter.see(engine);
     });
     this.#reporter = new ConditionReporter(parts, this.#state);
+    this.#guard = new SchedulerGuard(parts.launch, parts.log, (needsTopScore) => {
+      this.#state.publisher.noteConstraints(needsTopScore);
+    });
     this.#coordinator = new FencingCoordinator(parts.launch, parts.stateStore, parts.log, this.#state);
     this.#promoter = new Promoter(parts, this.#state, this.#coordinator);
     this.#demoter = new Demoter(parts, this.#state, this.#coordinator);
@@ -75,6 +82,8 @@ export class Supervisor {
       this.#persistSoon();
       void this.#coordinator.watch();
     }
+    if (this.#state.isActive && this.#state.queue.idle)
+      this.#guard.tick(isSoleCopy(this.#state.local.seen?.state));
     if (this.#state.queue.idle) this.#state.refreshSoon();
     // A hung state write blocks the queue, so remove the score from here. Keep it for a promotion that may still succeed.
     else if (!this.#parts.stateStore.writable && !this.#promoter.isInProgress) this.#state.publish();
@@ -117,10 +126,11 @@ export class Supervisor {
     return this.#state.requireSession().checkGuest(timeoutMs);
   }
 
-  /** Restores attributes that a Pacemaker restart may have dropped. */
+  /** Runs before a probe is answered. Restores attributes that a Pacemaker restart may have dropped. */
   async republish(): Promise<void> {
     this.#reporter.noteProbe();
-    await this.#state.publisher.republish();
+    const isRunning = this.#verdict(this.#state.local.seen, undefined).code !== exitCode.not_running;
+    await Promise.all([this.#state.publisher.republish(), isRunning && this.#guard.prepareProbe()]);
   }
 
   /** Records the result of a guest health check: the failure reason, or null if it passed. */
