@@ -3,7 +3,7 @@ import { parseCmap } from '../pacemaker/corosync-links.js';
 import { hazardsOf, type Hazard } from '../pacemaker/hazards.js';
 import { quorumHazard, quorumVotes } from '../pacemaker/quorum-votes.js';
 import { readResourceSettings } from '../pacemaker/resource-settings.js';
-import { cib, corosyncMap } from '../pacemaker/tools.js';
+import { cibConfiguration, corosyncMap } from '../pacemaker/tools.js';
 import type { Overview } from './overview.js';
 
 /** By resource. */
@@ -14,7 +14,7 @@ export async function readHazards({ cluster, vms }: Overview): Promise<Hazards> 
   const enabled = vms.filter(({ protection }) => protection.state !== 'stopped');
   if (typeof cluster === 'string' || enabled.length === 0) return new Map();
   const [root, votes, map] = await Promise.all([
-    cib().catch(() => undefined),
+    cibConfiguration().catch(() => undefined),
     quorumVotes(),
     corosyncMap().catch(() => ''),
   ]);

@@ -97,6 +97,12 @@ export async function cib(): Promise<Element> {
   return parseCib(await tool('cibadmin', ['--query'], limits.cib_bytes, limits.whole_cib_ms));
 }
 
+/** The configuration section of the CIB. @throws AgentError if the cluster does not answer */
+export async function cibConfiguration(): Promise<Element> {
+  const args = ['--query', '--scope', 'configuration'];
+  return parseCib(await tool('cibadmin', args, limits.cib_bytes, limits.whole_cib_ms));
+}
+
 /** The status of all nodes and resources. @throws AgentError if the cluster does not answer */
 export async function clusterStatus(): Promise<ClusterStatus> {
   const output = await tool(

@@ -3,12 +3,11 @@ import type { Logger } from 'pino';
 import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import { parseCib } from '../../pacemaker/cib.js';
 import { canOutweighSoleCopy } from '../../pacemaker/hazards.js';
 import { mendProbeRecord } from '../../pacemaker/probe-record.js';
 import { completeSettings } from '../../pacemaker/production-settings.js';
 import { readResourceSettings } from '../../pacemaker/resource-settings.js';
-import { tool } from '../../pacemaker/tools.js';
+import { cibConfiguration } from '../../pacemaker/tools.js';
 import type { Launch } from '../../state/launch.js';
 
 /** Keeps the CIB in a state in which Pacemaker's scheduler does not restart a healthy instance. */
@@ -89,8 +88,7 @@ export class SchedulerGuard {
     this.#settingsDelay = Math.min(2 * this.#settingsDelay, limits.cib_settings_max_ms);
     this.#settingsAt = monotonic() + this.#settingsDelay;
     const { resource } = this.#launch;
-    const query = ['--query', '--scope', 'configuration'];
-    const cib = parseCib(await tool('cibadmin', query, limits.cib_bytes, limits.whole_cib_ms));
+    const cib = await cibConfiguration();
     const vm = readResourceSettings(cib, resource);
     this.#onSettings(vm !== undefined && canOutweighSoleCopy(cib, vm));
     if (await completeSettings(cib, resource)) this.#log.info('updated the production settings in the CIB');
