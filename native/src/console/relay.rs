@@ -2,10 +2,9 @@
 //!
 //! A guest waits for its UART while QEMU cannot write. The relay therefore never waits for the client.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::thread;
@@ -14,7 +13,13 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::net::{SendFlags, send};
 
 use crate::control::listener::Listener;
+use crate::rotating_log::{RotatingLog, Rotation};
 
+/// The defaults of libvirt's virtlogd.
+const ROTATION: Rotation = Rotation {
+    max_bytes: 2 << 20,
+    backups: 3,
+};
 /// Output that the client has not read yet. The client misses what exceeds this; the log keeps it.
 const BACKLOG_MAX_BYTES: usize = 1 << 20;
 /// `PIPE_BUF`: a writable pipe accepts this much without blocking.
@@ -23,14 +28,13 @@ const CHUNK_BYTES: usize = 4096;
 /// The log of a console whose QEMU has not started yet.
 #[derive(Debug)]
 pub(crate) struct Console {
-    log: File,
+    log: RotatingLog,
 }
 
 impl Console {
-    /// Opens the log for appending. A new log is private, because a console echoes its input.
+    /// Opens the log for appending.
     pub(crate) fn open(log: &Path) -> io::Result<Self> {
-        let mut options = OpenOptions::new();
-        let log = options.append(true).create(true).mode(0o600).open(log)?;
+        let log = RotatingLog::open(log, ROTATION)?;
         Ok(Self { log })
     }
 
@@ -49,7 +53,7 @@ impl Console {
 }
 
 struct Relay {
-    log: File,
+    log: RotatingLog,
     listener: Option<Listener>,
     input: File,
     output: File,
@@ -109,8 +113,7 @@ impl Relay {
             Ok(length) => &buffer[..length],
             Err(error) => return error.kind() == ErrorKind::Interrupted,
         };
-        // A full log file system must not stop the guest.
-        let _ = self.log.write_all(bytes);
+        self.log.append(bytes);
         if let Some(client) = &mut self.client
             && client.backlog.len() < BACKLOG_MAX_BYTES
         {

@@ -69,18 +69,31 @@ fn output_reaches_the_client_and_the_private_log() {
     }
 }
 
-#[test]
-fn stalled_client_does_not_block_the_guest_or_shorten_the_log() {
+/// Prints `bytes` bytes while a client reads nothing. Returns how many the client got, and the size of each log file.
+fn print_with_stalled_client(bytes: usize) -> (usize, Vec<u64>) {
     let mut console = Fixture::new();
     let mut stalled = console.connect();
-    let text = vec![b'x'; 8 << 20];
-    console.output.write_all(&text).expect("print");
-    let log = console.path("log");
+    console.output.write_all(&vec![b'x'; bytes]).expect("print");
+    let logs = ["log", "log.1", "log.2", "log.3", "log.4"].map(|name| console.path(name));
     drop(console.output);
     let mut seen = Vec::new();
     stalled.read_to_end(&mut seen).expect("end of the session");
-    assert!(seen.len() < text.len());
-    assert_eq!(fs::metadata(log).expect("log").len(), 8 << 20);
+    let files = logs.iter().flat_map(fs::metadata);
+    (seen.len(), files.map(|file| file.len()).collect())
+}
+
+#[test]
+fn stalled_client_does_not_block_the_guest_or_shorten_the_log() {
+    let (seen, sizes) = print_with_stalled_client(7 << 20);
+    assert!(seen < 7 << 20);
+    assert_eq!(sizes.iter().sum::<u64>(), 7 << 20);
+}
+
+#[test]
+fn endless_output_fills_only_four_files_of_2_mib() {
+    let (_, sizes) = print_with_stalled_client(21 << 20);
+    assert_eq!(sizes.len(), 4);
+    assert!(sizes.iter().all(|size| *size < (2 << 20) + 4096));
 }
 
 #[test]

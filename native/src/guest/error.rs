@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use crate::definition::DefinitionError;
 use crate::disk::{BitmapError, StoreError};
+use crate::guest::allocation::AllocationError;
 use crate::guest::dirty::TrackerError;
 use crate::guest::ram_blocks::RamBlockError;
 use crate::qmp::QmpError;
@@ -13,27 +14,11 @@ use crate::qmp::QmpError;
 #[derive(Debug, thiserror::Error)]
 pub enum GuestError {
     /// The host lacks the memory.
-    #[error(
-        "cannot reserve {mib} MiB of memory for the guest's RAM: free host memory or reduce the guest's memory"
-    )]
-    Memory {
-        /// Guest RAM size in MiB.
-        mib: u32,
-        /// The underlying error.
-        #[source]
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Memory(#[from] AllocationError),
     /// The host lacks the memory for a second copy.
-    #[error(
-        "cannot reserve another {mib} MiB for the compare tracker: free host memory, shrink the guest or use another tracker"
-    )]
-    Copy {
-        /// Guest RAM size in MiB.
-        mib: u32,
-        /// The underlying error.
-        #[source]
-        source: io::Error,
-    },
+    #[error("tracker=compare needs a second copy of the guest's RAM")]
+    Copy(#[source] AllocationError),
     /// The dirty bitmap of a replicated disk is unusable.
     #[error(transparent)]
     Marks(#[from] BitmapError),

@@ -1,16 +1,14 @@
 //! Loads device state into a QEMU started with `-incoming`.
 
-use std::fs;
 use std::io::Write;
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 
 use serde_json::json;
 
 use crate::guest::error::{GuestError, call};
 use crate::guest::monitor::Monitor;
-use crate::guest::output::last_line;
+use crate::guest::output::QemuLog;
 use crate::limits::QMP_TIMEOUT;
 use crate::qmp::{GuestEvent, QmpError};
 
@@ -33,7 +31,7 @@ impl Incoming {
         }
     }
 
-    /// Makes QEMU load the state. `output` is QEMU's log file.
+    /// Makes QEMU load the state.
     ///
     /// # Errors
     /// [`GuestError::Load`] with QEMU's messages if it rejects the state. The QEMU process is unusable after any error.
@@ -41,7 +39,7 @@ impl Incoming {
         mut self,
         monitor: &mut Monitor,
         device_state: &[u8],
-        output: &Path,
+        output: &QemuLog,
     ) -> Result<(), GuestError> {
         monitor.execute("migrate-incoming", &json!({ "uri": self.uri }))?;
         self.socket
@@ -69,11 +67,10 @@ impl Incoming {
 }
 
 /// Returns QEMU's messages about a failed load. The first names the device and the last reports the failure.
-pub(super) fn load_errors(output: &Path) -> String {
-    let text = fs::read_to_string(output).unwrap_or_default();
-    let message = error_lines(&text);
+pub(super) fn load_errors(output: &QemuLog) -> String {
+    let message = error_lines(&output.text());
     if message.is_empty() {
-        last_line(output)
+        output.last_line()
     } else {
         message
     }
@@ -113,7 +110,6 @@ mod tests {
             "Unknown savevm section or instance 'x' 0.; load of migration failed: Invalid argument"
         );
         assert_eq!(error_lines("hello\n"), "");
-        assert_eq!(load_errors(Path::new("/nonexistent")), "no error output");
         let long = format!("qemu: {}", "é".repeat(2 * QUOTE_MAX_CHARS));
         assert_eq!(error_lines(&long).chars().count(), QUOTE_MAX_CHARS);
     }

@@ -1,6 +1,5 @@
 //! Starts QEMU with its sockets, receives its userfaultfds and drops its privileges.
 
-use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
@@ -18,7 +17,7 @@ use crate::guest::dirty::choice::Kind;
 use crate::guest::error::{GuestError, call};
 use crate::guest::incoming::Incoming;
 use crate::guest::monitor::Monitor;
-use crate::guest::output::last_line;
+use crate::guest::output::QemuLog;
 use crate::guest::platform::Platform;
 use crate::guest::process::Start;
 use crate::guest::state_gate::{StateGate, WORKING_DIRECTORY};
@@ -32,6 +31,7 @@ use crate::sys::process::{Confinement, Files, spawn_bound};
 /// A started QEMU and the engine's ends of its sockets.
 pub(super) struct Launched {
     pub(super) child: Child,
+    pub(super) log: QemuLog,
     pub(super) monitor: Monitor,
     pub(super) nets: Vec<OwnedFd>,
     pub(super) incoming: Option<Incoming>,
@@ -66,13 +66,7 @@ pub(super) fn launch(
         clock,
         output,
     } = parts;
-    if !spec.preload.is_file() {
-        // The dynamic linker would only warn, and QEMU would start without it.
-        return Err(GuestError::Preload {
-            library: spec.preload.clone(),
-            detail: "no such file".to_owned(),
-        });
-    }
+    require_preload(spec)?;
     let (nets, qemu_nets) = network(spec).map_err(call("socketpair"))?;
     let qemu_numbers: Vec<i32> = qemu_nets.iter().map(AsRawFd::as_raw_fd).collect();
     let (disk_sockets, qemu_disks) = disk_sockets(spec).map_err(call("socketpair"))?;
@@ -94,7 +88,7 @@ pub(super) fn launch(
         Start::Cold => Purpose::Boot,
         Start::Incoming => Purpose::Incoming,
     };
-    let mut qemu = qemu_command(spec, platform.accel.accel, purpose, fds, output)?;
+    let (mut qemu, log) = qemu_command(spec, platform.accel.accel, purpose, fds, output)?;
     qemu.env(
         "KEMARI_PRELOAD_SOCKET",
         qemu_preload.as_raw_fd().to_string(),
@@ -151,6 +145,7 @@ pub(super) fn launch(
     match connected.and_then(|connected| confine(confinement).map(|()| connected)) {
         Ok((userfaults, monitor)) => Ok(Launched {
             child: child.keep(),
+            log,
             monitor,
             nets,
             incoming,
@@ -158,9 +153,20 @@ pub(super) fn launch(
         }),
         Err(error) => {
             drop(child);
-            Err(explain(error, last_line(output)))
+            Err(explain(error, log.last_line()))
         }
     }
+}
+
+/// Without the library, the dynamic linker would only warn, and QEMU would start anyway.
+fn require_preload(spec: &Spec) -> Result<(), GuestError> {
+    if spec.preload.is_file() {
+        return Ok(());
+    }
+    Err(GuestError::Preload {
+        library: spec.preload.clone(),
+        detail: "no such file".to_owned(),
+    })
 }
 
 /// Drops QEMU's privileges. Call this after QEMU has answered on QMP, because it has opened all its files by then.
@@ -217,15 +223,16 @@ pub(super) fn ends(sockets: &[UnixStream], sizes: &[u64]) -> Vec<DiskEnd> {
         .collect()
 }
 
-/// Builds the QEMU command, with standard error redirected to `output`.
+/// Builds the QEMU command, with standard error logged to the file `output`.
 pub(super) fn qemu_command(
     spec: &Spec,
     accel: Accel,
     purpose: Purpose,
     fds: Descriptors<'_>,
     output: &Path,
-) -> Result<Command, GuestError> {
-    let log = File::create(output).map_err(call("creating QEMU's log in the runtime directory"))?;
+) -> Result<(Command, QemuLog), GuestError> {
+    let (log, stderr) =
+        QemuLog::create(output).map_err(call("creating QEMU's log in the runtime directory"))?;
     let arguments = command::arguments(&spec.machine, &spec.resource, accel, fds, purpose);
     let taps: Vec<String> = fds.nets.iter().map(ToString::to_string).collect();
     let mut qemu = Command::new(&spec.machine.qemu);
@@ -237,8 +244,8 @@ pub(super) fn qemu_command(
         .env("KEMARI_PRELOAD_TAPS", taps.join(","))
         .stdin(Stdio::null())
         .stdout(Stdio::null())
-        .stderr(log);
-    Ok(qemu)
+        .stderr(stderr);
+    Ok((qemu, log))
 }
 
 fn connect(

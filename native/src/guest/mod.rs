@@ -2,6 +2,7 @@
 
 pub mod accel;
 mod agent_port;
+mod allocation;
 mod checks;
 pub mod clock;
 pub mod command;
@@ -31,6 +32,7 @@ pub mod test_restore;
 pub mod vm;
 mod vnc;
 
+pub use allocation::AllocationError;
 pub use error::GuestError;
 pub use monitor::AfterSave;
 pub use platform::Platform;

@@ -19,6 +19,7 @@ use crate::guest::drain_timeout::IoDrainTimeout;
 use crate::guest::run_state::INTERNAL_ERROR;
 use crate::guest::state_gate::StateGate;
 use crate::limits::QMP_TIMEOUT;
+use crate::log_budget::LogBudget;
 use crate::qmp::{GuestEvent, Qmp, QmpError, Ticket};
 
 const STOP: &str = "stop";
@@ -192,10 +193,16 @@ impl Monitor {
     /// # Errors
     /// Fails if QEMU rejects a command, times out or disconnects.
     pub fn wake_up(&mut self) -> Result<bool, QmpError> {
+        static SUSPENDS: LogBudget = LogBudget::new();
         if !self.is_suspended() || self.is_saving() {
             return Ok(false);
         }
-        tracing::warn!("the guest suspended to RAM, which is not supported; waking it");
+        SUSPENDS.log(Instant::now(), |suppressed| {
+            tracing::warn!(
+                suppressed,
+                "the guest suspended to RAM, which is not supported; waking it"
+            );
+        });
         // Since QEMU 9.0, a stop or a save leaves the suspended state, and only `cont` returns to it.
         self.run_control.execute(CONT, &Value::Null)?;
         match self.run_control.execute(WAKE_UP, &Value::Null) {

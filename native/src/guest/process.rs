@@ -8,7 +8,6 @@ mod vcpu_cache;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::process::ExitStatusExt;
-use std::path::PathBuf;
 use std::process::Child;
 use std::time::{Duration, Instant};
 
@@ -19,6 +18,7 @@ use serde_json::json;
 use crate::disk::{Disks, OtherHolders, Storage};
 use crate::guest::accel::Accel;
 use crate::guest::agent_port::AgentPort;
+use crate::guest::allocation::{self, Use};
 use crate::guest::checks;
 use crate::guest::clock::{CapturedAt, GuestClock};
 use crate::guest::cpu::Cpu;
@@ -32,7 +32,7 @@ use crate::guest::incoming::Incoming;
 use crate::guest::launch;
 use crate::guest::monitor::{Monitor, StateTrailer};
 use crate::guest::nvram::NvramMemory;
-use crate::guest::output::last_line;
+use crate::guest::output::QemuLog;
 use crate::guest::platform::Platform;
 use crate::guest::replica_lock;
 use crate::guest::run_state::RunState;
@@ -93,7 +93,7 @@ pub struct Guest {
     accel: Accel,
     vnc: Option<Vnc>,
     identity: Identity,
-    output: PathBuf,
+    output: QemuLog,
 }
 
 impl Guest {
@@ -110,34 +110,47 @@ impl Guest {
         let machine = &spec.machine;
         // Video memory follows RAM in the same file and is replicated with it.
         let bytes = machine.ram_bytes() + machine.video_bytes();
-        let mib = u32::try_from(bytes >> 20).unwrap_or(u32::MAX);
-        let ram_file = MemoryFile::create("kemari-ram", bytes).map_err(call("memfd_create"))?;
-        // Reserve now, so that a promotion cannot fail for lack of memory.
-        ram_file
-            .reserve()
-            .map_err(|source| GuestError::Memory { mib, source })?;
-        Self::start_on(ram_file, LOGS[0], spec, platform, how, wake)
+        let purpose = match how {
+            Start::Cold => Use::ColdStart,
+            Start::Incoming => Use::Replica,
+        };
+        // Allocate now, so that a promotion cannot fail for lack of memory.
+        let ram_file = allocation::allocate("kemari-ram", bytes, purpose, &spec.runtime_dir)?;
+        Self::start_on(ram_file, LOGS[0], spec, platform, purpose, wake)
     }
 
     /// Like [`Guest::start`], but uses existing memory. QEMU logs to the file `log` in the runtime directory.
-    pub(super) fn start_on(
+    fn start_on(
         ram_file: MemoryFile,
         log: &str,
         spec: &Spec,
         platform: &Platform,
-        how: Start,
+        purpose: Use,
         wake: Wake,
     ) -> Result<Self, GuestError> {
+        let how = match purpose {
+            Use::ColdStart => Start::Cold,
+            Use::Replica | Use::Standby => Start::Incoming,
+        };
         let (accel, kind) = (platform.accel.accel, platform.tracker.kind);
         let machine = &spec.machine;
-        let mib = u32::try_from(ram_file.bytes() >> 20).unwrap_or(u32::MAX);
         let ram = SharedMapping::new(&ram_file).map_err(call("mapping guest RAM"))?;
         let tracker = match kind {
             Kind::PageTables | Kind::Userfaultfd => None,
             // Reserve the reference copy before the guest runs, too.
-            Kind::Compare => Some(Tracker::Compare(
-                Compare::new(&ram_file).map_err(|source| GuestError::Copy { mib, source })?,
-            )),
+            Kind::Compare => {
+                let copy = allocation::allocate(
+                    "kemari-copy",
+                    ram_file.bytes(),
+                    purpose,
+                    &spec.runtime_dir,
+                )
+                .map_err(GuestError::Copy)?;
+                let compare = Compare::with_copy(&ram_file, &copy);
+                Some(Tracker::Compare(
+                    compare.map_err(call("mapping guest RAM"))?,
+                ))
+            }
         };
         let disks = stores::disks(spec, &platform.marks, wake)?;
         if how == Start::Cold {
@@ -192,7 +205,7 @@ impl Guest {
             accel,
             vnc: machine.vnc,
             identity: Identity::default(),
-            output,
+            output: launched.log,
         };
         guest.identity = Identity::ask(&mut guest.monitor, pid, machine, platform.accel.accel)?;
         guest.identity.disk_bytes = guest.disks.sizes();
@@ -297,11 +310,11 @@ impl Guest {
         wake: Wake,
     ) -> Result<StandbyQemu<T>, GuestError> {
         let ram_file = self.ram_file.share().map_err(call("dup"))?;
-        let is_first = self.output.ends_with(LOGS[0]);
+        let is_first = self.output.path().ends_with(LOGS[0]);
         let (spec, platform, wanted) = (spec.clone(), platform.clone(), wanted.clone());
         StandbyQemu::start(wake.clone(), move || {
             let log = LOGS[usize::from(is_first)];
-            let guest = Self::start_on(ram_file, log, &spec, &platform, Start::Incoming, wake)?;
+            let guest = Self::start_on(ram_file, log, &spec, &platform, Use::Standby, wake)?;
             if guest.fingerprint(&spec)? != wanted {
                 return Err(GuestError::Replaced);
             }
@@ -392,7 +405,7 @@ impl Guest {
                 (None, code) => format!(
                     "exited with code {}: {}",
                     code.unwrap_or(-1),
-                    last_line(&self.output)
+                    self.output.last_line()
                 ),
             },
             Err(error) => format!("could not be reaped: {error}"),

@@ -8,7 +8,6 @@
 
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread;
@@ -22,6 +21,7 @@ use crate::guest::executable;
 use crate::guest::incoming::{Incoming, load_errors};
 use crate::guest::launch::{confine, disk_sockets, ends, network, qemu_command};
 use crate::guest::monitor::Monitor;
+use crate::guest::output::QemuLog;
 use crate::guest::stores;
 use crate::limits::QEMU_START_TIMEOUT;
 use crate::qmp::{Events, Qmp, QmpError};
@@ -81,8 +81,8 @@ impl QemuTestRestore {
             run_control: qemu_run_control.as_raw_fd(),
             incoming: qemu_incoming.as_raw_fd(),
         };
-        let output = spec.runtime_dir.join("qemu-trial.log");
-        let mut qemu = qemu_command(spec, accel, Purpose::TestRestore, fds, &output)?;
+        let log = spec.runtime_dir.join("qemu-trial.log");
+        let (mut qemu, output) = qemu_command(spec, accel, Purpose::TestRestore, fds, &log)?;
         let (confinement, qemu_confinement) =
             Confinement::prepare(&mut qemu).map_err(call("socketpair"))?;
         let mut inherit = vec![
@@ -181,7 +181,7 @@ struct Sockets {
     monitors: [UnixStream; 2],
     confinement: Confinement,
     incoming: Incoming,
-    output: PathBuf,
+    output: QemuLog,
 }
 
 impl Sockets {
@@ -210,7 +210,7 @@ fn negotiate([general, run_control]: [UnixStream; 2]) -> Result<Monitor, QmpErro
 }
 
 /// Describes `error`, preferring QEMU's own messages.
-fn explain(error: &GuestError, output: &Path) -> String {
+fn explain(error: &GuestError, output: &QemuLog) -> String {
     match error {
         GuestError::Load { output } => output.clone(),
         GuestError::Qmp(QmpError::Closed) => load_errors(output),

@@ -45,7 +45,16 @@ impl MemoryFile {
     /// # Errors
     /// `ENOMEM` or `ENOSPC` if the host does not have the memory.
     pub fn reserve(&self) -> io::Result<()> {
-        rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, self.bytes as u64)?;
+        self.reserve_range(0, self.bytes)
+    }
+
+    /// Allocates the pages of `bytes` bytes at `offset`.
+    ///
+    /// # Errors
+    /// As for [`Self::reserve`].
+    pub fn reserve_range(&self, offset: usize, bytes: usize) -> io::Result<()> {
+        let (offset, bytes) = (offset as u64, bytes as u64);
+        rustix::fs::fallocate(&self.file, FallocateFlags::empty(), offset, bytes)?;
         Ok(())
     }
 

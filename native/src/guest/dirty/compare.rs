@@ -27,9 +27,17 @@ impl Compare {
     pub fn new(ram: &MemoryFile) -> io::Result<Self> {
         let copy = MemoryFile::create("kemari-copy", ram.bytes())?;
         copy.reserve()?;
+        Self::with_copy(ram, &copy)
+    }
+
+    /// Like [`Compare::new`], with a zeroed `copy` that the caller has allocated.
+    ///
+    /// # Errors
+    /// The error from mmap(2).
+    pub fn with_copy(ram: &MemoryFile, copy: &MemoryFile) -> io::Result<Self> {
         Ok(Self {
             ram: SharedMapping::new(ram)?,
-            copy: SharedMapping::new(&copy)?,
+            copy: SharedMapping::new(copy)?,
         })
     }
 

@@ -5,6 +5,7 @@
 use super::{Engine, Fatal, Ports, Primary};
 use crate::control::messages::CrashKind;
 use crate::guest::Vm;
+use crate::log_budget::LogBudget;
 use crate::spec::{CrashAction, WatchdogAction};
 
 /// While this exists, the engine does not resume the guest.
@@ -17,14 +18,34 @@ pub(super) struct Crash {
     pending: Option<CrashAction>,
 }
 
+/// The guest can cause these events at will.
+static RESETS: LogBudget = LogBudget::new();
+static CRASHES: LogBudget = LogBudget::new();
+
+pub(super) fn note_reset<P: Ports>(engine: &Engine<P>) {
+    RESETS.log(engine.now(), |suppressed| {
+        tracing::info!(suppressed, "the guest was reset");
+    });
+}
+
+pub(super) fn note_crash_kernel<P: Ports>(engine: &mut Engine<P>) {
+    engine.statistics.record_crash();
+    CRASHES.log(engine.now(), |suppressed| {
+        tracing::warn!(
+            suppressed,
+            "the guest panicked and is starting its crash kernel"
+        );
+    });
+}
+
 impl<P: Ports> Primary<P> {
     pub(super) fn note_watchdog(&mut self, engine: &mut Engine<P>) {
         engine.statistics.record_crash();
         let action = engine.spec.machine.on_watchdog;
-        tracing::warn!(
-            action = action.map(tracing::field::debug),
-            "the guest's watchdog expired"
-        );
+        CRASHES.log(engine.now(), |suppressed| {
+            let action = action.map(tracing::field::debug);
+            tracing::warn!(action, suppressed, "the guest's watchdog expired");
+        });
         let action = match action {
             Some(WatchdogAction::Poweroff) => CrashAction::Destroy,
             Some(WatchdogAction::Pause) => CrashAction::Preserve,
@@ -41,7 +62,9 @@ impl<P: Ports> Primary<P> {
     pub(super) fn note_panic(&mut self, engine: &mut Engine<P>) {
         engine.statistics.record_crash();
         let action = engine.spec.machine.on_crash.unwrap_or_default();
-        tracing::warn!(?action, "the guest panicked");
+        CRASHES.log(engine.now(), |suppressed| {
+            tracing::warn!(?action, suppressed, "the guest panicked");
+        });
         self.crash = Some(Crash {
             kind: CrashKind::Panic,
             run_state: "guest-panicked",

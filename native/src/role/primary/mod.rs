@@ -204,13 +204,10 @@ impl<P: Ports> Primary<P> {
                     self.stopped_at = Some(SystemTime::UNIX_EPOCH + at);
                 }
                 GuestEvent::Resumed(at) => self.note_pause(engine, at),
-                GuestEvent::Reset => tracing::info!("the guest was reset"),
+                GuestEvent::Reset => crash::note_reset(engine),
                 GuestEvent::Watchdog => self.note_watchdog(engine),
                 GuestEvent::Panicked => self.note_panic(engine),
-                GuestEvent::CrashLoaded => {
-                    engine.statistics.record_crash();
-                    tracing::warn!("the guest panicked and is starting its crash kernel");
-                }
+                GuestEvent::CrashLoaded => crash::note_crash_kernel(engine),
                 GuestEvent::Loaded | GuestEvent::LoadFailed => {}
             }
         }

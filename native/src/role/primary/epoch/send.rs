@@ -1,6 +1,7 @@
 //! Encodes a captured checkpoint as the frames of one transaction and sends them.
 
 use super::encoding::since;
+use crate::control::messages::PausedFor;
 use crate::fault::{Fault, is_injected};
 use crate::guest::Vm;
 use crate::link::LinkError;
@@ -49,6 +50,8 @@ impl<P: Ports> Primary<P> {
         if excess == 0 {
             return Ok(None);
         }
+        // On a slow link this pause is long, and the event loop publishes no status meanwhile.
+        (engine.shared_status).update(|status| status.paused_for = Some(PausedFor::Epoch));
         // These pages are no longer staged when the ack arrives, so their delta bases cannot be updated.
         if !is_injected(Fault::KeepBasesOfParts) {
             self.capture.delta_cache.forget();

@@ -1,0 +1,172 @@
+//! Allocates memory of the size of guest RAM without making the kernel kill another process.
+//!
+//! With default overcommit settings, fallocate(2) on a memory file does not fail for lack of memory. It invokes the OOM
+//! killer instead. The new pages count for no process, so the victim would be the largest running guest.
+
+mod available;
+#[cfg(test)]
+mod tests;
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+
+use crate::sys::memory::MemoryFile;
+use available::Available;
+
+/// The available memory is checked again after each step, because other instances may be starting too.
+const STEP_BYTES: usize = 64 << 20;
+/// Memory for QEMU and the engine's buffers.
+const PROCESS_BYTES: u64 = 128 << 20;
+/// QEMU and the engine each need a page table entry of 8 bytes for each page of 4 KiB.
+const PAGE_TABLE_SHARE: u64 = 256;
+/// How long to wait for a process that is freeing its memory. The wait repeats while that makes progress.
+const RELEASE_WAIT: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 1000 });
+const OOM_SCORE: &str = "/proc/self/oom_score_adj";
+
+/// What the memory is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Use {
+    /// An empty replica.
+    Replica,
+    /// A cold start. It replaces the RAM of an empty replica, so it is never refused.
+    ColdStart,
+    /// The standby QEMU of a role reversal. This engine runs a guest, so it must not become the OOM victim.
+    Standby,
+}
+
+/// A failure to allocate memory.
+#[derive(Debug, thiserror::Error)]
+pub enum AllocationError {
+    /// The host lacks the memory.
+    #[error(
+        "not enough memory on this node ({needed_mib} MiB needed, {available_mib} available): free some, then run pcs resource cleanup"
+    )]
+    Host {
+        /// The required memory.
+        needed_mib: u64,
+        /// The memory that this instance could have had.
+        available_mib: u64,
+    },
+    /// The limit of a cgroup is too low.
+    #[error(
+        "not enough memory ({needed_mib} MiB needed, {available_mib} available): raise the limit of cgroup {cgroup}, then run pcs resource cleanup"
+    )]
+    Cgroup {
+        /// The required memory.
+        needed_mib: u64,
+        /// The memory that this instance could have had.
+        available_mib: u64,
+        /// The cgroup's path in its hierarchy.
+        cgroup: PathBuf,
+    },
+    /// The kernel refused the allocation.
+    #[error("cannot reserve {mib} MiB of memory: free host memory or reduce the guest's memory")]
+    Refused {
+        /// The size of the allocation.
+        mib: usize,
+        /// The underlying error.
+        #[source]
+        source: io::Error,
+    },
+}
+
+/// Creates a memory file and allocates all its pages. All engines of a host share the parent of `runtime_dir`.
+pub(super) fn allocate(
+    name: &str,
+    bytes: usize,
+    purpose: Use,
+    runtime_dir: &Path,
+) -> Result<MemoryFile, AllocationError> {
+    let _victim = (purpose != Use::Standby).then(OomVictim::volunteer);
+    let spare = match purpose {
+        Use::Replica => PROCESS_BYTES + bytes as u64 / PAGE_TABLE_SHARE,
+        Use::ColdStart | Use::Standby => 0,
+    };
+    let available = || (purpose != Use::ColdStart).then(|| available::read(Path::new("/")))?;
+    let shared_dir = runtime_dir.parent().unwrap_or(runtime_dir);
+    allocate_within(name, bytes, spare, shared_dir, available)
+}
+
+/// Fails as soon as the unallocated rest and `spare` exceed the `available` memory.
+fn allocate_within(
+    name: &str,
+    bytes: usize,
+    spare: u64,
+    shared_dir: &Path,
+    mut available: impl FnMut() -> Option<Available>,
+) -> Result<MemoryFile, AllocationError> {
+    let mib = bytes >> 20;
+    let refused = |source| AllocationError::Refused { mib, source };
+    let file = MemoryFile::create(name, bytes).map_err(refused)?;
+    for done in (0..bytes).step_by(STEP_BYTES) {
+        let needed = (bytes - done) as u64 + spare;
+        let mut shortage = || available().filter(|found| found.bytes < needed);
+        if shortage().is_some() {
+            // Concurrent starts give up one at a time, so that the memory of one can serve the others.
+            let _turn = File::open(shared_dir).and_then(|lock| lock.lock().map(|()| lock));
+            if let Some(found) = lasting(shortage) {
+                drop(file);
+                return Err(shortage_error(found, needed, done as u64));
+            }
+        }
+        let step = STEP_BYTES.min(bytes - done);
+        file.reserve_range(done, step).map_err(refused)?;
+    }
+    Ok(file)
+}
+
+/// Waits while the available memory grows. Returns the shortage if it remains.
+fn lasting(mut shortage: impl FnMut() -> Option<Available>) -> Option<Available> {
+    let mut before = shortage()?;
+    loop {
+        thread::sleep(RELEASE_WAIT);
+        let now = shortage()?;
+        if now.bytes < before.bytes + STEP_BYTES as u64 {
+            return Some(now);
+        }
+        before = now;
+    }
+}
+
+fn shortage_error(found: Available, needed: u64, allocated: u64) -> AllocationError {
+    let needed_mib = (needed + allocated).div_ceil(1 << 20);
+    let available_mib = (found.bytes + allocated) >> 20;
+    match found.cgroup {
+        None => AllocationError::Host {
+            needed_mib,
+            available_mib,
+        },
+        Some(cgroup) => AllocationError::Cgroup {
+            needed_mib,
+            available_mib,
+            cgroup,
+        },
+    }
+}
+
+/// Makes this process the OOM killer's first choice until it is dropped. A child process would inherit that score.
+struct OomVictim {
+    previous: Option<String>,
+}
+
+impl OomVictim {
+    fn volunteer() -> Self {
+        let previous = fs::read_to_string(OOM_SCORE).ok();
+        Self {
+            previous: previous.filter(|_| fs::write(OOM_SCORE, "1000").is_ok()),
+        }
+    }
+}
+
+impl Drop for OomVictim {
+    fn drop(&mut self) {
+        if let Some(previous) = &self.previous
+            && let Err(error) = fs::write(OOM_SCORE, previous)
+        {
+            tracing::warn!(%error, "failed to restore oom_score_adj; the OOM killer will prefer this VM");
+        }
+    }
+}
