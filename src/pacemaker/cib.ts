@@ -4,7 +4,7 @@ import { XmlError, descendants, parseTrustedXml, type Element } from '../common/
 /** Parses the XML output of a cluster tool. @throws AgentError missing-requirement: it is malformed */
 export function parseCib(output: string, tool = 'cibadmin'): Element {
   try {
-    return parseTrustedXml(output);
+    return parseWithRepair(output);
   } catch (error) {
     if (!(error instanceof XmlError)) throw error;
     throw new AgentError(
@@ -14,6 +14,19 @@ export function parseCib(output: string, tool = 'cibadmin'): Element {
         cause: error,
       },
     );
+  }
+}
+
+/** An ampersand that begins no reference, or an opening angle bracket. */
+const UNESCAPED = /&(?!(?:amp|lt|gt|quot|apos|#\d+|#x[\da-fA-F]+);)|</g;
+
+/** Pacemaker 2.1.5 does not escape the rest of an attribute value after a character outside ASCII. */
+function parseWithRepair(output: string): Element {
+  try {
+    return parseTrustedXml(output);
+  } catch {
+    const escape = (value: string) => value.replace(UNESCAPED, (sign) => `&#${sign.charCodeAt(0)};`);
+    return parseTrustedXml(output.replace(/="[^"]*"/g, escape));
   }
 }
 

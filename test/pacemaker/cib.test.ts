@@ -25,6 +25,7 @@ test('the permanent attribute of each node that has it', () => {
 test.each([
   ['U+FFFD', '<a description="\uFFFD"/><!-- \uFFFD -->'],
   ['control characters and noncharacters', '<a b="\u0001\u001b&#1;\u007f\u0085\u2028\uFFFF">\u0001</a>'],
+  ['unescaped signs after an umlaut', '<a b="Müller &x; <Söhne> & Co"/>'],
   ['undeclared prefixes', '<a:b c:d="1" xml:lang="en"/>'],
   ['a processing instruction and CDATA', '<?a b?><![CDATA[<]]>'],
   ['deeply nested rules', '<rule>'.repeat(250) + '</rule>'.repeat(250)],
