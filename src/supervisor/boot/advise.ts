@@ -87,7 +87,7 @@ function adviseOnState({ resource, me, durable, peer_disks }: AdviceEvidence): A
   if (absent === '') return undefined;
   return {
     reason: `${absent} has not reported its state, and may have ${isNew(durable) ? "the guest's" : 'newer'} data`,
-    next_step: `start ${absent}; if that is impossible, run on ${me}: kemari force-boot ${resource}`,
+    next_step: `start ${absent}, or read its log if it is online; if it is lost, run on ${me}: kemari force-boot ${resource}`,
   };
 }
 

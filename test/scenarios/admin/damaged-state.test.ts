@@ -84,11 +84,8 @@ test('a stopped guest whose last node has a damaged state.json boots there after
   await awaitService(guest);
   await shell(guest, last, `pcs node standby ${other} --wait; pcs resource disable vm1-clone --wait`);
   await shell(guest, last, `: >${STATE}; pcs node unstandby ${other}; pcs resource enable vm1-clone`);
-  await waitFor(
-    'the failed start',
-    async () => (await shell(guest, last, 'crm_mon -1')).includes('is damaged'),
-    WAIT,
-  );
+  const { reason } = await awaitReason(guest, other, `${last} has not reported its state`);
+  expect(reason).toContain(`failed on ${last}`);
   await shell(guest, last, REPAIR_STATE);
   const { next_step } = await awaitReason(guest, last, `${last} has disk data but no state.json`);
   expect(next_step).toContain('kemari force-boot vm1');

@@ -20,6 +20,7 @@ test('three identical disks boot by themselves, and one offline node does not bl
   const pair = [await guest.protected(), await guest.secondary()];
   const spare = guest.lab.nodes.find((node) => !pair.includes(node)) ?? '';
   await stopCluster(guest.lab, spare);
+  await guest.lab.power.off(spare);
   await awaitService(guest);
   await shell(guest, pair[0] ?? '', 'pcs resource restart vm1-clone');
   expect(pair).toContain(await guest.protected());

@@ -33,9 +33,7 @@ test('after false confirmations on both nodes, the chosen guest keeps running', 
   const keeper = await guest.protected();
   const loser = guest.other(keeper);
   const boots = await coldBoots(guest);
-  const fenceDevices = (action: string) =>
-    shell(guest, keeper, `pcs stonith ${action} fence-n1 fence-n2 --wait`);
-  await fenceDevices('disable');
+  await shell(guest, keeper, 'pcs stonith disable fence-n1 fence-n2 --wait');
   for (const network of ['ring', 'sync'] as const) await lab.power.cut(loser, network);
   for (const node of lab.nodes) {
     const isAlone = async () => (await lab.status(node)).nodes.some(({ unclean }) => unclean);
@@ -52,7 +50,7 @@ test('after false confirmations on both nodes, the chosen guest keeps running', 
   await shell(guest, keeper, `pcs resource ban vm1-clone ${loser}`);
   await shell(guest, keeper, `cibadmin --modify --xml-text '<cib admin_epoch="admin_epoch++"/>'`);
   for (const network of ['ring', 'sync'] as const) await lab.power.uncut(loser, network);
-  await fenceDevices('enable');
+  await shell(guest, keeper, 'pcs stonith enable fence-n1 fence-n2');
   await lab.power.on(loser);
   await lab.settled(WAIT.timeout_ms);
   expect(await stamps(guest)).toEqual(['n1-wrote', 'n2-wrote']);
