@@ -81,6 +81,7 @@ test('after the nodes have booted in turn, both disks stay until the operator di
   const boots = await coldBoots(guest);
 
   await power.on(forced);
+  await guest.state(keeper, ['parked'], WAIT.timeout_ms);
   await awaitReason(guest, keeper, 'split brain');
   expect(await stamps(guest)).toEqual(['n1-again', 'n2-again']);
   await discard(forced);
