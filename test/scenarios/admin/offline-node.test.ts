@@ -2,7 +2,15 @@
 import { beforeAll, expect, test } from 'vitest';
 import { stopCluster } from '../../lab/node-changes.js';
 import { ProtectedGuest } from '../protected-guest.js';
-import { awaitService, coldBoots, createWithDisks, shell, useCluster } from './boot-steps.js';
+import {
+  awaitReason,
+  awaitService,
+  coldBoots,
+  createWithDisks,
+  follow,
+  shell,
+  useCluster,
+} from './boot-steps.js';
 
 let guest: ProtectedGuest;
 beforeAll(async () => {
@@ -25,4 +33,17 @@ test('three identical disks boot by themselves, and one offline node does not bl
   await shell(guest, pair[0] ?? '', 'pcs resource restart vm1-clone');
   expect(pair).toContain(await guest.protected());
   expect(await coldBoots(guest)).toBe(2);
+});
+
+test('force-boot on a disabled resource prefers the older copy, and the newer one is kept', async () => {
+  const [last, older] = [await guest.protected(), await guest.secondary()];
+  await awaitService(guest);
+  await shell(guest, last, `pcs node standby ${older} --wait; pcs resource disable vm1-clone --wait`);
+  expect(await shell(guest, older, 'kemari force-boot vm1')).toContain(
+    `${last} may have writes that ${older} lacks`,
+  );
+  await shell(guest, last, `pcs node unstandby ${older}; pcs resource enable vm1-clone`);
+  await guest.promotedOn(older);
+  await follow(guest, await awaitReason(guest, older, `${last} keeps its disks`));
+  expect(await guest.protected()).toBe(older);
 });
