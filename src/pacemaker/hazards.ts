@@ -1,7 +1,13 @@
 // Finds the settings with which Pacemaker would end a healthy guest, and against which the agent has no defence. Pure.
 import { descendants, type Element } from '../common/xml.js';
 import { isYes } from './cib.js';
-import { colocationsOf, preferencesOf, restartOrdersOf, type Dependency } from './constraints.js';
+import {
+  colocationsOf,
+  preferencesOf,
+  restartOrdersOf,
+  type Colocation,
+  type Dependency,
+} from './constraints.js';
 import { INFINITY, parseScore, type ResourceSettings } from './resource-settings.js';
 import { idOf, pairsOf } from './resources.js';
 
@@ -13,8 +19,8 @@ export interface Hazard {
 
 /** The lowest promotion score of an instance that holds a copy of the guest. It adds to the stickiness. */
 const LOWEST_REPLICA_SCORE = 100;
-/** Outweighs the promotion score of a protected primary, but not that of the guest's only copy. */
-const ADVISED_COLOCATION_SCORE = 50_000;
+/** A constraint with this score moves a protected guest, but loses against infinite stickiness and the top score. */
+const ADVISED_SCORE = 50_000;
 
 /** @param cib the CIB or its configuration section */
 export function hazardsOf(cib: Element, vm: ResourceSettings): Hazard[] {
@@ -73,7 +79,7 @@ function colocationHazards(cib: Element, clone: Element): Hazard[] {
       : `can shut the guest down when ${other} moves`;
     return {
       reason: `the mandatory colocation ${id} ${effect}`,
-      next_step: `remove it, and create it again for the Promoted role with the score ${Math.sign(score) * ADVISED_COLOCATION_SCORE}: pcs constraint remove ${id}`,
+      next_step: `remove it, and create it again for the Promoted role with the score ${Math.sign(score) * ADVISED_SCORE}: pcs constraint remove ${id}`,
     };
   });
 }
@@ -95,20 +101,33 @@ function stickinessOf(vm: ResourceSettings): number {
   return parseScore(vm.meta('resource-stickiness'));
 }
 
+/**
+ * Whether Pacemaker pairs each instance with one of another clone. It then takes the node with the best score, and on a
+ * tie the node with fewer resources, instead of the current node.
+ */
+function isPaired(cib: Element, vm: ResourceSettings, clone: Element): boolean {
+  const pairs = (one: Colocation) => one.score === INFINITY && !one.is_promoted_role && isOnEachNode(one);
+  return isYes(vm.cloneMeta('interleave')) && colocationsOf(cib, clone).some(pairs);
+}
+
 function preferenceHazards(cib: Element, vm: ResourceSettings, clone: Element): Hazard[] {
-  const ids = placementPreferences(cib, clone, stickinessOf(vm) + LOWEST_REPLICA_SCORE);
-  // With spare nodes, any version can move both instances to two preferred nodes.
-  const id = shufflesInstances(cib) ? ids[0] : vm.has_spare_nodes ? ids[1] : undefined;
-  if (id === undefined) return [];
+  const outweighing = (instanceScore: number) => {
+    const ids = placementPreferences(cib, clone, instanceScore);
+    // With spare nodes, any version can move both instances to two preferred nodes.
+    return shufflesInstances(cib) ? ids : vm.has_spare_nodes ? ids.slice(1) : [];
+  };
+  const effect = 'when the preferred node rejoins, Pacemaker can restart the last copy of the guest';
+  const ties = (isPaired(cib, vm, clone) ? outweighing(INFINITY - 1) : []).map((id) => ({
+    reason: `the constraint ${id} has an infinite score, and ${idOf(clone)} is colocated with a clone: ${effect}`,
+    next_step: `remove it, and create it again with the score ${ADVISED_SCORE}: pcs constraint remove ${id}`,
+  }));
+  const [id] = outweighing(stickinessOf(vm) + LOWEST_REPLICA_SCORE);
+  if (id === undefined) return ties;
   const isInherited = vm.meta('resource-stickiness') === vm.cloneMeta('resource-stickiness');
-  return [
-    {
-      reason: `the constraint ${id} outweighs the stickiness: when the preferred node rejoins, Pacemaker can restart the last copy of the guest`,
-      next_step: vm.has_spare_nodes
-        ? `pcs constraint remove ${id}`
-        : `pcs resource meta ${isInherited ? idOf(clone) : vm.id} resource-stickiness=INFINITY`,
-    },
-  ];
+  const next_step = vm.has_spare_nodes
+    ? `pcs constraint remove ${id}`
+    : `pcs resource meta ${isInherited ? idOf(clone) : vm.id} resource-stickiness=INFINITY`;
+  return [...ties, { reason: `the constraint ${id} outweighs the stickiness: ${effect}`, next_step }];
 }
 
 /** Pacemaker does not reload an instance whose start, promote or probe has its own instance attributes. */

@@ -12,9 +12,11 @@ import {
   testWithPacemaker as test,
 } from '../../fixtures/cib-file.js';
 
-const ADDRESS = '<primitive id="ip" class="ocf" provider="pacemaker" type="Dummy"/>';
+/** Pacemaker places it before the VM. If it stays on n1, a tie goes to n2, which has fewer resources. */
+const ADDRESS = `<primitive id="ip" class="ocf" provider="pacemaker" type="Dummy">${metaXml('first', { priority: '5' })}</primitive>`;
 const prefers = (resource: string, node: string, score: string) =>
   `<rsc_location id="${resource}-on-${node}" rsc="${resource}" node="${node}" score="${score}"/>`;
+const ADDRESS_STAYS = '<rsc_location id="ip-stays" rsc="ip" node="n2" score="-INFINITY"/>';
 const LOW_STICKINESS = `<rsc_defaults>${metaXml('rsc', { 'resource-stickiness': '100' })}</rsc_defaults>`;
 
 interface Setup {
@@ -80,6 +82,11 @@ test.for<[string, Setup, RegExp]>([
     { constraints: colocation('rsc="vm1-clone" rsc-role="Promoted" with-rsc="ip"') },
     /pauses the guest/,
   ],
+  [
+    'an infinite preference with a colocation with the storage',
+    { constraints: colocation('rsc="vm1-clone" with-rsc="fs-clone"') + preferenceXml('n2') + ADDRESS_STAYS },
+    /prefer-n2 has an infinite score/,
+  ],
 ])('%s is reported, and the remedy keeps the primary running', async ([, setup, reason]) => {
   const cib = await rejoined(setup);
   const { hazards } = await assess(cib);
@@ -93,7 +100,10 @@ test.for<[string, Setup, RegExp]>([
 test.for<[string, Setup]>([
   [
     'a storage clone',
-    { constraints: AFTER_STORAGE + colocation('rsc="vm1-clone" with-rsc="fs-clone"') + preferenceXml('n2') },
+    {
+      constraints:
+        AFTER_STORAGE + colocation('rsc="vm1-clone" with-rsc="fs-clone"') + preferenceXml('n2', '50000'),
+    },
   ],
   ['an optional order', { constraints: '<rsc_order id="o" first="ip" then="vm1-clone" kind="Optional"/>' }],
   [
@@ -104,6 +114,15 @@ test.for<[string, Setup]>([
   [
     'an address that follows the guest',
     { constraints: colocation('rsc="ip" with-rsc="vm1-clone" with-rsc-role="Promoted"') },
+  ],
+  [
+    'an infinite preference with a colocation of only the Promoted role with the storage',
+    {
+      constraints:
+        colocation('rsc="vm1-clone" rsc-role="Promoted" with-rsc="fs-clone"') +
+        preferenceXml('n2') +
+        ADDRESS_STAYS,
+    },
   ],
 ])('%s is no hazard', async ([, setup]) => {
   const cib = await rejoined(setup);

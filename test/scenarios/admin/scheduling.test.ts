@@ -110,36 +110,45 @@ test('an update is a reload after a restart of Pacemaker in maintenance mode', (
 test('a storage clone that starts on the returning node leaves the primary alone', () =>
   withoutDemotion(async (_, secondary) => {
     await shell('pcs resource create fs ocf:pacemaker:Dummy clone --wait');
-    await shell(
-      'pcs constraint order fs-clone then vm1-clone; pcs constraint colocation add vm1-clone with fs-clone',
-    );
+    await shell('pcs constraint order fs-clone then vm1-clone');
     await shell(`pcs node standby ${secondary} --wait; pcs node unstandby ${secondary} --wait`);
   }));
 
-test.for(['INFINITY', '100'])(
-  'with stickiness %s, a preference for an absent node moves the guest only once it is protected',
-  async (stickiness) => {
-    const preferred = guest.other(await guest.protected());
-    const [connection, boots] = [
-      await startTraffic(guest),
-      (await guest.promotions()) - (await guest.hotPromotions()),
-    ];
-    await shell(
-      `pcs resource meta vm1-clone resource-stickiness=${stickiness}; pcs node standby ${preferred} --wait`,
-    );
-    await shell(`pcs constraint location vm1-clone prefers ${preferred}`);
-    if (stickiness !== 'INFINITY') {
-      const score = `attrd_updater -Q -n master-vm1 -N ${guest.other(preferred)}`;
-      await waitFor('the top score', async () => (await shell(score)).includes('1000000'), WAIT);
-    }
-    await shell(`pcs node unstandby ${preferred}`);
-    await guest.promotedOn(preferred, WAIT.timeout_ms);
-    await guest.protected();
-    await connection.answered(20);
-    expect((await guest.promotions()) - (await guest.hotPromotions())).toBe(boots);
-    await shell(`pcs constraint remove location-vm1-clone-${preferred}-INFINITY`);
-  },
-);
+/** Prefers the secondary while it is in standby. The guest must move there by a switchover once it is protected. */
+async function preferAbsentNode(
+  score: string,
+  whileAbsent?: (primary: string) => Promise<unknown>,
+): Promise<void> {
+  const primary = await guest.protected();
+  const preferred = guest.other(primary);
+  const boots = async () => (await guest.promotions()) - (await guest.hotPromotions());
+  const [connection, before] = [await startTraffic(guest), await boots()];
+  await shell(`pcs node standby ${preferred} --wait`);
+  await shell(`pcs constraint location vm1-clone prefers ${preferred}=${score}`);
+  await whileAbsent?.(primary);
+  await shell(`pcs node unstandby ${preferred}`);
+  await guest.promotedOn(preferred, WAIT.timeout_ms);
+  await guest.protected();
+  await shell(`pcs constraint remove location-vm1-clone-${preferred}-${score}`);
+  await connection.answered(20);
+  expect(await boots()).toBe(before);
+}
+
+test('a preference for an absent node keeps the guest', () => preferAbsentNode('INFINITY'));
+
+test("with an operator's low stickiness, a preference for an absent node keeps the guest too", async () => {
+  await shell('pcs resource meta vm1-clone resource-stickiness=100');
+  await preferAbsentNode('INFINITY', (primary) => {
+    const score = `attrd_updater -Q -n master-vm1 -N ${primary}`;
+    return waitFor('the top score', async () => (await shell(score)).includes('1000000'), WAIT);
+  });
+  await shell('pcs resource meta vm1-clone resource-stickiness=INFINITY');
+});
+
+test('with a colocation with the storage, a finite preference keeps the guest', async () => {
+  await shell('pcs constraint colocation add vm1-clone with fs-clone');
+  await preferAbsentNode('50000');
+});
 
 test("an operator's interleave=false is kept and reported, and the remedy works", () =>
   withoutDemotion(async () => {
