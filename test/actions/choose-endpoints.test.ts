@@ -1,10 +1,11 @@
 // The addresses and the port that `start` chooses, with fake cluster tools.
 import { once } from 'node:events';
-import { readFile, writeFile } from 'node:fs/promises';
+import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { listeningPorts } from '../../src/host/listening-ports.js';
+import { readSpec } from '../../src/state/launch.js';
 import { Host } from '../fixtures/host.js';
 
 const CLONE = { OCF_RESKEY_CRM_meta_clone: '0' };
@@ -41,6 +42,33 @@ test.each([
     listen: { address: `10.0.${link}.1`, port: 7903 },
     peers: [{ node: 'n2', address: `10.0.${link}.2`, port: 7903 }],
   });
+});
+
+test('a running instance follows a node that joins Corosync, and then the node attributes', async () => {
+  const host = await hostWithTwoLinks();
+  await host.setAttribute('kemari-vm1-disk', 'n2', '0:-:none:stopped');
+  await host.run('start', DEFAULTS);
+  const addresses = async (nodes: string) => {
+    await writeFile(join(host.folder, 'cluster', 'nodes.xml'), `<nodes>${nodes}</nodes>`);
+    expect(await host.run('reload-agent', DEFAULTS)).toMatchObject({ code: 0, reason: undefined });
+    const { listen, peers } = await readSpec(host.paths);
+    return [listen, ...peers].map(({ address, port }) => `${address}:${port}`);
+  };
+  const third = ['name (str) = n3', 'ring0_addr (str) = 10.0.0.3', 'ring1_addr (str) = 10.0.1.3'];
+  const lines = third.map((line) => `\necho 'nodelist.node.2.${line}'`);
+  await appendFile(join(host.folder, 'bin', 'corosync-cmapctl'), lines.join(''));
+  const node = (id: number, content = '') => `<node id="${id}" uname="n${id}">${content}</node>`;
+  expect(await addresses([1, 2, 3].map((id) => node(id)).join(''))).toEqual([
+    '10.0.1.1:7903',
+    '10.0.1.2:7903',
+    '10.0.1.3:7903',
+  ]);
+  const attribute = (id: number) =>
+    `<instance_attributes><nvpair name="kemari-sync-address" value="10.0.2.${id}"/></instance_attributes>`;
+  expect(await addresses([1, 3].map((id) => node(id, attribute(id))).join(''))).toEqual([
+    '10.0.2.1:7903',
+    '10.0.2.3:7903',
+  ]);
 });
 
 test('a probe reports busy ports even before the resource is a clone', async () => {

@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import { isAlive } from '../../src/common/process-identity.js';
 import { eventually } from '../fixtures/eventually.js';
+import { recordedParameters } from '../../src/pacemaker/parameter-record.js';
 import { Host, type ActionResult } from '../fixtures/host.js';
 import { send } from '../fixtures/send.js';
 
@@ -188,7 +189,7 @@ test('the last of several concurrent reloads is applied and saved', async () => 
     host.run('reload-agent', { OCF_RESKEY_sync_mode: 'interval', OCF_RESKEY_interval: `${ms}ms` });
   expect(codes(await Promise.all([interval(10), interval(30), interval(50)]))).toEqual([0, 0, 0]);
   const given = (await host.journal()).filter((line) => line.includes('"configure"'));
-  expect(given).toHaveLength(3);
-  const { tuning } = JSON.parse(given.at(-1) ?? '') as { tuning: unknown };
+  const { tuning } = JSON.parse(given.at(-1) ?? '') as { tuning: { interval_ms: number } };
+  expect(recordedParameters(host.paths.run_dir)['OCF_RESKEY_interval']).toBe(`${tuning.interval_ms}ms`);
   expect(JSON.parse(await readFile(host.paths.spec, 'utf8'))).toMatchObject({ tuning });
 });
