@@ -17,7 +17,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   state: ['engine', 'config', 'domain', 'common'],
   supervisor: ['state', 'fencing', 'engine', 'pacemaker', 'config', 'host', 'common'],
   actions: ['supervisor', 'state', 'engine', 'config', 'host', 'domain', 'pacemaker', 'common'],
-  disks: ['actions', 'supervisor', 'state', 'config', 'host', 'domain', 'pacemaker', 'common'],
+  disks: ['actions', 'supervisor', 'state', 'fencing', 'config', 'host', 'domain', 'pacemaker', 'common'],
   monitoring: ['supervisor', 'state', 'engine', 'pacemaker', 'common'],
   cli: [
     'disks',

@@ -1,4 +1,5 @@
 // The checks before a restore. Pure.
+import { startEra } from '../common/era.js';
 import type { RecordedRole } from '../pacemaker/cluster-view.js';
 import type { NodeStates } from '../state/attribute.js';
 import type { NamedDisk } from './configured-vm.js';
@@ -11,15 +12,22 @@ export interface RestoreEvidence {
   readonly peers: NodeStates;
   /** The role on each node, according to Pacemaker. */
   readonly roles: ReadonlyMap<string, RecordedRole>;
+  /** The offline nodes that are fenced, or that have left the cluster with the resource stopped. */
+  readonly fenced: ReadonlySet<string>;
+  readonly now_ms: number;
   /** The generations in the local state.json and in the fencing constraint. */
   readonly generations: readonly number[];
 }
 
 export type RestoreDecision =
-  | { readonly kind: 'allow'; readonly generation: number }
+  /** `absent` lists the fenced peers, whose state is unknown. */
+  | { readonly kind: 'allow'; readonly generation: number; readonly absent: readonly string[] }
   | { readonly kind: 'refuse'; readonly reason: string };
 
-/** The restored disks get a generation above all others, so that only this node can boot the guest. */
+/**
+ * The restored disks get a generation above all others, so that only this node can boot the guest. The generation of an
+ * absent node is unknown, so the restore then starts a new era, as a forced boot does.
+ */
 export function decideRestore(evidence: RestoreEvidence): RestoreDecision {
   const { resource, me, peers, roles } = evidence;
   const running = (node: string): RestoreDecision => ({
@@ -28,15 +36,22 @@ export function decideRestore(evidence: RestoreEvidence): RestoreDecision {
   });
   if (evidence.is_active_here || roles.get(me) !== 'stopped') return running(me);
   let newest = Math.max(0, ...evidence.generations);
+  const absent = [...peers].flatMap(([peer, state]) => (!state && evidence.fenced.has(peer) ? [peer] : []));
   for (const [peer, state] of peers) {
+    if (absent.includes(peer)) continue;
     if (!state) {
-      const reason = `the state of ${resource} on ${peer} is unknown: start that node, or run pcs resource refresh ${resource}`;
+      const reason = `the state of ${resource} on ${peer} is unknown: start or fence that node, or if it is online, run pcs resource refresh ${resource}`;
       return { kind: 'refuse', reason };
     }
     if (state.role !== 'stopped' || roles.get(peer) !== 'stopped') return running(peer);
     newest = Math.max(newest, state.generation);
   }
-  return { kind: 'allow', generation: newest + 1 };
+  const generation = absent.length === 0 ? newest + 1 : startEra(newest, evidence.now_ms);
+  if (generation !== undefined) return { kind: 'allow', generation, absent };
+  return {
+    kind: 'refuse',
+    reason: `generation ${newest} of ${resource} is too high: start ${absent.join(', ')}`,
+  };
 }
 
 /** Returns why the backup does not fit the configured VM, if it does not. */

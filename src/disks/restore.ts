@@ -1,12 +1,17 @@
 import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { wallClock } from '../common/clock.js';
+import { eraOf } from '../common/era.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
+import { downReason } from '../fencing/proof.js';
+import { raiseAdminEpoch } from '../pacemaker/admin-epoch.js';
 import { clusterView } from '../pacemaker/dc-query.js';
 import { RESTORE_IN_PROGRESS } from '../pacemaker/fencing-constraint.js';
 import { placeConstraint, removeConstraint } from '../pacemaker/update-constraint.js';
 import { markRestored } from '../state/bitmap-file.js';
 import { DurableStore, initialState } from '../state/durable-state.js';
+import { writeForcedBoot } from '../state/forced-boot.js';
 import { labelOf, permitOverwrite, revokePermit } from '../state/overwrite-permit.js';
 import {
   clearRestoreMarker,
@@ -71,7 +76,12 @@ async function checkRestore(
     }
   };
   // The verification can take hours, so the quick checks run before and after it.
-  await planClaim(vm);
+  const { absent } = await planClaim(vm);
+  if (disks.some(({ is_replicated }) => is_replicated))
+    for (const peer of absent)
+      report.warn(
+        `${peer} is offline and keeps its disks until you run kemari invalidate ${vm.paths.resource} there`,
+      );
   await checkTargets();
   if (xml?.equals(await readFile(vm.values.config)) === false)
     report.warn(`${vm.values.config} differs from ${DOMAIN_FILE} in the backup and stays unchanged`);
@@ -132,6 +142,8 @@ async function writeDisks(
 /** The steps that bar the other nodes from booting the VM. */
 interface Claim {
   readonly generation: number;
+  /** The fenced peers. */
+  readonly absent: readonly string[];
   begin(): Promise<void>;
   complete(): Promise<void>;
 }
@@ -143,7 +155,10 @@ async function planClaim(vm: ConfiguredVm): Promise<Claim> {
   await requireNoRunningRestore(paths);
   const store = new DurableStore(paths);
   const peers = await peerStates(vm);
-  const { nodes, constraint, target } = await clusterView(resource, node, limits.cluster_tool_ms);
+  const cluster = await clusterView(resource, node, limits.cluster_tool_ms, [...peers.keys()]);
+  const { nodes, constraint, target } = cluster;
+  const isFenced = (peer: string) =>
+    cluster.quorate && downReason(cluster, peer, vm.values.allow_unfenced) === 'fenced';
   if (constraint === null || target === undefined)
     throw new AgentError('refused', `the fencing constraint of ${resource} is malformed: check the CIB`);
   const decision = decideRestore({
@@ -152,14 +167,22 @@ async function planClaim(vm: ConfiguredVm): Promise<Claim> {
     is_active_here: await isActiveHere(vm),
     peers,
     roles: new Map([...nodes].map(([name, { role }]) => [name, role])),
+    fenced: new Set([...peers.keys()].filter(isFenced)),
+    now_ms: wallClock(),
     generations: [(await store.load())?.generation ?? 0, constraint?.generation ?? 0],
   });
   if (decision.kind === 'refuse') throw new AgentError('refused', decision.reason);
-  const { generation } = decision;
+  const { generation, absent } = decision;
   const unfinished = { owner: node, generation, engine_id: RESTORE_IN_PROGRESS };
   return {
     generation,
+    absent,
     async begin() {
+      if (absent.length > 0) {
+        // The CIB of a returning node could otherwise replace this one, together with the fencing constraint.
+        await raiseAdminEpoch(eraOf(generation));
+        await writeForcedBoot(paths, { generation, includes: [], discards: {} });
+      }
       await store.write({ ...initialState(vm.vm.uuid), generation, owner: node, sync: 'clean' });
       await publishState(vm);
       // Unlike the node state attribute, the constraint also applies while this node is offline.

@@ -87,9 +87,22 @@ test.each<[string, Partial<RestoreEvidence>, number | RegExp]>([
     /not stopped on n2/,
   ],
   ['the peer is offline', { peers: peers('') }, /on n2 is unknown/],
+  ['the peer is fenced', { peers: peers(''), fenced: new Set(['n2']) }, 1_000_000],
+  [
+    'a peer runs beside a fenced one',
+    { peers: peers('', '7:n3:solo:primary'), fenced: new Set(['n2']) },
+    /not stopped on n3/,
+  ],
 ])('restore: %s', (_, given, expected) => {
   const decision = decideRestore({
-    ...{ resource: 'vm1', me: 'n1', is_active_here: false, generations: [3] },
+    ...{
+      resource: 'vm1',
+      me: 'n1',
+      is_active_here: false,
+      generations: [3],
+      fenced: new Set<string>(),
+      now_ms: 0,
+    },
     peers: peers('7:n2:clean:stopped'),
     roles: new Map([
       ['n1', 'stopped'],
@@ -98,7 +111,7 @@ test.each<[string, Partial<RestoreEvidence>, number | RegExp]>([
     ...given,
   });
   if (expected instanceof RegExp) expect(decision.kind === 'refuse' && decision.reason).toMatch(expected);
-  else expect(decision).toEqual({ kind: 'allow', generation: expected });
+  else expect(decision).toMatchObject({ kind: 'allow', generation: expected });
 });
 
 test.each<[string, Partial<SupersedingEvidence>, string | undefined]>([

@@ -1,0 +1,42 @@
+// Restores a backup while the other node is dead.
+import { beforeAll, expect, test } from 'vitest';
+import { ProtectedGuest } from '../protected-guest.js';
+import {
+  awaitReason,
+  awaitService,
+  createWithDisks,
+  follow,
+  shell,
+  stamp,
+  stamps,
+  useCluster,
+} from './boot-steps.js';
+
+let guest: ProtectedGuest;
+beforeAll(async () => {
+  guest = await ProtectedGuest.hosts();
+  await createWithDisks(guest, { n1: 'old' }, { disk_mode: 'replicated' });
+  // Keep fenced nodes powered off.
+  await shell(guest, 'n1', 'pcs property set stonith-action=off');
+});
+useCluster(() => guest);
+
+test('the survivor boots the backup, and the returning node keeps its disk', async () => {
+  const survivor = await guest.protected();
+  const dead = guest.other(survivor);
+  await awaitService(guest);
+  await shell(guest, survivor, 'kemari backup vm1 /srv/monday');
+  await stamp(guest, dead, 'new');
+  await guest.lab.power.crash(dead);
+  await guest.state(survivor, ['solo']);
+  await shell(guest, survivor, 'pcs resource disable vm1-clone --wait; kemari restore vm1 /srv/monday');
+  await shell(guest, survivor, 'pcs resource enable vm1-clone');
+  await guest.promotedOn(survivor);
+
+  await guest.lab.power.on(dead);
+  const advice = await awaitReason(guest, survivor, `${dead} keeps its disks`);
+  expect((await stamps(guest)).sort()).toEqual(['new', 'old']);
+  await follow(guest, advice);
+  expect(await guest.protected()).toBe(survivor);
+  expect(await stamps(guest)).toEqual(['old', 'old']);
+});
