@@ -17,6 +17,19 @@ export function isFirstDegraded(run_dir: string, interval: string): boolean {
   }
 }
 
+/**
+ * Whether a more frequent monitor already reports the degraded result. When a node joins, Pacemaker keeps only one
+ * degraded entry for an instance. It then restarts two degraded monitors in turn, and `crm_resource --wait` never returns.
+ */
+export function hasFasterDegraded(run_dir: string, interval: string): boolean {
+  try {
+    const isFaster = (name: string) => Number(name.slice(PREFIX.length)) < Number(interval);
+    return readdirSync(run_dir).some((name) => name.startsWith(PREFIX) && isFaster(name));
+  } catch {
+    return false;
+  }
+}
+
 /** Clears the records when Pacemaker restarts its monitors. Never throws. */
 export function forgetDegraded(run_dir: string): void {
   try {

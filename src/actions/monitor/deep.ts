@@ -2,7 +2,8 @@ import { monotonic } from '../../common/clock.js';
 import { toAgentError } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { Environment, ResourcePaths } from '../../common/paths.js';
-import { actionBudget, checkLevel, isRecurring } from '../../pacemaker/environment.js';
+import { hasFasterDegraded } from '../../pacemaker/degraded-monitors.js';
+import { actionBudget, checkLevel, intervalOf, isRecurring } from '../../pacemaker/environment.js';
 import { exitCode } from '../../pacemaker/exit-codes.js';
 import { supervisorStatus } from '../../supervisor/client/client.js';
 import type { SupervisorStatus } from '../../supervisor/client/read-status.js';
@@ -36,7 +37,9 @@ export async function monitorDeep(given: Environment): Promise<number> {
   if (found && HEALTHY.includes(found.code)) {
     // Probes and manual calls must not trigger a switchover.
     if (level >= GUEST_LEVEL && isRecurring(env)) await checkHostHealth(paths, env, deadline);
-    return reportMonitorResult(found, env);
+    const isReported =
+      seen.recurring === exitCode.degraded_promoted && hasFasterDegraded(paths.run_dir, intervalOf(env));
+    return reportMonitorResult(isReported ? { ...found, recurring: found.code } : found, env);
   }
   const again = await basicCheck(paths, env);
   return reportMonitorResult(found && again.code === seen.code ? found : again, env);

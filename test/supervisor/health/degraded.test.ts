@@ -14,6 +14,9 @@ test('the first result of a monitor is not degraded, because Pacemaker would tre
   };
   const other = { OCF_RESKEY_CRM_meta_interval: '31000' };
   expect(await codes(recurring, recurring, other, other)).toEqual([8, 191, 8, 191]);
+  // A deep monitor does not repeat the result of a more frequent one.
+  const deep = { OCF_RESKEY_CRM_meta_interval: '32000', OCF_CHECK_LEVEL: '10' };
+  expect(await codes(deep, deep)).toEqual([8, 8]);
   // A manual call changes nothing. New monitors start after a probe, promote, demote or reload.
   expect(await codes({ OCF_RESKEY_CRM_meta_on_node: '' }, recurring)).toEqual([8, 191]);
   expect(await codes({}, recurring, recurring)).toEqual([8, 8, 191]);
