@@ -527,9 +527,12 @@ fn interrupted_restore_must_bar_boot_elsewhere() {
 }
 
 #[test]
-fn last_owner_may_boot_without_one_node_but_not_without_two() {
-    let model = |nodes, absent_max| SpareNodes { nodes, absent_max };
-    search(model(3, 1), None).assert_properties();
-    search(model(5, 1), None).assert_properties();
-    search(model(5, 2), Some(OUTPUT_COMMIT)).assert_any_discovery(OUTPUT_COMMIT);
+fn last_owner_may_boot_without_one_node_until_another_node_boots() {
+    let model = |nodes, revokes_right| SpareNodes {
+        nodes,
+        revokes_right,
+    };
+    search(model(3, true), None).assert_properties();
+    search(model(4, true), None).assert_properties();
+    search(model(3, false), Some(OUTPUT_COMMIT)).assert_any_discovery(OUTPUT_COMMIT);
 }

@@ -92,8 +92,9 @@ async function adoptInSupervisor({ paths, node }: ConfiguredVm): Promise<void> {
   try {
     await askSupervisor(paths.supervisor_socket, { command: 'force-boot' }, limits.action_ms);
   } catch (error) {
-    if (!(error instanceof AgentError) || error.code !== 'protocol') throw error;
-    const message = `an older Kemari started the instance on ${node}: run pcs resource restart ${paths.resource}-clone, then try again`;
+    // A supervisor of release 0.2.0 closes the connection after an unknown request.
+    if (!(error instanceof AgentError) || !['protocol', 'not-running'].includes(error.code)) throw error;
+    const message = `the supervisor on ${node} is too old or has failed: run pcs resource restart ${paths.resource}-clone, then try again`;
     throw new AgentError('refused', message, { cause: error });
   }
 }

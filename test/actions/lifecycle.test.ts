@@ -296,7 +296,8 @@ test('with three stopped nodes, the node with the newest state gets a score', as
   expect(await probed('4:n1:outdated:stopped', '2:n2:outdated:stopped')).toBe('900');
   expect(await probed('5:n2:clean:stopped', '2:n2:outdated:stopped')).toBeUndefined();
   expect(await probed('4:n1:outdated:secondary', '5:n3:solo:primary')).toBe('-INFINITY');
-  expect(await probed('4:n1:outdated:stopped', 'nothing')).toBeUndefined();
+  expect(await probed('4:n1:outdated:stopped', 'nothing')).toBe('900');
+  expect(await probed('nothing', 'nothing')).toBeUndefined();
   // With two nodes, each gets an instance anyway.
   expect(await probed('4:n1:outdated:secondary', '-', {})).toBeUndefined();
   // A stop also publishes the score, even if nothing was running.

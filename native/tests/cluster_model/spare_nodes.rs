@@ -12,8 +12,8 @@ const BOOTS_WITHOUT_A_NODE: &str = "the guest boots while a node is offline";
 #[derive(Debug, Clone, Copy)]
 pub struct SpareNodes {
     pub nodes: usize,
-    /// How many nodes may be offline when the last owner cold-starts the guest.
-    pub absent_max: usize,
+    /// The last owner gives up its right to boot alone when another node boots. A stopped owner bars that boot instead.
+    pub revokes_right: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -43,6 +43,8 @@ pub enum Action {
     ShutDown,
     Crash(usize),
     Rejoin(usize),
+    /// The node is reinstalled with blank disks.
+    Forget(usize),
 }
 
 impl State {
@@ -65,7 +67,7 @@ impl State {
 impl SpareNodes {
     fn may_boot(&self, state: &State, node: usize) -> bool {
         let own = state.hosts[node];
-        let absent_max = if own.was_last { self.absent_max } else { 0 };
+        let absent_max = usize::from(own.was_last);
         let is_newer = |host: &Host| !host.is_offline && host.generation > own.generation;
         state.offline() <= absent_max
             && state.constraint_owner.is_none_or(|owner| owner == node)
@@ -92,6 +94,11 @@ impl Model for SpareNodes {
                 actions.push(Action::Rejoin(node));
                 continue;
             }
+            let is_current = |other: usize| other != node && !state.hosts[other].is_stale;
+            let is_idle = ![state.primary, state.secondary].contains(&Some(node));
+            if is_idle && (0..self.nodes).any(is_current) {
+                actions.push(Action::Forget(node));
+            }
             if 2 * (state.offline() + 1) < self.nodes {
                 actions.push(Action::Crash(node));
             }
@@ -109,6 +116,9 @@ impl Model for SpareNodes {
         let mut state = last.clone();
         match action {
             Action::Boot(node) => {
+                for host in state.hosts.iter_mut().filter(|host| !host.is_offline) {
+                    host.was_last &= !self.revokes_right;
+                }
                 state.constraint_owner = Some(node);
                 state.run_unprotected(node);
             }
@@ -138,6 +148,13 @@ impl Model for SpareNodes {
                 }
             }
             Action::Rejoin(node) => state.hosts[node].is_offline = false,
+            Action::Forget(node) => {
+                state.hosts[node] = Host {
+                    is_stale: state.hosts.iter().any(|host| host.generation > 0),
+                    ..Host::default()
+                };
+                state.constraint_owner.take_if(|owner| *owner == node);
+            }
         }
         Some(state)
     }

@@ -52,7 +52,9 @@ function adviseChoice({ resource, me, peer_disks, candidates }: AdviceEvidence):
   const own = candidates.get(me) ?? [];
   const all = [...candidates.values()];
   const [best] =
-    [...candidates].find(([node, one]) => node !== me && all.every((other) => covers(one, other))) ?? [];
+    [...candidates].find(
+      ([node, one]) => node !== me && all.every((other) => other === one || covers(one, other)),
+    ) ?? [];
   if (best !== undefined) {
     // With an instance, that node boots the guest by itself.
     if (peer_disks.get(best)?.role !== 'stopped') return undefined;
@@ -62,7 +64,7 @@ function adviseChoice({ resource, me, peer_disks, candidates }: AdviceEvidence):
     };
   }
   const isComparing = all.some(
-    (other) => needsDigests(own, other) && (lacksDigests(own) || lacksDigests(other)),
+    (other) => other !== own && needsDigests(own, other) && (lacksDigests(own) || lacksDigests(other)),
   );
   const choose = `on the node whose data you want to keep, run: kemari force-boot ${resource}`;
   const listed = describeCandidates(candidates);

@@ -14,7 +14,7 @@ import {
 import { inconsistencyAttribute, type NodeStates } from '../../state/attribute.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { hasCandidate } from '../../state/durable-transition.js';
-import { isForced, readForcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
+import { isForced, readForcedBoot, writeForcedBoot, type ForcedBoot } from '../../state/forced-boot.js';
 import { permitConfiguredDisks, revokePermit } from '../../state/overwrite-permit.js';
 import { readSpec } from '../../state/launch.js';
 import { AttributeReconciler } from '../cluster/attribute-reconciler.js';
@@ -148,6 +148,7 @@ export class BootWatch {
       if (engine.state === 'empty') await this.#yieldToChoice();
       else if (!hasCandidate(stateStore.known())) this.#local.cancel();
       const durable = stateStore.known();
+      if (engine.state === 'protected') await this.#endDiscard(engine.peer.node);
       const rejoin = this.#rejoin(durable);
       const facts = { may_boot: mayBoot, is_inconsistent: engine.half_copies, kept_from: rejoin.kept_from };
       const evidence = { ...this.#firstStart(durable), ...facts, resource: launch.resource, durable };
@@ -158,13 +159,17 @@ export class BootWatch {
     }
   }
 
-  /** Gives up the right to boot alone after a forced boot elsewhere, and releases disks that are not needed. */
+  /** Gives up the right to boot alone once the guest has run elsewhere, and releases disks that are not needed. */
   async #yieldToChoice(): Promise<void> {
     const { launch, stateStore, paths, engine_executable, log } = this.#parts;
     const durable = stateStore.known();
     const mayBootAlone = durable.sync === 'solo' || durable.sync === 'clean';
-    if (mayBootAlone && peerInLaterEra(durable.generation, this.#peers))
-      await stateStore.save({ sync: 'outdated' });
+    // A single peer replicates to this node. Several peers may run the guest among themselves.
+    const isOvertaken =
+      this.#peers.size > 1
+        ? [...this.#peers.values()].some((one) => (one?.generation ?? 0) > durable.generation)
+        : peerInLaterEra(durable.generation, this.#peers) !== undefined;
+    if (mayBootAlone && isOvertaken) await stateStore.save({ sync: 'outdated' });
     const isSpare = this.#isDiscarded() || isRedundant(this.#firstStart(durable));
     const mayOverwrite = isSpare && launch.copies === 'written';
     if (mayOverwrite === this.#hasPermitted) return;
@@ -173,6 +178,17 @@ export class BootWatch {
       log.info('a resync may overwrite the local disks: another node has the same data, or was chosen');
     } else await this.#revokePermits();
     this.#hasPermitted = mayOverwrite;
+  }
+
+  /** A choice at the first start permits one resync. A block device would otherwise match its fingerprint forever. */
+  async #endDiscard(synced: string | null): Promise<void> {
+    if (!this.#record || synced === null || !Object.hasOwn(this.#record.discards, synced)) return;
+    const discards = Object.fromEntries(
+      Object.entries(this.#record.discards).filter(([node]) => node !== synced),
+    );
+    const record = { ...this.#record, discards };
+    this.#setRecord(record);
+    await writeForcedBoot(this.#parts.paths, record);
   }
 
   async #revokePermits(): Promise<void> {

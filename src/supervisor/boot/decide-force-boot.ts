@@ -91,6 +91,8 @@ function clusterObstacle({ resource, me, cluster, has_shared }: ForceEvidence): 
 
 function peerObstacle(evidence: ForceEvidence): string | undefined {
   const { resource, me, peer_disks, candidates, cluster, allow_unfenced } = evidence;
+  if (peer_disks.size === 0)
+    return `${resource} cannot start while only ${me} has a sync address: add a second node to the cluster first`;
   for (const [peer, state] of peer_disks) {
     if (state?.role === 'primary') return `${peer} runs the guest of ${resource}: there is nothing to force`;
     if (state?.role === 'replica')

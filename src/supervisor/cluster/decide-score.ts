@@ -165,19 +165,33 @@ export function mayLackTheGuest({
 function newestDiskScore(me: string, durable: DurableState, peers: NodeStates): Score {
   const iAmOwner = durable.owner === me;
   const unknown = [...peers].filter(([peer, one]) => !one || mayHaveLostState(peer, me, durable, peers));
-  const isWitnessed = [...peers].every(([peer, one]) => peer === unknown[0]?.[0] || one?.sync !== 'unknown');
+  const isWitnessed = [...peers].every(
+    ([peer, one]) => peer === unknown[0]?.[0] || (one && !mayHaveForgotten(one, me)),
+  );
   const wasLast = iAmOwner && (durable.sync === 'solo' || durable.sync === 'clean');
   if (unknown.length > 0 && !(wasLast && unknown.length === 1 && isWitnessed)) return null;
   const known = [...peers.values()].filter((one) => one !== undefined);
-  // The stopped peer may also boot on its own, and would not learn that this node has done so. A forced boot has
-  // accepted that risk.
-  const [[peer, disk] = []] = peers.size === 1 ? [...peers] : [];
-  const mayBootAlone =
-    disk?.role === 'stopped' && disk.owner === peer && (disk.sync === 'solo' || disk.sync === 'clean');
-  if (mayBootAlone && eraOf(disk.generation) >= eraOf(durable.generation)) return null;
+  if (stoppedOwner(durable, peers) !== undefined) return null;
   if (known.some((one) => isNewer(one, durable, me))) return null;
   const isNewest = known.every(({ generation }) => generation < durable.generation);
   return iAmOwner || isNewest ? 10 : 5;
+}
+
+/**
+ * Finds a stopped peer that may boot on its own, and would not learn that this node has done so. A forced boot has
+ * accepted that risk. Among several peers, an older generation does not count, because a spare node keeps its state.
+ */
+export function stoppedOwner({ generation }: DurableState, peers: NodeStates): string | undefined {
+  return [...peers].find(([peer, one]) => {
+    if (one?.role !== 'stopped' || one.owner !== peer || (one.sync !== 'solo' && one.sync !== 'clean'))
+      return false;
+    return peers.size === 1 ? eraOf(one.generation) >= eraOf(generation) : one.generation >= generation;
+  })?.[0];
+}
+
+/** Whether a peer may have forgotten a generation: it lost its state.json, or discarded a copy of another node. */
+function mayHaveForgotten({ sync, generation, owner }: NodeState, me: string): boolean {
+  return sync === 'unknown' || (generation === 0 && owner !== null && owner !== me);
 }
 
 /**

@@ -7,6 +7,7 @@ import {
   mayHaveLostState,
   mayLackTheGuest,
   restoringPeer,
+  stoppedOwner,
   type BootEvidence,
 } from '../cluster/decide-score.js';
 import type { DurableState } from '../../state/durable-state.js';
@@ -131,8 +132,8 @@ function coldRefusal(evidence: PromotionEvidence): string {
     mayHaveLostState(peer, me, durable, peer_disks),
   );
   if (statelessPeer !== undefined) return unclear(statelessPeer);
-  const [[stopped, disk] = []] = [...peer_disks];
-  if (peer_disks.size === 1 && disk && stopped !== undefined)
+  const stopped = stoppedOwner(durable, peer_disks);
+  if (stopped !== undefined)
     return `${resource} is stopped on ${stopped}, which may boot it independently: start ${stopped}`;
   const unknown = [...peer_disks].filter(([, disk]) => !disk).map(([peer]) => peer);
   const away = unknown.join(' and ');

@@ -11,6 +11,7 @@ import {
   needsDigests,
   rivalsOf,
 } from '../../../src/supervisor/boot/decide-first-start.js';
+import { advise } from '../../../src/supervisor/boot/advise.js';
 import { decideForceBoot, type ForceEvidence } from '../../../src/supervisor/boot/decide-force-boot.js';
 import { decideRejoin } from '../../../src/supervisor/boot/decide-rejoin.js';
 import { decideScore, type ScoreEvidence } from '../../../src/supervisor/cluster/decide-score.js';
@@ -60,6 +61,20 @@ describe('the first start', () => {
     expect(rivalsOf({ ...evidence, candidates: candidates(...all) })).toEqual(rivals);
   });
 
+  test.each<[string, Candidate, string | undefined]>([
+    ['blank', [BLANK], undefined],
+    ['of the same size', [disk()], 'several nodes have data, and Kemari is comparing it'],
+    ['of another size', [disk({ bytes: 1 << 21 })], 'the nodes have different data at the first start'],
+  ])('the advice if a peer has data and the local disk is %s', (_, own, reason) => {
+    const advice = advise({
+      ...{ resource: 'vm1', me: 'n1', durable: persistentState(0, null, 'none') },
+      ...{ may_boot: false, is_inconsistent: false, kept_from: undefined },
+      peer_disks: peers('0:-:unknown:secondary'),
+      candidates: candidates(own, [disk()]),
+    });
+    expect(advice?.reason.split(':')[0]).toBe(reason);
+  });
+
   test('two identical nodes do not release their data to a guest that booted from other data', () => {
     const evidence = { me: 'n1', durable: { generation: 0 }, candidates: candidates([Y], [Y]) };
     const idle = '0:-:unknown:secondary';
@@ -87,8 +102,16 @@ describe('the cold-start score', () => {
     expect(score(clean, peers('4:n1:outdated:secondary', '-'))).toBe(10);
     expect(score(clean, peers('6:n3:outdated:secondary', '-'))).toBeNull();
     expect(score(clean, peers('0:-:unknown:secondary', '-'))).toBeNull();
+    expect(score(clean, peers('0:n3:none:secondary', '-'))).toBeNull();
+    expect(score(clean, peers('0:-:blank:secondary', '-'))).toBe(10);
     expect(score(clean, peers('-', '-'))).toBeNull();
     expect(score(persistentState(5, 'n1', 'protected'), peers('4:n1:outdated:secondary', '-'))).toBeNull();
+  });
+
+  test('no node boots while a stopped last owner would keep its right to boot', () => {
+    const replica = persistentState(5, 'n2', 'outdated');
+    expect(score(replica, peers('5:n2:clean:stopped', '0:-:none:secondary'))).toBeNull();
+    expect(score(replica, peers('4:n2:clean:stopped', '0:-:none:secondary'))).toBe(10);
   });
 
   test('a forced node ignores absent nodes, but not a guest, a replica or a later choice', () => {
@@ -158,6 +181,7 @@ describe('force-boot', () => {
 
   test.each<[string, Partial<ForceEvidence>]>([
     ['has a guest or a replica', { local: 'other' }],
+    ['add a second node', { peer_disks: peers() }],
     ['is inconsistent', { is_inconsistent: true }],
     ['pcs quorum unblock', { cluster: fencing.cluster({ quorate: false }, fencing.fenced) }],
     ['n2 is not fenced', { cluster: fencing.cluster({}, fencing.unconfirmed) }],
