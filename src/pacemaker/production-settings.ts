@@ -1,7 +1,7 @@
 // Adds the settings that a VM needs in production and that agent metadata cannot express.
 //
 // None of them is part of an operation digest, so adding them restarts nothing. A value that the operator has set, on
-// the resource or in the defaults, is never changed.
+// the resource or in the defaults, is never changed. The agent removes its own value if a default appears later.
 import { descendants, type Element } from '../common/xml.js';
 import { isYes } from './cib.js';
 import { isPrimaryMonitor, readResourceSettings, type ResourceSettings } from './resource-settings.js';
@@ -9,6 +9,9 @@ import { idOf } from './resources.js';
 import { modifyCib, tool } from './tools.js';
 
 const STICKINESS = 'resource-stickiness';
+
+/** An empty set with this name in its id marks an operation whose on-fail the agent has added. */
+const ON_FAIL = 'on-fail';
 
 const CLONE_SETTINGS = {
   // Otherwise, a start of a storage clone on any node restarts all instances that are ordered after it.
@@ -25,8 +28,8 @@ export interface CibUpdate {
   readonly xml: string;
 }
 
-function pairId(clone: string, name: string): string {
-  return `${clone}-kemari-${name}`;
+function pairId(parent: string, name: string): string {
+  return `${parent}-kemari-${name}`;
 }
 
 /** With spare nodes, the node that has the newest disks must be able to take an instance from another node. */
@@ -52,7 +55,9 @@ export function settingsUpdate(vm: ResourceSettings): CibUpdate | undefined {
   // CIB ids are XML names, so they need no escaping.
   const wrap = (content: string, one: Element) =>
     `<${one.name}${idOf(one) === '' ? '' : ` id="${idOf(one)}"`}>${content}</${one.name}>`;
-  const onFail = operations.map(({ id }) => `<op id="${id}" on-fail="demote"/>`).join('');
+  const onFail = operations
+    .map(({ id }) => `<op id="${id}" on-fail="demote"><meta_attributes id="${pairId(id, ON_FAIL)}"/></op>`)
+    .join('');
   const conditions = [
     ...pairs.map(([name]) => `[not(.//meta_attributes/nvpair[@name='${name}'])]`),
     ...operations.map(({ id }) => `[.//op[@id='${id}' and not(@on-fail)]]`),
@@ -74,14 +79,43 @@ function metaAttributesXml(clone: Element, pairs: readonly (readonly [string, st
   return `<meta_attributes id="${set ? idOf(set) : pairId(idOf(clone), 'meta')}">${content.join('')}</meta_attributes>`;
 }
 
-/** Returns the XPath of the stickiness that the agent has added, if the clone has spare nodes by now. Pure. */
-export function obsoleteStickiness({ path: [clone], has_spare_nodes }: ResourceSettings): string | undefined {
-  if (!clone || !has_spare_nodes) return undefined;
-  const [id, value] = [pairId(idOf(clone), STICKINESS), CLONE_SETTINGS[STICKINESS]];
-  const exists = descendants(clone, 'nvpair').some(
-    (pair) => idOf(pair) === id && pair.attributes.get('value') === value,
-  );
-  return exists ? `//nvpair[@id='${id}' and @value='${value}']` : undefined;
+/** The XPaths of the added pairs that would hide a default, or a stickiness that no longer suits the clone. */
+function obsoletePairs({ path: [clone], has_spare_nodes, resourceDefault }: ResourceSettings): string[] {
+  if (!clone) return [];
+  return Object.entries(CLONE_SETTINGS).flatMap(([name, value]) => {
+    const id = pairId(idOf(clone), name);
+    const isOwn = descendants(clone, 'nvpair').some(
+      (pair) => idOf(pair) === id && pair.attributes.get('value') === value,
+    );
+    const isObsolete = resourceDefault(name) !== undefined || (name === STICKINESS && has_spare_nodes);
+    return isOwn && isObsolete ? `//nvpair[@id='${id}' and @value='${value}']` : [];
+  });
+}
+
+function elementXml({
+  name,
+  attributes,
+  children,
+}: Pick<Element, 'name' | 'attributes' | 'children'>): string {
+  const escape = (text: string) => text.replace(/[<>&"\n\t]/g, (sign) => `&#${sign.charCodeAt(0)};`);
+  const pairs = [...attributes].map(([key, value]) => ` ${key}="${escape(value)}"`);
+  return `<${name}${pairs.join('')}>${children.map(elementXml).join('')}</${name}>`;
+}
+
+/** Updates for `cibadmin --replace` that remove an added on-fail where it would hide a default. */
+function obsoleteOnFail({ path, operationDefault }: ResourceSettings): CibUpdate[] {
+  const operations = path.slice(-1).flatMap((primitive) => descendants(primitive, 'op'));
+  return operations.flatMap((op) => {
+    const marker = pairId(idOf(op), ON_FAIL);
+    const children = op.children.filter((one) => idOf(one) !== marker);
+    const isOwn = children.length < op.children.length && op.attributes.get(ON_FAIL) === 'demote';
+    if (!isOwn || operationDefault(op.attributes.get('name') ?? '', ON_FAIL) === undefined) return [];
+    const attributes = new Map([...op.attributes].filter(([name]) => name !== ON_FAIL));
+    return {
+      xpath: `//op[@on-fail='demote'][meta_attributes[@id='${marker}']]`,
+      xml: elementXml({ name: op.name, attributes, children }),
+    };
+  });
 }
 
 /**
@@ -91,8 +125,11 @@ export function obsoleteStickiness({ path: [clone], has_spare_nodes }: ResourceS
  */
 export async function completeSettings(cib: Element, resource: string): Promise<boolean> {
   const vm = readResourceSettings(cib, resource);
-  const [update, obsolete] = vm ? [settingsUpdate(vm), obsoleteStickiness(vm)] : [];
-  if (obsolete !== undefined) await tool('cibadmin', ['--delete', '--xpath', obsolete]);
+  if (!vm) return false;
+  const [update, pairs, operations] = [settingsUpdate(vm), obsoletePairs(vm), obsoleteOnFail(vm)];
+  for (const xpath of pairs) await tool('cibadmin', ['--delete', '--xpath', xpath]);
+  for (const { xpath, xml } of operations)
+    await tool('cibadmin', ['--replace', '--xpath', xpath, '--xml-text', xml]);
   if (update) await modifyCib(update);
-  return (update ?? obsolete) !== undefined;
+  return update !== undefined || pairs.length + operations.length > 0;
 }

@@ -30,6 +30,7 @@ export interface ResourceSettings {
   readonly meta: (name: string) => string | undefined;
   /** A meta attribute of the clone itself, such as `interleave`. */
   readonly cloneMeta: (name: string) => string | undefined;
+  readonly resourceDefault: (name: string) => string | undefined;
   /** The value that the operation defaults give to an operation of this name. */
   readonly operationDefault: (operation: string, name: string) => string | undefined;
   /** The enabled operations. */
@@ -127,6 +128,7 @@ export function readResourceSettings(cib: Element, id: string): ResourceSettings
     clone: clone && idOf(clone),
     meta: (name) => valueOf(meta, name),
     cloneMeta: (name) => valueOf(cloneMeta, name),
+    resourceDefault: (name) => valueOf(pairsIn(cib, defaults, 'meta_attributes'), name),
     operationDefault: (operation, name) =>
       valueOf(pairsIn(cib, descendants(cib, 'op_defaults'), 'meta_attributes', operation), name),
     operations: [primitive, ...template].flatMap((place) =>

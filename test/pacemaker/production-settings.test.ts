@@ -45,6 +45,24 @@ test("the operator's values stay, also those in the defaults", async () => {
   expect(await complete(cib)).toBe(false);
 });
 
+test('defaults that the operator sets later take the place of the added values', async () => {
+  const cib = await CibFile.protected();
+  await cib.edit((xml) => xml.replace('name="promote"', 'name="promote" on-fail="demote"'));
+  await complete(cib);
+  await cib.add(
+    'configuration',
+    `<rsc_defaults>${metaXml('rsc', { 'resource-stickiness': '100' })}</rsc_defaults>` +
+      `<op_defaults>${metaXml('op', { 'on-fail': 'block' })}</op_defaults>`,
+  );
+  expect(await complete(cib)).toBe(true);
+  const { meta, on_fail } = await settingsOf(cib);
+  expect(meta).toEqual(['true', '100', '1']);
+  // The operator has set the value of promote.
+  expect(on_fail?.filter((one) => one.endsWith('=demote'))).toEqual(['vm1-promote-interval-0s=demote']);
+  expect(await cib.actions()).toEqual([]);
+  expect(await complete(cib)).toBe(false);
+});
+
 test('defaults for other agents and other operations do not count', async () => {
   const cib = await CibFile.protected();
   const rule = (id: string, expression: string) => `<rule id="${id}" score="0">${expression}</rule>`;

@@ -91,6 +91,9 @@ export class SchedulerGuard {
     const cib = await cibConfiguration();
     const vm = readResourceSettings(cib, resource);
     this.#onSettings(vm !== undefined && canOutweighSoleCopy(cib, vm));
-    if (await completeSettings(cib, resource)) this.#log.info('updated the production settings in the CIB');
+    if (!(await completeSettings(cib, resource))) return;
+    this.#log.info('updated the production settings in the CIB');
+    // The update may have changed the stickiness.
+    this.#settingsAt = monotonic();
   }
 }
