@@ -18,9 +18,15 @@ export interface Action extends Fault<AdminContext> {
 /** The clone that the VM is ordered after and colocated with. */
 export const STORAGE = 'storage';
 
+export const COLOCATION = 'vm-with-storage';
+
 export const WAIT = { timeout_ms: 180_000, interval_ms: 200 };
 
 export const cloneOf = ({ guest }: FaultContext) => `${guest.resource}-clone`;
+
+/** The pcs arguments that colocate a clone with the storage. */
+export const colocate = (clone: string) =>
+  `constraint colocation add ${clone} with ${STORAGE}-clone id=${COLOCATION}`;
 
 /** Logs and runs a command in the administrator's shell. Throws on failure. */
 export async function run(

@@ -4,7 +4,7 @@ import { SYNC_KEY } from '../../lab/kemari/install.js';
 import type { Lab } from '../../lab/lab.js';
 import type { LabOptions } from '../../lab/settings.js';
 import type { DiskMode, ProtectedGuest } from '../../scenarios/protected-guest.js';
-import { STORAGE } from './action.js';
+import { STORAGE, colocate } from './action.js';
 
 /** The timeouts are shorter than Corosync's defaults to keep the steps short. Nodes fail only while there are two. */
 export const ADMIN_CLUSTER: LabOptions = {
@@ -47,7 +47,7 @@ export async function createResources(
     await guest.create({ disk: { source: IMAGE } }, { disk_mode: 'replicated' });
   } else await guest.createWithDatabases(disk);
   await pcs(`constraint order ${STORAGE}-clone then ${resource}-clone`);
-  await pcs(`constraint colocation add ${resource}-clone with ${STORAGE}-clone`);
+  await pcs(colocate(`${resource}-clone`));
 
   await everywhere(['cp', domainPath(resource), OTHER_CONFIG]);
   const keygen = 'mv "$0" "$0.old" && kemari keygen >&2 && cat "$0" && mv "$0.old" "$0"';

@@ -1,32 +1,59 @@
 // Location constraints, moves and standby.
 import { setTimeout as sleep } from 'node:timers/promises';
 import fc from 'fast-check';
+import type { Hazard } from '../../../src/pacemaker/hazards.js';
 import { moveCommand } from '../../lab/kemari/resource.js';
 import { startCluster, stopCluster } from '../../lab/node-changes.js';
 import { SIDES, type Side } from '../fault.js';
-import { cloneOf, pcs, run, settle, type Action, type AdminContext } from './action.js';
+import { COLOCATION, cloneOf, colocate, pcs, run, settle, type Action, type AdminContext } from './action.js';
 
 const side = fc.constantFrom(...SIDES);
 const score = fc.constantFrom('100', '20000', 'INFINITY');
 const leaves = (which: Side) => (which === 'primary' ? 'moves' : 'stays');
 
-/** A location constraint for the node that had the role `which` at the start of the step. */
-function preference(which: Side, points: string, is_for_role: boolean): Action {
-  const id = (context: AdminContext) => `location-${cloneOf(context)}-${context[which]}-${points}`;
-  const text = (context: AdminContext) =>
-    is_for_role
-      ? `rule id=${id(context)}-rule constraint-id=${id(context)} role=Promoted score=${points} #uname eq ${context[which]}`
-      : `prefers ${context[which]}=${points}`;
-  return {
-    name: `location constraint for the ${which}${is_for_role ? ' and the Promoted role' : ''} with score ${points}`,
-    then: which === 'primary' ? 'stays' : 'either',
-    overlaps: true,
-    begin: (context) => pcs(context, `constraint location ${cloneOf(context)} ${text(context)}`),
-    end: async (context) => {
-      await settle(context);
-      await pcs(context, `constraint remove ${id(context)}`);
-    },
-  };
+const PREFERENCE = 'preference';
+
+function prefer(context: AdminContext, node: string, points: string, is_for_role: boolean): Promise<string> {
+  const clone = cloneOf(context);
+  const rule = `constraint-id=${PREFERENCE} role=Promoted score=${points} #uname eq ${node}`;
+  // `add` creates the same constraint as `prefers`, and takes an id.
+  return pcs(
+    context,
+    `constraint location ${is_for_role ? `${clone} rule ${rule}` : `add ${PREFERENCE} ${clone} ${node} ${points}`}`,
+  );
+}
+
+async function removePreference(context: AdminContext): Promise<void> {
+  await settle(context);
+  await pcs(context, `constraint remove ${PREFERENCE}`);
+}
+
+const nameOf = (which: Side, points: string, is_for_role: boolean) =>
+  `location constraint for the ${which}${is_for_role ? ' and the Promoted role' : ''} with score ${points}`;
+
+/**
+ * With the colocation, Pacemaker before 2.1.7 restarts the guest when a node with this preference returns. Kemari has
+ * no defence, and reports a hazard instead.
+ */
+const isHazard = (points: string, is_for_role: boolean) => points === 'INFINITY' && !is_for_role;
+
+const preference = (which: Side, points: string, is_for_role: boolean): Action => ({
+  name: nameOf(which, points, is_for_role),
+  then: which === 'primary' ? 'stays' : 'either',
+  ...(!isHazard(points, is_for_role) && { overlaps: true }),
+  begin: (context) => prefer(context, context[which], points, is_for_role),
+  end: removePreference,
+});
+
+/** Lowers the score of the preference if `kemari status` advises that. Without the advice, the hazard strikes. */
+async function followAdvice(context: AdminContext): Promise<void> {
+  const status = await run(context, 'kemari', 'status', '--json', context.guest.resource);
+  const { hazards } = JSON.parse(status) as { hazards: readonly Hazard[] };
+  const advice = new RegExp(`again with the score (\\d+): pcs constraint remove ${PREFERENCE}$`);
+  const points = hazards.map(({ next_step }) => advice.exec(next_step)?.[1]).find(Boolean);
+  if (points === undefined) return;
+  await pcs(context, `constraint remove ${PREFERENCE}`);
+  await prefer(context, context.secondary, points, false);
 }
 
 interface Absence {
@@ -50,21 +77,27 @@ const STOPPED: Absence = {
   comeBack: ({ guest, secondary }) => startCluster(guest.lab, secondary),
 };
 
-function preferenceWhileAway(absence: Absence, points: string, is_for_role: boolean): Action {
-  const constraint = preference('secondary', points, is_for_role);
-  return {
-    name: `${constraint.name}, set while that node is ${absence.name}`,
-    then: 'either',
-    begin: async (context) => {
-      await absence.leave(context);
-      await constraint.begin(context);
-      await absence.comeBack(context);
-      await settle(context);
-      await context.guest.protected();
-    },
-    end: async (context) => constraint.end?.(context),
-  };
-}
+const preferenceWhileAway = (
+  absence: Absence,
+  points: string,
+  is_for_role: boolean,
+  is_colocated: boolean,
+): Action => ({
+  name: `${nameOf('secondary', points, is_for_role)}, set while that node is ${absence.name}${is_colocated ? '' : ', without the colocation'}`,
+  then: 'either',
+  begin: async (context) => {
+    if (!is_colocated) await pcs(context, `constraint remove ${COLOCATION}`);
+    await absence.leave(context);
+    await prefer(context, context.secondary, points, is_for_role);
+    if (is_colocated && isHazard(points, is_for_role)) await followAdvice(context);
+    await absence.comeBack(context);
+    await context.guest.protected();
+  },
+  end: async (context) => {
+    await removePreference(context);
+    if (!is_colocated) await pcs(context, colocate(cloneOf(context)));
+  },
+});
 
 async function clear(context: AdminContext): Promise<void> {
   await pcs(context, `resource clear ${cloneOf(context)}`);
@@ -117,8 +150,14 @@ export const PLACEMENT_ACTIONS: readonly fc.Arbitrary<Action>[] = [
   ...[false, true].flatMap((is_for_role) => [
     fc.tuple(side, score).map(([which, points]) => preference(which, points, is_for_role)),
     fc
-      .tuple(fc.constantFrom(STANDBY, STOPPED), fc.constantFrom('20000', 'INFINITY'))
-      .map(([absence, points]) => preferenceWhileAway(absence, points, is_for_role)),
+      .tuple(
+        fc.constantFrom(STANDBY, STOPPED),
+        fc.constantFrom('20000', 'INFINITY', 'INFINITY'),
+        fc.boolean(),
+      )
+      .map(([absence, points, is_colocated]) =>
+        preferenceWhileAway(absence, points, is_for_role, is_colocated),
+      ),
     side.map((which) => ban(which, is_for_role)),
   ]),
   fc.constant(MOVE),
