@@ -8,9 +8,11 @@ import { readVm } from '../config/read-config.js';
 import { NVRAM_NAME, replicatedDisks } from '../config/replicated-disks.js';
 import type { DiskFormat, DiskSource } from '../domain/disk-source.js';
 import type { Vm } from '../domain/vm.js';
+import { withTexts } from '../pacemaker/parameter-texts.js';
 import { readParameters, type ParameterValues } from '../pacemaker/parameters.js';
 import { vmResources } from '../pacemaker/resources.js';
 import { cib, nodeName } from '../pacemaker/tools.js';
+import { parametersInEffect } from './parameters-in-effect.js';
 
 export interface NamedDisk {
   /** The target name in the domain XML, or `nvram`. */
@@ -24,7 +26,7 @@ export interface NamedDisk {
 export interface ConfiguredVm {
   readonly paths: ResourcePaths;
   readonly node: string;
-  /** The environment of an OCF action on this node. */
+  /** The environment of an OCF action on this node, with the parameter values in effect. */
   readonly env: Environment;
   readonly values: ParameterValues;
   readonly vm: Vm;
@@ -49,12 +51,13 @@ export async function readConfiguredVm(argument: string, given: Environment): Pr
   const found = vmResources(configuration).find(({ id }) => id === paths.resource);
   if (!found)
     throw new AgentError('refused', `the cluster has no VM ${quote(paths.resource)}: see pcs resource`);
-  const env: Environment = {
+  const configured: Environment = {
     ...given,
     ...Object.fromEntries([...found.parameters].map(([name, value]) => [`OCF_RESKEY_${name}`, value])),
     OCF_RESOURCE_INSTANCE: paths.resource,
     OCF_RESKEY_CRM_meta_on_node: node,
   };
+  const env = withTexts(configured, await parametersInEffect(paths, configured, configuration));
   const values = readParameters(env);
   const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
   return { paths, node, env, values, vm, disks: await namedDisks(vm, values) };
