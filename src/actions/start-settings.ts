@@ -27,6 +27,8 @@ import {
 } from '../pacemaker/parameter-texts.js';
 import type { ParameterName, ParameterValues } from '../pacemaker/parameters.js';
 import { vmResources } from '../pacemaker/resources.js';
+import { queryAttributes } from '../pacemaker/tools.js';
+import { nodeStateAttribute, parseNodeState } from '../state/attribute.js';
 import { readSettingsRecord, type SettingsRecord } from '../state/settings-record.js';
 import { ADDRESS_NAMES } from '../supervisor/settings/apply-settings.js';
 import { guestInstance, queryInstances } from '../supervisor/settings/peer-settings.js';
@@ -117,6 +119,17 @@ export async function chooseUsableEndpoints(
     await checkListen(chosen.ends.listen);
     return chosen;
   });
+}
+
+/** The peers for the fencing decisions. A node that has lost its sync address may still have the newest disks. */
+export async function peersAtStart(
+  resource: string,
+  me: string,
+  { peers }: SyncEndpoints,
+): Promise<string[]> {
+  const states = [...(await queryAttributes(nodeStateAttribute(resource)))];
+  const former = states.filter(([node, text]) => node !== me && (parseNodeState(text)?.generation ?? 0) > 0);
+  return [...new Set([...peers.map(({ node }) => node), ...former.map(([node]) => node)])];
 }
 
 /** @throws the error of the first candidate, if all fail */

@@ -30,7 +30,7 @@ import { contextOf, wasStarted } from './context.js';
 import { awaitPromotion, deferStart, settleDeferredStart } from './deferred-start.js';
 import { logFailedStart, logNotices } from './action-log.js';
 import { dropSupersededRestore } from './superseded-restore.js';
-import { chooseParameters, chooseUsableEndpoints } from './start-settings.js';
+import { chooseParameters, chooseUsableEndpoints, peersAtStart } from './start-settings.js';
 import { writeSyncRecord } from '../state/sync-record.js';
 import { publishStoppedState } from './offline/publish-state.js';
 import { awaitPublisher } from './offline/background-publisher.js';
@@ -99,7 +99,7 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
   await createConsoleLog(spec.machine.console_log);
   const { uuid: vm_uuid } = vm;
   const { log_level } = values;
-  const peers = spec.peers.map((peer) => peer.node);
+  const peers = await peersAtStart(resource, node, ends);
   const { allow_unfenced, boot_elsewhere } = values;
   await dropSupersededRestore(paths, node);
   const copied = replicatedDisks(vm, values);

@@ -36,6 +36,17 @@ test('a new node enters the fencing decisions and the peer list', async () => {
   expect((await readSpec(host.paths)).peers.map(({ node }) => node)).toEqual(['n2', 'n3']);
 });
 
+test('a node without a sync address prevents a boot from older disks', async () => {
+  const host = await Host.create();
+  await host.setAttribute('kemari-vm1-disk', 'n3', '5:n3:clean:stopped');
+  await host.run('start');
+  expect(await host.run('promote')).toMatchObject({
+    code: 1,
+    reason: expect.stringContaining('n3') as string,
+  });
+  expect((await readSpec(host.paths)).peers.map(({ node }) => node)).toEqual(['n2']);
+});
+
 test.each([
   ['peer', {}, { OCF_RESKEY_sync_port: '7950' }, /^n2 runs an older release/],
   [
