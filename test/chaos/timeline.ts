@@ -117,7 +117,7 @@ function jsonEntry(path: string, line: string): readonly [number, string] {
 
 const CLUSTER_LINES = [
   // Dec 18 05:52:29.123 n1 pacemaker-controld  [123] (function) notice: text
-  /^(\w+ +\d+ [\d:.]+) \S+ (\S+) +\[\d+\] \([^)]*\)\s+((?:notice|warning|error|crit)\S*:?.*)$/,
+  /^(\w+ +\d+ [\d:.]+) \S+ (\S+) *\[\d+\] \([^)]*\)\s+((?:notice|warning|error|crit)\S*:?.*)$/,
   // Dec 18 05:52:29.123 [123] n1 corosync notice  [TOTEM ] text
   /^(\w+ +\d+ [\d:.]+) \[\d+\] \S+ (corosync) +((?:notice|warning|error|alert|crit)\b.*)$/,
 ];

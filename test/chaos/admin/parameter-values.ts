@@ -52,7 +52,8 @@ export const VALUES: Readonly<Record<ParameterName, Values>> = {
   autoset_utilization_hv_memory: { lasting: ['false'] },
   force_stop: { brief: ['true'] },
   shutdown_mode: { lasting: ['agent'] },
-  log_level: { lasting: ['debug'], brief: ['error'] },
+  // The checks count promotions in the log, which needs the level info.
+  log_level: { lasting: ['debug'] },
 };
 
 /** Returns typing errors that the parser of a parameter rejects. */

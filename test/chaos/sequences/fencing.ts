@@ -93,7 +93,9 @@ async function setFreezeTimeout(context: FaultContext, value: string): Promise<v
 }
 
 /** Reboots one host during a partition while fencing is unavailable. */
-const reboots = (side: Side): Pick<Sequence, 'begin' | 'end'> => ({
+const reboots = (side: Side): Pick<Sequence, 'begin' | 'end' | 'needsTwoNode'> => ({
+  // A node without quorum stops its instance, which may be the last copy.
+  needsTwoNode: true,
   begin: async (context) => {
     const { guest, primary } = context;
     await cut(context, 'primary', 'mgmt');
@@ -220,6 +222,7 @@ export const FENCING: readonly Sequence[] = [
   },
   {
     name: 'the hosts lose each other while the guest claims the next generation, and the other one forgets who has it',
+    needsTwoNode: true,
     then: 'either',
     begin: partitionWithStaleCib,
     end: healPartition,

@@ -2,6 +2,7 @@
 # Stops Pacemaker, corosync-qdevice and Corosync, like `pcs cluster stop` under systemd.
 set -eu
 for daemon in pacemakerd corosync-qdevice corosync; do
-	for pid in $(pidof "$daemon"); do kill -TERM "$pid"; done
+	# pidof may also list a child that is about to run another program.
+	for pid in $(pidof "$daemon"); do kill -TERM "$pid" 2>/dev/null || :; done
 	while pidof "$daemon" >/dev/null; do sleep 0.05; done
 done
