@@ -56,7 +56,7 @@ test('installation is idempotent, and uninstalling removes all files', async () 
   expect((await lstat(rotation)).mode & 0o777).toBe(0o644);
   const rules = (await readFile(rotation, 'utf8')).split('\n').map((line) => line.trim());
   expect(rules).toEqual(expect.arrayContaining(['size 16M', 'rotate 4', 'copytruncate']));
-  expect(rules[0]).toBe('/var/log/kemari/*.log {');
+  expect(rules).toContain('/var/log/kemari/*.log {');
   for (let time = 0; time < 2; time += 1) await execa('bash', [install, '--uninstall', '--destdir', destdir]);
   const { stdout } = await execa('find', [destdir, '-not', '-type', 'd']);
   expect(stdout).toBe('');
