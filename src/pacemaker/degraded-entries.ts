@@ -3,12 +3,13 @@
 // Only the one record is therefore deleted. The scheduler treats it as a success, so its removal causes no action.
 import { descendants } from '../common/xml.js';
 import { parseCib } from './cib.js';
+import { keepsHistoryEdits } from './dc-version.js';
 import { exitCode } from './exit-codes.js';
 import { IDLE, controllerState } from './report-failure.js';
 import { tool } from './tools.js';
 
 /**
- * Deletes the degraded entries of a resource on all nodes, unless the cluster is busy.
+ * Deletes the degraded entries of a resource on all nodes, unless the cluster is busy or would restore them.
  * @param reasons the beginnings of the exit reasons to delete; they must not contain an apostrophe
  * @throws AgentError if the deletion fails
  */
@@ -23,7 +24,9 @@ export async function deleteRecoveredEntries(resource: string, reasons: readonly
   const hasEntry = [root, ...descendants(root, 'lrm_rsc_op')].some(
     ({ attributes }) => attributes.get('rc-code') === code,
   );
+  if (!hasEntry) return;
+  if (!keepsHistoryEdits(parseCib(await tool('cibadmin', ['--query', '--scope', 'crm_config'])))) return;
   // Any change to the history aborts a running transition.
-  if (hasEntry && (await controllerState()) === IDLE)
+  if ((await controllerState()) === IDLE)
     await tool('cibadmin', ['--delete-all', '--force', '--xpath', xpath]);
 }

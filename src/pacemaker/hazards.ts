@@ -8,6 +8,7 @@ import {
   type Colocation,
   type Dependency,
 } from './constraints.js';
+import { isDcOlderThan } from './dc-version.js';
 import { INFINITY, parseScore, type ResourceSettings } from './resource-settings.js';
 import { idOf, pairsOf } from './resources.js';
 
@@ -86,8 +87,7 @@ function colocationHazards(cib: Element, clone: Element): Hazard[] {
 
 /** Pacemaker before 2.1.7 moves a running instance to a better node, and then starts another one in its place. */
 function shufflesInstances(cib: Element): boolean {
-  const version = descendants(cib, 'crm_config').map((section) => pairsOf(section).get('dc-version'))[0];
-  return (version ?? '').localeCompare('2.1.7', 'en', { numeric: true }) < 0;
+  return isDcOlderThan(cib, '2.1.7');
 }
 
 /** The ids of the preferences that outweigh a running instance's score. */

@@ -9,9 +9,12 @@
 //    result into it, so the scheduler never sees the record without the digest.
 // 2. The controller rewrites the history from its memory when a node joins, which drops the digest again. The supervisor
 //    therefore makes Pacemaker reload the instance once. The scheduler ignores all records that precede a reload.
+//
+// Pacemaker 2.1.7 and later undo these edits, so the supervisor makes none there.
 import { descendants, type Element } from '../common/xml.js';
 import { limits } from '../common/limits.js';
 import { parseCib } from './cib.js';
+import { keepsHistoryEdits } from './dc-version.js';
 import { exitCode } from './exit-codes.js';
 import type { CibUpdate } from './production-settings.js';
 import { idOf } from './resources.js';
@@ -100,10 +103,11 @@ export async function mendProbeRecord(
   resource: string,
   node: string,
   isProbeRunning: boolean,
-): Promise<ProbeStep['kind']> {
+): Promise<ProbeStep['kind'] | 'unsupported'> {
   // The query also matches the cluster properties, so that a missing history differs from a failed query.
   const xpath = `${historyPath(resource, node)}|/cib/configuration/crm_config`;
   const answer = parseCib(await tool('cibadmin', ['--query', '--xpath', xpath], limits.cib_bytes));
+  if (!keepsHistoryEdits(answer)) return 'unsupported';
   const history = descendants(answer, 'lrm_resource').find((one) => idOf(one) === resource);
   const step = history ? nextProbeStep(history, node, isProbeRunning) : ({ kind: 'done' } as const);
   if ('xml' in step) await tool('cibadmin', ['--modify', '--xpath', step.xpath, '--xml-text', step.xml]);

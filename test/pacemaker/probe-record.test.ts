@@ -74,6 +74,15 @@ test('a lost digest is restored, and one reload follows the first monitor', asyn
   expect(await onPrimary(cib)).toEqual(['reload-agent n1']);
 });
 
+test('the history stays untouched under a DC that would answer the edit with an election', async () => {
+  const cib = await CibFile.protected();
+  await cib.edit((xml) => xml.replace('value="2.1.5-', 'value="3.0.0-'));
+  await rewrite(cib, RESULT);
+  const before = await cib.text();
+  expect(await mendProbeRecord('vm1', 'n1', false)).toBe('unsupported');
+  expect(await cib.text()).toBe(before);
+});
+
 test('a prepared record that received no result is deleted', async () => {
   const cib = await CibFile.protected();
   await rewrite(cib, PENDING);

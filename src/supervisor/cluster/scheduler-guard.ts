@@ -53,7 +53,8 @@ export class SchedulerGuard {
     const prepare = async () => {
       // The record of the pending probe can reach the CIB after the probe has started.
       for (let tries = 0; tries < limits.probe_record_tries; tries += 1) {
-        if ((await mendProbeRecord(resource, node, true)) === 'prepare') return;
+        const step = await mendProbeRecord(resource, node, true);
+        if (step === 'prepare' || step === 'unsupported') return;
         await sleep(limits.report_poll_ms);
       }
     };
@@ -80,7 +81,7 @@ export class SchedulerGuard {
     const step = await mendProbeRecord(this.#launch.resource, this.#launch.node, false);
     if (step === 'repair')
       this.#log.info('updated the record of a probe, so that parameters stay reloadable');
-    if (step === 'done' && probes === this.#probes) this.#probeAt = undefined;
+    if ((step === 'done' || step === 'unsupported') && probes === this.#probes) this.#probeAt = undefined;
   }
 
   /** A pcs command that runs during the start can overwrite the added settings, so the first checks come early. */
