@@ -6,6 +6,8 @@ export interface AdminContext extends FaultContext {
   /** The node on which the administrator is logged in. */
   readonly shell: string;
   readonly disk_mode: DiskMode;
+  /** Lets the guest end the step on either node. */
+  allowMove(): void;
 }
 
 /** One task of an administrator. Only parameter values, addresses and the choice of nodes outlast its `end`. */
@@ -38,8 +40,17 @@ export async function run(
 }
 
 /** Runs pcs with the words of `line`, followed by `words`, which may contain spaces. */
-export const pcs = (context: AdminContext, line: string, ...words: readonly string[]) =>
-  run(context, 'pcs', ...line.split(' '), ...words);
+export async function pcs(context: AdminContext, line: string, ...words: readonly string[]): Promise<string> {
+  if (line.startsWith('resource update') && (await demotesOnUpdate(context))) context.allowMove();
+  return run(context, 'pcs', ...line.split(' '), ...words);
+}
+
+/** Pacemaker 2.1.7 and later demote an instance at the first parameter change after a probe; see docs/limitations.md. */
+async function demotesOnUpdate({ guest: { lab, resource }, shell }: AdminContext): Promise<boolean> {
+  if (lab.settings.debian === undefined) return false;
+  const probe = `//lrm_rsc_op[@id='${resource}_last_failure_0' and @operation='monitor' and @interval='0']`;
+  return (await lab.exec(shell, ['cibadmin', '--query', '--xpath', probe])).exit_code === 0;
+}
 
 /** Waits until Pacemaker has acted on the last command. Other nodes may be away. */
 export const settle = ({ guest, shell }: AdminContext) => guest.lab.idle(shell);

@@ -39,10 +39,12 @@ export class AdminSession {
 
   async run({ fault, ...timing }: AdminStep): Promise<Outcome> {
     const disk_mode = this.#disk ?? 'replicated';
-    const admin = (context: FaultContext) => ({ ...context, shell: context.primary, disk_mode });
+    const allowMove = () => void (step.then = 'either');
+    const admin = (context: FaultContext) => ({ ...context, shell: context.primary, disk_mode, allowMove });
     const begin = (context: FaultContext) => fault.begin(admin(context));
     const end = async (context: FaultContext) => fault.end?.(admin(context));
-    const outcome = await injectFault(this.#guest, { ...fault, begin, end }, { ...timing, pace: PACE });
+    const step = { ...fault, begin, end };
+    const outcome = await injectFault(this.#guest, step, { ...timing, pace: PACE });
     await this.#checkBoots(fault.mayReboot === true);
     await this.#checkWrites(fault.mayReboot === true);
     return outcome;
