@@ -101,7 +101,8 @@ const SECOND_VM: Action = {
 export const OTHER_RESOURCE_ACTIONS: readonly fc.Arbitrary<Action>[] = [
   fc.constant(FOLLOWER),
   fc.constant(PREREQUISITE),
-  fc.constantFrom('B\uFFFDro <rack 3> & "\u{1F5C4}"', 'Z\uFFFDrich').map(describe),
+  // Pacemaker 2.1.5 cannot read its own messages if markup follows a character outside ASCII.
+  fc.constantFrom('<rack 3> & "A" B\uFFFDro \u{1F5C4}', 'Z\uFFFDrich').map(describe),
   fc.constantFrom(...SIDES).map(storageFails),
   fc.constantFrom(...SIDES).map(storageBanned),
   fc.constant(SECOND_VM),
