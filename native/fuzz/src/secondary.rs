@@ -13,7 +13,7 @@ use kemari_engine::link::{Dial, Dialed, IncomingPeer};
 use kemari_engine::qmp::GuestEvent;
 use kemari_engine::release::Device;
 use kemari_engine::role::{BufferSizes, Engine, Ports, Ready, Secondary, StepOutcome};
-use kemari_engine::spec::Spec;
+use kemari_engine::spec::{Peer, Spec};
 use kemari_engine::wire::{Fingerprint, FrameReader, Hello, HelloRole, limits};
 use uuid::Uuid;
 
@@ -163,7 +163,7 @@ impl Dial<Wire> for NoDialer {
     fn is_busy(&self) -> bool {
         false
     }
-    fn dial(&mut self, _: usize, _: Hello) {
+    fn dial(&mut self, _: &Spec, _: &Peer, _: Hello) {
         unreachable!("a secondary must not dial")
     }
     fn result(&mut self) -> Option<Dialed<Wire>> {

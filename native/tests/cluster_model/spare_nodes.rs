@@ -64,15 +64,13 @@ impl State {
     }
 }
 
-impl SpareNodes {
-    fn may_boot(&self, state: &State, node: usize) -> bool {
-        let own = state.hosts[node];
-        let absent_max = usize::from(own.was_last);
-        let is_newer = |host: &Host| !host.is_offline && host.generation > own.generation;
-        state.offline() <= absent_max
-            && state.constraint_owner.is_none_or(|owner| owner == node)
-            && !state.hosts.iter().any(is_newer)
-    }
+fn may_boot(state: &State, node: usize) -> bool {
+    let own = state.hosts[node];
+    let absent_max = usize::from(own.was_last);
+    let is_newer = |host: &Host| !host.is_offline && host.generation > own.generation;
+    state.offline() <= absent_max
+        && state.constraint_owner.is_none_or(|owner| owner == node)
+        && !state.hosts.iter().any(is_newer)
 }
 
 impl Model for SpareNodes {
@@ -103,7 +101,7 @@ impl Model for SpareNodes {
                 actions.push(Action::Crash(node));
             }
             match (state.primary, state.secondary) {
-                (None, _) if self.may_boot(state, node) => actions.push(Action::Boot(node)),
+                (None, _) if may_boot(state, node) => actions.push(Action::Boot(node)),
                 (Some(primary), None) if primary != node => actions.push(Action::Replicate(node)),
                 _ => {}
             }
@@ -169,9 +167,8 @@ impl Model for SpareNodes {
                 (state.primary).is_none_or(|node| !state.hosts[node].is_stale)
             }),
             Property::sometimes(BOOTS_WITHOUT_A_NODE, |model: &Self, state: &State| {
-                let may_boot =
-                    |node: usize| !state.hosts[node].is_offline && model.may_boot(state, node);
-                state.primary.is_none() && state.offline() > 0 && (0..model.nodes).any(may_boot)
+                let is_ready = |node: usize| !state.hosts[node].is_offline && may_boot(state, node);
+                state.primary.is_none() && state.offline() > 0 && (0..model.nodes).any(is_ready)
             }),
         ]
     }
