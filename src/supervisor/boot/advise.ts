@@ -32,7 +32,7 @@ export function advise(evidence: AdviceEvidence): Advice | undefined {
     const clone = `${resource}-clone`;
     return {
       reason: `${me} keeps its disks, because they may have writes that the force-booted copy on ${kept_from} lacks`,
-      next_step: `to discard them, run on ${me}: pcs resource ban ${clone} ${me} --wait && kemari invalidate ${resource} && pcs resource clear ${clone} ${me}`,
+      next_step: `to discard them, run on ${me}: pcs resource ban ${clone} ${me} && crm_resource --wait && kemari invalidate ${resource} && pcs resource clear ${clone} ${me}`,
     };
   }
   const [holder, held] =

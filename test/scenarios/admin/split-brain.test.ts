@@ -23,7 +23,7 @@ beforeAll(async () => {
 useCluster(() => guest);
 
 async function discard(loser: string): Promise<void> {
-  await shell(guest, loser, `pcs resource ban vm1-clone ${loser} --wait`);
+  await shell(guest, loser, `pcs resource ban vm1-clone ${loser}; crm_resource --wait`);
   await shell(guest, loser, 'kemari invalidate vm1 --force');
   await shell(guest, loser, `pcs resource clear vm1-clone ${loser}`);
 }
