@@ -92,7 +92,10 @@ test('a stopped guest whose last node has a damaged state.json boots there after
   await guest.lab.settled(WAIT.timeout_ms);
   await shell(guest, last, 'kemari force-boot vm1');
   await guest.promotedOn(last);
-  await follow(guest, await awaitReason(guest, last, `${other} keeps its disks`));
+  await follow(
+    guest,
+    await awaitReason(guest, last, `${other} keeps its disks, because they may have writes`),
+  );
   expect(await guest.protected()).toBe(last);
   expect(await stamps(guest)).toEqual(['data', 'data']);
 });

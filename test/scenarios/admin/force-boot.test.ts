@@ -56,14 +56,14 @@ test('a returning node with newer writes keeps its disk, and never runs the gues
   const { engine_id, generation } = await guest.engine(survivor);
 
   await power.on(dead);
-  await awaitReason(guest, survivor, `${dead} keeps its disks`);
+  await awaitReason(guest, survivor, `${dead} keeps its disks, because they may have writes`);
   expect(await guest.engine(survivor)).toMatchObject({ engine_id, generation, state: 'solo' });
   expect(await coldBoots(guest)).toBe(boots + 1);
 
   await awaitService(guest);
   await shell(guest, survivor, 'pcs resource disable vm1-clone --wait; pcs resource enable vm1-clone');
   await guest.promotedOn(survivor);
-  const advice = await awaitReason(guest, dead, `${dead} keeps its disks`);
+  const advice = await awaitReason(guest, dead, `${dead} keeps its disks, because they may have writes`);
   expect((await stamps(guest)).sort()).toEqual(['new', 'old']);
 
   await follow(guest, advice);

@@ -44,6 +44,9 @@ test('force-boot on a disabled resource prefers the older copy, and the newer on
   );
   await shell(guest, last, `pcs node unstandby ${older}; pcs resource enable vm1-clone`);
   await guest.promotedOn(older);
-  await follow(guest, await awaitReason(guest, older, `${last} keeps its disks`));
+  await follow(
+    guest,
+    await awaitReason(guest, older, `${last} keeps its disks, because they may have writes`),
+  );
   expect(await guest.protected()).toBe(older);
 });

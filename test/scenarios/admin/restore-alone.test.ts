@@ -34,7 +34,7 @@ test('the survivor boots the backup, and the returning node keeps its disk', asy
   await guest.promotedOn(survivor);
 
   await guest.lab.power.on(dead);
-  const advice = await awaitReason(guest, survivor, `${dead} keeps its disks`);
+  const advice = await awaitReason(guest, survivor, `${dead} keeps its disks, because they may have writes`);
   expect((await stamps(guest)).sort()).toEqual(['new', 'old']);
   await follow(guest, advice);
   expect(await guest.protected()).toBe(survivor);
