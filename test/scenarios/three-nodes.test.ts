@@ -1,5 +1,5 @@
 // Tests three nodes with clone-max=2. The replica can move to the spare node, and a cold boot requires the state
-// attribute of every node. The tests share one cluster.
+// attribute of all nodes but one. The tests share one cluster.
 import { beforeAll, expect, test } from 'vitest';
 import { moveCommand } from '../lab/kemari/resource.js';
 import { ClusterActions } from './cluster-actions.js';
@@ -130,11 +130,12 @@ test('the guest boots after the resource is disabled and enabled', async () => {
   await startTraffic(guest);
 });
 
-test('a cold boot waits for the state attribute of every node', async () => {
+test('a cold boot waits while the state attributes of two nodes are missing', async () => {
   const { primary, secondary, third } = await roles();
   await disable(primary);
   // The guest was shut down on the former secondary.
   const others = [primary, third];
+  await runCommand(primary, ['pcs', 'node', 'standby', ...others]);
   for (const node of others)
     await runCommand(primary, ['attrd_updater', '-n', `kemari-${RESOURCE}-disk`, '-N', node, '-D']);
   await runCommand(primary, ['pcs', 'resource', 'enable', CLONE]);
@@ -144,6 +145,8 @@ test('a cold boot waits for the state attribute of every node', async () => {
   // A refresh makes the nodes publish their state again.
   for (const node of others)
     await runCommand(primary, ['crm_resource', '--refresh', '--resource', RESOURCE, '--node', node]);
+  await guest.promotedOn(secondary);
+  await runCommand(primary, ['pcs', 'node', 'unstandby', ...others]);
   await guest.protected();
 });
 
