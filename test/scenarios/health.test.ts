@@ -80,21 +80,11 @@ test('freeze_timeout pauses the guest and reports it as degraded until the link 
     'OCF_RESKEY_CRM_meta_timeout=20000',
     'OCF_CHECK_LEVEL=20',
   ];
-  const monitor = () => lab.exec(primary, ['env', ...level20, AGENT, 'monitor']);
-  // A monitor does not report a degraded state the first time it sees it.
-  await waitFor(
-    'the level 20 monitor to report the degraded state',
-    async () => (await monitor()).exit_code === 191,
-    {
-      timeout_ms: 60_000,
-    },
-  );
   // No level 20 monitor may run the scripts now, because they would report the paused guest as unhealthy.
   await lab.node(primary).run(['touch', UNHEALTHY_FLAG]);
   await lab.node(primary).run(['rm', '--force', RAN_FLAG]);
-  const monitored = await monitor();
-  expect(monitored).toMatchObject({ exit_code: 191 });
-  expect(monitored.stderr).toContain('the guest is paused');
+  // The level 0 monitor is more frequent, so it alone reports the degraded state.
+  expect(await lab.exec(primary, ['env', ...level20, AGENT, 'monitor'])).toMatchObject({ exit_code: 8 });
   expect(await lab.exec(primary, ['test', '-e', RAN_FLAG])).toMatchObject({ exit_code: 1 });
   expect(await guest.supervisorLogs()).not.toContain('the guest is unhealthy');
   await lab.node(primary).run(['rm', UNHEALTHY_FLAG]);
