@@ -6,7 +6,7 @@ import { filesOf } from './test/runner/projects.js';
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const [matrix, rest] = [true, false].map((is) =>
-      files.filter((file) => file.moduleId.includes('/matrix/') === is),
+      files.filter((file) => /\/matrix\/|\/faults\/hangs/.test(file.moduleId) === is),
     );
     return [...(matrix ?? []), ...(await super.sort(rest ?? []))];
   }

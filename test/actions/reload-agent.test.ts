@@ -53,7 +53,7 @@ test('a rejected value is reported, and the previous one is kept', async () => {
   const refuse = { configure: { code: 'bad-request', message: 'interval_ms is too short' } };
   const host = await Host.create({ status: inSync, refuse });
   await host.run('start');
-  // A failure would have Pacemaker stop the guest (test/scenarios/scheduler.test.ts).
+  // A failure would have Pacemaker stop the guest (test/scenarios/operations/scheduler.test.ts).
   const isKept = async (values: Record<string, string>, reason: RegExp): Promise<void> => {
     const why = expect.stringMatching(reason) as string;
     expect(await host.run('reload-agent', values)).toMatchObject({ code: 0, reason: why });

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { hasKvm, isInHostVm } from '../host-vm/host-vm.js';
 import { Lab } from '../lab/lab.js';
 import { PROJECT } from '../lab/project.js';
-import { Reporter } from '../scenarios/demo/reporter.js';
+import { Reporter } from '../demo/reporter.js';
 import { AGENT } from './agent/measure.js';
 import { measureAgent } from './agent/run.js';
 import { UsageError, parseArguments, type Arguments, type Subject } from './arguments.js';

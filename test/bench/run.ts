@@ -1,5 +1,5 @@
 // Boots the required guests and runs the selected engine benchmarks in sequence.
-import type { Reporter } from '../scenarios/demo/reporter.js';
+import type { Reporter } from '../demo/reporter.js';
 import type { Arguments } from './arguments.js';
 import { BenchmarkRunner, messagesOf } from './runner.js';
 import { ON_COPIES, ON_DEBIAN, ON_DISK, ON_SMALL, STANDALONE } from './measures/all.js';

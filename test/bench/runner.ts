@@ -1,5 +1,5 @@
 // Runs benchmarks and records their failures, so that one failure does not stop the rest.
-import type { Reporter } from '../scenarios/demo/reporter.js';
+import type { Reporter } from '../demo/reporter.js';
 import { Results } from './report/results.js';
 
 export class BenchmarkRunner {

@@ -6,8 +6,8 @@ set -euo pipefail
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 output=$(readlink -m "${1:-$here/../../cache/host-vm}")
 root=$output/root
-# shellcheck source=test/guest-debian/base.sh
-. "$here/../guest-debian/base.sh"
+# shellcheck source=test/guests/debian/base.sh
+. "$here/../guests/debian/base.sh"
 # shellcheck source=test/host-vm/kernel.sh
 . "$here/kernel.sh"
 

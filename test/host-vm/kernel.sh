@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Adds a Debian kernel to the root file system of a host VM. The caller must source test/guest-debian/base.sh and define `say`.
+# Adds a Debian kernel to the root file system of a host VM. The caller must source test/guests/debian/base.sh and define `say`.
 
 # Downloads the generic kernel package of SUITE to FOLDER/kernel.deb. Leaves this machine's apt state unchanged.
 # usage: download_kernel ROOT SUITE FOLDER

@@ -27,7 +27,8 @@ build)
 	[[ -f dist/kemari && -f dist/resource-agent.dtd ]] || rm -f dist/.built-from
 	when_changed dist/.built-from "$(node --version) $(key_of src packaging/build package.json package-lock.json tsconfig.json)" npm run build:ts
 	;;
-guest | guest-*) bash "test/$1/build.sh" ;;
+guest) bash test/guests/small/build.sh ;;
+guest-*) bash "test/guests/${1#guest-}/build.sh" ;;
 debian-13) bash test/lab/debian/build.sh trixie ;;
 host-vm) [ -n "${KEMARI_HOST_VM:-}" ] || bash test/host-vm/build.sh ;;
 previous-release) bash test/scenarios/upgrade/build-previous.sh ;;

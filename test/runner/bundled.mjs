@@ -3,7 +3,7 @@
 import { build } from 'esbuild';
 
 const entries = {
-  demo: 'test/scenarios/demo/main.ts',
+  demo: 'test/demo/main.ts',
   bench: 'test/bench/main.ts',
   runner: 'test/runner/main.ts',
   chaos: 'test/chaos/main.ts',

@@ -23,8 +23,8 @@ const FILES = {
   'native/tests/added/main.rs': '',
   'native/tests/qemu/main.rs': '',
   'test/a.test.ts': '',
-  'test/scenarios/fencing.test.ts': '',
-  'test/scenarios/ceph.test.ts': '',
+  'test/scenarios/default/fencing.test.ts': '',
+  'test/scenarios/ceph/ceph.test.ts': '',
   'bin/npm': tool('echo "== eslint"; echo "lint passed"'),
   'bin/cargo': tool(`case $* in
     *--list) printf '%s: test\\n' failover::a new_failover::b ;;
@@ -63,7 +63,7 @@ test('npm test runs only the default suite, and fails on a skip without a reason
   expect([exitCode, total]).toEqual([1, '6 passed, 2 failed']);
   expect(calls).toContain('--lib --bins --test added --test model\n');
   expect(calls).toContain('--exact failover::a\n');
-  expect(calls).toContain('.json test/scenarios/fencing.test.ts\n');
+  expect(calls).toContain('.json test/scenarios/default/fencing.test.ts\n');
 });
 
 test('test:fast accepts and lists a skip without a reason', async () => {

@@ -44,6 +44,13 @@ test.for(KINDS)('every %s prefix matches a test', (kind) => {
   expect(prefixes.filter((prefix) => !TESTS[kind].some(({ name }) => name.startsWith(prefix)))).toEqual([]);
 });
 
+test('every scenario is in the folder of its suite', () => {
+  const scenarios = vitestFiles.map(({ name }) => name).filter((name) => name.startsWith('test/scenarios/'));
+  expect(scenarios.map((name) => name.split('/')[2])).toEqual(
+    scenarios.map((name) => suiteOf('vitest', name)?.name),
+  );
+});
+
 test('every QEMU test file is compiled', () => {
   const main = read('native/tests/qemu/main.rs');
   expect(modules.filter((module) => !main.includes(`\nmod ${module};`))).toEqual([]);
@@ -58,7 +65,10 @@ test.for(SUITES)('suite $name has a unique name, a stage and buildable images', 
   expect(SUITES.filter(({ name }) => name === suite.name)).toHaveLength(1);
   expect(stagesOf(suite)).not.toEqual([]);
   const guests = suiteNeeds([suite]).targets.filter((target) => target.startsWith('guest'));
-  expect(guests.filter((guest) => !existsSync(join(PROJECT, 'test', guest, 'build.sh')))).toEqual([]);
+  const folders = guests.map((guest) => (guest === 'guest' ? 'small' : guest.replace('guest-', '')));
+  expect(folders.filter((folder) => !existsSync(join(PROJECT, 'test/guests', folder, 'build.sh')))).toEqual(
+    [],
+  );
 });
 
 // A missing entry would otherwise show only on a freshly installed host.

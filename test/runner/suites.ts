@@ -1,5 +1,5 @@
 // The test suites. `qemu` and `vitest` hold prefixes, and a test belongs to the suite with the longest matching prefix.
-// A new QEMU test therefore runs in `engine`, a new scenario in `cluster`, and any other new test in `npm test`.
+// A new QEMU test therefore runs in `engine`, a scenario in the suite that its folder names, and any other test in `npm test`.
 import type { HostKernel } from '../host-vm/host-vm.js';
 
 /** A target of build.sh. */
@@ -56,7 +56,7 @@ export const QUORUM_DEVICE = ['corosync-qdevice', 'corosync-qnetd'];
 export const NBD_CLIENTS = ['qemu-utils', 'libnbd-bin', 'python3-libnbd'];
 
 const modules = (...names: string[]) => names.map((name) => `${name}::`);
-const scenarios = (...names: string[]) => names.map((name) => `test/scenarios/${name}.test.ts`);
+const scenarios = (suite: string) => `test/scenarios/${suite}/`;
 
 /** `npm test` */
 export const DEFAULT_SUITE: Suite = {
@@ -65,7 +65,7 @@ export const DEFAULT_SUITE: Suite = {
   packages: [...CLUSTER, ...NBD_CLIENTS, 'shellcheck', 'groff-base', 'e2fsprogs'],
   checks: ['lint', 'cargo', 'preload'],
   qemu: [...modules('output_commit', 'failover', 'role_reversal'), 'disks::replicated_disk_keeps'],
-  vitest: ['test/', ...scenarios('failover', 'fencing', 'short-command')],
+  vitest: ['test/', scenarios('default')],
 };
 
 /** `npm run test:long` */
@@ -85,7 +85,7 @@ export const LONG_SUITES: readonly Suite[] = [
       ...modules('devices', 'interfaces', 'buses', 'nvram', 'guest_agent', 'watchdog'),
       'output_commit::e1000_output',
     ],
-    vitest: scenarios('domains'),
+    vitest: [scenarios('devices')],
   },
   {
     name: 'engine-disks',
@@ -128,7 +128,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'cluster',
     description: 'Cold boot, health checks, three nodes, two VMs',
     packages: CLUSTER,
-    vitest: ['test/scenarios/'],
+    vitest: [scenarios('cluster')],
   },
   {
     name: 'operations',
@@ -141,31 +141,31 @@ export const LONG_SUITES: readonly Suite[] = [
     ],
     images: ['guest-disk'],
     memory_mib: 3600,
-    vitest: ['test/scenarios/operations/', ...scenarios('operator', 'conformance', 'bad-input', 'scheduler')],
+    vitest: [scenarios('operations')],
   },
   {
     name: 'admin',
     description: 'Administration under a running guest: parameters, constraints, node changes, recovery',
     packages: [...CLUSTER, ...QUORUM_DEVICE],
-    vitest: ['test/scenarios/admin/'],
+    vitest: [scenarios('admin')],
   },
   {
     name: 'faults',
     description: 'Process crashes, hangs and clock changes in a cluster',
     packages: CLUSTER,
-    vitest: scenarios('faults', 'crash', 'clock', 'matrix/hangs'),
+    vitest: [scenarios('faults')],
   },
   {
     name: 'matrix',
     description: 'Sequences of host, link and disk failures in a cluster',
     packages: CLUSTER,
-    vitest: ['test/scenarios/matrix/'],
+    vitest: [scenarios('matrix')],
   },
   {
     name: 'storage',
     description: 'Replicated disks, image formats and storage failures in a cluster',
     packages: [...CLUSTER, 'nbdkit'],
-    vitest: scenarios('copies', 'images', 'stores', 'volatile'),
+    vitest: [scenarios('storage')],
   },
   {
     name: 'databases',
@@ -173,14 +173,14 @@ export const LONG_SUITES: readonly Suite[] = [
     packages: [...CLUSTER, 'debootstrap', 'e2fsprogs'],
     images: ['guest-disk'],
     memory_mib: 3600,
-    vitest: scenarios('databases'),
+    vitest: [scenarios('databases')],
   },
   {
     name: 'ceph',
     description: 'Failover with a Ceph RBD disk',
     packages: [...CLUSTER, 'qemu-block-extra', 'ceph-mon', 'ceph-osd', 'ceph-common'],
     memory_mib: 3600,
-    vitest: scenarios('ceph'),
+    vitest: [scenarios('ceph')],
   },
   {
     name: 'libvirt',
@@ -192,27 +192,27 @@ export const LONG_SUITES: readonly Suite[] = [
     ],
     images: ['guest-libvirt'],
     memory_mib: 3600,
-    vitest: ['test/scenarios/libvirt/'],
+    vitest: [scenarios('libvirt')],
   },
   {
     name: 'debian-13',
     description: 'Failover on Debian 13 hosts (Pacemaker 3, QEMU 10)',
     packages: [...CLUSTER, 'debootstrap'],
     images: ['debian-13'],
-    vitest: scenarios('debian-13'),
+    vitest: [scenarios('debian-13')],
   },
   {
     name: 'packages',
     description: 'The .deb, the .rpm, npm install -g, and builds on Node.js 22 and 24',
     packages: [...CLUSTER, 'dpkg-dev', 'rpm', 'lintian', 'rpmlint', 'git'],
-    vitest: ['test/scenarios/packages/'],
+    vitest: [scenarios('packages')],
   },
   {
     name: 'upgrade',
     description: 'Updates of QEMU, the firmware, the domain XML and Kemari under a running guest',
     packages: [...CLUSTER, 'debootstrap'],
     images: ['debian-13', 'previous-release'],
-    vitest: ['test/scenarios/upgrade/'],
+    vitest: [scenarios('upgrade')],
   },
   {
     name: 'systemd',
@@ -220,7 +220,7 @@ export const LONG_SUITES: readonly Suite[] = [
     packages: ['debootstrap', 'e2fsprogs', 'xz-utils'],
     images: ['host-vm-systemd'],
     memory_mib: 3600,
-    vitest: scenarios('systemd'),
+    vitest: [scenarios('systemd')],
   },
   {
     name: 'tools',
@@ -228,6 +228,6 @@ export const LONG_SUITES: readonly Suite[] = [
     packages: CLUSTER,
     checks: ['fuzz-seeds', 'benches'],
     qemu: modules('floor'),
-    vitest: ['test/lab/', ...scenarios('demo')],
+    vitest: ['test/lab/', scenarios('tools')],
   },
 ];

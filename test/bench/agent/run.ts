@@ -1,6 +1,6 @@
 // Runs the agent benchmark.
 import type { Lab } from '../../lab/lab.js';
-import type { Reporter } from '../../scenarios/demo/reporter.js';
+import type { Reporter } from '../../demo/reporter.js';
 import { isWanted, type Arguments } from '../arguments.js';
 import { BenchmarkRunner } from '../runner.js';
 import type { Run } from '../run.js';

@@ -1,5 +1,5 @@
 // Runs the cluster benchmarks, each on a new cluster.
-import type { Reporter } from '../../scenarios/demo/reporter.js';
+import type { Reporter } from '../../demo/reporter.js';
 import { isWanted, type Arguments } from '../arguments.js';
 import { BenchmarkRunner } from '../runner.js';
 import type { Run } from '../run.js';

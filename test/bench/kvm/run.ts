@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { inHostVm, isInHostVm } from '../../host-vm/host-vm.js';
 import { PROJECT } from '../../lab/project.js';
-import type { Reporter } from '../../scenarios/demo/reporter.js';
+import type { Reporter } from '../../demo/reporter.js';
 import { isWanted, type Arguments } from '../arguments.js';
 import { compile } from '../load/compile.js';
 import type { Run } from '../run.js';

@@ -18,7 +18,7 @@ async function clientRoot({ run }: Testbed): Promise<string> {
   const root = join(run, 'pgbench');
   if (existsSync(root)) return root;
   const archive = (await readdir(IMAGE)).find((name) => /^base-.*\.tar$/.test(name));
-  if (archive === undefined) throw new Error(`${IMAGE} has no base archive; run test/guest-disk/build.sh`);
+  if (archive === undefined) throw new Error(`${IMAGE} has no base archive; run test/guests/disk/build.sh`);
   await mkdir(root);
   const members = ['./etc', './lib', './lib64', './usr/lib64', './usr/lib/x86_64-linux-gnu', `.${PGBENCH}`];
   await execa('tar', ['-C', root, '--exclude=libLLVM*', '-xf', join(IMAGE, archive), ...members]);

@@ -1,5 +1,5 @@
 // npm run bench -- --versus: compares Kemari with unprotected QEMU, COLO, Remus's policy and VirtualDomain.
-import type { Reporter } from '../../scenarios/demo/reporter.js';
+import type { Reporter } from '../../demo/reporter.js';
 import type { Arguments } from '../arguments.js';
 import type { Run } from '../run.js';
 import { BenchmarkRunner } from '../runner.js';

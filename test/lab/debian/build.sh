@@ -6,8 +6,8 @@ set -euo pipefail
 suite=$1
 here=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 output=$here/../../../cache/debian-$suite
-# shellcheck source=test/guest-debian/base.sh
-. "$here/../../guest-debian/base.sh"
+# shellcheck source=test/guests/debian/base.sh
+. "$here/../../guests/debian/base.sh"
 
 say() { echo "hosts with $suite: $*" >&2; }
 
@@ -17,7 +17,7 @@ packages=(
 	# debootstrap does not resolve virtual packages.
 	python3-cffi-backend
 )
-key=$(cat "$here"/* "$here/../../guest-debian/base.sh" | sha256sum | cut -d' ' -f1)
+key=$(cat "$here"/* "$here/../../guests/debian/base.sh" | sha256sum | cut -d' ' -f1)
 [ "$(cat "$output/key" 2>/dev/null)" != "$key" ] || exit 0
 
 rm -rf "$output"

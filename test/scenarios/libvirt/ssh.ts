@@ -1,4 +1,4 @@
-// SSH access from the test cluster's client to the guest that test/guest-libvirt builds.
+// SSH access from the test cluster's client to the guest that test/guests/libvirt builds.
 import { join } from 'node:path';
 import type { Lab } from '../../lab/lab.js';
 import { GUEST_ADDRESS } from '../../lab/networks.js';

@@ -1,4 +1,4 @@
-//! Reads the guest's clocks over UDP (`test/guest/clock/clock.c`).
+//! Reads the guest's clocks over UDP (`test/guests/small/clock/clock.c`).
 
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};

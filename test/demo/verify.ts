@@ -1,0 +1,39 @@
+// Runs the demo scenario as a test.
+import { expect, onTestFinished } from 'vitest';
+import { lostFields, released } from '../fixtures/released.js';
+import { resourceStatus } from '../lab/kemari/status.js';
+import { Lab } from '../lab/lab.js';
+import { Reporter } from './reporter.js';
+import { checkGuarantees } from './result.js';
+import { DemoScenario } from './scenario.js';
+
+/** `pacemaker` is part of the version string that the hosts must report. */
+export async function verifyDemo(debian: string | undefined, pacemaker: string): Promise<void> {
+  const lab = await Lab.up({ debian });
+  let failed = true;
+  onTestFinished(async () => {
+    await lab.down({ keepLogs: failed });
+    if (failed) console.error(`the hosts' logs are in ${lab.run}`);
+  });
+  const { result, survivor } = await new DemoScenario(lab, new Reporter()).run();
+  for (const [kept, text] of checkGuarantees(result, survivor)) expect(kept, text).toBe(true);
+  expect(result.checkpoints).toBeGreaterThan(100);
+  expect(result.answers).toBeGreaterThan(100);
+  expect(await lab.node(survivor).run(['pacemakerd', '--version'])).toContain(pacemaker);
+  // Pacemaker logs an assertion when it rejects the agent's metadata.
+  const log = await lab.node(survivor).run(['cat', '/var/log/pacemaker/pacemaker.log']);
+  expect(log.split('\n').filter((line) => line.includes('assertion'))).toEqual([]);
+  for (const node of lab.nodes) {
+    await expectReleasedFields(lab, node, node === survivor ? 'secondary' : 'primary');
+  }
+  failed = false;
+}
+
+/** `kemari status --json` has every field that the last release printed. */
+async function expectReleasedFields(lab: Lab, node: string, role: string): Promise<void> {
+  const status = await resourceStatus(lab, node, 'vm1');
+  expect(status.engine?.role).toBe(role);
+  const lost = lostFields(JSON.parse(released(`status-${role}.json`)), status);
+  // The keys of peer_disks are node names, not fields.
+  expect(lost.filter((path) => !/^\.peer_disks\.\w+$/.test(path))).toEqual([]);
+}
