@@ -1,30 +1,31 @@
 import * as v from 'valibot';
 import { integer } from './integer.js';
+import { ranges } from './ranges.js';
 
 /** The replication settings. See `native/src/checkpoint/tuning.rs`. */
 export const tuning = v.strictObject({
   sync_mode: v.picklist(['event', 'interval', 'adaptive'], 'must be event, interval or adaptive'),
   commit: v.picklist(['pipelined', 'sync'], 'must be pipelined or sync'),
-  interval_ms: integer(1, 10_000),
-  latency_budget_ms: integer(0, 1000),
-  paused_max_percent: integer(10, 100),
+  interval_ms: integer(...ranges.interval_ms),
+  latency_budget_ms: integer(...ranges.latency_budget_ms),
+  paused_max_percent: integer(...ranges.paused_max_percent),
   compression: v.picklist(['off', 'lz4', 'zstd', 'auto'], 'must be off, lz4, zstd or auto'),
-  freeze_timeout_ms: integer(0, 86_400_000),
+  freeze_timeout_ms: integer(...ranges.freeze_timeout_ms),
   flush: v.picklist(['strict', 'memory'], 'must be strict or memory'),
-  resync_mib_per_s: integer(0, 100_000),
+  resync_mib_per_s: integer(...ranges.resync_mib_per_s),
 });
 
 export type Tuning = v.InferOutput<typeof tuning>;
 
 /** The limits for epochs and buffered output. See `native/src/spec.rs`. */
 export const epochLimits = v.strictObject({
-  max_epoch_age_ms: integer(5, 10_000),
-  idle_epoch_age_ms: v.exactOptional(integer(0, 10_000)),
-  max_epoch_bytes: integer(1 << 20, 1 << 30),
-  hold_bytes: integer(65_536, 256 << 20),
-  ack_timeout_ms: integer(100, 60_000),
-  time_catch_up_max_ms: integer(0, 86_400_000),
-  wake_latency_us: integer(0, 2_000_000_000),
+  max_epoch_age_ms: integer(...ranges.max_epoch_age_ms),
+  idle_epoch_age_ms: v.exactOptional(integer(...ranges.idle_epoch_age_ms)),
+  max_epoch_bytes: integer(...ranges.max_epoch_bytes),
+  hold_bytes: integer(...ranges.hold_bytes),
+  ack_timeout_ms: integer(...ranges.ack_timeout_ms),
+  time_catch_up_max_ms: integer(...ranges.time_catch_up_max_ms),
+  wake_latency_us: integer(...ranges.wake_latency_us),
 });
 
 const endpoint = { address: v.string(), port: v.number() };

@@ -1,6 +1,7 @@
 import { AgentError } from '../common/error.js';
 import { logLevels } from '../common/log-level.js';
 import type { Environment } from '../common/paths.js';
+import { ranges } from '../common/ranges.js';
 import { resourceName } from './environment.js';
 import {
   diskModes,
@@ -13,7 +14,7 @@ import {
   paths,
   type Kind,
 } from './parameter-kinds.js';
-import { mebibytes, mebibytesPerSecond, percent, time, whole } from './quantities.js';
+import { mebibytes, mebibytesPerSecond, microseconds, milliseconds, percent, whole } from './quantities.js';
 import { syncAddresses } from './sync-address.js';
 
 /** The range from which a VM without sync_port gets its port. */
@@ -34,9 +35,6 @@ export interface Parameter<T = unknown> {
 function parameter<T>(one: Parameter<T>): Parameter<T> {
   return one;
 }
-
-const MS = 1000;
-const S = 1_000_000;
 
 /** The OCF parameters. Validation, metadata, help, the man page and docs/parameters.md are generated from this table. */
 export const parameters = {
@@ -108,19 +106,19 @@ fails in "sync" mode, the guest stays paused until it may run unprotected or rep
 require a full resync.`,
   }),
   latency_budget: parameter({
-    kind: time(MS, 0, S),
+    kind: milliseconds(...ranges.latency_budget_ms),
     fallback: '5ms',
     short: 'Maximum delay for batching output',
     long: `Maximum time for which sync_mode=adaptive delays a checkpoint to collect more output.`,
   }),
   interval: parameter({
-    kind: time(MS, MS, 10 * S),
+    kind: milliseconds(...ranges.interval_ms),
     fallback: '20ms',
     short: 'Checkpoint interval',
     long: `Time between checkpoints with sync_mode=interval.`,
   }),
   paused_max: parameter({
-    kind: percent(10, 100),
+    kind: percent(...ranges.paused_max_percent),
     fallback: '75',
     short: 'Maximum share of time paused for checkpoints (percent)',
     long: `Maximum percentage of time that the guest spends paused for checkpoints. On a slow host, this includes the
@@ -135,7 +133,7 @@ take precedence. 100 disables the limit.`,
 primary measures which choice is fastest on this network.`,
   }),
   epoch_age: parameter({
-    kind: time(MS, 5 * MS, 10 * S),
+    kind: milliseconds(...ranges.max_epoch_age_ms),
     fallback: '100ms',
     short: 'Maximum time between checkpoints',
     long: `Maximum time that the guest runs between checkpoints, in any sync_mode. If the previous checkpoint is still
@@ -143,28 +141,28 @@ unacknowledged at this limit, the primary pauses the guest. If this parameter is
 is 1s. A guest is idle after one second without output, without disk writes, and with few dirty pages.`,
   }),
   epoch_mib: parameter({
-    kind: mebibytes(1, 1024),
+    kind: mebibytes(...ranges.max_epoch_bytes),
     fallback: '16',
     short: 'Maximum data written between checkpoints (MiB)',
     long: `The primary takes a checkpoint when the guest has written this many MiB since the previous one. While the
 secondary is unreachable, the guest may write 16 times this amount before it is paused.`,
   }),
   hold_mib: parameter({
-    kind: mebibytes(1, 256),
+    kind: mebibytes(...ranges.hold_bytes),
     fallback: '4',
     short: 'Size of the output buffer (MiB)',
     long: `Size in MiB of the buffer that holds guest output until its checkpoint is acknowledged. When the buffer is
 half full, the primary pauses the guest until the acknowledgement arrives. No output is dropped.`,
   }),
   ack_timeout: parameter({
-    kind: time(MS, 100 * MS, 60 * S),
+    kind: milliseconds(...ranges.ack_timeout_ms),
     fallback: '3s',
     short: 'Checkpoint acknowledgement timeout',
     long: `The primary considers the secondary unreachable if a checkpoint is not acknowledged within this time. The
 time restarts while the checkpoint is still being transmitted or applied, for up to 60 s in total.`,
   }),
   freeze_timeout: parameter({
-    kind: time(MS, 0, 86_400 * S),
+    kind: milliseconds(...ranges.freeze_timeout_ms),
     fallback: '60s',
     short: 'Time until a guest with suspended output is paused',
     long: `How long the guest keeps running with its output held after the secondary becomes unreachable (state
@@ -196,21 +194,21 @@ confirmed to clients. That epoch can span epoch_age, the time needed to store th
 that has just ended. The setting applies to all disks, because output waits for the slowest one.`,
   }),
   resync_rate: parameter({
-    kind: mebibytesPerSecond(0, 100_000),
+    kind: mebibytesPerSecond(...ranges.resync_mib_per_s),
     fallback: '0',
     short: 'Maximum disk resync rate (MiB/s)',
     long: `Maximum rate in MiB/s for resynchronizing a replicated disk. Set it to leave disk and network bandwidth for
 other uses. 0 means unlimited.`,
   }),
   time_catch_up: parameter({
-    kind: time(MS, 0, 86_400 * S),
+    kind: milliseconds(...ranges.time_catch_up_max_ms),
     fallback: '15s',
     short: 'Maximum guest clock step after a pause',
     long: `Maximum step by which Kemari advances the guest clocks after a pause. With 0, the clocks stop while the
 guest is paused. Without KVM, a Linux guest reports a step of 20 seconds as a lockup.`,
   }),
   wake_latency: parameter({
-    kind: time(1, 0, 2000 * S),
+    kind: microseconds(...ranges.wake_latency_us),
     fallback: '0',
     short: 'CPU wake-up latency limit',
     long: `Maximum CPU wake-up latency that Kemari requests on both nodes while it takes more than 100 checkpoints per

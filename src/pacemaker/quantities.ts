@@ -1,4 +1,5 @@
 // Parsers for numeric parameters: a decimal number and an optional, case-insensitive unit. Values are never rounded.
+import { MIB } from '../common/ranges.js';
 import { refused, type Kind } from './parameter-kinds.js';
 
 type Units = readonly (readonly [pattern: RegExp, factor: number])[];
@@ -45,7 +46,9 @@ function sizeUnits(suffix: string): Units {
   ];
 }
 
-export function mebibytes(min: number, max: number): Kind<number> {
+/** A size in whole MiB, within a range in bytes. */
+export function mebibytes(min_bytes: number, max_bytes: number): Kind<number> {
+  const [min, max] = [Math.ceil(min_bytes / MIB), Math.floor(max_bytes / MIB)];
   return quantity(`whole number of MiB from ${min} to ${max}`, sizeUnits(''), min, max);
 }
 
@@ -74,4 +77,13 @@ function formatTime(us: number): string {
 export function time(step_us: 1 | 1000, min_us: number, max_us: number): Kind<number> {
   const noun = `time from ${formatTime(min_us)} to ${formatTime(max_us)}${step_us === 1 ? '' : ' in whole ms'}`;
   return { ...quantity(noun, MICROSECONDS, min_us, max_us, step_us), type: 'string' };
+}
+
+/** A duration in whole milliseconds. The value is in microseconds, like that of every duration. */
+export function milliseconds(min_ms: number, max_ms: number): Kind<number> {
+  return time(1000, min_ms * 1000, max_ms * 1000);
+}
+
+export function microseconds(min_us: number, max_us: number): Kind<number> {
+  return time(1, min_us, max_us);
 }
