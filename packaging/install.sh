@@ -112,6 +112,10 @@ copy_folder() {
 }
 
 copy_folder "$here/monitoring" "$destdir$data/monitoring"
+copy_folder "$dist/notices" "$destdir$doc/notices"
+# Only the single executable contains Node.js.
+[[ -z $node ]] || rm -f "$destdir$doc/notices/nodejs.txt"
+[[ -d $dist/notices ]] || echo "warning: the license notices were not installed: run 'npm run build' first" >&2
 # Keep the source layout: messages cite docs/troubleshooting.md, and the pages link to the examples.
 for folder in docs ocf/examples; do copy_folder "$here/../$folder" "$destdir$doc/$folder"; done
 [[ -d $here/../docs ]] ||

@@ -1,11 +1,13 @@
-// Builds the agent: its bundles, dist/kemari, the man pages and the shell completion. dist/kemari is a single
-// executable if the running Node.js can make one. Otherwise it is a script that runs the bundles on that Node.js.
+// Builds the agent: its bundles, dist/kemari, the license notices, the man pages and the shell completion.
+// dist/kemari is a single executable if the running Node.js can make one. Otherwise it is a script that runs the
+// bundles on that Node.js.
 import { execFile } from 'node:child_process';
 import { chmod, copyFile, mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { bundle } from './bundle.mjs';
 import { buildExecutable, supportsExecutable } from './executable.mjs';
+import { bundledPackages, formatNotices, nodeLicense, writeNotices } from './notices.mjs';
 
 const run = promisify(execFile);
 process.chdir(fileURLToPath(new URL('../..', import.meta.url)));
@@ -19,14 +21,21 @@ if (major < 20 || (major === 20 && minor < 19)) {
 }
 
 await mkdir('dist/build', { recursive: true });
-await bundle('dist/kemari.cjs');
+const { main, program } = await bundle('dist/kemari.cjs');
+const packages = bundledPackages([...main, ...program]);
+writeNotices('npm.txt', formatNotices('The kemari command contains these npm packages.', packages));
 // npm installs this file as the command.
 await writeFile('dist/kemari-npm.cjs', "#!/usr/bin/env node\nrequire('./kemari.cjs');\n");
 
 const unfinished = 'dist/build/kemari';
 const isExecutable = await supportsExecutable();
+await rm('dist/notices/nodejs.txt', { force: true });
 if (isExecutable) {
   await buildExecutable(unfinished);
+  const license = nodeLicense(process.execPath);
+  if (license !== undefined) writeNotices('nodejs.txt', license);
+  else
+    console.warn(`warning: ${process.execPath} has no LICENSE: to build packages, use one from nodejs.org`);
   await rm('dist/node-path', { force: true });
 } else {
   await writeFile(unfinished, (await run('bash', ['packaging/launcher.sh', process.execPath])).stdout);

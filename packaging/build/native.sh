@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds the engine and its preload library from the locked crates and puts them into dist/.
+# Builds the engine and its preload library from the locked crates and puts them into dist/,
+# with their license notices.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -18,3 +19,4 @@ for file in "${!built[@]}"; do
   mv -f "dist/.$file.new" "dist/$file"
   echo "built dist/$file"
 done
+node packaging/build/native-notices.mjs

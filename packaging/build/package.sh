@@ -26,6 +26,13 @@ node=$(cat dist/node-path 2>/dev/null || true)
 [[ -z $node || $node == /usr/bin/node ]] ||
   fail "a package cannot depend on $node: build with the distribution's Node.js, or with one from nodejs.org"
 
+notices=(crates.txt rust-std.html npm.txt)
+[[ -n $node ]] || notices+=(nodejs.txt)
+for file in "${notices[@]}"; do
+  [[ -f dist/notices/$file ]] ||
+    fail "the license notice dist/notices/$file does not exist: run 'npm run build' and read its warnings"
+done
+
 version=$(node -p 'require("./package.json").version')
 maintainer=${KEMARI_MAINTAINER:-Kemari maintainers <maintainers@kemari.invalid>}
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
@@ -41,14 +48,6 @@ stage() {
   gzip -9n "$1"/usr/share/man/man?/*
   ln -sfn ../lib/kemari/kemari "$1/usr/sbin/kemari"
   ln -sfn ../../../kemari/kemari "$1/usr/lib/ocf/resource.d/kemari/vm"
-  if [[ -z $node ]]; then
-    # The executable contains Node.js.
-    local prefix license
-    prefix=$(node -p 'path.resolve(process.execPath, "../..")')
-    for license in "$prefix"/{,share/doc/nodejs/}LICENSE; do
-      [[ ! -f $license ]] || install -m 0644 "$license" "$1/usr/share/doc/kemari/nodejs-notices"
-    done
-  fi
 }
 
 make_deb() {

@@ -84,6 +84,20 @@ test('--node installs a launcher that needs no PATH to Node.js, whatever its nam
   expect((await execa(agent, ['a b', 'c'], { extendEnv: false, env: {} })).stdout).toBe('a b|c');
 });
 
+test('the license notices are installed, those of Node.js only with the single executable', async () => {
+  const { install, destdir } = await built([...FILES, ...PAGES, 'kemari.cjs', 'kemari-program.cjs']);
+  const run = (...options: string[]) => execa('bash', [install, '--destdir', destdir, ...options]);
+  expect((await run()).stderr).toContain('the license notices were not installed');
+  const notices = join(install, '../../dist/notices');
+  await mkdir(notices);
+  for (const file of ['nodejs.txt', 'npm.txt']) await writeFile(join(notices, file), '');
+  const installed = () => readdir(join(destdir, 'usr/share/doc/kemari/notices'));
+  await run();
+  expect(await installed()).toEqual(['nodejs.txt', 'npm.txt']);
+  await run('--node', process.execPath);
+  expect(await installed()).toEqual(['npm.txt']);
+});
+
 test('a missing build output is reported', async () => {
   const { install, destdir } = await built(['kemari']);
   const result = await execa('bash', [install, '--destdir', destdir], { reject: false });

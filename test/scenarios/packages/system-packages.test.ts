@@ -55,6 +55,8 @@ test('both packages contain the same programs, pages and settings, and require t
     '/usr/share/man/man7/ocf_kemari_vm.7.gz',
     '/usr/share/bash-completion/completions/kemari',
     '/usr/share/doc/kemari/docs/troubleshooting.md',
+    '/usr/share/doc/kemari/notices/crates.txt',
+    '/usr/share/doc/kemari/notices/npm.txt',
     '/etc/logrotate.d/kemari',
   ])
     for (const listing of [inDeb, inRpm]) expect(listing).toContain(file);
