@@ -2,6 +2,7 @@ import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
+import { groups } from '../src/cli/commands.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
@@ -14,7 +15,7 @@ function filesIn(directory: string): string[] {
 }
 
 const manual = filesIn('docs').filter((path) => path.endsWith('.md'));
-const pages = ['README.md', ...manual];
+const pages = ['README.md', 'CONTRIBUTING.md', ...manual];
 
 /** The text of a page without its code blocks. */
 const prose = (page: string) => read(page).replace(/```.*?```/gs, '');
@@ -54,13 +55,14 @@ test('source paths in the manual exist', () => {
   expect(paths.filter((path) => !exists(path) && !exists(join('native/src', path)))).toEqual([]);
 });
 
+const sources = [...filesIn('src'), ...filesIn('native/src')]
+  .filter((path) => /\.(?:ts|rs)$/.test(path) && !/\/tests[/.]/.test(path))
+  .concat('test/runner/requirements.sh')
+  .map(code);
+
 test('messages in the troubleshooting tables exist in the source', () => {
-  const sources = [...filesIn('src'), ...filesIn('native/src')]
-    .filter((path) => /\.(?:ts|rs)$/.test(path) && !/\/tests[/.]/.test(path))
-    .concat('test/runner/requirements.sh')
-    .map(code);
-  const messages = captures(read('docs/troubleshooting.md'), /^## Messages$(.*?)^## /gms)
-    .flatMap((section) => captures(section, /^\|([^|]+)\|/gm))
+  const messages = captures(read('docs/troubleshooting.md'), /^ *\| Message \|.*\n((?: *\|.*\n)+)/gm)
+    .flatMap((table) => captures(table, /^ *\|([^|]+)\|/gm))
     .flatMap((firstCell) => captures(firstCell, /`([^`]+)`/g));
   const missing = messages.filter((message) => {
     const fixedParts = message.split('…').map((part) => part.trim());
@@ -68,4 +70,21 @@ test('messages in the troubleshooting tables exist in the source', () => {
   });
   expect(messages).not.toEqual([]);
   expect(missing).toEqual([]);
+});
+
+test('the pages and sections that messages cite exist', () => {
+  const citations = sources.flatMap((source) => [
+    ...source.matchAll(/(?:"([^"\n]+)" in )?(docs\/[\w-]+\.md)/g),
+  ]);
+  const broken = citations.filter(
+    ([, section, page = '']) =>
+      !exists(page) || (section !== undefined && !read(page).includes(`# ${section}\n`)),
+  );
+  expect(citations).not.toEqual([]);
+  expect(broken.map(([citation]) => citation)).toEqual([]);
+});
+
+test('the operations page links to a description of every command', () => {
+  const names = groups.flatMap(({ commands }) => commands.map(({ name }) => name));
+  expect(captures(read('docs/operations.md'), /\[`([a-z-]+)`\]\(/g)).toEqual(expect.arrayContaining(names));
 });
