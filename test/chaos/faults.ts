@@ -38,14 +38,14 @@ export const killed = (side: Side, what: Process): Fault => ({
 
 /** The process is never continued, so Kemari must detect the hang. */
 const permanentHang = (side: Side, what: Process): Fault => ({
-  name: `${what} of the ${side} hangs for good`,
+  name: `${what} of the ${side} hangs permanently`,
   then: afterLossOf(side, what),
   begin: (context) => signal(context, side, what, 'STOP'),
 });
 
 /** The hang may be shorter or longer than the detection timeout. */
 const temporaryHang = (side: Side, what: Process): Fault => ({
-  name: `${what} of the ${side} hangs for a while`,
+  name: `${what} of the ${side} hangs temporarily`,
   then: afterLossOf(side, what) === 'moves' ? 'either' : 'stays',
   begin: (context) => signal(context, side, what, 'STOP'),
   end: (context) => ignoreErrors(signal(context, side, what, 'CONT')),
@@ -108,7 +108,7 @@ const PROCESSES: readonly Process[] = ['engine', 'QEMU', 'supervisor'];
 
 /** The secondary's QEMU is idle until promotion. The engine must detect the hang earlier, or promotion fails. */
 const REPLICA_HANGS: Fault = {
-  name: 'QEMU of the secondary hangs for good, and later the host of the guest dies',
+  name: 'QEMU of the secondary hangs permanently, then the primary host fails',
   then: 'moves',
   begin: async (context) => {
     const { guest, primary, secondary } = context;
@@ -168,7 +168,7 @@ export const CLOCKS: readonly Fault[] = [
     })),
   ),
   {
-    name: "the host of the guest dies, whose clock is two hours ahead of the other's",
+    name: "the primary host fails with its clock two hours ahead of the secondary's",
     then: 'moves',
     begin: async ({ guest: { lab }, primary, secondary }) => {
       await lab.setClock(primary, AN_HOUR_S);
@@ -194,7 +194,7 @@ export const FAULTS: readonly Fault[] = [
   permanentHang('primary', 'QEMU'),
   ...CLOCKS,
   {
-    name: 'the hosts lose each other while fencing does not work',
+    name: 'partition without working fencing',
     begin: async (context) => {
       await Promise.all(SIDES.map((side) => cut(context, side, 'mgmt')));
       await cut(context, 'secondary', 'ring', 'sync');

@@ -2,7 +2,10 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Lab } from '../lab/lab.js';
-import { planOf } from './plan.js';
+import { adminStepOf } from './admin/plan.js';
+import { parseArguments } from './arguments.js';
+import { FORMER_NAMES } from './former-names.js';
+import { faultsNamed, planOf } from './plan.js';
 import { writeStory } from './timeline.js';
 
 test('the seed determines the fault sequence', () => {
@@ -17,6 +20,23 @@ test('the seed determines the fault sequence', () => {
   for (let number = 1; number < 30; number += 1)
     expect(planOf(17, number, 'power of the').fault.name).toContain('power of the');
 });
+
+test('every former name selects its fault', () => {
+  const missed = [...FORMER_NAMES].filter(
+    ([name, former]) => !faultsNamed(former).some((fault) => fault.name === name),
+  );
+  expect(missed).toEqual([]);
+});
+
+test.for(['a guest that went on alone', 'fails while the guest runs unprotected'])(
+  '--fault accepts "%s", with and without --admin',
+  async (text) => {
+    const name = 'the primary host fails while the guest runs unprotected';
+    const { seed, fault } = await parseArguments(['--seed', '17', '--fault', text]);
+    expect(faultsNamed(fault).map((one) => one.name)).toEqual([name]);
+    expect(adminStepOf(seed, 1, fault)?.fault.name).toBe(name);
+  },
+);
 
 const BEGAN = new Date(2026, 11, 18, 5, 52, 29, 0).getTime();
 /** Sample lines in each log format. */

@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import type { Fault } from './fault.js';
 import { FAULTS } from './faults.js';
+import { matchesName } from './former-names.js';
 import { SEQUENCES } from './sequences.js';
 
 export interface Step {
@@ -13,7 +14,7 @@ export interface Step {
 }
 
 export const faultsNamed = (text: string): readonly Fault[] =>
-  [...FAULTS, ...SEQUENCES].filter(({ name }) => name.includes(text));
+  [...FAULTS, ...SEQUENCES].filter(({ name }) => matchesName(name, text));
 
 /** Returns step `number` of a seed, chosen among the faults whose name contains `named`. */
 export function planOf(seed: number, number: number, named = ''): Step {

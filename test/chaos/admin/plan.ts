@@ -3,6 +3,7 @@
 import fc from 'fast-check';
 import { SIDES, otherSide, type Fault, type Side } from '../fault.js';
 import { cables, killed, powerLost } from '../faults.js';
+import { matchesName } from '../former-names.js';
 import { faultsNamed } from '../plan.js';
 import type { Action, AdminContext } from './action.js';
 import { NODE_ACTIONS } from './nodes.js';
@@ -88,7 +89,7 @@ export function roundOf(seed: number, number: number): readonly AdminStep[] {
 export function adminStepOf(seed: number, number: number, named = ''): AdminStep | undefined {
   let left = number;
   for (let round = 0, misses = 0; misses < ROUNDS_MAX; round += 1) {
-    const steps = roundOf(seed, round).filter(({ fault }) => fault.name.includes(named));
+    const steps = roundOf(seed, round).filter(({ fault }) => matchesName(fault.name, named));
     if (left <= steps.length) return steps[left - 1];
     left -= steps.length;
     misses = steps.length === 0 ? misses + 1 : 0;

@@ -51,7 +51,7 @@ const FULL: StorageFault = {
 
 /** Blocks all I/O with a FUSE mount whose server never responds. */
 const HANGING: StorageFault = {
-  name: 'on a disk that hangs',
+  name: 'unresponsive',
   begin: (context, side) => {
     const mount = `mount -i -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 hangs ${stateOf(context)}`;
     const serve = 'setsid sleep infinity </dev/null >/dev/null 2>&1 & echo $! >/run/hangs.pid';
@@ -66,20 +66,20 @@ const TWO_MONITORS_MS = 12_000;
 type Event = Pick<Sequence, 'name' | 'then' | 'begin' | 'end'>;
 
 const CABLE: Event = {
-  name: 'the sync cable is pulled',
+  name: 'the replication link fails',
   then: 'stays',
   begin: (context) => cut(context, 'secondary', 'sync'),
   end: (context) => uncut(context, 'secondary', 'sync'),
 };
 
 const QEMU: Event = {
-  name: 'QEMU dies there',
+  name: 'its QEMU crashes',
   then: 'moves',
   begin: (context) => signal(context, 'primary', 'QEMU', 'KILL'),
 };
 
 const SUPERVISOR: Event = {
-  name: 'the supervisor dies there',
+  name: 'its supervisor crashes',
   then: 'stays',
   begin: async (context) => {
     await signal(context, 'primary', 'supervisor', 'KILL');
@@ -92,7 +92,7 @@ const SUPERVISOR: Event = {
  * until the promotion has finished.
  */
 const BACK_FIRST: Sequence = {
-  name: "the host of the guest is back before the replica's host can write to its state folder",
+  name: 'the former primary rejoins while a read-only state directory delays the promotion',
   then: 'moves',
   begin: async (context) => {
     const { lab } = context.guest;
@@ -115,7 +115,7 @@ const BACK_FIRST: Sequence = {
 };
 
 const during = (storageFault: StorageFault, side: Side, event: Event): Sequence => ({
-  name: `the ${side}'s state folder is ${storageFault.name} when ${event.name}`,
+  name: `the ${side}'s state directory is ${storageFault.name} when ${event.name}`,
   then: event.then,
   begin: async (context) => {
     await storageFault.begin(context, side);

@@ -147,7 +147,7 @@ async function healPartition(context: FaultContext): Promise<void> {
 
 export const FENCING: readonly Sequence[] = [
   {
-    name: 'the sync cable is pulled while the supervisor of the primary hangs',
+    name: "the replication link fails while the primary's supervisor hangs",
     then: 'stays',
     begin: async (context) => {
       await signal(context, 'primary', 'supervisor', 'STOP');
@@ -161,7 +161,7 @@ export const FENCING: readonly Sequence[] = [
     },
   },
   {
-    name: 'the replica says that it is outdated, and the link is back before the guest goes on',
+    name: 'the link recovers after the replica is outdated and before the primary runs unprotected',
     then: 'stays',
     begin: async (context) => {
       const { guest, secondary } = context;
@@ -176,7 +176,7 @@ export const FENCING: readonly Sequence[] = [
     end: (context) => ignoreErrors(signal(context, 'primary', 'supervisor', 'CONT')),
   },
   {
-    name: 'the host of the guest dies between its claim and the answer of the replica',
+    name: 'the primary host fails between its outdate request and the acknowledgement',
     then: 'moves',
     begin: async (context) => {
       await signal(context, 'secondary', 'supervisor', 'STOP');
@@ -188,7 +188,7 @@ export const FENCING: readonly Sequence[] = [
     end: (context) => uncut(context, 'secondary', 'sync'),
   },
   {
-    name: 'the host of the guest dies while its claim is left over from an earlier fault',
+    name: 'the primary host fails with a stale fencing constraint',
     then: 'moves',
     begin: async (context) => {
       const { guest, primary } = context;
@@ -211,7 +211,7 @@ export const FENCING: readonly Sequence[] = [
     },
   },
   {
-    name: 'the host of a guest that went on alone dies',
+    name: 'the primary host fails while the guest runs unprotected',
     then: 'stays',
     mayReboot: true,
     begin: async (context) => {
@@ -221,14 +221,14 @@ export const FENCING: readonly Sequence[] = [
     end: (context) => uncut(context, 'secondary', 'sync'),
   },
   {
-    name: 'the hosts lose each other while the guest claims the next generation, and the other one forgets who has it',
+    name: "partition while the secondary's CIB lacks the fencing constraint",
     needsTwoNode: true,
     then: 'either',
     begin: partitionWithStaleCib,
     end: healPartition,
   },
   {
-    name: 'the same, and a person has the host of the guest fenced by the one that has not heard of the claim',
+    name: "partition while the secondary's CIB lacks the fencing constraint, then manual fencing of the primary",
     needsTwoNode: true,
     then: 'moves',
     begin: async (context) => {
@@ -256,7 +256,7 @@ export const FENCING: readonly Sequence[] = [
   },
   {
     // Without the delay, the first fencing request wins. It often comes from the newly elected DC.
-    name: 'the hosts lose each other, and the one with the guest is the last to be fenced',
+    name: 'partition with priority-fencing-delay',
     needsTwoNode: true,
     then: 'stays',
     begin: async (context) => {
@@ -278,7 +278,7 @@ export const FENCING: readonly Sequence[] = [
     },
   },
   {
-    name: 'the hosts lose each other, and both fencing devices take their time',
+    name: 'partition with slow fence devices',
     then: 'either',
     begin: async (context) => {
       for (const side of ['primary', 'secondary'] as const)
@@ -293,7 +293,7 @@ export const FENCING: readonly Sequence[] = [
     },
   },
   {
-    name: 'the hosts lose each other, and the one that was fenced is back before the cables are',
+    name: 'partition that lasts until the fenced host has rebooted',
     then: 'either',
     begin: async (context) => {
       await cut(context, 'secondary', 'ring', 'sync');
@@ -314,17 +314,17 @@ export const FENCING: readonly Sequence[] = [
     },
   },
   {
-    name: 'the host of the guest dies, fencing fails, and a person confirms that it is off',
+    name: 'the primary host fails, fencing fails, and the operator confirms it',
     then: 'moves',
     ...confirmed('primary'),
   },
   {
-    name: 'the host of the replica dies, fencing fails, and a person confirms that it is off',
+    name: 'the secondary host fails, fencing fails, and the operator confirms it',
     then: 'stays',
     ...confirmed('secondary'),
   },
   {
-    name: 'the host of the replica dies, fencing fails, and the guest stands still until a person confirms that it is off',
+    name: 'the secondary host fails, fencing fails, and freeze_timeout pauses the guest until the operator confirms',
     then: 'stays',
     begin: async (context) => {
       const { guest, primary } = context;
@@ -352,22 +352,22 @@ export const FENCING: readonly Sequence[] = [
     },
   },
   {
-    name: 'the host of the guest dies, fencing fails, and it is taken out of the cluster and then confirmed to be off',
+    name: 'the primary host fails, fencing fails, and the operator removes the node before confirming',
     then: 'moves',
     ...confirmed('primary', true),
   },
   {
-    name: 'the host of the replica dies, fencing fails, and it is taken out of the cluster and then confirmed to be off',
+    name: 'the secondary host fails, fencing fails, and the operator removes the node before confirming',
     then: 'stays',
     ...confirmed('secondary', true),
   },
   {
-    name: 'the host of a frozen guest reboots, and nobody can be fenced',
+    name: 'the primary host reboots during a partition without working fencing',
     then: 'moves',
     ...reboots('primary'),
   },
   {
-    name: 'the host of the replica reboots while the guest is frozen, and nobody can be fenced',
+    name: 'the secondary host reboots during a partition without working fencing',
     then: 'stays',
     ...reboots('secondary'),
   },

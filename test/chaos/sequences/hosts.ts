@@ -37,7 +37,7 @@ async function resumeManagement(context: FaultContext, side: Side): Promise<void
 
 export const HOSTS: readonly Sequence[] = [
   {
-    name: "the replica's host is lost while it is in maintenance",
+    name: 'the secondary host fails in maintenance mode',
     then: 'stays',
     begin: async (context) => {
       await enterMaintenance(context, 'secondary');
@@ -49,14 +49,14 @@ export const HOSTS: readonly Sequence[] = [
     },
   },
   {
-    name: "Pacemaker ends on the guest's host while that is in maintenance",
+    name: 'Pacemaker stops on the primary host in maintenance mode',
     then: 'stays',
     begin: (context) => stopPacemakerInMaintenance(context, 'primary'),
     end: (context) => resumeManagement(context, 'primary'),
   },
   {
     // Leaving the cluster is no fencing confirmation: the replica still exists.
-    name: "Pacemaker ends on the replica's host while that is in maintenance, and the sync cable is pulled",
+    name: 'Pacemaker stops on the secondary host in maintenance mode, then the replication link fails',
     then: 'stays',
     begin: async (context) => {
       await stopPacemakerInMaintenance(context, 'secondary');
@@ -70,7 +70,7 @@ export const HOSTS: readonly Sequence[] = [
     },
   },
   {
-    name: 'both hosts lose their power, and come back together',
+    name: 'both hosts lose power and restart together',
     then: 'stays',
     mayReboot: true,
     begin: async ({ guest: { lab } }) => {
@@ -79,7 +79,7 @@ export const HOSTS: readonly Sequence[] = [
     end: powerOnAll,
   },
   {
-    name: 'both hosts lose their power, and that of the replica comes back first',
+    name: 'both hosts lose power, and the secondary restarts first',
     then: 'stays',
     mayReboot: true,
     begin: async ({ guest: { lab }, secondary }) => {
@@ -89,7 +89,7 @@ export const HOSTS: readonly Sequence[] = [
     end: powerOnAll,
   },
   {
-    name: 'both hosts lose their power after the guest went on alone, and the one that was left behind comes back first',
+    name: 'both hosts lose power while the guest runs unprotected, and the outdated host restarts first',
     then: 'stays',
     mayReboot: true,
     begin: async (context) => {
@@ -104,7 +104,7 @@ export const HOSTS: readonly Sequence[] = [
     },
   },
   {
-    name: 'both hosts lose their power after the guest went on alone, and only its own comes back',
+    name: 'both hosts lose power while the guest runs unprotected, and only the primary restarts',
     then: 'stays',
     mayReboot: true,
     begin: async (context) => {
@@ -126,7 +126,7 @@ export const HOSTS: readonly Sequence[] = [
   },
   {
     // The secondary refuses to start, which must not affect the guest.
-    name: 'fencing is turned off, and the replica has to be started anew',
+    name: "the secondary's engine crashes while fencing is disabled",
     then: 'stays',
     begin: async (context) => {
       await command(context, 'primary', 'pcs', 'property', 'set', 'stonith-enabled=false');

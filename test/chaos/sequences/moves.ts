@@ -44,7 +44,7 @@ async function shutDown({ guest }: FaultContext, stop: () => Promise<unknown>): 
 
 export const MOVES: readonly Sequence[] = [
   {
-    name: 'the other host dies before a guest that is moved there runs on',
+    name: 'the switchover target fails before it resumes the guest',
     then: 'stays',
     begin: async (context) => {
       await stallSwitchover(context);
@@ -53,7 +53,7 @@ export const MOVES: readonly Sequence[] = [
     end: (context) => clearMove(context, 'primary'),
   },
   {
-    name: 'the other host dies as soon as a guest that is moved there runs on',
+    name: 'the switchover target fails right after it resumes the guest',
     then: 'stays',
     begin: async (context) => {
       const { guest, secondary } = context;
@@ -109,7 +109,7 @@ export const MOVES: readonly Sequence[] = [
     end: powerOnAll,
   },
   {
-    name: 'the sync cable is pulled while the guest is moved',
+    name: 'the replication link fails during a switchover',
     then: 'either',
     begin: async (context) => {
       await move(context);
@@ -121,7 +121,7 @@ export const MOVES: readonly Sequence[] = [
     },
   },
   {
-    name: 'the sync cable is pulled before a guest that is moved runs on',
+    name: 'the replication link fails before the switchover target resumes the guest',
     then: 'moves',
     begin: async (context) => {
       await stallSwitchover(context);
@@ -134,7 +134,7 @@ export const MOVES: readonly Sequence[] = [
     },
   },
   {
-    name: 'the sync cable is pulled while the replica is promoted',
+    name: 'the replication link fails during a promotion',
     then: 'moves',
     begin: async (context) => {
       await signal(context, 'primary', 'QEMU', 'KILL');
@@ -151,7 +151,7 @@ export const MOVES: readonly Sequence[] = [
     end: (context) => uncut(context, 'secondary', 'sync'),
   },
   {
-    name: 'the host of the guest in standby while its replica is being made',
+    name: 'the primary host enters standby during the initial sync',
     then: 'moves',
     begin: async (context) => {
       const { guest, primary } = context;
@@ -170,7 +170,7 @@ export const MOVES: readonly Sequence[] = [
     },
   },
   {
-    name: 'the link is lost while the replica is being made, and another one is begun',
+    name: 'the replication link fails twice during the initial sync',
     then: 'stays',
     begin: async (context) => {
       const { guest, primary } = context;
