@@ -1,10 +1,10 @@
 // Shared steps of the scenarios in which the operator chooses between the nodes' disks.
-import { afterAll, beforeEach, expect, onTestFailed } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFailed } from 'vitest';
 import { domainXml, writeDomain } from '../../lab/kemari/domain.js';
 import { createCommand, type Parameters } from '../../lab/kemari/resource.js';
 import { Traffic } from '../../lab/traffic/traffic.js';
 import { waitFor } from '../../lab/wait-for.js';
-import type { ProtectedGuest } from '../protected-guest.js';
+import { ProtectedGuest } from '../protected-guest.js';
 
 export const WAIT = { timeout_ms: 90_000, interval_ms: 1000 };
 /** Far behind the start of a disk, where a comparison of samples would miss a difference. */
@@ -67,6 +67,21 @@ export async function createWithDisks(
   }
   await writeDomain(lab, resource, domainXml({ number: Number(resource.slice(2)), disk: { source } }));
   await lab.node('n1').run(createCommand(resource, parameters, meta));
+}
+
+/**
+ * Starts a cluster for the tests of one file, and passes its guest to `started`. The guest has a replicated disk with
+ * the stamp `old`. Fenced nodes stay powered off.
+ */
+export function useNodeLossCluster(started: (guest: ProtectedGuest) => void): void {
+  let guest: ProtectedGuest;
+  beforeAll(async () => {
+    guest = await ProtectedGuest.hosts();
+    started(guest);
+    await createWithDisks(guest, { n1: 'old' }, { disk_mode: 'replicated' });
+    await shell(guest, 'n1', 'pcs property set stonith-action=off');
+  });
+  useCluster(() => guest);
 }
 
 interface Protection {

@@ -1,27 +1,20 @@
 // Follows "Nothing starts after a node is lost" in docs/troubleshooting.md. The tests share one VM with a replicated disk.
-import { beforeAll, expect, test } from 'vitest';
-import { ProtectedGuest } from '../protected-guest.js';
+import { expect, test } from 'vitest';
+import type { ProtectedGuest } from '../protected-guest.js';
 import {
   awaitReason,
   awaitService,
   coldBoots,
-  createWithDisks,
   follow,
   shell,
   stamp,
   stamps,
   startAlone,
-  useCluster,
+  useNodeLossCluster,
 } from './boot-steps.js';
 
 let guest: ProtectedGuest;
-beforeAll(async () => {
-  guest = await ProtectedGuest.hosts();
-  await createWithDisks(guest, { n1: 'old' }, { disk_mode: 'replicated' });
-  // Keep fenced nodes powered off.
-  await shell(guest, 'n1', 'pcs property set stonith-action=off');
-});
-useCluster(() => guest);
+useNodeLossCluster((started) => (guest = started));
 
 test('after a site power cut, the survivor boots and the returning node gets a replica', async () => {
   const { power } = guest.lab;

@@ -1,25 +1,10 @@
 // Restores a backup while the other node is dead.
-import { beforeAll, expect, test } from 'vitest';
-import { ProtectedGuest } from '../protected-guest.js';
-import {
-  awaitReason,
-  awaitService,
-  createWithDisks,
-  follow,
-  shell,
-  stamp,
-  stamps,
-  useCluster,
-} from './boot-steps.js';
+import { expect, test } from 'vitest';
+import type { ProtectedGuest } from '../protected-guest.js';
+import { awaitReason, awaitService, follow, shell, stamp, stamps, useNodeLossCluster } from './boot-steps.js';
 
 let guest: ProtectedGuest;
-beforeAll(async () => {
-  guest = await ProtectedGuest.hosts();
-  await createWithDisks(guest, { n1: 'old' }, { disk_mode: 'replicated' });
-  // Keep fenced nodes powered off.
-  await shell(guest, 'n1', 'pcs property set stonith-action=off');
-});
-useCluster(() => guest);
+useNodeLossCluster((started) => (guest = started));
 
 test('the survivor boots the backup, and the returning node keeps its disk', async () => {
   const survivor = await guest.protected();

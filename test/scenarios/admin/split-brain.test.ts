@@ -1,26 +1,20 @@
 // Follows "Split brain" in docs/troubleshooting.md. The tests share one VM with a replicated disk.
-import { beforeAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { waitFor } from '../../lab/wait-for.js';
-import { ProtectedGuest } from '../protected-guest.js';
+import type { ProtectedGuest } from '../protected-guest.js';
 import {
   WAIT,
   awaitReason,
   coldBoots,
-  createWithDisks,
   shell,
   stamp,
   stamps,
   startAlone,
-  useCluster,
+  useNodeLossCluster,
 } from './boot-steps.js';
 
 let guest: ProtectedGuest;
-beforeAll(async () => {
-  guest = await ProtectedGuest.hosts();
-  await createWithDisks(guest, { n1: 'old' }, { disk_mode: 'replicated' });
-  await shell(guest, 'n1', 'pcs property set stonith-action=off');
-});
-useCluster(() => guest);
+useNodeLossCluster((started) => (guest = started));
 
 async function discard(loser: string): Promise<void> {
   await shell(guest, loser, `pcs resource ban vm1-clone ${loser}; crm_resource --wait`);
