@@ -1,5 +1,5 @@
-// Assigns each Vitest file to a Vitest project.
-import { readFileSync, readdirSync } from 'node:fs';
+// Assigns each Vitest file to a Vitest project by its path.
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROJECT } from '../lab/project.js';
 
@@ -9,8 +9,7 @@ export type Project = (typeof PROJECTS)[number];
 
 function projectOf(file: string): Project {
   if (/^test\/(?:lab|scenarios)\//.test(file)) return 'system';
-  const source = readFileSync(join(PROJECT, file), 'utf8');
-  return /fixtures\/host\.js|inject\('kemari'\)/.test(source) ? 'agent' : 'unit';
+  return file.endsWith('.agent.test.ts') ? 'agent' : 'unit';
 }
 
 /** The test files of a project, relative to the repository. */

@@ -51,6 +51,11 @@ test('every scenario is in the folder of its suite', () => {
   );
 });
 
+test('every test that runs the bundled agent is named NAME.agent.test.ts', () => {
+  const misnamed = filesOf('unit').filter((file) => /fixtures\/host\.js|inject\('kemari'\)/.test(read(file)));
+  expect(misnamed).toEqual([]);
+});
+
 test('every QEMU test file is compiled', () => {
   const main = read('native/tests/qemu/main.rs');
   expect(modules.filter((module) => !main.includes(`\nmod ${module};`))).toEqual([]);
