@@ -12,11 +12,11 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   config: ['resolve', 'host', 'domain', 'pacemaker', 'common'],
   engine: ['common'],
   host: ['common'],
-  fencing: ['engine', 'pacemaker', 'common'],
+  fencing: ['state', 'engine', 'pacemaker', 'common'],
   doctor: ['pacemaker', 'common'],
   state: ['engine', 'config', 'domain', 'common'],
   supervisor: ['state', 'fencing', 'engine', 'pacemaker', 'config', 'host', 'common'],
-  actions: ['supervisor', 'state', 'engine', 'config', 'host', 'domain', 'pacemaker', 'common'],
+  actions: ['supervisor', 'state', 'fencing', 'engine', 'config', 'host', 'domain', 'pacemaker', 'common'],
   disks: ['actions', 'supervisor', 'state', 'fencing', 'config', 'host', 'domain', 'pacemaker', 'common'],
   monitoring: ['supervisor', 'state', 'engine', 'pacemaker', 'common'],
   cli: [

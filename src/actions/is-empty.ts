@@ -6,7 +6,7 @@ import { supervisorStatus } from '../supervisor/client/client.js';
 export async function isEmpty(paths: ResourcePaths): Promise<boolean> {
   try {
     const { details } = await supervisorStatus(paths.supervisor_socket, limits.status_ms);
-    return (details['engine'] as { readonly state?: unknown } | null)?.state === 'empty';
+    return details.engine?.state === 'empty';
   } catch {
     return false;
   }

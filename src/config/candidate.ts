@@ -32,7 +32,7 @@ export function localDisksOfDomain({ disks }: Vm, values: Pick<ParameterValues, 
   });
 }
 
-/** The UEFI variables have their own rules; see decide-nvram.ts. */
+/** The UEFI variables have their own rules; see fencing/promotion/nvram.ts. */
 export function localDisksOfSpec({ machine }: EngineSpec): LocalDisk[] {
   return machine.disks
     .filter(

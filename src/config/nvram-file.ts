@@ -7,6 +7,7 @@ import { buffer } from 'node:stream/consumers';
 import * as v from 'valibot';
 import { createDurably } from '../common/durable-file.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
+import { NVRAM_CONTENTS } from '../common/nvram-contents.js';
 import type { Nvram } from '../domain/vm.js';
 import { convertImage } from '../host/images.js';
 import { isDevice, nvramBitmap, type NvramStore } from './nvram.js';
@@ -14,9 +15,6 @@ import { isDevice, nvramBitmap, type NvramStore } from './nvram.js';
 /** Twice QEMU's limit for flash chips, which leaves room for qcow2 metadata. */
 const IMAGE_MAX_BYTES = 16 << 20;
 const QCOW2_MAGIC = 'QFI\xfb';
-
-/** What a store holds, from least to most valuable. `template` includes a missing or blank file. */
-export const NVRAM_CONTENTS = ['template', 'variables', 'boot-entries'] as const;
 
 /** What the nodes compare to choose among their copies of the store. */
 export const nvramSummary = v.object({

@@ -76,8 +76,7 @@ async function collectEvidence(vm: ConfiguredVm): Promise<ForceEvidence> {
 async function localInstance(vm: ConfiguredVm): Promise<ForceEvidence['local']> {
   if (!(await isActiveHere(vm))) return 'stopped';
   const status = await supervisorStatus(vm.paths.supervisor_socket, limits.status_ms).catch(() => undefined);
-  const engine = status?.details['engine'] as { readonly state?: unknown } | null | undefined;
-  return engine?.state === 'empty' ? 'empty' : 'other';
+  return status?.details.engine?.state === 'empty' ? 'empty' : 'other';
 }
 
 async function adoptWhileStopped(vm: ConfiguredVm, durable: DurableState, generation: number): Promise<void> {

@@ -38,7 +38,7 @@ type ProtectedEngine = v.InferOutput<typeof protectedEngine>;
 /** A resync starts a new generation, so an unchanged one means that both copies were in use all the time. */
 async function requireProtected({ paths }: ConfiguredVm, since?: ProtectedEngine): Promise<ProtectedEngine> {
   const { details } = await supervisorStatus(paths.supervisor_socket, limits.action_ms);
-  const { success, output } = v.safeParse(protectedEngine, details['engine']);
+  const { success, output } = v.safeParse(protectedEngine, details.engine);
   if (success && output.generation === (since ?? output).generation) return output;
   const problem = since ? 'lost its protection during the comparison' : 'is not protected';
   throw new AgentError('refused', `${paths.resource} ${problem}: try again when it is protected`);

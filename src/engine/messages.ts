@@ -26,6 +26,19 @@ const states = [
 export type EngineRole = (typeof roles)[number];
 export type EngineState = (typeof states)[number];
 
+/** The states in which the guest runs on this node. */
+export const guestStates = [
+  'solo',
+  'syncing',
+  'protected',
+  'frozen',
+] as const satisfies readonly EngineState[];
+export type GuestState = (typeof guestStates)[number];
+
+export function runsGuest(state: EngineState | undefined): state is GuestState {
+  return guestStates.some((one) => one === state);
+}
+
 const tuningChange = v.partial(tuning);
 export type TuningChange = v.InferOutput<typeof tuningChange>;
 
@@ -119,6 +132,8 @@ export const engineStatus = v.object({
   last_error: v.nullable(v.string()),
 });
 export type EngineStatus = v.InferOutput<typeof engineStatus>;
+/** The status as a supervisor of any release passes it on. Fields of later releases may be missing. */
+export type ReportedEngineStatus = v.InferInput<typeof engineStatus>;
 
 /** Whether an unreachable peer has paused the guest, after `freeze_timeout` or with commit=sync. */
 export function isPausedForPeer({ state, paused_for }: Pick<EngineStatus, 'state' | 'paused_for'>): boolean {

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { monotonic } from '../common/clock.js';
 import { limits } from '../common/limits.js';
 import { EngineRefusal } from './client.js';
-import { isPausedForPeer, type EngineState, type EngineStatus, type TuningChange } from './messages.js';
+import { isPausedForPeer, runsGuest, type EngineStatus, type TuningChange } from './messages.js';
 
 export type ShutdownMode = 'acpi' | 'agent';
 
@@ -14,9 +14,6 @@ export interface GuestOwner {
   pressPowerButton(): Promise<void>;
   agentShutdown(): Promise<void>;
 }
-
-/** The guest runs here. */
-const RUNNING: readonly EngineState[] = ['solo', 'syncing', 'protected', 'frozen'];
 
 /** Sends the shutdown request and does not wait for the guest. */
 export async function requestShutdown(
@@ -35,7 +32,7 @@ export async function requestShutdown(
 /** Requests a shutdown. @returns false if no guest runs here */
 export async function askToPowerOff(owner: GuestOwner, mode: ShutdownMode): Promise<boolean> {
   const engine = await owner.status();
-  if (!RUNNING.includes(engine.state)) return false;
+  if (!runsGuest(engine.state)) return false;
   // Resume a paused guest, so that it can handle the request.
   if (isPausedForPeer(engine)) await owner.configure({ freeze_timeout_ms: 0, commit: 'pipelined' });
   await requestShutdown(owner, mode);

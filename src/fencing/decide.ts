@@ -20,17 +20,17 @@ export type SoloProof = 'farewell' | 'said' | 'fenced' | 'stopped';
 export type Decision =
   | { readonly kind: 'nothing' }
   | { readonly kind: 'wait'; readonly reason: string }
-  | { readonly kind: 'place-claim'; readonly constraint: FencingConstraint; readonly target: string }
-  | ({ readonly kind: 'replace-claim' | 'take-over-claim' } & Replacement)
+  | { readonly kind: 'place-constraint'; readonly constraint: FencingConstraint; readonly target: string }
+  | ({ readonly kind: 'replace-constraint' | 'take-over-constraint' } & Replacement)
   /** `is_used`: the owner may have started that generation. */
-  | { readonly kind: 'remove-claim'; readonly constraint: FencingConstraint; readonly is_used?: true }
-  | { readonly kind: 'ask-peer'; readonly request: OutdateToken }
-  | { readonly kind: 'withdraw-ask' }
+  | { readonly kind: 'remove-constraint'; readonly constraint: FencingConstraint; readonly is_used?: true }
+  | { readonly kind: 'request-outdate'; readonly request: OutdateToken }
+  | { readonly kind: 'withdraw-request' }
   /**
    * `last_copy`: this replica is the only copy if the requester is dead. A request stays visible briefly after its
    * node dies.
    */
-  | ({ readonly kind: 'say-outdated'; readonly last_copy: boolean } & PeerRequest)
+  | ({ readonly kind: 'acknowledge-outdate'; readonly last_copy: boolean } & PeerRequest)
   | { readonly kind: 'enter-solo'; readonly generation: number; readonly proof: SoloProof }
   | { readonly kind: 'give-up'; readonly reason: string };
 
@@ -43,12 +43,13 @@ const wait = (reason: string): Decision => ({ kind: 'wait', reason });
 /**
  * Selects this node's next fencing step. Pure.
  *
- *   primary, frozen:    place-claim ─► ask-peer ─► (said | fenced | stopped) ─► enter-solo
- *                            └── a later claim of another node: give-up          ▲
- *                       the secondary sent an outdate notice ────────────────────┘
- *   primary, protected: withdraw-ask, remove-claim; treated as frozen if the peer is unresponsive and fenced
- *   secondary:          asked: say-outdated │ the primary fenced after its claim, before it asked: take-over-claim
- *                       the primary ended after its claim, before it went solo: remove-claim
+ *   primary, frozen:    place-constraint ─► request-outdate ─► (said | fenced | stopped) ─► enter-solo
+ *                            └── a later constraint of another node: give-up                  ▲
+ *                       the secondary sent an outdate notice ─────────────────────────────────┘
+ *   primary, protected: withdraw-request, remove-constraint; treated as frozen if the peer is unresponsive and fenced
+ *   secondary:          an outdate request is visible: acknowledge-outdate
+ *                       the primary was fenced between its constraint and its request: take-over-constraint
+ *                       the primary ended between its constraint and enter-solo: remove-constraint
  */
 export function decide(evidence: Evidence): Decision {
   const { engine } = evidence;
@@ -65,12 +66,12 @@ export function decide(evidence: Evidence): Decision {
     case 'syncing':
       return NOTHING;
     default:
-      return evidence.requests.has(evidence.me) ? { kind: 'withdraw-ask' } : NOTHING;
+      return evidence.requests.has(evidence.me) ? { kind: 'withdraw-request' } : NOTHING;
   }
 }
 
 function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
-  const { me, cluster, disk } = evidence;
+  const { me, cluster, durable } = evidence;
   if (engine.connected && !engine.silent) return NOTHING;
   const hasOutdateNotice = evidence.outdate_notice === engine.generation;
   if (engine.link_down_ms < limits.reconnect_grace_ms && !hasOutdateNotice && !isPeerGone(evidence))
@@ -78,8 +79,8 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
   const unquorate = whyNoQuorum(evidence);
   if (unquorate !== undefined) return wait(unquorate);
   // Never reuse a generation that a failed attempt has recorded.
-  const generation = Math.max(engine.generation, disk.generation) + 1;
-  if (hasOutdateNotice && disk.writable) {
+  const generation = Math.max(engine.generation, durable.generation) + 1;
+  if (hasOutdateNotice && durable.writable) {
     // The only replica's node persisted "outdated" before it sent the notice. No request or constraint is needed.
     return { kind: 'enter-solo', generation, proof: 'farewell' };
   }
@@ -101,7 +102,7 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
   const request: OutdateToken = { through: engine.generation, engine_id: engine.engine_id };
   const proof = proofOf(evidence, cluster, request);
   // A node that cannot record a new generation must not ban its peer or outdate the other copy.
-  if (!disk.writable) return wait('state.json cannot be written');
+  if (!durable.writable) return wait('state.json cannot be written');
   const secondary = holders(evidence).find((node) => evidence.others.get(node)?.has_copy === true);
   if (engine.disks_stalled && !proof && secondary !== undefined)
     return wait(
@@ -115,10 +116,10 @@ function decideFrozen(evidence: Evidence, engine: EngineEvidence): Decision {
   if (!isOurs) {
     if (target === undefined) return wait('the resource is not in the CIB');
     return constraint
-      ? { kind: 'replace-claim', stale: constraint, constraint: wanted, target }
-      : { kind: 'place-claim', constraint: wanted, target };
+      ? { kind: 'replace-constraint', stale: constraint, constraint: wanted, target }
+      : { kind: 'place-constraint', constraint: wanted, target };
   }
-  if (!sameToken(evidence.requests.get(me), request)) return { kind: 'ask-peer', request };
+  if (!sameToken(evidence.requests.get(me), request)) return { kind: 'request-outdate', request };
   if (proof) return { kind: 'enter-solo', generation, proof };
   const unfenced = whyFencingIsUnreliable(cluster, evidence.allow_unfenced);
   const then = unfenced === undefined ? `: ${manualConfirmation(holders(evidence))}` : `, and ${unfenced}`;
@@ -168,22 +169,22 @@ function proofOf(evidence: Evidence, cluster: ClusterView, request: OutdateToken
 function decideProtected(evidence: Evidence, engine: EngineEvidence): Decision {
   const { me, cluster, requests, quorate } = evidence;
   if (engine.silent) return wait(`${holders(evidence).join(' and ')} is unresponsive but not confirmed down`);
-  if (requests.has(me)) return { kind: 'withdraw-ask' };
+  if (requests.has(me)) return { kind: 'withdraw-request' };
   const constraint = cluster?.constraint;
   if (!constraint || !quorate) return NOTHING;
   // The replica has the current generation, so no node needs to be banned. A later constraint of this node is either
   // unused or left by an earlier engine whose persistent state is lost.
   const isDone = constraint.generation <= engine.generation || constraint.owner === me;
-  return isDone ? { kind: 'remove-claim', constraint } : NOTHING;
+  return isDone ? { kind: 'remove-constraint', constraint } : NOTHING;
 }
 
 function decideSecondary(evidence: Evidence, engine: EngineEvidence | undefined): Decision {
-  const { requests, acks, me, peers, disk, others, cluster } = evidence;
+  const { requests, acks, me, peers, durable, others, cluster } = evidence;
   // The guest for which this node made the request no longer runs here.
-  if (requests.has(me)) return { kind: 'withdraw-ask' };
+  if (requests.has(me)) return { kind: 'withdraw-request' };
   const request = latestRequest(peers, requests);
   if (request && !isNeeded(engine, request.token) && !sameToken(acks.get(me), request.token)) {
-    if (!disk.writable)
+    if (!durable.writable)
       return wait('state.json cannot be written, so the outdate request cannot be acknowledged');
     const { requester, token } = request;
     // Once the requester has started a later generation, this replica is never promoted, even if the requester dies.
@@ -191,7 +192,7 @@ function decideSecondary(evidence: Evidence, engine: EngineEvidence | undefined)
     const last_copy = engine !== undefined && isComplete(engine) && !hasLaterGeneration;
     if (last_copy && cluster?.nodes.get(requester)?.membership === 'unclear')
       return wait(`${requester} sent an outdate request, but may be about to be fenced`);
-    return { kind: 'say-outdated', last_copy, ...request };
+    return { kind: 'acknowledge-outdate', last_copy, ...request };
   }
   const superseded = decideSupersededConstraint(evidence);
   if (superseded) return superseded;
@@ -231,11 +232,11 @@ function isNeeded(engine: EngineEvidence | undefined, request: OutdateToken): bo
 }
 
 /** Removes a constraint from before a forced boot. A returning node may bring it back with its CIB. */
-function decideSupersededConstraint({ cluster, quorate, disk }: Evidence): Decision | undefined {
+function decideSupersededConstraint({ cluster, quorate, durable }: Evidence): Decision | undefined {
   const constraint = cluster?.constraint;
   if (!constraint || !quorate || !cluster.quorate) return undefined;
-  return eraOf(constraint.generation) < eraOf(disk.generation)
-    ? { kind: 'remove-claim', constraint }
+  return eraOf(constraint.generation) < eraOf(durable.generation)
+    ? { kind: 'remove-constraint', constraint }
     : undefined;
 }
 
@@ -245,7 +246,7 @@ function decideUnusedConstraint({
   engine,
   cluster,
   quorate,
-  disk,
+  durable,
   others,
   promoting,
 }: Evidence): Decision | undefined {
@@ -256,11 +257,11 @@ function decideUnusedConstraint({
   const isIdle = constraint.owner === me ? !promoting : engine !== undefined && isComplete(engine);
   const isDown =
     view?.membership === 'online' && (view.role === 'stopped' || (view.role === 'unpromoted' && isIdle));
-  const owner = constraint.owner === me ? { runs: false, ...disk } : others.get(constraint.owner);
+  const owner = constraint.owner === me ? { runs: false, ...durable } : others.get(constraint.owner);
   // An owner that lost its state may have started the generation. The constraint is then the only record of it.
   const isKnown = owner !== undefined && owner.state_lost !== true;
   const isUnused = isDown && isKnown && !owner.runs && owner.generation < constraint.generation;
-  return isUnused ? { kind: 'remove-claim', constraint } : undefined;
+  return isUnused ? { kind: 'remove-constraint', constraint } : undefined;
 }
 
 /**
@@ -277,7 +278,7 @@ function decideOrphanedConstraint(
     return undefined;
   if (engine?.state !== 'empty' || !downReason(cluster, constraint.owner, allow_unfenced)) return undefined;
   if (peers.some((peer) => mayHaveCopy(peer, evidence, cluster))) return undefined;
-  return { kind: 'remove-claim', constraint, is_used: true };
+  return { kind: 'remove-constraint', constraint, is_used: true };
 }
 
 /**
@@ -285,14 +286,14 @@ function decideOrphanedConstraint(
  * output in the new generation, because that required this node's acknowledgement.
  */
 function decideTakeOver(evidence: Evidence, engine: EngineEvidence): Decision | undefined {
-  const { me, cluster, quorate, disk } = evidence;
+  const { me, cluster, quorate, durable } = evidence;
   const constraint = cluster?.constraint;
   if (!constraint || constraint.owner === me || !quorate || !cluster.quorate || cluster.target === undefined)
     return undefined;
   if (!mayTakeOver(evidence, cluster, engine, constraint)) return undefined;
-  const generation = Math.max(engine.generation, disk.generation) + 1;
+  const generation = Math.max(engine.generation, durable.generation) + 1;
   return {
-    kind: 'take-over-claim',
+    kind: 'take-over-constraint',
     stale: constraint,
     constraint: { owner: me, generation, engine_id: engine.engine_id },
     target: cluster.target,
@@ -300,7 +301,7 @@ function decideTakeOver(evidence: Evidence, engine: EngineEvidence): Decision | 
 }
 
 export function mayTakeOver(
-  { disk, allow_unfenced }: Evidence,
+  { durable, allow_unfenced }: Evidence,
   cluster: ClusterView,
   engine: EngineEvidence,
   constraint: FencingConstraint,
@@ -308,7 +309,7 @@ export function mayTakeOver(
   return (
     isComplete(engine) &&
     !engine.connected &&
-    engine.generation > disk.outdated_through &&
+    engine.generation > durable.outdated_through &&
     constraint.generation === engine.generation + 1 &&
     downReason(cluster, constraint.owner, allow_unfenced) === 'fenced'
   );

@@ -27,7 +27,7 @@ export interface PeerEvidence {
   readonly has_copy: boolean;
   /** The generation in the node's state.json. */
   readonly generation: number;
-  /** See `Evidence.disk`. */
+  /** See `Evidence.durable`. */
   readonly state_lost?: boolean;
 }
 
@@ -40,7 +40,8 @@ export interface Evidence {
   readonly holder: string | undefined;
   /** Undefined if the engine is dead. */
   readonly engine: EngineEvidence | undefined;
-  readonly disk: {
+  /** This node's state.json. */
+  readonly durable: {
     readonly generation: number;
     readonly owner: string | null;
     readonly outdated_through: number;

@@ -3,7 +3,7 @@ import { printable } from '../common/printable.js';
 import type { FencingRecord } from '../pacemaker/fencing-history.js';
 import type { NodeView } from '../pacemaker/cluster-view.js';
 import { whyNoCib, type Decision, type SoloProof } from './decide.js';
-import type { Promotion } from './decide-promotion.js';
+import type { HotClearance } from './promotion/clearance.js';
 import type { Evidence } from './evidence.js';
 import { downReason } from './proof.js';
 
@@ -16,12 +16,12 @@ export const PROOFS: Readonly<Record<SoloProof, string>> = {
 
 /** Formats the evidence for the operator, one fact per line. Pure. */
 export function explainEvidence(evidence: Evidence, fencings: ReadonlyMap<string, FencingRecord>): string[] {
-  const { me, engine, disk, quorate, cluster, requests, acks, peers, holder, outdate_notice } = evidence;
+  const { me, engine, durable, quorate, cluster, requests, acks, peers, holder, outdate_notice } = evidence;
   const lines = [
     engine
       ? `engine on ${me}: ${engine.role}, ${engine.state}, generation ${engine.generation}, ${engine.connected ? 'connected to the other node' : `without a link for ${Math.round(engine.link_down_ms / 1000)} s`}`
       : `engine on ${me}: dead`,
-    `state.json on ${me}: generation ${disk.generation}, owner ${disk.owner ?? 'none'}${disk.outdated_through > 0 ? `, outdated through generation ${disk.outdated_through}` : ''}${disk.writable ? '' : ', not writable'}`,
+    `state.json on ${me}: generation ${durable.generation}, owner ${durable.owner ?? 'none'}${durable.outdated_through > 0 ? `, outdated through generation ${durable.outdated_through}` : ''}${durable.writable ? '' : ', not writable'}`,
     `quorum on ${me}: ${quorate ? 'yes' : 'no'}`,
   ];
   if (!cluster) return [...lines, `cluster: no answer (${whyNoCib(evidence)})`];
@@ -77,10 +77,10 @@ function describeNode(name: string, view: NodeView | undefined): string {
 }
 
 /** Formats a promotion decision for the operator. Pure. */
-export function explainPromotion(me: string, promotion: Promotion): string {
+export function explainPromotion(me: string, promotion: HotClearance): string {
   switch (promotion.kind) {
     case 'allow':
-    case 'replace-claim':
+    case 'replace-constraint':
       return `${me} may be promoted, into generation ${promotion.kind === 'allow' ? promotion.generation : promotion.constraint.generation}`;
     case 'retry':
       return `${me} may not be promoted yet: ${promotion.reason}`;
@@ -96,19 +96,19 @@ export function explainDecision(decision: Decision): string {
       return 'no action is needed';
     case 'wait':
       return `wait: ${decision.reason}`;
-    case 'place-claim':
+    case 'place-constraint':
       return `create the fencing constraint for generation ${decision.constraint.generation}`;
-    case 'replace-claim':
+    case 'replace-constraint':
       return `replace the stale fencing constraint of ${decision.stale.owner} (generation ${decision.stale.generation}) with one for generation ${decision.constraint.generation}`;
-    case 'take-over-claim':
+    case 'take-over-constraint':
       return `take over the fencing constraint of ${decision.stale.owner}, which was fenced before it outdated this replica`;
-    case 'remove-claim':
+    case 'remove-constraint':
       return `remove the obsolete fencing constraint of ${decision.constraint.owner}`;
-    case 'ask-peer':
+    case 'request-outdate':
       return `ask the peer to mark its replica outdated through generation ${decision.request.through}`;
-    case 'withdraw-ask':
+    case 'withdraw-request':
       return 'withdraw the obsolete outdate request';
-    case 'say-outdated':
+    case 'acknowledge-outdate':
       return `mark the local replica outdated through generation ${decision.token.through}, then acknowledge the request`;
     case 'enter-solo':
       return `run unprotected in generation ${decision.generation} (${PROOFS[decision.proof]})`;

@@ -1,7 +1,9 @@
 // Decides from the reports of all nodes whether a VM survives the loss of its primary.
 import { failuresOf, type ClusterStatus, type NodeStatus } from '../pacemaker/cluster-status.js';
 import { constraintId } from '../pacemaker/fencing-constraint.js';
-import { primaryConditions, type DatedCondition } from '../supervisor/health/condition.js';
+import { guestStateOf } from '../supervisor/cluster/status-attribute.js';
+import type { DatedCondition } from '../supervisor/health/condition.js';
+import { deriveProtection, primaryConditions } from '../supervisor/health/protection.js';
 
 export const vmStates = [
   ...primaryConditions,
@@ -37,18 +39,13 @@ export interface Verdict {
   readonly next_step: string | null;
 }
 
-/** Whether a status attribute value belongs to a node that runs the guest. */
-export function runsGuest(status: string): boolean {
-  return /^(?:protected|syncing|solo|frozen)\b/.test(status);
-}
-
 function verdict(state: VmState, reason: string, next_step: string, since_ms: number | null = null): Verdict {
   return { state, since_ms, reason, next_step };
 }
 
 /** Pure. */
 export function assess(evidence: VmEvidence): Verdict {
-  const primary = evidence.instances.find(({ status }) => runsGuest(status));
+  const primary = evidence.instances.find(({ status }) => guestStateOf(status) !== undefined);
   const own = primary && assessPrimary(evidence, primary);
   if (own) return own;
   const { cluster, resource } = evidence;
@@ -69,49 +66,47 @@ function assessPrimary(
   { node, status, condition }: InstanceReport,
 ): Verdict | undefined {
   const { resource } = evidence;
-  // The protection attribute may lag behind the status attribute.
+  const state = guestStateOf(status);
+  if (state === undefined) return undefined;
+  // The protection attribute may lag behind the status attribute, so it contributes only the problems.
   const loss = condition?.name === 'protected' || condition?.name === 'unready' ? undefined : condition;
-  const since_ms = loss?.since_ms ?? null;
-  const reason = (otherwise: string) => loss?.reason ?? otherwise;
-  if (loss?.name === 'crashed')
-    return verdict(
-      'crashed',
-      reason('the guest crashed'),
-      `on ${node}, read the console log, then run: kemari reset ${resource}`,
-      since_ms,
-    );
-  if (status.startsWith('frozen')) {
-    const why = `guest output is suspended: ${reason('the secondary does not respond')}`;
-    return verdict('frozen', why, `run on ${node}: kemari fence-peer ${resource} --dry-run`, since_ms);
+  const { name, reason } = deriveProtection(state, {
+    crashed: loss?.name === 'crashed' ? (loss.reason ?? 'the guest crashed') : undefined,
+    unhealthy: loss?.name === 'unhealthy' ? (loss.reason ?? 'the guest is unhealthy') : undefined,
+    replication: loss?.reason,
+  });
+  const advise = (why: string, next_step: string) => verdict(name, why, next_step, loss?.since_ms);
+  switch (name) {
+    case 'protected':
+      return undefined;
+    case 'crashed':
+      return advise(reason, `on ${node}, read the console log, then run: kemari reset ${resource}`);
+    case 'frozen':
+      return advise(
+        `guest output is suspended: ${reason}`,
+        `run on ${node}: kemari fence-peer ${resource} --dry-run`,
+      );
+    case 'unhealthy':
+      return advise(reason, `check the guest and its disks on ${node}`);
+    case 'syncing':
+      return advise(
+        `the initial sync is at ${/\d+%/.exec(status)?.[0] ?? '0%'}`,
+        `kemari status ${resource} --wait`,
+      );
+    case 'unprotected': {
+      const checkLink = `check the sync link and the other node; ${node} retries automatically (see docs/troubleshooting.md)`;
+      const obstacle: Obstacle = missingSecondary(evidence, node) ?? [
+        reason,
+        overwriteAdvice(reason) ?? checkLink,
+      ];
+      return advise(...obstacle);
+    }
   }
-  if (loss?.name === 'unhealthy')
-    return verdict(
-      'unhealthy',
-      reason('the guest is unhealthy'),
-      `check the guest and its disks on ${node}`,
-      since_ms,
-    );
-  if (status.startsWith('syncing')) {
-    const percent = /\d+%/.exec(status)?.[0] ?? '0%';
-    return verdict(
-      'syncing',
-      `the initial sync is at ${percent}`,
-      `kemari status ${resource} --wait`,
-      since_ms,
-    );
-  }
-  if (!status.startsWith('solo')) return undefined;
-  const [why, next] = missingSecondary(evidence, node) ?? [
-    reason('no secondary is connected'),
-    overwriteAdvice(loss?.reason) ??
-      `check the sync link and the other node; ${node} retries automatically (see docs/troubleshooting.md)`,
-  ];
-  return verdict('unprotected', why, next, since_ms);
 }
 
 /** The secondary's engine words this refusal; see role/secondary/disks.rs. Either node may have the wrong disk. */
-function overwriteAdvice(reason: string | null | undefined): string | undefined {
-  const [command] = /run on \S+: kemari invalidate \S+/.exec(reason ?? '') ?? [];
+function overwriteAdvice(reason: string): string | undefined {
+  const [command] = /run on \S+: kemari invalidate \S+/.exec(reason) ?? [];
   return command && `check the disk paths on both nodes; if they are right, ${command}`;
 }
 

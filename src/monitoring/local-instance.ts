@@ -4,20 +4,29 @@ import * as v from 'valibot';
 import { monotonic } from '../common/clock.js';
 import { messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
-import type { Message } from '../common/message.js';
 import { isValidResourceName, pathsOf, runRoot, type Environment } from '../common/paths.js';
 import { engineStatus, type EngineStatus } from '../engine/messages.js';
 import { pendingChanges } from '../state/pending-changes.js';
 import { readSettingsRecord } from '../state/settings-record.js';
-import { readSyncRecord } from '../state/sync-record.js';
+import { readSyncRecord, type SyncRecord } from '../state/sync-record.js';
 import { supervisorStatus } from '../supervisor/client/client.js';
+import type { StatusReply } from '../supervisor/client/status-reply.js';
 import { statusAttributeValue } from '../supervisor/cluster/status-attribute.js';
 import { conditionOf, datedCondition } from '../supervisor/health/condition.js';
 import type { InstanceReport } from './assess.js';
 
+/** The supervisor's reply and the records in the run directory, as `kemari status --json` prints them. */
+export interface InstanceStatus extends Partial<Omit<StatusReply, 'phase' | 'failure'>> {
+  /** `none`: the supervisor did not answer. */
+  readonly phase?: StatusReply['phase'] | 'none';
+  readonly failure?: { readonly message: string } | null;
+  readonly sync_endpoint?: SyncRecord | null;
+  readonly pending_changes?: readonly string[];
+  readonly rejected_parameters?: Readonly<Record<string, string>>;
+}
+
 export interface LocalInstance {
-  /** The supervisor's reply, as `kemari status --json` prints it. Its phase is `none` if the supervisor did not answer. */
-  readonly details: Message;
+  readonly details: InstanceStatus;
   readonly engine: EngineStatus | undefined;
   /** The monotonic time of the reply. */
   readonly read_at_ms: number;
@@ -26,15 +35,8 @@ export interface LocalInstance {
 
 const lenient = <Schema extends v.GenericSchema>(schema: Schema) => v.fallback(v.optional(schema), undefined);
 
-/** A supervisor of release 0.1.0 reports no condition. */
-const reply = v.object({
-  node: lenient(v.string()),
-  phase: v.string(),
-  engine: lenient(engineStatus),
-  condition: lenient(datedCondition),
-  durable: lenient(v.object({ sync: v.string() })),
-  frozen_since_ms: lenient(v.number()),
-});
+/** Fills in the engine fields that earlier releases omit. A supervisor of release 0.1.0 reports no condition. */
+const reply = v.object({ engine: lenient(engineStatus), condition: lenient(datedCondition) });
 
 /** The resources that have a run directory. */
 export async function localResources(env: Environment): Promise<string[]> {
@@ -57,14 +59,15 @@ export async function readLocalInstance(resource: string, env: Environment): Pro
       read_at_ms,
     };
   } catch (error) {
-    const details = { resource, phase: 'none', failure: { message: messageOf(error) } };
+    const details: InstanceStatus = { resource, phase: 'none', failure: { message: messageOf(error) } };
     return { ...localInstanceOf(details), read_at_ms: monotonic() };
   }
 }
 
 /** Pure. */
-export function localInstanceOf(details: Message): Omit<LocalInstance, 'read_at_ms'> {
-  const { node, phase, engine, condition, durable, frozen_since_ms } = v.parse(reply, details);
+export function localInstanceOf(details: InstanceStatus): Omit<LocalInstance, 'read_at_ms'> {
+  const { node, phase = 'none', durable, frozen_since_ms } = details;
+  const { engine, condition } = v.parse(reply, details);
   if (node === undefined) return { details, engine, report: undefined };
   if (!engine) {
     const status =
@@ -73,7 +76,8 @@ export function localInstanceOf(details: Message): Omit<LocalInstance, 'read_at_
   }
   const sync = durable?.sync === 'outdated' ? 'outdated' : 'none';
   const status =
-    statusAttributeValue({ phase: 'running', engine, sync, frozen_since: frozen_since_ms }) ?? phase;
+    statusAttributeValue({ phase: 'running', engine, sync, frozen_since: frozen_since_ms ?? undefined }) ??
+    phase;
   // The attributes of a failed primary remain until the cluster notices the failure. The replica notices it first.
   const isCutOff = !engine.peer.connected || engine.peer.silent;
   const derived = conditionOf({ engine, replica_problem: isCutOff ? 'the sync link is down' : undefined });

@@ -9,9 +9,10 @@ import {
   type NodeStatus,
 } from '../pacemaker/cluster-status.js';
 import { clusterStatus, queryAttributes } from '../pacemaker/tools.js';
+import { guestStateOf } from '../supervisor/cluster/status-attribute.js';
 import { parseCondition } from '../supervisor/health/condition.js';
 import { withBootAdvice } from './boot-advice.js';
-import { assess, runsGuest, type InstanceReport, type Verdict, type VmEvidence } from './assess.js';
+import { assess, type InstanceReport, type Verdict, type VmEvidence } from './assess.js';
 import { localResources, readLocalInstance, type LocalInstance } from './local-instance.js';
 
 export interface NodeSummary {
@@ -116,7 +117,7 @@ export function protectionOf(evidence: VmEvidence): Protection {
     );
     return {
       node,
-      role: status === undefined ? null : runsGuest(status) ? 'primary' : 'secondary',
+      role: status === undefined ? null : guestStateOf(status) ? 'primary' : 'secondary',
       status: status ?? withoutInstance(nodes.find(({ name }) => name === node)),
       last_failure: failure?.value ?? null,
     };

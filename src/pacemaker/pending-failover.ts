@@ -2,7 +2,7 @@ import { descendants, type Element } from '../common/xml.js';
 import { viewCluster } from './cluster-view.js';
 import { constraintId } from './fencing-constraint.js';
 
-/** The lowest promotion score of a node with a complete replica. See `decide-score.ts`. */
+/** The lowest promotion score of a node with a complete replica. See `fencing/promotion/score.ts`. */
 const REPLICA_SCORE_MIN = 100;
 const PROMOTED_ROLES: readonly (string | undefined)[] = ['Promoted', 'Master'];
 

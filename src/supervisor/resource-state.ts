@@ -2,7 +2,7 @@ import { AgentError, messageOf, toAgentError } from '../common/error.js';
 import { limits } from '../common/limits.js';
 import type { EngineStatus } from '../engine/messages.js';
 import { BootWatch } from './boot/boot-watch.js';
-import { offeredScore } from './cluster/decide-score.js';
+import { offeredScore } from './cluster/score-attribute.js';
 import type { Phase } from './health/decide-monitor.js';
 import type { EngineSession, SessionOwner } from './process/engine-session.js';
 import { GuestHealth } from './health/guest-health.js';

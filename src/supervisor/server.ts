@@ -83,7 +83,7 @@ async function perform(
       return {};
     case 'status':
       if (request.probe) await supervisor.republish();
-      return await supervisor.status();
+      return { ...(await supervisor.status()) };
     case 'promote':
       return { promoted: await supervisor.promote(request.timeout_ms) };
     case 'demote':

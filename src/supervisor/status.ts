@@ -1,6 +1,7 @@
-import { offeredScore } from './cluster/decide-score.js';
+import { offeredScore } from './cluster/score-attribute.js';
 import type { EngineStatus } from '../engine/messages.js';
 import type { AgentError } from '../common/error.js';
+import type { StatusReply } from './client/status-reply.js';
 import type { MonitorVerdict, Phase } from './health/decide-monitor.js';
 import type { DatedCondition } from './health/condition.js';
 import type { GuestHealth } from './health/guest-health.js';
@@ -12,6 +13,7 @@ export interface StatusInputs {
   readonly verdict: MonitorVerdict;
   readonly failure: AgentError | undefined;
   readonly condition: DatedCondition | undefined;
+  readonly restart_due: boolean;
 }
 
 /** Builds the status reply for `kemari status` and monitor. `read-status.ts` parses it. */
@@ -19,8 +21,8 @@ export function describe(
   { launch, stateStore, score }: PublisherParts,
   publisher: Publisher,
   health: GuestHealth,
-  { phase, engine, verdict, failure = stateStore.failure, condition }: StatusInputs,
-): Record<string, unknown> {
+  { phase, engine, verdict, failure = stateStore.failure, condition, restart_due }: StatusInputs,
+): StatusReply {
   // A health check needs the output delay as of this reply.
   if (engine) health.see(engine);
   return {
@@ -43,5 +45,6 @@ export function describe(
     durable: stateStore.durable ?? null,
     peer_disks: publisher.peerStatesForStatus,
     engine: engine ?? null,
+    restart_due,
   };
 }

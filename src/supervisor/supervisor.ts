@@ -3,12 +3,13 @@ import type { EngineStatus } from '../engine/messages.js';
 import { messageOf } from '../common/error.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import type { ShutdownMode } from '../engine/power-off.js';
+import type { StatusReply } from './client/status-reply.js';
 import { decideMonitor, type MonitorVerdict } from './health/decide-monitor.js';
 import { Demoter } from './operations/demote.js';
 import { describe } from './status.js';
 import type { SessionOwner } from './process/engine-session.js';
 import { ConditionReporter, type ReporterParts } from './cluster/condition-reporter.js';
-import { isSoleCopy } from './cluster/decide-score.js';
+import { isSoleCopy } from './cluster/score-attribute.js';
 import { SchedulerGuard } from './cluster/scheduler-guard.js';
 import { FencingCoordinator } from './cluster/fencing-coordinator.js';
 import { bounded } from '../common/bounded.js';
@@ -89,7 +90,7 @@ export class Supervisor {
     else if (!this.#parts.stateStore.writable && !this.#promoter.isInProgress) this.#state.publish();
   }
 
-  async status(): Promise<Record<string, unknown>> {
+  async status(): Promise<StatusReply> {
     const { session } = this.#state.local;
     let engine: EngineStatus | undefined;
     let statusError: string | undefined;
@@ -100,14 +101,14 @@ export class Supervisor {
         statusError = messageOf(error);
       }
     }
-    const reply = describe(this.#parts, this.#state.publisher, this.#state.health, {
+    return describe(this.#parts, this.#state.publisher, this.#state.health, {
       phase: this.#state.reportedPhase,
       engine,
       verdict: this.#verdict(engine, statusError),
       failure: this.#state.failure,
       condition: this.#reporter.condition,
+      restart_due: this.#settings.isRestartDue,
     });
-    return { ...reply, restart_due: this.#settings.isRestartDue };
   }
 
   /** Reports the fencing evidence and the next step. */

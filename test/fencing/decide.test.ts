@@ -47,13 +47,13 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   ['no quorum at the DC', { cluster: cluster({ quorate: false }) }, 'wait'],
   ['the cluster does not respond', { cluster: undefined }, 'wait'],
   ['no DC', { cluster: cluster({ dc: undefined }) }, 'wait'],
-  ['no constraint', {}, 'place-claim'],
+  ['no constraint', {}, 'place-constraint'],
   ['the disks are stalled, and the peer has a replica', { ...diskless, ...peerHasCopy }, 'wait'],
-  ['the disks are stalled, and the peer has no replica', diskless, 'place-claim'],
+  ['the disks are stalled, and the peer has no replica', diskless, 'place-constraint'],
   [
     'the disks are stalled, and the peer is fenced',
     { ...diskless, ...peerHasCopy, cluster: cluster({}, fenced) },
-    'place-claim',
+    'place-constraint',
   ],
   ['a malformed constraint', { cluster: cluster({ constraint: null }) }, 'wait'],
   [
@@ -64,38 +64,38 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   [
     'a peer still publishes a stale primary role',
     { others: new Map([['n2', { runs: true, has_copy: false, generation: GENERATION }]]) },
-    'place-claim',
+    'place-constraint',
   ],
   ['no resource in the CIB', { cluster: cluster({ target: undefined }) }, 'wait'],
   [
     'own constraint from an earlier generation',
     { cluster: cluster({ constraint: constraintOf('n1', 7) }) },
-    'replace-claim',
+    'replace-constraint',
   ],
   [
     'own constraint from an earlier engine',
     { cluster: cluster({ constraint: constraintOf('n1', 8, OTHER_ENGINE_ID) }) },
-    'replace-claim',
+    'replace-constraint',
   ],
   [
     'a stale constraint of the peer',
     { cluster: cluster({ constraint: constraintOf('n2', 7) }) },
-    'replace-claim',
+    'replace-constraint',
   ],
   [
     'the peer has taken over',
     { cluster: cluster({ constraint: constraintOf('n2', 8, OTHER_ENGINE_ID) }) },
     'give-up',
   ],
-  ['own constraint exists', claimed(), 'ask-peer'],
+  ['own constraint exists', claimed(), 'request-outdate'],
   [
     'an outdate request from an earlier generation',
     { ...claimed(), requests: new Map([['n1', { ...request, through: 6 }]]) },
-    'ask-peer',
+    'request-outdate',
   ],
   ['the outdate request is pending', { ...claimed(), ...asked }, 'wait'],
   ['the peer acknowledged the request', { ...claimed(), ...asked, ...acknowledged }, 'enter-solo'],
-  ['the peer acknowledged, but there is no constraint', { ...asked, ...acknowledged }, 'place-claim'],
+  ['the peer acknowledged, but there is no constraint', { ...asked, ...acknowledged }, 'place-constraint'],
   [
     'the peer acknowledged an earlier generation',
     { ...claimed(), ...asked, acks: new Map([['n2', { ...request, through: 6 }]]) },
@@ -107,7 +107,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     'wait',
   ],
   ['the peer is fenced', { ...claimed(fenced), ...asked }, 'enter-solo'],
-  ['the peer is fenced, but needs a request in case its replica returns', claimed(fenced), 'ask-peer'],
+  ['the peer is fenced, but needs a request in case its replica returns', claimed(fenced), 'request-outdate'],
   ['the peer is lost and not fenced yet', { ...claimed(unclear), ...asked }, 'wait'],
   [
     'the peer is fenced in maintenance',
@@ -155,13 +155,13 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     {
       ...claimed(fenced),
       ...asked,
-      disk: { generation: 7, owner: 'n1', outdated_through: 0, writable: false },
+      durable: { generation: 7, owner: 'n1', outdated_through: 0, writable: false },
     },
     'wait',
   ],
   [
     'state.json is not writable, and no request was sent yet',
-    { disk: { generation: 7, owner: 'n1', outdated_through: 0, writable: false } },
+    { durable: { generation: 7, owner: 'n1', outdated_through: 0, writable: false } },
     'wait',
   ],
   [
@@ -204,8 +204,8 @@ test.each([
 });
 
 test.each<[string, Partial<Evidence>, Partial<Record<string, unknown>>]>([
-  ['online', { cluster: cluster() }, { kind: 'say-outdated', last_copy: true }],
-  ['in an unknown state', { cluster: undefined }, { kind: 'say-outdated', last_copy: true }],
+  ['online', { cluster: cluster() }, { kind: 'acknowledge-outdate', last_copy: true }],
+  ['in an unknown state', { cluster: undefined }, { kind: 'acknowledge-outdate', last_copy: true }],
   ['about to be fenced', { cluster: lostPrimary }, { kind: 'wait' }],
   [
     'about to be fenced, and has started a later generation',
@@ -213,22 +213,22 @@ test.each<[string, Partial<Evidence>, Partial<Record<string, unknown>>]>([
       cluster: lostPrimary,
       others: new Map([['n1', { runs: true, has_copy: false, generation: GENERATION + 1 }]]),
     },
-    { kind: 'say-outdated', last_copy: false },
+    { kind: 'acknowledge-outdate', last_copy: false },
   ],
   [
     'about to be fenced, and there is no complete replica here',
     { cluster: lostPrimary, engine: engine({ role: 'secondary', state: 'empty' }) },
-    { kind: 'say-outdated', last_copy: false },
+    { kind: 'acknowledge-outdate', last_copy: false },
   ],
 ])('last-copy check when the requester is %s', (_, change, decision) => {
   expect(decide(replica({ ...asked, ...change }))).toMatchObject(decision);
 });
 
 test('the constraint and enter-solo use a generation above all used ones', () => {
-  const disk = { generation: 9, owner: 'n1', outdated_through: 0, writable: true };
-  expect(decide(frozen({ disk }))).toMatchObject({ constraint: { generation: 10 } });
+  const durable = { generation: 9, owner: 'n1', outdated_through: 0, writable: true };
+  expect(decide(frozen({ durable }))).toMatchObject({ constraint: { generation: 10 } });
   const constraint = constraintOf('n1', 10);
-  expect(decide(frozen({ ...asked, disk, cluster: cluster({ constraint }, fenced) }))).toEqual({
+  expect(decide(frozen({ ...asked, durable, cluster: cluster({ constraint }, fenced) }))).toEqual({
     kind: 'enter-solo',
     generation: 10,
     proof: 'fenced',
@@ -242,32 +242,32 @@ const silent = (peer: NodeView, change = {}) => ({
 });
 test.each<[string, Partial<Evidence>, Decision['kind']]>([
   ['nothing is stale', {}, 'nothing'],
-  ['a stale outdate request', asked, 'withdraw-ask'],
+  ['a stale outdate request', asked, 'withdraw-request'],
   [
     'the constraint of this generation',
     { cluster: cluster({ constraint: constraintOf('n1', GENERATION) }) },
-    'remove-claim',
+    'remove-constraint',
   ],
   [
     'an older constraint of the peer',
     { cluster: cluster({ constraint: constraintOf('n2', 3) }) },
-    'remove-claim',
+    'remove-constraint',
   ],
   [
     'an unused constraint after the link recovered',
     { cluster: cluster({ constraint: own }) },
-    'remove-claim',
+    'remove-constraint',
   ],
   [
     'a later constraint of an earlier local engine whose state is lost',
     { cluster: cluster({ constraint: constraintOf('n1', 9, OTHER_ENGINE_ID) }) },
-    'remove-claim',
+    'remove-constraint',
   ],
   ['a later constraint of the peer', { cluster: cluster({ constraint: constraintOf('n2', 9) }) }, 'nothing'],
   ['no quorum', { quorate: false, cluster: cluster({ constraint: own }) }, 'nothing'],
   ['the peer is unresponsive but online', silent(online), 'wait'],
   ['the peer is unresponsive and lost, but not fenced', silent(unclear), 'wait'],
-  ['the peer is unresponsive and fenced', silent(fenced), 'place-claim'],
+  ['the peer is unresponsive and fenced', silent(fenced), 'place-constraint'],
   [
     'the peer is unresponsive and fenced, and the constraint exists',
     { ...asked, ...silent(fenced, { constraint: own }) },
@@ -280,7 +280,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
 
 test('a guest power-off withdraws the outdate request', () => {
   const ended = { engine: engine({ state: 'ended' }) };
-  expect(kindOf(frozen({ ...ended, ...asked }))).toBe('withdraw-ask');
+  expect(kindOf(frozen({ ...ended, ...asked }))).toBe('withdraw-request');
   expect(kindOf(frozen(ended))).toBe('nothing');
 });
 
@@ -318,7 +318,7 @@ const orphaned: Partial<Evidence> = {
 
 test.each<[string, Partial<Evidence>, Decision['kind']]>([
   ['no outdate request', {}, 'nothing'],
-  ['a request with the link down', asked, 'say-outdated'],
+  ['a request with the link down', asked, 'acknowledge-outdate'],
   [
     'a request with the link up',
     { ...asked, engine: engine({ role: 'secondary', state: 'in-sync', connected: true }) },
@@ -327,7 +327,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   [
     'a request during the initial sync',
     { ...asked, engine: engine({ role: 'secondary', state: 'receiving', connected: true }) },
-    'say-outdated',
+    'acknowledge-outdate',
   ],
   [
     'a request and a stale request of a third node',
@@ -338,17 +338,17 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
         ['n1', request],
       ]),
     },
-    'say-outdated',
+    'acknowledge-outdate',
   ],
-  ['a request while the engine is dead', { ...asked, engine: undefined }, 'say-outdated'],
+  ['a request while the engine is dead', { ...asked, engine: undefined }, 'acknowledge-outdate'],
   ['a request that is already acknowledged', { ...asked, acks: new Map([['n2', request]]) }, 'nothing'],
   [
     'a request while state.json is not writable',
-    { ...asked, disk: { generation: 7, owner: 'n1', outdated_through: 0, writable: false } },
+    { ...asked, durable: { generation: 7, owner: 'n1', outdated_through: 0, writable: false } },
     'wait',
   ],
-  ['the primary was fenced after it created its constraint', constraintOfPrimary(), 'take-over-claim'],
-  ['an orphaned constraint with boot_elsewhere', orphaned, 'remove-claim'],
+  ['the primary was fenced after it created its constraint', constraintOfPrimary(), 'take-over-constraint'],
+  ['an orphaned constraint with boot_elsewhere', orphaned, 'remove-constraint'],
   ['an orphaned constraint without boot_elsewhere', { ...orphaned, boot_elsewhere: false }, 'nothing'],
   [
     'an orphaned constraint whose owner is not fenced',
@@ -363,7 +363,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   [
     'an orphaned constraint, and a third node reports no replica',
     { ...orphaned, ...third(emptyPeer) },
-    'remove-claim',
+    'remove-constraint',
   ],
   [
     'an orphaned constraint, and the state of a third node is unknown',
@@ -375,7 +375,10 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
   ['the constraint is more than one generation ahead', constraintOfPrimary(9), 'nothing'],
   [
     'the local replica is outdated',
-    { ...constraintOfPrimary(), disk: { generation: 7, owner: 'n1', outdated_through: 7, writable: true } },
+    {
+      ...constraintOfPrimary(),
+      durable: { generation: 7, owner: 'n1', outdated_through: 7, writable: true },
+    },
     'nothing',
   ],
   [
@@ -394,7 +397,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     'nothing',
   ],
   ['no quorum', { ...constraintOfPrimary(), quorate: false }, 'nothing'],
-  ['the constraint owner stopped before it ran unprotected', endedAfterConstraint(7), 'remove-claim'],
+  ['the constraint owner stopped before it ran unprotected', endedAfterConstraint(7), 'remove-constraint'],
   ['the constraint owner stopped after it ran unprotected', endedAfterConstraint(8), 'nothing'],
   ['the constraint owner lost its state', endedAfterConstraint(0, false, true), 'nothing'],
   [
@@ -412,7 +415,7 @@ test.each<[string, Partial<Evidence>, Decision['kind']]>([
     { ...asked, engine: engine({ role: 'secondary', state: 'handed-over' }) },
     'nothing',
   ],
-  ['its own request from when it was primary', { requests: new Map([['n2', request]]) }, 'withdraw-ask'],
+  ['its own request from when it was primary', { requests: new Map([['n2', request]]) }, 'withdraw-request'],
 ])('secondary, %s', (_, change, kind) => {
   expect(kindOf(replica(change))).toBe(kind);
 });
@@ -430,13 +433,14 @@ test('an unused constraint is removed unless its owner may be about to boot the 
       ['n2', { ...online, role }],
     ]);
     const others = new Map([['n2', { runs: false, has_copy: false, generation: GENERATION }]]);
-    const disk = { generation: GENERATION, owner: 'n1', outdated_through: 0, writable: true, state_lost };
-    return decide(frozen({ engine: idle, disk, others, promoting, cluster: cluster({ constraint, nodes }) }))
-      .kind;
+    const durable = { generation: GENERATION, owner: 'n1', outdated_through: 0, writable: true, state_lost };
+    return decide(
+      frozen({ engine: idle, durable, others, promoting, cluster: cluster({ constraint, nodes }) }),
+    ).kind;
   };
-  expect(decideWith(constraintOf('n1', GENERATION + 1), 'unpromoted')).toBe('remove-claim');
+  expect(decideWith(constraintOf('n1', GENERATION + 1), 'unpromoted')).toBe('remove-constraint');
   expect(decideWith(constraintOf('n1', GENERATION + 1), 'unpromoted', true)).toBe('nothing');
   expect(decideWith(constraintOf('n1', GENERATION + 1), 'unpromoted', false, true)).toBe('nothing');
   expect(decideWith(constraintOf('n2', GENERATION + 1), 'unpromoted')).toBe('nothing');
-  expect(decideWith(constraintOf('n2', GENERATION + 1), 'stopped')).toBe('remove-claim');
+  expect(decideWith(constraintOf('n2', GENERATION + 1), 'stopped')).toBe('remove-constraint');
 });

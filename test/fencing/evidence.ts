@@ -60,7 +60,7 @@ export function frozen(change: Partial<Evidence> = {}): Evidence {
     peers: ['n2'],
     holder: 'n2',
     engine: engine(),
-    disk: { generation: GENERATION, owner: 'n1', outdated_through: 0, writable: true },
+    durable: { generation: GENERATION, owner: 'n1', outdated_through: 0, writable: true },
     quorate: true,
     cluster: cluster(),
     requests: new Map(),
@@ -81,7 +81,7 @@ export function replica(change: Partial<Evidence> = {}): Evidence {
     peers: ['n1'],
     holder: undefined,
     engine: engine({ engine_id: OTHER_ENGINE_ID, role: 'secondary', state: 'in-sync' }),
-    disk: { generation: GENERATION, owner: 'n1', outdated_through: 0, writable: true },
+    durable: { generation: GENERATION, owner: 'n1', outdated_through: 0, writable: true },
     cluster: cluster({
       nodes: new Map([
         ['n1', fenced],

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Membership, NodeView, RecordedRole } from '../../src/pacemaker/cluster-view.js';
 import { decide, decideConstraintTransfer } from '../../src/fencing/decide.js';
-import { decideColdStart, decideHotPromotion } from '../../src/fencing/decide-promotion.js';
+import { clearColdStart, clearHotPromotion } from '../../src/fencing/promotion/clearance.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
 import { sameToken } from '../../src/fencing/outdate-token.js';
 import { ENGINE_ID, OTHER_ENGINE_ID } from './evidence.js';
@@ -48,7 +48,7 @@ const evidence: fc.Arbitrary<Evidence> = fc.record({
   peers: fc.constantFrom(['n2'], ['n2', 'n3']),
   holder: fc.constantFrom('n2', undefined),
   engine: fc.option(engine, { nil: undefined, freq: 9 }),
-  disk: fc.record({
+  durable: fc.record({
     generation,
     owner: fc.option(node),
     outdated_through: fc.integer({ min: 0, max: 2 }),
@@ -118,13 +118,15 @@ test('solo requires quorum, the constraint, writable state, and every replica ou
       const decision = decide(all);
       if (decision.kind !== 'enter-solo') return;
       decided += 1;
-      const { engine: primary, cluster, disk, me } = all;
+      const { engine: primary, cluster, durable, me } = all;
       const isAlone = primary?.state === 'frozen' && (!primary.connected || primary.silent);
       const isPeerDown = primary?.silent === true && mayHaveReplica(all).every((peer) => isGone(all, peer));
       expect(primary?.role === 'primary' && (isAlone || isPeerDown)).toBe(true);
       expect(all.quorate).toBe(true);
-      expect(decision.generation).toBeGreaterThan(Math.max(primary?.generation ?? Infinity, disk.generation));
-      expect(disk.writable).toBe(true);
+      expect(decision.generation).toBeGreaterThan(
+        Math.max(primary?.generation ?? Infinity, durable.generation),
+      );
+      expect(durable.writable).toBe(true);
       const token = { through: primary?.generation ?? NaN, engine_id: primary?.engine_id ?? '' };
       const isSafe = (peer: string) => sameToken(all.acks.get(peer), token) || isGone(all, peer);
       // An outdate notice comes from the only replica, so it needs no further proof.
@@ -145,21 +147,21 @@ test('promotion requires proof that the primary is down, and a replica that is n
   let decided = 0;
   fc.assert(
     fc.property(evidence, (all) => {
-      const promotion = decideHotPromotion(all, 'vm1');
-      if (promotion.kind !== 'allow' && promotion.kind !== 'replace-claim') return;
+      const promotion = clearHotPromotion(all, 'vm1');
+      if (promotion.kind !== 'allow' && promotion.kind !== 'replace-constraint') return;
       decided += 1;
-      const { engine: secondary, cluster, disk, me } = all;
+      const { engine: secondary, cluster, durable, me } = all;
       expect(['in-sync', 'handed-over', 'parked']).toContain(secondary?.state);
-      expect(secondary?.generation).toBeGreaterThan(disk.outdated_through);
+      expect(secondary?.generation).toBeGreaterThan(durable.outdated_through);
       expect(all.quorate).toBe(true);
       const begins = promotion.kind === 'allow' ? promotion.generation : promotion.constraint.generation;
-      expect(begins).toBeGreaterThan(Math.max(secondary?.generation ?? Infinity, disk.generation));
+      expect(begins).toBeGreaterThan(Math.max(secondary?.generation ?? Infinity, durable.generation));
       if (cluster?.target === undefined) {
         // A manual run may resume only a parked guest, which has no other copy.
         expect(secondary?.state).toBe('parked');
         return;
       }
-      const owners = disk.owner === null || disk.owner === me ? all.peers : [disk.owner];
+      const owners = durable.owner === null || durable.owner === me ? all.peers : [durable.owner];
       const suspects = isFencingProof(all) ? owners : [...owners, ...all.peers];
       for (const owner of suspects) expectNoGuest(all, owner);
       expect(all.peers.some((peer) => all.others.get(peer)?.runs)).toBe(false);
@@ -182,7 +184,7 @@ test('a cold start requires no foreign constraint and, without fencing, online p
     fc.property(evidence, (all) => {
       const { cluster, me, peers } = all;
       const generation = cluster?.constraint?.generation ?? 1;
-      const start = decideColdStart(all, 'vm1', generation);
+      const start = clearColdStart(all, 'vm1', generation);
       if (start.kind === 'retry' || start.kind === 'refuse') return;
       decided[isFencingProof(all) ? 'fenced' : 'unfenced'] += 1;
       expect(cluster?.dc).toBeDefined();
@@ -226,10 +228,10 @@ test('a node that marks itself outdated has no guest and no connected replica', 
   fc.assert(
     fc.property(evidence, (all) => {
       const decision = decide(all);
-      if (decision.kind !== 'say-outdated') return;
+      if (decision.kind !== 'acknowledge-outdate') return;
       decided += 1;
       expect(all.engine?.role).not.toBe('primary');
-      expect(all.disk.writable).toBe(true);
+      expect(all.durable.writable).toBe(true);
       expect(all.peers).toContain(decision.requester);
       expect(all.requests.get(decision.requester)).toEqual(decision.token);
       for (const one of all.peers)
@@ -261,7 +263,7 @@ test('a guest is killed only for a later generation, and only obsolete constrain
         });
         expect(Math.max(...claimed, ...running)).toBeGreaterThan(all.engine?.generation ?? Infinity);
       }
-      if (decision.kind === 'remove-claim') {
+      if (decision.kind === 'remove-constraint') {
         const owner = all.others.get(decision.constraint.owner);
         if (all.engine?.role !== 'primary') {
           if (decision.is_used) {
@@ -273,7 +275,7 @@ test('a guest is killed only for a later generation, and only obsolete constrain
             return;
           }
           // The guest stopped before that generation started.
-          const known = decision.constraint.owner === all.me ? all.disk : owner;
+          const known = decision.constraint.owner === all.me ? all.durable : owner;
           expect(known?.generation).toBeLessThan(decision.constraint.generation);
           expect(owner?.runs === true && decision.constraint.owner !== all.me).toBe(false);
           return;
@@ -282,11 +284,11 @@ test('a guest is killed only for a later generation, and only obsolete constrain
         const isOwn = decision.constraint.owner === all.me;
         expect(isOwn || decision.constraint.generation <= all.engine.generation).toBe(true);
       }
-      if (decision.kind === 'replace-claim' || decision.kind === 'take-over-claim')
+      if (decision.kind === 'replace-constraint' || decision.kind === 'take-over-constraint')
         expect(decision.stale).toEqual(current);
     }),
     { numRuns: RUNS },
   );
-  for (const kind of ['give-up', 'remove-claim', 'replace-claim', 'take-over-claim'])
+  for (const kind of ['give-up', 'remove-constraint', 'replace-constraint', 'take-over-constraint'])
     expect(kinds.get(kind), kind).toBeGreaterThan(DECIDED_MIN);
 });

@@ -3,8 +3,9 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { obstacles } from '../../src/cli/check-protection.js';
 import { parseXml } from '../../src/common/xml.js';
+import type { ReportedEngineStatus } from '../../src/engine/messages.js';
 import type { VmState } from '../../src/monitoring/assess.js';
-import { localInstanceOf } from '../../src/monitoring/local-instance.js';
+import { localInstanceOf, type InstanceStatus } from '../../src/monitoring/local-instance.js';
 import { evidenceOf, protectionOf } from '../../src/monitoring/overview.js';
 import { summarize } from '../../src/monitoring/summary.js';
 import { readClusterStatus, type ClusterStatus } from '../../src/pacemaker/cluster-status.js';
@@ -223,7 +224,8 @@ test('the VMs in the output of Pacemaker 3 are found', () => {
   expect(readClusterStatus(parseXml(xml)).vms).toEqual([{ id: 'vm1', clone: 'vm1-clone', disabled: false }]);
 });
 
-const replyOf = (role: string) => JSON.parse(released(`status-${role}.json`)) as { engine: { peer: object } };
+const replyOf = (role: string) =>
+  JSON.parse(released(`status-${role}.json`)) as InstanceStatus & { engine: ReportedEngineStatus };
 
 test('supervisors of the last release give a protected VM', () => {
   const { report } = localInstanceOf(replyOf('primary'));

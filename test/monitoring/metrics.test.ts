@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
+import type { ReportedEngineStatus } from '../../src/engine/messages.js';
 import { localInstanceOf } from '../../src/monitoring/local-instance.js';
 import { parseListenAddress, serveMetrics } from '../../src/monitoring/metrics-server.js';
 import { formatMetrics } from '../../src/monitoring/metrics.js';
@@ -8,9 +9,9 @@ import { evidenceOf, protectionOf } from '../../src/monitoring/overview.js';
 import { released } from '../fixtures/released.js';
 
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
-const reply = JSON.parse(released('status-primary.json')) as { engine: object };
+const reply = JSON.parse(released('status-primary.json')) as { engine: ReportedEngineStatus };
 
-function metricsOf(engine: object): Promise<string> {
+function metricsOf(engine: ReportedEngineStatus): Promise<string> {
   const local = { ...localInstanceOf({ ...reply, engine }), read_at_ms: 0 };
   const protection = protectionOf(evidenceOf('vm1', 'down', local.report, []));
   return formatMetrics({ cluster: 'down', vms: [{ resource: 'vm1', protection, local, is_local: true }] });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decideScore } from '../../src/supervisor/cluster/decide-score.js';
+import { decideScore } from '../../src/fencing/promotion/score.js';
 import { formatNodeState, parseNodeState } from '../../src/state/attribute.js';
 import type { DurableState } from '../../src/state/durable-state.js';
 import { durableAfter, durableAtStop, type EngineView } from '../../src/state/durable-transition.js';
@@ -33,7 +33,7 @@ describe('persistent state transitions', () => {
               engine,
               durable: left,
               peer_disks: onlyPeer(undefined),
-              disk_writable: true,
+              state_writable: true,
             }),
           ).toBeNull();
         }
@@ -65,7 +65,7 @@ describe('persistent state transitions', () => {
                 engine: empty,
                 durable: left,
                 peer_disks: onlyPeer(undefined),
-                disk_writable: true,
+                state_writable: true,
               }),
             ).toBeNull();
           }
@@ -155,7 +155,7 @@ describe('persistent state transitions', () => {
             engine: empty,
             durable: one,
             peer_disks: onlyPeer(seen(other)),
-            disk_writable: true,
+            state_writable: true,
           }),
         ).toBe(10);
         const score = decideScore({
@@ -163,7 +163,7 @@ describe('persistent state transitions', () => {
           engine: empty,
           durable: other,
           peer_disks: onlyPeer(seen(one)),
-          disk_writable: true,
+          state_writable: true,
         });
         expect(score).toBe(state === 'in-sync' ? 5 : null);
       }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { decideMonitor } from '../../src/supervisor/health/decide-monitor.js';
-import { decidePromotion } from '../../src/supervisor/operations/plan-promotion.js';
-import { decideScore, type Score } from '../../src/supervisor/cluster/decide-score.js';
+import { decidePromotion } from '../../src/fencing/promotion/decide-promotion.js';
+import { decideScore, type Score } from '../../src/fencing/promotion/score.js';
 import { formatNodeState } from '../../src/state/attribute.js';
 import type { DurableState } from '../../src/state/durable-state.js';
 import type { EngineView } from '../../src/state/durable-transition.js';
@@ -37,7 +37,7 @@ describe('decideScore', () => {
             engine,
             durable: persistentState(3, 'n1', sync),
             peer_disks: onlyPeer(nodeState(peer)),
-            disk_writable: true,
+            state_writable: true,
           }),
         ).toBe(score);
       }
@@ -98,7 +98,7 @@ describe('decideScore', () => {
   ])('empty engine, %s', (_, durable, peer, score) => {
     const engine = { role: 'secondary', state: 'empty' } as const;
     expect(
-      decideScore({ me: 'n1', engine, durable, peer_disks: onlyPeer(nodeState(peer)), disk_writable: true }),
+      decideScore({ me: 'n1', engine, durable, peer_disks: onlyPeer(nodeState(peer)), state_writable: true }),
     ).toBe(score);
   });
 
@@ -117,7 +117,7 @@ describe('decideScore', () => {
           engine,
           durable,
           peer_disks: onlyPeer(nodeState(said)),
-          disk_writable: true,
+          state_writable: true,
         };
         const score = decideScore({ ...evidence, boot_elsewhere: true });
         if (said.endsWith('primary') || said.endsWith('replica')) expect(score).toBeNull();
@@ -129,7 +129,7 @@ describe('decideScore', () => {
     for (const engine of engines) {
       for (const durable of allStates) {
         const evidence = { me: 'n1', engine, durable, peer_disks: onlyPeer(nodeState('0:-:none:secondary')) };
-        const score = decideScore({ ...evidence, disk_writable: false });
+        const score = decideScore({ ...evidence, state_writable: false });
         expect(score).toBe(engine.role === 'primary' && engine.state !== 'ended' ? 10000 : null);
       }
     }
@@ -142,7 +142,7 @@ describe('decideScore', () => {
         engine: undefined,
         durable: persistentState(3, 'n1', 'solo'),
         peer_disks: onlyPeer(undefined),
-        disk_writable: true,
+        state_writable: true,
       }),
     ).toBeNull();
   });
@@ -156,14 +156,14 @@ describe('decideScore', () => {
           engine,
           durable: one,
           peer_disks: onlyPeer(nodeState(formatNodeState(other, 'secondary'))),
-          disk_writable: true,
+          state_writable: true,
         }),
         decideScore({
           me: 'n2',
           engine,
           durable: other,
           peer_disks: onlyPeer(nodeState(formatNodeState(one, 'secondary'))),
-          disk_writable: true,
+          state_writable: true,
         }),
       ];
       if (one.generation === other.generation && one.owner !== other.owner) continue; // not one history
@@ -183,7 +183,7 @@ describe('a cold start among three nodes', () => {
       engine: empty,
       durable,
       peer_disks: new Map(said.map((text, index) => [`n${index + 2}`, nodeState(text)])),
-      disk_writable: true,
+      state_writable: true,
     });
 
   test('requires the state of every peer, except on the last owner', () => {
@@ -339,7 +339,7 @@ describe('decidePromotion', () => {
     const decision = decidePromotion({ ...base, ...evidence });
     expect(decision.kind).toBe(reason === undefined ? 'cold' : 'refuse');
     if ('reason' in decision) expect(decision.reason).toContain(reason);
-    expect(decideScore({ ...evidence, disk_writable: true }) === null).toBe(reason !== undefined);
+    expect(decideScore({ ...evidence, state_writable: true }) === null).toBe(reason !== undefined);
     // The check no longer applies once the node has had the guest.
     const ran = {
       ...base,
@@ -369,7 +369,7 @@ describe('decidePromotion', () => {
     const evidence = { ...base, engine, durable: persistentState(5, 'n2', 'clean') };
     const decision = decidePromotion(evidence);
     expect('reason' in decision && decision.reason).toContain('is inconsistent');
-    expect(decideScore({ ...evidence, disk_writable: true })).toBeNull();
+    expect(decideScore({ ...evidence, state_writable: true })).toBeNull();
     expect(decidePromotion({ ...evidence, engine: status({}) }).kind).toBe('cold');
   });
 
@@ -395,7 +395,7 @@ describe('decidePromotion', () => {
       ]) {
         const peer_disks = onlyPeer(said);
         const engine = status({});
-        const score = decideScore({ me: 'n1', engine, durable: one, peer_disks, disk_writable: true });
+        const score = decideScore({ me: 'n1', engine, durable: one, peer_disks, state_writable: true });
         const { kind } = decidePromotion({ ...base, me: 'n1', durable: one, engine, peer_disks });
         expect(kind).toBe(score === null ? 'refuse' : 'cold');
       }

@@ -3,10 +3,10 @@
 import { expect, test } from 'vitest';
 import type { EngineStatus } from '../../src/engine/messages.js';
 import { CONSTRAINT_REMEDY, decide } from '../../src/fencing/decide.js';
-import { decideColdStart, decideHotPromotion } from '../../src/fencing/decide-promotion.js';
+import { clearColdStart, clearHotPromotion } from '../../src/fencing/promotion/clearance.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
 import { awaitTarget } from '../../src/supervisor/operations/await-target.js';
-import { decidePromotion, type PromotionEvidence } from '../../src/supervisor/operations/plan-promotion.js';
+import { decidePromotion, type PromotionEvidence } from '../../src/fencing/promotion/decide-promotion.js';
 import { parseNodeState } from '../../src/state/attribute.js';
 import type { EngineSession } from '../../src/supervisor/process/engine-session.js';
 import type { FencingCoordinator } from '../../src/supervisor/cluster/fencing-coordinator.js';
@@ -35,11 +35,11 @@ const claimed = cib({ constraint: constraintOf(PEER, NEXT) });
 
 function evidence(change: Partial<Evidence>): Evidence {
   const secondary = engine({ role: 'secondary', state: 'in-sync', generation: GENERATION });
-  return replica({ me: ME, peers: [PEER], engine: secondary, disk: persisted, ...cib(), ...change });
+  return replica({ me: ME, peers: [PEER], engine: secondary, durable: persisted, ...cib(), ...change });
 }
 
-const hot = (change: Partial<Evidence>) => reasonOf(decideHotPromotion(evidence(change), RESOURCE));
-const cold = (change: Partial<Evidence>) => reasonOf(decideColdStart(evidence(change), RESOURCE, NEXT));
+const hot = (change: Partial<Evidence>) => reasonOf(clearHotPromotion(evidence(change), RESOURCE));
+const cold = (change: Partial<Evidence>) => reasonOf(clearColdStart(evidence(change), RESOURCE, NEXT));
 const primary = (change: Partial<Evidence>) =>
   reasonOf(decide(evidence({ engine: engine({ generation: GENERATION }), ...change })));
 
@@ -74,7 +74,7 @@ test.each<[cause: string, remedy: string, reason: string]>([
   [
     'is outdated',
     `start the node that last ran ${RESOURCE}`,
-    hot({ disk: { ...persisted, outdated_through: GENERATION } }),
+    hot({ durable: { ...persisted, outdated_through: GENERATION } }),
   ],
   ['quorum is unknown', 'check that Pacemaker is running', hot({ quorate: false, cluster: undefined })],
   [`${ME} has no quorum`, 'repair the cluster network', hot({ quorate: false })],

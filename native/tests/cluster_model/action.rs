@@ -9,20 +9,20 @@ pub enum Action {
     Complete,
     TakeAck,
     // The supervisor of a primary, during and after a freeze.
-    PlaceClaim { node: Node },
-    ReplaceClaim { node: Node },
-    AskPeer { node: Node },
-    WithdrawAsk { node: Node },
+    PlaceConstraint { node: Node },
+    ReplaceConstraint { node: Node },
+    RequestOutdate { node: Node },
+    WithdrawRequest { node: Node },
     WriteSolo { node: Node },
     EnterSolo { node: Node },
     AbandonSolo { node: Node },
     GiveUp { node: Node },
-    RemoveClaim { node: Node },
+    RemoveConstraint { node: Node },
     // The supervisor of a secondary.
     WriteOutdated { node: Node },
     Outdate { node: Node },
-    SayOutdated { node: Node },
-    TakeOverClaim { node: Node },
+    AcknowledgeOutdate { node: Node },
+    TakeOverConstraint { node: Node },
     // Any supervisor persists its engine's state.
     SaveAfter { node: Node },
     // Pacemaker, and the supervisor that it calls.

@@ -113,7 +113,7 @@ impl Cluster {
         if claimed.is_some_and(|constraint| {
             constraint.owner != node && constraint.generation <= generation
         }) {
-            self.place_claim(state, node, generation)?;
+            self.place_constraint(state, node, generation)?;
         }
         state.hosts[node].operation = Operation::Promoted;
         Some(())

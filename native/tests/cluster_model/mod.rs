@@ -1,7 +1,7 @@
 //! The transition function of the cluster model.
 
 mod action;
-mod claims;
+mod constraint;
 mod durable;
 mod early_resume;
 mod evidence;
@@ -91,28 +91,28 @@ impl Cluster {
             Action::Connect => self.connect(state)?,
             Action::Complete => Self::complete(state)?,
             Action::TakeAck => Self::take_ack(state)?,
-            Action::PlaceClaim { node }
+            Action::PlaceConstraint { node }
                 if matches!(state.hosts[node].step, Step::PromotionAllowed { .. }) =>
             {
                 self.claim_promotion(state, node)?;
             }
-            Action::PlaceClaim { node } | Action::ReplaceClaim { node } => {
+            Action::PlaceConstraint { node } | Action::ReplaceConstraint { node } => {
                 let generation = state.hosts[node].engine.frozen()? + 1;
-                self.place_claim(state, node, generation)?;
+                self.place_constraint(state, node, generation)?;
             }
-            Action::AskPeer { node } => Self::ask_peer(state, node)?,
-            Action::WithdrawAsk { node } => state.hosts[node].outdate_request = None,
+            Action::RequestOutdate { node } => Self::request_outdate(state, node)?,
+            Action::WithdrawRequest { node } => state.hosts[node].outdate_request = None,
             Action::WriteSolo { node } => self.write_solo(state, node)?,
             Action::EnterSolo { node } => Self::enter_solo(state, node)?,
             Action::AbandonSolo { node } | Action::AbandonEarlyResume { node } => {
                 state.hosts[node].step = Step::Idle;
             }
             Action::GiveUp { node } => state.end_engine(node),
-            Action::RemoveClaim { node } => self.remove_claim(state, node)?,
+            Action::RemoveConstraint { node } => self.remove_constraint(state, node)?,
             Action::WriteOutdated { node } => Self::write_outdated(state, node)?,
             Action::Outdate { node } => Self::outdate(state, node)?,
-            Action::SayOutdated { node } => Self::say_outdated(state, node),
-            Action::TakeOverClaim { node } => self.take_over_claim(state, node)?,
+            Action::AcknowledgeOutdate { node } => Self::acknowledge_outdate(state, node),
+            Action::TakeOverConstraint { node } => self.take_over_constraint(state, node)?,
             Action::SaveAfter { node } => self.save_after(state, node),
             Action::AllowPromotion { node } => self.allow_promotion(state, node),
             Action::WritePromotion { node } => Self::write_promotion(state, node)?,

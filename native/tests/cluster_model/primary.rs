@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use super::action::Action;
-use super::claims::ConstraintStatus;
+use super::constraint::ConstraintStatus;
 use super::guard::Guard;
 use super::state::{Engine, Mode, Node, OutdateAttribute, Proof, State, Step};
 
@@ -31,10 +31,10 @@ impl Cluster {
         let may_remove = mode == Mode::Protected
             || (mode != Mode::Frozen && !self.has_guard(Guard::ConstraintStaysUntilAck));
         if may_remove && is_removable {
-            actions.push(Action::RemoveClaim { node });
+            actions.push(Action::RemoveConstraint { node });
         }
         if may_remove && host.outdate_request.is_some() {
-            actions.push(Action::WithdrawAsk { node });
+            actions.push(Action::WithdrawRequest { node });
         }
         if mode == Mode::Frozen && !state.connected {
             self.frozen_actions(state, node, generation, actions);
@@ -47,26 +47,26 @@ impl Cluster {
             actions.push(Action::WriteSolo { node });
             return;
         }
-        let claims = self.claims(state, node, generation);
-        match claims {
+        let status = self.constraint_status(state, node, generation);
+        match status {
             ConstraintStatus::Newer if self.has_guard(Guard::YieldToNewerConstraint) => {
                 actions.push(Action::GiveUp { node });
                 return;
             }
-            ConstraintStatus::None => actions.push(Action::PlaceClaim { node }),
+            ConstraintStatus::None => actions.push(Action::PlaceConstraint { node }),
             ConstraintStatus::Own => {}
             ConstraintStatus::Newer | ConstraintStatus::Stale => {
-                actions.push(Action::ReplaceClaim { node });
+                actions.push(Action::ReplaceConstraint { node });
             }
         }
-        if claims == ConstraintStatus::Own || !self.has_guard(Guard::ConstraintBeforeRequest) {
+        if status == ConstraintStatus::Own || !self.has_guard(Guard::ConstraintBeforeRequest) {
             if state.hosts[node].outdate_request
                 != Some(OutdateAttribute {
                     generation,
                     nonce_is_current: true,
                 })
             {
-                actions.push(Action::AskPeer { node });
+                actions.push(Action::RequestOutdate { node });
             }
             if self.proof(state, node, generation).is_some() {
                 actions.push(Action::WriteSolo { node });
@@ -74,7 +74,7 @@ impl Cluster {
         }
     }
 
-    pub fn ask_peer(state: &mut State, node: Node) -> Option<()> {
+    pub fn request_outdate(state: &mut State, node: Node) -> Option<()> {
         let generation = state.hosts[node].engine.frozen()?;
         state.hosts[node].outdate_request = Some(OutdateAttribute {
             generation,
@@ -121,7 +121,7 @@ impl Cluster {
     }
 
     /// Removes a constraint that is obsolete or blocks all promotions.
-    pub fn remove_claim(&self, state: &mut State, node: Node) -> Option<()> {
+    pub fn remove_constraint(&self, state: &mut State, node: Node) -> Option<()> {
         let dc = self.cib_of(state, node)?;
         let constraint = state.cib[dc].constraint;
         let is_removable = match state.hosts[node].engine {

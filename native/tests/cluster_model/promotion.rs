@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use super::action::Action;
-use super::claims::ConstraintStatus;
+use super::constraint::ConstraintStatus;
 use super::guard::Guard;
 use super::state::{Cib, Engine, Mode, Node, Operation, State, Step, Sync, other};
 
@@ -54,12 +54,12 @@ impl Cluster {
             }
             Step::PromotionAllowed { constraint } => {
                 // Compare and swap against the constraint seen earlier.
-                let is_changed = self.named_claim(state, node) != constraint
+                let is_changed = self.named_constraint(state, node) != constraint
                     && self.has_guard(Guard::ConstraintCompareAndSwap);
                 if is_changed || self.is_claimed_by_other(state, node) {
                     actions.push(Action::RefusePromotion { node });
                 } else if self.cib_of(state, node).is_some() {
-                    actions.push(Action::PlaceClaim { node });
+                    actions.push(Action::PlaceConstraint { node });
                 }
             }
             Step::PromotionClaimed { .. } => {
@@ -91,7 +91,7 @@ impl Cluster {
     /// As in Pacemaker's scheduler, a newer peer constraint bans a replica, and any peer constraint bans a cold start.
     fn is_claimed_by_other(&self, state: &State, node: Node) -> bool {
         if let Some(generation) = state.hosts[node].engine.complete() {
-            self.claims(state, node, generation) == ConstraintStatus::Newer
+            self.constraint_status(state, node, generation) == ConstraintStatus::Newer
                 && self.has_guard(Guard::PeerConstraintBarsPromotion)
         } else {
             let constraint = self.read(state, node).and_then(|cib| cib.constraint);
@@ -111,13 +111,13 @@ impl Cluster {
         }
     }
 
-    fn named_claim(&self, state: &State, node: Node) -> Option<(Node, u8)> {
+    fn named_constraint(&self, state: &State, node: Node) -> Option<(Node, u8)> {
         let constraint = self.read(state, node)?.constraint?;
         Some((constraint.owner, constraint.generation))
     }
 
     pub fn note_promotion(&self, state: &mut State, node: Node) {
-        let constraint = self.named_claim(state, node);
+        let constraint = self.named_constraint(state, node);
         state.hosts[node].step = Step::PromotionAllowed { constraint };
     }
 
@@ -137,7 +137,7 @@ impl Cluster {
         let boots =
             host.engine == Engine::Empty && self.has_guard(Guard::ConstraintBeforeColdStart);
         if has_claim || boots {
-            self.place_claim(state, node, generation)?;
+            self.place_constraint(state, node, generation)?;
         }
         state.hosts[node].step = Step::PromotionClaimed { generation };
         Some(())

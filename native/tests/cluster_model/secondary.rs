@@ -16,7 +16,7 @@ impl Cluster {
             self.answers(state, node, outdate_request.generation, actions);
         }
         if self.is_superseded(state, node) {
-            actions.push(Action::RemoveClaim { node });
+            actions.push(Action::RemoveConstraint { node });
         }
         let constraint = self.read(state, node).and_then(|cib| cib.constraint);
         if constraint.is_some_and(|constraint| constraint.is_restoring)
@@ -25,13 +25,13 @@ impl Cluster {
             return;
         }
         if self.has_guard(Guard::UnstartedIsRemoved) && self.is_unstarted(state, node) {
-            actions.push(Action::RemoveClaim { node });
+            actions.push(Action::RemoveConstraint { node });
         }
         if self.is_orphaned(state, node) {
-            actions.push(Action::RemoveClaim { node });
+            actions.push(Action::RemoveConstraint { node });
         }
         if self.may_take_over(state, node) {
-            actions.push(Action::TakeOverClaim { node });
+            actions.push(Action::TakeOverConstraint { node });
         }
     }
 
@@ -72,7 +72,7 @@ impl Cluster {
                 outdate_ack.generation != generation || !outdate_ack.nonce_is_current
             })
         {
-            actions.push(Action::SayOutdated { node });
+            actions.push(Action::AcknowledgeOutdate { node });
         }
     }
 
@@ -161,12 +161,12 @@ impl Cluster {
             })
     }
 
-    pub fn say_outdated(state: &mut State, node: Node) {
+    pub fn acknowledge_outdate(state: &mut State, node: Node) {
         state.hosts[node].outdate_ack = Self::peer_request(state, node);
     }
 
-    pub fn take_over_claim(&self, state: &mut State, node: Node) -> Option<()> {
+    pub fn take_over_constraint(&self, state: &mut State, node: Node) -> Option<()> {
         let generation = self.read(state, node)?.constraint?.generation;
-        self.place_claim(state, node, generation)
+        self.place_constraint(state, node, generation)
     }
 }

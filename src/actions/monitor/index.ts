@@ -67,7 +67,7 @@ export async function monitor(env: Environment, handlers: MonitorHandlers): Prom
     const { code, message } = toAgentError(error, 'engine-failed');
     return await handlers.monitorFallback(env, { code, message });
   }
-  if (status.details['restart_due'] === true && isRecurring(env)) await handlers.spawnRestart(env);
+  if (status.details.restart_due === true && isRecurring(env)) await handlers.spawnRestart(env);
   return reportMonitorResult(status.monitor, env);
 }
 

@@ -19,7 +19,8 @@ import {
 import { summarizeNvram, type NvramSummary } from '../../config/nvram-file.js';
 import { locateNvram } from '../../config/nvram.js';
 import { readVm } from '../../config/read-config.js';
-import { BANNED, decideScore } from '../../supervisor/cluster/decide-score.js';
+import { BANNED } from '../../supervisor/cluster/score-attribute.js';
+import { decideScore } from '../../fencing/promotion/score.js';
 import {
   inconsistencyAttribute,
   nodeStateAttribute,
@@ -162,7 +163,7 @@ async function isWantedHere(
     const peer_disks = new Map(peers.map((peer) => [peer, parseNodeState(values.get(peer))]));
     const runs = [...peer_disks].find(([, disk]) => disk?.role === 'primary');
     if (runs) return isAwaited(me, durable, runs);
-    const evidence = { me, engine, durable, peer_disks, disk_writable: true, boot_elsewhere, boot };
+    const evidence = { me, engine, durable, peer_disks, state_writable: true, boot_elsewhere, boot };
     if (decideScore(evidence) !== null) return true;
     if (![...peer_disks.values()].includes(undefined) || monotonic() >= deadline) return false;
     await sleep(limits.shutdown_poll_ms);

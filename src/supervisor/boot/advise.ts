@@ -3,7 +3,7 @@ import { eraOf } from '../../common/era.js';
 import type { Candidate, CandidateDisk } from '../../config/candidate.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
-import { isNewer, mayHaveLostState } from '../cluster/decide-score.js';
+import { isNewer, mayHaveLostState } from '../../fencing/promotion/compare-states.js';
 import { formatTimestamp } from '../cluster/status-attribute.js';
 import type { Advice } from './attributes.js';
 import {

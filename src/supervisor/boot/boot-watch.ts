@@ -18,7 +18,7 @@ import { isForced, readForcedBoot, writeForcedBoot, type ForcedBoot } from '../.
 import { permitConfiguredDisks, revokePermit } from '../../state/overwrite-permit.js';
 import { readSpec } from '../../state/launch.js';
 import { AttributeReconciler } from '../cluster/attribute-reconciler.js';
-import type { BootEvidence } from '../cluster/decide-score.js';
+import type { BootEvidence } from '../../fencing/promotion/evidence.js';
 import type { EngineSession } from '../process/engine-session.js';
 import type { LocalEngineParts } from '../process/local-engine.js';
 import { advise } from './advise.js';

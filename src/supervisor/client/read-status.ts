@@ -1,25 +1,16 @@
 import { AgentError, errorCodes, type ErrorCode } from '../../common/error.js';
 import type { Message } from '../../common/message.js';
 import type { Flow } from '../health/output-flow.js';
+import type { StatusReply } from './status-reply.js';
 
 /**
  * The supervisor's status reply. Every monitor parses it, so this module avoids loading a schema library. Both ends
  * belong to one installation, and only the fields in use are validated.
  */
-export interface SupervisorStatus {
+export interface SupervisorStatus extends Pick<StatusReply, 'monitor' | 'failure' | 'sick' | 'flow'> {
   readonly phase: string;
-  readonly monitor: {
-    readonly code: number;
-    readonly recurring: number;
-    readonly first: number;
-    readonly reason: string | null;
-  };
-  readonly failure: { readonly code: ErrorCode; readonly message: string } | null;
-  /** Why the last health check failed, if it did. */
-  readonly sick: string | null;
-  readonly flow: Flow;
-  /** The complete reply, for `kemari status`. */
-  readonly details: Message;
+  /** The complete reply. A supervisor of an earlier release omits some fields. */
+  readonly details: Partial<StatusReply>;
 }
 
 function isObject(value: unknown): value is Message {

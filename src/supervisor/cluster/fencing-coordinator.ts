@@ -14,11 +14,11 @@ import {
   type SoloProof,
 } from '../../fencing/decide.js';
 import {
-  decideColdStart,
-  decideHotPromotion,
-  type ColdStart,
-  type Promotion,
-} from '../../fencing/decide-promotion.js';
+  clearColdStart,
+  clearHotPromotion,
+  type ColdClearance,
+  type HotClearance,
+} from '../../fencing/promotion/clearance.js';
 import { decideWatch, type Watch } from '../../fencing/decide-watch.js';
 import type { EngineEvidence, Evidence } from '../../fencing/evidence.js';
 import { explainDecision, explainEvidence, explainPromotion } from '../../fencing/explain.js';
@@ -43,10 +43,13 @@ interface Explanation {
   readonly prospect: Outcome | null;
 }
 
-type SayOutdated = Extract<Decision, { readonly kind: 'say-outdated' }>;
+type AcknowledgeOutdate = Extract<Decision, { readonly kind: 'acknowledge-outdate' }>;
 
 /** A promotion decision that needs no further constraint change. */
-type PromotionVerdict = Exclude<Promotion | ColdStart, { readonly kind: 'place-claim' | 'replace-claim' }>;
+type Clearance = Exclude<
+  HotClearance | ColdClearance,
+  { readonly kind: 'place-constraint' | 'replace-constraint' }
+>;
 
 /** Every cold start retries once for this reason. It is an error only if the promote timeout has expired. */
 export const CONSTRAINT_UNVERIFIED =
@@ -140,7 +143,7 @@ export class FencingCoordinator {
     // On a secondary, the operator wants to know what blocks a promotion.
     const next =
       decision.kind === 'nothing' && status?.role === 'secondary' && status.state !== 'empty'
-        ? explainPromotion(node, decideHotPromotion(evidence, resource))
+        ? explainPromotion(node, clearHotPromotion(evidence, resource))
         : explainDecision(decision);
     const isGivenUp =
       this.#givenUp !== undefined && (status?.role !== 'primary' || status.generation <= this.#givenUp);
@@ -159,9 +162,9 @@ export class FencingCoordinator {
   }
 
   /** Decides whether the replica may be promoted. The cluster query must have started after the promote request. */
-  async checkPromotion(status: EngineStatus, snapshot: Promise<ClusterSnapshot>): Promise<PromotionVerdict> {
-    return await this.#claimFor(
-      decideHotPromotion(this.#evidence(status, await snapshot), this.#launch.resource),
+  async checkPromotion(status: EngineStatus, snapshot: Promise<ClusterSnapshot>): Promise<Clearance> {
+    return await this.#ensureConstraint(
+      clearHotPromotion(this.#evidence(status, await snapshot), this.#launch.resource),
     );
   }
 
@@ -170,14 +173,14 @@ export class FencingCoordinator {
     status: EngineStatus,
     generation: number,
     snapshot: Promise<ClusterSnapshot>,
-  ): Promise<PromotionVerdict> {
+  ): Promise<Clearance> {
     const evidence = this.#evidence(status, await snapshot);
-    return await this.#claimFor(decideColdStart(evidence, this.#launch.resource, generation));
+    return await this.#ensureConstraint(clearColdStart(evidence, this.#launch.resource, generation));
   }
 
   /** Creates the constraint if needed. The caller must then retry with new evidence. */
-  async #claimFor(promotion: Promotion | ColdStart): Promise<PromotionVerdict> {
-    if (promotion.kind !== 'place-claim' && promotion.kind !== 'replace-claim') return promotion;
+  async #ensureConstraint(promotion: HotClearance | ColdClearance): Promise<Clearance> {
+    if (promotion.kind !== 'place-constraint' && promotion.kind !== 'replace-constraint') return promotion;
     try {
       await this.#execute(promotion, undefined);
       return { kind: 'retry', reason: CONSTRAINT_UNVERIFIED };
@@ -276,25 +279,25 @@ export class FencingCoordinator {
   async #execute(decision: Decision, connections: number | undefined): Promise<void> {
     const { resource } = this.#launch;
     switch (decision.kind) {
-      case 'place-claim':
+      case 'place-constraint':
         await placeConstraint(resource, decision.target, decision.constraint);
         return;
-      case 'replace-claim':
-      case 'take-over-claim':
+      case 'replace-constraint':
+      case 'take-over-constraint':
         await this.#replaceConstraint(decision);
         return;
-      case 'remove-claim':
+      case 'remove-constraint':
         // Never reuse a generation, even one that another node started.
         if (decision.is_used) await this.#stateStore.noteUsed(decision.constraint.generation);
         await removeConstraint(resource, decision.constraint);
         return;
-      case 'ask-peer':
+      case 'request-outdate':
         await this.#state.outdateRequest.send(decision.request);
         return;
-      case 'withdraw-ask':
+      case 'withdraw-request':
         await this.#state.outdateRequest.remove();
         return;
-      case 'say-outdated':
+      case 'acknowledge-outdate':
         await this.#acknowledgeRequest(decision);
         return;
       case 'enter-solo':
@@ -309,7 +312,7 @@ export class FencingCoordinator {
     }
   }
 
-  async #acknowledgeRequest({ requester, token, last_copy }: SayOutdated): Promise<void> {
+  async #acknowledgeRequest({ requester, token, last_copy }: AcknowledgeOutdate): Promise<void> {
     const { resource, node } = this.#launch;
     // Verify that the requester is alive after reading its request. If it is dead, this replica is needed for the
     // failover.
@@ -369,7 +372,7 @@ export class FencingCoordinator {
       peers: launch.peers,
       holder: status?.peer.node ?? undefined,
       engine: status && engineEvidence(status, this.#link_down_ms),
-      disk: {
+      durable: {
         generation,
         owner,
         outdated_through,

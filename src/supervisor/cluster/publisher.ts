@@ -1,14 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from 'pino';
 import { wallClock } from '../../common/clock.js';
-import type { EngineStatus } from '../../engine/messages.js';
+import { runsGuest, type EngineStatus } from '../../engine/messages.js';
+import { isComplete } from '../../fencing/decide.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
 import { limits } from '../../common/limits.js';
 import type { BootWatch } from '../boot/boot-watch.js';
 import type { AttributeReconciler } from './attribute-reconciler.js';
 import type { Phase } from '../health/decide-monitor.js';
-import { currentNvram } from './decide-nvram.js';
-import { decideScore, scoreAttributeValue } from './decide-score.js';
+import { currentNvram } from '../../fencing/promotion/nvram.js';
+import { decideScore } from '../../fencing/promotion/score.js';
+import { scoreAttributeValue } from './score-attribute.js';
 import { statusAttributeValue, FrozenSince } from './status-attribute.js';
 import {
   nodeStateAttribute,
@@ -133,7 +135,7 @@ export class Publisher {
       engine: alive,
       durable,
       peer_disks: this.#peerStates,
-      disk_writable: stateStore.writable,
+      state_writable: stateStore.writable,
       host_trouble: this.hostWarning !== null,
       boot_elsewhere: launch.boot_elsewhere,
       blank_disks,
@@ -177,17 +179,6 @@ export class Publisher {
 
 /** The role field of the node state attribute. */
 function roleOf(engine: EngineStatus | undefined): 'primary' | 'replica' | 'secondary' {
-  switch (engine?.state) {
-    case 'solo':
-    case 'syncing':
-    case 'protected':
-    case 'frozen':
-      return 'primary';
-    case 'in-sync':
-    case 'handed-over':
-    case 'parked':
-      return 'replica';
-    default:
-      return 'secondary';
-  }
+  if (runsGuest(engine?.state)) return 'primary';
+  return engine && isComplete(engine) ? 'replica' : 'secondary';
 }

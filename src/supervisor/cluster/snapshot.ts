@@ -87,9 +87,9 @@ async function queryTokens(attribute: string): Promise<OutdateTokens> {
 async function queryNodeStates(resource: string): Promise<Evidence['others']> {
   const found = new Map<string, PeerEvidence>();
   for (const [node, text] of await queryAttributes(nodeStateAttribute(resource))) {
-    const disk = parseNodeState(text);
-    if (!disk) continue;
-    const { role, generation, sync } = disk;
+    const state = parseNodeState(text);
+    if (!state) continue;
+    const { role, generation, sync } = state;
     const state_lost = sync === 'unknown';
     found.set(node, { runs: role === 'primary', has_copy: role === 'replica', generation, state_lost });
   }

@@ -1,4 +1,10 @@
-import { isPausedForPeer, type EngineState, type EngineStatus } from '../../engine/messages.js';
+import {
+  guestStates,
+  isPausedForPeer,
+  type EngineState,
+  type EngineStatus,
+  type GuestState,
+} from '../../engine/messages.js';
 import type { Phase } from '../health/decide-monitor.js';
 import type { ReplicationState } from '../../state/durable-state.js';
 
@@ -64,6 +70,12 @@ export function statusAttributeValue(evidence: StatusEvidence): string | null {
     case 'ended':
       return 'powered off';
   }
+}
+
+/** The state in a value of the status attribute, or undefined if that node runs no guest. */
+export function guestStateOf(status: string): GuestState | undefined {
+  const [word] = /^\w+/.exec(status) ?? [];
+  return guestStates.find((state) => state === word);
 }
 
 /** Uses a timestamp, as crm_mon does. An elapsed time would need a CIB write every second. */

@@ -2,20 +2,10 @@
 import * as v from 'valibot';
 import { limits } from '../../common/limits.js';
 import { printable } from '../../common/printable.js';
-import type { EngineStatus } from '../../engine/messages.js';
+import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { asciiText } from '../../pacemaker/exit-reason.js';
 import { formatTimestamp } from '../cluster/status-attribute.js';
-
-export const primaryConditions = [
-  'protected',
-  /** The guest runs, and a replica is being built. */
-  'syncing',
-  /** The guest runs, but would not survive the loss of its node. */
-  'unprotected',
-  'frozen',
-  'crashed',
-  'unhealthy',
-] as const;
+import { deriveProtection, primaryConditions } from './protection.js';
 
 /** `unready` describes a complete replica that cannot be promoted. */
 const conditionNames = [...primaryConditions, 'unready'] as const;
@@ -43,23 +33,23 @@ export function conditionOf(evidence: ConditionEvidence): Condition | undefined 
   const { state, crash, last_error } = engine;
   if (state === 'in-sync' && replica_problem !== undefined)
     return { name: 'unready', reason: replica_problem };
-  if (state !== 'protected' && state !== 'syncing' && state !== 'solo' && state !== 'frozen')
-    return undefined;
-  if (crash !== null) {
-    const reason =
-      crash === 'watchdog'
-        ? 'the guest is paused after a watchdog timeout'
-        : 'the guest panicked and is paused';
-    return { name: 'crashed', reason };
-  }
-  if (state === 'frozen') return { name: 'frozen', reason: last_error ?? 'the secondary does not respond' };
-  if (engine.disks_refuse)
-    return { name: 'unhealthy', reason: last_error ?? "the guest's disks return I/O errors" };
-  if (engine.disks_wait_ms >= limits.disk_errors_ms)
-    return { name: 'unhealthy', reason: "the guest's disks do not respond" };
-  if (guest_problem !== undefined) return { name: 'unhealthy', reason: guest_problem };
-  if (state === 'solo') return { name: 'unprotected', reason: last_error ?? 'no secondary is connected' };
-  return { name: state, reason: null };
+  if (!runsGuest(state)) return undefined;
+  return deriveProtection(state, {
+    crashed: crash === null ? undefined : crashReason(crash),
+    unhealthy: diskProblem(engine) ?? guest_problem,
+    replication: last_error,
+  });
+}
+
+function crashReason(event: string): string {
+  return event === 'watchdog'
+    ? 'the guest is paused after a watchdog timeout'
+    : 'the guest panicked and is paused';
+}
+
+function diskProblem(engine: ConditionEvidence['engine']): string | undefined {
+  if (engine.disks_refuse) return engine.last_error ?? "the guest's disks return I/O errors";
+  return engine.disks_wait_ms >= limits.disk_errors_ms ? "the guest's disks do not respond" : undefined;
 }
 
 /** Dates the conditions. A change between two unprotected conditions keeps the time at which protection was lost. */

@@ -1,7 +1,8 @@
-import { isPausedForPeer, type EngineStatus } from '../../engine/messages.js';
+import { isPausedForPeer, runsGuest, type EngineStatus, type GuestState } from '../../engine/messages.js';
 import { exitCode, type ExitCode } from '../../pacemaker/exit-codes.js';
 import { limits } from '../../common/limits.js';
 import type { ReplicationState } from '../../state/durable-state.js';
+import { deriveProtection } from './protection.js';
 
 export type Phase = 'starting' | 'running' | 'failed' | 'lost' | 'stopping';
 
@@ -98,25 +99,8 @@ function baseVerdict(evidence: MonitorEvidence): MonitorVerdict {
       exitCode.ok,
       'the guest was handed over and runs here: the cluster has yet to promote this node',
     );
+  if (runsGuest(engine.state)) return primaryVerdict(engine.state, engine, evidence.resource);
   switch (engine.state) {
-    case 'protected':
-      return plain(exitCode.promoted);
-    case 'frozen':
-      return isPausedForPeer(engine)
-        ? {
-            code: exitCode.promoted,
-            recurring: exitCode.degraded_promoted,
-            reason: `${engine.paused_for === 'freeze' ? 'frozen for freeze_timeout' : 'frozen with commit=sync'}: the guest is paused until the peer is back or fenced; run kemari fence-peer ${evidence.resource ?? 'RESOURCE'}`,
-          }
-        : plain(exitCode.promoted);
-    case 'solo':
-    case 'syncing':
-      return {
-        code: exitCode.promoted,
-        recurring: exitCode.degraded_promoted,
-        reason:
-          engine.state === 'solo' && engine.last_error ? `${NO_REPLICA}: ${engine.last_error}` : NO_REPLICA,
-      };
     case 'ended':
       return {
         ...plain(exitCode.not_running, 'the guest has powered itself off'),
@@ -142,4 +126,26 @@ function baseVerdict(evidence: MonitorEvidence): MonitorVerdict {
         sync === 'outdated' ? 'outdated: this node is waiting for a new replica' : 'there is no replica yet',
       );
   }
+}
+
+/** The result is degraded if the guest has no replica or is paused for its peer. Deep monitors judge the guest's health. */
+function primaryVerdict(
+  state: GuestState,
+  engine: NonNullable<MonitorEvidence['engine']>,
+  resource = 'RESOURCE',
+): MonitorVerdict {
+  const degraded = (reason: string) => ({
+    code: exitCode.promoted,
+    recurring: exitCode.degraded_promoted,
+    reason,
+  });
+  const { name } = deriveProtection(state);
+  if (name === 'syncing') return degraded(NO_REPLICA);
+  if (name === 'unprotected')
+    return degraded(engine.last_error ? `${NO_REPLICA}: ${engine.last_error}` : NO_REPLICA);
+  if (!isPausedForPeer(engine)) return plain(exitCode.promoted);
+  const cause = engine.paused_for === 'freeze' ? 'frozen for freeze_timeout' : 'frozen with commit=sync';
+  return degraded(
+    `${cause}: the guest is paused until the peer is back or fenced; run kemari fence-peer ${resource}`,
+  );
 }

@@ -3,7 +3,7 @@ import type { EngineStatus } from '../../engine/messages.js';
 import { queryAttributes } from '../../pacemaker/tools.js';
 import { scoreAttribute } from '../../state/attribute.js';
 
-/** Score of a replica whose host reaches the guest's disks (`decide-score.ts`). */
+/** Score of a replica whose host reaches the guest's disks (`fencing/promotion/score.ts`). */
 const READY = 1000;
 
 /** Whether disk I/O is stalled. An I/O error is a response, so it does not count. */

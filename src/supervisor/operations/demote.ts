@@ -8,7 +8,7 @@ import { chooseSwapGeneration } from './swap-generation.js';
 import { awaitTarget } from './await-target.js';
 import type { ShutdownPlan } from '../health/stop-unhealthy-guest.js';
 import type { EngineSession } from '../process/engine-session.js';
-import { offeredScore } from '../cluster/decide-score.js';
+import { offeredScore } from '../cluster/score-attribute.js';
 import type { FencingCoordinator } from '../cluster/fencing-coordinator.js';
 import { diskFailoverTarget } from '../health/hanging-disks.js';
 import type { ResourceState, SupervisorParts } from '../resource-state.js';

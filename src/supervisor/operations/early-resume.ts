@@ -2,7 +2,7 @@ import type { Logger } from 'pino';
 import { monotonic } from '../../common/clock.js';
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
-import { nextGeneration } from './plan-promotion.js';
+import { nextGeneration } from '../../fencing/promotion/decide-promotion.js';
 import type { EngineSession } from '../process/engine-session.js';
 import { resumeGuest } from './resume-guest.js';
 import type { StateStore } from '../../state/store.js';

@@ -4,9 +4,13 @@ import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
 import { forgetDegraded } from '../../pacemaker/degraded-monitors.js';
-import { currentNvram } from '../cluster/decide-nvram.js';
-import { offeredScore } from '../cluster/decide-score.js';
-import { decidePromotion, type NewGeneration, type Promotion } from './plan-promotion.js';
+import { currentNvram } from '../../fencing/promotion/nvram.js';
+import { offeredScore } from '../cluster/score-attribute.js';
+import {
+  decidePromotion,
+  type NewGeneration,
+  type Promotion,
+} from '../../fencing/promotion/decide-promotion.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { resumeGuest } from './resume-guest.js';
 import { CONSTRAINT_UNVERIFIED, type FencingCoordinator } from '../cluster/fencing-coordinator.js';

@@ -1,4 +1,4 @@
-import type { NewGeneration } from './plan-promotion.js';
+import type { NewGeneration } from '../../fencing/promotion/decide-promotion.js';
 import type { EngineSession } from '../process/engine-session.js';
 import type { StateStore } from '../../state/store.js';
 

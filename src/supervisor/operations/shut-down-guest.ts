@@ -4,7 +4,7 @@ import { messageOf } from '../../common/error.js';
 import { EngineRefusal } from '../../engine/client.js';
 import type { EngineState, EngineStatus } from '../../engine/messages.js';
 import { askToPowerOff, hasPoweredOff, type ShutdownMode } from '../../engine/power-off.js';
-import { nextGeneration } from './plan-promotion.js';
+import { nextGeneration } from '../../fencing/promotion/decide-promotion.js';
 import type { EngineSession } from '../process/engine-session.js';
 import { resumeGuest } from './resume-guest.js';
 import type { StateStore } from '../../state/store.js';

@@ -14,7 +14,7 @@ import {
 import { advise } from '../../../src/supervisor/boot/advise.js';
 import { decideForceBoot, type ForceEvidence } from '../../../src/supervisor/boot/decide-force-boot.js';
 import { decideRejoin } from '../../../src/supervisor/boot/decide-rejoin.js';
-import { decideScore, type ScoreEvidence } from '../../../src/supervisor/cluster/decide-score.js';
+import { decideScore, type ScoreEvidence } from '../../../src/fencing/promotion/score.js';
 import * as fencing from '../../fencing/evidence.js';
 import { persistentState } from '../../fixtures/evidence.js';
 
@@ -93,7 +93,7 @@ describe('the cold-start score', () => {
     more: Partial<ScoreEvidence> = {},
   ) =>
     decideScore({
-      ...{ me: 'n1', engine: { role: 'secondary', state: 'empty' }, disk_writable: true },
+      ...{ me: 'n1', engine: { role: 'secondary', state: 'empty' }, state_writable: true },
       ...{ durable, peer_disks, boot: { ...none, ...boot }, ...more },
     });
   const clean = persistentState(5, 'n1', 'clean');
@@ -142,18 +142,18 @@ describe('a constraint of a fenced node', () => {
       constraint: fencing.constraintOf('n1', 8, engine_id),
     });
     const engine = fencing.engine({ role: 'secondary', state: 'empty' });
-    const disk = { generation, owner: 'n2', outdated_through: 0, writable: true };
-    return decide(fencing.replica({ cluster, engine, disk, boot_elsewhere })).kind;
+    const durable = { generation, owner: 'n2', outdated_through: 0, writable: true };
+    return decide(fencing.replica({ cluster, engine, durable, boot_elsewhere })).kind;
   };
 
   test('stays with boot_elsewhere if it marks a restore', () => {
-    expect(step(fencing.ENGINE_ID, 7, true)).toBe('remove-claim');
+    expect(step(fencing.ENGINE_ID, 7, true)).toBe('remove-constraint');
     expect(step(RESTORE_IN_PROGRESS, 7, true)).toBe('nothing');
   });
 
   test('is removed after a forced boot', () => {
     expect(step(fencing.ENGINE_ID, 7, false)).toBe('nothing');
-    expect(step(fencing.ENGINE_ID, FORCED, false)).toBe('remove-claim');
+    expect(step(fencing.ENGINE_ID, FORCED, false)).toBe('remove-constraint');
   });
 });
 

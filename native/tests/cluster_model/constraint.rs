@@ -15,7 +15,7 @@ pub enum ConstraintStatus {
 }
 
 impl Cluster {
-    pub fn claims(&self, state: &State, node: Node, generation: u8) -> ConstraintStatus {
+    pub fn constraint_status(&self, state: &State, node: Node, generation: u8) -> ConstraintStatus {
         match self.read(state, node).and_then(|cib| cib.constraint) {
             None => ConstraintStatus::None,
             Some(constraint) if Self::is_own(constraint, node, generation) => ConstraintStatus::Own,
@@ -58,7 +58,7 @@ impl Cluster {
     }
 
     /// Replaces any existing constraint. The caller has just checked it.
-    pub fn place_claim(&self, state: &mut State, node: Node, generation: u8) -> Option<()> {
+    pub fn place_constraint(&self, state: &mut State, node: Node, generation: u8) -> Option<()> {
         let dc = self.cib_of(state, node)?;
         state.cib[dc].change();
         state.cib[dc].constraint = Some(Constraint {

@@ -1,4 +1,5 @@
-import { NVRAM_CONTENTS, type NvramSummary } from '../../config/nvram-file.js';
+import { NVRAM_CONTENTS } from '../../common/nvram-contents.js';
+import type { NvramSummary } from '../../config/nvram-file.js';
 import type { NodeState, NodeStates } from '../../state/attribute.js';
 import type { DurableState } from '../../state/durable-state.js';
 import { isNew } from '../../state/durable-transition.js';
@@ -8,6 +9,7 @@ export interface NvramEvidence {
   /** This node's copy of the UEFI variables; see `currentNvram`. */
   readonly nvram?: NvramSummary | undefined;
   readonly durable: DurableState;
+  /** The state of every peer that may have run the guest. A value is undefined if the peer has published none. */
   readonly peer_disks: NodeStates;
 }
 
@@ -23,7 +25,7 @@ export function currentNvram(
  * Finds a node that has, or may have, better UEFI variables than this one. A cold boot here would overwrite them. Pure.
  * Used copies are compared only before the first boot. A template always yields, because its file may have been lost.
  */
-export function peerWithBetterNvram({ nvram, durable, peer_disks }: NvramEvidence): string | undefined {
+function peerWithBetterNvram({ nvram, durable, peer_disks }: NvramEvidence): string | undefined {
   if (!nvram || (nvram.contents !== 'template' && !isNew(durable))) return undefined;
   return [...peer_disks].find(([, peer]) => mayBeBetter(peer, nvram, durable))?.[0];
 }

@@ -1,5 +1,6 @@
-import { isRestoring, sameConstraint, type FencingConstraint } from '../pacemaker/fencing-constraint.js';
-import type { ClusterView } from '../pacemaker/cluster-view.js';
+// The second stage of a promotion: verifies in the cluster state that no other node runs the guest or has a later one.
+import { isRestoring, sameConstraint, type FencingConstraint } from '../../pacemaker/fencing-constraint.js';
+import type { ClusterView } from '../../pacemaker/cluster-view.js';
 import {
   CONSTRAINT_REMEDY,
   isComplete,
@@ -9,26 +10,26 @@ import {
   whyNoQuorum,
   type Decision,
   type Replacement,
-} from './decide.js';
-import { mayRunOn } from './peer-state.js';
-import type { Evidence } from './evidence.js';
-import { manualConfirmation, whyFencingIsUnreliable } from './proof.js';
+} from '../decide.js';
+import { mayRunOn } from '../peer-state.js';
+import type { Evidence } from '../evidence.js';
+import { manualConfirmation, whyFencingIsUnreliable } from '../proof.js';
 
-export type Promotion =
+export type HotClearance =
   | { readonly kind: 'allow'; readonly generation: number }
   /** A stale constraint would ban the promoted guest. The caller replaces it and decides again. */
-  | ({ readonly kind: 'replace-claim' } & Replacement)
+  | ({ readonly kind: 'replace-constraint' } & Replacement)
   /** A temporary obstacle. A failed promote makes Pacemaker stop what may be the last live copy. */
   | { readonly kind: 'retry'; readonly reason: string }
   | { readonly kind: 'refuse'; readonly reason: string };
 
-type Obstacle = Extract<Promotion, { readonly reason: string }>;
+type Obstacle = Extract<HotClearance, { readonly reason: string }>;
 
-export type ColdStart =
+export type ColdClearance =
   | { readonly kind: 'allow' }
   /** If two nodes race to boot the guest, the first constraint wins. Node attributes propagate too slowly for this. */
-  | Extract<Decision, { readonly kind: 'place-claim' }>
-  | ({ readonly kind: 'replace-claim' } & Replacement)
+  | Extract<Decision, { readonly kind: 'place-constraint' }>
+  | ({ readonly kind: 'replace-constraint' } & Replacement)
   | Obstacle;
 
 /**
@@ -57,21 +58,21 @@ function runningElsewhere(
 }
 
 /** Decides whether the local replica may be promoted (I3). Pure. */
-export function decideHotPromotion(evidence: Evidence, resource: string): Promotion {
-  const { me, engine, disk, cluster } = evidence;
-  const refuse = (reason: string): Promotion => ({ kind: 'refuse', reason });
-  const retry = (reason: string): Promotion => ({ kind: 'retry', reason });
+export function clearHotPromotion(evidence: Evidence, resource: string): HotClearance {
+  const { me, engine, durable, cluster } = evidence;
+  const refuse = (reason: string): HotClearance => ({ kind: 'refuse', reason });
+  const retry = (reason: string): HotClearance => ({ kind: 'retry', reason });
   if (!engine || !isComplete(engine))
     return refuse(`${me} has no complete replica of ${resource}: wait for the initial sync`);
-  if (engine.generation <= disk.outdated_through) {
+  if (engine.generation <= durable.outdated_through) {
     return refuse(
-      `the local replica is outdated since generation ${disk.outdated_through}: start the node that last ran ${resource}`,
+      `the local replica is outdated since generation ${durable.outdated_through}: start the node that last ran ${resource}`,
     );
   }
   const unquorate = whyNoQuorum(evidence);
   if (unquorate !== undefined) return retry(unquorate);
   if (cluster?.dc === undefined) return retry(`cannot promote ${resource}: ${whyNoCib(evidence)}`);
-  const generation = Math.max(engine.generation, disk.generation) + 1;
+  const generation = Math.max(engine.generation, durable.generation) + 1;
   const { target } = cluster;
   if (target === undefined) {
     // A manual run or ocf-tester. A parked guest is the only copy, so it can safely resume.
@@ -92,13 +93,13 @@ export function decideHotPromotion(evidence: Evidence, resource: string): Promot
       `${constraint.owner} has claimed generation ${constraint.generation}, and the local replica is older: start ${constraint.owner}`,
     );
   }
-  const owner = disk.owner === me || disk.owner === null ? undefined : disk.owner;
+  const owner = durable.owner === me || durable.owner === null ? undefined : durable.owner;
   const owners = owner === undefined ? evidence.peers : [owner];
   const obstacle = runningElsewhere(owners, evidence, cluster, resource);
   if (obstacle) return obstacle;
   if (!constraint || isOwn(constraint, evidence, engine)) return { kind: 'allow', generation };
   return {
-    kind: 'replace-claim',
+    kind: 'replace-constraint',
     stale: constraint,
     constraint: { owner: me, generation, engine_id: engine.engine_id },
     target,
@@ -110,7 +111,7 @@ export function decideHotPromotion(evidence: Evidence, resource: string): Promot
  * persistent states. The owner of a constraint may have newer data or be about to boot. A lost, unfenced node may
  * still run the guest. Pure.
  */
-export function decideColdStart(evidence: Evidence, resource: string, generation: number): ColdStart {
+export function clearColdStart(evidence: Evidence, resource: string, generation: number): ColdClearance {
   const { me, engine, cluster } = evidence;
   if (cluster?.dc === undefined || !engine) {
     const reason = `cannot boot ${resource}: ${whyNoCib(evidence)}`;
@@ -151,6 +152,6 @@ export function decideColdStart(evidence: Evidence, resource: string, generation
   // Without a target this is a manual run or ocf-tester, and no other node boots the guest.
   if (target === undefined || (constraint && sameConstraint(constraint, wanted))) return { kind: 'allow' };
   return constraint
-    ? { kind: 'replace-claim', stale: constraint, constraint: wanted, target }
-    : { kind: 'place-claim', constraint: wanted, target };
+    ? { kind: 'replace-constraint', stale: constraint, constraint: wanted, target }
+    : { kind: 'place-constraint', constraint: wanted, target };
 }

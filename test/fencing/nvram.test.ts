@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import type { DiskReplicaState } from '../../../src/config/replicated-disks.js';
-import type { NvramSummary } from '../../../src/config/nvram-file.js';
-import { currentNvram } from '../../../src/supervisor/cluster/decide-nvram.js';
-import { decideScore } from '../../../src/supervisor/cluster/decide-score.js';
-import { formatNodeState, parseNodeState } from '../../../src/state/attribute.js';
-import { initialState, type DurableState } from '../../../src/state/durable-state.js';
+import type { DiskReplicaState } from '../../src/config/replicated-disks.js';
+import type { NvramSummary } from '../../src/config/nvram-file.js';
+import { currentNvram } from '../../src/fencing/promotion/nvram.js';
+import { decideScore } from '../../src/fencing/promotion/score.js';
+import { formatNodeState, parseNodeState } from '../../src/state/attribute.js';
+import { initialState, type DurableState } from '../../src/state/durable-state.js';
 
 const template: NvramSummary = { contents: 'template', modified_s: 0, digest: '0' };
 const stale: NvramSummary = { contents: 'boot-entries', modified_s: 100, digest: 'a' };
@@ -26,7 +26,7 @@ function mayBoot(me: string, own: Node, peer: Node | undefined, boot_elsewhere =
   const attribute = peer && formatNodeState(peer.durable, 'secondary', peer.blank_disks, peer.nvram);
   const peer_disks = new Map([[me === 'n1' ? 'n2' : 'n1', parseNodeState(attribute)]]);
   const engine = { role: 'secondary', state: 'empty' } as const;
-  return decideScore({ ...own, me, engine, peer_disks, boot_elsewhere, disk_writable: true }) !== null;
+  return decideScore({ ...own, me, engine, peer_disks, boot_elsewhere, state_writable: true }) !== null;
 }
 
 test.each([

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decideColdStart, decideHotPromotion } from '../../src/fencing/decide-promotion.js';
+import { clearColdStart, clearHotPromotion } from '../../src/fencing/promotion/clearance.js';
 import type { Evidence } from '../../src/fencing/evidence.js';
 import type { FencingConstraint } from '../../src/pacemaker/fencing-constraint.js';
 import type { NodeView } from '../../src/pacemaker/cluster-view.js';
@@ -69,7 +69,7 @@ test.each<[string, Partial<Evidence>, string]>([
   ['the cluster does not respond', { cluster: undefined }, 'retry'],
   [
     'the replica is outdated',
-    { disk: { generation: 7, owner: 'n1', outdated_through: 7, writable: true } },
+    { durable: { generation: 7, owner: 'n1', outdated_through: 7, writable: true } },
     'refuse',
   ],
   ['there is no replica', { engine: engine({ role: 'secondary', state: 'empty' }) }, 'refuse'],
@@ -77,9 +77,9 @@ test.each<[string, Partial<Evidence>, string]>([
   [
     'the primary was fenced between its constraint and its outdate request',
     constraintOfPrimary(),
-    'replace-claim',
+    'replace-constraint',
   ],
-  ['a stale constraint', constraintOfPrimary(6), 'replace-claim'],
+  ['a stale constraint', constraintOfPrimary(6), 'replace-constraint'],
   [
     'it says that it runs the guest',
     { others: new Map([['n1', { runs: true, has_copy: false, generation: 7 }]]) },
@@ -112,28 +112,28 @@ test.each<[string, Partial<Evidence>, string]>([
     'allow',
   ],
 ])('promotion of a replica, %s', (_, change, kind) => {
-  const promotion = decideHotPromotion(replica(change), 'vm1');
+  const promotion = clearHotPromotion(replica(change), 'vm1');
   expect(promotion.kind).toBe(kind);
   if ('reason' in promotion) expect(promotion.reason).toMatch(/vm1|n[12]|fencing|the DC/);
 });
 
 test('a refusal names the outdated generation', () => {
-  const disk = { generation: 9, owner: 'n1', outdated_through: 8, writable: true };
-  expect(decideHotPromotion(replica({ disk }), 'vm1')).toMatchObject({
+  const durable = { generation: 9, owner: 'n1', outdated_through: 8, writable: true };
+  expect(clearHotPromotion(replica({ durable }), 'vm1')).toMatchObject({
     reason: expect.stringContaining('outdated since generation 8') as string,
   });
 });
 
 const NEXT = GENERATION + 1;
-const boot = (change: Partial<Evidence>) => decideColdStart(frozen(change), 'vm1', NEXT);
+const boot = (change: Partial<Evidence>) => clearColdStart(frozen(change), 'vm1', NEXT);
 
 test('a cold start requires a constraint for this node, engine and generation', () => {
   const bootWith = (constraint: FencingConstraint | undefined) => boot({ cluster: cluster({ constraint }) });
   const [constraint, target] = [constraintOf('n1', NEXT), 'vm1-clone'];
-  expect(bootWith(undefined)).toEqual({ kind: 'place-claim', constraint, target });
+  expect(bootWith(undefined)).toEqual({ kind: 'place-constraint', constraint, target });
   expect(bootWith(constraint)).toEqual({ kind: 'allow' });
   for (const stale of [constraintOf('n1', GENERATION), constraintOf('n1', NEXT, OTHER_ENGINE_ID)])
-    expect(bootWith(stale)).toEqual({ kind: 'replace-claim', stale, constraint, target });
+    expect(bootWith(stale)).toEqual({ kind: 'replace-constraint', stale, constraint, target });
   const reason = expect.stringContaining('start n2') as string;
   for (const generation of [GENERATION, NEXT])
     expect(bootWith(constraintOf('n2', generation))).toEqual({ kind: 'refuse', reason });
@@ -183,7 +183,7 @@ test.each<[string, NodeView, Partial<Evidence>, string]>([
     cluster: cluster({ fencing: false, constraint: constraintOf('n1', NEXT) }, peer),
     ...change,
   });
-  const start = decideColdStart(evidence, 'vm1', NEXT);
+  const start = clearColdStart(evidence, 'vm1', NEXT);
   expect(start.kind).toBe(kind);
   if (start.kind === 'refuse')
     expect(start.reason).toMatch(/^n2 is offline and may still run vm1; .*: fencing is/);

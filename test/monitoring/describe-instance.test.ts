@@ -1,45 +1,51 @@
 import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { describe } from '../../src/cli/status.js';
+import type { ReportedEngineStatus } from '../../src/engine/messages.js';
+import { describeInstance } from '../../src/monitoring/describe-instance.js';
 
 interface Reply {
-  readonly ok?: { readonly status?: Readonly<Record<string, unknown>> };
+  readonly ok?: { readonly status?: ReportedEngineStatus };
 }
 
 const replies = JSON.parse(
   await readFile(new URL('../contract/control/replies.json', import.meta.url), 'utf8'),
 ) as readonly Reply[];
-const [primary, secondary] = replies.flatMap(({ ok }) => (ok?.status ? [ok.status] : []));
+const [primary, secondary] = replies.flatMap(({ ok }) => (ok?.status ? [ok.status] : [])) as [
+  ReportedEngineStatus,
+  ReportedEngineStatus,
+];
 
 test('status shows the pause reason and the guest clock lag', () => {
-  const lines = describe({ resource: 'vm1', node: 'n1', engine: primary }).split('\n');
+  const lines = describeInstance({ resource: 'vm1', node: 'n1', engine: primary }).split('\n');
   expect(lines).toContain('  paused       48% of the last seconds');
   expect(lines.join('\n')).toMatch(/ guest {8}paused: it has reached epoch_age/);
   expect(lines).toContain("  guest time   0 ms behind the host's");
 });
 
 test('status shows when output was suspended', () => {
-  const engine = { ...primary, state: 'frozen' };
+  const engine = { ...primary, state: 'frozen' as const };
   const frozen = {
     resource: 'vm1',
     node: 'n1',
     engine,
     frozen_since_ms: Date.parse('2026-01-02T03:04:05.678Z'),
   };
-  expect(describe(frozen)).toContain('primary, frozen since 2026-01-02 03:04:05Z');
-  expect(describe({ ...frozen, frozen_since_ms: null })).toMatch(/primary, frozen$/m);
+  expect(describeInstance(frozen)).toContain('primary, frozen since 2026-01-02 03:04:05Z');
+  expect(describeInstance({ ...frozen, frozen_since_ms: null })).toMatch(/primary, frozen$/m);
 });
 
 test('status omits guest timing on a secondary', () => {
-  const text = describe({ resource: 'vm1', node: 'n2', engine: secondary });
+  const text = describeInstance({ resource: 'vm1', node: 'n2', engine: secondary });
   expect(text).toContain('secondary, receiving');
   expect(text).not.toMatch(/paused|guest time/);
 });
 
 test('status shows why a guest is unhealthy', () => {
   const sick = 'monitor script /etc/kemari/web failed (exit 1)';
-  expect(describe({ resource: 'vm1', node: 'n1', engine: primary, sick }).split('\n')).toContain(
+  expect(describeInstance({ resource: 'vm1', node: 'n1', engine: primary, sick }).split('\n')).toContain(
     `  guest        UNHEALTHY: ${sick}`,
   );
-  expect(describe({ resource: 'vm1', node: 'n1', engine: primary, sick: null })).not.toContain('UNHEALTHY');
+  expect(describeInstance({ resource: 'vm1', node: 'n1', engine: primary, sick: null })).not.toContain(
+    'UNHEALTHY',
+  );
 });

@@ -1,0 +1,104 @@
+import { printable } from '../common/printable.js';
+import type { ReportedEngineStatus } from '../engine/messages.js';
+import { formatTimestamp } from '../supervisor/cluster/status-attribute.js';
+import type { InstanceStatus } from './local-instance.js';
+
+type Row = readonly [name: string, value: string];
+
+/** Formats the status of one instance on this node. */
+export function describeInstance(status: InstanceStatus): string {
+  const { resource, node, phase = 'none', engine, frozen_since_ms } = status;
+  const rows: Row[] = engine
+    ? engineRows(engine, frozen_since_ms)
+    : [['state', phase === 'none' ? 'not running' : phase]];
+  rows.push(...settingRows(status), ...supervisorRows(status));
+  const heading = [resource, node].filter(Boolean).join(' on ');
+  return [heading, ...rows.map(([name, value]) => `  ${name.padEnd(12)} ${value}`)].map(printable).join('\n');
+}
+
+/** Formats the progress of the initial sync. */
+function describeProgress(progress: NonNullable<ReportedEngineStatus['sync_progress']>): string {
+  const mebibytes = (bytes: number): string => `${Math.round(bytes / 1_048_576)} MiB`;
+  const { remaining_seconds: seconds, brake_percent: brake } = progress;
+  return [
+    `${progress.percent}%`,
+    `round ${progress.round}`,
+    `${mebibytes(progress.bytes_per_second)}/s`,
+    `${mebibytes(progress.remaining_bytes)} left`,
+    ...(typeof seconds === 'number' ? [`about ${seconds} s`] : []),
+    ...(brake > 0 ? [`the guest is paused ${brake}% of the time to let the link keep up`] : []),
+  ].join(', ');
+}
+
+/** Explanations of `paused_for`. Other engine versions may report other reasons. */
+const pausedFor = new Map([
+  ['freeze', 'freeze_timeout expired; the guest resumes when the peer reconnects or is confirmed outdated'],
+  ['hold', 'buffered output is approaching hold_mib'],
+  [
+    'ack',
+    'commit is sync; the guest resumes when the peer acknowledges the checkpoint or is confirmed outdated',
+  ],
+  [
+    'epoch',
+    'it has reached epoch_age or epoch_mib (without a link: sixteen times epoch_mib), and the last checkpoint is not acknowledged',
+  ],
+]);
+
+function engineRows(engine: ReportedEngineStatus, since: number | null | undefined): Row[] {
+  const { peer, pause_us: pause, sync_progress: progress } = engine;
+  const moment =
+    typeof since === 'number' && Number.isSafeInteger(since) ? ` since ${formatTimestamp(since)}` : '';
+  const rows: Row[] = [['state', `${engine.role}, ${engine.state}${moment}`]];
+  if (progress) rows.push(['sync', describeProgress(progress)]);
+  rows.push(['generation', `${engine.generation}, epoch ${engine.epoch}`]);
+  rows.push(['peer', `${peer.node ?? 'the other node'}, ${peer.connected ? 'connected' : 'not connected'}`]);
+  if (engine.transport === 'plain') rows.push(['sync link', 'NOT ENCRYPTED (transport plain)']);
+  rows.push(['checkpoints', String(engine.checkpoints)]);
+  if (pause) rows.push(['pause', `p50 ${pause.p50} us, p99 ${pause.p99} us`]);
+  const waits = pausedFor.get(engine.paused_for ?? '');
+  if (waits !== undefined) rows.push(['guest', `paused: ${waits}`]);
+  if (engine.checkpoint_bound === true)
+    rows.push([
+      'warning',
+      'checkpoints are the bottleneck, and the guest gets little run time: see docs/troubleshooting.md',
+    ]);
+  const crashes = engine.totals?.crashes ?? 0;
+  if (crashes > 0) rows.push(['crashes', `${crashes} (guest panics and watchdog timeouts on this node)`]);
+  if (engine.paused_percent !== null) rows.push(['paused', `${engine.paused_percent}% of the last seconds`]);
+  if (engine.guest_lag_ms !== null) rows.push(['guest time', `${engine.guest_lag_ms} ms behind the host's`]);
+  rows.push(['accelerator', [engine.accel, engine.accel_reason].filter(Boolean).join(': ')]);
+  rows.push(['tracker', [engine.tracker, engine.tracker_reason].filter(Boolean).join(': ')]);
+  if (engine.last_error !== null) rows.push(['last error', engine.last_error]);
+  return rows;
+}
+
+function settingRows(status: InstanceStatus): Row[] {
+  const { sync_endpoint: endpoint, pending_changes: pending = [], rejected_parameters = {} } = status;
+  const rows: Row[] = [];
+  if (endpoint) rows.push(['sync address', `${endpoint.address} port ${endpoint.port}`]);
+  if (typeof endpoint?.corosync_link === 'number')
+    rows.push([
+      'warning',
+      `checkpoints share Corosync link ${endpoint.corosync_link} and can delay cluster traffic: set sync_address to a dedicated network`,
+    ]);
+  if (pending.length > 0) rows.push(['pending', `${pending.join(', ')} (applied at the next cold boot)`]);
+  for (const [name, reason] of Object.entries(rejected_parameters))
+    rows.push(['rejected', `${name} keeps its previous value: ${reason}`]);
+  return rows;
+}
+
+function supervisorRows(status: InstanceStatus): Row[] {
+  const { durable, promotion_score, host_trouble, sick, monitor, failure } = status;
+  const rows: Row[] = [];
+  if (durable)
+    rows.push([
+      'on disk',
+      `generation ${durable.generation}, owner ${durable.owner ?? '-'}, ${durable.sync}`,
+    ]);
+  if (promotion_score !== undefined) rows.push(['score', promotion_score ?? 'none']);
+  if (typeof host_trouble === 'string') rows.push(['host', `WARNING: ${host_trouble}`]);
+  if (typeof sick === 'string') rows.push(['guest', `UNHEALTHY: ${sick}`]);
+  if (typeof monitor?.reason === 'string') rows.push(['note', monitor.reason]);
+  if (failure) rows.push(['failure', failure.message]);
+  return rows;
+}
