@@ -12,7 +12,9 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::clock::HostClock;
 use crate::definition::Registry;
-use crate::guest::{Guest, GuestError, Platform, QemuTestRestore, StandbyQemu, Start, executable};
+use crate::guest::qemu::machine::executable;
+use crate::guest::qemu::{Guest, QemuTestRestore, StandbyQemu};
+use crate::guest::{GuestError, Platform, Start, Vm};
 use crate::limits::HEARTBEAT;
 use crate::link::{Channel, Dialer, Fetcher, Listener};
 use crate::release::{AgentServer, HostDevice};

@@ -1,6 +1,6 @@
 //! The sync engine: keeps a replica of a running QEMU guest on a second host.
 //!
-//! Output passes through these modules in order: `hold`, `checkpoint`, `wire`, `role/secondary` (on the peer) and `release`.
+//! Output passes through these modules in order: `output_buffer`, `checkpoint`, `wire`, `role/secondary` (on the peer) and `release`.
 //! `role` implements the data thread that drives them.
 
 pub mod alive;
@@ -13,13 +13,12 @@ pub mod definition;
 pub mod disk;
 mod fault;
 pub mod guest;
-pub mod hold;
 pub mod host;
 pub mod interfaces;
 pub mod limits;
 pub mod link;
 mod log_budget;
-pub mod qmp;
+pub mod output_buffer;
 pub mod release;
 pub mod report;
 pub mod respawn;

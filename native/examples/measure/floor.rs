@@ -9,12 +9,14 @@ use std::time::{Duration, SystemTime};
 
 use kemari_engine::alive::Alive;
 use kemari_engine::guest::dirty::choice;
-use kemari_engine::guest::{AfterSave, Guest, Platform, Start, Vm, accel};
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{
+    AfterSave, Devices, GuestEvent, Network, Platform, RunControl, Start, accel,
+};
 use kemari_engine::interfaces::Interfaces;
 use kemari_engine::limits::{
     DEVICE_STATE_MAX_BYTES, PACKET_MAX_BYTES, PACKETS_PER_TURN, QMP_TIMEOUT,
 };
-use kemari_engine::qmp::GuestEvent;
 use kemari_engine::release::{Device, HostDevice};
 use kemari_engine::spec::Spec;
 use kemari_engine::sys::interface::Tap;
@@ -128,7 +130,7 @@ impl Floor {
         let paused_at = SystemTime::now();
         self.guest.stop_and_save(AfterSave::Resume)?;
         let saved_at = SystemTime::now();
-        self.guest.release()?;
+        self.guest.end_capture()?;
         self.guest.read_device_state(&mut self.state)?;
         self.guest.confirm_state()?;
         let (stopped_at, resumed_at) = (

@@ -2,8 +2,8 @@
 
 use std::io::Cursor;
 
-use kemari_engine::guest::executable;
-use kemari_engine::guest::identity::{Answers, Identity, resolve_alias};
+use kemari_engine::guest::qemu::machine::executable;
+use kemari_engine::guest::qemu::machine::identity::{Answers, Identity, resolve_alias};
 use serde_json::{Value, json};
 
 /// Input: an ELF file, a JSON object of QMP replies, or the text of QEMU's device tree.

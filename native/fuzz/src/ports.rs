@@ -40,15 +40,15 @@ const READ_BYTES: usize = 1 << 10;
 
 /// Guest RAM.
 #[derive(Clone)]
-pub struct Memory(pub Rc<RefCell<Vec<u8>>>);
+pub struct MockRam(pub Rc<RefCell<Vec<u8>>>);
 
-impl Memory {
+impl MockRam {
     pub fn new() -> Self {
         Self(Rc::new(RefCell::new(vec![0; PAGES * limits::PAGE_BYTES])))
     }
 }
 
-impl Ram for Memory {
+impl Ram for MockRam {
     fn bytes(&self) -> usize {
         self.0.borrow().len()
     }

@@ -22,8 +22,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
 use kemari_engine::control::{EngineCommand, PendingCommand, ReplyHandle};
-use kemari_engine::guest::Ram;
-use kemari_engine::qmp::GuestEvent;
+use kemari_engine::guest::{GuestEvent, Ram};
 use kemari_engine::release::Solo;
 use kemari_engine::role::{Engine, Fatal, Primary, PrimaryBuffers, PrimaryInit, Ready};
 use kemari_engine::wire::{Fingerprint, FrameKind, limits};
@@ -32,7 +31,7 @@ use self::guest::{BusyGuest, GuestModel, SaveFailure};
 use self::mocks::{CheckingTap, MockDialer, MockPorts};
 pub use self::seeds::seeds;
 use crate::frames::{frame, headings};
-use crate::ports::{IdleDisk, ManualClock, Memory, PAGES, Wire, engine};
+use crate::ports::{IdleDisk, ManualClock, MockRam, PAGES, Wire, engine};
 
 /// Flag: the frame names the epoch after that of the last request.
 const NEXT_EPOCH: u8 = 1 << 3;
@@ -72,7 +71,7 @@ struct Host {
     engine: Engine<MockPorts>,
     primary: Box<Primary<MockPorts>>,
     clock: ManualClock,
-    memory: Memory,
+    memory: MockRam,
     model: Rc<RefCell<GuestModel>>,
     tap: CheckingTap,
     wire: Wire,
@@ -110,7 +109,7 @@ impl Host {
         };
         let mut engine = engine((MockPorts, tap.clone(), calling), &clock, inbox, None);
         engine.spec.limits.hold_bytes = HOLD_BYTES;
-        let memory = Memory::new();
+        let memory = MockRam::new();
         let guest = BusyGuest {
             memory: memory.clone(),
             disks: IdleDisk::new(),
@@ -186,8 +185,8 @@ impl Host {
             inbound: true,
             // A command would stop the packet forwarding that this target must exercise.
             commands: !self.handed_over,
-            qmp_events: true,
-            qemu_exited: false,
+            guest_events: true,
+            guest_exited: false,
         };
         self.wire.room.set(self.room);
         let outcome = self.primary.step(&mut self.engine, ready);
@@ -304,7 +303,7 @@ impl Host {
                 let model = &mut *self.model.borrow_mut();
                 if !model.over {
                     model.over = true;
-                    model.qmp_events.push_back(GuestEvent::PoweredOff);
+                    model.guest_events.push_back(GuestEvent::PoweredOff);
                 }
             }
             WRITE => {

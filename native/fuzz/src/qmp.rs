@@ -5,7 +5,7 @@ use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use kemari_engine::qmp::{Events, Qmp};
+use kemari_engine::guest::qemu::qmp::{Events, Qmp};
 
 /// The input must fit into the socket buffer.
 const MAX_INPUT_BYTES: usize = 100_000;

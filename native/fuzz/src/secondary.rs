@@ -6,11 +6,12 @@ use std::rc::Rc;
 use std::sync::mpsc::channel;
 use std::time::SystemTime;
 
-use kemari_engine::guest::clock::{CapturedAt, GuestTime};
 use kemari_engine::guest::pages::PageSet;
-use kemari_engine::guest::{AfterSave, GuestError, RunState, Start, TestRestore, Vm};
+use kemari_engine::guest::{
+    AfterSave, CapturedAt, Devices, GuestError, GuestEvent, GuestTime, Memory, Network, RunControl,
+    RunState, Start, TestRestore, Vm,
+};
 use kemari_engine::link::{Dial, Dialed, IncomingPeer};
-use kemari_engine::qmp::GuestEvent;
 use kemari_engine::release::Device;
 use kemari_engine::role::{BufferSizes, Engine, Ports, Ready, Secondary, StepOutcome};
 use kemari_engine::spec::{Peer, Spec};
@@ -18,100 +19,134 @@ use kemari_engine::wire::{Fingerprint, FrameReader, Hello, HelloRole, limits};
 use uuid::Uuid;
 
 use crate::ports::{
-    IdleDisk, ManualClock, Memory, NoStandby, OneShotListener, PAGES, READER_BYTES,
+    IdleDisk, ManualClock, MockRam, NoStandby, OneShotListener, PAGES, READER_BYTES,
     STATE_MAX_BYTES, Wire, engine, spec,
 };
 
 /// A guest that waits for a state and never runs.
-pub struct IncomingGuest(Memory, IdleDisk);
+pub struct IncomingGuest(MockRam, IdleDisk);
 
 impl Vm for IncomingGuest {
-    type Ram = Memory;
-    type Disks = IdleDisk;
-
     fn fingerprint(&self, _: &Spec) -> Result<Fingerprint, GuestError> {
         Ok(Fingerprint::default())
     }
+
     fn pid(&self) -> u32 {
         1
     }
+}
+
+impl Memory for IncomingGuest {
+    type Ram = MockRam;
+
     fn pages(&self) -> usize {
         PAGES
     }
-    fn ram(&self) -> &Memory {
+
+    fn ram(&self) -> &MockRam {
         &self.0
     }
-    fn ram_mut(&mut self) -> &mut Memory {
+
+    fn ram_mut(&mut self) -> &mut MockRam {
         &mut self.0
     }
-    fn disks(&self) -> &IdleDisk {
-        &self.1
-    }
-    fn receive(&self, _: &mut [u8]) -> io::Result<Option<usize>> {
-        Ok(None)
-    }
-    fn deliver(&self, _: &[u8]) -> io::Result<bool> {
-        Ok(true)
-    }
-    fn stop_and_save(&mut self, _: AfterSave) -> Result<(), GuestError> {
-        unreachable!("a secondary never runs its guest")
-    }
-    fn release(&mut self) -> Result<(), GuestError> {
-        unreachable!("a secondary never runs its guest")
-    }
-    fn confirm_state(&mut self) -> Result<(), GuestError> {
-        unreachable!("a secondary never runs its guest")
-    }
-    fn read_device_state(&mut self, _: &mut [u8]) -> Result<usize, GuestError> {
-        unreachable!("a secondary never runs its guest")
-    }
-    fn abort_save(&mut self) -> Result<(), GuestError> {
-        unreachable!("a secondary never runs its guest")
-    }
-    fn pause(&mut self) -> Result<(), GuestError> {
-        unreachable!("a secondary never runs its guest")
-    }
-    fn resume(&mut self) -> Result<(), GuestError> {
-        unreachable!("a frame must not resume the guest")
-    }
+
     fn track(&mut self) -> Result<(), GuestError> {
         unreachable!("a secondary never runs its guest")
     }
+
     fn collect_dirty(&mut self, _: &mut PageSet, _: &mut dyn FnMut()) -> Result<(), GuestError> {
         unreachable!("a secondary never runs its guest")
     }
-    fn load(&mut self, _: &[u8], _: CapturedAt) -> Result<(), GuestError> {
-        unreachable!("a frame must not promote the replica")
+}
+
+impl RunControl for IncomingGuest {
+    fn pause(&mut self) -> Result<(), GuestError> {
+        unreachable!("a secondary never runs its guest")
     }
-    fn time(&self) -> Option<GuestTime> {
-        None
+
+    fn resume(&mut self) -> Result<(), GuestError> {
+        unreachable!("a frame must not resume the guest")
     }
-    fn stopped_at(&self) -> Option<SystemTime> {
-        None
-    }
+
     fn press_power_button(&mut self) -> Result<(), GuestError> {
         unreachable!("the fuzzer never sends this command")
     }
+
     fn run_state(&mut self) -> Result<RunState, GuestError> {
         unreachable!("the fuzzer never sends this command")
     }
-    fn announce(&mut self) -> Result<(), GuestError> {
-        unreachable!("a secondary never runs its guest")
-    }
+
     fn pump_events(&mut self) -> Result<(), GuestError> {
         Ok(())
     }
+
     fn next_event(&mut self) -> Option<GuestEvent> {
         None
     }
+
     fn exit_error(&mut self) -> GuestError {
         unreachable!("the mock guest never exits")
+    }
+
+    fn time(&self) -> Option<GuestTime> {
+        None
+    }
+
+    fn stopped_at(&self) -> Option<SystemTime> {
+        None
+    }
+}
+
+impl Devices for IncomingGuest {
+    type Disks = IdleDisk;
+
+    fn disks(&self) -> &IdleDisk {
+        &self.1
+    }
+
+    fn stop_and_save(&mut self, _: AfterSave) -> Result<(), GuestError> {
+        unreachable!("a secondary never runs its guest")
+    }
+
+    fn end_capture(&mut self) -> Result<(), GuestError> {
+        unreachable!("a secondary never runs its guest")
+    }
+
+    fn read_device_state(&mut self, _: &mut [u8]) -> Result<usize, GuestError> {
+        unreachable!("a secondary never runs its guest")
+    }
+
+    fn confirm_state(&mut self) -> Result<(), GuestError> {
+        unreachable!("a secondary never runs its guest")
+    }
+
+    fn abort_save(&mut self) -> Result<(), GuestError> {
+        unreachable!("a secondary never runs its guest")
+    }
+
+    fn load(&mut self, _: &[u8], _: CapturedAt) -> Result<(), GuestError> {
+        unreachable!("a frame must not promote the replica")
+    }
+}
+
+impl Network for IncomingGuest {
+    fn receive(&self, _: &mut [u8]) -> io::Result<Option<usize>> {
+        Ok(None)
+    }
+
+    fn deliver(&self, _: &[u8]) -> io::Result<bool> {
+        Ok(true)
+    }
+
+    fn announce(&mut self) -> Result<(), GuestError> {
+        unreachable!("a secondary never runs its guest")
     }
 }
 
 /// A test restore that completes at the second poll. It passes if the state has an even length.
 pub struct Parity {
-    memory: Memory,
+    memory: MockRam,
     loaded: Option<(Vec<u8>, Vec<u8>)>,
     polls: u8,
     passed: Rc<Cell<bool>>,
@@ -173,7 +208,7 @@ impl Dial<Wire> for NoDialer {
 
 /// The secondary's mock ports.
 pub struct MockPorts {
-    memory: Memory,
+    memory: MockRam,
     passed: Rc<Cell<bool>>,
 }
 
@@ -220,14 +255,14 @@ pub struct Host {
     engine: Engine<MockPorts>,
     secondary: Option<Box<Secondary<MockPorts>>>,
     wire: Wire,
-    pub memory: Memory,
+    pub memory: MockRam,
     /// The last test restore passed.
     pub passed: Rc<Cell<bool>>,
 }
 
 impl Host {
     pub fn new() -> Self {
-        let memory = Memory::new();
+        let memory = MockRam::new();
         let (wire, passed) = (Wire::default(), Rc::default());
         let mocks = MockPorts {
             memory: memory.clone(),

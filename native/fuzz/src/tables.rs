@@ -1,7 +1,7 @@
 //! Fuzzes the parsers for QEMU's RAM block table and `/proc/PID/maps`.
 
 use kemari_engine::guest::dirty::Layout;
-use kemari_engine::guest::ram_blocks::{self, Own};
+use kemari_engine::guest::qemu::machine::ram_blocks::{self, Own};
 use serde_json::json;
 
 pub fn run(data: &[u8]) {

@@ -1,12 +1,5 @@
 //! Compares the guest's CPU with what a host provides. QEMU only warns about these differences, or ignores them.
 
-use serde_json::{Value, json};
-
-use crate::guest::accel::Accel;
-use crate::guest::error::{GuestError, call};
-use crate::guest::monitor::Monitor;
-use crate::qmp::QmpError;
-use crate::sys::kvm;
 use crate::wire::CpuProperties;
 
 /// Without TSC scaling, QEMU accepts this frequency error (`freq_within_bounds`, target/i386/kvm/kvm.c).
@@ -14,74 +7,15 @@ const TSC_TOLERANCE_PPM: u64 = 250;
 /// Maximum number of features that a message names.
 const LISTED_MAX: usize = 8;
 
-/// The vCPUs of one QEMU process.
+/// The guest's CPU on this host.
 #[derive(Debug, Clone, Default)]
 pub struct Cpu {
-    /// The QOM path of the first vCPU.
-    path: Value,
-    properties: CpuProperties,
-    scales_tsc: bool,
+    pub(super) properties: CpuProperties,
+    /// The host can give a guest another TSC frequency than its own.
+    pub(super) scales_tsc: bool,
 }
 
 impl Cpu {
-    /// Queries a newly started QEMU.
-    pub(super) fn query(monitor: &mut Monitor, accel: Accel) -> Result<Self, GuestError> {
-        let cpus = monitor.execute("query-cpus-fast", &Value::Null)?;
-        let mut cpu = Self {
-            path: cpus[0]["qom-path"].clone(),
-            properties: CpuProperties::default(),
-            scales_tsc: accel == Accel::Kvm && kvm::scales_tsc().map_err(call("querying KVM"))?,
-        };
-        let unavailable = cpu.get(monitor, "unavailable-features")?;
-        let names = unavailable.as_array().into_iter().flatten();
-        cpu.properties = CpuProperties {
-            tsc_khz: cpu.tsc_khz(monitor)?,
-            phys_bits: cpu.get(monitor, "phys-bits")?.as_u64().unwrap_or(0),
-            unavailable_features: (names.filter_map(Value::as_str))
-                .filter(|name| !name.is_empty())
-                .map(str::to_owned)
-                .collect(),
-        };
-        Ok(cpu)
-    }
-
-    /// Reads the TSC frequency again, because a loaded guest keeps the frequency of the host that booted it.
-    pub(super) fn refresh(&mut self, monitor: &mut Monitor) -> Result<(), QmpError> {
-        if self.properties.tsc_khz != 0 {
-            self.properties.tsc_khz = self.tsc_khz(monitor)?;
-        }
-        Ok(())
-    }
-
-    /// Checks that the guest has every `required` feature. TCG is exempt, because it is a fallback that emulates few
-    /// features.
-    pub(super) fn require(
-        &self,
-        monitor: &mut Monitor,
-        required: &[String],
-        accel: Accel,
-    ) -> Result<(), GuestError> {
-        let mut missing = Vec::new();
-        for name in required.iter().filter(|_| accel == Accel::Kvm) {
-            // The property resolves the aliases of a feature. QEMU's -cpu option replaces underscores in the same way.
-            if self.get(monitor, &name.replace('_', "-"))? != true {
-                missing.push(name);
-            }
-        }
-        if !missing.is_empty() {
-            return Err(GuestError::CpuFeatures(list(missing.into_iter())));
-        }
-        let unavailable = &self.properties.unavailable_features;
-        if !unavailable.is_empty() {
-            let features = list(unavailable.iter());
-            tracing::warn!(
-                features,
-                "the guest runs without CPU features that this host lacks"
-            );
-        }
-        Ok(())
-    }
-
     /// The properties for the handshake.
     pub fn properties(&self) -> &CpuProperties {
         &self.properties
@@ -116,14 +50,6 @@ impl Cpu {
         };
         lacks(node, ours, theirs).or_else(|| lacks(their_node, theirs, ours))
     }
-
-    fn tsc_khz(&self, monitor: &mut Monitor) -> Result<u64, QmpError> {
-        Ok(self.get(monitor, "tsc-frequency")?.as_u64().unwrap_or(0) / 1000)
-    }
-
-    fn get(&self, monitor: &mut Monitor, property: &str) -> Result<Value, QmpError> {
-        monitor.execute("qom-get", &json!({"path": self.path, "property": property}))
-    }
 }
 
 /// An unknown frequency matches every other.
@@ -132,7 +58,8 @@ fn is_same_frequency(host_khz: u64, guest_khz: u64) -> bool {
     host_khz == 0 || guest_khz == 0 || host_khz.abs_diff(guest_khz) <= tolerance
 }
 
-fn list<'a>(features: impl Iterator<Item = &'a String>) -> String {
+/// Names `features` for a message.
+pub(super) fn list<'a>(features: impl Iterator<Item = &'a String>) -> String {
     let features: Vec<&str> = features.map(String::as_str).collect();
     match features.split_at(features.len().min(LISTED_MAX)) {
         (named, []) => named.join(", "),
@@ -153,7 +80,6 @@ mod tests {
         let mut theirs = properties.clone();
         change(&mut theirs);
         let cpu = Cpu {
-            path: Value::Null,
             properties,
             scales_tsc,
         };

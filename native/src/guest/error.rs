@@ -7,8 +7,8 @@ use crate::definition::DefinitionError;
 use crate::disk::{BitmapError, StoreError};
 use crate::guest::allocation::AllocationError;
 use crate::guest::dirty::TrackerError;
-use crate::guest::ram_blocks::RamBlockError;
-use crate::qmp::QmpError;
+use crate::guest::qemu::machine::ram_blocks::RamBlockError;
+use crate::guest::qemu::qmp::QmpError;
 
 /// A failure to start or run a guest.
 #[derive(Debug, thiserror::Error)]

@@ -1,44 +1,22 @@
-//! The guest's QEMU process, RAM and dirty-page tracking.
+//! The guest. `vm` is the interface that the roles use, and `qemu` implements it. The other modules do not depend on the
+//! hypervisor's process.
 
 pub mod accel;
-mod agent_port;
 mod allocation;
-mod checks;
-pub mod clock;
-pub mod command;
 pub mod cpu;
 pub mod dirty;
-mod drain_timeout;
 mod error;
-pub mod executable;
-pub mod fingerprint;
-pub mod identity;
-mod incoming;
-mod launch;
-mod medium;
-pub mod monitor;
-mod nvram;
-mod output;
 pub mod pages;
 mod platform;
-pub mod process;
-pub mod ram_blocks;
-mod replica_lock;
-mod run_state;
-mod standby;
-pub mod state_gate;
+pub mod qemu;
 mod stores;
-pub mod test_restore;
-pub mod vm;
-mod vnc;
+mod vm;
 
 pub use allocation::AllocationError;
 pub use error::GuestError;
-pub use monitor::AfterSave;
 pub use platform::Platform;
-pub use process::{Guest, Start};
-pub use run_state::RunState;
-pub use standby::{Standby, StandbyQemu};
 pub use stores::marks;
-pub use test_restore::{QemuTestRestore, TestRestore};
-pub use vm::{ProgressCallback, Ram, Receive, Vm};
+pub use vm::{
+    AfterSave, CapturedAt, Devices, GuestEvent, GuestTime, Memory, Network, ProgressCallback, Ram,
+    Receive, RunControl, RunState, Standby, Start, TestRestore, Vm,
+};

@@ -4,7 +4,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 
 use super::permit::{Acked, Promoted, Solo};
-use crate::hold::{OutputBuffer, PacketLog};
+use crate::output_buffer::{OutputBuffer, PacketLog};
 
 /// A non-blocking packet device: the TAP devices or a simulation. See [`crate::interfaces`] for the packet format.
 pub trait Device {

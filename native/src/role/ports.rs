@@ -118,9 +118,9 @@ pub struct Ready {
     /// A command, an incoming connection or a dial result is queued.
     pub commands: bool,
     /// QMP events are available.
-    pub qmp_events: bool,
+    pub guest_events: bool,
     /// QEMU has exited.
-    pub qemu_exited: bool,
+    pub guest_exited: bool,
 }
 
 impl Ready {

@@ -8,7 +8,7 @@ use std::cell::Cell;
 use super::{Engine, Ports};
 use crate::control::messages::Transport;
 use crate::control::{ErrorCode, OkBody, ReplyHandle};
-use crate::guest::Vm;
+use crate::guest::RunControl;
 use crate::link::Accept;
 use crate::report;
 use crate::spec::{LinkSettings, Peer, TransportChoice, UserLimits};

@@ -142,8 +142,8 @@ impl Cluster {
     }
 
     fn process_events(&mut self, node: usize) {
-        while let Some(qmp_events) = self.nodes[node].as_ref().and_then(Node::next_output) {
-            match qmp_events {
+        while let Some(guest_events) = self.nodes[node].as_ref().and_then(Node::next_output) {
+            match guest_events {
                 ControlOutput::Event(Event::PeerOutdated { .. }) => self.outdated = Some(node),
                 ControlOutput::Event(Event::GuestEnded { generation }) => {
                     self.ended = Some(node);

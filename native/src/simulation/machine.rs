@@ -12,10 +12,9 @@ use super::oracle::Capture;
 use super::stamp::{Moment, STAMP_BYTES, Stamp, mix};
 use super::world::World;
 use crate::fault::{Fault, rarely};
-use crate::guest::Start;
 use crate::guest::pages::PageSet;
+use crate::guest::{GuestEvent, Start};
 use crate::limits::PAGE_BYTES;
-use crate::qmp::GuestEvent;
 
 pub(super) use self::copies::DiskCopy;
 pub(super) use self::disks::{Contents, EMPTY_DISKS, SimulatedDisks};
@@ -44,7 +43,7 @@ pub(super) struct Machine {
     /// Logical time of the last packet that the engine has read.
     taken: u64,
     pub(super) inputs: VecDeque<Vec<u8>>,
-    qmp_events: VecDeque<GuestEvent>,
+    guest_events: VecDeque<GuestEvent>,
     saved: Vec<u8>,
     is_incoming: bool,
     /// The incoming device state is loaded.
@@ -94,7 +93,7 @@ impl Machine {
             outputs: VecDeque::new(),
             taken: 0,
             inputs: VecDeque::new(),
-            qmp_events: VecDeque::new(),
+            guest_events: VecDeque::new(),
             saved: Vec::new(),
             is_incoming: start == Start::Incoming,
             is_loaded: false,
@@ -140,9 +139,9 @@ impl Machine {
                 world.trace(|| format!("guest {:?} powers itself off", self.at));
                 self.running = false;
                 self.ended = true;
-                self.qmp_events.push_back(GuestEvent::PoweredOff);
+                self.guest_events.push_back(GuestEvent::PoweredOff);
             }
-            _ => self.qmp_events.push_back(GuestEvent::Reset),
+            _ => self.guest_events.push_back(GuestEvent::Reset),
         }
     }
 

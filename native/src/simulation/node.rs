@@ -354,7 +354,7 @@ impl Node {
             self.pending_commands.set(0);
             return Ready {
                 commands: true,
-                qemu_exited: is_dead,
+                guest_exited: is_dead,
                 ..Ready::default()
             };
         }
@@ -373,8 +373,8 @@ impl Node {
             guest: usually(&self.world),
             inbound: usually(&self.world),
             commands,
-            qmp_events: true,
-            qemu_exited: is_primary && is_dead,
+            guest_events: true,
+            guest_exited: is_primary && is_dead,
         }
     }
 

@@ -4,9 +4,9 @@ use crate::common::engine::spec;
 use crate::common::guest::{emulated, track};
 use crate::common::{eventually, in_guest_lab};
 use kemari_engine::checkpoint::Staging;
-use kemari_engine::guest::{AfterSave, Guest, RunState, Vm};
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{AfterSave, Devices, GuestEvent, RunControl, RunState};
 use kemari_engine::limits::Sizes;
-use kemari_engine::qmp::GuestEvent;
 
 /// Counts the pending QMP `STOP` and `RESUME` events.
 fn run_events(guest: &mut Guest) -> [usize; 2] {
@@ -30,7 +30,7 @@ fn aborted_save_resumes_the_guest_and_the_next_save_succeeds() {
         for too_long in [false, true] {
             guest.stop_and_save(AfterSave::Resume).expect("saved");
             if too_long {
-                guest.release().expect("release");
+                guest.end_capture().expect("release");
                 let read = guest.read_device_state(&mut [0; 5000]);
                 read.expect_err("the device state exceeds the buffer");
             }
@@ -53,7 +53,7 @@ fn aborted_save_resumes_the_guest_and_the_next_save_succeeds() {
         guest.resume().expect("resume");
 
         guest.stop_and_save(AfterSave::Resume).expect("saved");
-        guest.release().expect("release");
+        guest.end_capture().expect("release");
         let state = staging.read_device_state(&mut guest).expect("a state");
         guest.confirm_state().expect("confirm the device state");
         assert!(state.len() > 5000);

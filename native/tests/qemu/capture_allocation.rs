@@ -13,10 +13,10 @@ use crate::common::guest::{emulated, track};
 use crate::common::{eventually, in_guest_lab};
 use kemari_engine::checkpoint::Staging;
 use kemari_engine::guest::pages::PageSet;
-use kemari_engine::guest::{AfterSave, Guest, Vm};
-use kemari_engine::hold::OutputBuffer;
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{AfterSave, Devices, GuestEvent, Memory, Network, RunControl};
 use kemari_engine::limits::{PACKET_MAX_BYTES, Sizes};
-use kemari_engine::qmp::GuestEvent;
+use kemari_engine::output_buffer::OutputBuffer;
 use kemari_engine::wire::{Outgoing, Progress, SendState};
 
 /// Follows the primary's checkpoint sequence.
@@ -66,7 +66,7 @@ fn checkpoint_pause_does_not_allocate() {
             staging.copy(|at, into| guest.capture(at, into), &pages, from, most);
             let kind = if from > 0 { &mut large } else { &mut small };
             *kind += usize::from(!pages.is_empty());
-            guest.release().expect("release");
+            guest.end_capture().expect("release");
             let after = allocator_calls();
             assert_eq!(after, before, "epoch {epoch}, {} pages", pages.count());
             staging.read_device_state(&mut guest).expect("a state");

@@ -1,5 +1,6 @@
 //! The secondary refuses a guest whose CPU it cannot reproduce, although the machine fingerprints match.
 
+use kemari_engine::guest::Vm;
 use std::path::Path;
 
 use kemari_engine::wire::CpuProperties;
@@ -21,7 +22,7 @@ fn handshake_compares_host_dependent_cpu_properties() {
             spec
         });
         let (guest, parsed) = emulated(lab, &first);
-        let ours = guest.cpu.properties().clone();
+        let ours = guest.cpu().expect("a CPU").properties().clone();
         let expected = CpuProperties {
             tsc_khz: 2_000_000,
             phys_bits: 40,

@@ -1,5 +1,6 @@
 //! The engine on hosts whose network differs from the test network.
 
+use kemari_engine::guest::RunControl;
 use std::process::Command;
 
 use kemari_engine::sys::interface::Tap;

@@ -18,7 +18,8 @@ use crate::common::{Lab, in_lab, skip};
 use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::choice::Kind;
 use kemari_engine::guest::pages::PageSet;
-use kemari_engine::guest::{AfterSave, Guest};
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{AfterSave, Devices, Memory, RunControl};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
 use kemari_engine::report::chain;
 use serde_json::json;
@@ -140,7 +141,7 @@ fn kvmclock(guest: &mut Guest) -> Option<Duration> {
     const BETWEEN: usize = 8;
     let mut state = vec![0; DEVICE_STATE_MAX_BYTES];
     guest.stop_and_save(AfterSave::StayPaused).expect("save");
-    guest.release().expect("release");
+    guest.end_capture().expect("release");
     let length = guest.read_device_state(&mut state).expect("a state");
     let at = state[..length]
         .windows(HEAD.len())

@@ -13,7 +13,8 @@ use crate::common::guest::{emulated, track};
 use crate::common::pair::assert_failover_under_load;
 use crate::common::{Lab, WAIT_TIMEOUT, alone_in_guest_lab, available_mib, eventually, skip};
 use kemari_engine::guest::pages::PageSet;
-use kemari_engine::guest::{AfterSave, Guest};
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{AfterSave, Devices, Memory, RunControl};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
 use serde_json::{Value, json};
 
@@ -46,7 +47,7 @@ impl TrackedGuest {
             .collect_dirty(&mut self.dirty, &mut || ())
             .expect("collect");
         self.capture();
-        self.guest.release().expect("release");
+        self.guest.end_capture().expect("release");
         (self.guest.read_device_state(&mut self.state)).expect("a state");
         self.dirty.count()
     }

@@ -1,7 +1,8 @@
 //! The engine wakes a guest that suspends to RAM, because a checkpoint cannot represent a suspended guest.
 
 use kemari_engine::guest::accel::Accel;
-use kemari_engine::guest::{AfterSave, Guest, Vm};
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{AfterSave, RunControl};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::common::engine::{protected_pair_of, spec};

@@ -5,7 +5,7 @@ import { specOf, SMALL } from './machine.js';
 import { plainCommand } from './plain-command.js';
 
 describe('the unprotected guest', () => {
-  // Matches the output of native/src/guest/command.rs.
+  // Matches the output of native/src/guest/qemu/command/mod.rs.
   const guarded = [
     ...['/usr/bin/qemu-system-x86_64', '-name', 'guest=small,debug-threads=on', '-smp', '2', '-m', '256M'],
     ...['-object', 'memory-backend-file,id=ram,size=256M,share=on,mem-path=/proc/self/fd/12'],

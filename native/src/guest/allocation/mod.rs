@@ -4,6 +4,7 @@
 //! killer instead. The new pages count for no process, so the victim would be the largest running guest.
 
 mod available;
+pub(super) mod replica_lock;
 #[cfg(test)]
 mod tests;
 

@@ -8,7 +8,7 @@ use super::switchover::demotion::Demotion;
 use super::{Engine, Fatal, Mode, Next, PeerCaller, Ports, Primary};
 use crate::control::{EngineCommand, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
 use crate::disk::{OtherHolders, Storage, Writes};
-use crate::guest::{RunState, Vm};
+use crate::guest::{Devices, RunControl, RunState, Vm};
 use crate::link::Accept;
 use crate::link::LinkError;
 use crate::release::{PeerOutdated, Promoted, Solo};

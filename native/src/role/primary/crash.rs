@@ -4,7 +4,7 @@
 
 use super::{Engine, Fatal, Ports, Primary};
 use crate::control::messages::CrashKind;
-use crate::guest::Vm;
+use crate::guest::RunControl;
 use crate::log_budget::LogBudget;
 use crate::spec::{CrashAction, WatchdogAction};
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::{Engine, Fatal, Mode, Ports, Primary};
 use crate::disk::Storage;
 use crate::fault::{Fault, is_injected};
-use crate::guest::Vm;
+use crate::guest::Devices;
 use crate::report;
 
 /// Observed progress and errors of the storage backends.

@@ -11,11 +11,11 @@ use super::initial_sync::InitialSync;
 use super::pause::EpochBound;
 use super::{Engine, Fatal, Mode, Next, Ports, Primary, Ready};
 use crate::disk::{ServedRole, Storage};
-use crate::guest::{GuestError, Vm};
+use crate::guest::qemu::qmp::QmpError;
+use crate::guest::{Devices, GuestError, RunControl, Vm};
 use crate::host::{self, Host, link_flags};
 use crate::limits::{HEARTBEAT, QEMU_EXIT_GRACE};
 use crate::link::Link;
-use crate::qmp::QmpError;
 use crate::sys::affinity::CpuIsolation;
 
 impl Primary<Host> {
@@ -106,8 +106,8 @@ impl Primary<Host> {
             guest,
             inbound,
             commands,
-            qmp_events,
-            qemu_exited,
+            guest_events,
+            guest_exited,
             client,
             port,
         ] = host::wait(
@@ -135,8 +135,8 @@ impl Primary<Host> {
             guest,
             inbound,
             commands,
-            qmp_events,
-            qemu_exited,
+            guest_events,
+            guest_exited,
         })
     }
 

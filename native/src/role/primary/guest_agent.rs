@@ -3,6 +3,7 @@
 use std::os::unix::net::UnixStream;
 
 use super::{Engine, Fatal, Mode, Primary};
+use crate::guest::RunControl;
 use crate::host::Host;
 
 impl Primary<Host> {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::{Engine, Ports, Primary};
 use crate::disk::Storage;
-use crate::guest::Vm;
+use crate::guest::Devices;
 use crate::limits::IDLE_PAGES_MAX;
 use crate::spec::Spec;
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::{Engine, Fatal, Mode, Ports, Primary};
-use crate::guest::Vm;
+use crate::guest::{Network, Vm};
 use crate::limits::{
     HEARTBEAT, INGRESS_BURST_BYTES, INGRESS_POLL_INTERVAL, MIRRORED_INPUTS_MAX_BYTES,
     MIRRORED_PACKET_MAX_BYTES, MIRRORING_BACKLOG_MAX_BYTES, PACKETS_PER_TURN,

@@ -46,8 +46,7 @@ use super::refusals::Refusals;
 use super::{Engine, Fatal, Next, PeerCaller, PeerLink, Ports, Ready, RoleStatus};
 use crate::checkpoint::{PausedShare, Policy, Stopwatch};
 use crate::control::Event;
-use crate::guest::Vm;
-use crate::qmp::GuestEvent;
+use crate::guest::{GuestEvent, RunControl};
 use crate::wire::Fingerprint;
 
 /// Interval at which the event loop publishes its counters.
@@ -141,10 +140,10 @@ impl<P: Ports> Primary<P> {
         if ready.inbound || self.ingress.is_blocked() {
             self.deliver_inputs(engine)?;
         }
-        if ready.qemu_exited {
+        if ready.guest_exited {
             return Err(self.guest.exit_error().into());
         }
-        if ready.qmp_events {
+        if ready.guest_events {
             self.guest.pump_events()?;
         }
         self.handle_events(engine);

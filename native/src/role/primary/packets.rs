@@ -1,7 +1,7 @@
 //! Reads the guest's outgoing packets and passes them to the output commit.
 
 use super::{Engine, Fatal, Ports, Primary};
-use crate::guest::Vm;
+use crate::guest::Network;
 use crate::limits::{NET_SOCKET_BYTES, PACKETS_PER_TURN};
 
 impl<P: Ports> Primary<P> {

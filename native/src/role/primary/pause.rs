@@ -8,8 +8,8 @@ use crate::control::State;
 use crate::control::messages::PausedFor;
 use crate::disk::Storage;
 use crate::fault::{Fault, is_injected};
-use crate::guest::Vm;
 use crate::guest::dirty::Purpose;
+use crate::guest::{Devices, RunControl};
 use crate::limits::FROZEN_EPOCHS;
 
 /// The reasons for which the guest is paused. It resumes when none is set.

@@ -6,7 +6,7 @@
 use super::commands::ShutdownMode;
 use super::{Engine, Fatal, Mode, Ports, Primary};
 use crate::control::{ErrorCode, OkBody, ReplyHandle};
-use crate::guest::Vm;
+use crate::guest::RunControl;
 
 /// The progress of a reboot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,8 +5,7 @@ use super::{Engine, Mode, Ports, Primary, RoleStatus};
 use crate::control::messages::GuestState;
 use crate::control::{Role, State};
 use crate::disk::DiskReplicas;
-use crate::guest::Vm;
-use crate::guest::clock::GuestTime;
+use crate::guest::{Devices, GuestTime, RunControl};
 
 impl<P: Ports> Primary<P> {
     /// The current role and state.

@@ -5,7 +5,7 @@ use super::super::{Engine, Fatal, Next, Ports};
 use super::connection::Connection;
 use super::{Secondary, StepOutcome};
 use crate::control::{EngineCommand, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
-use crate::guest::Vm;
+use crate::guest::RunControl;
 use crate::limits::OUTDATE_NOTICE_TIMEOUT;
 use crate::link::LinkError;
 use crate::report;

@@ -4,7 +4,7 @@ use super::super::{Engine, Fatal, Ports};
 use super::Secondary;
 use super::connection::Connection;
 use crate::disk::{DiskReplicas, Storage, Stored, WritebackError, Writes, batch_charge_max};
-use crate::guest::Vm;
+use crate::guest::Devices;
 use crate::link::LinkError;
 use crate::report;
 use crate::wire::{ControlKind, FrameKind};

@@ -10,7 +10,7 @@ use super::super::{Engine, Fatal, Next, Ready};
 use super::role_reversal::Tracking;
 use super::{Secondary, StepOutcome};
 use crate::disk::{DiskServer, ServedRole};
-use crate::guest::Vm;
+use crate::guest::Devices;
 use crate::host::{self, Host, link_flags};
 use crate::limits::HEARTBEAT;
 use crate::link::Link;
@@ -46,7 +46,7 @@ impl Secondary<Host> {
         let link = self.link.as_ref().map(|connection| &connection.link);
         let wants_write = link.is_some_and(Link::wants_write);
         let wake = &engine.ports.wake;
-        let [link, commands, inbound, qemu_exited] = host::wait(
+        let [link, commands, inbound, guest_exited] = host::wait(
             wake,
             [
                 (link.map(AsFd::as_fd), link_flags(wants_write)),
@@ -63,7 +63,7 @@ impl Secondary<Host> {
             link,
             inbound,
             commands,
-            qemu_exited,
+            guest_exited,
             ..Ready::default()
         })
     }

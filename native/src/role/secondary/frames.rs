@@ -9,7 +9,7 @@ use super::Secondary;
 use super::connection::Connection;
 use crate::disk::{DiskReplicas, Storage};
 use crate::fault::{Fault, is_injected};
-use crate::guest::Vm;
+use crate::guest::{Devices, Memory};
 use crate::link::LinkError;
 use crate::wire::disk_copies::decode_copies;
 use crate::wire::{ControlKind, FrameKind, Header, Step, disk_writes};

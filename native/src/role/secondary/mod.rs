@@ -26,7 +26,7 @@ use super::{
 use crate::control::messages::{GuestState, SyncProgress};
 use crate::control::{ReplyHandle, Role};
 use crate::disk::{Storage, Writes};
-use crate::guest::{Ram, Start, Vm};
+use crate::guest::{Devices, Memory, Ram, RunControl, Start, Vm};
 use crate::link::{Accept, LinkError};
 use crate::wire::{Assembler, Fingerprint};
 
@@ -183,7 +183,7 @@ impl<P: Ports> Secondary<P> {
         if self.disks_until.is_some_and(|until| engine.now() >= until) {
             self.close_disks();
         }
-        if ready.qemu_exited {
+        if ready.guest_exited {
             return Err(self.guest.exit_error().into());
         }
         if ready.commands {

@@ -11,7 +11,7 @@ use crate::control::messages::PromotionTimes;
 use crate::control::{ErrorCode, PromoteMode, ReplyHandle};
 use crate::disk::{DiskReplicas, OtherHolders, Storage, Writes};
 use crate::fault::{Fault, is_injected};
-use crate::guest::{GuestError, Start, Vm};
+use crate::guest::{Devices, GuestError, Memory, Network, RunControl, Start, Vm};
 use crate::limits::{DISK_IO_TIMEOUT, PROMOTION_TIMEOUT};
 use crate::release::{Promoted, Solo};
 use crate::report;

@@ -7,7 +7,7 @@ use super::super::replica::{Replica, ReplicaState};
 use super::super::{Engine, Ports};
 use super::Secondary;
 use super::connection::Connection;
-use crate::guest::Vm;
+use crate::guest::{Memory, RunControl};
 use crate::limits::{FORWARD_TIMEOUT, MIRRORING_BACKLOG_MAX_BYTES};
 use crate::link::LinkError;
 use crate::report;

@@ -12,11 +12,12 @@ use std::time::{Duration, SystemTime};
 use super::{Machine, QUEUE, SimulatedDisks};
 use crate::clock::Clock;
 use crate::fault::{Fault, rarely};
-use crate::guest::clock::{CapturedAt, GuestTime};
 use crate::guest::dirty::{Purpose, TrackerError};
 use crate::guest::pages::PageSet;
-use crate::guest::{AfterSave, GuestError, ProgressCallback, Ram, RunState, Start, Vm};
-use crate::qmp::GuestEvent;
+use crate::guest::{
+    AfterSave, CapturedAt, Devices, GuestError, GuestEvent, GuestTime, Memory, Network,
+    ProgressCallback, Ram, RunControl, RunState, Start, Vm,
+};
 use crate::simulation::invariant::Invariant;
 use crate::simulation::stamp::Stamp;
 use crate::simulation::world::{VirtualClock, World};
@@ -98,9 +99,6 @@ impl SimulatedVm {
 }
 
 impl Vm for SimulatedVm {
-    type Ram = MachineRam;
-    type Disks = SimulatedDisks;
-
     fn fingerprint(&self, _: &Spec) -> Result<Fingerprint, GuestError> {
         Ok(Fingerprint::default())
     }
@@ -108,6 +106,10 @@ impl Vm for SimulatedVm {
     fn pid(&self) -> u32 {
         1
     }
+}
+
+impl Memory for SimulatedVm {
+    type Ram = MachineRam;
 
     fn pages(&self) -> usize {
         self.world.pages
@@ -119,154 +121,6 @@ impl Vm for SimulatedVm {
 
     fn ram_mut(&mut self) -> &mut MachineRam {
         &mut self.ram
-    }
-
-    fn disks(&self) -> &SimulatedDisks {
-        &self.disks
-    }
-
-    fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
-        let machine = &mut *self.ram.0.borrow_mut();
-        Ok(machine.outputs.pop_front().map(|packet| {
-            let stamp = Stamp::decode(&packet).expect("decode the packet stamp");
-            machine.taken = stamp.at.number;
-            into[..packet.len()].copy_from_slice(&packet);
-            packet.len()
-        }))
-    }
-
-    fn deliver(&self, packet: &[u8]) -> io::Result<bool> {
-        let mut machine = self.ram.0.borrow_mut();
-        let has_room = machine.inputs.len() < QUEUE;
-        if has_room {
-            machine.inputs.push_back(packet.to_vec());
-        }
-        Ok(has_room)
-    }
-
-    fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError> {
-        let machine = &mut *self.ram.0.borrow_mut();
-        machine.writing = false;
-        // The guest keeps running until the vCPUs pause.
-        for _ in 0..self.world.below(4) {
-            machine.act(&self.world);
-        }
-        self.world.pass(Duration::from_micros(300));
-        let fails = rarely(128, Fault::KillOnFailedCheckpoint, 16);
-        let failure = (machine.chain % fails).wrapping_sub(2);
-        if !self.world.fault_free.get() && failure == 0 {
-            self.world
-                .trace(|| format!("device state save fails on n{}", machine.node));
-            return Err(save_error("xen-save-devices-state", io::ErrorKind::Other));
-        }
-        machine.too_long = !self.world.fault_free.get() && failure == 1;
-        machine.runs_on = machine.running && after == AfterSave::Resume;
-        machine.running = false;
-        machine.save(&self.world);
-        let runs_on = rarely(256, Fault::SendUnpausedCapture, 16);
-        let dies = rarely(1024, Fault::CommitUnconfirmed, 128);
-        machine.ran_on = machine.runs_on
-            && !self.world.fault_free.get()
-            && machine.chain.is_multiple_of(runs_on);
-        machine.dying = !self.world.fault_free.get() && machine.chain % dies == 1;
-        if machine.ran_on {
-            machine.runs_on = false;
-            machine.running = true;
-            for _ in 0..self.world.below(8) {
-                machine.act(&self.world);
-            }
-        }
-        Ok(())
-    }
-
-    fn release(&mut self) -> Result<(), GuestError> {
-        let runs_on = {
-            let machine = &mut *self.ram.0.borrow_mut();
-            self.world.oracle.borrow_mut().sealed(machine.taken);
-            if std::mem::take(&mut machine.ran_on) {
-                self.world
-                    .trace(|| format!("the guest on n{} ran during the capture", machine.node));
-                return Err(GuestError::ResumedEarly { pid: 1 });
-            }
-            machine.writing = machine.saved.len() > PIPE_BYTES;
-            !machine.writing && !machine.dying && std::mem::take(&mut machine.runs_on)
-        };
-        if runs_on { self.resume() } else { Ok(()) }
-    }
-
-    fn read_device_state(&mut self, into: &mut [u8]) -> Result<usize, GuestError> {
-        let (length, runs_on) = {
-            let machine = &mut *self.ram.0.borrow_mut();
-            if machine.dying {
-                self.world
-                    .trace(|| format!("the guest on n{} dies while it is saved", machine.node));
-                (machine.running, machine.writing, machine.dead) = (false, false, true);
-                // The reader sees the same EOF as after a complete save.
-                into[..TORN_BYTES].copy_from_slice(&machine.saved[..TORN_BYTES]);
-                return Ok(TORN_BYTES);
-            }
-            if std::mem::take(&mut machine.too_long) {
-                self.world
-                    .trace(|| format!("the state of the guest on n{} is too long", machine.node));
-                let step = "reading the guest's device state";
-                return Err(save_error(step, io::ErrorKind::FileTooLarge));
-            }
-            into[..machine.saved.len()].copy_from_slice(&machine.saved);
-            let was_writing = std::mem::take(&mut machine.writing);
-            let runs_on = was_writing && std::mem::take(&mut machine.runs_on);
-            (machine.saved.len(), runs_on)
-        };
-        if runs_on {
-            self.resume()?;
-        }
-        Ok(length)
-    }
-
-    fn confirm_state(&mut self) -> Result<(), GuestError> {
-        if self.ram.0.borrow().dying {
-            return Err(self.exit_error());
-        }
-        Ok(())
-    }
-
-    fn abort_save(&mut self) -> Result<(), GuestError> {
-        if self.ram.0.borrow().dying {
-            return Err(self.exit_error());
-        }
-        let runs_on = {
-            let machine = &mut *self.ram.0.borrow_mut();
-            machine.writing = false;
-            std::mem::take(&mut machine.runs_on)
-        };
-        if runs_on { self.resume() } else { Ok(()) }
-    }
-
-    fn pause(&mut self) -> Result<(), GuestError> {
-        self.ram.0.borrow_mut().running = false;
-        Ok(())
-    }
-
-    fn resume(&mut self) -> Result<(), GuestError> {
-        let others = self.world.running();
-        let node = self.ram.0.borrow().node;
-        if let Some(other) = others.into_iter().find(|&other| other != node) {
-            let message = format!("the guest runs on host {other} and is resumed on host {node}");
-            let mut oracle = self.world.oracle.borrow_mut();
-            oracle.violated(Invariant::NoSplitBrain, message);
-        }
-        let machine = &mut *self.ram.0.borrow_mut();
-        machine.running = true;
-        machine.is_incoming = false;
-        let now = self.wall();
-        machine.qmp_events.push_back(GuestEvent::Resumed(now));
-        machine.check_disks(&self.world);
-        let mut oracle = self.world.oracle.borrow_mut();
-        if machine.ended {
-            let message = format!("the guest on host {node} was resumed after power-off");
-            oracle.violated(Invariant::NoSplitBrain, message);
-        }
-        oracle.resumed(machine.at);
-        Ok(())
     }
 
     fn track(&mut self) -> Result<(), GuestError> {
@@ -333,6 +187,69 @@ impl Vm for SimulatedVm {
     fn compared_pages(&self) -> usize {
         self.world.below(16)
     }
+}
+
+impl RunControl for SimulatedVm {
+    fn pause(&mut self) -> Result<(), GuestError> {
+        self.ram.0.borrow_mut().running = false;
+        Ok(())
+    }
+
+    fn resume(&mut self) -> Result<(), GuestError> {
+        let others = self.world.running();
+        let node = self.ram.0.borrow().node;
+        if let Some(other) = others.into_iter().find(|&other| other != node) {
+            let message = format!("the guest runs on host {other} and is resumed on host {node}");
+            let mut oracle = self.world.oracle.borrow_mut();
+            oracle.violated(Invariant::NoSplitBrain, message);
+        }
+        let machine = &mut *self.ram.0.borrow_mut();
+        machine.running = true;
+        machine.is_incoming = false;
+        let now = self.wall();
+        machine.guest_events.push_back(GuestEvent::Resumed(now));
+        machine.check_disks(&self.world);
+        let mut oracle = self.world.oracle.borrow_mut();
+        if machine.ended {
+            let message = format!("the guest on host {node} was resumed after power-off");
+            oracle.violated(Invariant::NoSplitBrain, message);
+        }
+        oracle.resumed(machine.at);
+        Ok(())
+    }
+
+    fn press_power_button(&mut self) -> Result<(), GuestError> {
+        // The simulated guest ignores the button and powers off at random.
+        Ok(())
+    }
+
+    fn run_state(&mut self) -> Result<RunState, GuestError> {
+        Ok(RunState::Healthy)
+    }
+
+    fn send_probe(&mut self) -> Result<(), GuestError> {
+        Ok(())
+    }
+
+    /// The reply arrives after a random number of polls.
+    fn probe_answered(&mut self) -> Result<bool, GuestError> {
+        Ok(self.world.one_in(3))
+    }
+
+    fn pump_events(&mut self) -> Result<(), GuestError> {
+        Ok(())
+    }
+
+    fn next_event(&mut self) -> Option<GuestEvent> {
+        self.ram.0.borrow_mut().guest_events.pop_front()
+    }
+
+    fn exit_error(&mut self) -> GuestError {
+        GuestError::Gone {
+            pid: 1,
+            how: "was killed by the simulator".to_owned(),
+        }
+    }
 
     fn time(&self) -> Option<GuestTime> {
         None
@@ -340,6 +257,111 @@ impl Vm for SimulatedVm {
 
     fn stopped_at(&self) -> Option<SystemTime> {
         None
+    }
+}
+
+impl Devices for SimulatedVm {
+    type Disks = SimulatedDisks;
+
+    fn disks(&self) -> &SimulatedDisks {
+        &self.disks
+    }
+
+    fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError> {
+        let machine = &mut *self.ram.0.borrow_mut();
+        machine.writing = false;
+        // The guest keeps running until the vCPUs pause.
+        for _ in 0..self.world.below(4) {
+            machine.act(&self.world);
+        }
+        self.world.pass(Duration::from_micros(300));
+        let fails = rarely(128, Fault::KillOnFailedCheckpoint, 16);
+        let failure = (machine.chain % fails).wrapping_sub(2);
+        if !self.world.fault_free.get() && failure == 0 {
+            self.world
+                .trace(|| format!("device state save fails on n{}", machine.node));
+            return Err(save_error("xen-save-devices-state", io::ErrorKind::Other));
+        }
+        machine.too_long = !self.world.fault_free.get() && failure == 1;
+        machine.runs_on = machine.running && after == AfterSave::Resume;
+        machine.running = false;
+        machine.save(&self.world);
+        let runs_on = rarely(256, Fault::SendUnpausedCapture, 16);
+        let dies = rarely(1024, Fault::CommitUnconfirmed, 128);
+        machine.ran_on = machine.runs_on
+            && !self.world.fault_free.get()
+            && machine.chain.is_multiple_of(runs_on);
+        machine.dying = !self.world.fault_free.get() && machine.chain % dies == 1;
+        if machine.ran_on {
+            machine.runs_on = false;
+            machine.running = true;
+            for _ in 0..self.world.below(8) {
+                machine.act(&self.world);
+            }
+        }
+        Ok(())
+    }
+
+    fn end_capture(&mut self) -> Result<(), GuestError> {
+        let runs_on = {
+            let machine = &mut *self.ram.0.borrow_mut();
+            self.world.oracle.borrow_mut().sealed(machine.taken);
+            if std::mem::take(&mut machine.ran_on) {
+                self.world
+                    .trace(|| format!("the guest on n{} ran during the capture", machine.node));
+                return Err(GuestError::ResumedEarly { pid: 1 });
+            }
+            machine.writing = machine.saved.len() > PIPE_BYTES;
+            !machine.writing && !machine.dying && std::mem::take(&mut machine.runs_on)
+        };
+        if runs_on { self.resume() } else { Ok(()) }
+    }
+
+    fn read_device_state(&mut self, into: &mut [u8]) -> Result<usize, GuestError> {
+        let (length, runs_on) = {
+            let machine = &mut *self.ram.0.borrow_mut();
+            if machine.dying {
+                self.world
+                    .trace(|| format!("the guest on n{} dies while it is saved", machine.node));
+                (machine.running, machine.writing, machine.dead) = (false, false, true);
+                // The reader sees the same EOF as after a complete save.
+                into[..TORN_BYTES].copy_from_slice(&machine.saved[..TORN_BYTES]);
+                return Ok(TORN_BYTES);
+            }
+            if std::mem::take(&mut machine.too_long) {
+                self.world
+                    .trace(|| format!("the state of the guest on n{} is too long", machine.node));
+                let step = "reading the guest's device state";
+                return Err(save_error(step, io::ErrorKind::FileTooLarge));
+            }
+            into[..machine.saved.len()].copy_from_slice(&machine.saved);
+            let was_writing = std::mem::take(&mut machine.writing);
+            let runs_on = was_writing && std::mem::take(&mut machine.runs_on);
+            (machine.saved.len(), runs_on)
+        };
+        if runs_on {
+            self.resume()?;
+        }
+        Ok(length)
+    }
+
+    fn confirm_state(&mut self) -> Result<(), GuestError> {
+        if self.ram.0.borrow().dying {
+            return Err(self.exit_error());
+        }
+        Ok(())
+    }
+
+    fn abort_save(&mut self) -> Result<(), GuestError> {
+        if self.ram.0.borrow().dying {
+            return Err(self.exit_error());
+        }
+        let runs_on = {
+            let machine = &mut *self.ram.0.borrow_mut();
+            machine.writing = false;
+            std::mem::take(&mut machine.runs_on)
+        };
+        if runs_on { self.resume() } else { Ok(()) }
     }
 
     fn load(&mut self, device_state: &[u8], _: CapturedAt) -> Result<(), GuestError> {
@@ -361,42 +383,30 @@ impl Vm for SimulatedVm {
             }),
         }
     }
+}
 
-    fn press_power_button(&mut self) -> Result<(), GuestError> {
-        // The simulated guest ignores the button and powers off at random.
-        Ok(())
+impl Network for SimulatedVm {
+    fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
+        let machine = &mut *self.ram.0.borrow_mut();
+        Ok(machine.outputs.pop_front().map(|packet| {
+            let stamp = Stamp::decode(&packet).expect("decode the packet stamp");
+            machine.taken = stamp.at.number;
+            into[..packet.len()].copy_from_slice(&packet);
+            packet.len()
+        }))
     }
 
-    fn run_state(&mut self) -> Result<RunState, GuestError> {
-        Ok(RunState::Healthy)
-    }
-
-    fn send_probe(&mut self) -> Result<(), GuestError> {
-        Ok(())
-    }
-
-    /// The reply arrives after a random number of polls.
-    fn probe_answered(&mut self) -> Result<bool, GuestError> {
-        Ok(self.world.one_in(3))
+    fn deliver(&self, packet: &[u8]) -> io::Result<bool> {
+        let mut machine = self.ram.0.borrow_mut();
+        let has_room = machine.inputs.len() < QUEUE;
+        if has_room {
+            machine.inputs.push_back(packet.to_vec());
+        }
+        Ok(has_room)
     }
 
     fn announce(&mut self) -> Result<(), GuestError> {
         Ok(())
-    }
-
-    fn pump_events(&mut self) -> Result<(), GuestError> {
-        Ok(())
-    }
-
-    fn next_event(&mut self) -> Option<GuestEvent> {
-        self.ram.0.borrow_mut().qmp_events.pop_front()
-    }
-
-    fn exit_error(&mut self) -> GuestError {
-        GuestError::Gone {
-            pid: 1,
-            how: "was killed by the simulator".to_owned(),
-        }
     }
 }
 

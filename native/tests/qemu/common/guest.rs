@@ -4,7 +4,8 @@ use std::fs;
 
 use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::choice::{self, Kind};
-use kemari_engine::guest::{Guest, GuestError, Platform, Start};
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{GuestError, Memory, Platform, Start};
 use kemari_engine::spec::{Spec, TrackerPreference};
 use kemari_engine::wake::Wake;
 use serde_json::Value;

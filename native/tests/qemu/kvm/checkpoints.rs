@@ -4,7 +4,8 @@ use std::fs;
 
 use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::choice::Kind;
-use kemari_engine::guest::{AfterSave, Guest, GuestError, RunState};
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{AfterSave, Devices, GuestError, RunControl, RunState, Vm};
 use serde_json::json;
 
 use super::firmware::{self, Command, RTC_INDEX, boot, checkpoint, execute, status};

@@ -4,7 +4,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kemari_engine::guest::accel::Accel;
-use kemari_engine::guest::{AfterSave, Guest};
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{AfterSave, RunControl};
 use serde_json::json;
 
 use super::firmware::{self, PVCLOCK, TICKS, boot, checkpoint, counter, wait_tick};

@@ -5,7 +5,8 @@ use std::fs::{self, File};
 
 use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::choice::Kind;
-use kemari_engine::guest::{AfterSave, Guest, GuestError};
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{AfterSave, Devices, GuestError, RunControl};
 use kemari_engine::limits::DEVICE_STATE_MAX_BYTES;
 use kemari_engine::report::chain;
 use serde_json::{Value, json};
@@ -101,7 +102,7 @@ pub fn execute(guest: &mut Guest, command: Command) {
 pub fn checkpoint(guest: &mut Guest, after: AfterSave) -> Result<Vec<u8>, GuestError> {
     let mut state = vec![0; DEVICE_STATE_MAX_BYTES];
     guest.stop_and_save(after)?;
-    guest.release()?;
+    guest.end_capture()?;
     let length = guest.read_device_state(&mut state)?;
     guest.confirm_state()?;
     state.truncate(length);

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use kemari_engine::disk::OtherHolders;
 use kemari_engine::guest::accel::Accel;
-use kemari_engine::guest::clock::CapturedAt;
 use kemari_engine::guest::dirty::choice::Kind;
-use kemari_engine::guest::{AfterSave, Guest, Platform, Start};
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{AfterSave, CapturedAt, Devices, Platform, RunControl, Start};
 use kemari_engine::limits::DEVICE_STATE_MAX_BYTES;
 use kemari_engine::report::chain;
 use serde_json::{Value, json};
@@ -74,7 +74,7 @@ fn save(guest: &mut Guest, after: AfterSave, at_gate: impl FnOnce()) -> Checkpoi
     guest.stop_and_save(after).expect("save");
     guest.ram.copy_out(0, &mut ram);
     at_gate();
-    guest.release().expect("release");
+    guest.end_capture().expect("release");
     let length = guest.read_device_state(&mut state).expect("a state");
     guest.confirm_state().expect("a complete state");
     let state = state[..length].to_vec();

@@ -10,7 +10,8 @@ use crate::common::{Lab, eventually, in_guest_lab, kvm};
 use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::choice::Kind;
 use kemari_engine::guest::pages::PageSet;
-use kemari_engine::guest::{AfterSave, Guest};
+use kemari_engine::guest::qemu::Guest;
+use kemari_engine::guest::{AfterSave, Devices, Memory, RunControl};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
 use serde_json::json;
 
@@ -67,7 +68,7 @@ impl TrackedGuest {
             guest.capture(page * PAGE_BYTES, &mut buffer[..PAGE_BYTES]);
         }
         let pause = stopped_at.elapsed();
-        guest.release().expect("release");
+        guest.end_capture().expect("release");
         guest.read_device_state(buffer).expect("a state");
         guest.confirm_state().expect("a complete state");
         if is_recent {

@@ -6,8 +6,8 @@ use std::io;
 use super::{Capture, EncodingCosts, Mode, OutputCommit};
 use crate::checkpoint::{Compression, DeltaCache, Staging};
 use crate::guest::pages::PageSet;
-use crate::hold::OutputBuffer;
 use crate::limits::{PACKET_MAX_BYTES, Sizes};
+use crate::output_buffer::OutputBuffer;
 
 /// The buffers of the primary's data path.
 pub struct PrimaryBuffers {

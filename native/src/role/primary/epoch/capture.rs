@@ -16,7 +16,7 @@ use crate::clock::Clock;
 use crate::disk::Storage;
 use crate::fault::{Fault, is_injected};
 use crate::guest::dirty::Purpose;
-use crate::guest::{AfterSave, GuestError, Vm};
+use crate::guest::{AfterSave, Devices, GuestError, Memory, RunControl};
 use crate::limits::NET_SOCKET_BYTES;
 use crate::link::LinkError;
 use crate::release::{Awaited, Solo};
@@ -225,7 +225,7 @@ impl<P: Ports> Primary<P> {
         resumes: bool,
         error: GuestError,
     ) -> Result<(), Fatal> {
-        self.guest.release()?;
+        self.guest.end_capture()?;
         self.capture.read_device_state(&mut self.guest)?;
         self.guest.confirm_state()?;
         self.handle_tracking_error(engine, error)?;
@@ -285,7 +285,7 @@ impl<P: Ports> Primary<P> {
         paused_at: SystemTime,
         stopwatch: Stopwatch,
     ) -> Result<(), Fatal> {
-        let held = self.guest.release();
+        let held = self.guest.end_capture();
         if !is_injected(Fault::SendUnpausedCapture) {
             held?;
         }

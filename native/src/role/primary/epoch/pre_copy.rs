@@ -3,8 +3,8 @@
 
 use super::Capture;
 use crate::fault::{Fault, is_injected};
-use crate::guest::Vm;
 use crate::guest::dirty::Purpose;
+use crate::guest::{Memory, Vm};
 use crate::role::primary::{Engine, Fatal, Ports, Primary};
 
 /// An epoch is large if it fills this fraction of the staging area. Copying a smaller one takes less time than QEMU's stop

@@ -3,7 +3,7 @@
 use super::encoding::since;
 use crate::control::messages::PausedFor;
 use crate::fault::{Fault, is_injected};
-use crate::guest::Vm;
+use crate::guest::Devices;
 use crate::link::LinkError;
 use crate::release::Awaited;
 use crate::role::primary::{Engine, Fatal, PeerLink, Ports, Primary};

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::throttle::Round;
 use super::{InitialSync, as_f64};
 use crate::disk::{DiskReplicas, ReplicaBitmap, Rest};
-use crate::guest::Vm;
+use crate::guest::Devices;
 use crate::limits::{COPY_REST_BYTES, PAGE_BYTES};
 use crate::link::LinkError;
 use crate::report;

@@ -16,7 +16,7 @@ use crate::disk::{ReplicaBitmap, Storage};
 use crate::fault::{Fault, is_injected};
 use crate::guest::dirty::Purpose;
 use crate::guest::pages::PageSet;
-use crate::guest::{GuestError, Vm};
+use crate::guest::{Devices, GuestError, Memory};
 use crate::limits::{PAGE_BYTES, TEST_RESTORE_BACKOFF};
 use crate::report;
 use crate::wire::CapturedRun;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::checkpoint::{Part, Stopwatch};
 use crate::clock::Clock;
-use crate::guest::{AfterSave, GuestError, Vm};
+use crate::guest::{AfterSave, Devices, GuestError};
 use crate::limits::TEST_RESTORE_TIMEOUT;
 use crate::link::LinkError;
 use crate::report;
@@ -62,7 +62,7 @@ impl<P: Ports> Primary<P> {
         stopwatch.lap(Part::Drain, engine.now());
         let sent = self.capture_for_test_restore(engine, &mut stopwatch);
         stopwatch.lap(Part::Copy, engine.now());
-        let held = self.guest.release();
+        let held = self.guest.end_capture();
         if resumes {
             self.policy.resumed(engine.now());
         }

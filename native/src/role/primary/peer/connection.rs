@@ -7,7 +7,7 @@ use super::ack_timeout::AckTimeout;
 use crate::control::Event;
 use crate::disk::DiskReplicas;
 use crate::fault::{Fault, is_injected};
-use crate::guest::Vm;
+use crate::guest::{Devices, Memory, Network};
 use crate::limits::PEER_QUIET;
 use crate::link::LinkError;
 use crate::link::log_limiter::LogLimiter;

@@ -6,7 +6,7 @@ use super::role_reversal::RoleReversal;
 use crate::control::messages::GuestState;
 use crate::control::{DemoteOutcome, ErrorCode, ReplyHandle, Role, State};
 use crate::disk::Storage;
-use crate::guest::Vm;
+use crate::guest::{Devices, RunControl};
 use crate::limits::{FORWARD_TIMEOUT, PACKETS_PER_TURN};
 use crate::link::{Link, LinkError, Transport};
 use crate::role::primary::{Engine, Fatal, Halt, Mode, Next, Ports, Primary, Ready, RoleStatus};

@@ -1,0 +1,155 @@
+//! Starts the QEMU that runs a guest: connects the console and the preload library, and drops QEMU's privileges.
+
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::process::Child;
+use std::time::{Duration, Instant};
+
+use crate::console::Console;
+use crate::guest::Start;
+use crate::guest::dirty::choice::Kind;
+use crate::guest::error::{GuestError, call};
+use crate::guest::platform::Platform;
+use crate::guest::qemu::clock::GuestClock;
+use crate::guest::qemu::command::Purpose;
+use crate::guest::qemu::monitor::Monitor;
+use crate::guest::qemu::monitor::incoming::Incoming;
+use crate::guest::qemu::monitor::state_gate::StateGate;
+use crate::guest::qemu::output::QemuLog;
+use crate::guest::qemu::spawn::{Backends, MonitorSockets, confine, spawn};
+use crate::limits::QEMU_START_TIMEOUT;
+use crate::spec::Spec;
+use crate::sys::descriptor;
+
+/// A started QEMU and the engine's ends of its sockets.
+pub(super) struct Launched {
+    pub(super) child: Child,
+    pub(super) log: QemuLog,
+    pub(super) monitor: Monitor,
+    pub(super) nets: Vec<OwnedFd>,
+    pub(super) incoming: Option<Incoming>,
+    /// `None` with the compare tracker.
+    pub(super) userfaults: Option<[OwnedFd; 2]>,
+}
+
+/// Starts QEMU and waits until it answers.
+pub(super) fn launch(
+    spec: &Spec,
+    platform: &Platform,
+    how: Start,
+    backends: Backends<'_>,
+    state: &StateGate,
+    clock: &GuestClock,
+) -> Result<Launched, GuestError> {
+    require_preload(spec)?;
+    let machine = &spec.machine;
+    let purpose = match how {
+        Start::Cold => Purpose::Boot,
+        Start::Incoming => Purpose::Incoming,
+    };
+    let (preload, qemu_preload) = UnixStream::pair().map_err(call("socketpair"))?;
+    let console = Console::open(&machine.console_log).map_err(call("opening the console log"))?;
+    let (qemu_input, input) = io::pipe().map_err(call("pipe2"))?;
+    let (output, qemu_output) = io::pipe().map_err(call("pipe2"))?;
+    let extra = [state.as_fd(), qemu_preload.as_fd(), clock.as_fd()];
+    let accel = platform.accel.accel;
+    let spawned = spawn(spec, accel, purpose, backends, &extra, |qemu, fds| {
+        for (variable, number) in [
+            ("KEMARI_PRELOAD_SOCKET", qemu_preload.as_raw_fd()),
+            ("KEMARI_PRELOAD_ORDERS", fds.run_control),
+            ("KEMARI_PRELOAD_CLOCK", clock.as_fd().as_raw_fd()),
+        ] {
+            qemu.env(variable, number.to_string());
+        }
+        if machine.video.is_some() {
+            let (offset, bytes) = (machine.ram_bytes(), machine.video_bytes());
+            qemu.env(
+                "KEMARI_PRELOAD_VIDEO",
+                format!("{}:{offset}:{bytes}", fds.ram),
+            );
+        }
+        // The serial console uses QEMU's standard input and output.
+        qemu.stdin(qemu_input).stdout(qemu_output);
+    })?;
+    // Close the engine's copy, so that the socket reports QEMU's exit.
+    drop(qemu_preload);
+    let socket = (spec.runtime_dir).join(format!("console-{}.sock", spawned.child.pid()));
+    (console.serve(&socket, input.into(), output.into()))
+        .map_err(call("creating the console socket"))?;
+    let connected = connect(
+        &preload,
+        spawned.monitors,
+        state,
+        spec,
+        platform.tracker.kind,
+    );
+    match connected.and_then(|connected| confine(spawned.confinement).map(|()| connected)) {
+        Ok((userfaults, monitor)) => Ok(Launched {
+            child: spawned.child.keep(),
+            log: spawned.log,
+            monitor,
+            nets: spawned.nets,
+            incoming: (how == Start::Incoming).then_some(spawned.incoming),
+            userfaults,
+        }),
+        Err(error) => {
+            drop(spawned.child);
+            Err(explain(error, spawned.log.last_line()))
+        }
+    }
+}
+
+/// Without the library, the dynamic linker would only warn, and QEMU would start anyway.
+fn require_preload(spec: &Spec) -> Result<(), GuestError> {
+    if spec.preload.is_file() {
+        return Ok(());
+    }
+    Err(GuestError::Preload {
+        library: spec.preload.clone(),
+        detail: "no such file".to_owned(),
+    })
+}
+
+fn connect(
+    preload: &UnixStream,
+    monitors: MonitorSockets,
+    state: &StateGate,
+    spec: &Spec,
+    kind: Kind,
+) -> Result<(Option<[OwnedFd; 2]>, Monitor), GuestError> {
+    let deadline = Instant::now() + QEMU_START_TIMEOUT;
+    preload
+        .set_read_timeout(Some(QEMU_START_TIMEOUT))
+        .map_err(call("setting a time-out"))?;
+    let userfaults = match (kind, descriptor::receive(preload)) {
+        (Kind::PageTables | Kind::Userfaultfd, Ok(pair)) => Some(pair),
+        (Kind::Compare, Ok(_)) => None,
+        // The library is loaded but userfaultfd(2) failed. The compare tracker does not need it.
+        (Kind::Compare, Err(detail)) if detail.raw_os_error().is_some() => None,
+        (_, Err(detail)) => {
+            return Err(GuestError::Preload {
+                library: spec.preload.clone(),
+                detail: detail.to_string(),
+            });
+        }
+    };
+    let left = || {
+        let left = deadline.saturating_duration_since(Instant::now());
+        left.max(Duration::from_millis(1))
+    };
+    let monitor = monitors.negotiate(&state.path_in_qemu(), left)?;
+    Ok((userfaults, monitor))
+}
+
+/// Adds QEMU's own message, which explains a startup failure better than the engine's socket error.
+fn explain(error: GuestError, message: String) -> GuestError {
+    match error {
+        GuestError::Preload { .. } if !message.starts_with("qemu") => error,
+        GuestError::Preload { .. } | GuestError::Qmp(_) => GuestError::Start {
+            output: message,
+            source: Box::new(error),
+        },
+        other => other,
+    }
+}

@@ -1,0 +1,10 @@
+//! Identifies and validates the machine that a QEMU process provides.
+
+pub(super) mod checks;
+pub mod executable;
+pub mod fingerprint;
+pub mod identity;
+mod medium;
+pub(super) mod nvram;
+pub mod ram_blocks;
+pub(super) mod vcpus;

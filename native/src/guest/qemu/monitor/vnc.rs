@@ -1,0 +1,53 @@
+//! Starts QEMU's VNC listener.
+
+use serde_json::{Value, json};
+
+use crate::guest::qemu::monitor::Monitor;
+use crate::guest::qemu::qmp::QmpError;
+use crate::limits::VNC_PORTS;
+use crate::spec::Vnc;
+
+/// Makes QEMU's VNC server listen at `vnc`. Returns the bound address and port.
+///
+/// # Errors
+/// Fails if QEMU cannot bind the address.
+pub(crate) fn listen(monitor: &mut Monitor, vnc: Vnc) -> Result<String, QmpError> {
+    let (least, most) = (*VNC_PORTS.start(), *VNC_PORTS.end());
+    let port = vnc.port.unwrap_or(least);
+    let mut address = json!({
+        "type": "inet", "host": vnc.address.to_string(), "port": port.to_string(),
+        "ipv4": vnc.address.is_ipv4(), "ipv6": vnc.address.is_ipv6(),
+    });
+    if vnc.port.is_none() {
+        address["to"] = json!(most);
+    }
+    let arguments = json!({"type": "vnc", "addresses": [address]});
+    monitor.execute("display-update", &arguments)?;
+    let servers = monitor.execute("query-vnc-servers", &Value::Null)?;
+    Ok(listen_address(&servers).unwrap_or_else(|| format!("{}, port {port}", vnc.address)))
+}
+
+/// Returns the first server's address from the reply to `query-vnc-servers`.
+fn listen_address(servers: &Value) -> Option<String> {
+    let server = &servers[0]["server"][0];
+    let (host, port) = (server["host"].as_str()?, server["service"].as_str()?);
+    Some(format!("{host}, port {port}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listen_address_is_parsed_from_the_reply() {
+        let answer = json!([{"auth": "none", "clients": [], "id": "default", "server": [
+            {"auth": "none", "family": "ipv4", "service": "5917", "host": "127.0.0.1", "websocket": false}]}]);
+        assert_eq!(
+            listen_address(&answer).as_deref(),
+            Some("127.0.0.1, port 5917")
+        );
+        for invalid in [json!([]), json!([{"server": []}]), Value::Null] {
+            assert_eq!(listen_address(&invalid), None);
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Saves and loads the guest's device state.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use super::Guest;
+use crate::disk::Disks;
+use crate::guest::error::{GuestError, call};
+use crate::guest::qemu::monitor::vnc;
+use crate::guest::{AfterSave, CapturedAt, Devices, RunControl};
+use crate::limits::QMP_TIMEOUT;
+use crate::report;
+
+/// Poll interval while an abandoned save finishes.
+const SAVE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Timeout for an abandoned save. Together with the save timeout, it stays below the monitor's threshold for a hung engine.
+const GIVE_UP_TIMEOUT: Duration = Duration::from_secs(4);
+
+impl Devices for Guest {
+    type Disks = Disks;
+
+    fn disks(&self) -> &Disks {
+        &self.disks
+    }
+
+    /// If the guest has suspended to RAM, this wakes it and saves again.
+    fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError> {
+        loop {
+            self.discard_state()?;
+            self.monitor.wake_up()?;
+            self.disks.drain(true);
+            self.drop_cached_vcpus()?;
+            if let Some(tracker) = &mut self.tracker {
+                tracker.begin_pause();
+            }
+            self.gate.shut().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
+            self.monitor.stop_and_save(after, &self.gate)?;
+            if !self.monitor.is_suspended() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn end_capture(&mut self) -> Result<(), GuestError> {
+        self.disks.drain(false);
+        self.gate.verify_and_open(self.child.id())?;
+        if let Some(tracker) = &mut self.tracker {
+            tracker.end_pause();
+        }
+        // If QEMU woke up on this CPU, let it run first. The guest stays paused until it does.
+        std::thread::yield_now();
+        Ok(())
+    }
+
+    fn read_device_state(&mut self, into: &mut [u8]) -> Result<usize, GuestError> {
+        let read = self.gate.read(into, Instant::now() + QMP_TIMEOUT);
+        let length = read.map_err(call("reading the guest's device state"))?;
+        self.state_trailer = into[..length].last_chunk().copied();
+        Ok(length)
+    }
+
+    /// End of file is not enough, because a QEMU crash also closes the pipe.
+    fn confirm_state(&mut self) -> Result<(), GuestError> {
+        self.monitor.finish_save(self.state_trailer.take())?;
+        if self.monitor.has_internal_error()? {
+            return Err(GuestError::Internal);
+        }
+        Ok(())
+    }
+
+    fn abort_save(&mut self) -> Result<(), GuestError> {
+        if let Some(tracker) = &mut self.tracker {
+            tracker.end_pause();
+        }
+        self.gate.open().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
+        self.disks.drain(false);
+        let deadline = Instant::now() + GIVE_UP_TIMEOUT;
+        // Wait for the QMP reply. A failed save can leave the pipe open, and a closed pipe does not guarantee a reply.
+        while self.monitor.awaits_save()? {
+            if Instant::now() >= deadline {
+                let error = io::ErrorKind::TimedOut.into();
+                return Err(call("waiting for QEMU to finish an abandoned save")(error));
+            }
+            self.drain_state()?;
+            std::thread::sleep(SAVE_POLL_INTERVAL);
+        }
+        // Leftover data would corrupt the next state.
+        self.drain_state()?;
+        self.run_state().map(|_| ())
+    }
+
+    fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError> {
+        self.clock.load(captured);
+        let incoming = self.incoming.take().ok_or(GuestError::Load {
+            output: "QEMU is not waiting for incoming state".to_owned(),
+        })?;
+        if let Some((memory, contents)) = self.nvram.as_ref().zip(self.disks.flash_contents()) {
+            memory.write(&contents)?;
+        }
+        incoming.load(&mut self.monitor, device_state, &self.output)?;
+        Ok(self.vcpus.refresh(&mut self.monitor)?)
+    }
+
+    fn discard_agent_input(&self) {
+        if let Some(port) = &self.agent {
+            port.discard_input();
+        }
+    }
+
+    fn start_vnc(&mut self) {
+        let Some(vnc) = self.vnc else { return };
+        match vnc::listen(&mut self.monitor, vnc) {
+            Ok(place) => tracing::info!(%place, "VNC server is listening"),
+            Err(error) => {
+                let error = report::chain(&error);
+                tracing::warn!(address = %vnc.address, port = vnc.port, error, "failed to start the VNC server; check whether the port is in use");
+            }
+        }
+    }
+}
+
+impl Guest {
+    fn drain_state(&self) -> Result<(), GuestError> {
+        let drained = self.gate.empty();
+        drained.map_err(call("reading the guest's device state"))
+    }
+
+    /// Drains a previous state that was never read.
+    fn discard_state(&mut self) -> Result<(), GuestError> {
+        while self.monitor.is_saving() {
+            let mut discarded = [0; 16 << 10];
+            self.gate.open().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
+            let read = self.gate.read(&mut discarded, Instant::now() + QMP_TIMEOUT);
+            match read {
+                Ok(_) => self.monitor.finish_save(None)?,
+                Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {}
+                Err(error) => return Err(call("reading the guest's device state")(error)),
+            }
+        }
+        Ok(())
+    }
+}

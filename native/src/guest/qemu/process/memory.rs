@@ -1,0 +1,93 @@
+//! Tracks and captures the guest's dirty pages.
+
+use std::ops::ControlFlow;
+
+use super::Guest;
+use super::network::receive;
+use crate::guest::dirty::{Counts, PageTables, Purpose, Tracker, TrackerError, WriteFaults};
+use crate::guest::error::GuestError;
+use crate::guest::pages::PageSet;
+use crate::guest::{Memory, ProgressCallback};
+use crate::limits::PAGE_BYTES;
+use crate::sys::memory::SharedMapping;
+
+impl Memory for Guest {
+    type Ram = SharedMapping;
+
+    fn pages(&self) -> usize {
+        self.ram_file.bytes() / PAGE_BYTES
+    }
+
+    fn ram(&self) -> &SharedMapping {
+        &self.ram
+    }
+
+    fn ram_mut(&mut self) -> &mut SharedMapping {
+        &mut self.ram
+    }
+
+    fn track(&mut self) -> Result<(), GuestError> {
+        if let Some((userfaults, strategy)) = self.userfaults.take() {
+            let tracker =
+                PageTables::attach(self.child.id(), userfaults, &self.ram_file, strategy)?;
+            self.tracker = Some(Tracker::PageTables(tracker));
+        }
+        // A failed attach has consumed the userfaultfds and cannot be retried. Its error was reported at the time.
+        let tracker = self.tracker.as_mut().ok_or(TrackerError::Lost)?;
+        Ok(tracker.begin()?)
+    }
+
+    fn track_more(&mut self) -> Result<bool, GuestError> {
+        let tracker = self.tracker.as_mut().ok_or(TrackerError::Lost)?;
+        Ok(tracker.protect_more()?)
+    }
+
+    fn tracks_without_full_capture(&self) -> bool {
+        !matches!(self.tracker, Some(Tracker::Compare(_)))
+    }
+
+    fn capture(&mut self, offset: usize, into: &mut [u8]) {
+        match &mut self.tracker {
+            Some(tracker) => tracker.capture(&self.ram, offset, into),
+            None => self.ram.copy_out(offset, into),
+        }
+    }
+
+    fn collect_dirty(
+        &mut self,
+        pages: &mut PageSet,
+        on_progress: &mut dyn FnMut(),
+    ) -> Result<(), GuestError> {
+        let tracker = self.tracker.as_mut().expect("tracking has begun");
+        Ok(tracker.collect(pages, on_progress)?)
+    }
+
+    fn scan_dirty(
+        &mut self,
+        pages: &mut PageSet,
+        purpose: Purpose,
+        on_progress: &mut ProgressCallback<'_>,
+    ) -> Result<ControlFlow<()>, GuestError> {
+        let tracker = self.tracker.as_mut().expect("tracking has begun");
+        let net = &self.net;
+        let found = tracker.scan(pages, purpose, &mut || {
+            on_progress(&|into| receive(net, into))
+        });
+        Ok(found?)
+    }
+
+    fn take_write_faults(&mut self) -> WriteFaults {
+        (self.tracker.as_mut()).map_or_else(WriteFaults::default, Tracker::take_write_faults)
+    }
+
+    fn compared_pages(&self) -> usize {
+        (self.tracker_counts()).map_or_else(|| self.pages(), |counts| counts.compared_pages)
+    }
+}
+
+impl Guest {
+    /// The work of the page-table tracker. `None` before [`Memory::track`] and with the compare tracker.
+    pub fn tracker_counts(&self) -> Option<Counts> {
+        self.tracker.as_ref()?.counts()
+    }
+}

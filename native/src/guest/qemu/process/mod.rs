@@ -1,0 +1,264 @@
+//! The lifecycle and resources of one QEMU process.
+
+mod devices;
+mod memory;
+mod network;
+mod run_control;
+mod standby;
+mod vcpu_cache;
+
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::process::Child;
+use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{PidfdFlags, Signal};
+
+pub use self::standby::StandbyQemu;
+use crate::disk::{Disks, OtherHolders, Storage};
+use crate::guest::accel::Accel;
+use crate::guest::allocation::replica_lock;
+use crate::guest::allocation::{self, Use};
+use crate::guest::cpu::Cpu;
+use crate::guest::dirty::choice::Kind;
+use crate::guest::dirty::{Compare, Strategy, Tracker};
+use crate::guest::error::{GuestError, call};
+use crate::guest::platform::Platform;
+use crate::guest::qemu::agent_port::AgentPort;
+use crate::guest::qemu::clock::GuestClock;
+use crate::guest::qemu::launch;
+use crate::guest::qemu::machine::checks;
+use crate::guest::qemu::machine::fingerprint;
+use crate::guest::qemu::machine::identity::Identity;
+use crate::guest::qemu::machine::nvram::NvramMemory;
+use crate::guest::qemu::machine::vcpus::Vcpus;
+use crate::guest::qemu::monitor::drain_timeout::IoDrainTimeout;
+use crate::guest::qemu::monitor::incoming::Incoming;
+use crate::guest::qemu::monitor::state_gate::StateGate;
+use crate::guest::qemu::monitor::{Monitor, StateTrailer};
+use crate::guest::qemu::output::QemuLog;
+use crate::guest::qemu::spawn::Backends;
+use crate::guest::qemu::test_restore::QemuTestRestore;
+use crate::guest::stores;
+use crate::guest::{Start, Vm};
+use crate::interfaces::Interfaces;
+use crate::spec::{Spec, Vnc};
+use crate::sys::memory::{MemoryFile, SharedMapping};
+use crate::sys::memory_lock::MemoryLock;
+use crate::wake::Wake;
+use crate::wire::Fingerprint;
+
+/// Log files in the runtime directory. The active QEMU and a standby QEMU each use one.
+const LOGS: [&str; 2] = ["qemu.log", "qemu-next.log"];
+
+/// A running QEMU.
+#[derive(Debug)]
+pub struct Guest {
+    child: Child,
+    pidfd: OwnedFd,
+    /// QEMU's control connections.
+    pub monitor: Monitor,
+    net: Interfaces<OwnedFd>,
+    agent: Option<AgentPort>,
+    /// The guest's disks.
+    pub disks: Disks,
+    nvram: Option<NvramMemory>,
+    ram_file: MemoryFile,
+    _ram_lock: Option<MemoryLock>,
+    /// Guest RAM, shared with QEMU.
+    pub ram: SharedMapping,
+    /// Where the device state is saved.
+    gate: StateGate,
+    /// The trailer of the last device state read.
+    state_trailer: Option<StateTrailer>,
+    /// The guest's clocks.
+    pub clock: GuestClock,
+    vcpus: Vcpus,
+    /// QEMU's userfaultfds, until the tracker takes them.
+    userfaults: Option<([OwnedFd; 2], Strategy)>,
+    tracker: Option<Tracker>,
+    incoming: Option<Incoming>,
+    accel: Accel,
+    vnc: Option<Vnc>,
+    identity: Identity,
+    output: QemuLog,
+}
+
+impl Guest {
+    /// Starts QEMU with the vCPUs stopped and receives its userfaultfds. Disk events signal `wake`.
+    ///
+    /// # Errors
+    /// Returns a [`GuestError`] and leaves no QEMU running.
+    pub fn start(
+        spec: &Spec,
+        platform: &Platform,
+        how: Start,
+        wake: Wake,
+    ) -> Result<Self, GuestError> {
+        let machine = &spec.machine;
+        // Video memory follows RAM in the same file and is replicated with it.
+        let bytes = machine.ram_bytes() + machine.video_bytes();
+        let purpose = match how {
+            Start::Cold => Use::ColdStart,
+            Start::Incoming => Use::Replica,
+        };
+        // Allocate now, so that a promotion cannot fail for lack of memory.
+        let ram_file = allocation::allocate("kemari-ram", bytes, purpose, &spec.runtime_dir)?;
+        Self::start_on(ram_file, LOGS[0], spec, platform, purpose, wake)
+    }
+
+    /// Like [`Guest::start`], but uses existing memory. QEMU logs to the file `log` in the runtime directory.
+    fn start_on(
+        ram_file: MemoryFile,
+        log: &str,
+        spec: &Spec,
+        platform: &Platform,
+        purpose: Use,
+        wake: Wake,
+    ) -> Result<Self, GuestError> {
+        let how = match purpose {
+            Use::ColdStart => Start::Cold,
+            Use::Replica | Use::Standby => Start::Incoming,
+        };
+        let (accel, kind) = (platform.accel.accel, platform.tracker.kind);
+        let machine = &spec.machine;
+        let ram = SharedMapping::new(&ram_file).map_err(call("mapping guest RAM"))?;
+        let tracker = match kind {
+            Kind::PageTables | Kind::Userfaultfd => None,
+            // Reserve the reference copy before the guest runs, too.
+            Kind::Compare => {
+                let copy = allocation::allocate(
+                    "kemari-copy",
+                    ram_file.bytes(),
+                    purpose,
+                    &spec.runtime_dir,
+                )
+                .map_err(GuestError::Copy)?;
+                let compare = Compare::with_copy(&ram_file, &copy);
+                Some(Tracker::Compare(
+                    compare.map_err(call("mapping guest RAM"))?,
+                ))
+            }
+        };
+        let disks = stores::disks(spec, &platform.marks, wake)?;
+        if how == Start::Cold {
+            // A secondary must not open the disks yet, because the primary may be writing to them.
+            disks.open(OtherHolders::Live)?;
+        }
+        let agent = AgentPort::create(&spec.machine).map_err(call("socketpair"))?;
+        let gate = StateGate::create().map_err(call("pipe2"))?;
+        let clock = GuestClock::create(spec.time_catch_up_max()).map_err(call("memfd_create"))?;
+        let started = Instant::now();
+        let output = spec.runtime_dir.join(log);
+        let backends = Backends {
+            ram: &ram_file,
+            disks: &disks,
+            agent: agent.as_ref(),
+            log: &output,
+        };
+        let launched = launch::launch(spec, platform, how, backends, &gate, &clock)?;
+        let pid = launched.child.id();
+        let pidfd = rustix::process::pidfd_open(
+            rustix::process::Pid::from_child(&launched.child),
+            PidfdFlags::empty(),
+        )
+        .map_err(|e| GuestError::Call {
+            step: "pidfd_open",
+            source: e.into(),
+        })?;
+        let drain_timeout = IoDrainTimeout::new(disks.work(), platform.alive.clone());
+        let mut guest = Self {
+            child: launched.child,
+            pidfd,
+            monitor: launched.monitor.with_drain_timeout(drain_timeout),
+            net: network::gather(launched.nets, agent.as_ref()).map_err(call("epoll_create"))?,
+            agent,
+            disks,
+            nvram: None,
+            _ram_lock: match how {
+                Start::Cold => None,
+                Start::Incoming => replica_lock::lock(&ram_file),
+            },
+            ram_file,
+            ram,
+            gate,
+            state_trailer: None,
+            clock,
+            vcpus: Vcpus::default(),
+            userfaults: launched.userfaults.zip(Strategy::of(kind, accel)),
+            tracker,
+            incoming: launched.incoming,
+            accel,
+            vnc: machine.vnc,
+            identity: Identity::default(),
+            output: launched.log,
+        };
+        guest.identity = Identity::ask(&mut guest.monitor, pid, machine, platform.accel.accel)?;
+        guest.identity.disk_bytes = guest.disks.sizes();
+        guest.vcpus = Vcpus::query(&mut guest.monitor, accel)?;
+        let required = &machine.required_cpu_features;
+        guest.vcpus.require(&mut guest.monitor, required, accel)?;
+        checks::state(&mut guest.monitor)?;
+        checks::memory(&mut guest.monitor, machine, &guest.ram_file, pid)?;
+        if let Some(served) = guest.disks.flash_contents() {
+            let memory = NvramMemory::locate(&mut guest.monitor, pid, &machine.firmware, &served)?;
+            guest.nvram = Some(memory);
+        }
+        tracing::info!(pid, accel = accel.name(), version = guest.identity.version, build = guest.identity.build, start = ?how, elapsed = ?started.elapsed(), "QEMU is up");
+        Ok(guest)
+    }
+
+    /// Becomes readable when QEMU ends.
+    pub fn pidfd(&self) -> BorrowedFd<'_> {
+        self.pidfd.as_fd()
+    }
+
+    /// Starts a temporary QEMU for a test restore of this replica. Signals `wake` when the result is ready.
+    ///
+    /// # Errors
+    /// Fails if the temporary QEMU cannot be spawned.
+    pub fn start_test_restore(
+        &self,
+        spec: &Spec,
+        wake: Wake,
+    ) -> Result<QemuTestRestore, GuestError> {
+        QemuTestRestore::start(spec, self.accel, &self.ram_file, wake)
+    }
+
+    /// Waits up to `timeout` for QEMU to exit and returns whether it did.
+    pub fn exits_within(&self, timeout: Duration) -> bool {
+        let Ok(timeout) = Timespec::try_from(timeout) else {
+            return false;
+        };
+        let mut polled = [PollFd::new(&self.pidfd, PollFlags::IN)];
+        poll(&mut polled, Some(&timeout)).is_ok_and(|ready| ready > 0)
+    }
+
+    /// Sends SIGKILL to QEMU without waiting for its exit.
+    pub fn end(&self) {
+        // Use the pidfd, because the pid may have been reused.
+        let _ = rustix::process::pidfd_send_signal(&self.pidfd, Signal::KILL);
+    }
+}
+
+impl Vm for Guest {
+    fn fingerprint(&self, spec: &Spec) -> Result<Fingerprint, GuestError> {
+        fingerprint::of(&spec.machine, &spec.resource, self.accel, &self.identity)
+            .map_err(call("reading the guest's boot files"))
+    }
+
+    fn cpu(&self) -> Option<&Cpu> {
+        Some(self.vcpus.cpu())
+    }
+
+    fn pid(&self) -> u32 {
+        self.child.id()
+    }
+}
+
+impl Drop for Guest {
+    fn drop(&mut self) {
+        self.end();
+        let _ = self.child.wait();
+    }
+}

@@ -1,0 +1,66 @@
+//! The guest's devices and their saved state.
+//!
+//! ```text
+//!  stop_and_save ─► (the caller captures RAM) ─► end_capture ─► read_device_state ─► confirm_state
+//!        └────────────────── any step fails ─► abort_save
+//! ```
+
+use super::time::CapturedAt;
+use crate::disk::Storage;
+use crate::guest::error::GuestError;
+
+/// The guest's run state after a save.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AfterSave {
+    /// A running guest resumes as soon as the engine has captured its RAM.
+    Resume,
+    /// The guest stays paused until an explicit resume.
+    StayPaused,
+}
+
+/// Saves and loads everything of a guest except its RAM. The device state is opaque to the caller.
+#[expect(clippy::missing_errors_doc, reason = "documented on `Vm`")]
+pub trait Devices {
+    /// The guest's disks.
+    type Disks: Storage;
+
+    /// The guest's disks.
+    fn disks(&self) -> &Self::Disks;
+
+    /// Stops the vCPUs and saves the device state. The guest stays paused until [`Self::end_capture`].
+    fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError>;
+
+    /// Ends the RAM capture and lets the guest resume, if requested. Success proves that the captured RAM matches the device
+    /// state.
+    ///
+    /// # Errors
+    /// [`GuestError::ResumedEarly`] if the guest may have run during the capture.
+    fn end_capture(&mut self) -> Result<(), GuestError>;
+
+    /// Reads the saved state into `into` and returns its length. Call this once, after [`Self::end_capture`]. Do not commit
+    /// the state before [`Self::confirm_state`].
+    fn read_device_state(&mut self, into: &mut [u8]) -> Result<usize, GuestError>;
+
+    /// Waits for confirmation that the device state is complete.
+    ///
+    /// # Errors
+    /// [`GuestError::Internal`] if the state is that of a failed vCPU. It must not replace the last good checkpoint.
+    fn confirm_state(&mut self) -> Result<(), GuestError>;
+
+    /// Abandons a save after [`Self::stop_and_save`] or a later step has failed. If the hypervisor rejected the save or the
+    /// state was too large, the guest returns to its previous run state.
+    ///
+    /// # Errors
+    /// If the hypervisor no longer responds. The guest is then unusable.
+    fn abort_save(&mut self) -> Result<(), GuestError>;
+
+    /// Loads a device state into an incoming VM whose RAM holds the matching replica. On resume, the guest's clocks advance
+    /// by the time since the capture. Take over the disks first, because they hold the UEFI variables.
+    fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError>;
+
+    /// Discards the input for the guest agent that has not reached the guest yet.
+    fn discard_agent_input(&self) {}
+
+    /// Starts the VNC listener, if configured. A failure is only logged, because the guest can run without it.
+    fn start_vnc(&mut self) {}
+}
