@@ -19,6 +19,8 @@ demo | test | test-fast | test-long | bench | chaos | fuzz) shift ;;
 esac
 # A shell that was opened before rustup ran does not have this directory in PATH.
 PATH=$PATH:${HOME:-/root}/.cargo/bin
+# Vitest prints colours even into a pipe.
+[[ -t 1 || -n ${FORCE_COLOR:-} ]] || export NO_COLOR=1
 
 # The runner is written in TypeScript, so the npm packages come first.
 # shellcheck disable=SC2119  # only tests pass a version
