@@ -19,7 +19,7 @@ const tool = (script: string) => `#!/bin/sh\necho "$*" >>"$CALLS"\n${script}\n`;
 const FILES = {
   'package.json': '{}',
   'cache/reports/calls': '',
-  'native/tests/model.rs': '',
+  'native/tests/disk_model.rs': '',
   'native/tests/added/main.rs': '',
   'native/tests/qemu/main.rs': '',
   'test/a.test.ts': '',
@@ -28,6 +28,7 @@ const FILES = {
   'bin/npm': tool('echo "== eslint"; echo "lint passed"'),
   'bin/cargo': tool(`case $* in
     *--list) printf '%s: test\\n' failover::a new_failover::b ;;
+    *--no-run) ;;
     *) echo "test result: ok. 1 passed; 0 failed; 0 ignored" ;; esac`),
   'bin/npx': tool(`for word; do case $word in
     --outputFile.json=*) echo '${JSON.stringify(report)}' >"\${word#*=}" ;; esac; done`),
@@ -60,15 +61,17 @@ async function runner(...args: string[]) {
 
 test('npm test runs only the default suite, and fails on a skip without a reason', async () => {
   const { exitCode, total, calls } = await runner('run', 'test');
-  expect([exitCode, total]).toEqual([1, '6 passed, 2 failed']);
-  expect(calls).toContain('--lib --bins --test added --test model\n');
+  expect([exitCode, total]).toEqual([1, '8 passed, 2 failed']);
+  expect(calls).toContain('--lib -- simulation::\n');
+  expect(calls).toContain('--lib --test added -- --skip simulation::\n');
+  expect(calls).toContain('--no-fail-fast --test disk_model -- --skip deep::\n');
   expect(calls).toContain('--exact failover::a\n');
   expect(calls).toContain('.json test/scenarios/default/fencing.test.ts\n');
 });
 
 test('test:fast accepts and lists a skip without a reason', async () => {
   const { exitCode, total, stdout } = await runner('run', 'test-fast');
-  expect([exitCode, total]).toEqual([0, '2 passed, 0 failed, 1 skipped']);
+  expect([exitCode, total]).toEqual([0, '4 passed, 0 failed, 1 skipped']);
   expect(stdout).toContain('skipped: unit > a > no reason');
 });
 
@@ -76,6 +79,11 @@ test('a new QEMU module runs in the engine suite', async () => {
   const { exitCode, total, calls } = await runner('run', 'test-long', 'engine');
   expect([exitCode, total]).toEqual([0, '1 passed, 0 failed']);
   expect(calls).toContain('--exact new_failover::b\n');
+});
+
+test('the models suite also runs the searches that npm test leaves out', async () => {
+  const { calls } = await runner('run', 'test-long', 'models');
+  expect(calls).toContain('--no-fail-fast --test disk_model\n');
 });
 
 test('a suite that matches no QEMU test fails', async () => {

@@ -1,6 +1,7 @@
 // The test runner, called by run.sh.
 // usage: main.ts list | needs SCRIPT [ARGUMENT...] | run SCRIPT [SUITE...]
 import { scriptNeeds, suiteNeeds } from './needs.js';
+import { elapsedSeconds, runStages, type Result } from './schedule.js';
 import { UsageError, longSuites } from './select.js';
 import { fastStages, stagesOf } from './stages.js';
 import { DEFAULT_SUITE, LONG_SUITES, type Suite } from './suites.js';
@@ -16,14 +17,13 @@ function selectedSuites(): Suite[] {
 
 async function runTests(): Promise<void> {
   const fast = script === 'test-fast';
-  const seconds = () => Math.round(process.uptime());
-  const counts = [];
-  for (const { name, run } of fast ? fastStages() : selectedSuites().flatMap(stagesOf)) {
-    console.log(`\n=== ${name} (${seconds()} s)`);
-    const count = await run();
-    counts.push({ name, ...(fast ? count : failUnexpectedSkips(count)) });
+  const counts: Result[] = [];
+  for (const stages of fast ? [fastStages()] : selectedSuites().map(stagesOf)) {
+    for (const result of await runStages(stages)) {
+      counts.push(fast ? result : { ...result, ...failUnexpectedSkips(result) });
+    }
   }
-  console.log(`\n${summary(counts, seconds()).join('\n')}`);
+  console.log(`\n${summary(counts, elapsedSeconds()).join('\n')}`);
   process.exitCode = counts.every(({ failed }) => failed === 0) ? 0 : 1;
 }
 

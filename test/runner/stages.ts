@@ -1,4 +1,4 @@
-// Turns a suite into stages. A stage runs one tool, shows its output and counts its results.
+// Turns a suite into stages. A stage runs one tool and counts its results.
 import { existsSync, readdirSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -6,58 +6,73 @@ import { execa } from 'execa';
 import { cargoTestInHostVm } from '../host-vm/host-vm.js';
 import { PROJECT } from '../lab/project.js';
 import { PROJECTS, filesOf, type Project } from './projects.js';
+import type { Run, Stage } from './schedule.js';
 import { hostVmKernel, runsQemuTest, suiteOf } from './select.js';
 import type { Check, Suite } from './suites.js';
 import { countCargo, countLint, countVitest, stageFailure, type Count } from './tally.js';
 
-export interface Stage {
-  readonly name: string;
-  readonly run: () => Promise<Count>;
-}
-
-/** The shell merges stderr into stdout, which preserves the order of the lines. */
-async function run(command: readonly string[], directory = '.') {
-  const { failed, stdout } = await execa('bash', ['-c', 'exec "$@" 2>&1', 'bash', ...command], {
-    cwd: join(PROJECT, directory),
-    stdin: 'ignore',
-    stdout: ['pipe', 'inherit'],
-    reject: false,
-  });
-  return { ok: !failed, output: stdout };
-}
-
 /** Every call selects the whole workspace. Another selection changes crate features and causes a rebuild. */
 const CARGO_TEST = ['test', '--locked', '--workspace', '--no-fail-fast'];
 
-async function cargo(args: readonly string[], directory = 'native'): Promise<Count> {
+async function cargo(run: Run, args: readonly string[], directory = 'native'): Promise<Count> {
   const { ok, output } = await run(['cargo', ...CARGO_TEST, ...args], directory);
   return countCargo(output, ok);
 }
 
-/** The integration test binaries that have no stage of their own. */
-function cargoTargets(): string[] {
+const isModel = (binary: string) => binary.endsWith('_model');
+const hasOwnStage = (binary: string) => isModel(binary) || binary === 'qemu' || binary === 'preload';
+
+/** Cargo's target selection for the binaries in native/tests that match. */
+function testTargets(matches: (binary: string) => boolean): string[] {
   const directory = join(PROJECT, 'native/tests');
   return readdirSync(directory)
     .filter((entry) => entry.endsWith('.rs') || existsSync(join(directory, entry, 'main.rs')))
-    .filter((entry) => entry !== 'qemu' && entry !== 'preload')
-    .flatMap((entry) => ['--test', entry.replace(/\.rs$/, '')]);
+    .map((entry) => entry.replace(/\.rs$/, ''))
+    .filter(matches)
+    .flatMap((binary) => ['--test', binary]);
 }
 
-const CHECKS: Record<Check, Stage['run']> = {
-  lint: async () => {
-    const { ok, output } = await run(['npm', 'run', '--silent', 'lint']);
-    return countLint(output, ok);
+async function lint(run: Run): Promise<Count> {
+  const { ok, output } = await run(['npm', 'run', '--silent', 'lint']);
+  return countLint(output, ok);
+}
+
+/** The prefix of the simulator's tests in the engine crate. */
+const SIMULATOR = 'simulation::';
+/** The prefix of the model searches that take too long for `npm test`. */
+const DEEP = 'deep::';
+
+const CHECKS: Record<Check, Omit<Stage, 'name'>> = {
+  lint: { lane: 'background', run: lint },
+  // One call compiles the test binaries in parallel. The later stages would compile them one after the other.
+  'cargo-build': { lane: 'background', run: (run) => cargo(run, ['--tests', '--no-run']) },
+  simulator: { lane: 'background', run: (run) => cargo(run, ['--lib', '--', SIMULATOR]) },
+  models: { lane: 'background', run: (run) => cargo(run, [...testTargets(isModel), '--', '--skip', DEEP]) },
+  'all-models': { lane: 'exclusive', run: (run) => cargo(run, testTargets(isModel)) },
+  cargo: {
+    lane: 'exclusive',
+    run: (run) =>
+      cargo(run, ['--lib', ...testTargets((binary) => !hasOwnStage(binary)), '--', '--skip', SIMULATOR]),
   },
-  cargo: () => cargo(['--lib', '--bins', ...cargoTargets()]),
-  preload: () => cargo(['--test', 'preload']),
+  preload: { lane: 'exclusive', run: (run) => cargo(run, ['--test', 'preload']) },
   // These two run each fuzz seed and each micro-benchmark once, to detect targets that no longer work.
-  'fuzz-seeds': () => cargo(['--lib', '--target-dir', '../target'], 'native/fuzz'),
-  benches: () => cargo(['--bench', '*']),
+  'fuzz-seeds': {
+    lane: 'exclusive',
+    run: (run) => cargo(run, ['--lib', '--target-dir', '../target'], 'native/fuzz'),
+  },
+  benches: { lane: 'exclusive', run: (run) => cargo(run, ['--bench', '*']) },
 };
 
+const checkStage = (name: Check): Stage => ({ name, ...CHECKS[name] });
+
 /** Runs one Rust test binary on the host that the suite needs. */
-async function testBinary(suite: Suite, target: readonly string[], args: readonly string[]): Promise<Count> {
-  if (suite.kvm === undefined) return cargo([...target, '--', ...args]);
+async function testBinary(
+  run: Run,
+  suite: Suite,
+  target: readonly string[],
+  args: readonly string[],
+): Promise<Count> {
+  if (suite.kvm === undefined) return cargo(run, [...target, '--', ...args]);
   const kernel = hostVmKernel(suite);
   console.log(kernel === undefined ? 'KVM: this machine' : `KVM: nested in the host VM (${kernel} kernel)`);
   // The variable makes each guest require KVM; see native/tests/qemu/common/kvm.rs.
@@ -68,7 +83,7 @@ async function testBinary(suite: Suite, target: readonly string[], args: readonl
 }
 
 /** Passes exact names because Cargo's filters match substrings, not prefixes. */
-async function qemu(suite: Suite): Promise<Count> {
+async function qemu(run: Run, suite: Suite): Promise<Count> {
   const target = ['--test', 'qemu'];
   const list = await execa('cargo', [...CARGO_TEST, ...target, '--', '--list'], {
     cwd: join(PROJECT, 'native'),
@@ -78,14 +93,23 @@ async function qemu(suite: Suite): Promise<Count> {
   if (list.failed) return countCargo(list.stderr, false);
   const names = (list.stdout.match(/^\S+(?=: test$)/gm) ?? []).filter((name) => runsQemuTest(suite, name));
   if (names.length === 0) return stageFailure('no QEMU test matches; correct test/runner/suites.ts');
-  return testBinary(suite, target, ['--exact', ...names]);
+  return testBinary(run, suite, target, ['--exact', ...names]);
 }
 
-async function vitest(suite: string, project: Project, files: readonly string[]): Promise<Count> {
+async function vitest(run: Run, suite: string, project: Project, files: readonly string[]): Promise<Count> {
   const report = join(PROJECT, `cache/reports/${suite}-${project}.json`);
   await rm(report, { force: true });
   const { ok } = await run([
-    ...['npx', '--no-install', 'vitest', 'run', '--project', project, '--reporter', 'verbose'],
+    ...[
+      'npx',
+      '--no-install',
+      'vitest',
+      'run',
+      '--project',
+      project,
+      '--reporter',
+      './test/runner/compact-reporter.ts',
+    ],
     ...['--reporter', './test/runner/skip-reasons.ts', '--reporter', 'json', `--outputFile.json=${report}`],
     ...files,
   ]);
@@ -93,15 +117,21 @@ async function vitest(suite: string, project: Project, files: readonly string[])
 }
 
 export function stagesOf(suite: Suite): Stage[] {
-  const stages: Stage[] = (suite.checks ?? []).map((name) => ({ name, run: CHECKS[name] }));
+  const stages = (suite.checks ?? []).map(checkStage);
   for (const { target, filter = '' } of suite.kvm?.binaries ?? []) {
     const name = target.join(' ').replace(/^--(?:test )?/, '');
-    stages.push({ name, run: () => testBinary(suite, target, [filter]) });
+    stages.push({ name, lane: 'exclusive', run: (run) => testBinary(run, suite, target, [filter]) });
   }
-  if (suite.qemu !== undefined) stages.push({ name: 'qemu', run: () => qemu(suite) });
+  if (suite.qemu !== undefined)
+    stages.push({ name: 'qemu', lane: 'exclusive', run: (run) => qemu(run, suite) });
   for (const project of PROJECTS) {
     const files = filesOf(project).filter((file) => suiteOf('vitest', file) === suite);
-    if (files.length > 0) stages.push({ name: project, run: () => vitest(suite.name, project, files) });
+    if (files.length > 0)
+      stages.push({
+        name: project,
+        lane: 'foreground',
+        run: (run) => vitest(run, suite.name, project, files),
+      });
   }
   return stages.map((stage) => ({ ...stage, name: `${suite.name}/${stage.name}` }));
 }
@@ -109,7 +139,7 @@ export function stagesOf(suite: Suite): Stage[] {
 /** `npm run test:fast`: the tests that need no guest and no cluster. */
 export function fastStages(): Stage[] {
   return [
-    { name: 'cargo', run: CHECKS.cargo },
-    { name: 'unit', run: () => vitest('fast', 'unit', []) },
+    ...(['simulator', 'models', 'cargo'] as const).map(checkStage),
+    { name: 'unit', lane: 'foreground', run: (run) => vitest(run, 'fast', 'unit', []) },
   ];
 }

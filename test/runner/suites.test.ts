@@ -63,7 +63,17 @@ test('every QEMU test file is compiled', () => {
 
 test('every check runs in exactly one suite', () => {
   const checks = SUITES.flatMap((suite) => suite.checks ?? []);
-  expect(checks.sort()).toEqual(['benches', 'cargo', 'fuzz-seeds', 'lint', 'preload']);
+  expect(checks.sort()).toEqual([
+    'all-models',
+    'benches',
+    'cargo',
+    'cargo-build',
+    'fuzz-seeds',
+    'lint',
+    'models',
+    'preload',
+    'simulator',
+  ]);
 });
 
 test.for(SUITES)('suite $name has a unique name, a stage and buildable images', (suite) => {

@@ -14,7 +14,16 @@ export type Image =
   | 'previous-release';
 
 /** A stage that runs as a whole; see stages.ts. */
-export type Check = 'lint' | 'cargo' | 'preload' | 'fuzz-seeds' | 'benches';
+export type Check =
+  | 'lint'
+  | 'cargo-build'
+  | 'simulator'
+  | 'models'
+  | 'all-models'
+  | 'cargo'
+  | 'preload'
+  | 'fuzz-seeds'
+  | 'benches';
 
 export interface Suite {
   readonly name: string;
@@ -56,6 +65,8 @@ export const QUORUM_DEVICE = ['corosync-qdevice', 'corosync-qnetd'];
 export const NBD_CLIENTS = ['qemu-utils', 'libnbd-bin', 'python3-libnbd'];
 
 const modules = (...names: string[]) => names.map((name) => `${name}::`);
+const agentTests = (folder: string, ...names: string[]) =>
+  names.map((name) => `test/${folder}/${name}.agent.test.ts`);
 const scenarios = (suite: string) => `test/scenarios/${suite}/`;
 
 /** `npm test` */
@@ -63,7 +74,9 @@ export const DEFAULT_SUITE: Suite = {
   name: 'default',
   description: 'Lint, unit and model tests, and the core guarantees on QEMU and a cluster',
   packages: [...CLUSTER, ...NBD_CLIENTS, 'shellcheck', 'groff-base', 'e2fsprogs'],
-  checks: ['lint', 'cargo', 'preload'],
+  // The compiler and the linters run while the test clusters do.
+  memory_mib: 3600,
+  checks: ['lint', 'cargo-build', 'simulator', 'models', 'cargo', 'preload'],
   qemu: [...modules('output_commit', 'failover', 'role_reversal'), 'disks::replicated_disk_keeps'],
   vitest: ['test/', scenarios('default')],
 };
@@ -123,6 +136,24 @@ export const LONG_SUITES: readonly Suite[] = [
       ],
       repeats: ['kvm::no_page_that', 'kvm_guest::one_vcpu', 'trackers::ram_size'],
     },
+  },
+  {
+    name: 'models',
+    description: 'The models, including the searches that take too long for npm test',
+    packages: [],
+    checks: ['all-models'],
+  },
+  {
+    name: 'agent',
+    description: 'The agent against a mock cluster: start, health checks, reload, validation, commands',
+    packages: [...CLUSTER, 'e2fsprogs'],
+    vitest: [
+      ...agentTests('actions', 'start', 'concurrency', 'choose-endpoints', 'disks', 'log-disk', 'names'),
+      ...agentTests('actions', 'reload-agent', 'missed-reload', 'validate-all', 'validate-host'),
+      ...agentTests('actions/monitor', 'deep', 'hanging-disk'),
+      ...agentTests('cli', 'domain-cases', 'import-domain', 'help', 'keygen'),
+      ...agentTests('pacemaker', 'ocf-tester'),
+    ],
   },
   {
     name: 'cluster',
