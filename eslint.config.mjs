@@ -2,7 +2,7 @@ import eslint from '@eslint/js';
 import tseslint from 'typescript-eslint';
 
 export default tseslint.config(
-  { ignores: ['dist/', 'cache/', 'coverage/', 'native/', 'node_modules/'] },
+  { ignores: ['dist/', 'cache/', 'native/', 'node_modules/'] },
   eslint.configs.recommended,
   {
     files: ['**/*.ts'],
