@@ -8,6 +8,9 @@ const SOURCE_FILE = /\.(?:rs|[cm]?[jt]s)$/;
 const SKIPPED_DIRECTORY = /^(?:node_modules$|\.)/;
 const RULE = '='.repeat(80);
 
+/** Converts CRLF line endings, about which rpmlint warns. */
+const readText = (path) => readFileSync(path, 'utf8').replaceAll('\r\n', '\n');
+
 /** @typedef {import('./notices.d.mts').Component} Component */
 
 /**
@@ -79,7 +82,7 @@ export function formatNotices(title, components) {
       throw new Error(`${name} ${version} has no license file in ${directory}: use a version that has one`);
     const texts = files.map((path) => {
       const file = relative(directory, path);
-      const text = readFileSync(path, 'utf8').replaceAll('\r\n', '\n').trimEnd();
+      const text = readText(path).trimEnd();
       if (firstUse.has(text)) return `--- ${file}: the same text as ${firstUse.get(text)}`;
       firstUse.set(text, `${file} of ${name} ${version}`);
       return `--- ${file}\n\n${text}`;
@@ -97,7 +100,7 @@ export function nodeLicense(executable) {
   const prefix = resolve(executable, '../..');
   const places = ['LICENSE', 'share/doc/nodejs/LICENSE', 'share/licenses/nodejs/LICENSE'];
   const path = places.map((place) => join(prefix, place)).find((one) => existsSync(one));
-  return path === undefined ? undefined : readFileSync(path, 'utf8');
+  return path === undefined ? undefined : readText(path);
 }
 
 /**
