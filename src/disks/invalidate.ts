@@ -39,7 +39,7 @@ export async function invalidate(vm: ConfiguredVm, force: boolean): Promise<Inva
     throw new AgentError('refused', `${resource} has no replicated disk: see the parameter disk_mode`);
   await requireNoRunningRestore(paths);
   if (isRestoreIncomplete(paths) && vm.disks.some((disk) => !disk.is_replicated && !disk.read_only))
-    throw new AgentError('refused', 'a shared disk may be partly restored: see docs/backup.md');
+    throw new AgentError('refused', 'a shared disk may be partly restored: see docs/troubleshooting.md');
   const evidence = await gatherEvidence(vm, disks, force);
   const [primary] = [...evidence.peers].find(([, state]) => state?.role === 'primary') ?? [];
   if (evidence.local === 'active' && primary !== undefined) {

@@ -68,6 +68,6 @@ export async function requireNoRunningRestore(paths: ResourcePaths): Promise<voi
 /** @throws AgentError state-unusable */
 export function requireNoRestore(paths: ResourcePaths): void {
   if (!isRestoreIncomplete(paths)) return;
-  const message = `a restore of ${paths.resource} is running or was interrupted on this node: see docs/backup.md`;
+  const message = `a restore of ${paths.resource} is running or was interrupted on this node: see docs/troubleshooting.md`;
   throw new AgentError('state-unusable', message);
 }
