@@ -1,10 +1,49 @@
-//! The secondary's preallocated buffers. Allocation takes 100 ms or more on a busy host, so it is done in advance.
+//! The preallocated buffers of both roles. Allocation takes 100 ms or more on a busy host, so it is done in advance. The
+//! secondary also allocates the primary's buffers, because a promoted guest's output would not be read meanwhile.
 
 use std::io;
 
-use super::{Engine, Ports, PrimaryBuffers};
-use crate::limits::Sizes;
+use crate::checkpoint::{DeltaCache, Staging};
+use crate::guest::pages::PageSet;
+use crate::limits::{PACKET_MAX_BYTES, Sizes};
+use crate::output_buffer::OutputBuffer;
+use crate::spec::Spec;
 use crate::wire::{Assembler, limits};
+
+/// The buffers of the primary's data path.
+pub struct PrimaryBuffers {
+    pub(super) output: OutputBuffer,
+    pub(super) capture: CaptureBuffers,
+    /// Scratch buffer for one packet.
+    pub(super) packet: Box<[u8]>,
+}
+
+/// The buffers that capture a checkpoint.
+pub(super) struct CaptureBuffers {
+    pub(super) staging: Staging,
+    pub(super) delta_cache: DeltaCache,
+    pub(super) pending: PageSet,
+    pub(super) captured: PageSet,
+}
+
+impl PrimaryBuffers {
+    /// Allocates the buffers for a guest with `pages` pages of RAM.
+    ///
+    /// # Errors
+    /// If allocation fails.
+    pub fn new(sizes: Sizes, hold_bytes: usize, pages: usize) -> io::Result<Self> {
+        Ok(Self {
+            output: OutputBuffer::new(hold_bytes),
+            capture: CaptureBuffers {
+                staging: Staging::new(sizes)?,
+                delta_cache: DeltaCache::new(sizes)?,
+                pending: PageSet::new(pages),
+                captured: PageSet::new(pages),
+            },
+            packet: vec![0; PACKET_MAX_BYTES].into_boxed_slice(),
+        })
+    }
+}
 
 /// Buffers for incoming transactions and for a later promotion.
 pub struct SecondaryBuffers {
@@ -23,10 +62,10 @@ pub struct BufferSizes {
 
 impl BufferSizes {
     /// For a guest with `pages` pages of RAM and disks of the given sizes.
-    pub(super) fn new<P: Ports>(engine: &Engine<P>, pages: usize, disk_bytes: Vec<u64>) -> Self {
+    pub(super) fn new(sizes: Sizes, spec: &Spec, pages: usize, disk_bytes: Vec<u64>) -> Self {
         Self {
-            sizes: engine.sizes,
-            hold_bytes: engine.spec.limits.hold_bytes,
+            sizes,
+            hold_bytes: spec.limits.hold_bytes,
             pages,
             disk_bytes,
         }

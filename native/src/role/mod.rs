@@ -9,7 +9,6 @@
 
 mod admission;
 mod buffers;
-mod cpu_latency;
 pub mod host_clocks;
 pub mod ingress_buffer;
 mod ports;
@@ -17,6 +16,7 @@ mod primary;
 mod reconfigure;
 mod refusals;
 pub mod replica;
+mod runtime;
 mod secondary;
 
 use std::any::Any;
@@ -33,15 +33,16 @@ use crate::control::{
     ErrorCode, Event, EventSender, OkBody, PendingCommand, ReplyHandle, Role, SharedStatus, State,
 };
 use crate::disk::WritebackError;
-use crate::guest::{GuestError, RunState, Start, Vm};
+use crate::guest::{GuestError, RunState, Start};
 use crate::limits::Sizes;
 use crate::release::Egress;
 use crate::spec::Spec;
 
-pub use buffers::{BufferSizes, SecondaryBuffers};
+pub use buffers::{BufferSizes, PrimaryBuffers, SecondaryBuffers};
 pub use ports::{Adoption, PeerCaller, PeerLink, Ports, Ready};
-pub use primary::{Primary, PrimaryBuffers, PrimaryInit, RetainedReplica};
+pub use primary::{Primary, PrimaryInit, RetainedReplica};
 pub use reconfigure::LinkRevisions;
+pub use runtime::{Interests, RoleServices, Runtime};
 pub use secondary::{Secondary, StepOutcome};
 
 /// An error that terminates the engine. QEMU has exited, or must be killed because its state is unknown.
@@ -275,12 +276,7 @@ impl<P: Ports> Engine<P> {
     }
 }
 
-/// Replies with QEMU's run state. The query also proves that QEMU is responsive.
-fn check_guest<V: Vm>(guest: &mut V, reply: ReplyHandle) -> Result<(), Fatal> {
-    report_run_state(guest.run_state()?, reply);
-    Ok(())
-}
-
+/// Replies to a health check.
 fn report_run_state(state: RunState, reply: ReplyHandle) {
     match state {
         RunState::Healthy => reply.ok(OkBody::Empty),

@@ -1,4 +1,4 @@
-//! The interface between the roles and their environment. `host.rs` and the simulator implement it.
+//! The interface between the roles and their environment. `host/` and the simulator implement it.
 
 use std::io;
 
@@ -117,9 +117,9 @@ pub struct Ready {
     pub inbound: bool,
     /// A command, an incoming connection or a dial result is queued.
     pub commands: bool,
-    /// QMP events are available.
+    /// Guest events are available.
     pub guest_events: bool,
-    /// QEMU has exited.
+    /// The VM has exited.
     pub guest_exited: bool,
 }
 

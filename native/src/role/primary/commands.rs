@@ -3,28 +3,21 @@
 use std::time::Duration;
 
 use super::idle::IdleDetector;
-use super::restart::Reboot;
+use super::lifecycle::ShutdownMode;
 use super::switchover::demotion::Demotion;
 use super::{Engine, Fatal, Mode, Next, PeerCaller, Ports, Primary};
 use crate::control::{EngineCommand, ErrorCode, OkBody, PendingCommand, PromoteMode, ReplyHandle};
 use crate::disk::{OtherHolders, Storage, Writes};
-use crate::guest::{Devices, RunControl, RunState, Vm};
+use crate::guest::{Devices, RunControl, Vm};
 use crate::link::Accept;
 use crate::link::LinkError;
 use crate::release::{PeerOutdated, Promoted, Solo};
 use crate::report;
 use crate::role::admission::{LocalIdentity, identify};
-use crate::role::{check_guest, report_run_state};
 use crate::spec::UserLimits;
 use crate::wire::RefuseCode;
 
 const ALREADY_HAS_GUEST: &str = "this engine already has the guest";
-
-#[derive(Clone, Copy)]
-pub(super) enum ShutdownMode {
-    Acpi,
-    Agent,
-}
 
 impl<P: Ports> Primary<P> {
     /// Handles all queued connections and commands.
@@ -115,12 +108,7 @@ impl<P: Ports> Primary<P> {
                 }
                 EngineCommand::ResetGuest => self.reset_guest(engine, reply)?,
                 EngineCommand::EndGuest => self.end_guest(engine, reply)?,
-                EngineCommand::CheckGuest => match self.crash {
-                    Some(crash) => {
-                        report_run_state(RunState::Broken(crash.run_state.to_owned()), reply);
-                    }
-                    None => check_guest(&mut self.guest, reply)?,
-                },
+                EngineCommand::CheckGuest => self.check_guest(reply)?,
                 EngineCommand::Stop => {
                     reply.ok(OkBody::Empty);
                     return Ok(Some(Next::Stopped));
@@ -191,70 +179,6 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    fn shut_down(
-        &mut self,
-        engine: &mut Engine<P>,
-        mode: ShutdownMode,
-        reply: ReplyHandle,
-    ) -> Result<(), Fatal> {
-        if self.crash.is_some() || self.reboot.take() == Some(Reboot::ResetDue) {
-            // The paused guest cannot react to a request.
-            return self.end_guest(engine, reply);
-        }
-        if self.halt.is_some() || matches!(self.output.mode(), Mode::Parked | Mode::Ended) {
-            reply.error(
-                ErrorCode::WrongRole,
-                "the guest is no longer running on this node",
-            );
-            return Ok(());
-        }
-        self.pause_reasons.set_shutting_down(true);
-        self.request_shutdown(engine, mode)?;
-        reply.ok(OkBody::Empty);
-        Ok(())
-    }
-
-    pub(super) fn request_shutdown(
-        &mut self,
-        engine: &mut Engine<P>,
-        mode: ShutdownMode,
-    ) -> Result<(), Fatal> {
-        match (mode, &engine.spec.machine.guest_agent) {
-            (ShutdownMode::Agent, Some(_)) => engine.ports.request_agent_shutdown(),
-            (ShutdownMode::Agent, None) => {
-                tracing::warn!(
-                    "shutdown_mode is agent, but the domain XML has no guest agent channel; pressing the ACPI power button"
-                );
-                self.guest.press_power_button()?;
-            }
-            (ShutdownMode::Acpi, _) => self.guest.press_power_button()?,
-        }
-        Ok(())
-    }
-
-    /// Forces the guest off, so that no node resumes it. Its final output is released as after a normal power-off.
-    fn end_guest(&mut self, engine: &mut Engine<P>, reply: ReplyHandle) -> Result<(), Fatal> {
-        if self.halt.is_some() || matches!(self.output.mode(), Mode::Parked | Mode::Ended) {
-            reply.error(
-                ErrorCode::WrongRole,
-                "the guest is no longer running on this node",
-            );
-            return Ok(());
-        }
-        self.guest.pause()?;
-        // The guest may have just powered off.
-        self.handle_events(engine);
-        if self.halt.is_none() {
-            tracing::info!(
-                generation = self.generation,
-                "forcing the guest off at the supervisor's request"
-            );
-            self.guest_ended(engine);
-        }
-        reply.ok(OkBody::Empty);
-        Ok(())
-    }
-
     fn enter_solo(
         &mut self,
         engine: &mut Engine<P>,
@@ -286,7 +210,7 @@ impl<P: Ports> Primary<P> {
                 self.peer.clear_outdated();
                 self.peer.forget_replica();
                 self.generation = generation;
-                self.epoch = 0;
+                self.output.continue_from(0);
                 self.switch_to_solo(engine, permit);
                 self.publish_status(engine);
                 reply.ok(OkBody::Empty);
@@ -328,12 +252,11 @@ impl<P: Ports> Primary<P> {
                 return Ok(());
             }
             self.generation = generation;
-            self.epoch = 0;
-            self.halt = None;
-            self.pause_reasons.set_shutting_down(false);
+            self.output.continue_from(0);
+            self.lifecycle.unpark();
             self.output
                 .unpark(Solo::promoted(Promoted::ordered(generation)));
-            if self.crash.is_none() {
+            if self.lifecycle.crash().is_none() {
                 self.guest.resume()?;
             }
             self.publish_status(engine);

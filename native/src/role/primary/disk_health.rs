@@ -2,9 +2,8 @@
 
 use std::time::Instant;
 
-use super::{Engine, Fatal, Mode, Ports, Primary};
+use super::{Engine, Mode, Ports, Primary};
 use crate::disk::Storage;
-use crate::fault::{Fault, is_injected};
 use crate::guest::Devices;
 use crate::report;
 
@@ -29,31 +28,18 @@ impl DiskHealth {
             has_failed: false,
         }
     }
+
+    pub(super) fn is_probing(&self) -> bool {
+        self.is_probing
+    }
+
+    /// Records a failed write-back. Returns false if the failure is already known.
+    pub(super) fn record_failure(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_failed, true)
+    }
 }
 
 impl<P: Ports> Primary<P> {
-    /// Checks the write-back and releases the output that was waiting for it.
-    ///
-    /// # Errors
-    /// If a write-back fails while a promotable replica exists, which causes a failover. Without a replica, the guest
-    /// waits while the write is retried.
-    pub(super) fn poll_write_back(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
-        let is_settling = matches!(self.output.mode(), Mode::EnteringSolo(_));
-        if self.output.is_writing_back() || is_settling || self.disk_health.is_probing {
-            if let Some(lost) = self.guest.disks().lost() {
-                if self.has_promotable_replica() || is_injected(Fault::KillOnDiskError) {
-                    return Err(lost.into());
-                }
-                if !std::mem::replace(&mut self.disk_health.has_failed, true) {
-                    let why = report::chain(&lost);
-                    engine.report_error(format!("{why}; retrying until the write succeeds"));
-                }
-            }
-            self.release_if_durable(engine);
-        }
-        Ok(())
-    }
-
     /// Probes the backends when the peer stops responding. A local network failure may also have cut off the storage,
     /// in which case the guest should fail over.
     pub(super) fn probe_disks(&mut self) {
@@ -62,14 +48,6 @@ impl<P: Ports> Primary<P> {
         {
             self.guest.disks().probe();
         }
-    }
-
-    /// Whether a responsive secondary could take over now.
-    fn has_promotable_replica(&self) -> bool {
-        let is_responsive = self.peer.link().is_some() && !self.is_peer_silent();
-        matches!(self.output.mode(), Mode::Replicated)
-            && self.initial_sync.is_none()
-            && is_responsive
     }
 
     /// Publishes how long disk I/O has been stalled. The supervisor decides whether a failover would help.

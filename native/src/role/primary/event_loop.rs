@@ -1,46 +1,38 @@
-//! The primary's event loop on a real host.
+//! The primary's event loop.
 
-use std::os::fd::AsFd;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use rustix::event::PollFlags;
-
-use super::super::cpu_latency::CpuLatency;
 use super::initial_sync::InitialSync;
 use super::pause::EpochBound;
 use super::{Engine, Fatal, Mode, Next, Ports, Primary, Ready};
 use crate::disk::{ServedRole, Storage};
-use crate::guest::qemu::qmp::QmpError;
-use crate::guest::{Devices, GuestError, RunControl, Vm};
-use crate::host::{self, Host, link_flags};
-use crate::limits::{HEARTBEAT, QEMU_EXIT_GRACE};
-use crate::link::Link;
-use crate::sys::affinity::CpuIsolation;
+use crate::guest::{Devices, RunControl};
+use crate::limits::HEARTBEAT;
+use crate::role::{Interests, RoleServices, Runtime};
 
-impl Primary<Host> {
+impl<P: Runtime> Primary<P> {
     /// Runs until demoted or stopped.
     ///
     /// # Errors
     /// [`Fatal`] if the guest is lost.
-    pub fn run(mut self, engine: &mut Engine<Host>) -> Result<Next<Host>, Fatal> {
+    pub fn run(mut self, engine: &mut Engine<P>) -> Result<Next<P>, Fatal>
+    where
+        Self: Send,
+    {
         let outcome = self.event_loop(engine);
-        engine.ports.agent.borrow_mut().close();
+        engine.ports.close_agent();
         engine.handle_memory();
         let fatal = match outcome {
             Ok(next @ Next::Replica(_)) => {
                 // QEMU takes about 100 ms to exit. Reap it in the background, because the new primary is waiting for
                 // this replica.
-                self.guest.end();
-                thread::spawn(move || drop(self));
+                engine.ports.kill(&self.guest);
+                engine.ports.drop_in_background(self);
                 return Ok(next);
             }
             Ok(next) => return Ok(next),
-            // An I/O error is often seen before QEMU's exit. Prefer the exit reason, which is more informative.
-            Err(Fatal::Guest(error))
-                if matches!(error, GuestError::Qmp(QmpError::Closed))
-                    || self.guest.exits_within(QEMU_EXIT_GRACE) =>
-            {
+            // An I/O error is often seen before the VM's exit. Prefer the exit reason, which is more informative.
+            Err(Fatal::Guest(error)) if engine.ports.has_exited(&self.guest, &error) => {
                 self.guest.exit_error().into()
             }
             Err(fatal) => fatal,
@@ -49,119 +41,52 @@ impl Primary<Host> {
         Err(fatal)
     }
 
-    fn event_loop(&mut self, engine: &mut Engine<Host>) -> Result<Next<Host>, Fatal> {
-        let mut cpu_latency = CpuLatency::new(engine.spec.limits.wake_latency_us, Instant::now());
-        let mut apart = None;
-        let disks = self.guest.disks();
-        let _disk_server = disks.start_server(&engine.spec.runtime_dir, ServedRole::Primary);
+    fn event_loop(&mut self, engine: &mut Engine<P>) -> Result<Next<P>, Fatal> {
+        let mut services =
+            (engine.ports).start_services(&engine.spec, &self.guest, ServedRole::Primary);
         loop {
             self.update_agent(engine)?;
             let ready = self.wait(engine)?;
             if let Some(next) = self.step(engine, ready)? {
                 return Ok(next);
             }
-            let now = Instant::now();
-            cpu_latency.set_max(engine.spec.limits.wake_latency_us, now);
-            match cpu_latency.sample(engine.statistics.checkpoints(), now) {
-                Some(true) => apart = self.separate_cpus(engine),
-                Some(false) => drop(apart.take()),
-                None => {}
-            }
+            services.tune_cpus(&engine.spec, &self.guest, engine.statistics.checkpoints());
         }
     }
 
-    /// Keeps QEMU and this thread on separate CPUs, because both work on a checkpoint in parallel. With few CPUs, the
-    /// scheduler queues a woken thread behind its waker even if another CPU is idle.
-    fn separate_cpus(&self, engine: &Engine<Host>) -> Option<CpuIsolation> {
-        let apart = CpuIsolation::keep(self.guest.pid(), u32::from(engine.spec.machine.vcpus));
-        tracing::debug!(?apart, "CPU placement");
-        apart.unwrap_or_else(|error| {
-            tracing::info!(%error, "failed to place QEMU and the engine on separate CPUs");
-            None
-        })
+    /// Keeps the guest agent socket open while the guest runs here, and falls back to ACPI if a shutdown through the agent
+    /// fails.
+    fn update_agent(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
+        if matches!(self.output.mode(), Mode::Parked | Mode::Ended)
+            || self.forwarding_until.is_some()
+        {
+            engine.ports.close_agent();
+        } else if !self.lifecycle.is_halted()
+            && let Some(failure) = engine.ports.open_agent()
+        {
+            tracing::warn!("{failure}; pressing the ACPI power button");
+            self.guest.press_power_button()?;
+        }
+        Ok(())
     }
 
     /// Waits for an event or the next deadline.
-    fn wait(&self, engine: &Engine<Host>) -> Result<Ready, Fatal> {
+    fn wait(&self, engine: &Engine<P>) -> Result<Ready, Fatal> {
+        let (link, now) = (self.peer.link(), engine.now());
         if let Some(until) = self.forwarding_until {
-            return self.wait_forwarding(engine, until);
+            let until = link.map_or(until, |link| until.min(link.next_check()));
+            let timeout = until.saturating_duration_since(now);
+            return (engine.ports).wait_as_forwarder(link, &engine.egress, timeout);
         }
-        let now = Instant::now();
-        self.poll(
-            engine,
-            self.next_deadline(now).saturating_duration_since(now),
-        )
-    }
-
-    fn poll(&self, engine: &Engine<Host>, timeout: Duration) -> Result<Ready, Fatal> {
-        let wants_write = self.peer.link().is_some_and(Link::wants_write);
-        // While the output buffer is full, packets stay in the guest's socket.
-        let net = (!self.output.buffer().is_full()).then(|| self.guest.net());
-        let inbound = (!self.ingress.is_blocked()).then(|| engine.egress.as_fd());
-        let wake = &engine.ports.wake;
-        let mut agent = engine.ports.agent.borrow_mut();
-        let [client, port] = agent.interests(self.agent_port());
-        let [
-            link,
-            guest,
-            inbound,
-            commands,
-            guest_events,
-            guest_exited,
-            client,
-            port,
-        ] = host::wait(
-            wake,
-            [
-                (self.peer.link().map(AsFd::as_fd), link_flags(wants_write)),
-                (net, PollFlags::IN),
-                (inbound, PollFlags::IN),
-                (Some(wake.as_fd()), PollFlags::IN),
-                (Some(self.guest.monitor.as_fd()), PollFlags::IN),
-                (Some(self.guest.pidfd()), PollFlags::IN),
-                client,
-                port,
-            ],
-            timeout,
-        )?;
-        if client || port {
-            agent.serve(self.agent_port());
-        }
-        if commands {
-            wake.clear();
-        }
-        Ok(Ready {
-            link,
-            guest,
-            inbound,
-            commands,
-            guest_events,
-            guest_exited,
-        })
-    }
-
-    fn wait_forwarding(&self, engine: &Engine<Host>, until: Instant) -> Result<Ready, Fatal> {
-        let wants_write = self.peer.link().is_some_and(Link::wants_write);
-        // Leave the wake-up pending for the next role.
-        let wake = &engine.ports.wake;
-        let [link, inbound, commands] = host::wait(
-            wake,
-            [
-                (self.peer.link().map(AsFd::as_fd), link_flags(wants_write)),
-                (Some(engine.egress.as_fd()), PollFlags::IN),
-                (Some(wake.as_fd()), PollFlags::IN),
-            ],
-            self.peer
-                .link()
-                .map_or(until, |link| until.min(link.next_check()))
-                .saturating_duration_since(Instant::now()),
-        )?;
-        Ok(Ready {
-            link,
-            inbound,
-            commands,
-            ..Ready::default()
-        })
+        let interests = Interests {
+            // While the output buffer is full, packets stay in the guest's socket.
+            output: !self.output.buffer().is_full(),
+            inbound: !self.ingress.is_blocked(),
+            // A halted guest receives no input, because QEMU would write it to guest RAM.
+            agent_input: !self.lifecycle.is_halted(),
+        };
+        let timeout = self.next_deadline(now).saturating_duration_since(now);
+        (engine.ports).wait_as_primary(&self.guest, link, &engine.egress, interests, timeout)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::{Engine, Fatal, Mode, Ports, Primary};
-use crate::guest::{Network, Vm};
+use crate::guest::Network;
 use crate::limits::{
     HEARTBEAT, INGRESS_BURST_BYTES, INGRESS_POLL_INTERVAL, MIRRORED_INPUTS_MAX_BYTES,
     MIRRORED_PACKET_MAX_BYTES, MIRRORING_BACKLOG_MAX_BYTES, PACKETS_PER_TURN,
@@ -28,7 +28,7 @@ impl Ingress {
     }
 
     /// Whether the guest can accept more packets. If not, they stay in the TAP device, which applies back-pressure.
-    fn has_room_for_inputs(&mut self, guest: &impl Vm, now: Instant) -> bool {
+    fn has_room_for_inputs(&mut self, guest: &impl Network, now: Instant) -> bool {
         // Poll the socket once per batch instead of once per packet.
         if self.is_blocked() {
             if guest.has_room() {
@@ -99,8 +99,12 @@ impl<P: Ports> Primary<P> {
         {
             self.ingress.mirrored += length;
             let packet = &self.packet[..length];
-            link.encoder()
-                .control(ControlKind::Input, self.generation, self.epoch, packet);
+            link.encoder().control(
+                ControlKind::Input,
+                self.generation,
+                self.output.acked_epoch(),
+                packet,
+            );
         }
     }
 }

@@ -11,40 +11,37 @@
 //! ```
 
 mod commands;
-mod crash;
 mod disk_health;
 mod epoch;
 mod event_loop;
-mod guest_agent;
 mod idle;
 mod ingress;
 mod initial_sync;
+mod lifecycle;
 mod packets;
 mod pause;
 mod peer;
-mod restart;
-mod shutdown;
 mod startup;
 mod status;
 mod switchover;
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
-use self::crash::Crash;
 use self::disk_health::DiskHealth;
-pub use self::epoch::PrimaryBuffers;
-use self::epoch::{Capture, Mode, OutputCommit};
+use self::epoch::{Capture, Mode, OutputCommit, PauseTimer};
 use self::idle::IdleDetector;
 use self::ingress::Ingress;
 use self::initial_sync::InitialSync;
+use self::lifecycle::Lifecycle;
 use self::pause::PauseReasons;
 use self::peer::Peer;
-pub use self::startup::{PeerReplica, PrimaryInit};
+pub use self::peer::PeerReplica;
+pub use self::startup::PrimaryInit;
 use self::switchover::demotion::Demotion;
 pub use self::switchover::role_reversal::RetainedReplica;
 use super::refusals::Refusals;
 use super::{Engine, Fatal, Next, PeerCaller, PeerLink, Ports, Ready, RoleStatus};
-use crate::checkpoint::{PausedShare, Policy, Stopwatch};
+use crate::checkpoint::{PausedShare, Policy};
 use crate::control::Event;
 use crate::guest::{GuestEvent, RunControl};
 use crate::wire::Fingerprint;
@@ -55,22 +52,11 @@ const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval at which the `PeerOutdated` event is repeated until the supervisor acts on it.
 const REPEAT_OUTDATED_EVERY: Duration = Duration::from_secs(1);
 
-/// Why the guest will not resume on this host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Halt {
-    /// The guest powered off or was forced off.
-    PoweredOff,
-    /// The node is being demoted.
-    Demoted,
-}
-
 /// The state machine of the node that runs the guest.
 pub struct Primary<P: Ports> {
     guest: P::Vm,
     fingerprint: Fingerprint,
     generation: u64,
-    /// Last acknowledged epoch of this generation.
-    epoch: u64,
     output: OutputCommit,
     capture: Capture,
     peer: Peer<P>,
@@ -82,19 +68,8 @@ pub struct Primary<P: Ports> {
     policy: Policy,
     idle: IdleDetector,
     pause_reasons: PauseReasons,
-    /// Set once the guest must not resume on this host.
-    halt: Option<Halt>,
-    /// The watchdog timeout or panic that keeps the guest paused.
-    crash: Option<Crash>,
-    reboot: Option<restart::Reboot>,
-    /// The secondary has acknowledged the final checkpoint of the halted guest.
-    last_acked: bool,
-    /// Start time and phases of the checkpoint pause, until QEMU reports the resume.
-    pause: Option<(SystemTime, Stopwatch)>,
-    /// Timestamp of QEMU's last stop event.
-    stopped_at: Option<SystemTime>,
-    /// The secondary has been notified of the power-off.
-    power_off_announced: bool,
+    pause_timer: PauseTimer,
+    lifecycle: Lifecycle,
     demotion: Option<Demotion<P>>,
     /// After a switchover, inbound packets are forwarded to the target until this time.
     forwarding_until: Option<Instant>,
@@ -193,35 +168,25 @@ impl<P: Ports> Primary<P> {
         Ok(None)
     }
 
-    /// Handles queued QMP events, including those read with a command reply. Call this before resuming the guest: QEMU
+    /// Handles queued guest events, including those read with a command reply. Call this before resuming the guest: QEMU
     /// rejects `cont` after a power-off.
     fn handle_events(&mut self, engine: &mut Engine<P>) {
         while let Some(event) = self.guest.next_event() {
             match event {
                 GuestEvent::PoweredOff => self.note_power_off(engine),
-                GuestEvent::Stopped(at) => {
-                    self.stopped_at = Some(SystemTime::UNIX_EPOCH + at);
+                GuestEvent::Stopped(at) => self.pause_timer.note_stopped(at),
+                GuestEvent::Resumed(at) => {
+                    if let Some((pause, stopwatch)) = self.pause_timer.finish(at) {
+                        engine.statistics.record_pause(pause, stopwatch);
+                        self.policy.record_whole_pause(pause);
+                    }
                 }
-                GuestEvent::Resumed(at) => self.note_pause(engine, at),
-                GuestEvent::Reset => crash::note_reset(engine),
+                GuestEvent::Reset => lifecycle::note_reset(engine),
                 GuestEvent::Watchdog => self.note_watchdog(engine),
                 GuestEvent::Panicked => self.note_panic(engine),
-                GuestEvent::CrashLoaded => crash::note_crash_kernel(engine),
+                GuestEvent::CrashLoaded => lifecycle::note_crash_kernel(engine),
                 GuestEvent::Loaded | GuestEvent::LoadFailed => {}
             }
-        }
-    }
-
-    /// Records the pause duration. Uses QEMU's timestamp, because the engine reads the event with a delay.
-    fn note_pause(&mut self, engine: &mut Engine<P>, resumed_at: Duration) {
-        let Some((paused_at, stopwatch)) = self.pause.take() else {
-            return;
-        };
-        // Skip the sample if the wall clock stepped back.
-        let pause = (SystemTime::UNIX_EPOCH + resumed_at).duration_since(paused_at);
-        if let Ok(pause) = pause {
-            engine.statistics.record_pause(pause, stopwatch);
-            self.policy.record_whole_pause(pause);
         }
     }
 

@@ -1,7 +1,12 @@
 //! Reads the guest's outgoing packets and passes them to the output commit.
 
+use std::ops::ControlFlow;
+
 use super::{Engine, Fatal, Ports, Primary};
-use crate::guest::Network;
+use crate::clock::Clock;
+use crate::fault::{Fault, is_injected};
+use crate::guest::dirty::Purpose;
+use crate::guest::{GuestError, Memory, Network};
 use crate::limits::{NET_SOCKET_BYTES, PACKETS_PER_TURN};
 
 impl<P: Ports> Primary<P> {
@@ -35,7 +40,7 @@ impl<P: Ports> Primary<P> {
         Ok(all_taken)
     }
 
-    pub(super) fn count_outputs(&mut self, engine: &Engine<P>, before: usize) {
+    fn count_outputs(&mut self, engine: &Engine<P>, before: usize) {
         let joined = u32::try_from(self.output.buffer().packets() - before).unwrap_or(u32::MAX);
         let now = engine.now();
         if joined > 0 {
@@ -57,6 +62,59 @@ impl<P: Ports> Primary<P> {
         }
         self.count_outputs(engine, before);
         Ok(())
+    }
+
+    /// Adds the running guest's dirty pages to the pending set. A scan can be slow (`guest/dirty/compare.rs`), so this
+    /// keeps reading guest output. Returns false if the output buffer reached its high-water mark. The scan is then
+    /// incomplete, and the guest must be paused first.
+    pub(super) fn scan_dirty_pages(
+        &mut self,
+        engine: &mut Engine<P>,
+        purpose: Purpose,
+    ) -> Result<Result<bool, GuestError>, Fatal> {
+        let before = self.output.buffer().packets();
+        let drains = !is_injected(Fault::NoDrainDuringScan);
+        let runs = drains && !self.lifecycle.is_halted() && !self.pause_reasons.any();
+        let is_stopped_when_full = runs && !self.is_shutting_down_disconnected();
+        let Self {
+            guest,
+            capture,
+            peer,
+            output,
+            packet,
+            ..
+        } = self;
+        let mut failed = None;
+        let found = guest.scan_dirty(capture.pending_mut(), purpose, &mut |receive| {
+            engine.shared_status.beat();
+            if let Some(link) = peer.link_mut() {
+                link.send_heartbeat(engine.clock.now());
+            }
+            let mut taken = 0;
+            while runs && taken < NET_SOCKET_BYTES && !output.buffer().is_above_high_water() {
+                match receive(&mut packet[..]) {
+                    Ok(Some(length)) => {
+                        output.push(&mut engine.egress, &packet[..length]);
+                        taken += length;
+                    }
+                    Ok(None) => break,
+                    Err(error) => {
+                        failed = Some(error);
+                        return ControlFlow::Break(());
+                    }
+                }
+            }
+            if is_stopped_when_full && output.buffer().is_above_high_water() {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        });
+        self.count_outputs(engine, before);
+        match failed {
+            Some(error) => Err(Fatal::Network(error)),
+            None => Ok(found.map(|found| found.is_continue())),
+        }
     }
 
     /// Reads one packet, if available, and returns its length.

@@ -28,8 +28,6 @@ pub(super) struct PauseReasons {
     for_freeze: bool,
     /// The initial sync is throttling the guest.
     for_throttle: bool,
-    /// The guest has been asked to shut down.
-    shutting_down: bool,
     /// Number of pauses for the output buffer and for the epoch limit.
     times: [u64; 2],
     frozen_since: Option<Instant>,
@@ -48,14 +46,6 @@ impl PauseReasons {
     /// Whether the guest is paused for a reason that outlasts a checkpoint.
     pub(super) fn is_long_pause(&self) -> bool {
         self.for_output_buffer || self.for_freeze
-    }
-
-    pub(super) fn is_shutting_down(&self) -> bool {
-        self.shutting_down
-    }
-
-    pub(super) fn set_shutting_down(&mut self, value: bool) {
-        self.shutting_down = value;
     }
 
     /// Sets whether the guest stays paused until the checkpoint just captured is acknowledged.
@@ -100,12 +90,12 @@ impl<P: Ports> Primary<P> {
     /// Whether the guest is shutting down without a link. No limit pauses it then, because a paused guest cannot shut
     /// down.
     pub(super) fn is_shutting_down_disconnected(&self) -> bool {
-        self.pause_reasons.shutting_down && self.peer.link().is_none()
+        self.lifecycle.is_shutting_down() && self.peer.link().is_none()
     }
 
     /// Keeps the guest paused while the output buffer is above its high-water mark.
     pub(super) fn enforce_buffer_limit(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        if self.pause_reasons.shutting_down {
+        if self.lifecycle.is_shutting_down() {
             self.guest
                 .disks()
                 .set_unbounded(self.is_shutting_down_disconnected());
@@ -180,7 +170,7 @@ impl<P: Ports> Primary<P> {
     /// an initial sync.
     pub(super) fn epoch_bound(&self) -> Option<EpochBound> {
         let is_bounded = matches!(self.output.mode(), Mode::Replicated)
-            && self.halt.is_none()
+            && !self.lifecycle.is_halted()
             && self.initial_sync.is_none();
         match (self.peer.link(), self.peer.replica_holder()) {
             (Some(_), _) => Some(EpochBound::Checkpoint),
@@ -232,7 +222,7 @@ impl<P: Ports> Primary<P> {
 
     /// Whether the primary is in the frozen state and the guest is not halted.
     fn is_frozen(&self) -> bool {
-        self.halt.is_none() && self.state().1 == State::Frozen
+        !self.lifecycle.is_halted() && self.state().1 == State::Frozen
     }
 
     /// With `commit=sync`, keeps the guest paused until its checkpoint is acknowledged. After a disconnection, the
@@ -268,10 +258,10 @@ impl<P: Ports> Primary<P> {
 
     /// Resumes the guest unless it is halted or a pause reason remains.
     pub(super) fn resume_guest(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
-        let continues = self.halt.is_none() || is_injected(Fault::ResumeAfterHalt);
+        let continues = !self.lifecycle.is_halted() || is_injected(Fault::ResumeAfterHalt);
         if continues && !self.pause_reasons.any() {
             // Checkpoints of a crashed guest continue at the normal rate.
-            if self.crash.is_none() && self.reboot != Some(super::restart::Reboot::ResetDue) {
+            if !self.lifecycle.needs_reset() {
                 self.guest.resume()?;
             }
             self.policy.resumed(engine.now());

@@ -1,15 +1,15 @@
 //! Constructs a primary, with or without an existing replica.
 
-use uuid::Uuid;
-
 use super::idle::IdleDetector;
 use super::pause::PauseReasons;
 use super::{
-    DiskHealth, Engine, Halt, Ingress, Mode, Peer, PeerLink, Ports, Primary, PrimaryBuffers,
+    Capture, DiskHealth, Engine, Ingress, Lifecycle, Mode, OutputCommit, PauseTimer, Peer,
+    PeerReplica, Ports, Primary,
 };
 use crate::checkpoint::{PausedShare, Policy};
 use crate::guest::Vm;
 use crate::release::Solo;
+use crate::role::buffers::PrimaryBuffers;
 use crate::role::refusals::Refusals;
 use crate::wire::Fingerprint;
 
@@ -19,20 +19,6 @@ pub struct PrimaryInit {
     pub fingerprint: Fingerprint,
     /// Preallocated buffers.
     pub primary_buffers: PrimaryBuffers,
-}
-
-/// The complete replica that the former primary retains after a role reversal.
-pub struct PeerReplica<P: Ports> {
-    /// The new generation.
-    pub generation: u64,
-    /// ID of the engine that holds the replica.
-    pub holder: Uuid,
-    /// Name of its node.
-    pub node: String,
-    /// Kernel release of that node.
-    pub kernel: Option<String>,
-    /// The link to that node, if it is still connected.
-    pub link: Option<PeerLink<P>>,
 }
 
 impl<P: Ports> Primary<P> {
@@ -72,7 +58,7 @@ impl<P: Ports> Primary<P> {
     ) -> Self {
         let generation = permit.generation();
         let mut primary = Self::new(engine, guest, generation, Mode::Solo(permit), beginning);
-        primary.halt = Some(Halt::PoweredOff);
+        primary.lifecycle.power_off();
         primary.finish_shutdown(engine);
         primary
     }
@@ -85,17 +71,19 @@ impl<P: Ports> Primary<P> {
         beginning: PrimaryInit,
     ) -> Self {
         let now = engine.now();
-        let (mut output, capture, packet) = beginning
-            .primary_buffers
-            .into_parts(mode, engine.tuning.compression);
+        let PrimaryBuffers {
+            output,
+            capture,
+            packet,
+        } = beginning.primary_buffers;
+        let mut output = OutputCommit::new(mode, output);
         // The limit may have changed since the secondary allocated the buffer.
         output.resize_buffer(engine.spec.limits.hold_bytes);
         let primary = Self {
             fingerprint: beginning.fingerprint,
             generation,
-            epoch: 0,
             output,
-            capture,
+            capture: Capture::new(capture, engine.tuning.compression),
             peer: Peer::new(),
             ingress: Ingress::default(),
             initial_sync: None,
@@ -103,13 +91,8 @@ impl<P: Ports> Primary<P> {
             policy: Policy::new(engine.tuning, engine.spec.epoch_bounds(), now),
             idle: IdleDetector::of(&engine.spec, now),
             pause_reasons: PauseReasons::default(),
-            halt: None,
-            crash: None,
-            reboot: None,
-            last_acked: false,
-            pause: None,
-            stopped_at: None,
-            power_off_announced: false,
+            pause_timer: PauseTimer::default(),
+            lifecycle: Lifecycle::default(),
             demotion: None,
             forwarding_until: None,
             packet,

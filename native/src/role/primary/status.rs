@@ -26,12 +26,13 @@ impl<P: Ports> Primary<P> {
     pub(super) fn publish_status(&self, engine: &Engine<P>) {
         let (role, state) = self.state();
         // A halted guest has no pause reason.
-        let paused_for = self
-            .halt
-            .map_or_else(|| self.pause_reasons.shown(), |_| None);
+        let paused_for = (self.pause_reasons.shown()).filter(|_| !self.lifecycle.is_halted());
         let guest = match self.output.mode() {
             Mode::Ended => GuestState::Ended,
-            _ if self.halt.is_some() || self.crash.is_some() || paused_for.is_some() => {
+            _ if self.lifecycle.is_halted()
+                || self.lifecycle.crash().is_some()
+                || paused_for.is_some() =>
+            {
                 GuestState::Paused
             }
             _ => GuestState::Running,
@@ -41,7 +42,7 @@ impl<P: Ports> Primary<P> {
             state,
             guest,
             generation: self.generation,
-            epoch: self.epoch,
+            epoch: self.output.acked_epoch(),
         });
         let disk_pending = self.guest.disks().unsent_bytes().unwrap_or(0);
         let progress = self.initial_sync.as_ref().map(|initial_sync| {
@@ -56,7 +57,7 @@ impl<P: Ports> Primary<P> {
             status.sync_progress = progress;
             status.paused_for = paused_for;
             status.checkpoint_bound = state == State::Protected && self.policy.is_bottleneck();
-            status.crash = self.crash.map(|crash| crash.kind);
+            status.crash = self.lifecycle.crash();
             status.held_packets = self.output.buffer().packets() as u64;
             status.held_bytes = self.output.buffer().bytes() as u64;
         });
@@ -67,7 +68,7 @@ impl<P: Ports> Primary<P> {
         let time = self.guest.time();
         if let Some(time) = time {
             self.paused_share.note(engine.now(), time.paused);
-        } else if self.epoch > 0 {
+        } else if self.output.acked_epoch() > 0 {
             engine.report_error(
                 "guest clocks stop during pauses: this QEMU reads the host clock in an unsupported way".to_owned(),
             );

@@ -1,74 +1,40 @@
-//! The secondary's event loop on a real host.
+//! The secondary's event loop.
 
-use std::os::fd::AsFd;
 use std::time::Duration;
 
-use rustix::event::PollFlags;
-
-use super::super::cpu_latency::CpuLatency;
-use super::super::{Engine, Fatal, Next, Ready};
 use super::role_reversal::Tracking;
 use super::{Secondary, StepOutcome};
-use crate::disk::{DiskServer, ServedRole};
-use crate::guest::Devices;
-use crate::host::{self, Host, link_flags};
+use crate::disk::ServedRole;
 use crate::limits::HEARTBEAT;
-use crate::link::Link;
+use crate::role::{Engine, Fatal, Next, Ready, RoleServices, Runtime};
 
-impl Secondary<Host> {
+impl<P: Runtime> Secondary<P> {
     /// Runs until promoted or stopped.
     ///
     /// # Errors
     /// [`Fatal`] if QEMU is lost.
-    pub fn run(self, engine: &mut Engine<Host>) -> Result<Next<Host>, Fatal> {
+    pub fn run(self, engine: &mut Engine<P>) -> Result<Next<P>, Fatal> {
         let mut secondary = Box::new(self);
-        let mut cpu_latency = CpuLatency::new(engine.spec.limits.wake_latency_us, engine.now());
-        let disks = secondary.guest.disks();
-        let disk_server = disks.start_server(&engine.spec.runtime_dir, ServedRole::Secondary);
+        let mut services =
+            (engine.ports).start_services(&engine.spec, &secondary.guest, ServedRole::Secondary);
         loop {
             let ready = secondary.wait(engine)?;
-            if (disk_server.as_ref()).is_some_and(DiskServer::take_open_request)
-                && secondary.replica.is_complete()
-            {
-                secondary.guest.disks().open_replicas();
-            }
+            services.serve_open_request(&secondary.guest, secondary.replica.is_complete());
             match secondary.step(engine, ready)? {
                 StepOutcome::Stay(same) => secondary = same,
                 StepOutcome::Leave(next) => return Ok(next),
             }
-            let now = engine.now();
-            cpu_latency.set_max(engine.spec.limits.wake_latency_us, now);
-            cpu_latency.sample(secondary.replica.epoch, now);
+            services.tune_cpus(&engine.spec, &secondary.guest, secondary.replica.epoch);
         }
     }
 
-    fn wait(&self, engine: &Engine<Host>) -> Result<Ready, Fatal> {
+    fn wait(&self, engine: &Engine<P>) -> Result<Ready, Fatal> {
         let link = self.link.as_ref().map(|connection| &connection.link);
-        let wants_write = link.is_some_and(Link::wants_write);
-        let wake = &engine.ports.wake;
-        let [link, commands, inbound, guest_exited] = host::wait(
-            wake,
-            [
-                (link.map(AsFd::as_fd), link_flags(wants_write)),
-                (Some(wake.as_fd()), PollFlags::IN),
-                (Some(engine.egress.as_fd()), PollFlags::IN),
-                (Some(self.guest.pidfd()), PollFlags::IN),
-            ],
-            self.poll_timeout(engine),
-        )?;
-        if commands {
-            wake.clear();
-        }
-        Ok(Ready {
-            link,
-            inbound,
-            commands,
-            guest_exited,
-            ..Ready::default()
-        })
+        let timeout = self.poll_timeout(engine);
+        (engine.ports).wait_as_secondary(&self.guest, link, &engine.egress, timeout)
     }
 
-    fn poll_timeout(&self, engine: &Engine<Host>) -> Duration {
+    fn poll_timeout(&self, engine: &Engine<P>) -> Duration {
         if matches!(self.tracking, Tracking::Beginning { .. }) {
             return Duration::ZERO;
         }

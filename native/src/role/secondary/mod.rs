@@ -16,8 +16,8 @@ use std::time::Instant;
 use self::connection::Connection;
 use self::role_reversal::{ReplicaHolder, Tracking};
 use self::test_restore::TestRestoreStage;
+use super::buffers::PrimaryBuffers;
 use super::ingress_buffer::IngressBuffer;
-use super::primary::PrimaryBuffers;
 use super::refusals::Refusals;
 use super::replica::{Replica, ReplicaState};
 use super::{
@@ -73,7 +73,12 @@ impl<P: Ports> Secondary<P> {
     /// If the files that the guest boots from cannot be read.
     pub fn new(engine: &Engine<P>, guest: P::Vm) -> Result<Self, Fatal> {
         let fingerprint = guest.fingerprint(&engine.spec)?;
-        let measures = BufferSizes::new(engine, guest.pages(), guest.disks().sizes());
+        let measures = BufferSizes::new(
+            engine.sizes,
+            &engine.spec,
+            guest.pages(),
+            guest.disks().sizes(),
+        );
         let secondary_buffers = SecondaryBuffers::new(measures).map_err(Fatal::Staging)?;
         let secondary = Self::from_parts(engine, guest, fingerprint, secondary_buffers);
         engine.publish_peer(false, None, None);

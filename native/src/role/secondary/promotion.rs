@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use super::super::primary::{PeerReplica, PrimaryBuffers, PrimaryInit};
+use super::super::PrimaryBuffers;
+use super::super::primary::{PeerReplica, PrimaryInit};
 use super::super::replica::ReplicaState;
 use super::super::{Engine, Fatal, Next, Ports, Primary};
 use super::Secondary;

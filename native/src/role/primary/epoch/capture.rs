@@ -7,7 +7,6 @@
 //! Pages that do not fit in the staging area are sent in small chunks before `cont`. Their encoding buffers are reserved
 //! before the stop. TLS allocates a temporary buffer for each record. Nothing else allocates during the pause.
 
-use std::ops::ControlFlow;
 use std::time::{Duration, Instant, SystemTime};
 
 use super::pre_copy::PreCopy;
@@ -15,12 +14,10 @@ use crate::checkpoint::{Commit, Part, Stopwatch};
 use crate::clock::Clock;
 use crate::disk::Storage;
 use crate::fault::{Fault, is_injected};
-use crate::guest::dirty::Purpose;
 use crate::guest::{AfterSave, Devices, GuestError, Memory, RunControl};
-use crate::limits::NET_SOCKET_BYTES;
 use crate::link::LinkError;
 use crate::release::{Awaited, Solo};
-use crate::role::primary::{Engine, Fatal, Halt, Mode, Ports, Primary, alive};
+use crate::role::primary::{Engine, Fatal, Mode, Ports, Primary, alive};
 use crate::wire::TransactionHeader;
 
 impl<P: Ports> Primary<P> {
@@ -34,7 +31,7 @@ impl<P: Ports> Primary<P> {
                 .peer
                 .link()
                 .is_some_and(|link| link.outgoing.is_empty())
-            && !self.power_off_announced
+            && !self.lifecycle.is_power_off_announced()
     }
 
     /// Whether a checkpoint is due.
@@ -45,8 +42,8 @@ impl<P: Ports> Primary<P> {
     /// When the next checkpoint is due, if one can be taken. It is due immediately if it is the final one, if the guest
     /// is paused or if the disks request it. Otherwise the policy decides.
     pub(in crate::role::primary) fn checkpoint_due(&self) -> Option<Instant> {
-        let is_last = self.halt.is_some() || self.is_leaving();
-        if !self.is_ready_for_checkpoint() || (is_last && self.last_acked) {
+        let is_last = self.lifecycle.is_halted() || self.is_leaving();
+        if !self.is_ready_for_checkpoint() || (is_last && self.lifecycle.is_final_released()) {
             None
         } else if is_last || self.pause_reasons.any() || self.guest.disks().wants_checkpoint() {
             Some(self.policy.last_capture())
@@ -91,15 +88,15 @@ impl<P: Ports> Primary<P> {
     ) -> Result<(), Fatal> {
         if self.is_leaving() {
             // This is the final checkpoint. The guest does not resume on this host.
-            self.halt.get_or_insert(Halt::Demoted);
+            self.lifecycle.demote();
         }
-        if self.halt.is_some() {
+        if self.lifecycle.is_halted() {
             self.guest.discard_agent_input();
         }
         let is_first = fallback.is_some();
         let awaited = Awaited {
             generation: self.generation,
-            epoch: self.epoch + 1,
+            epoch: self.output.acked_epoch() + 1,
         };
         self.prepare_sending(engine);
         self.drain_before_pause(engine)?;
@@ -107,7 +104,7 @@ impl<P: Ports> Primary<P> {
         let paused_at = engine.clock.wall();
         let mut stopwatch = Stopwatch::start(asked_at);
         let commit = engine.tuning.commit;
-        let continues = self.halt.is_none() || is_injected(Fault::ResumeAfterHalt);
+        let continues = !self.lifecycle.is_halted() || is_injected(Fault::ResumeAfterHalt);
         let resumes = continues && !self.pause_reasons.any() && commit == Commit::Pipelined;
         if let Err(error) = self.guest.stop_and_save(if resumes {
             AfterSave::Resume
@@ -124,9 +121,12 @@ impl<P: Ports> Primary<P> {
         // The guest may have powered off just before the pause. QEMU then keeps it stopped, and this checkpoint is
         // final.
         self.handle_events(engine);
-        self.note_stop(&mut stopwatch, (asked_at, paused_at), saved_at);
+        self.pause_timer
+            .record_stop(&mut stopwatch, (asked_at, paused_at), saved_at);
         let all_taken = self.drain_outputs(engine)?;
-        let writes = self.output.seal(&self.guest, awaited.epoch, is_first);
+        let writes = self
+            .output
+            .seal(self.guest.disks(), awaited.epoch, is_first);
         let copied = self.send_remaining_disk_data(engine);
         self.ingress.start_epoch();
         let opening = self.transaction_header(paused_at);
@@ -135,7 +135,7 @@ impl<P: Ports> Primary<P> {
         let pages = self.capture.captured.count();
         stopwatch.lap(Part::Scan, engine.now());
         // Output that did not fit in the buffer needs one more checkpoint.
-        let last = self.halt.is_some()
+        let last = self.lifecycle.is_halted()
             && !self.output.agent_may_send_more()
             && (all_taken || is_injected(Fault::LastAlthoughOutputsWait));
         let begins_at = self
@@ -158,7 +158,7 @@ impl<P: Ports> Primary<P> {
         self.capture.pending.clear();
         stopwatch.lap(Part::Copy, engine.now());
         // Resume the guest before encoding and sending the staged pages.
-        self.unblock_qemu(engine, resumes, paused_at, stopwatch)?;
+        self.end_capture(engine, resumes, paused_at, stopwatch)?;
         let faults = self.guest.take_write_faults();
         // The faults before the first checkpoint belong to the whole initial sync.
         if !is_first {
@@ -251,34 +251,22 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Records the stop and save phases. The stop was requested at `asked_at` (monotonic) and `paused_at` (wall clock).
-    pub(in crate::role::primary) fn note_stop(
-        &mut self,
-        stopwatch: &mut Stopwatch,
-        (asked_at, paused_at): (Instant, SystemTime),
-        saved_at: Instant,
-    ) {
-        let stop_latency = self
-            .stopped_at
-            .take()
-            .and_then(|at| at.duration_since(paused_at).ok());
-        stopwatch.lap(Part::Stop, asked_at + stop_latency.unwrap_or_default());
-        stopwatch.lap(Part::Save, saved_at);
-    }
-
     /// Arms the pause measurement, which QEMU's resume event completes. Long pauses with other causes are not measured.
     pub(in crate::role::primary) fn time_pause(
         &mut self,
         paused_at: SystemTime,
         stopwatch: Stopwatch,
     ) {
-        if self.halt.is_none() && self.crash.is_none() && !self.pause_reasons.is_long_pause() {
-            self.pause = Some((paused_at, stopwatch));
+        if !self.lifecycle.is_halted()
+            && self.lifecycle.crash().is_none()
+            && !self.pause_reasons.is_long_pause()
+        {
+            self.pause_timer.arm(paused_at, stopwatch);
         }
     }
 
     /// Unblocks QEMU after guest RAM has been copied. The guest resumes if `resumes` is set.
-    fn unblock_qemu(
+    fn end_capture(
         &mut self,
         engine: &Engine<P>,
         resumes: bool,
@@ -304,63 +292,10 @@ impl<P: Ports> Primary<P> {
         let lag = self.guest.time().unwrap_or_default().lag;
         TransactionHeader {
             // A checkpoint starts only after the previous epoch's output has been released.
-            released_epoch: self.epoch,
+            released_epoch: self.output.acked_epoch(),
             captured_ns: nanoseconds(since_1970.unwrap_or_default()),
             lag_ns: nanoseconds(lag),
-            ended: self.halt == Some(Halt::PoweredOff),
-        }
-    }
-
-    /// Adds the running guest's dirty pages to the pending set. A scan can be slow (`guest/dirty/compare.rs`), so this
-    /// keeps reading guest output. Returns false if the output buffer reached its high-water mark. The scan is then
-    /// incomplete, and the guest must be paused first.
-    pub(in crate::role::primary) fn scan_dirty_pages(
-        &mut self,
-        engine: &mut Engine<P>,
-        purpose: Purpose,
-    ) -> Result<Result<bool, GuestError>, Fatal> {
-        let before = self.output.buffer().packets();
-        let drains = !is_injected(Fault::NoDrainDuringScan);
-        let runs = drains && self.halt.is_none() && !self.pause_reasons.any();
-        let is_stopped_when_full = runs && !self.is_shutting_down_disconnected();
-        let Self {
-            guest,
-            capture,
-            peer,
-            output,
-            packet,
-            ..
-        } = self;
-        let mut failed = None;
-        let found = guest.scan_dirty(&mut capture.pending, purpose, &mut |receive| {
-            engine.shared_status.beat();
-            if let Some(link) = peer.link_mut() {
-                link.send_heartbeat(engine.clock.now());
-            }
-            let mut taken = 0;
-            while runs && taken < NET_SOCKET_BYTES && !output.buffer().is_above_high_water() {
-                match receive(&mut packet[..]) {
-                    Ok(Some(length)) => {
-                        output.push(&mut engine.egress, &packet[..length]);
-                        taken += length;
-                    }
-                    Ok(None) => break,
-                    Err(error) => {
-                        failed = Some(error);
-                        return ControlFlow::Break(());
-                    }
-                }
-            }
-            if is_stopped_when_full && output.buffer().is_above_high_water() {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            }
-        });
-        self.count_outputs(engine, before);
-        match failed {
-            Some(error) => Err(Fatal::Network(error)),
-            None => Ok(found.map(|found| found.is_continue())),
+            ended: self.lifecycle.is_powered_off(),
         }
     }
 }

@@ -8,9 +8,7 @@ use crate::checkpoint::{
     Compression, DrainRate, EncodingSelector, LinkRate, UNKNOWN_LINK_NS_PER_BYTE,
 };
 use crate::fault::{Fault, is_injected};
-use crate::role::primary::initial_sync::InitialSync;
 use crate::role::primary::{Engine, Ports, Primary};
-use crate::wire::Codec;
 
 /// Cost estimates for checkpoint encoding.
 #[derive(Debug)]
@@ -49,76 +47,7 @@ impl EncodingCosts {
     }
 }
 
-/// Cost estimates for the chunks of an initial sync.
-#[derive(Debug)]
-pub struct ChunkCosts {
-    chooser: EncodingSelector,
-    drain: DrainRate,
-    /// Size and send time of the chunk in flight.
-    sent: Option<(u64, Instant)>,
-}
-
-impl ChunkCosts {
-    pub fn new(compression: Compression) -> Self {
-        Self {
-            chooser: EncodingSelector::new(compression),
-            drain: DrainRate::default(),
-            sent: None,
-        }
-    }
-
-    /// Records that the send queue is empty.
-    pub fn drained(&mut self, now: Instant) {
-        if let Some((bytes, sent_at)) = self.sent.take() {
-            self.drain.drained(bytes, since(sent_at, now));
-            if let Some(ns_per_byte) = self.drain.ns_per_byte() {
-                self.chooser.link(ns_per_byte);
-            }
-            self.chooser.settle();
-        }
-    }
-
-    /// Measured transfer time per byte.
-    pub fn ns_per_byte(&self) -> Option<f64> {
-        self.drain.ns_per_byte()
-    }
-}
-
 impl<P: Ports> Primary<P> {
-    /// Sends the staged pages as one chunk of the initial sync.
-    pub(in crate::role::primary) fn send_chunk(&mut self, engine: &mut Engine<P>) {
-        let (Some(InitialSync { chunks, .. }), Some(link)) =
-            (&mut self.initial_sync, self.peer.link_mut())
-        else {
-            return;
-        };
-        let (codec, trial) = (chunks.chooser.codec(), chunks.chooser.codec_to_probe());
-        let (body, runs) = (self.capture.staging.body(), self.capture.staging.runs());
-        let before = link.outgoing.bytes_encoded();
-        let mut encoder = link.encoder();
-        encoder.set_codec(codec);
-        if trial.is_some() {
-            encoder.take_sample();
-        }
-        encoder.sync_pages(self.generation, self.epoch + 1, body, runs);
-        chunks.sent = Some((link.outgoing.bytes_encoded() - before, engine.now()));
-        self.flush_link(engine);
-        self.benchmark_codec(engine, trial);
-    }
-
-    /// Benchmarks a codec while the link is busy.
-    fn benchmark_codec(&mut self, engine: &Engine<P>, trial: Option<Codec>) {
-        if let (Some(codec), Some(initial_sync), Some(link)) =
-            (trial, &mut self.initial_sync, self.peer.link_mut())
-        {
-            let began = engine.now();
-            if let Some((plain, packed)) = link.encoder().probe_codec(codec) {
-                let chooser = &mut initial_sync.chunks.chooser;
-                chooser.record_probe(codec, plain, packed, since(began, engine.now()));
-            }
-        }
-    }
-
     /// Encodes the staged pages for the current transaction, as deltas where the cache has a base.
     pub(super) fn encode_pages(&mut self) {
         let (staging, delta_cache) = (&self.capture.staging, &self.capture.delta_cache);
@@ -171,7 +100,7 @@ impl<P: Ports> Primary<P> {
                 .shared_status
                 .update(|status| status.encoding = Some(encoding));
         }
-        if is_injected(Fault::StaleBase) && !self.epoch.is_multiple_of(3) {
+        if is_injected(Fault::StaleBase) && !self.output.acked_epoch().is_multiple_of(3) {
             return;
         }
         let (staging, delta_cache) = (&self.capture.staging, &mut self.capture.delta_cache);

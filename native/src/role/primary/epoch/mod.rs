@@ -1,24 +1,29 @@
 //! The checkpoint cycle. `pre_copy` and `capture` copy the guest's state. `send` and `encoding` transmit the copy.
-//! `output_commit` buffers the guest's output, handles the ack and releases the output.
+//! `output_commit` buffers the guest's output, handles the ack and releases the output. `acks` connects it to the
+//! rest of the primary.
 
-mod buffers;
+mod acks;
 mod capture;
 mod encoding;
+mod in_flight;
 mod output_commit;
+mod pause_timer;
 mod pre_copy;
 mod send;
 
 use std::ops::Range;
 
-pub use self::buffers::PrimaryBuffers;
-pub(super) use self::encoding::ChunkCosts;
 use self::encoding::EncodingCosts;
-pub(super) use self::output_commit::{InFlight, Mode, OutputCommit};
+pub(super) use self::encoding::since;
+pub(super) use self::in_flight::InFlight;
+pub(super) use self::output_commit::{Mode, OutputCommit};
+pub(super) use self::pause_timer::PauseTimer;
 pub(super) use self::send::pages_in;
 use crate::checkpoint::{Compression, DeltaCache, EncodingSelector, Staging};
 use crate::fault::{Fault, is_injected};
 use crate::guest::pages::PageSet;
-use crate::guest::{GuestError, Vm};
+use crate::guest::{GuestError, Memory, Vm};
+use crate::role::buffers::CaptureBuffers;
 
 /// Tracks which pages the secondary needs, and holds the copy that is being sent.
 pub(super) struct Capture {
@@ -35,12 +40,27 @@ pub(super) struct Capture {
 }
 
 impl Capture {
+    pub(super) fn new(buffers: CaptureBuffers, compression: Compression) -> Self {
+        Self {
+            staging: buffers.staging,
+            delta_cache: buffers.delta_cache,
+            costs: EncodingCosts::new(compression),
+            pending: buffers.pending,
+            captured: buffers.captured,
+            last_pages: 0,
+        }
+    }
+
     pub(super) fn staging(&self) -> &Staging {
         &self.staging
     }
 
     pub(super) fn pending(&self) -> &PageSet {
         &self.pending
+    }
+
+    pub(super) fn pending_mut(&mut self) -> &mut PageSet {
+        &mut self.pending
     }
 
     pub(super) fn chooser(&self) -> &EncodingSelector {
@@ -71,7 +91,7 @@ impl Capture {
     /// Adds the paused guest's dirty pages to the pending set.
     pub(super) fn collect_pending(
         &mut self,
-        guest: &mut impl Vm,
+        guest: &mut impl Memory,
         alive: &mut impl FnMut(),
     ) -> Result<(), GuestError> {
         guest.collect_dirty(&mut self.pending, alive)
@@ -80,7 +100,7 @@ impl Capture {
     /// Stages up to `limit` pending pages, starting at page `from`. Returns where to continue, or `None` if there were none.
     pub(super) fn stage_pending(
         &mut self,
-        guest: &mut impl Vm,
+        guest: &mut impl Memory,
         from: usize,
         limit: usize,
     ) -> Option<usize> {
@@ -93,7 +113,12 @@ impl Capture {
     }
 
     /// Like [`Self::stage_pending`], for the pages of the transaction in flight.
-    fn stage_captured(&mut self, guest: &mut impl Vm, from: usize, limit: usize) -> Option<usize> {
+    fn stage_captured(
+        &mut self,
+        guest: &mut impl Memory,
+        from: usize,
+        limit: usize,
+    ) -> Option<usize> {
         self.staging.copy(
             |offset, into| guest.capture(offset, into),
             &self.captured,

@@ -11,23 +11,25 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::in_flight::InFlight;
 use crate::checkpoint::Flush;
 use crate::clock::Clock;
-use crate::disk::{DiskReplicas, Storage, Writes};
+use crate::disk::{Storage, Writes};
 use crate::fault::{Fault, is_injected};
-use crate::guest::{Devices, Vm};
 use crate::interfaces::agent_bytes;
 use crate::link::LinkError;
 use crate::output_buffer::OutputBuffer;
 use crate::release::{Acked, Awaited, Device, Egress, Solo};
-use crate::role::primary::{Engine, Ports, Primary};
+use crate::role::{Engine, Ports};
 use crate::wire::{FrameKind, Header};
 
 /// Owns the buffered output and the permits to release it.
 #[derive(Debug)]
 pub struct OutputCommit {
     mode: Mode,
-    hold: OutputBuffer,
+    /// Last acknowledged epoch of this generation.
+    acked_epoch: u64,
+    buffer: OutputBuffer,
     in_flight: Option<InFlight>,
     write_back: Option<WriteBack>,
     peer_disks: PeerDisks,
@@ -52,46 +54,16 @@ pub enum Mode {
     Ended,
 }
 
-/// The transaction that awaits its ack. There is at most one.
-#[derive(Debug)]
-pub struct InFlight {
-    awaited: Awaited,
-    /// The epoch's disk writes.
-    writes: Arc<Writes>,
-    /// Set for the first checkpoint of a solo primary. It returns to solo mode if the commit frame is never sent.
-    fallback: Option<Solo>,
-    /// This is the final checkpoint of a halted guest.
-    last: bool,
-    /// Offset of the transaction in the link's byte stream.
-    begins_at: u64,
-    /// Offset of the end of the commit frame, once that is encoded.
-    commit_ends_at: Option<u64>,
-    /// When sending started. `None` if part of the transaction was sent during the pause.
-    burst_from: Option<Instant>,
-    /// When sending finished. The ack timeout runs from here.
-    written_at: Option<Instant>,
-}
-
-impl InFlight {
-    pub(super) fn writes(&self) -> &Arc<Writes> {
-        &self.writes
-    }
-
-    /// Whether the primary was solo at the capture. The guest does not count as protected until the ack.
-    pub fn may_fall_back(&self) -> bool {
-        self.fallback.is_some()
-    }
-
-    /// Size and send time of the transaction, if it was sent in one burst.
-    pub fn whole_burst(&self) -> Option<(u64, Instant)> {
-        let bytes = self.commit_ends_at? - self.begins_at;
-        self.burst_from.map(|at| (bytes, at))
-    }
-
-    /// Whether the secondary may have the whole transaction.
-    fn may_be_delivered(&self, sent: u64) -> bool {
-        self.commit_ends_at.is_some_and(|end| sent >= end)
-    }
+/// The effects of a transition that concern the rest of the primary.
+#[must_use]
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct Progress {
+    /// The packets of an epoch were released.
+    pub(super) released: bool,
+    /// An epoch is both durable and released. The value says whether it was the final checkpoint.
+    pub(super) completed: Option<bool>,
+    /// The change to solo mode is complete.
+    pub(super) entered_solo: bool,
 }
 
 /// An acknowledged epoch whose disk writes are not yet durable.
@@ -117,10 +89,11 @@ enum PeerDisks {
 }
 
 impl OutputCommit {
-    pub fn new(mode: Mode, hold: OutputBuffer) -> Self {
+    pub fn new(mode: Mode, buffer: OutputBuffer) -> Self {
         Self {
             mode,
-            hold,
+            acked_epoch: 0,
+            buffer,
             in_flight: None,
             write_back: None,
             peer_disks: PeerDisks::Unknown,
@@ -133,12 +106,21 @@ impl OutputCommit {
         &self.mode
     }
 
+    pub fn acked_epoch(&self) -> u64 {
+        self.acked_epoch
+    }
+
+    /// Continues from the replica's last `epoch` on a new link, or from 0 in a new generation.
+    pub fn continue_from(&mut self, epoch: u64) {
+        self.acked_epoch = epoch;
+    }
+
     pub fn buffer(&self) -> &OutputBuffer {
-        &self.hold
+        &self.buffer
     }
 
     pub fn resize_buffer(&mut self, bytes: usize) {
-        self.hold.resize(bytes);
+        self.buffer.resize(bytes);
     }
 
     pub fn in_flight(&self) -> Option<&InFlight> {
@@ -185,7 +167,7 @@ impl OutputCommit {
     pub fn push<D: Device>(&mut self, egress: &mut Egress<D>, packet: &[u8]) {
         match &self.mode {
             Mode::Solo(permit) => egress.release_packet(permit, packet),
-            Mode::Replicated | Mode::EnteringSolo(_) => self.hold.push(packet),
+            Mode::Replicated | Mode::EnteringSolo(_) => self.buffer.push(packet),
             Mode::Parked | Mode::Ended => {}
         }
     }
@@ -201,10 +183,9 @@ impl OutputCommit {
     }
 
     /// Ends the paused guest's epoch and returns its disk writes. The `first` checkpoint also enables write buffering.
-    pub(super) fn seal(&mut self, guest: &impl Vm, epoch: u64, first: bool) -> Arc<Writes> {
-        self.hold.seal(epoch);
+    pub(super) fn seal(&mut self, disks: &impl Storage, epoch: u64, first: bool) -> Arc<Writes> {
+        self.buffer.seal(epoch);
         self.seal_arrivals();
-        let disks = guest.disks();
         if first {
             disks.hold();
         }
@@ -219,7 +200,7 @@ impl OutputCommit {
     /// Whether the sealed epoch contains guest agent output. QEMU continues a blocked write to the channel even while
     /// the guest is stopped, and that modifies guest RAM. Such an epoch therefore cannot be the final one.
     pub(super) fn agent_may_send_more(&self) -> bool {
-        self.hold
+        self.buffer
             .sealed()
             .iter()
             .any(|packet| agent_bytes(packet).is_some())
@@ -271,152 +252,126 @@ impl OutputCommit {
         let written_at = *in_flight.written_at.get_or_insert(now);
         Some((now.saturating_duration_since(written_at), now))
     }
-}
 
-impl<P: Ports> Primary<P> {
-    /// Validates an ack and starts the release of its epoch.
-    pub(in crate::role::primary) fn handle_ack(
+    /// Validates an ack and starts the write-back of its epoch. The link has `written` bytes so far. Returns the
+    /// acknowledged transaction and the time of the ack.
+    pub(super) fn acknowledge<P: Ports>(
         &mut self,
         engine: &mut Engine<P>,
+        disks: &impl Storage,
         header: &Header,
-    ) -> Result<(), LinkError> {
-        let out_of_turn = LinkError::UnexpectedFrame {
+        written: u64,
+    ) -> Result<(InFlight, Instant, Progress), LinkError> {
+        let unexpected = |state| LinkError::UnexpectedFrame {
             found: FrameKind::Ack,
-            state: "no matching transaction is in flight",
+            state,
         };
-        let Some(in_flight) = &self.output.in_flight else {
-            return Err(out_of_turn);
-        };
-        let Some(permit) = Acked::from_frame(header, in_flight.awaited) else {
-            return Err(out_of_turn);
-        };
-        // Include bytes buffered in the transport, because their send time is unknown.
-        let written = self
-            .peer
-            .link()
-            .map_or(0, |link| link.outgoing.bytes_written());
-        if !in_flight.may_be_delivered(written) {
-            return Err(LinkError::UnexpectedFrame {
-                found: FrameKind::Ack,
-                state: "the transaction has not been fully sent",
-            });
-        }
+        let permit = (self.in_flight.as_ref())
+            .and_then(|in_flight| Acked::from_frame(header, in_flight.awaited))
+            .ok_or_else(|| unexpected("no matching transaction is in flight"))?;
+        let in_flight = (self.in_flight)
+            .take_if(|in_flight| in_flight.may_be_delivered(written))
+            .ok_or_else(|| unexpected("the transaction has not been fully sent"))?;
         let acked_at = engine.now();
-        self.epoch = permit.epoch();
-        let last = in_flight.last;
-        self.start_write_back(engine, permit, last);
-        if let Some(in_flight) = self.output.in_flight.take() {
-            // Do this after the release, so that it does not delay the output.
-            self.update_estimates(engine, &in_flight, acked_at);
-        }
-        self.capture.captured.clear();
-        if let Some(link) = self.peer.link_mut()
-            && !link.confirmed
-        {
-            link.confirmed = true;
-            self.publish_status(engine);
-        }
-        Ok(())
-    }
-
-    /// Starts writing back an acknowledged epoch.
-    fn start_write_back(&mut self, engine: &mut Engine<P>, permit: Acked, last: bool) {
-        self.guest.disks().settle(&permit);
+        self.acked_epoch = permit.epoch();
+        disks.settle(&permit);
         let is_released = engine.tuning.flush == Flush::Memory;
         if is_released {
-            self.release_acked(engine, &permit);
+            self.release_epoch(engine, &permit);
         }
-        self.output.write_back = Some(WriteBack {
+        self.write_back = Some(WriteBack {
             permit,
-            last,
+            last: in_flight.last,
             is_released,
         });
-        self.release_if_durable(engine);
+        let mut progress = self.release_if_durable(engine, disks);
+        progress.released |= is_released;
+        Ok((in_flight, acked_at, progress))
     }
 
-    /// Handles the secondary's confirmation that `epoch` is durable on its disks.
-    pub(in crate::role::primary) fn handle_disk_stored(
-        &mut self,
-        engine: &mut Engine<P>,
-        epoch: u64,
-    ) {
-        if matches!(self.output.peer_disks, PeerDisks::Awaited(awaited) if awaited <= epoch) {
-            self.output.peer_disks = PeerDisks::UpToDate;
+    /// Records the secondary's confirmation that `epoch` is durable on its disks.
+    pub(super) fn confirm_peer_disks(&mut self, epoch: u64) {
+        if matches!(self.peer_disks, PeerDisks::Awaited(awaited) if awaited <= epoch) {
+            self.peer_disks = PeerDisks::UpToDate;
         }
-        self.release_if_durable(engine);
     }
 
     /// Releases the output whose disk writes have become durable.
-    pub(in crate::role::primary) fn release_if_durable(&mut self, engine: &mut Engine<P>) {
-        if !self.guest.disks().is_settled() && !is_injected(Fault::ReleaseBeforeStored) {
-            return;
+    pub(super) fn release_if_durable<P: Ports>(
+        &mut self,
+        engine: &mut Engine<P>,
+        disks: &impl Storage,
+    ) -> Progress {
+        let mut progress = Progress::default();
+        if !disks.is_settled() && !is_injected(Fault::ReleaseBeforeStored) {
+            return progress;
         }
-        let is_stored = !matches!(self.output.peer_disks, PeerDisks::Awaited(_));
-        if let Some(stored) = self.output.write_back.take_if(|_| is_stored) {
-            if self.output.peer_disks == PeerDisks::UpToDate
-                || is_injected(Fault::ClearBitmapWithoutPeer)
+        let is_stored = !matches!(self.peer_disks, PeerDisks::Awaited(_));
+        if let Some(stored) = self.write_back.take_if(|_| is_stored) {
+            if self.peer_disks == PeerDisks::UpToDate || is_injected(Fault::ClearBitmapWithoutPeer)
             {
-                self.guest.disks().mark_clean();
+                disks.mark_clean();
             }
             if !stored.is_released {
-                self.release_acked(engine, &stored.permit);
+                self.release_epoch(engine, &stored.permit);
+                progress.released = true;
             }
-            // A replica that is still being built does not have this checkpoint.
-            self.last_acked = stored.last && self.initial_sync.is_none();
+            progress.completed = Some(stored.last);
         }
-        if let Mode::EnteringSolo(permit) = &self.output.mode {
-            engine.egress.release_all(permit, &mut self.output.hold);
-            self.output.seal_arrivals();
+        if let Mode::EnteringSolo(permit) = &self.mode {
+            engine.egress.release_all(permit, &mut self.buffer);
+            self.seal_arrivals();
             self.record_output_delay(engine);
-            let settled = std::mem::replace(&mut self.output.mode, Mode::Replicated);
-            if let Mode::EnteringSolo(permit) = settled {
-                self.output.mode = Mode::Solo(permit);
+            if let Mode::EnteringSolo(permit) = std::mem::replace(&mut self.mode, Mode::Replicated)
+            {
+                self.mode = Mode::Solo(permit);
             }
-            self.finish_shutdown_if_solo(engine);
+            progress.entered_solo = true;
         }
+        progress
     }
 
-    fn release_acked(&mut self, engine: &mut Engine<P>, permit: &Acked) {
-        engine.egress.release_epoch(permit, &mut self.output.hold);
-        self.policy.released();
+    fn release_epoch<P: Ports>(&mut self, engine: &mut Engine<P>, permit: &Acked) {
+        engine.egress.release_epoch(permit, &mut self.buffer);
         self.record_output_delay(engine);
     }
 
-    fn record_output_delay(&mut self, engine: &mut Engine<P>) {
-        if let Some(since) = self.output.sealed_since.take() {
+    fn record_output_delay<P: Ports>(&mut self, engine: &mut Engine<P>) {
+        if let Some(since) = self.sealed_since.take() {
             let delay = engine.now().saturating_duration_since(since);
             engine.statistics.record_output_delay(delay);
         }
     }
 
-    /// Rolls back the transaction in flight: its pages and output join the next epoch (I5). A primary that was solo
-    /// returns to solo mode if the secondary cannot have received the commit frame.
-    pub(in crate::role::primary) fn fail_in_flight(&mut self, engine: &mut Engine<P>, sent: u64) {
-        let Some(in_flight) = self.output.in_flight.take() else {
-            return;
-        };
-        self.capture.roll_back();
-        self.output.hold.unseal();
-        self.guest.disks().unseal();
-        self.policy.unsealed(engine.now());
+    /// Rolls back the transaction in flight, whose output joins the next epoch (I5). Returns `None` if there is none. A
+    /// primary that was solo returns to solo mode if the `sent` bytes cannot include the commit frame.
+    pub(super) fn roll_back<P: Ports>(
+        &mut self,
+        engine: &mut Engine<P>,
+        disks: &impl Storage,
+        sent: u64,
+    ) -> Option<Progress> {
+        let in_flight = self.in_flight.take()?;
+        self.buffer.unseal();
+        disks.unseal();
         let may_be_delivered =
             in_flight.may_be_delivered(sent) && !is_injected(Fault::SoloAlthoughSent);
-        if let Some(permit) = in_flight.fallback
-            && !may_be_delivered
-        {
-            self.switch_to_solo(engine, permit);
-        }
+        Some(match in_flight.fallback {
+            Some(permit) if !may_be_delivered => self.enter_solo(engine, disks, permit),
+            _ => Progress::default(),
+        })
     }
 
     /// Changes to solo mode. Buffered packets are released once the buffered disk writes are durable.
-    pub(in crate::role::primary) fn switch_to_solo(
+    pub(super) fn enter_solo<P: Ports>(
         &mut self,
         engine: &mut Engine<P>,
+        disks: &impl Storage,
         permit: Solo,
-    ) {
-        self.guest.disks().enable_write_through(&permit);
-        self.output.forget_peer_disks();
-        self.output.mode = Mode::EnteringSolo(permit);
-        self.release_if_durable(engine);
+    ) -> Progress {
+        disks.enable_write_through(&permit);
+        self.forget_peer_disks();
+        self.mode = Mode::EnteringSolo(permit);
+        self.release_if_durable(engine, disks)
     }
 }

@@ -3,8 +3,8 @@
 
 use super::Capture;
 use crate::fault::{Fault, is_injected};
+use crate::guest::Memory;
 use crate::guest::dirty::Purpose;
-use crate::guest::{Memory, Vm};
 use crate::role::primary::{Engine, Fatal, Ports, Primary};
 
 /// An epoch is large if it fills this fraction of the staging area. Copying a smaller one takes less time than QEMU's stop
@@ -57,7 +57,7 @@ impl<P: Ports> Primary<P> {
 impl Capture {
     /// Completes a pre-copy with the pending pages of the paused guest. Returns false if the checkpoint no longer fits in the
     /// staging area.
-    pub(super) fn complete_pre_copy(&mut self, guest: &mut impl Vm) -> bool {
+    pub(super) fn complete_pre_copy(&mut self, guest: &mut impl Memory) -> bool {
         let fits = self.captured.count() <= self.staging.pages();
         if fits && !is_injected(Fault::KeepPreCopy) {
             self.staging

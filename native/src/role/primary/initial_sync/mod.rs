@@ -1,14 +1,15 @@
 //! Pre-copy: sends dirty pages in rounds while the guest runs, until few enough remain for the first checkpoint.
 
+mod chunks;
 mod disks;
 mod test_restore;
 mod throttle;
 
 use std::time::{Duration, Instant};
 
+use self::chunks::ChunkCosts;
 use self::test_restore::TestRestoreStage;
 use self::throttle::{Convergence, Round, THROTTLE_MAX_PERCENT, Throttle, Verdict};
-use super::epoch::ChunkCosts;
 use super::{Engine, Fatal, Ports, Primary};
 use crate::checkpoint::Compression;
 use crate::control::messages::SyncProgress;
@@ -59,7 +60,7 @@ pub(super) struct InitialSync {
     /// No disk batch was ready. The disk reader wakes the event loop when it has one.
     awaits_disk_batch: bool,
     test_restore: TestRestoreStage,
-    pub(super) chunks: ChunkCosts,
+    chunks: ChunkCosts,
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -43,7 +43,7 @@ impl TestRestoreStage {
 impl<P: Ports> Primary<P> {
     /// Captures the guest and asks the secondary for a test restore. The guest does not wait for the result.
     pub(super) fn begin_test_restore(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
-        let resumes = self.halt.is_none() && !self.pause_reasons.any();
+        let resumes = !self.lifecycle.is_halted() && !self.pause_reasons.any();
         self.reserve_parts(engine);
         let (asked_at, paused_at) = (engine.now(), engine.clock.wall());
         let mut stopwatch = Stopwatch::start(asked_at);
@@ -57,7 +57,8 @@ impl<P: Ports> Primary<P> {
         let saved_at = engine.now();
         self.policy.interrupted(saved_at);
         self.handle_events(engine);
-        self.note_stop(&mut stopwatch, (asked_at, paused_at), saved_at);
+        self.pause_timer
+            .record_stop(&mut stopwatch, (asked_at, paused_at), saved_at);
         self.drain_outputs(engine)?;
         stopwatch.lap(Part::Drain, engine.now());
         let sent = self.capture_for_test_restore(engine, &mut stopwatch);
@@ -85,7 +86,7 @@ impl<P: Ports> Primary<P> {
                 return Ok(());
             }
         }
-        let (generation, epoch) = (self.generation, self.epoch + 1);
+        let (generation, epoch) = (self.generation, self.output.acked_epoch() + 1);
         self.encode_for_test_restore();
         // Both are `None` if the guest has just powered off.
         if let (Some(link), Some(initial_sync)) = (self.peer.link_mut(), &mut self.initial_sync) {
@@ -164,7 +165,7 @@ impl<P: Ports> Primary<P> {
             let (body, runs) = (self.capture.staging().body(), self.capture.staging().runs());
             initial_sync.note_sent(runs);
             link.encoder()
-                .sync_pages(self.generation, self.epoch + 1, body, runs);
+                .sync_pages(self.generation, self.output.acked_epoch() + 1, body, runs);
         }
     }
 
@@ -184,7 +185,7 @@ impl<P: Ports> Primary<P> {
             (Some(initial_sync), Some(link))
                 if matches!(initial_sync.test_restore, TestRestoreStage::Running { .. })
                     && header.generation == self.generation
-                    && header.epoch == self.epoch + 1 =>
+                    && header.epoch == self.output.acked_epoch() + 1 =>
             {
                 initial_sync.pass_test_restore(link.outgoing.bytes_encoded(), engine.now());
                 Ok(())

@@ -123,7 +123,7 @@ impl<P: Ports> Primary<P> {
                     owed = self.capture.pending().count(),
                     "reconnected to the existing replica"
                 );
-                self.epoch = epoch;
+                self.output.continue_from(epoch);
                 // The replica is in use again, so an earlier outdate notice no longer applies.
                 self.peer.outdated = None;
             }
@@ -148,9 +148,11 @@ impl<P: Ports> Primary<P> {
             && replica.primary_engine_id == engine.id
             && replica.generation == self.generation
             // The epoch was unbounded during shutdown. It may exceed the secondary's transaction size limit.
-            && !(self.pause_reasons.is_shutting_down() && self.policy.is_large());
+            && !(self.lifecycle.is_shutting_down() && self.policy.is_large());
         // The secondary is one epoch ahead if its ack was lost. That epoch's output is released with the next epoch.
-        (ours && (replica.epoch == self.epoch || replica.epoch == self.epoch + 1))
+        (ours
+            && (replica.epoch == self.output.acked_epoch()
+                || replica.epoch == self.output.acked_epoch() + 1))
             .then_some(replica.epoch)
     }
 
@@ -169,7 +171,7 @@ impl<P: Ports> Primary<P> {
         if !is_injected(Fault::StaleOutdateNotice) {
             self.peer.outdated = None;
         }
-        self.last_acked = false;
+        self.lifecycle.begin_initial_sync();
         self.sync_rejection = None;
         if let Some(link) = &mut self.peer.link {
             let link_bytes = link.outgoing.bytes_encoded();
@@ -178,8 +180,12 @@ impl<P: Ports> Primary<P> {
             let is_alone = engine.spec.supervisor.is_none();
             let initial_sync = InitialSync::new(is_alone, pages, compression, link_bytes, now);
             self.initial_sync = Some(initial_sync);
-            link.encoder()
-                .control(ControlKind::SyncBegin, self.generation, self.epoch + 1, &[]);
+            link.encoder().control(
+                ControlKind::SyncBegin,
+                self.generation,
+                self.output.acked_epoch() + 1,
+                &[],
+            );
         }
         self.flush_link(engine);
     }
@@ -273,7 +279,8 @@ impl<P: Ports> Primary<P> {
                 self.guest.deliver(frame.payload)?;
             }
             FrameKind::Heartbeat => {
-                if (header.generation, header.epoch) == (self.generation, self.epoch) {
+                if (header.generation, header.epoch) == (self.generation, self.output.acked_epoch())
+                {
                     self.peer.ack_timeout.record_progress(engine.now());
                 }
             }
@@ -340,7 +347,7 @@ impl<P: Ports> Primary<P> {
         }
         self.close_link(engine);
         self.fail_handover();
-        self.power_off_announced = false;
+        self.lifecycle.lose_link();
         true
     }
 

@@ -40,8 +40,8 @@ impl<P: Ports> Primary<P> {
         self.state().1 == State::Protected
             && self.initial_sync.is_none()
             && self.demotion.is_none()
-            && self.halt.is_none()
-            && !self.pause_reasons.is_shutting_down()
+            && !self.lifecycle.is_halted()
+            && !self.lifecycle.is_shutting_down()
             && (self.peer.relink_after).is_none_or(|after| engine.now() >= after)
     }
 
@@ -56,7 +56,7 @@ impl<P: Ports> Primary<P> {
             engine_version: env!("CARGO_PKG_VERSION").to_owned(),
             role: HelloRole::Primary,
             generation: self.generation,
-            acked_epoch: self.epoch,
+            acked_epoch: self.output.acked_epoch(),
             fingerprint: self.fingerprint.clone(),
             kernel: Some(engine.kernel.clone()),
             cpu: self.guest.cpu().map(|cpu| cpu.properties().clone()),

@@ -11,10 +11,24 @@ use uuid::Uuid;
 
 use self::ack_timeout::AckTimeout;
 use self::reconnect::Reconnect;
-use super::{PeerLink, PeerReplica, Ports};
+use super::{PeerLink, Ports};
 use crate::link::log_limiter::LogLimiter;
 use crate::release::PeerOutdated;
 use crate::spec;
+
+/// The complete replica that the former primary retains after a role reversal.
+pub struct PeerReplica<P: Ports> {
+    /// The new generation.
+    pub generation: u64,
+    /// ID of the engine that holds the replica.
+    pub holder: Uuid,
+    /// Name of its node.
+    pub node: String,
+    /// Kernel release of that node.
+    pub kernel: Option<String>,
+    /// The link to that node, if it is still connected.
+    pub link: Option<PeerLink<P>>,
+}
 
 /// The primary's view of its secondary.
 pub(super) struct Peer<P: Ports> {

@@ -9,7 +9,7 @@ use crate::disk::Storage;
 use crate::guest::{Devices, RunControl};
 use crate::limits::{FORWARD_TIMEOUT, PACKETS_PER_TURN};
 use crate::link::{Link, LinkError, Transport};
-use crate::role::primary::{Engine, Fatal, Halt, Mode, Next, Ports, Primary, Ready, RoleStatus};
+use crate::role::primary::{Engine, Fatal, Mode, Next, Ports, Primary, Ready, RoleStatus};
 use crate::wire::{ControlKind, FrameKind, Header};
 
 /// Progress of a demotion.
@@ -110,7 +110,7 @@ impl<P: Ports> Primary<P> {
             }
             (Stage::Waiting, Mode::Replicated) if late => Ok(Some(self.discard(engine))),
             (Stage::Waiting, Mode::Replicated)
-                if self.last_acked && self.is_ready_for_checkpoint() =>
+                if self.lifecycle.is_final_released() && self.is_ready_for_checkpoint() =>
             {
                 self.offer(engine);
                 Ok(None)
@@ -142,7 +142,7 @@ impl<P: Ports> Primary<P> {
             link.encoder().control(
                 ControlKind::Handover,
                 self.generation,
-                self.epoch,
+                self.output.acked_epoch(),
                 keeps.as_ref().map_or(&[], |generation| &generation[..]),
             );
         }
@@ -157,7 +157,7 @@ impl<P: Ports> Primary<P> {
             Some(demotion)
                 if demotion.stage == Stage::Offered
                     && header.generation == self.generation
-                    && header.epoch == self.epoch =>
+                    && header.epoch == self.output.acked_epoch() =>
             {
                 demotion.stage = Stage::Accepted;
                 Ok(())
@@ -208,7 +208,7 @@ impl<P: Ports> Primary<P> {
     ) {
         tracing::info!(
             generation = self.generation,
-            epoch = self.epoch,
+            epoch = self.output.acked_epoch(),
             ?outcome,
             "demoted"
         );
@@ -265,7 +265,7 @@ impl<P: Ports> Primary<P> {
         self.drain_outputs(engine)?;
         self.close_link(engine);
         self.guest.disks().close();
-        self.halt = Some(Halt::Demoted);
+        self.lifecycle.demote();
         self.output.park();
         self.publish_status(engine);
         if let Some(mut demotion) = self.demotion.take() {

@@ -114,7 +114,7 @@ impl<P: Ports> Primary<P> {
             }
             RoleReversal::Wanted { generation } if is_protected => {
                 let disk_bytes = self.guest.disks().sizes();
-                let measures = BufferSizes::new(engine, self.guest.pages(), disk_bytes);
+                let measures = BufferSizes::new(engine.sizes, &engine.spec, self.guest.pages(), disk_bytes);
                 let (ports, wanted) = (&engine.ports, &self.fingerprint);
                 match ports.start_standby(&engine.spec, &self.guest, wanted, measures) {
                     Ok(standby) => {
@@ -129,7 +129,7 @@ impl<P: Ports> Primary<P> {
                             link.encoder().control(
                                 ControlKind::Prepare,
                                 self.generation,
-                                self.epoch,
+                                self.output.acked_epoch(),
                                 &generation.to_le_bytes(),
                             );
                         }

@@ -2,33 +2,25 @@
 //!
 //! The event may be read during a checkpoint, while QEMU accepts no commands. The action therefore runs in a separate step.
 
-use super::{Engine, Fatal, Ports, Primary};
+use crate::control::ReplyHandle;
 use crate::control::messages::CrashKind;
-use crate::guest::RunControl;
+use crate::guest::{RunControl, RunState};
 use crate::log_budget::LogBudget;
+use crate::role::primary::{Engine, Fatal, Ports, Primary};
+use crate::role::report_run_state;
 use crate::spec::{CrashAction, WatchdogAction};
-
-/// While this exists, the engine does not resume the guest.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Crash {
-    pub(super) kind: CrashKind,
-    /// QEMU's name for the run state.
-    pub(super) run_state: &'static str,
-    /// The action, until it has been performed.
-    pending: Option<CrashAction>,
-}
 
 /// The guest can cause these events at will.
 static RESETS: LogBudget = LogBudget::new();
 static CRASHES: LogBudget = LogBudget::new();
 
-pub(super) fn note_reset<P: Ports>(engine: &Engine<P>) {
+pub fn note_reset<P: Ports>(engine: &Engine<P>) {
     RESETS.log(engine.now(), |suppressed| {
         tracing::info!(suppressed, "the guest was reset");
     });
 }
 
-pub(super) fn note_crash_kernel<P: Ports>(engine: &mut Engine<P>) {
+pub fn note_crash_kernel<P: Ports>(engine: &mut Engine<P>) {
     engine.statistics.record_crash();
     CRASHES.log(engine.now(), |suppressed| {
         tracing::warn!(
@@ -39,7 +31,7 @@ pub(super) fn note_crash_kernel<P: Ports>(engine: &mut Engine<P>) {
 }
 
 impl<P: Ports> Primary<P> {
-    pub(super) fn note_watchdog(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn note_watchdog(&mut self, engine: &mut Engine<P>) {
         engine.statistics.record_crash();
         let action = engine.spec.machine.on_watchdog;
         CRASHES.log(engine.now(), |suppressed| {
@@ -52,40 +44,47 @@ impl<P: Ports> Primary<P> {
             // QEMU performs the other actions, and the guest keeps running.
             _ => return,
         };
-        self.crash = Some(Crash {
-            kind: CrashKind::Watchdog,
-            run_state: "watchdog",
-            pending: Some(action),
-        });
+        self.lifecycle.record_crash(CrashKind::Watchdog, action);
     }
 
-    pub(super) fn note_panic(&mut self, engine: &mut Engine<P>) {
+    pub(in crate::role::primary) fn note_panic(&mut self, engine: &mut Engine<P>) {
         engine.statistics.record_crash();
         let action = engine.spec.machine.on_crash.unwrap_or_default();
         CRASHES.log(engine.now(), |suppressed| {
             tracing::warn!(?action, suppressed, "the guest panicked");
         });
-        self.crash = Some(Crash {
-            kind: CrashKind::Panic,
-            run_state: "guest-panicked",
-            pending: Some(action),
-        });
+        self.lifecycle.record_crash(CrashKind::Panic, action);
+    }
+
+    /// Replies with the guest's run state. For a crashed guest, that is QEMU's name for the crash.
+    pub(in crate::role::primary) fn check_guest(
+        &mut self,
+        reply: ReplyHandle,
+    ) -> Result<(), Fatal> {
+        let state = match self.lifecycle.crash() {
+            Some(CrashKind::Watchdog) => RunState::Broken("watchdog".to_owned()),
+            Some(CrashKind::Panic) => RunState::Broken("guest-panicked".to_owned()),
+            None => self.guest.run_state()?,
+        };
+        report_run_state(state, reply);
+        Ok(())
     }
 
     /// Performs the pending action, if there is one.
-    pub(super) fn handle_crash(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
-        // After its final checkpoint the guest must not change.
-        let crash = self.crash.as_mut().filter(|_| self.halt.is_none());
-        let Some(action) = crash.and_then(|crash| crash.pending.take()) else {
+    pub(in crate::role::primary) fn handle_crash(
+        &mut self,
+        engine: &mut Engine<P>,
+    ) -> Result<(), Fatal> {
+        let Some(action) = self.lifecycle.take_crash_action() else {
             return Ok(());
         };
         // The watchdog only requests a stop. QEMU drops that request if a checkpoint resumes the guest first.
         self.guest.pause()?;
-        self.pause = None;
+        self.pause_timer.cancel();
         match action {
             CrashAction::Destroy => self.guest_ended(engine),
             CrashAction::Restart => {
-                self.crash = None;
+                self.lifecycle.clear_crash();
                 self.guest.reset()?;
                 self.resume_guest(engine)?;
             }

@@ -1,24 +1,24 @@
 //! The production implementation of the roles' ports: QEMU, TCP, the TAP device and the host clock.
 
+mod cpu_latency;
+mod runtime;
+mod services;
+
 use std::cell::RefCell;
 use std::io;
-use std::os::fd::BorrowedFd;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use std::time::Instant;
 
 use crate::clock::HostClock;
 use crate::definition::Registry;
 use crate::guest::qemu::machine::executable;
 use crate::guest::qemu::{Guest, QemuTestRestore, StandbyQemu};
 use crate::guest::{GuestError, Platform, Start, Vm};
-use crate::limits::HEARTBEAT;
 use crate::link::{Channel, Dialer, Fetcher, Listener};
 use crate::release::{AgentServer, HostDevice};
-use crate::role::{Adoption, BufferSizes, Fatal, PeerCaller, Ports, SecondaryBuffers};
+use crate::role::{Adoption, BufferSizes, PeerCaller, Ports, SecondaryBuffers};
 use crate::spec::{Machine, Spec};
 use crate::sys::bridge;
 use crate::wake::Wake;
@@ -131,38 +131,5 @@ impl Ports for Host {
 
     fn flush_bridge_fdb(&self, bridge: &str) -> io::Result<()> {
         bridge::flush_bridge_fdb(bridge)
-    }
-}
-
-/// The poll flags for a link. They include writability only while output is queued.
-pub fn link_flags(anything_waits: bool) -> PollFlags {
-    if anything_waits {
-        PollFlags::IN | PollFlags::OUT
-    } else {
-        PollFlags::IN
-    }
-}
-
-/// Waits until a descriptor is ready or `timeout` expires, and returns the readiness of each. A `None` slot is never ready.
-///
-/// # Errors
-/// [`Fatal::Poll`].
-pub fn wait<const N: usize>(
-    wake: &Wake,
-    descriptors: [(Option<BorrowedFd<'_>>, PollFlags); N],
-    timeout: Duration,
-) -> Result<[bool; N], Fatal> {
-    // An unused slot polls the eventfd with no events, which is cheaper than a variable-length list.
-    let mut polled = descriptors.map(|(descriptor, flags)| match descriptor {
-        Some(descriptor) => PollFd::from_borrowed_fd(descriptor, flags),
-        None => PollFd::new(wake, PollFlags::empty()),
-    });
-    let timeout =
-        Timespec::try_from(timeout.min(HEARTBEAT)).map_err(|e| Fatal::Poll(io::Error::other(e)))?;
-    match poll(&mut polled, Some(&timeout)) {
-        Ok(_) | Err(rustix::io::Errno::INTR) => {
-            Ok(polled.map(|descriptor| !descriptor.revents().is_empty()))
-        }
-        Err(error) => Err(Fatal::Poll(error.into())),
     }
 }

@@ -1,0 +1,175 @@
+//! Implements the event loops' ports with `poll(2)`.
+
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use super::Host;
+use super::services::HostServices;
+use crate::disk::ServedRole;
+use crate::guest::GuestError;
+use crate::guest::qemu::Guest;
+use crate::guest::qemu::qmp::QmpError;
+use crate::limits::{HEARTBEAT, QEMU_EXIT_GRACE};
+use crate::link::Link;
+use crate::release::{Egress, HostDevice};
+use crate::role::{Fatal, Interests, PeerLink, Ready, Runtime};
+use crate::spec::Spec;
+use crate::wake::Wake;
+
+impl Runtime for Host {
+    type Services = HostServices;
+
+    fn start_services(&self, spec: &Spec, guest: &Guest, role: ServedRole) -> HostServices {
+        HostServices::start(spec, guest, role)
+    }
+
+    fn wait_as_primary(
+        &self,
+        guest: &Guest,
+        link: Option<&PeerLink<Self>>,
+        egress: &Egress<HostDevice>,
+        interests: Interests,
+        timeout: Duration,
+    ) -> Result<Ready, Fatal> {
+        let agent_port = guest.agent_port().filter(|_| interests.agent_input);
+        let mut agent = self.agent.borrow_mut();
+        let [client, port] = agent.interests(agent_port);
+        let sources = [
+            link_source(link),
+            (interests.output.then(|| guest.net()), PollFlags::IN),
+            (interests.inbound.then(|| egress.as_fd()), PollFlags::IN),
+            (Some(self.wake.as_fd()), PollFlags::IN),
+            (Some(guest.monitor.as_fd()), PollFlags::IN),
+            (Some(guest.pidfd()), PollFlags::IN),
+            client,
+            port,
+        ];
+        let [
+            link,
+            guest,
+            inbound,
+            commands,
+            guest_events,
+            guest_exited,
+            client,
+            port,
+        ] = wait(&self.wake, sources, timeout)?;
+        if client || port {
+            agent.serve(agent_port);
+        }
+        if commands {
+            self.wake.clear();
+        }
+        Ok(Ready {
+            link,
+            guest,
+            inbound,
+            commands,
+            guest_events,
+            guest_exited,
+        })
+    }
+
+    fn wait_as_forwarder(
+        &self,
+        link: Option<&PeerLink<Self>>,
+        egress: &Egress<HostDevice>,
+        timeout: Duration,
+    ) -> Result<Ready, Fatal> {
+        let sources = [
+            link_source(link),
+            (Some(egress.as_fd()), PollFlags::IN),
+            (Some(self.wake.as_fd()), PollFlags::IN),
+        ];
+        let [link, inbound, commands] = wait(&self.wake, sources, timeout)?;
+        Ok(Ready {
+            link,
+            inbound,
+            commands,
+            ..Ready::default()
+        })
+    }
+
+    fn wait_as_secondary(
+        &self,
+        guest: &Guest,
+        link: Option<&PeerLink<Self>>,
+        egress: &Egress<HostDevice>,
+        timeout: Duration,
+    ) -> Result<Ready, Fatal> {
+        let sources = [
+            link_source(link),
+            (Some(self.wake.as_fd()), PollFlags::IN),
+            (Some(egress.as_fd()), PollFlags::IN),
+            (Some(guest.pidfd()), PollFlags::IN),
+        ];
+        let [link, commands, inbound, guest_exited] = wait(&self.wake, sources, timeout)?;
+        if commands {
+            self.wake.clear();
+        }
+        Ok(Ready {
+            link,
+            inbound,
+            commands,
+            guest_exited,
+            ..Ready::default()
+        })
+    }
+
+    fn open_agent(&self) -> Option<&'static str> {
+        let mut agent = self.agent.borrow_mut();
+        agent.open();
+        agent.take_shutdown_failure(Instant::now())
+    }
+
+    fn close_agent(&self) {
+        self.agent.borrow_mut().close();
+    }
+
+    fn has_exited(&self, guest: &Guest, error: &GuestError) -> bool {
+        matches!(error, GuestError::Qmp(QmpError::Closed)) || guest.exits_within(QEMU_EXIT_GRACE)
+    }
+
+    fn kill(&self, guest: &Guest) {
+        guest.end();
+    }
+
+    fn drop_in_background(&self, value: impl Send + 'static) {
+        thread::spawn(move || drop(value));
+    }
+}
+
+/// The descriptor and poll flags of a link. The flags include writability only while output is queued.
+fn link_source(link: Option<&PeerLink<Host>>) -> (Option<BorrowedFd<'_>>, PollFlags) {
+    let flags = if link.is_some_and(Link::wants_write) {
+        PollFlags::IN | PollFlags::OUT
+    } else {
+        PollFlags::IN
+    };
+    (link.map(AsFd::as_fd), flags)
+}
+
+/// Waits until a descriptor is ready or `timeout` expires, and returns the readiness of each. A `None` slot is never ready.
+fn wait<const N: usize>(
+    wake: &Wake,
+    descriptors: [(Option<BorrowedFd<'_>>, PollFlags); N],
+    timeout: Duration,
+) -> Result<[bool; N], Fatal> {
+    // An unused slot polls the eventfd with no events, which is cheaper than a variable-length list.
+    let mut polled = descriptors.map(|(descriptor, flags)| match descriptor {
+        Some(descriptor) => PollFd::from_borrowed_fd(descriptor, flags),
+        None => PollFd::new(wake, PollFlags::empty()),
+    });
+    let timeout =
+        Timespec::try_from(timeout.min(HEARTBEAT)).map_err(|e| Fatal::Poll(io::Error::other(e)))?;
+    match poll(&mut polled, Some(&timeout)) {
+        Ok(_) | Err(rustix::io::Errno::INTR) => {
+            Ok(polled.map(|descriptor| !descriptor.revents().is_empty()))
+        }
+        Err(error) => Err(Fatal::Poll(error.into())),
+    }
+}

@@ -1,0 +1,60 @@
+//! The host's services for one role: the disk server and CPU tuning.
+
+use std::time::Instant;
+
+use super::cpu_latency::CpuLatency;
+use crate::disk::{DiskServer, ServedRole};
+use crate::guest::Vm;
+use crate::guest::qemu::Guest;
+use crate::role::RoleServices;
+use crate::spec::Spec;
+use crate::sys::affinity::CpuIsolation;
+
+/// Ends the services when it is dropped.
+pub struct HostServices {
+    disk_server: Option<DiskServer>,
+    /// Only a primary separates its CPUs.
+    is_primary: bool,
+    isolation: Option<CpuIsolation>,
+    latency: CpuLatency,
+}
+
+impl HostServices {
+    pub(super) fn start(spec: &Spec, guest: &Guest, role: ServedRole) -> Self {
+        Self {
+            latency: CpuLatency::new(spec.limits.wake_latency_us, Instant::now()),
+            is_primary: matches!(role, ServedRole::Primary),
+            isolation: None,
+            disk_server: guest.disks.start_server(&spec.runtime_dir, role),
+        }
+    }
+}
+
+impl RoleServices<Guest> for HostServices {
+    fn tune_cpus(&mut self, spec: &Spec, guest: &Guest, checkpoints: u64) {
+        let now = Instant::now();
+        self.latency.set_max(spec.limits.wake_latency_us, now);
+        match self.latency.sample(checkpoints, now) {
+            Some(true) if self.is_primary => self.isolation = separate_cpus(spec, guest),
+            Some(_) => self.isolation = None,
+            None => {}
+        }
+    }
+
+    fn serve_open_request(&self, guest: &Guest, is_complete: bool) {
+        if (self.disk_server.as_ref()).is_some_and(DiskServer::take_open_request) && is_complete {
+            guest.disks.open_replicas();
+        }
+    }
+}
+
+/// Keeps QEMU and this thread on separate CPUs, because both work on a checkpoint in parallel. With few CPUs, the
+/// scheduler queues a woken thread behind its waker even if another CPU is idle.
+fn separate_cpus(spec: &Spec, guest: &Guest) -> Option<CpuIsolation> {
+    let apart = CpuIsolation::keep(guest.pid(), u32::from(spec.machine.vcpus));
+    tracing::debug!(?apart, "CPU placement");
+    apart.unwrap_or_else(|error| {
+        tracing::info!(%error, "failed to place QEMU and the engine on separate CPUs");
+        None
+    })
+}
