@@ -20,7 +20,7 @@ pub enum Guard {
     AckMatchesNonce,
     /// The supervisor rechecks quorum between writing `state.json` and commanding the engine.
     QuorumRecheck,
-    /// A frozen primary terminates if the peer owns a newer constraint.
+    /// A frozen primary terminates if the peer owns a newer constraint or runs a later generation.
     YieldToNewerConstraint,
     /// A new connection invalidates a proof, because it may have built a new replica.
     ProofOfAllConnections,
@@ -32,6 +32,8 @@ pub enum Guard {
     RunningGuestHasGeneration,
     /// A secondary drops its replica only for a live requester. A dead node's request stays visible for a while.
     RequesterIsAlive,
+    /// A secondary does not acknowledge an outdate request that is older than its replica.
+    StaleRequestIsIgnored,
     /// A primary that loses its guest withdraws its outdate request, because the replica is now the last copy.
     WithdrawOnGuestLoss,
     /// The secondary persists the outdated state before it acknowledges the request.

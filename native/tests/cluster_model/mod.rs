@@ -1,12 +1,14 @@
 //! The transition function of the cluster model.
 
 mod action;
+mod cases;
 mod constraint;
 mod durable;
 mod early_resume;
 mod evidence;
 mod failures;
 mod guard;
+mod observation;
 mod primary;
 mod promotion;
 mod properties;
@@ -21,6 +23,7 @@ mod state;
 use stateright::{Model, Property};
 
 pub use self::action::Action;
+pub use self::cases::CaseLog;
 pub use self::failures::{
     ALL_EVENTS, Event, FAILED_SWITCHOVERS, WITH_FALSE_CONFIRMATIONS, WITH_LOST_CIB,
 };
@@ -45,6 +48,8 @@ pub struct Cluster {
     pub boots_elsewhere: bool,
     /// The guest has never run, so either node may boot it.
     pub is_new: bool,
+    /// Receives the decisions in every state that the search reaches.
+    pub cases: Option<&'static CaseLog>,
 }
 
 impl Cluster {
@@ -210,6 +215,9 @@ impl Model for Cluster {
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
+        if let Some(cases) = self.cases {
+            cases.record(self, state);
+        }
         self.steps(state, actions);
         self.events(state, actions);
     }

@@ -4,7 +4,7 @@ use super::Cluster;
 use super::action::Action;
 use super::constraint::ConstraintStatus;
 use super::guard::Guard;
-use super::state::{Engine, Mode, Node, OutdateAttribute, Proof, State, Step};
+use super::state::{Engine, Mode, Node, OutdateAttribute, Proof, State, Step, other};
 
 impl Cluster {
     pub fn primary_actions(&self, state: &State, node: Node, actions: &mut Vec<Action>) {
@@ -48,11 +48,15 @@ impl Cluster {
             return;
         }
         let status = self.constraint_status(state, node, generation);
+        let has_successor = state.are_members()
+            && matches!(state.hosts[other(node)].engine, Engine::Primary { generation: later, .. } if later > generation);
+        if (status == ConstraintStatus::Newer || has_successor)
+            && self.has_guard(Guard::YieldToNewerConstraint)
+        {
+            actions.push(Action::GiveUp { node });
+            return;
+        }
         match status {
-            ConstraintStatus::Newer if self.has_guard(Guard::YieldToNewerConstraint) => {
-                actions.push(Action::GiveUp { node });
-                return;
-            }
             ConstraintStatus::None => actions.push(Action::PlaceConstraint { node }),
             ConstraintStatus::Own => {}
             ConstraintStatus::Newer | ConstraintStatus::Stale => {

@@ -11,7 +11,15 @@ impl Cluster {
         if !state.is_supervised(node) || !Self::is_idle(state, node) || host.engine.is_primary() {
             return;
         }
-        let is_heard = state.hosts[other(node)].powered || !self.has_guard(Guard::RequesterIsAlive);
+        if host.outdate_request.is_some() {
+            // The guest for which this node made the request no longer runs here.
+            actions.push(Action::WithdrawRequest { node });
+            return;
+        }
+        // Only a node that may have the last copy checks that the requester is alive.
+        let is_heard = state.hosts[other(node)].powered
+            || host.engine.complete().is_none()
+            || !self.has_guard(Guard::RequesterIsAlive);
         if let Some(outdate_request) = Self::peer_request(state, node).filter(|_| is_heard) {
             self.answers(state, node, outdate_request.generation, actions);
         }
@@ -37,6 +45,10 @@ impl Cluster {
 
     fn answers(&self, state: &State, node: Node, generation: u8, actions: &mut Vec<Action>) {
         let host = &state.hosts[node];
+        let is_stale = host.engine.complete().is_some_and(|own| own > generation);
+        if is_stale && self.has_guard(Guard::StaleRequestIsIgnored) {
+            return;
+        }
         let is_in_use = state.connected && host.engine.complete().is_some();
         let is_given = matches!(
             host.engine,
@@ -77,7 +89,7 @@ impl Cluster {
     }
 
     /// The peer's outdate request, if visible. A dead node's attributes stay visible until the cluster detects the loss.
-    fn peer_request(state: &State, node: Node) -> Option<OutdateAttribute> {
+    pub fn peer_request(state: &State, node: Node) -> Option<OutdateAttribute> {
         let requester = &state.hosts[other(node)];
         let is_seen = state.are_members() || (!requester.powered && state.is_in_cluster(node));
         requester.outdate_request.filter(|_| is_seen)
@@ -142,23 +154,23 @@ impl Cluster {
             Operation::Unpromoted => is_known || !self.has_guard(Guard::UnstartedRemovedByOwner),
             _ => false,
         };
-        state.are_members()
+        (constraint.owner == node || state.are_members())
             && is_down
             && !owner.engine.is_primary()
             && (owner.persisted.generation < constraint.generation
                 || !self.has_guard(Guard::RemoveUnstartedOnly))
     }
 
-    /// Whether `boot_elsewhere` is blocked by the constraint of a fenced peer whose guest is lost.
+    /// Whether `boot_elsewhere` is blocked by the constraint of a fenced or stopped peer whose guest is lost.
     fn is_orphaned(&self, state: &State, node: Node) -> bool {
-        let peer = other(node);
-        let constraint = self.read(state, node).filter(|cib| cib.fenced[peer]);
+        let peer = &state.hosts[other(node)];
+        let has_copy = peer.engine.is_primary() || peer.engine.complete().is_some();
+        let constraint = self.read(state, node).and_then(|cib| cib.constraint);
         self.boots_elsewhere
             && state.hosts[node].engine == Engine::Empty
-            && constraint.is_some_and(|cib| {
-                cib.constraint
-                    .is_some_and(|constraint| constraint.owner == peer)
-            })
+            && constraint.is_some_and(|constraint| constraint.owner != node)
+            && self.proof_of_stop(state, node).is_some()
+            && !(state.are_members() && has_copy)
     }
 
     pub fn acknowledge_outdate(state: &mut State, node: Node) {
