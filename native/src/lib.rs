@@ -27,6 +27,7 @@ mod rotating_log;
 pub mod run;
 pub mod spec;
 pub mod sys;
+mod unix_listener;
 pub mod wake;
 pub mod wire;
 

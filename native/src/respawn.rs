@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::control::server::SubscriberObserver;
 use crate::limits::{RESPAWN_BACKOFF, SUPERVISOR_ABSENCE_MAX};
 use crate::spec::SupervisorCommand;
 
@@ -70,10 +69,9 @@ impl Respawner {
             tracing::error!(%error, "failed to start a supervisor");
         }
     }
-}
 
-impl SubscriberObserver for Respawner {
-    fn changed(&mut self, connected: bool) {
+    /// Records whether a supervisor is connected. A disconnection starts the respawn thread.
+    pub fn set_connected(&self, connected: bool) {
         self.watch.connected.store(connected, Ordering::SeqCst);
         let Some(command) = self.command.clone().filter(|_| !connected) else {
             return;
@@ -175,30 +173,29 @@ mod tests {
     fn respawns_until_a_supervisor_connects() {
         let folder = tempfile::tempdir().expect("create or locate the directory");
         let [grace_period, backoff] = [50, 500].map(Duration::from_millis);
-        let mut respawner =
-            Respawner::with_delays(Some(command(folder.path())), grace_period, backoff);
-        respawner.changed(true);
-        respawner.changed(false);
+        let respawner = Respawner::with_delays(Some(command(folder.path())), grace_period, backoff);
+        respawner.set_connected(true);
+        respawner.set_connected(false);
         // The first supervisor exits immediately, so a second one must start.
         await_starts(folder.path(), 2);
-        respawner.changed(true);
+        respawner.set_connected(true);
         while respawner.watch.respawning.load(Ordering::SeqCst) {
             thread::sleep(Duration::from_millis(20));
         }
         let count = started(folder.path());
-        respawner.changed(false);
+        respawner.set_connected(false);
         await_starts(folder.path(), count + 1);
     }
 
     #[test]
     fn fatal_exit_starts_supervisor_only_if_disconnected() {
         let folder = tempfile::tempdir().expect("create or locate the directory");
-        let mut respawner = Respawner::new(Some(command(folder.path())));
-        respawner.changed(true);
+        let respawner = Respawner::new(Some(command(folder.path())));
+        respawner.set_connected(true);
         respawner.on_fatal_exit();
         thread::sleep(SUPERVISOR_ABSENCE_MAX);
         assert_eq!(started(folder.path()), 0);
-        respawner.changed(false);
+        respawner.set_connected(false);
         respawner.on_fatal_exit();
         await_starts(folder.path(), 1);
     }
@@ -206,10 +203,10 @@ mod tests {
     #[test]
     fn reconnect_prevents_respawn() {
         let folder = tempfile::tempdir().expect("create or locate the directory");
-        let mut respawner = Respawner::new(Some(command(folder.path())));
-        respawner.changed(true);
-        respawner.changed(false);
-        respawner.changed(true);
+        let respawner = Respawner::new(Some(command(folder.path())));
+        respawner.set_connected(true);
+        respawner.set_connected(false);
+        respawner.set_connected(true);
         thread::sleep(2 * SUPERVISOR_ABSENCE_MAX);
         assert_eq!(started(folder.path()), 0);
     }

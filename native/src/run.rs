@@ -154,12 +154,13 @@ pub fn engine(
     let shared_status = SharedStatus::new(status, platform.alive.clone());
     let path = spec.control_socket.clone();
     let respawner = Respawner::new(spec.supervisor.clone());
-    let others = Callbacks {
+    let observer = respawner.clone();
+    let callbacks = Callbacks {
         set_log_level,
-        attended: Box::new(respawner.clone()),
+        on_connected: Box::new(move |connected| observer.set_connected(connected)),
     };
     let (server, commands, events) =
-        control::server::start(&path, shared_status.clone(), wake.clone(), others).map_err(
+        control::server::start(&path, shared_status.clone(), wake.clone(), callbacks).map_err(
             |source| EngineError::Control {
                 path: path.clone(),
                 source,

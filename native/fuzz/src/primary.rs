@@ -9,9 +9,7 @@
 //! next epoch, 4 sequence gap, 5 previous epoch. By default a frame answers the primary's last request. Kinds from `PASS`
 //! upwards are local events. A truncated final record is ignored.
 
-mod guest;
 mod mocks;
-mod pauses;
 mod seeds;
 #[cfg(test)]
 mod tests;
@@ -27,11 +25,12 @@ use kemari_engine::release::Solo;
 use kemari_engine::role::{Engine, Fatal, Primary, PrimaryBuffers, PrimaryInit, Ready};
 use kemari_engine::wire::{Fingerprint, FrameKind, limits};
 
-use self::guest::{BusyGuest, GuestModel, SaveFailure};
-use self::mocks::{CheckingTap, MockDialer, MockPorts};
+use self::mocks::{CheckingTap, MockDialer};
 pub use self::seeds::seeds;
 use crate::frames::{frame, headings};
-use crate::ports::{IdleDisk, ManualClock, MockRam, PAGES, Wire, engine};
+use crate::ports::{
+    GuestModel, ManualClock, MockGuest, MockPorts, MockRam, PAGES, SaveFailure, Wire, engine,
+};
 
 /// Flag: the frame names the epoch after that of the last request.
 const NEXT_EPOCH: u8 = 1 << 3;
@@ -66,10 +65,12 @@ const OUTBOUND_BYTES: usize = 2 * PAGES * limits::PAGE_BYTES;
 /// A small output buffer, so that it fills quickly.
 const HOLD_BYTES: usize = 4 << 10;
 
+type Mocks = MockPorts<CheckingTap, MockDialer>;
+
 /// A primary of generation 1 that runs the only copy.
 struct Host {
-    engine: Engine<MockPorts>,
-    primary: Box<Primary<MockPorts>>,
+    engine: Engine<Mocks>,
+    primary: Box<Primary<Mocks>>,
     clock: ManualClock,
     memory: MockRam,
     model: Rc<RefCell<GuestModel>>,
@@ -107,15 +108,15 @@ impl Host {
             sequence: Rc::clone(&sequence),
             clock: clock.clone(),
         };
-        let mut engine = engine((MockPorts, tap.clone(), calling), &clock, inbox, None);
+        let mut engine = engine(
+            (Mocks::primary(), tap.clone(), calling),
+            &clock,
+            inbox,
+            None,
+        );
         engine.spec.limits.hold_bytes = HOLD_BYTES;
         let memory = MockRam::new();
-        let guest = BusyGuest {
-            memory: memory.clone(),
-            disks: IdleDisk::new(),
-            model: Rc::clone(&model),
-            clock: clock.clone(),
-        };
+        let guest = MockGuest::running(memory.clone(), Rc::clone(&model), clock.clone());
         let primary_buffers =
             PrimaryBuffers::new(engine.sizes, engine.spec.limits.hold_bytes, PAGES)
                 .expect("allocate the primary's buffers");

@@ -12,8 +12,8 @@ use std::thread;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::net::{SendFlags, send};
 
-use crate::control::listener::Listener;
 use crate::rotating_log::{RotatingLog, Rotation};
+use crate::unix_listener::Listener;
 
 /// The defaults of libvirt's virtlogd.
 const ROTATION: Rotation = Rotation {

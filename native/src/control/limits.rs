@@ -12,7 +12,5 @@ pub const MAX_LINE: usize = 64 << 10;
 pub const MAX_QUEUED: usize = 256 << 10;
 /// Maximum commands per client that await a reply from the data thread.
 pub const MAX_PENDING_COMMANDS: usize = 16;
-/// The listen(2) backlog.
-pub const LISTEN_BACKLOG: i32 = 16;
 /// Time allowed for flushing queued output at shutdown.
 pub const SHUTDOWN_FLUSH_TIMEOUT: Duration = Duration::from_millis(500);

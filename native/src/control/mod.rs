@@ -12,7 +12,6 @@
 mod client;
 mod inbox;
 pub mod limits;
-pub(crate) mod listener;
 pub mod messages;
 pub mod server;
 pub mod shared_status;

@@ -17,9 +17,9 @@ use super::inbox::{
 use super::limits::{
     CONTROL_VERSION, MAX_CLIENTS, MAX_LINE, MAX_PENDING_COMMANDS, SHUTDOWN_FLUSH_TIMEOUT,
 };
-use super::listener::Listener;
 use super::messages::{Command, ErrorBody, ErrorCode, EventLine, OkBody, Outcome, Reply, Request};
 use super::shared_status::SharedStatus;
+use crate::unix_listener::Listener;
 
 /// The running server. Dropping it flushes queued output for up to half a second, stops the thread and removes the socket.
 #[derive(Debug)]
@@ -42,22 +42,12 @@ impl Drop for Server {
 /// Sets the process's log level.
 pub type SetLogLevel = Box<dyn Fn(LevelFilter) + Send>;
 
-/// Notified when the first subscriber connects or the last one disconnects.
-pub trait SubscriberObserver {
-    /// Reports whether any subscriber is connected.
-    fn changed(&mut self, attended: bool);
-}
-
-impl SubscriberObserver for () {
-    fn changed(&mut self, _: bool) {}
-}
-
 /// Callbacks from the control thread.
 pub struct Callbacks {
     /// Handles the `log-level` command.
     pub set_log_level: SetLogLevel,
-    /// Tracks whether a supervisor is connected.
-    pub attended: Box<dyn SubscriberObserver + Send>,
+    /// Called with true when the first subscriber connects, and with false when the last one disconnects.
+    pub on_connected: Box<dyn Fn(bool) + Send>,
 }
 
 /// Starts the control thread on a socket at `path`, mode 0600; a socket that an earlier engine left there is removed.
@@ -155,7 +145,7 @@ impl<W: AsFd> EventLoop<W> {
         let has_subscriber = self.clients.iter().any(|client| client.subscribed);
         if has_subscriber != self.has_subscriber {
             self.has_subscriber = has_subscriber;
-            self.callbacks.attended.changed(has_subscriber);
+            (self.callbacks.on_connected)(has_subscriber);
         }
     }
 

@@ -14,21 +14,19 @@
 //! The server refuses an incompatible client and sends the reason, in plaintext if the two do not both use TLS. The
 //! handshake uses blocking I/O under a single deadline.
 
-use std::io::{self, Read, Write};
+use std::io;
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use super::blocking::{FRAME_BYTE, drain, first_byte};
 use super::secure::{self, Key, KeyError, SecureError};
 use super::{Channel, LinkError, handshake_io};
-use crate::limits::DISCARD_MAX_BYTES;
 use crate::spec::TransportChoice;
 use crate::wire::{
     ControlKind, Frame, FrameError, FrameKind, FrameReader, Nonce, Outgoing, Refuse, RefuseCode,
     SendState, session,
 };
 
-/// First byte of a frame: the `K` of its magic.
-pub(super) const FRAME_BYTE: u8 = b'K';
 /// First byte of a TLS record with a handshake message.
 const TLS_BYTE: u8 = 0x16;
 
@@ -232,57 +230,4 @@ fn reject(mut opened: Opened<Channel>, error: LinkError, deadline: Instant) -> L
         drain(opened.channel.socket(), deadline);
     }
     error
-}
-
-/// Peeks at the first byte from the peer.
-pub(super) fn first_byte(socket: &TcpStream, deadline: Instant) -> Result<u8, LinkError> {
-    let mut byte = [0];
-    loop {
-        socket.set_read_timeout(Some(remaining(deadline)?))?;
-        match socket.peek(&mut byte) {
-            Ok(0) => return Err(LinkError::Closed),
-            Ok(_) => return Ok(byte[0]),
-            Err(error) if is_timeout(&error) => _ = remaining(deadline)?,
-            Err(error) => return Err(error.into()),
-        }
-    }
-}
-
-/// Discards input until the peer closes. Closing with unread data would reset the connection and could drop the last reply.
-/// Stops at `deadline` or after more data than a legitimate peer sends.
-pub(super) fn drain(mut socket: &TcpStream, deadline: Instant) {
-    let _ = socket.flush();
-    let _ = socket.shutdown(std::net::Shutdown::Write);
-    let (mut bytes, mut discarded) = ([0; 4096], 0);
-    while let Ok(remaining) = remaining(deadline)
-        && discarded < DISCARD_MAX_BYTES
-        && socket.set_read_timeout(Some(remaining)).is_ok()
-    {
-        match socket.read(&mut bytes) {
-            Ok(0) => return,
-            Ok(read) => discarded += read,
-            Err(_) => {}
-        }
-    }
-}
-
-/// Whether a read or write merely timed out or was interrupted.
-pub(super) fn is_timeout(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut | io::ErrorKind::Interrupted
-    )
-}
-
-/// The time until the deadline.
-///
-/// # Errors
-/// `TimedOut` if the deadline has passed.
-pub(super) fn remaining(deadline: Instant) -> io::Result<Duration> {
-    let remaining = deadline.saturating_duration_since(Instant::now());
-    if remaining.is_zero() {
-        Err(io::ErrorKind::TimedOut.into())
-    } else {
-        Ok(remaining)
-    }
 }

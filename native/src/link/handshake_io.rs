@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::time::Instant;
 
-use super::handshake::remaining;
+use super::blocking::remaining;
 use super::{Channel, LinkError};
 use crate::wire::{Filled, Frame, FrameReader, Outgoing, Progress};
 

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
+use super::blocking::is_timeout;
 use super::handshake::{self, Opened};
 use super::log_limiter::LogLimiter;
 use super::rate_limiter::RateLimiter;
@@ -273,7 +274,7 @@ impl AcceptLoop {
             self.apply_changes();
             match self.listener.accept() {
                 Ok((socket, address)) => self.admit(socket, address),
-                Err(error) if handshake::is_timeout(&error) => {}
+                Err(error) if is_timeout(&error) => {}
                 Err(error) => {
                     self.handler.log_error("accept", None, &error.into());
                     thread::sleep(Duration::from_millis(100));

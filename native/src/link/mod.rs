@@ -1,5 +1,6 @@
 //! The sync link: the TCP connection between the engines. The primary connects, and the secondary listens.
 
+mod blocking;
 mod channel;
 mod connect;
 mod dialer;
@@ -109,7 +110,7 @@ impl LinkError {
     /// The error category, for rate-limited logging.
     fn kind(&self) -> &'static str {
         match self {
-            Self::Io(error) if handshake::is_timeout(error) => "silent",
+            Self::Io(error) if blocking::is_timeout(error) => "silent",
             Self::Closed => "closed",
             Self::Io(_) => "failed",
             Self::Frame(FrameError::Version { .. }) => "version",

@@ -6,33 +6,26 @@ use std::cell::Cell;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
+use libc::{IFF_NO_PI, IFF_TAP, IFF_UP, IFF_VNET_HDR, ifreq};
+use linux_raw_sys::ioctl::{
+    SIOCGIFFLAGS, SIOCGIFHWADDR, SIOCGIFINDEX, SIOCGIFMTU, SIOCSIFFLAGS, SIOCSIFHWADDR, SIOCSIFMTU,
+    TUNSETIFF, TUNSETOFFLOAD, TUNSETVNETHDRSZ,
+};
+use linux_raw_sys::net::IFNAMSIZ;
 use rustix::fs::{Mode, OFlags};
 use rustix::ioctl::{IntegerSetter, Opcode, Updater, ioctl};
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 
-const NAME_BYTES: usize = 16;
+const NAME_BYTES: usize = IFNAMSIZ as usize;
 /// The largest MTU that Linux accepts for a TAP device.
 const MTU_MAX: i32 = 65_521;
-const IFF_TAP: i16 = 0x0002;
-const IFF_NO_PI: i16 = 0x1000;
-/// Prefixes each frame with a 10-byte `virtio_net_hdr`.
-const IFF_VNET_HDR: i16 = 0x4000;
-const IFF_UP: i16 = 0x1;
-const TUNSETIFF: Opcode = 0x4004_54CA;
-const TUNSETOFFLOAD: Opcode = 0x4004_54D0;
-const TUNSETVNETHDRSZ: Opcode = 0x4004_54D8;
-/// `struct virtio_net_hdr`.
+/// Size of the `virtio_net_hdr` with which `IFF_VNET_HDR` prefixes each frame.
 const VNET_HEADER_BYTES: i32 = 10;
-const SIOCGIFFLAGS: Opcode = 0x8913;
-const SIOCSIFFLAGS: Opcode = 0x8914;
-const SIOCGIFMTU: Opcode = 0x8921;
-const SIOCSIFMTU: Opcode = 0x8922;
-const SIOCSIFHWADDR: Opcode = 0x8924;
-const SIOCGIFHWADDR: Opcode = 0x8927;
-const SIOCGIFINDEX: Opcode = 0x8933;
+/// From `linux/sockios.h`. `linux-raw-sys` lacks it.
 const SIOCBRADDIF: Opcode = 0x89A2;
 
-/// `struct ifreq`, its union read as flags, an index, an MTU or the start of a hardware address.
+/// A view of [`ifreq`] that needs no `unsafe` to read the union. `value` holds flags, an index, an MTU or the start of a
+/// hardware address.
 #[repr(C)]
 #[derive(Clone, Copy)]
 struct Request {
@@ -40,7 +33,7 @@ struct Request {
     value: i32,
     padding: [u8; 20],
 }
-const _: () = assert!(size_of::<Request>() == 40);
+const _: () = assert!(size_of::<Request>() == size_of::<ifreq>());
 
 impl Request {
     fn named(name: &str) -> io::Result<Self> {
@@ -93,7 +86,7 @@ impl Tap {
             explain("cannot open /dev/net/tun (modprobe tun)".to_owned())(error.into())
         })?;
         let mut request = Request::named(name)?;
-        request.value = i32::from(IFF_TAP | IFF_NO_PI | IFF_VNET_HDR);
+        request.value = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR;
         request.call::<TUNSETIFF>(&device).map_err(explain(format!(
             "cannot create the TAP device {name} (is it in use already?)"
         )))?;
@@ -222,7 +215,7 @@ fn add_to_bridge(control: &OwnedFd, name: &str, bridge: &str) -> io::Result<()> 
 fn bring_up(control: &OwnedFd, name: &str) -> io::Result<()> {
     let mut request = Request::named(name)?;
     request.call::<SIOCGIFFLAGS>(control)?;
-    request.value |= i32::from(IFF_UP);
+    request.value |= IFF_UP;
     request.call::<SIOCSIFFLAGS>(control)
 }
 

@@ -6,13 +6,12 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
 
+use linux_raw_sys::general::{
+    PAGE_IS_WRITTEN, PM_SCAN_CHECK_WPASYNC, PM_SCAN_WP_MATCHING, page_region, pm_scan_arg,
+};
 use rustix::ioctl::{Ioctl, IoctlOutput, Opcode, ioctl, opcode};
 
-const PM_SCAN_WP_MATCHING: u64 = 1 << 0;
-const PM_SCAN_CHECK_WPASYNC: u64 = 1 << 1;
-const PAGE_IS_WRITTEN: u64 = 1 << 1;
-
-/// A run of written pages, as addresses in the scanned process (bytes).
+/// A run of written pages, as addresses in the scanned process (bytes). This is `page_region` with a default value.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Region {
@@ -23,29 +22,13 @@ pub struct Region {
     categories: u64,
 }
 
-#[repr(C)]
-struct ScanArguments {
-    size: u64,
-    flags: u64,
-    start: u64,
-    end: u64,
-    walk_end: u64,
-    vec: u64,
-    vec_len: u64,
-    max_pages: u64,
-    category_inverted: u64,
-    category_mask: u64,
-    category_anyof_mask: u64,
-    return_mask: u64,
-}
-
-const PAGEMAP_SCAN: Opcode = opcode::read_write::<ScanArguments>(b'f', 16);
+const PAGEMAP_SCAN: Opcode = opcode::read_write::<pm_scan_arg>(b'f', 16);
 const _: () = assert!(PAGEMAP_SCAN == 0xC060_6610);
-const _: () = assert!(size_of::<Region>() == 24);
+const _: () = assert!(size_of::<Region>() == size_of::<page_region>());
 
-struct Scan<'a>(&'a mut ScanArguments);
+struct Scan<'a>(&'a mut pm_scan_arg);
 
-// SAFETY: the opcode's size is that of ScanArguments; the kernel writes walk_end and the vector it points to, both of
+// SAFETY: the opcode's size is that of pm_scan_arg; the kernel writes walk_end and the vector it points to, both of
 // which the caller of `Pagemap::scan` holds exclusively.
 unsafe impl Ioctl for Scan<'_> {
     type Output = usize;
@@ -109,9 +92,9 @@ impl Pagemap {
             Rearm::Atomically => PM_SCAN_WP_MATCHING | PM_SCAN_CHECK_WPASYNC,
             Rearm::ByCaller => PM_SCAN_CHECK_WPASYNC,
         };
-        let mut arguments = ScanArguments {
-            size: size_of::<ScanArguments>() as u64,
-            flags,
+        let mut arguments = pm_scan_arg {
+            size: size_of::<pm_scan_arg>() as u64,
+            flags: flags.into(),
             start,
             end,
             walk_end: 0,
@@ -119,9 +102,9 @@ impl Pagemap {
             vec_len: regions.len() as u64,
             max_pages: 0,
             category_inverted: 0,
-            category_mask: PAGE_IS_WRITTEN,
+            category_mask: PAGE_IS_WRITTEN.into(),
             category_anyof_mask: 0,
-            return_mask: PAGE_IS_WRITTEN,
+            return_mask: PAGE_IS_WRITTEN.into(),
         };
         // SAFETY: vec and vec_len describe `regions`, which is borrowed exclusively for the call.
         let count = unsafe { ioctl(self.file.as_fd(), Scan(&mut arguments)) }?;

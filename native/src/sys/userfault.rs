@@ -5,15 +5,18 @@
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
-use rustix::ioctl::{Opcode, Setter, Updater, ioctl, opcode};
+use linux_raw_sys::general::{
+    UFFD_API, UFFD_EVENT_PAGEFAULT, UFFD_FEATURE_WP_ASYNC, UFFD_FEATURE_WP_HUGETLBFS_SHMEM,
+    UFFD_FEATURE_WP_UNPOPULATED, UFFDIO_REGISTER_MODE_WP, uffd_msg, uffdio_api, uffdio_range,
+    uffdio_register, uffdio_writeprotect,
+};
+use linux_raw_sys::ioctl::{
+    UFFDIO_API, UFFDIO_REGISTER, UFFDIO_UNREGISTER, UFFDIO_WAKE, UFFDIO_WRITEPROTECT,
+};
+use rustix::ioctl::{Opcode, Setter, Updater, ioctl};
 
-const UFFD_API: u64 = 0xAA;
-const FEATURE_WP_HUGETLBFS_SHMEM: u64 = 1 << 12;
-const FEATURE_WP_UNPOPULATED: u64 = 1 << 13;
-const FEATURE_WP_ASYNC: u64 = 1 << 15;
-const REGISTER_MODE_WP: u64 = 1 << 1;
-const WRITEPROTECT_MODE_WP: u64 = 1;
-const EVENT_PAGEFAULT: u8 = 0x12;
+/// `linux-raw-sys` lacks this constant.
+const UFFDIO_WRITEPROTECT_MODE_WP: u64 = 1;
 
 /// What a write to a protected page does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,45 +26,6 @@ pub enum Mode {
     /// The write blocks until the fault handler unprotects the page or wakes the thread.
     Sync,
 }
-
-#[repr(C)]
-struct Api {
-    version: u64,
-    features: u64,
-    ioctls: u64,
-}
-
-#[repr(C)]
-struct Register {
-    start: u64,
-    len: u64,
-    mode: u64,
-    ioctls: u64,
-}
-
-#[repr(C)]
-struct WriteProtect {
-    start: u64,
-    len: u64,
-    mode: u64,
-}
-
-#[repr(C)]
-struct Span {
-    start: u64,
-    len: u64,
-}
-
-const UFFDIO_API: Opcode = opcode::read_write::<Api>(0xAA, 0x3F);
-const UFFDIO_REGISTER: Opcode = opcode::read_write::<Register>(0xAA, 0x00);
-const UFFDIO_UNREGISTER: Opcode = opcode::read::<Span>(0xAA, 0x01);
-const UFFDIO_WAKE: Opcode = opcode::read::<Span>(0xAA, 0x02);
-const UFFDIO_WRITEPROTECT: Opcode = opcode::read_write::<WriteProtect>(0xAA, 0x06);
-const _: () = assert!(UFFDIO_API == 0xC018_AA3F);
-const _: () = assert!(UFFDIO_REGISTER == 0xC020_AA00);
-const _: () = assert!(UFFDIO_UNREGISTER == 0x8010_AA01);
-const _: () = assert!(UFFDIO_WAKE == 0x8010_AA02);
-const _: () = assert!(UFFDIO_WRITEPROTECT == 0xC018_AA06);
 
 /// A userfaultfd of some process's address space (not necessarily ours).
 ///
@@ -92,18 +56,23 @@ impl Userfault {
     /// `EINVAL` if the kernel lacks one of them ([`Mode::Async`] needs Linux 6.7).
     pub fn negotiate(descriptor: OwnedFd, mode: Mode) -> io::Result<Self> {
         // Shared memory needs no `WP_UNPOPULATED`, which Linux 6.1 lacks. `PAGEMAP_SCAN` requires it.
-        let features = FEATURE_WP_HUGETLBFS_SHMEM
+        let features = UFFD_FEATURE_WP_HUGETLBFS_SHMEM
             | match mode {
-                Mode::Async => FEATURE_WP_ASYNC | FEATURE_WP_UNPOPULATED,
+                Mode::Async => UFFD_FEATURE_WP_ASYNC | UFFD_FEATURE_WP_UNPOPULATED,
                 Mode::Sync => 0,
             };
-        let mut api = Api {
-            version: UFFD_API,
-            features,
+        let mut api = uffdio_api {
+            api: UFFD_API.into(),
+            features: features.into(),
             ioctls: 0,
         };
-        // SAFETY: the argument has the layout that the opcode's size asserts.
-        unsafe { ioctl(&descriptor, Updater::<UFFDIO_API, Api>::new(&mut api)) }?;
+        // SAFETY: the argument is the kernel's structure for this opcode.
+        unsafe {
+            ioctl(
+                &descriptor,
+                Updater::<UFFDIO_API, uffdio_api>::new(&mut api),
+            )
+        }?;
         Ok(Self { descriptor })
     }
 
@@ -112,17 +81,16 @@ impl Userfault {
     /// # Errors
     /// `EBUSY` if another descriptor has a part of it, or whatever else `UFFDIO_REGISTER` reports.
     pub fn register(&self, start: u64, len: u64) -> io::Result<()> {
-        let mut register = Register {
-            start,
-            len,
-            mode: REGISTER_MODE_WP,
+        let mut register = uffdio_register {
+            range: uffdio_range { start, len },
+            mode: UFFDIO_REGISTER_MODE_WP.into(),
             ioctls: 0,
         };
-        // SAFETY: the argument has the layout that the opcode's size asserts.
+        // SAFETY: the argument is the kernel's structure for this opcode.
         unsafe {
             ioctl(
                 self.descriptor.as_fd(),
-                Updater::<UFFDIO_REGISTER, Register>::new(&mut register),
+                Updater::<UFFDIO_REGISTER, uffdio_register>::new(&mut register),
             )
         }?;
         Ok(())
@@ -143,7 +111,7 @@ impl Userfault {
     /// # Errors
     /// The error from `UFFDIO_WRITEPROTECT`.
     pub fn protect(&self, start: u64, len: u64) -> io::Result<()> {
-        self.write_protect(start, len, WRITEPROTECT_MODE_WP)
+        self.write_protect(start, len, UFFDIO_WRITEPROTECT_MODE_WP)
     }
 
     /// Unprotects a registered range and wakes the threads blocked on it.
@@ -168,12 +136,12 @@ impl Userfault {
     /// If read(2) fails or the message is not a page fault.
     pub fn next_fault(&self) -> io::Result<Option<u64>> {
         // struct uffd_msg: the event's number, then for a page fault the flags at 8 and the address at 16.
-        let mut message = [0u8; 32];
+        let mut message = [0u8; size_of::<uffd_msg>()];
         let length = match rustix::io::read(&self.descriptor, &mut message) {
             Err(rustix::io::Errno::AGAIN) => return Ok(None),
             other => other?,
         };
-        if length != message.len() || message[0] != EVENT_PAGEFAULT {
+        if length != message.len() || u32::from(message[0]) != UFFD_EVENT_PAGEFAULT {
             return Err(io::Error::other(format!(
                 "unexpected userfaultfd message of {length} bytes, event {}",
                 message[0]
@@ -187,12 +155,15 @@ impl Userfault {
 
     fn write_protect(&self, start: u64, len: u64, mode: u64) -> io::Result<()> {
         loop {
-            let mut protect = WriteProtect { start, len, mode };
-            // SAFETY: the argument has the layout that the opcode's size asserts.
+            let mut protect = uffdio_writeprotect {
+                range: uffdio_range { start, len },
+                mode,
+            };
+            // SAFETY: the argument is the kernel's structure for this opcode.
             let result = unsafe {
                 ioctl(
                     self.descriptor.as_fd(),
-                    Updater::<UFFDIO_WRITEPROTECT, WriteProtect>::new(&mut protect),
+                    Updater::<UFFDIO_WRITEPROTECT, uffdio_writeprotect>::new(&mut protect),
                 )
             };
             match result {
@@ -204,11 +175,11 @@ impl Userfault {
     }
 
     fn set<const OPCODE: Opcode>(&self, start: u64, len: u64) -> io::Result<()> {
-        // SAFETY: the argument has the layout that both opcodes' size asserts; the kernel only reads it.
+        // SAFETY: both opcodes take a uffdio_range; the kernel only reads it.
         unsafe {
             ioctl(
                 self.descriptor.as_fd(),
-                Setter::<OPCODE, Span>::new(Span { start, len }),
+                Setter::<OPCODE, uffdio_range>::new(uffdio_range { start, len }),
             )
         }?;
         Ok(())

@@ -2,7 +2,7 @@
 //!
 //! `golden/VERSION.txt` lists the header of every frame of a sample connection. The checksum in each header covers the
 //! payload. JSON payloads are excluded because they may gain fields within a version. Compressed payloads are excluded
-//! because any encoding that the codec can read is valid.
+//! because any encoding that the codec can read is valid. Delete the file of a version when it is no longer supported.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;

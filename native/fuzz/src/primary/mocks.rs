@@ -5,29 +5,14 @@ use std::io;
 use std::rc::Rc;
 
 use kemari_engine::clock::Clock;
-use kemari_engine::guest::{GuestError, Start, TestRestore};
 use kemari_engine::link::{
     Dial, DialError, Dialed, HelloReply, Link, LinkError, parse_hello_reply,
 };
 use kemari_engine::release::Device;
-use kemari_engine::role::{BufferSizes, Ports};
 use kemari_engine::spec::{Peer, Spec};
-use kemari_engine::wire::{Fingerprint, FrameReader, Hello};
+use kemari_engine::wire::{FrameReader, Hello};
 
-use super::guest::BusyGuest;
-use crate::ports::{ManualClock, NoStandby, OneShotListener, READER_BYTES, Wire};
-
-/// A stub, because a primary never runs a test restore.
-pub(super) struct NoTestRestore;
-
-impl TestRestore for NoTestRestore {
-    fn load(&mut self, _: Vec<u8>) {
-        unreachable!("a primary never runs a test restore")
-    }
-    fn verdict(&mut self) -> Option<Result<(), String>> {
-        unreachable!("a primary never runs a test restore")
-    }
-}
+use crate::ports::{ManualClock, READER_BYTES, Wire};
 
 /// A TAP device that checks released packets and supplies inbound ones.
 #[derive(Clone, Default)]
@@ -116,39 +101,5 @@ impl Dial<Wire> for MockDialer {
             }),
             Err(source) => Err(DialError::Handshake { address, source }),
         })
-    }
-}
-
-/// The primary's mock ports.
-pub(super) struct MockPorts;
-
-impl Ports for MockPorts {
-    type Vm = BusyGuest;
-    type Clock = ManualClock;
-    type Device = CheckingTap;
-    type Transport = Wire;
-    type Dialer = MockDialer;
-    type Accept = OneShotListener;
-    type TestRestore = NoTestRestore;
-    type Standby = NoStandby;
-
-    fn start_guest(&self, _: &Spec, _: Start) -> Result<BusyGuest, GuestError> {
-        unreachable!("the guest is already running")
-    }
-    fn start_test_restore(&self, _: &Spec, _: &BusyGuest) -> Result<NoTestRestore, GuestError> {
-        unreachable!("a primary never runs a test restore")
-    }
-    fn start_standby(
-        &self,
-        _: &Spec,
-        _: &BusyGuest,
-        _: &Fingerprint,
-        _: BufferSizes,
-    ) -> Result<NoStandby, GuestError> {
-        Ok(NoStandby)
-    }
-
-    fn flush_bridge_fdb(&self, _: &str) -> io::Result<()> {
-        Ok(())
     }
 }

@@ -177,7 +177,7 @@ fn observer_is_notified_when_the_last_subscriber_disconnects() {
     let fixture = Fixture::new();
     let notification = || {
         fixture
-            .attended
+            .connected
             .recv_timeout(TIMEOUT)
             .expect("notification")
     };
@@ -195,7 +195,7 @@ fn observer_is_notified_when_the_last_subscriber_disconnects() {
     drop(client);
     drop(fixture.server);
     assert!(
-        fixture.attended.try_recv().is_err(),
+        fixture.connected.try_recv().is_err(),
         "duplicate notification"
     );
 }

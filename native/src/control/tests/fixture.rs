@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::alive::Alive;
 use crate::checkpoint::{Commit, Compression, Flush, SyncMode, Tuning};
 use crate::control::inbox::{EventSender, PendingCommand};
 use crate::control::messages::*;
-use crate::control::server::{Callbacks, SubscriberObserver};
+use crate::control::server::Callbacks;
 use crate::control::{Server, SharedStatus, server};
 
 /// Timeout for every wait.
@@ -47,20 +47,11 @@ pub(in super::super) fn status() -> Status {
     })
 }
 
-struct Observer(Sender<bool>);
-
-impl SubscriberObserver for Observer {
-    fn changed(&mut self, attended: bool) {
-        // The fixture may have been dropped.
-        let _ = self.0.send(attended);
-    }
-}
-
 /// Returns callbacks that do nothing.
 pub(super) fn noop_callbacks() -> Callbacks {
     Callbacks {
         set_log_level: Box::new(|_| ()),
-        attended: Box::new(()),
+        on_connected: Box::new(|_| ()),
     }
 }
 
@@ -71,7 +62,7 @@ pub(super) struct Fixture {
     pub(super) shared_status: SharedStatus,
     pub(super) wake: Arc<OwnedFd>,
     /// Receives each change in whether a subscriber is connected.
-    pub(super) attended: Receiver<bool>,
+    pub(super) connected: Receiver<bool>,
     pub(super) path: PathBuf,
     /// The last requested log level.
     pub(super) level: Arc<Mutex<Option<LevelFilter>>>,
@@ -89,10 +80,11 @@ impl Fixture {
         let level = Arc::new(Mutex::new(None));
         let shared = Arc::clone(&level);
         let set_level = move |wanted| *shared.lock().expect("not poisoned") = Some(wanted);
-        let (sender, attended) = channel();
+        let (sender, connected) = channel();
         let callbacks = Callbacks {
             set_log_level: Box::new(set_level),
-            attended: Box::new(Observer(sender)),
+            // The fixture may have been dropped.
+            on_connected: Box::new(move |connected| _ = sender.send(connected)),
         };
         let (server, commands, events) =
             server::start(&path, shared_status.clone(), Arc::clone(&wake), callbacks)
@@ -104,7 +96,7 @@ impl Fixture {
             events,
             shared_status,
             wake,
-            attended,
+            connected,
             path,
             _directory: directory,
         }

@@ -15,10 +15,10 @@ use serde_json::{Value, json};
 use super::digest::digests;
 use super::mirror::{LOG_BYTES, MirrorError, Session};
 use super::protocol::{Command, Outcome, Reply, Request, SOCKET_NAME, VERSION};
-use crate::control::listener::Listener;
 use crate::disk::backend::store::Store;
 use crate::disk::shared::Shared;
 use crate::report;
+use crate::unix_listener::Listener;
 use crate::wake::Wake;
 
 const REQUEST_MAX_BYTES: u64 = 4096;

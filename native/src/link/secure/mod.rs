@@ -25,7 +25,7 @@ use rustls::{
 
 use self::pin::{KeyMismatch, Pin};
 use super::LinkError;
-use super::handshake::{FRAME_BYTE, drain, first_byte, is_timeout, remaining};
+use super::blocking::{FRAME_BYTE, drain, first_byte, is_timeout, remaining};
 
 #[cfg(test)]
 pub(super) use key::tests::key_file;

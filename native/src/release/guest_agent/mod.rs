@@ -24,7 +24,7 @@ use rustix::event::PollFlags;
 
 use self::client::{Client, Outbox};
 use self::shutdown::Shutdown;
-use crate::control::listener::Listener;
+use crate::unix_listener::Listener;
 
 /// Relays between the socket and the guest. No method blocks.
 #[derive(Debug, Default)]

@@ -2,23 +2,23 @@
 
 /// The pauses of a guest.
 #[derive(Debug, Default)]
-pub(super) struct Pauses {
+pub struct Pauses {
     before: usize,
     /// Dirty pages in the current pause.
-    pub(super) pages: usize,
+    pub pages: usize,
     /// Dirty pages and allocator calls of each completed pause.
-    pub(super) all: Vec<(usize, usize)>,
+    pub all: Vec<(usize, usize)>,
 }
 
 impl Pauses {
     /// Records the start of a pause.
-    pub(super) fn begin(&mut self) {
+    pub fn begin(&mut self) {
         self.all.reserve(1);
         self.before = allocator_calls();
     }
 
     /// Records the end of a pause.
-    pub(super) fn end(&mut self) {
+    pub fn end(&mut self) {
         let asked = allocator_calls() - self.before;
         self.all.push((self.pages, asked));
     }

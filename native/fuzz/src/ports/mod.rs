@@ -1,5 +1,9 @@
 //! Mock engine ports for fuzzing: guest memory, a scripted connection and a manual clock.
 
+mod guest;
+mod host;
+mod pauses;
+
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
@@ -27,6 +31,9 @@ use kemari_engine::run::first_status;
 use kemari_engine::spec::Spec;
 use kemari_engine::wire::{FrameReader, limits};
 use uuid::Uuid;
+
+pub use self::guest::{GuestModel, MockGuest, SaveFailure};
+pub use self::host::MockPorts;
 
 /// Pages of the guest.
 pub const PAGES: usize = 32;
@@ -208,7 +215,7 @@ impl Accept<Wire> for OneShotListener {
 /// The golden engine specification.
 pub fn spec() -> Spec {
     static GOLDEN: OnceLock<Spec> = OnceLock::new();
-    let golden = include_bytes!("../../../test/contract/spec/engine.json");
+    let golden = include_bytes!("../../../../test/contract/spec/engine.json");
     let mut spec = GOLDEN
         .get_or_init(|| {
             Spec::parse(golden, Path::new("engine.json")).expect("parse the golden file")

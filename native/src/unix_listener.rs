@@ -12,8 +12,8 @@ use rustix::net::{
     AddressFamily, SocketAddrUnix, SocketFlags, SocketType, bind, listen, socket_with,
 };
 
-use super::limits::LISTEN_BACKLOG;
-
+/// The listen(2) backlog.
+const LISTEN_BACKLOG: i32 = 16;
 /// Only the owner may connect.
 const SOCKET_MODE: u32 = 0o600;
 

@@ -1,6 +1,6 @@
-//! A mock guest that is always busy.
+//! The mock guest of both roles.
 
-use std::cell::RefCell;
+use std::cell::{RefCell, RefMut};
 use std::collections::VecDeque;
 use std::io;
 use std::rc::Rc;
@@ -10,7 +10,7 @@ use kemari_engine::clock::Clock;
 use kemari_engine::guest::pages::PageSet;
 use kemari_engine::guest::qemu::qmp::QmpError;
 use kemari_engine::guest::{
-    AfterSave, CapturedAt, Devices, GuestError, GuestEvent, GuestTime, Memory, Network, Ram,
+    AfterSave, CapturedAt, Devices, GuestError, GuestEvent, GuestTime, Memory, Network,
     RunControl, RunState, Vm,
 };
 use kemari_engine::limits::PAGE_BYTES;
@@ -18,34 +18,34 @@ use kemari_engine::spec::Spec;
 use kemari_engine::wire::Fingerprint;
 
 use super::pauses::Pauses;
-use crate::ports::{IdleDisk, ManualClock, MockRam, PAGES};
+use super::{IdleDisk, ManualClock, MockRam, PAGES};
 
 /// The mock guest's state.
 #[derive(Default)]
-pub(super) struct GuestModel {
+pub struct GuestModel {
     /// Packets sent by the guest. `taken` counts those that the engine has read.
-    pub(super) sent: u64,
-    pub(super) taken: u64,
+    pub sent: u64,
+    pub taken: u64,
     /// `(sent, taken)` at the last pause.
-    pub(super) at_stop: (u64, u64),
-    pub(super) dirty: Vec<usize>,
+    pub at_stop: (u64, u64),
+    pub dirty: Vec<usize>,
     /// Pages to dirty before the next pause.
-    pub(super) burst: usize,
-    pub(super) guest_events: VecDeque<GuestEvent>,
-    pub(super) pauses: Pauses,
+    pub burst: usize,
+    pub guest_events: VecDeque<GuestEvent>,
+    pub pauses: Pauses,
     /// The failure to inject into the next save.
-    pub(super) save_failure: Option<SaveFailure>,
+    pub save_failure: Option<SaveFailure>,
     /// The last save failed.
-    pub(super) save_failed: bool,
+    pub save_failed: bool,
     /// The guest is stopped permanently.
-    pub(super) over: bool,
+    pub over: bool,
     /// The guest must resume after the capture.
     runs_on: bool,
 }
 
 impl GuestModel {
     /// Writes incompressible data to scattered pages.
-    fn write_burst(&mut self, memory: &mut MockRam) {
+    fn write_burst(&mut self, memory: &MockRam) {
         for number in 0..std::mem::take(&mut self.burst).min(PAGES) {
             let page = number * STRIDE % PAGES;
             let mut word = self.sent * PAGES as u64 + page as u64;
@@ -53,7 +53,7 @@ impl GuestModel {
                 word = word.wrapping_mul(MULTIPLIER).wrapping_add(INCREMENT);
                 word.to_le_bytes()[7]
             });
-            memory.copy_in(page * PAGE_BYTES, &noise);
+            memory.0.borrow_mut()[page * PAGE_BYTES..][..PAGE_BYTES].copy_from_slice(&noise);
             self.dirty.push(page);
         }
     }
@@ -61,7 +61,7 @@ impl GuestModel {
 
 /// How an attempt to save a guest's state fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum SaveFailure {
+pub enum SaveFailure {
     /// QEMU rejects the command, and the guest keeps running.
     Refused,
     /// The device state exceeds the buffer.
@@ -75,25 +75,49 @@ const MULTIPLIER: u64 = 6_364_136_223_846_793_005;
 /// Increment of the same generator.
 const INCREMENT: u64 = 1_442_695_040_888_963_407;
 
-/// A guest that is already running.
-pub(super) struct BusyGuest {
-    pub(super) memory: MockRam,
-    pub(super) disks: IdleDisk,
-    pub(super) model: Rc<RefCell<GuestModel>>,
-    pub(super) clock: ManualClock,
+/// A guest that either runs and is always busy, or waits for a state and must never run.
+pub struct MockGuest {
+    memory: MockRam,
+    disks: IdleDisk,
+    running: Option<(Rc<RefCell<GuestModel>>, ManualClock)>,
 }
 
-impl BusyGuest {
+impl MockGuest {
+    pub fn running(memory: MockRam, model: Rc<RefCell<GuestModel>>, clock: ManualClock) -> Self {
+        Self {
+            running: Some((model, clock)),
+            ..Self::incoming(memory)
+        }
+    }
+
+    pub fn incoming(memory: MockRam) -> Self {
+        Self {
+            memory,
+            disks: IdleDisk::new(),
+            running: None,
+        }
+    }
+
+    /// Every operation that needs a running guest calls this.
+    fn expect_running(&self) -> &(Rc<RefCell<GuestModel>>, ManualClock) {
+        (self.running.as_ref()).expect("a secondary never runs its guest")
+    }
+
+    fn model(&self) -> RefMut<'_, GuestModel> {
+        self.expect_running().0.borrow_mut()
+    }
+
     /// Emits QEMU's `RESUME` event.
     fn emit_resumed(&self) {
-        let since = self.clock.wall().duration_since(SystemTime::UNIX_EPOCH);
+        let (_, clock) = self.expect_running();
+        let since = clock.wall().duration_since(SystemTime::UNIX_EPOCH);
         let at = since.expect("after 1970");
-        let mut model = self.model.borrow_mut();
+        let mut model = self.model();
         model.guest_events.push_back(GuestEvent::Resumed(at));
     }
 }
 
-impl Vm for BusyGuest {
+impl Vm for MockGuest {
     fn fingerprint(&self, _: &Spec) -> Result<Fingerprint, GuestError> {
         Ok(Fingerprint::default())
     }
@@ -103,7 +127,7 @@ impl Vm for BusyGuest {
     }
 }
 
-impl Memory for BusyGuest {
+impl Memory for MockGuest {
     type Ram = MockRam;
 
     fn pages(&self) -> usize {
@@ -115,11 +139,15 @@ impl Memory for BusyGuest {
     }
 
     fn ram_mut(&mut self) -> &mut MockRam {
-        unreachable!("a primary must not write to guest RAM")
+        assert!(
+            self.running.is_none(),
+            "a primary must not write to guest RAM"
+        );
+        &mut self.memory
     }
 
     fn track(&mut self) -> Result<(), GuestError> {
-        self.model.borrow_mut().dirty.clear();
+        self.model().dirty.clear();
         Ok(())
     }
 
@@ -128,7 +156,7 @@ impl Memory for BusyGuest {
         pages: &mut PageSet,
         _: &mut dyn FnMut(),
     ) -> Result<(), GuestError> {
-        let model = &mut *self.model.borrow_mut();
+        let model = &mut *self.model();
         for page in model.dirty.drain(..) {
             pages.insert(page..page + 1);
         }
@@ -137,14 +165,15 @@ impl Memory for BusyGuest {
     }
 }
 
-impl RunControl for BusyGuest {
+impl RunControl for MockGuest {
     fn pause(&mut self) -> Result<(), GuestError> {
+        self.expect_running();
         Ok(())
     }
 
     fn resume(&mut self) -> Result<(), GuestError> {
         assert!(
-            !self.model.borrow().over,
+            !self.model().over,
             "a permanently stopped guest was resumed"
         );
         self.emit_resumed();
@@ -164,7 +193,8 @@ impl RunControl for BusyGuest {
     }
 
     fn next_event(&mut self) -> Option<GuestEvent> {
-        self.model.borrow_mut().guest_events.pop_front()
+        let (model, _) = self.running.as_ref()?;
+        model.borrow_mut().guest_events.pop_front()
     }
 
     fn exit_error(&mut self) -> GuestError {
@@ -180,7 +210,7 @@ impl RunControl for BusyGuest {
     }
 }
 
-impl Devices for BusyGuest {
+impl Devices for MockGuest {
     type Disks = IdleDisk;
 
     fn disks(&self) -> &IdleDisk {
@@ -188,7 +218,7 @@ impl Devices for BusyGuest {
     }
 
     fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError> {
-        let model = &mut *self.model.borrow_mut();
+        let model = &mut *self.model();
         model.save_failed = model.save_failure == Some(SaveFailure::Refused);
         if model.save_failed {
             model.save_failure = None;
@@ -197,7 +227,7 @@ impl Devices for BusyGuest {
                 description: "State blocked by a device".to_owned(),
             }));
         }
-        model.write_burst(&mut self.memory);
+        model.write_burst(&self.memory);
         model.runs_on = after == AfterSave::Resume;
         model.at_stop = (model.sent, model.taken);
         model.pauses.begin();
@@ -205,8 +235,8 @@ impl Devices for BusyGuest {
     }
 
     fn end_capture(&mut self) -> Result<(), GuestError> {
-        self.model.borrow_mut().pauses.end();
-        let runs_on = std::mem::take(&mut self.model.borrow_mut().runs_on);
+        self.model().pauses.end();
+        let runs_on = std::mem::take(&mut self.model().runs_on);
         if runs_on {
             self.emit_resumed();
         }
@@ -214,7 +244,7 @@ impl Devices for BusyGuest {
     }
 
     fn read_device_state(&mut self, into: &mut [u8]) -> Result<usize, GuestError> {
-        let model = &mut *self.model.borrow_mut();
+        let model = &mut *self.model();
         model.save_failed = model.save_failure.take().is_some();
         if model.save_failed {
             return Err(GuestError::Call {
@@ -228,21 +258,26 @@ impl Devices for BusyGuest {
     }
 
     fn confirm_state(&mut self) -> Result<(), GuestError> {
+        self.expect_running();
         Ok(())
     }
 
     fn abort_save(&mut self) -> Result<(), GuestError> {
+        self.expect_running();
         Ok(())
     }
 
     fn load(&mut self, _: &[u8], _: CapturedAt) -> Result<(), GuestError> {
-        unreachable!("the guest is already running")
+        unreachable!("a frame must not promote the replica")
     }
 }
 
-impl Network for BusyGuest {
+impl Network for MockGuest {
     fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
-        let model = &mut *self.model.borrow_mut();
+        if self.running.is_none() {
+            return Ok(None);
+        }
+        let model = &mut *self.model();
         if model.taken == model.sent {
             return Ok(None);
         }
@@ -256,6 +291,6 @@ impl Network for BusyGuest {
     }
 
     fn announce(&mut self) -> Result<(), GuestError> {
-        unreachable!("the guest is already running")
+        unreachable!("a frame must not promote the replica")
     }
 }
