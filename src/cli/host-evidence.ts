@@ -6,6 +6,8 @@ import { checkSyncKey } from '../config/sync-key.js';
 import type { HostEvidence, HostVm } from '../doctor/examine-host.js';
 import type { VmSettings } from '../doctor/settings.js';
 import { listBridges } from '../host/bridges.js';
+import { findDefinedDomain } from '../host/libvirt.js';
+import { resolvePath } from '../host/mounts.js';
 import { availableMemoryMib, kvmProblem } from '../host/resources.js';
 import { measureLink } from '../host/sync-link.js';
 import type { Overview } from '../monitoring/overview.js';
@@ -66,7 +68,12 @@ async function inspect({ id, environment }: VmSettings, is_running: boolean): Pr
   try {
     const values = readParameters(environment);
     const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+    const defined = await findDefinedDomain('/', vm);
     return {
+      libvirt: defined && {
+        ...defined,
+        is_config: (await resolvePath(defined.file)) === (await resolvePath(values.config)),
+      },
       ...{ id, is_running, config_error: undefined, memory_mib: vm.memory_mib },
       bridges: vm.interfaces.map(({ bridge }) => bridge),
       reports_panic: vm.on_crash !== undefined || vm.guest_agent !== undefined,

@@ -1,4 +1,6 @@
 // Checks the host on which doctor runs. A setting that only costs speed is a note, which does not change the exit code.
+import { shellWord } from '../common/shell-word.js';
+import type { DefinedDomain } from '../host/libvirt.js';
 import type { LinkMeasurement } from '../host/sync-link.js';
 import { and, type Finding } from './finding.js';
 
@@ -11,6 +13,8 @@ export interface HostVm {
   readonly memory_mib: number;
   readonly bridges: readonly string[];
   readonly reports_panic: boolean;
+  /** libvirt's definition of the same guest. `is_config`: the resource uses that very file. */
+  readonly libvirt?: (DefinedDomain & { readonly is_config: boolean }) | undefined;
 }
 
 export interface HostEvidence {
@@ -51,6 +55,7 @@ export function examineHost(host: HostEvidence): readonly Finding[] {
     ...about('sync key', examineKeys(host)),
     ...host.links.map((link) => ({ about: `sync link to ${link.peer}`, ...examineLink(link) })),
     ...host.vms.flatMap((vm) => about(`domain of ${vm.id}`, examineDomain(vm))),
+    ...host.vms.flatMap((vm) => about(`libvirt definition of ${vm.id}`, examineLibvirt(vm))),
   ];
 }
 
@@ -151,5 +156,24 @@ function examineDomain({ config_error, reports_panic }: HostVm): Result[] {
       'the domain has no panic device and no guest agent: a panicked guest would still count as protected',
       "add <panic model='isa'/> to <devices>, and set <on_crash> (see docs/monitoring.md)",
     ),
+  ];
+}
+
+function examineLibvirt({ id, libvirt }: HostVm): Result[] {
+  if (!libvirt) return [];
+  const { name, file, autostarts, is_config } = libvirt;
+  const starter = autostarts
+    ? 'libvirt autostarts it at the next boot, which starts'
+    : 'virsh start would start';
+  const undefine = `virsh undefine --keep-nvram ${shellWord(name)}`;
+  return [
+    {
+      verdict: autostarts ? 'bad' : 'weak',
+      says: `libvirt still defines the domain ${name}: ${starter} a second copy on the same disks`,
+      // virsh undefine deletes the file.
+      remedy: is_config
+        ? `copy ${file} to /etc/kemari/${id}.xml on every node, set config to that path, then run: ${undefine}`
+        : undefine,
+    },
   ];
 }

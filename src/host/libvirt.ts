@@ -1,5 +1,6 @@
-// Reads libvirt's network and storage pool definitions from its files, so that libvirtd need not run.
-import { readFile } from 'node:fs/promises';
+// Reads libvirt's definitions from its files, so that libvirtd need not run.
+import { existsSync } from 'node:fs';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { find, parseXml, type Element } from '../common/xml.js';
@@ -36,6 +37,32 @@ export async function readLibvirtDefinition(
         cause: error,
       });
     }
+  }
+  return undefined;
+}
+
+export interface DefinedDomain {
+  readonly name: string;
+  readonly file: string;
+  readonly autostarts: boolean;
+}
+
+/** Finds libvirt's persistent definition of a guest by its UUID or name. Unreadable definitions are skipped. */
+export async function findDefinedDomain(
+  root: string,
+  guest: { readonly name: string; readonly uuid: string },
+): Promise<DefinedDomain | undefined> {
+  const directory = join(root, 'etc/libvirt/qemu');
+  const entries = await readdir(directory).catch((): string[] => []);
+  for (const entry of entries.filter((one) => one.endsWith('.xml'))) {
+    const file = join(directory, entry);
+    const domain = await readFile(file, 'utf8')
+      .then(parseXml)
+      .catch(() => undefined);
+    const name = domain && find(domain, 'name')?.text;
+    if (!domain || name === undefined) continue;
+    if (name === guest.name || find(domain, 'uuid')?.text.toLowerCase() === guest.uuid)
+      return { name, file, autostarts: existsSync(join(directory, 'autostart', entry)) };
   }
   return undefined;
 }

@@ -58,3 +58,17 @@ test.each<[Partial<HostEvidence>, string, string]>([
 ])('%o is reported', (change, about, verdict) => {
   expect(remarks(change)).toEqual([[about, verdict]]);
 });
+
+test.each([
+  [false, false, 'weak', /^virsh undefine --keep-nvram 'my db'$/],
+  [true, false, 'bad', /^virsh undefine/],
+  [false, true, 'weak', /^copy .* to \/etc\/kemari\/vm1.xml .* virsh undefine/],
+])(
+  'a libvirt definition (autostart: %s, used as config: %s) is %s',
+  (autostarts, is_config, verdict, remedy) => {
+    const libvirt = { name: 'my db', file: '/etc/libvirt/qemu/my db.xml', autostarts, is_config };
+    const finding = examineHost({ ...good, vms: [{ ...vm, libvirt }] }).at(-1);
+    expect(finding).toMatchObject({ about: 'libvirt definition of vm1 on n1', verdict });
+    expect(finding?.remedy).toMatch(remedy);
+  },
+);
