@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { checkHostSupport } from '../config/host-support.js';
-import { readVm } from '../config/read-config.js';
+import { readVerifiedVm } from '../config/read-config.js';
 import { checkRequirements } from '../config/requirements.js';
 import { syncEndpoints } from '../config/sync-endpoints.js';
 import { hostProbes } from '../host/probes.js';
@@ -33,7 +33,7 @@ async function validate(env: Environment): Promise<number> {
   // The name is empty when the resource does not exist yet.
   if ((env['OCF_RESOURCE_INSTANCE'] ?? '') !== '') contextOf(env);
   if (checkLevel(env) < 10) return exitCode.ok;
-  const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
+  const vm = await readVerifiedVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
   await checkRequirements(vm, values);
   await checkHostSupport(vm, hostProbes());
   const libraries = libraryDir(env);

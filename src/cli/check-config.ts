@@ -1,12 +1,38 @@
 import { nameOfSource } from '../domain/disk-source.js';
-import { inspectConfig } from '../config/read-config.js';
+import { AgentError } from '../common/error.js';
+import { XmlError } from '../common/xml.js';
 import { qemuOf } from '../config/engine-spec.js';
 import { shellWord } from '../common/shell-word.js';
-import type { Allowed } from '../domain/read-domain.js';
+import { parseDomain, type Allowed } from '../domain/read-domain.js';
+import { rankNotices } from '../domain/support/minor.js';
 import type { Finding } from '../domain/finding.js';
 import type { Vm } from '../domain/vm.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeAll } from '../common/write-all.js';
+import { hostProbes } from '../host/probes.js';
+import { resolveForCheck } from '../resolve/resolve-domain.js';
+import { readDomainInput } from './domain-input.js';
+
+function printJson(file: string, refusals: readonly Finding[], notices: readonly Finding[], vm?: Vm): void {
+  const plain = (findings: readonly Finding[]) => findings.map(({ line, text }) => ({ line, text }));
+  writeAll(1, `${JSON.stringify({ file, complaints: plain(refusals), notices: plain(notices), vm })}\n`);
+}
+
+/** With `json`, an unreadable or malformed input also gives a JSON object. */
+async function parseInput(file: string, json: boolean) {
+  try {
+    const { name, text } = await readDomainInput(file);
+    return { name, document: parseDomain(text, name) };
+  } catch (error) {
+    if (json && error instanceof AgentError)
+      printJson(
+        file,
+        [{ line: error.cause instanceof XmlError ? error.cause.line : 1, text: error.message }],
+        [],
+      );
+    throw error;
+  }
+}
 
 /** `kemari check-config FILE`: prints the VM or all refusals, and the notices. */
 export async function checkConfig({
@@ -18,14 +44,14 @@ export async function checkConfig({
   readonly json: boolean;
   readonly allowed: Allowed;
 }): Promise<number> {
-  const { vm, refusals, notices } = await inspectConfig(file, allowed);
-  if (json) {
-    const plain = (findings: readonly Finding[]) => findings.map(({ line, text }) => ({ line, text }));
-    writeAll(1, `${JSON.stringify({ file, complaints: plain(refusals), notices: plain(notices), vm })}\n`);
-  } else {
-    const labelled = notices.map(({ line, text }) => ({ line, text: `notice: ${text}` }));
+  const { name, document } = await parseInput(file, json);
+  const { vm, refusals, notices } = await resolveForCheck(document, allowed, hostProbes());
+  if (json) printJson(file, refusals, notices, vm);
+  else {
+    const { visible, minor } = rankNotices(notices);
+    const labelled = [...visible, ...minor].map(({ line, text }) => ({ line, text: `notice: ${text}` }));
     // Refusals come last, where a long list of notices cannot hide them.
-    const lines = [...(vm ? describeVm(vm) : []), ...formatFindings(file, [...labelled, ...refusals])];
+    const lines = [...(vm ? describeVm(vm) : []), ...formatFindings(name, [...labelled, ...refusals])];
     writeAll(1, `${lines.join('\n')}\n`);
   }
   return vm ? exitCode.ok : exitCode.arguments;
@@ -79,6 +105,9 @@ function optionalRow(name: string, value: string | undefined): Row[] {
   return value ? [[name, value]] : [];
 }
 
+const BASIC_LAYOUT =
+  'basic, which differs from libvirt; for a guest that comes from libvirt, run kemari import';
+
 function describeVm(vm: Vm): string[] {
   const { sockets = 0, dies = 0, cores = 0, threads = 0 } = vm.topology ?? {};
   const topology = vm.topology
@@ -103,6 +132,10 @@ function describeVm(vm: Vm): string[] {
           'network',
           `${mac}, ${model}, bridge ${bridge}${tap === undefined ? '' : `, TAP ${tap}`}${mtu ? `, MTU ${mtu}` : ''}`,
         ] as const,
+    ),
+    ...optionalRow(
+      'PCI layout',
+      vm.interfaces.some(({ properties }) => properties) ? undefined : BASIC_LAYOUT,
     ),
     ['entropy', entropyOf(vm)],
     ['display', displayOf(vm)],

@@ -1,4 +1,4 @@
-import { mkdir, stat } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { dirname, parse, resolve } from 'node:path';
 import { createDurably, writeDurably } from '../common/durable-file.js';
 import { AgentError, messageOf } from '../common/error.js';
@@ -6,22 +6,22 @@ import { shellWord } from '../common/shell-word.js';
 import { writeAll } from '../common/write-all.js';
 import { find } from '../common/xml.js';
 import { missingOnHost } from '../config/host-support.js';
-import { readConfigFile } from '../config/read-config.js';
-import { nameOfSource } from '../domain/disk-source.js';
-import type { Refusal } from '../domain/finding.js';
+import type { Finding } from '../domain/finding.js';
 import { parseDomain, type Allowed } from '../domain/read-domain.js';
-import type { Disk, Vm } from '../domain/vm.js';
-import { isLocalFileSystem, mountContaining } from '../host/mounts.js';
+import { rankNotices } from '../domain/support/minor.js';
 import { hostProbes } from '../host/probes.js';
 import { exitCode } from '../pacemaker/exit-codes.js';
-import { resolveForImport } from '../resolve/resolve-domain.js';
+import { resolveForImport, type ImportReport } from '../resolve/resolve-domain.js';
 import { formatFindings } from './check-config.js';
+import { readDomainInput } from './domain-input.js';
 import { parseBridges, parseDrops } from './import-options.js';
+import { defaultPath, nextSteps } from './import-steps.js';
 
 export interface ImportOptions {
   readonly file: string;
   readonly output: string | undefined;
   readonly force: boolean;
+  readonly verbose: boolean;
   readonly allowed: Allowed;
   /** The values of `--bridge` and `--drop`, as typed. */
   readonly bridge: readonly string[];
@@ -36,21 +36,35 @@ const SECRET = /passw|passphrase|secret|credential|<cookie/i;
 
 /** `kemari import FILE [OUTPUT]`: writes a resolved copy of a libvirt domain and prints the next steps. */
 export async function importDomain(options: ImportOptions): Promise<number> {
-  const { file, allowed } = options;
+  const { allowed } = options;
   const choices = { allowed, bridges: parseBridges(options.bridge), drop: parseDrops(options.drop) };
-  const document = parseDomain(await readConfigFile(file), file);
+  const { name: file, text, isPipe } = await readDomainInput(options.file);
+  const document = parseDomain(text, file);
+  const hadTpm = find(document.root, 'devices/tpm') !== undefined;
   const host = hostProbes();
-  const { vm, changes, notices, refusals } = await resolveForImport(document, choices, host);
-  const name = safeName(find(document.root, 'name')?.text ?? '') ?? safeName(parse(file).name) ?? 'vm1';
+  const report = await resolveForImport(document, choices, host);
+  const { vm, warnings, changes, notices, refusals, chains } = report;
+  const name =
+    safeName(find(document.root, 'name')?.text ?? '') ?? safeName(isPipe ? '' : parse(file).name) ?? 'vm1';
   const path = resolve(options.output ?? defaultPath(name));
   await write(path, document.toString(), options.force);
+  const missing = [
+    ...(vm ? await missingOnHost(vm, host) : []),
+    ...chains.flatMap((one) => one.missing ?? []),
+  ];
+  const bases = chains.flatMap((chain) => chain.bases);
+  // A pipe cannot be read again, so the next import starts from the new file.
+  const again = isPipe ? { ...options, file: path, bridge: [], drop: [] } : options;
   const paragraphs = [
+    section('Warnings:', formatFindings(file, warnings)),
     section('Changes:', formatFindings(file, changes)),
-    section('Notices:', formatFindings(file, notices)),
+    section('Notices:', formatNotices(file, notices, options.verbose)),
     section('Problems:', formatFindings(file, refusals)),
     [`wrote ${path}`],
-    section('Warnings about this host:', vm ? await missingOnHost(vm, host) : []),
-    vm ? await nextSteps(vm, resourceOf(name), path, allowed) : remedies(refusals, path, options),
+    section('Warnings about this host:', missing),
+    vm
+      ? await nextSteps({ vm, resource: resourceOf(name), path, allowed, bases, hadTpm })
+      : remedies(report, path, again),
   ];
   writeAll(
     1,
@@ -66,6 +80,14 @@ function section(title: string, lines: readonly string[]): string[] {
   return lines.length === 0 ? [] : [title, ...lines.map((line) => `  ${line}`)];
 }
 
+function formatNotices(file: string, notices: readonly Finding[], verbose: boolean): string[] {
+  const { visible, minor } = rankNotices(notices);
+  if (verbose || minor.length === 0) return formatFindings(file, [...visible, ...minor]);
+  const count = minor.length === 1 ? '1 minor notice is' : `${minor.length} minor notices are`;
+  const kinds = [...new Set(minor.map(({ feature }) => feature))].join(', ');
+  return [...formatFindings(file, visible), `${count} shown only with --verbose: ${kinds}`];
+}
+
 /** Reduces a name to the characters of a resource name. @returns undefined if none remain. */
 function safeName(name: string): string | undefined {
   const words = name
@@ -75,23 +97,22 @@ function safeName(name: string): string | undefined {
   return words?.join('-').slice(0, RESOURCE_MAX);
 }
 
-function defaultPath(name: string): string {
-  return `/etc/kemari/${name}.xml`;
-}
-
 /** A CIB id starts with a letter, but a domain name may start with a digit. */
 function resourceOf(name: string): string {
   return /^[A-Za-z]/.test(name) ? name : `vm-${name}`.slice(0, RESOURCE_MAX);
 }
 
-function remedies(refusals: readonly Refusal[], path: string, options: ImportOptions): string[] {
+function remedies(
+  { refusals, missingBridges }: ImportReport,
+  path: string,
+  options: ImportOptions,
+): string[] {
   const allow = options.allowed.qemu_commandline === true ? ['--allow-qemu-commandline'] : [];
   const kinds = new Set(
     refusals.flatMap(({ drop, feature }) => (drop && feature !== undefined ? [feature] : [])),
   );
-  const needsBridge = refusals.some(({ text }) => text.includes('--bridge'));
   const added = [
-    ...(needsBridge ? ['--bridge', 'NAME'] : []),
+    ...missingBridges.flatMap((value) => ['--bridge', value]),
     ...[...kinds].flatMap((kind) => ['--drop', kind]),
   ];
   const given = [
@@ -99,43 +120,17 @@ function remedies(refusals: readonly Refusal[], path: string, options: ImportOpt
     ...options.drop.flatMap((value) => ['--drop', value]),
   ];
   const command = (...words: string[]) => ['kemari', ...words, ...allow].map(shellWord).join(' ');
+  if (refusals.some(({ feature }) => feature === 'architecture')) return [];
+  // Only import pins a machine alias.
+  const needsImport = refusals.some(({ feature }) => feature === 'machine-type');
   return [
     ...section('The VM cannot run yet. Correct the problems in the new file, then check it:', [
-      command('check-config', path),
+      needsImport ? command('import', path, path, '--force') : command('check-config', path),
     ]),
     ...section(
       'To apply the options suggested above, with their consequences, import again:',
       added.length === 0 ? [] : [command('import', options.file, path, '--force', ...given, ...added)],
     ),
-  ];
-}
-
-/** Whether a writable image is on a file system that the other node cannot share. */
-async function needsReplication({ source, read_only }: Disk): Promise<boolean> {
-  if (read_only || source.kind !== 'local') return false;
-  const file = await stat(source.path).catch(() => undefined);
-  return file?.isFile() === true && isLocalFileSystem((await mountContaining(source.path)).fstype);
-}
-
-async function nextSteps(vm: Vm, resource: string, path: string, allowed: Allowed): Promise<string[]> {
-  const isLocal = await Promise.all(vm.disks.map(needsReplication));
-  const modes = vm.disks.flatMap(({ name }, index) => (isLocal[index] ? [`${name}:replicated`] : []));
-  const parameters = [
-    ...(path === defaultPath(resource) ? [] : [`config=${shellWord(path)}`]),
-    ...(modes.length === 0 ? [] : [`disk_mode=${shellWord(modes.join(';'))}`]),
-    ...(allowed.qemu_commandline === true ? ['allow_qemu_commandline=true'] : []),
-  ];
-  const files = [vm.firmware, vm.kernel, vm.initrd, ...vm.cdroms.map(({ medium }) => medium)];
-  return [
-    ...vm.disks.map(({ source, format }, index) =>
-      isLocal[index]
-        ? `${nameOfSource(source)} is on a local file system. On the other node, create a blank ${format} image of the same virtual size at that path.`
-        : `Both nodes must reach the same disk at ${nameOfSource(source)}, or have a copy each (disk_mode=replicated).`,
-    ),
-    ...files.filter((file) => file !== undefined).map((file) => `Both nodes need an identical ${file}.`),
-    'Shut the VM down, and disable its libvirt autostart or delete its VirtualDomain resource. Then run:',
-    `  scp -p ${shellWord(path)} root@OTHER-NODE:${shellWord(path)}`,
-    `  ${['pcs resource create', resource, 'ocf:kemari:vm', ...parameters, 'promotable'].join(' ')}`,
   ];
 }
 

@@ -9,8 +9,11 @@ import { overview, usageOf } from './help.js';
 
 function declare(parser: Argv, command: Command): void {
   parser.usage(`Usage: $0 ${usageOf(command)}\n\n${command.description ?? `${command.summary}.`}`);
-  for (const { name, summary } of command.arguments ?? [])
+  for (const { name, required, summary } of command.arguments ?? []) {
     parser.positional(name, { type: 'string', describe: summary });
+    // Without this, yargs turns the argument - into an empty string.
+    if (required) parser.nargs(name, 1);
+  }
   for (const { name, value, summary } of command.options ?? [])
     parser.option(name, { type: 'string', requiresArg: true, describe: `${value}: ${summary}` });
   for (const { name, summary } of command.switches ?? [])

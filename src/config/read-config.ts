@@ -6,7 +6,7 @@ import { decodeXml } from '../common/xml.js';
 import { parseDomain, requireVm, type Allowed, type DomainReport } from '../domain/read-domain.js';
 import type { Vm } from '../domain/vm.js';
 import { hostProbes } from '../host/probes.js';
-import { resolveForStart } from '../resolve/resolve-domain.js';
+import { resolveForCheck, resolveForStart } from '../resolve/resolve-domain.js';
 
 /** @throws AgentError bad-config if the path is unreadable, not a regular file, or too large. */
 export async function readConfigFile(path: string): Promise<string> {
@@ -54,4 +54,17 @@ export async function inspectConfig(path: string, allowed: Allowed): Promise<Dom
 /** Like {@link inspectConfig}. @throws AgentError bad-config with the first refusal. */
 export async function readVm(path: string, allowed: Allowed): Promise<Vm> {
   return requireVm(await inspectConfig(path, allowed), path);
+}
+
+/**
+ * Like {@link readVm}, but also reads the headers of qcow2 images.
+ *
+ * @throws AgentError bad-config with the first refusal, or missing-requirement if a base image is missing.
+ */
+export async function readVerifiedVm(path: string, allowed: Allowed): Promise<Vm> {
+  const report = await resolveForCheck(parseDomain(await readConfigFile(path), path), allowed, hostProbes());
+  const vm = requireVm(report, path);
+  const missing = report.chains.flatMap((chain) => chain.missing ?? []);
+  if (missing.length > 0) throw new AgentError('missing-requirement', missing.join('; '));
+  return vm;
 }

@@ -22,3 +22,8 @@ export function nameOfSource(source: DiskSource): string {
   const host = source.host.includes(':') ? `[${source.host}]` : source.host;
   return `nbd://${host}:${source.port}/${source.export}`;
 }
+
+/** Matches /dev/drbd0, /dev/drbd_NAME and the links below /dev/drbd. */
+export function isDrbdPath(path: string): boolean {
+  return /^\/dev\/drbd[\d_/]/.test(path);
+}

@@ -1,6 +1,8 @@
 import { printable } from '../common/printable.js';
 import type { Element } from '../common/xml.js';
-import type { Findings } from './finding.js';
+import type { Findings, Implied } from './finding.js';
+import { bridgeAdvice } from './network-name.js';
+import type { PciAddress } from './pci/device.js';
 import { ADAPTED, type AdaptedFeature } from './support/adapted.js';
 import { REFUSED, type RefusedFeature } from './support/refused.js';
 import { classify, DROPPABLE } from './support/table.js';
@@ -133,9 +135,26 @@ export class ElementReader {
     });
   }
 
-  /** Refuses the element because it lacks a value that `kemari import` can supply. */
+  /** Refuses the element because it lacks something. */
   refuseMissing(feature: RefusedFeature, missing: string): void {
     this.#refuse(feature, `${this.#tag()} lacks ${missing}`);
+  }
+
+  /** Refuses the back end of an interface. `option` is the value of `--bridge` that replaces it. */
+  refuseNetwork(feature: 'interface-type' | 'libvirt-network', option: string): void {
+    const { consequence, remedy } = REFUSED[feature];
+    const problem =
+      feature === 'interface-type'
+        ? `${this.#tag(['type'])} is not supported`
+        : `${this.#tag()} lacks a bridge`;
+    const advice = remedy.replace(bridgeAdvice('NAME'), () => bridgeAdvice(option));
+    const text = bounded(`${problem}: ${consequence}; ${advice}`);
+    this.#findings.refusals.push({ line: this.line, text, feature });
+  }
+
+  /** Records the PCI address that this device, or a device that it implies, has received. */
+  assign(address: PciAddress, implied: Implied | undefined): void {
+    this.#findings.assignments.push({ element: this.#element, implied, address });
   }
 
   /** Classifies everything in this element that was not read. */

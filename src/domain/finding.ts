@@ -1,3 +1,6 @@
+import type { Element } from '../common/xml.js';
+import type { PciAddress } from './pci/device.js';
+
 /** A notice or a refusal about one element or attribute of the domain XML. */
 export interface Finding {
   readonly line: number;
@@ -12,7 +15,22 @@ export interface Refusal extends Finding {
   readonly drop?: () => void;
 }
 
+/** The element that declares a device which libvirt adds by itself. */
+export interface Implied {
+  readonly name: 'controller' | 'video';
+  readonly attributes: Readonly<Record<string, string>>;
+}
+
+/** A PCI address that the XML leaves open. */
+export interface Assignment {
+  /** The device, or the element that implies it. */
+  readonly element: Element;
+  readonly implied: Implied | undefined;
+  readonly address: PciAddress;
+}
+
 export interface Findings {
   readonly refusals: Refusal[];
   readonly notices: Finding[];
+  readonly assignments: Assignment[];
 }

@@ -1,5 +1,6 @@
 import type { Element } from '../common/xml.js';
 import { isBasicDomain } from './basic-domain.js';
+import { bridgeOptions } from './network-name.js';
 
 /** Facts about the whole domain that decide how single elements are translated. */
 export interface Platform {
@@ -10,6 +11,8 @@ export interface Platform {
   readonly isBasic: boolean;
   /** The buses that devices in <qemu:commandline> use, such as pci.7. Their controllers are not omitted. */
   readonly busesInArguments: ReadonlySet<string>;
+  /** See network-name.ts. */
+  readonly bridgeOptions: readonly string[];
 }
 
 function childOf(element: Element | undefined, name: string): Element | undefined {
@@ -30,6 +33,12 @@ function busesOf(commandLine: Element | undefined): string[] {
   return values.some((value) => /^[^,]*hci\b/.test(value)) ? buses.filter((bus) => bus !== 'usb.0') : buses;
 }
 
+/** Whether the guest is built for another processor family. A 32-bit x86 guest also runs on x86-64. */
+export function hasForeignArchitecture(root: Element): boolean {
+  const arch = childOf(childOf(root, 'os'), 'type')?.attributes.get('arch') ?? '';
+  return /^(aarch64|arm|ppc|s390|riscv|mips|sparc|loongarch|alpha|m68k|sh4|parisc|hppa)/.test(arch);
+}
+
 export function platformOf(root: Element): Platform {
   const machine = childOf(childOf(root, 'os'), 'type')?.attributes.get('machine') ?? '';
   const metadata = childOf(root, 'metadata');
@@ -39,5 +48,6 @@ export function platformOf(root: Element): Platform {
     isWindows: hasHyperv || (metadata !== undefined && namesWindows(metadata)),
     isBasic: isBasicDomain(root),
     busesInArguments: new Set(busesOf(childOf(root, 'qemu:commandline'))),
+    bridgeOptions: bridgeOptions(root),
   };
 }

@@ -2,8 +2,8 @@ import { AgentError, quote } from '../common/error.js';
 import { printable } from '../common/printable.js';
 import { XmlError, parseDocument, type Element, type XmlDocument } from '../common/xml.js';
 import { ElementReader } from './element-reader.js';
-import type { Finding, Findings, Refusal } from './finding.js';
-import { platformOf } from './platform.js';
+import type { Assignment, Finding, Findings, Refusal } from './finding.js';
+import { hasForeignArchitecture, platformOf } from './platform.js';
 import { readRoot } from './read-root.js';
 import type { Vm } from './vm.js';
 
@@ -45,20 +45,30 @@ export function parseDomain(text: string, file: string): XmlDocument {
 
 /** Reads a libvirt domain (https://libvirt.org/formatdomain.html). The result does not depend on the host. */
 export function inspectDomain(root: Element, allowed: Allowed = {}): DomainReport {
-  const findings: Findings = { refusals: [], notices: [] };
+  const findings: Findings = { refusals: [], notices: [], assignments: [] };
   const domain = new ElementReader(root, findings);
-  if (domain.name !== 'domain') {
+  let vm: Vm | undefined;
+  if (domain.name !== 'domain')
     domain.invalid('is not a libvirt <domain>: name the file that virsh dumpxml wrote');
-    return { vm: undefined, ...findings };
+  else if (hasForeignArchitecture(root))
+    domain.children('os')[0]?.children('type')[0]?.refuse('architecture', ['arch']);
+  else {
+    vm = readRoot(domain, platformOf(root), allowed.qemu_commandline === true);
+    domain.finish();
   }
-  const vm = readRoot(domain, platformOf(root), allowed.qemu_commandline === true);
-  domain.finish();
   const byLine = (one: Finding, other: Finding): number => one.line - other.line;
   return {
     vm: findings.refusals.length === 0 ? vm : undefined,
     refusals: findings.refusals.toSorted(byLine),
     notices: findings.notices.toSorted(byLine),
   };
+}
+
+/** The PCI addresses that libvirt assigns where the XML has none, also in a basic or a refused domain. */
+export function libvirtAssignments(root: Element): readonly Assignment[] {
+  const findings: Findings = { refusals: [], notices: [], assignments: [] };
+  readRoot(new ElementReader(root, findings), { ...platformOf(root), isBasic: false }, false);
+  return findings.assignments;
 }
 
 /** @throws AgentError bad-config: the first refusal, with its file and line. */

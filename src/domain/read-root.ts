@@ -5,7 +5,7 @@ import { readCpu } from './machine/cpu.js';
 import { readFeatures } from './machine/features.js';
 import { readFirmware } from './machine/firmware.js';
 import { readLifecycle } from './machine/lifecycle.js';
-import { readBootDevices, readBootOptions, readKernel, readMachineType } from './machine/os.js';
+import { readBootOptions, readKernel, readMachineType } from './machine/os.js';
 import { mergeSettings } from './machine/settings.js';
 import { readSmbios } from './machine/smbios.js';
 import type { Platform } from './platform.js';
@@ -67,8 +67,7 @@ export function readRoot(
   // If it stays unread, the support table refuses it.
   const commandLine = allowsCommandLine ? domain.child('qemu:commandline') : undefined;
 
-  const bootDevices = readBootDevices(os);
-  const hardware = devices && readDevices(devices, platform, bootDevices);
+  const hardware = devices && readDevices(devices, platform, os);
   const firmware = readFirmware(os, platform);
   const clock = readClock(domain.child('clock'));
   const lifecycle = readLifecycle(domain, platform);

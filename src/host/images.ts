@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { execa } from 'execa';
 import * as v from 'valibot';
 import { limits } from '../common/limits.js';
@@ -42,4 +43,43 @@ export async function* dataExtents(image: string): AsyncGenerator<{ start: numbe
   } finally {
     child.kill();
   }
+}
+
+export interface BaseImage {
+  /** An absolute path, or a name with a protocol. */
+  readonly path: string;
+  /** Undefined if the header leaves it to QEMU to detect. */
+  readonly format: string | undefined;
+  /** `unknown`: the image is not a local file, or its header cannot be read. */
+  readonly state: 'present' | 'missing' | 'unknown';
+}
+
+const header = v.object({
+  'full-backing-filename': v.optional(v.string()),
+  'backing-filename-format': v.optional(v.string()),
+});
+/** libvirt's limit. It also ends a chain that has a cycle. */
+const CHAIN_MAX = 200;
+
+/** Does not open the base image. */
+async function readHeader(path: string, format: string | undefined) {
+  const args = ['info', '--force-share', '--output=json', ...(format ? ['-f', format] : []), path];
+  const { failed, stdout } = await execa('qemu-img', args, { reject: false, timeout: limits.mounts_ms });
+  return failed ? undefined : v.parse(header, JSON.parse(stdout));
+}
+
+/** The base images of a qcow2 image, nearest first. Returns undefined if the image cannot be read on this host. */
+export async function baseImages(image: string): Promise<BaseImage[] | undefined> {
+  let found = existsSync(image) ? await readHeader(image, 'qcow2') : undefined;
+  if (!found) return undefined;
+  const bases: BaseImage[] = [];
+  while (found?.['full-backing-filename'] !== undefined && bases.length < CHAIN_MAX) {
+    const path: string = found['full-backing-filename'];
+    const format: string | undefined = found['backing-filename-format'];
+    const isLocal: boolean = path.startsWith('/');
+    const exists: boolean = isLocal && existsSync(path);
+    found = exists ? await readHeader(path, format) : undefined;
+    bases.push({ path, format, state: found ? 'present' : isLocal && !exists ? 'missing' : 'unknown' });
+  }
+  return bases;
 }

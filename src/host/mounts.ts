@@ -73,3 +73,16 @@ export async function resolvePath(path: string): Promise<string> {
   if (path === dirname(path)) return path;
   return await realpath(path).catch(async () => join(await resolvePath(dirname(path)), basename(path)));
 }
+
+/** Whether a block device, or the file system that holds an image, is stacked on a DRBD device. */
+export async function isOnDrbd(path: string): Promise<boolean> {
+  const found = await stat(path).catch(() => undefined);
+  if (!found) return false;
+  const devices = found.isFile()
+    ? await lines('findmnt', ['--noheadings', '--nofsroot', '--output', 'SOURCE', '--target', path])
+    : [path];
+  const device = devices.at(-1);
+  if (device?.startsWith('/') !== true) return false;
+  const stack = await lines('lsblk', ['--inverse', '--list', '--noheadings', '--output', 'KNAME', device]);
+  return stack.some((name) => name.startsWith('drbd'));
+}

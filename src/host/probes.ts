@@ -2,7 +2,9 @@ import { join } from 'node:path';
 import type { Element } from '../common/xml.js';
 import { listBridges } from './bridges.js';
 import { flashSize, listFirmware, type Firmware } from './firmware.js';
+import { baseImages } from './images.js';
 import { readLibvirtDefinition, type LibvirtObject } from './libvirt.js';
+import { resolvePath } from './mounts.js';
 import { installedEmulator, isExecutable, queryCapabilities, queryCpus } from './qemu.js';
 
 /** Everything that resolving and validating a domain needs to know about a host. Probes run only when called. */
@@ -12,6 +14,8 @@ export interface HostProbes {
   readonly capabilities: typeof queryCapabilities;
   readonly cpus: typeof queryCpus;
   readonly bridges: typeof listBridges;
+  readonly baseImages: typeof baseImages;
+  readonly resolvePath: typeof resolvePath;
   readonly flashSize: typeof flashSize;
   readonly firmware: () => Promise<readonly Firmware[]>;
   readonly libvirt: (kind: LibvirtObject, name: string) => Promise<Element | undefined>;
@@ -25,6 +29,8 @@ export function hostProbes(root = '/'): HostProbes {
     capabilities: queryCapabilities,
     cpus: queryCpus,
     bridges: listBridges,
+    baseImages,
+    resolvePath,
     flashSize: (path) => flashSize(join(root, path)),
     firmware: () => listFirmware(root),
     libvirt: (kind, name) => readLibvirtDefinition(root, kind, name),

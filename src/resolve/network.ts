@@ -1,6 +1,8 @@
 import { AgentError, quote } from '../common/error.js';
+import { shellWord } from '../common/shell-word.js';
 import { attributeAt, find, findAll, type Element } from '../common/xml.js';
-import { attempt, type Resolver } from './resolution.js';
+import { bridgeAdvice, bridgeOptions, networkNames } from '../domain/network-name.js';
+import { attempt, type Resolution, type Resolver } from './resolution.js';
 
 /** One `--bridge [SOURCE=]NAME` option. */
 export interface BridgeOption {
@@ -9,18 +11,57 @@ export interface BridgeOption {
   readonly bridge: string;
 }
 
-/** Interface types with an emulated NIC. The guest's hardware stays the same when the back end changes. */
-const REPLACEABLE = [
-  'network',
-  'direct',
-  'user',
-  'ethernet',
-  'vhostuser',
-  'mcast',
-  'server',
-  'client',
-  'udp',
-];
+/** Every other type has an emulated NIC, so the guest's hardware stays the same when the back end changes. */
+function isReplaceable(nic: Element): boolean {
+  return (nic.attributes.get('type') ?? 'hostdev') !== 'hostdev';
+}
+
+function optionFor(nic: Element, index: number, options: readonly BridgeOption[]): BridgeOption | undefined {
+  if (!isReplaceable(nic)) return undefined;
+  return (
+    options.find(({ source }) => source !== undefined && networkNames(nic, index).includes(source)) ??
+    options.find(({ source }) => source === undefined && nic.attributes.get('type') !== 'bridge')
+  );
+}
+
+/** A guest such as a firewall relies on the separation of its networks. */
+function warnOfJoins(nics: readonly Element[], options: readonly BridgeOption[], result: Resolution): void {
+  const ports = nics.map((nic, index) => ({
+    nic,
+    network: networkNames(nic, index)[0],
+    bridge: optionFor(nic, index, options)?.bridge ?? attributeAt(nic, 'source', 'bridge'),
+  }));
+  for (const bridge of new Set(options.map((option) => option.bridge))) {
+    const joined = ports.filter((port) => port.bridge === bridge);
+    const networks = [...new Set(joined.map(({ network }) => quote(network)))];
+    if (!joined[0] || networks.length < 2) continue;
+    const advice = networks.map((network, index) => `--bridge ${shellWord(`${network}=NAME${index + 1}`)}`);
+    result.warn(
+      joined[0].nic,
+      `--bridge joins the separate networks ${networks.join(' and ')} on bridge ${bridge}; to keep them apart, use ${advice.join(' ')}`,
+    );
+  }
+}
+
+/**
+ * The `--bridge` values that another import needs. A port setting needs one too, because its bridge is an Open vSwitch
+ * bridge or carries several VLANs. `input` and `output` are the domain before and after the resolvers ran.
+ */
+export function missingBridgeOptions(
+  input: Element,
+  output: Element,
+  options: readonly BridgeOption[],
+): string[] {
+  const [advised, resolved] = [bridgeOptions(input), findAll(output, 'devices/interface')];
+  const missing = findAll(input, 'devices/interface').flatMap((nic, index) => {
+    const hasBridge = resolved[index]?.attributes.get('type') === 'bridge';
+    const isUsable = hasBridge && !find(nic, 'virtualport') && !find(nic, 'vlan');
+    return isUsable || !isReplaceable(nic) || optionFor(nic, index, options) ? [] : (advised[index] ?? []);
+  });
+  return [...new Set(missing)].map((option, index, all) =>
+    all.length > 1 ? `${option}${index + 1}` : option,
+  );
+}
 
 function connect(nic: Element, bridge: string): void {
   // These belong to the old back end. libvirt names a macvtap device in <target>.
@@ -37,21 +78,18 @@ function connect(nic: Element, bridge: string): void {
 export function assignBridges(options: readonly BridgeOption[]): Resolver {
   return async (domain, result, host) => {
     const unused = new Set(options);
-    for (const nic of findAll(domain, 'devices/interface')) {
-      const type = nic.attributes.get('type') ?? '';
-      if (type !== 'bridge' && !REPLACEABLE.includes(type)) continue;
-      const names = ['network', 'bridge', 'dev'].flatMap((name) => attributeAt(nic, 'source', name) ?? []);
-      const option =
-        options.find(({ source }) => source !== undefined && names.includes(source)) ??
-        options.find(({ source }) => source === undefined && type !== 'bridge');
+    const nics = findAll(domain, 'devices/interface');
+    warnOfJoins(nics, options, result);
+    for (const [index, nic] of nics.entries()) {
+      const option = optionFor(nic, index, options);
       if (!option) continue;
       unused.delete(option);
       const name = attributeAt(nic, 'source', 'network');
       const network = name === undefined ? undefined : await attempt(host.libvirt('network', name));
       if (network && !(network instanceof AgentError)) inheritPortSettings(network, nic);
       connect(nic, option.bridge);
-      const before = names[0] === undefined ? '' : ` ('${quote(names[0])}')`;
-      result.changed(nic, `connected the interface of type '${type}'${before} to bridge ${option.bridge}`);
+      const before = `'${nic.attributes.get('type') ?? ''}' ('${quote(networkNames(nic, index)[0])}')`;
+      result.changed(nic, `connected the interface of type ${before} to bridge ${option.bridge}`);
     }
     for (const { source, bridge } of unused)
       result.notice(
@@ -106,13 +144,15 @@ function bridgeOf(network: Element | AgentError | undefined, nic: Element): Look
 
 /** Replaces each libvirt network with its bridge on this host. */
 export const resolveNetworks: Resolver = async (domain, result, host) => {
-  for (const nic of findAll(domain, 'devices/interface')) {
+  const advised = bridgeOptions(domain);
+  for (const [index, nic] of findAll(domain, 'devices/interface').entries()) {
     if (nic.attributes.get('type') !== 'network') continue;
+    const advice = bridgeAdvice(advised[index] ?? 'NAME');
     const name = attributeAt(nic, 'source', 'network') ?? '';
     const subject = `network '${quote(name)}'`;
     const found = bridgeOf(await attempt(host.libvirt('network', name)), nic);
     if ('problem' in found) {
-      result.failed(nic, 'libvirt-network', `${subject} ${found.problem}; run kemari import --bridge NAME`);
+      result.failed(nic, 'libvirt-network', `${subject} ${found.problem}; run ${advice}`);
       continue;
     }
     connect(nic, found.bridge);
@@ -121,7 +161,7 @@ export const resolveNetworks: Resolver = async (domain, result, host) => {
       result.notice(
         nic,
         `${subject} (${found.mode}) is local to each host, so connections through it do not survive a failover; ` +
-          'to keep them, use a bridge on a LAN that all nodes share (kemari import --bridge NAME)',
+          `to keep them, use a bridge on a LAN that all nodes share (${advice})`,
       );
   }
 };

@@ -10,12 +10,18 @@ export type Resolver = (domain: Element, result: Resolution, host: HostProbes) =
 /** Collects what the resolvers did. All lines refer to the original text. */
 export class Resolution {
   readonly changes: Finding[] = [];
+  /** Consequences of an option that the user may not have intended. */
+  readonly warnings: Finding[] = [];
   readonly notices: Finding[] = [];
   readonly failures: Finding[] = [];
 
   /** Records an edit. The text is in the past tense. */
   changed({ line }: Element, text: string): void {
     this.changes.push({ line, text: printable(text) });
+  }
+
+  warn({ line }: Element, text: string): void {
+    this.warnings.push({ line, text: printable(text) });
   }
 
   notice({ line }: Element, text: string): void {

@@ -1,8 +1,11 @@
 // Resolvers edit the parsed document, and the pure reader in src/domain then reads the result.
-import type { XmlDocument } from '../common/xml.js';
+import { find, type XmlDocument } from '../common/xml.js';
 import type { Finding } from '../domain/finding.js';
+import { hasForeignArchitecture } from '../domain/platform.js';
 import { inspectDomain, type Allowed, type DomainReport } from '../domain/read-domain.js';
 import type { HostProbes } from '../host/probes.js';
+import { pinAddresses } from './addresses.js';
+import { inspectChains, type Chain } from './backing-chain.js';
 import { resolveCpu } from './cpu.js';
 import { dropFeatures } from './drop.js';
 import { resolveEmulator } from './emulator.js';
@@ -10,7 +13,7 @@ import { replaceForeignLoader, selectFirmware } from './firmware.js';
 import { resolveHpet } from './hpet.js';
 import { resolveMacAddresses, resolveUuid } from './identity.js';
 import { resolveMachine } from './machine.js';
-import { assignBridges, resolveNetworks, type BridgeOption } from './network.js';
+import { assignBridges, missingBridgeOptions, resolveNetworks, type BridgeOption } from './network.js';
 import { reportMissingNvram, resolveNvram } from './nvram.js';
 import { Resolution, type Resolver } from './resolution.js';
 import { resolveVolumes } from './volume.js';
@@ -30,6 +33,10 @@ export interface ImportChoices {
 
 export interface ImportReport extends DomainReport {
   readonly changes: readonly Finding[];
+  readonly warnings: readonly Finding[];
+  readonly chains: readonly Chain[];
+  /** The values of `--bridge` that the remaining problems need, with a placeholder for each bridge. */
+  readonly missingBridges: readonly string[];
 }
 
 function byLine<T extends Finding>(...lists: readonly (readonly T[])[]): T[] {
@@ -42,7 +49,7 @@ async function run(
   host: HostProbes,
 ): Promise<Resolution> {
   const result = new Resolution();
-  if (document.root.name === 'domain')
+  if (document.root.name === 'domain' && !hasForeignArchitecture(document.root))
     for (const resolver of resolvers) await resolver(document.root, result, host);
   return result;
 }
@@ -71,17 +78,49 @@ export async function resolveForStart(
   return { ...report, notices: byLine(result.changes, report.notices) };
 }
 
+/** Like {@link resolveForStart}, but also compares each <backingStore> with the image headers. */
+export async function resolveForCheck(
+  document: XmlDocument,
+  allowed: Allowed,
+  host: HostProbes,
+): Promise<DomainReport & Pick<ImportReport, 'chains'>> {
+  const report = await resolveForStart(document, allowed, host);
+  const chains = await inspectChains(document.root, host);
+  const differences = chains.flatMap(({ difference }) => difference ?? []);
+  const vm = differences.length === 0 ? report.vm : undefined;
+  return { ...report, vm, refusals: byLine(report.refusals, differences), chains };
+}
+
+/** Removes each <backingStore> that only repeats the headers. It would not fit the blank image of a replica. */
+function settleChains(chains: readonly Chain[], result: Resolution): void {
+  for (const { disk, difference, isConfirmed, bases } of chains) {
+    if (difference) result.failures.push({ ...difference, feature: 'backing-store' });
+    const store = find(disk, 'backingStore');
+    if (!store || !isConfirmed || bases.length === 0) continue;
+    store.remove();
+    result.changed(store, 'removed <backingStore>, because the image headers name the same base images');
+  }
+}
+
 /** Edits the document so that it means the same on every node. */
 export async function resolveForImport(
   document: XmlDocument,
   { allowed, bridges, drop }: ImportChoices,
   host: HostProbes,
 ): Promise<ImportReport> {
-  const result = await run(
-    document,
-    [...AT_IMPORT, assignBridges(bridges), ...AT_START, reportMissingNvram],
-    host,
-  );
+  const input = document.root;
+  const resolvers = [...AT_IMPORT, assignBridges(bridges), ...AT_START, reportMissingNvram, pinAddresses];
+  const result = await run(document, resolvers, host);
+  const chains = await inspectChains(document.root, host);
+  settleChains(chains, result);
+  const needed = missingBridgeOptions(input, document.root, bridges);
   const dropped = dropFeatures(document, drop, allowed);
-  return { ...inspect(document, allowed, result), changes: byLine(result.changes, dropped) };
+  const report = inspect(document, allowed, result);
+  return {
+    ...report,
+    changes: byLine(result.changes, dropped),
+    warnings: result.warnings,
+    chains,
+    missingBridges: hasForeignArchitecture(input) ? [] : needed,
+  };
 }

@@ -6,8 +6,6 @@ test.each([
   "<graphics type='vnc'><listen type='none'/></graphics>",
   "<graphics type='vnc' socket='/run/vnc.sock'/>",
   "<graphics type='vnc'><listen type='socket' socket='/run/vnc.sock'/></graphics>",
-  "<graphics type='vnc'><listen type='address' address='10.0.0.1'/></graphics>",
-  "<graphics type='vnc'><listen type='network' network='admin'/></graphics>",
   "<graphics type='vnc'/><video><model type='none'/></video>",
   "<graphics type='spice'/>",
   "<graphics type='spice' tlsPort='5901'/>",
@@ -23,6 +21,18 @@ test.each([
   ["<graphics type='vnc'/>", '127.0.0.1', null, 'video'],
   ["<graphics type='spice' port='5903' autoport='yes'/>", '127.0.0.1', null, 'spice'],
   ["<graphics type='vnc' port='5903' listen='0.0.0.0'/>", '127.0.0.1', 5903, 'loopback-only'],
+  [
+    "<graphics type='vnc'><listen type='address' address='10.0.0.1'/></graphics>",
+    '127.0.0.1',
+    null,
+    'loopback-only',
+  ],
+  [
+    "<graphics type='vnc'><listen type='network' network='admin'/></graphics>",
+    '127.0.0.1',
+    null,
+    'loopback-only',
+  ],
   ["<graphics type='vnc' listen='::'/>", '::1', null, 'loopback-only'],
   [
     "<graphics type='spice' port='5901'/><graphics type='vnc' port='5902'/>",

@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { DEVICES, GLOBALS } from '../../src/domain/qemu-arguments.js';
 import { ADAPTED } from '../../src/domain/support/adapted.js';
+import { MINOR } from '../../src/domain/support/minor.js';
 import { REFUSED } from '../../src/domain/support/refused.js';
 import type { RefusedRow, Row } from '../../src/domain/support/row.js';
 import { SUPPORTED } from '../../src/domain/support/supported.js';
@@ -31,8 +32,12 @@ function tables(): string {
     ),
     section(
       'Adapted',
-      ['XML', 'Notice'],
-      Object.values(ADAPTED).map((row) => [xmlOf(row), markdown(row.effect)]),
+      ['XML', 'Notice', 'Minor'],
+      Object.entries(ADAPTED).map(([feature, row]) => [
+        xmlOf(row),
+        markdown(row.effect),
+        MINOR.includes(feature) ? code(feature) : '',
+      ]),
     ),
     section(
       'Refused',

@@ -113,5 +113,6 @@ test.each([
 test('a plain loader without <nvram> stays without a variable store', async () => {
   const text = domain("<loader readonly='yes' type='pflash'>/fw/60-plain.code</loader>", '');
   const { vm, changes } = await atImport(text, await hostWith(installed));
-  expect([vm?.firmware, vm?.nvram, changes]).toEqual(['/fw/60-plain.code', undefined, []]);
+  expect([vm?.firmware, vm?.nvram]).toEqual(['/fw/60-plain.code', undefined]);
+  expect(changes).toMatchObject([{ text: expect.stringContaining('wrote the PCI addresses') as string }]);
 });

@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { onTestFinished } from 'vitest';
+import { AgentError } from '../../src/common/error.js';
 import type { Finding } from '../../src/domain/finding.js';
 import { parseDomain } from '../../src/domain/read-domain.js';
 import { hostProbes, type HostProbes } from '../../src/host/probes.js';
@@ -25,6 +26,14 @@ export async function hostWith(files: Readonly<Record<string, string | Buffer>> 
     await writeFile(join(root, path), content);
   }
   return hostProbes(root);
+}
+
+/** Like {@link hostWith}, but without QEMU. Such a host imports only versioned machine types, and does so quickly. */
+export async function hostWithoutQemu(files: Readonly<Record<string, string>> = {}): Promise<HostProbes> {
+  return {
+    ...(await hostWith(files)),
+    capabilities: () => Promise.reject(new AgentError('missing-requirement', 'no QEMU')),
+  };
 }
 
 export function atStart(text: string, host: HostProbes) {

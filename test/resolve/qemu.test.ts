@@ -6,6 +6,8 @@ import { atImport, atStart, domainText, lineOf, textOf } from './fixture.js';
 
 const host = hostProbes();
 const withMachine = (attribute: string) => domainText('machine-alias').replace(/machine='\w+'/, attribute);
+/** Import also writes the PCI addresses of this domain. */
+const ADDRESSES = { line: lineOf(withMachine(''), '<devices') };
 
 test.each([
   ["machine='q35'", 'q35'],
@@ -22,14 +24,14 @@ test.each([
   const text = withMachine(attribute);
   const { vm, changes } = await atImport(text, host);
   expect(vm?.machine).toBe(expected);
-  expect(changes).toMatchObject([{ line: lineOf(text, '<type') }]);
+  expect(changes).toMatchObject([{ line: lineOf(text, '<type') }, ADDRESSES]);
   expect(textOf(changes)).toContain(expected);
 });
 
 test('import keeps an older machine type that QEMU has', async () => {
   expect(await atImport(withMachine("machine='pc-q35-6.2'"), host)).toMatchObject({
     vm: { machine: 'pc-q35-6.2' },
-    changes: [],
+    changes: [ADDRESSES],
   });
 });
 
@@ -43,7 +45,7 @@ test('host-model resolves to a model that QEMU starts with every feature enforce
   const text = domainText('cpu-host-model').replace("type='kvm'", "type='qemu'");
   const { vm, output } = await atImport(text, host);
   expect(output).not.toContain('host-model');
-  expect((await atStart(text, host)).vm).toEqual(vm);
+  expect((await atStart(text, host)).vm?.cpu).toBe(vm?.cpu ?? 'refused');
   const options = ['-accel', 'tcg', '-S', '-nodefaults', '-display', 'none', '-monitor', 'stdio'];
   const qemu = await execa(DEFAULT_EMULATOR, [...options, '-cpu', `${vm?.cpu ?? ''},enforce`], {
     input: 'quit\n',

@@ -25,7 +25,7 @@ export const setupCommands: readonly Command[] = [
     description:
       'Check a domain XML file and show the VM as this host would run it. Adapted settings are listed as notices. If a setting is refused, all problems are listed by line and the exit code is 2.',
     kind: 'operator',
-    arguments: [{ name: 'file', required: true, summary: 'libvirt domain XML' }],
+    arguments: [{ name: 'file', required: true, summary: 'libvirt domain XML, or - for standard input' }],
     switches: [
       {
         name: 'allow-qemu-commandline',
@@ -45,10 +45,10 @@ export const setupCommands: readonly Command[] = [
     name: 'import',
     summary: 'Import a libvirt domain',
     description:
-      'Copy a libvirt domain and pin the settings that depend on the host: machine type, CPU model, firmware, emulator, networks and storage volumes. A missing UUID or MAC address is generated. If problems remain, the file is still written and the exit code is 2.',
+      'Copy a libvirt domain and pin the settings that depend on the host: machine type, CPU model, firmware, emulator, networks and storage volumes. A missing UUID or MAC address is generated, and missing PCI addresses are assigned as libvirt does. If problems remain, the file is still written and the exit code is 2.',
     kind: 'operator',
     arguments: [
-      { name: 'file', required: true, summary: 'Output of virsh dumpxml' },
+      { name: 'file', required: true, summary: 'Output of virsh dumpxml, or - for standard input' },
       { name: 'output', required: false, summary: 'File to write (default: /etc/kemari/NAME.xml)' },
     ],
     options: [
@@ -70,9 +70,11 @@ export const setupCommands: readonly Command[] = [
         summary: 'Accept <qemu:commandline>, as allow_qemu_commandline=true does',
       },
       { name: 'force', summary: 'Overwrite an existing file' },
+      { name: 'verbose', summary: 'Also list the minor notices' },
     ],
     examples: [
       ['kemari import /etc/libvirt/qemu/db.xml', 'Write /etc/kemari/db.xml and print the next steps'],
+      ['virsh dumpxml --inactive --security-info db | kemari import -', 'Read the domain from a pipe'],
       ['kemari import db.xml --bridge br0 --drop tpm', 'Move the guest to bridge br0 and remove its TPM'],
     ],
     run: async (_env, given) =>
@@ -82,6 +84,7 @@ export const setupCommands: readonly Command[] = [
         bridge: given.options.get('bridge') ?? [],
         drop: given.options.get('drop') ?? [],
         force: given.switches.has('force'),
+        verbose: given.switches.has('verbose'),
         allowed: { qemu_commandline: given.switches.has('allow-qemu-commandline') },
       }),
   },

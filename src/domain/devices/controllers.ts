@@ -1,5 +1,6 @@
 // Storage and virtio-serial controllers. A controller that no device uses is omitted.
 import {
+  impliedController,
   readPciDevice,
   readVirtioDevice,
   VIRTIO_MODELS,
@@ -14,8 +15,16 @@ import type { SerialPort } from './channels.js';
 import type { Controller } from './controller-list.js';
 import type { DriveAddress } from './drive-address.js';
 
-export function controllerDevice({ element, declaration }: Controller, connector: Connector): PciDevice {
-  return declaration ? readPciDevice(declaration, connector) : { element, connector };
+/** `model` is the one that libvirt gives an implicit controller. */
+export function controllerDevice(controller: Controller, connector: Connector, model?: string): PciDevice {
+  const { element, declaration, type, index } = controller;
+  if (declaration) return readPciDevice(declaration, connector);
+  // An implicit SCSI controller is refused, and the user adds another one.
+  return {
+    element,
+    connector,
+    declaration: type === 'scsi' ? undefined : impliedController(type, index, model),
+  };
 }
 
 export function omitUnless(isUsed: boolean, { declaration }: Controller, pci: PciDevice): PciDevice {
@@ -57,7 +66,7 @@ function readVirtioSerial(controller: Controller, agent: SerialPort | undefined)
     element.adapt('virtio-serial-ports', [], `${ports} ports`);
   const pci: PciDevice = declaration
     ? readVirtioDevice(declaration, declaration.choice('model', VIRTIO_MODELS))
-    : { element, connector: 'express', virtio: 'virtio' };
+    : { ...controllerDevice(controller, 'express'), virtio: 'virtio' };
   return {
     pci: omitUnless(isUsed, controller, pci),
     value: {

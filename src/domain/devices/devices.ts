@@ -1,5 +1,5 @@
 import type { ElementReader } from '../element-reader.js';
-import type { BootDevice } from '../machine/os.js';
+import { readBootDevices } from '../machine/os.js';
 import type { Settings } from '../machine/settings.js';
 import { readBridges } from '../pci/bridges.js';
 import type { PciDevice } from '../pci/device.js';
@@ -7,6 +7,7 @@ import { attach, layOutPci, type Unplaced } from '../pci/layout.js';
 import type { Platform } from '../platform.js';
 import { pathText } from '../values.js';
 import type { Attachment, Vm } from '../vm.js';
+import { checkBootOrder } from './boot.js';
 import { readChannels } from './channels.js';
 import { listControllers } from './controller-list.js';
 import { readController } from './controllers.js';
@@ -15,6 +16,7 @@ import { readGraphics } from './graphics.js';
 import { readInputs } from './input.js';
 import { readInterfaces } from './interfaces.js';
 import { readBalloons, readSoundCards } from './omitted.js';
+import { readRefusedDevices } from './refused-pci.js';
 import { readRng } from './rng.js';
 import { readConsoleLog } from './serial.js';
 import { readUsb } from './usb.js';
@@ -45,10 +47,11 @@ function pciOf(...devices: readonly (Unplaced<Attachment> | undefined)[]): PciDe
 export function readDevices(
   devices: ElementReader,
   platform: Platform,
-  bootDevices: readonly BootDevice[],
+  os: ElementReader | undefined,
 ): Hardware {
-  const interfaces = readInterfaces(devices);
-  const { drives, disks, cdroms } = readStorage(devices, platform, bootDevices);
+  const interfaces = readInterfaces(devices, platform);
+  const { drives, disks, cdroms } = readStorage(devices, platform, readBootDevices(os));
+  checkBootOrder(os, devices, drives);
   const channels = readChannels(devices);
   const inputs = readInputs(devices);
   const rng = readRng(devices.child('rng'));
@@ -73,15 +76,22 @@ export function readDevices(
           : readController(one, platform, driveAddresses, channels.agentPort)) ?? [],
     );
 
+  const isPassthrough = ({ element }: PciDevice): boolean => element.attribute('type') === 'hostdev';
   // libvirt assigns missing addresses in this order.
   const pciDevices = [
-    ...pciOf(...interfaces),
+    ...readRefusedDevices(devices, 'filesystem'),
+    ...pciOf(...interfaces).filter((one) => !isPassthrough(one)),
     ...readSoundCards(devices, platform),
     ...pciOf(...controllers, ...disks),
+    ...pciOf(...interfaces).filter(isPassthrough),
+    ...readRefusedDevices(devices, 'hostdev'),
     ...readBalloons(devices),
     ...pciOf(rng, ...watchdogs.devices, video.primary),
     ...video.omitted,
-    ...pciOf(...inputs.virtio, ...panic.devices),
+    ...readRefusedDevices(devices, 'shmem'),
+    ...pciOf(...inputs.virtio),
+    ...readRefusedDevices(devices, 'iommu', 'vsock', 'memory', 'crypto'),
+    ...pciOf(...panic.devices),
   ];
   const bridges = readBridges(
     listed.filter(({ type }) => type === 'pci'),

@@ -1,4 +1,4 @@
-import type { DiskFormat, DiskSource } from '../disk-source.js';
+import { isDrbdPath, type DiskFormat, type DiskSource } from '../disk-source.js';
 import type { ElementReader } from '../element-reader.js';
 import { absolutePath, matching, numberAttribute } from '../values.js';
 
@@ -10,10 +10,11 @@ const LOCAL_SOURCES = {
   block: { attribute: 'dev', example: '/dev/vg0/vm1' },
 };
 
-function readNetworkSource(source: ElementReader): DiskSource | undefined {
+function readNetworkSource(disk: ElementReader, source: ElementReader): DiskSource | undefined {
   if (source.attribute('protocol') !== 'nbd') {
     source.refuse('storage-protocol', ['protocol']);
     source.skipRest();
+    disk.child('auth')?.skipRest();
     return undefined;
   }
   source.choice('tls', ['no']);
@@ -37,12 +38,28 @@ export function isEmptyDrive(disk: ElementReader): boolean {
   return ['file', 'dev', 'dir', 'protocol', 'volume'].every((name) => !source?.attribute(name));
 }
 
+/** cryptsetup opens a raw LUKS volume, but not the LUKS payload of a qcow2 image. */
+function refuseEncryption(disk: ElementReader): void {
+  const encryption = disk.child('encryption') ?? disk.child('source')?.child('encryption');
+  encryption?.refuse(disk.child('driver')?.attribute('type') === 'qcow2' ? 'luks-image' : 'luks-volume');
+  encryption?.skipRest();
+}
+
+function readBackingStore(disk: ElementReader): void {
+  for (const store of disk.children('backingStore')) {
+    if (store.children('source').length > 0) store.adapt('backing-store');
+    store.skipRest();
+  }
+}
+
 /** Returns undefined after a refusal. */
 export function readSource(disk: ElementReader): DiskSource | undefined {
+  refuseEncryption(disk);
+  readBackingStore(disk);
   const type = disk.attribute('type') ?? 'file';
   if (type === 'network') {
     const source = disk.requiredChild('source', `<source protocol='nbd' name='vm1'>${HOST_EXAMPLE}</source>`);
-    return source && readNetworkSource(source);
+    return source && readNetworkSource(disk, source);
   }
   if (type !== 'file' && type !== 'block') {
     disk.refuse(type === 'volume' ? 'storage-volume' : 'storage-protocol', ['type']);
@@ -52,6 +69,7 @@ export function readSource(disk: ElementReader): DiskSource | undefined {
   const { attribute, example } = LOCAL_SOURCES[type];
   const source = disk.requiredChild('source', `<source ${attribute}='${example}'/>`);
   const path = source && absolutePath(source, source.required(attribute, example));
+  if (path !== undefined && isDrbdPath(path)) source?.adapt('drbd', [attribute]);
   return path === undefined ? undefined : { kind: 'local', path };
 }
 

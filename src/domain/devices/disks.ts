@@ -54,7 +54,9 @@ function readTarget(disk: ElementReader, { isQ35 }: Platform): Pick<Drive, 'name
   const bus = busOf(target);
   if (bus === 'virtio') return { name, address: undefined };
   if (bus !== 'scsi' && bus !== 'sata' && bus !== 'ide') {
-    target?.refuse('disk-bus', ['dev', 'bus']);
+    const isReadOnlyDisk = disk.attribute('device') !== 'cdrom' && disk.child('readonly') !== undefined;
+    target?.refuse(isReadOnlyDisk ? 'read-only-bus' : 'disk-bus', ['dev', 'bus']);
+    disk.child('address')?.skipRest();
     return { name, address: undefined };
   }
   const address = readDriveAddress(disk, bus, name);
@@ -114,7 +116,10 @@ function readDisk({ element, name, address, boot_order }: Drive, { isQ35 }: Plat
     readOnly?.invalid("is not possible for an IDE or SATA disk: remove it, or write bus='virtio'");
   const all = { ...(address && driveAddressProperties(address, isQ35)), ...identity.properties };
   return {
-    pci: address ? undefined : readVirtioDevice(element, element.choice('model', VIRTIO_MODELS)),
+    pci:
+      busOf(element.child('target')) === 'virtio'
+        ? readVirtioDevice(element, element.choice('model', VIRTIO_MODELS))
+        : undefined,
     value: {
       name,
       source: readSource(element) ?? { kind: 'local', path: '' },
@@ -161,7 +166,9 @@ function readCdrom({ element, name, address, boot_order }: Drive, { isQ35 }: Pla
         properties: properties({ ...driveAddressProperties(address, isQ35), ...identity, serial }),
       },
     ];
-  element.invalid("is a CD-ROM drive on an unsuitable bus: write bus='sata' in <target>");
+  // Any other bus has already been refused.
+  if (busOf(element.child('target')) === 'virtio')
+    element.invalid("is a CD-ROM drive on an unsuitable bus: write bus='sata' in <target>");
   element.child('address')?.skipRest();
   return [];
 }

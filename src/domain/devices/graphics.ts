@@ -1,6 +1,6 @@
 // Kemari's VNC server has no authentication. It listens only on loopback, and only if the XML asks for an
-// unencrypted listener that is reachable there.
-import type { ElementReader } from '../element-reader.js';
+// unencrypted TCP listener.
+import { excerpt, type ElementReader } from '../element-reader.js';
 import { numberAttribute, YES_NO } from '../values.js';
 import type { Vm } from '../vm.js';
 
@@ -9,12 +9,6 @@ const LOOPBACK = new Map([
   ['127.0.0.1', '127.0.0.1'],
   ['localhost', '127.0.0.1'],
   ['::1', '::1'],
-]);
-const WILDCARD = new Map([
-  ['0.0.0.0', '127.0.0.1'],
-  ['0', '127.0.0.1'],
-  ['::', '::1'],
-  ['::0', '::1'],
 ]);
 
 function requiresTls(spice: ElementReader): boolean {
@@ -25,13 +19,14 @@ function requiresTls(spice: ElementReader): boolean {
   );
 }
 
-/** Returns the IP address that the XML asks for. Other kinds of listener give an empty string. */
-function readListenAddress(graphics: ElementReader): string {
+/** Returns the address or network that the XML asks for, or undefined if the listener has no TCP port. */
+function readListenAddress(graphics: ElementReader): string | undefined {
   const listens = graphics.children('listen');
   for (const listen of listens) listen.skipRest();
   const own = graphics.attribute('listen');
   const type = listens[0]?.choice('type', ['address', 'network', 'socket', 'none']) ?? 'address';
-  if (graphics.attribute('socket') !== undefined || type !== 'address') return '';
+  if (graphics.attribute('socket') !== undefined || type === 'socket' || type === 'none') return undefined;
+  if (type === 'network') return `network ${listens[0]?.attribute('network') ?? ''}`;
   return listens[0]?.attribute('address') ?? own ?? '127.0.0.1';
 }
 
@@ -46,15 +41,16 @@ function readListener(graphics: ElementReader): Vm['vnc'] {
   // With autoport, a live dump shows the port that libvirt chose.
   const isAutomatic = graphics.choice('autoport', YES_NO) === 'yes' || given === '-1';
   const requested = readListenAddress(graphics);
-  const address = LOOPBACK.get(requested) ?? WILDCARD.get(requested);
   const lacksPlainPort = type === 'spice' && (requiresTls(graphics) || (!isAutomatic && given === '0'));
-  if (address === undefined || lacksPlainPort) {
+  if (!requested || lacksPlainPort) {
     graphics.adapt('no-listener', ['type', 'listen']);
     return undefined;
   }
   if (type === 'spice') graphics.adapt('spice', ['type']);
   graphics.adapt('no-password');
-  if (WILDCARD.has(requested)) graphics.adapt('loopback-only', [], `${address} instead of ${requested}`);
+  const address = LOOPBACK.get(requested) ?? (requested.includes(':') ? '::1' : '127.0.0.1');
+  if (!LOOPBACK.has(requested))
+    graphics.adapt('loopback-only', [], `${address} instead of ${excerpt(requested)}`);
   return {
     address,
     port: isAutomatic || given === '0' ? undefined : numberAttribute(graphics, 'port', PORT_RANGE),

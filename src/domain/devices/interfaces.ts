@@ -1,11 +1,13 @@
 import type { ElementReader } from '../element-reader.js';
 import { readPciDevice, readVirtioDevice, VIRTIO_MODELS, type PciDevice } from '../pci/device.js';
 import type { Unplaced } from '../pci/layout.js';
+import type { Platform } from '../platform.js';
 import { matching, refuseDuplicates, requiredNumber } from '../values.js';
 import { NIC_MODELS, type NetworkInterface } from '../vm.js';
 
 const INTERFACES_MAX = 8;
 const MTU_RANGE = [68, 65_521] as const;
+const OFFLOADS = ['csum', 'gso', 'tso4', 'tso6', 'ecn', 'ufo', 'mrg_rxbuf'];
 const MAC_EXAMPLE = '52:54:00:6b:00:01';
 
 /** IFNAMSIZ is 16 bytes including the terminator. */
@@ -33,7 +35,7 @@ function readMac(element: ElementReader): string | undefined {
   );
 }
 
-function readBridgeName(element: ElementReader): string | undefined {
+function readBridgeName(element: ElementReader, bridgeOption: string): string | undefined {
   const type = element.required('type', 'bridge') ?? 'bridge';
   // A live dump names the bridge of a libvirt network.
   if (type === 'bridge' || (type === 'network' && element.child('source')?.attribute('bridge'))) {
@@ -41,8 +43,10 @@ function readBridgeName(element: ElementReader): string | undefined {
     if (type === 'network') source?.adapt('network-bridge', ['network', 'bridge']);
     return source && interfaceName(source, source.required('bridge', 'br0'));
   }
-  if (type === 'network') element.refuseMissing('libvirt-network', 'a bridge');
-  else element.refuse(type === 'hostdev' ? 'hostdev' : 'interface-type', ['type']);
+  if (type === 'hostdev') {
+    element.refuse('hostdev', ['type']);
+    element.skipRest();
+  } else element.refuseNetwork(type === 'network' ? 'libvirt-network' : 'interface-type', bridgeOption);
   element.child('source')?.skipRest();
   return undefined;
 }
@@ -61,13 +65,18 @@ function readModel(element: ElementReader): { model: NetworkInterface['model']; 
   if (virtio) return { model: 'virtio', pci: readVirtioDevice(element, virtio) };
   const model = NIC_MODELS.find((one) => one === name);
   if (!model) child?.refuse('nic-model', ['type']);
-  return {
-    model: model ?? 'e1000',
-    pci: readPciDevice(element, model === 'e1000e' ? 'express' : 'conventional'),
-  };
+  const isExpress = name === 'e1000e' || name === 'igb' || element.attribute('type') === 'hostdev';
+  return { model: model ?? 'e1000', pci: readPciDevice(element, isExpress ? 'express' : 'conventional') };
 }
 
-function readInterface(element: ElementReader): Unplaced<NetworkInterface> {
+/** Reports the settings that the guest would notice. The other contents of <driver> only tune the host. */
+function readDriver(driver: ElementReader | undefined): void {
+  if (Number(driver?.attribute('queues') ?? 1) > 1) driver?.adapt('nic-queues', ['queues']);
+  for (const side of ['host', 'guest']) driver?.child(side)?.omit('nic-offloads', OFFLOADS);
+}
+
+function readInterface(element: ElementReader, bridgeOption: string): Unplaced<NetworkInterface> {
+  readDriver(element.child('driver'));
   const { model, pci } = readModel(element);
   const mtu = requiredNumber(element.child('mtu'), 'size', MTU_RANGE, 1500);
   const link = element.child('link');
@@ -78,7 +87,7 @@ function readInterface(element: ElementReader): Unplaced<NetworkInterface> {
     pci,
     value: {
       mac: readMac(element) ?? '',
-      bridge: readBridgeName(element) ?? '',
+      bridge: readBridgeName(element, bridgeOption) ?? '',
       model,
       tap: readTap(element.child('target')),
       ...(mtu !== undefined && { mtu }),
@@ -86,8 +95,13 @@ function readInterface(element: ElementReader): Unplaced<NetworkInterface> {
   };
 }
 
-export function readInterfaces(devices: ElementReader): Unplaced<NetworkInterface>[] {
-  const interfaces = devices.children('interface').map((element) => ({ element, ...readInterface(element) }));
+export function readInterfaces(
+  devices: ElementReader,
+  { bridgeOptions }: Platform,
+): Unplaced<NetworkInterface>[] {
+  const interfaces = devices
+    .children('interface')
+    .map((element, index) => ({ element, ...readInterface(element, bridgeOptions[index] ?? 'NAME') }));
   if (interfaces.length < 1 || interfaces.length > INTERFACES_MAX)
     devices.invalid(`has ${interfaces.length} interfaces: a VM has 1 to ${INTERFACES_MAX}`);
   refuseDuplicates(interfaces, ({ value: { mac } }) => mac && `MAC address ${mac}`);

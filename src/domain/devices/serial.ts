@@ -22,7 +22,7 @@ function readLogFile(element: ElementReader | undefined, attribute: string): str
 }
 
 /** Returns the log file of the port, if it is the console and has one. */
-function readPort(port: ElementReader, isConsole: boolean): string | undefined {
+function readPort(port: ElementReader, isConsole: boolean, hasIsaPort: boolean): string | undefined {
   const type = port.attribute('type') ?? 'pty';
   if (type !== 'pty' && type !== 'file' && !TERMINAL_BACKENDS.includes(type)) {
     port.refuse('serial', ['type']);
@@ -30,7 +30,7 @@ function readPort(port: ElementReader, isConsole: boolean): string | undefined {
     return undefined;
   }
   if (!isConsole) {
-    port.omit('extra-console');
+    port.omit(!hasIsaPort && isVirtioConsole(port) ? 'virtio-console' : 'extra-console');
     return undefined;
   }
   port.child('target')?.child('model')?.choice('name', ['isa-serial']);
@@ -43,10 +43,11 @@ function readPort(port: ElementReader, isConsole: boolean): string | undefined {
 
 /** Returns the console's log file. libvirt lists the first serial port twice: as <serial> and as <console>. */
 export function readConsoleLog(devices: ElementReader): string | undefined {
+  const hasIsaPort = ['serial', 'console'].some((name) => devices.children(name).some(isFirstIsaPort));
   const logs = ['serial', 'console'].flatMap((name) => {
     const ports = devices.children(name);
     const first = ports.find(isFirstIsaPort);
-    return ports.map((port) => readPort(port, port === first));
+    return ports.map((port) => readPort(port, port === first, hasIsaPort));
   });
   return logs.find((path) => path !== undefined);
 }

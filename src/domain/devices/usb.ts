@@ -74,7 +74,11 @@ function readModel(controller: Controller, { isQ35 }: Platform): HostController[
 function translateController(host: HostController, isUsed: boolean, { isQ35 }: Platform): Unplaced<Device> {
   const { controller, driver, ports, ich9Function, isXhci } = host;
   const id = controllerId(controller.index);
-  const device = controllerDevice(controller, isXhci ? 'express' : 'conventional');
+  const device = controllerDevice(
+    controller,
+    isXhci ? 'express' : 'conventional',
+    isXhci ? 'qemu-xhci' : undefined,
+  );
   const isInChipset = !isQ35 && controller.index === 0 && driver === 'piix3-usb-uhci';
   const master = controller.declaration?.child('master');
   return {

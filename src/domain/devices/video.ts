@@ -44,7 +44,12 @@ export function readVideo(
     return {
       primary: {
         value: { memory_mib: DEFAULT_MIB },
-        pci: { element: graphics, connector: 'conventional', preferredSlots },
+        pci: {
+          element: graphics,
+          declaration: { name: 'video', attributes: {} },
+          connector: 'conventional',
+          preferredSlots,
+        },
       },
       omitted: [],
     };

@@ -42,7 +42,8 @@ export function readFirmware(os: ElementReader | undefined, { isBasic, isQ35 }: 
     nvram?.skipRest();
     return { image: undefined, nvram: undefined, isSecure: false };
   }
-  if (!isReadOnly && type !== 'rom')
+  if (loader.text().endsWith('/hvmloader')) loader.refuse('xen-loader');
+  else if (!isReadOnly && type !== 'rom')
     loader.invalid("must have readonly='yes': writes to the firmware image are not replicated");
   if (isSecure && !isQ35) loader.invalid("has secure='yes', which needs q35: use a pc-q35 machine type");
   if (!nvram && !isStateless) {

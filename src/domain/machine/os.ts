@@ -4,6 +4,8 @@ import type { QemuOption, Vm } from '../vm.js';
 
 /** Distributions use versions such as rhel9.4.0 or jammy. */
 const VERSIONED_MACHINE = /-\d+\.\d+$|^pc-(i440fx|q35)-./;
+/** The unversioned names for which kemari import finds a version. */
+const MACHINE_ALIAS = /^(pc|pc-i440fx|(pc-|ubuntu-)?q35|ubuntu|pc-[01]\.\d.*|rhel[56]\..*)$/;
 const CMDLINE_MAX = 2048;
 const TIMEOUT_MAX_MS = 65_535;
 
@@ -16,7 +18,8 @@ export function readMachineType(os: ElementReader | undefined): string | undefin
   matching(type, type.text(), /^hvm$/, 'hvm');
   if (type.attribute('machine') === undefined) type.refuseMissing('machine-alias', 'the attribute machine');
   const machine = qemuName(type, type.attribute('machine'), 'pc-q35-7.2');
-  if (machine !== undefined && !VERSIONED_MACHINE.test(machine)) type.refuse('machine-alias', ['machine']);
+  if (machine !== undefined && (!VERSIONED_MACHINE.test(machine) || machine.startsWith('xen')))
+    type.refuse(MACHINE_ALIAS.test(machine) ? 'machine-alias' : 'machine-type', ['machine']);
   return machine;
 }
 
@@ -39,10 +42,10 @@ export function readKernel(
   };
 }
 
+/** Returns the kinds of drive in the boot order. devices/boot.ts reads the network entries. */
 export function readBootDevices(os: ElementReader | undefined): BootDevice[] {
   return (os?.children('boot') ?? []).flatMap((boot) => {
     const device = boot.required('dev', 'hd') && boot.choice('dev', ['hd', 'cdrom', 'fd', 'network']);
-    if (device === 'network') boot.refuse('network-boot', ['dev']);
     if (device === 'fd') boot.adapt('empty-drive', ['dev']);
     return device === 'hd' || device === 'cdrom' ? [device] : [];
   });

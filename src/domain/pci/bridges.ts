@@ -1,7 +1,14 @@
 import type { ElementReader } from '../element-reader.js';
 import { numberAttribute, ON_OFF, properties } from '../values.js';
 import type { Properties } from '../vm.js';
-import { readPciDevice, SLOT_MAX, type Connector, type PciAddress, type PciDevice } from './device.js';
+import {
+  impliedController,
+  readPciDevice,
+  SLOT_MAX,
+  type Connector,
+  type PciAddress,
+  type PciDevice,
+} from './device.js';
 
 export interface BusType {
   readonly slots: readonly [first: number, last: number];
@@ -64,7 +71,8 @@ export function isExpressPort(bridge: Bridge | undefined): boolean {
 
 export function implicitBridge(element: ElementReader, index: number, model: BridgeModel): Bridge {
   const { drivers, connector } = BRIDGE_TYPES[model];
-  return { element, index, model, connector, driver: drivers[0] };
+  const declaration = impliedController('pci', index, model);
+  return { element, declaration, index, model, connector, driver: drivers[0] };
 }
 
 /** Returns undefined for the root bus and for a refused controller. */

@@ -1,4 +1,5 @@
 import type { ElementReader } from '../element-reader.js';
+import type { Implied } from '../finding.js';
 import { numberAttribute, ON_OFF, properties } from '../values.js';
 import type { Properties } from '../vm.js';
 
@@ -19,6 +20,8 @@ export type VirtioModel = (typeof VIRTIO_MODELS)[number];
 export interface PciDevice {
   /** Receives findings. For an implicit device, this is the element that implies it. */
   readonly element: ElementReader;
+  /** How the XML declares the device or could declare it. Absent if an address for it cannot be written. */
+  readonly declaration?: 'own' | Implied | undefined;
   readonly connector: Connector;
   /** The address from the XML. */
   readonly address?: PciAddress | undefined;
@@ -58,6 +61,7 @@ export function readPciDevice(element: ElementReader, connector: Connector): Pci
   };
   return {
     element,
+    declaration: 'own',
     connector,
     // libvirt treats 00:00 as a request to assign an address.
     address: address.bus === 0 && address.slot === 0 ? undefined : address,
@@ -66,6 +70,10 @@ export function readPciDevice(element: ElementReader, connector: Connector): Pci
       'acpi-index': numberAttribute(element.child('acpi'), 'index', [1, 16_383]),
     }),
   };
+}
+
+export function impliedController(type: string, index: number, model?: string): Implied {
+  return { name: 'controller', attributes: properties({ type, index, model }) };
 }
 
 export function readVirtioDevice(element: ElementReader, virtio: VirtioModel = 'virtio'): PciDevice {

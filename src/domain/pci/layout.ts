@@ -60,6 +60,16 @@ function placeholdersFor(placed: readonly Placed[], isQ35: boolean): Placed[] {
     });
 }
 
+/** Lets kemari import write the assigned addresses into the XML. */
+function recordAssignments(devices: readonly PciDevice[], tree: PciTree): void {
+  for (const { device, address } of withAddresses([...tree.bridges, ...devices], tree)) {
+    const { element, declaration } = device;
+    if (device.address || !declaration) continue;
+    if (declaration === 'own') element.assign(address, undefined);
+    else if (!device.isOmitted) element.assign(address, declaration);
+  }
+}
+
 /** `devices` must be in the order in which libvirt assigns addresses. */
 export function layOutPci(
   declared: readonly Bridge[],
@@ -69,6 +79,7 @@ export function layOutPci(
   const { isBasic, isQ35, isWindows, busesInArguments } = platform;
   if (isBasic) return { devices: [], attachments: new Map() };
   const tree = assignAddresses(declared, devices, isQ35);
+  recordAssignments(devices, tree);
   const present = withAddresses(devices, tree).filter(({ device }) => !device.isOmitted);
   const namedBuses = tree.bridges
     .map(({ index }) => index)

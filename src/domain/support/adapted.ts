@@ -6,7 +6,7 @@ export const ADAPTED = {
     xml: "`<vcpu placement='auto'>`",
     paths: `cputune numatune memtune blkiotune resource perf iothreads iothreadids defaultiothread throttlegroups vcpu/@cpuset
       features/{hap,ioapic,msrs,tcg,async-teardown} features/kvm/{hint-dedicated,dirty-ring}
-      devices/{interface,controller,rng,video,input}/driver devices/controller/{@vectors,@ports,target,pcihole64} devices/controller/target/*
+      devices/{controller,rng,video,input}/driver devices/interface/driver/* devices/controller/{@vectors,@ports,target,pcihole64} devices/controller/target/*
       devices/interface/{tune,coalesce,backend,@trustGuestRxFilters} devices/interface/source/@macTableManager`,
     effect: 'ignored: Kemari does not apply host tuning',
   },
@@ -18,6 +18,16 @@ export const ADAPTED = {
     paths: 'devices/disk/driver/* devices/disk/source/{reconnect,timeout,readahead}',
     effect:
       'ignored: the engine controls caching and queues, passes discards on, and reports I/O errors to the guest',
+  },
+  'backing-store': {
+    xml: '`<backingStore>` with a source',
+    effect:
+      "ignored: the engine opens the base images that the image's header names; kemari check-config refuses a difference",
+  },
+  drbd: {
+    xml: 'A disk below `/dev/drbd`',
+    effect:
+      'is on DRBD, but both nodes must open the disk at once; move it as "From DRBD" in docs/migrating.md describes',
   },
   'drive-detail': {
     paths: 'devices/disk/geometry devices/disk/target/{@tray,@removable,@dpofua}',
@@ -78,7 +88,7 @@ export const ADAPTED = {
   },
   'clock-adjustment': {
     xml: '`<clock>` with `adjustment` or `timezone`',
-    effect: "ignored: the clock starts at the host's UTC or local time",
+    effect: "ignored: the guest's clock starts at the host's UTC or local time; set the guest to expect that",
   },
   'timer-detail': {
     xml: 'Other tick policies',
@@ -125,6 +135,18 @@ export const ADAPTED = {
     effect:
       'uses the bridge directly; it must reach the same LAN on both nodes, because connections through NAT do not survive a failover',
   },
+  'nic-queues': {
+    xml: 'An interface with `<driver queues>`',
+    effect: 'ignored: the interface has one queue in each direction',
+  },
+  'nic-offloads': {
+    xml: '`<host>` and `<guest>` in the `<driver>` of an interface',
+    effect: "ignored: the interface has QEMU's default offloads; turn them off in the guest with ethtool -K",
+  },
+  'network-fallback': {
+    xml: 'Network boot after a disk or a loaded CD-ROM drive',
+    effect: 'ignored: if its drives fail to boot, the guest no longer tries the network',
+  },
   'option-rom': { paths: 'devices/interface/rom', effect: 'ignored: network interfaces have no option ROM' },
   video: {
     xml: 'Video models `qxl`, `virtio`, `cirrus`, `bochs`, `vmvga`, `ramfb`; other memory sizes',
@@ -138,11 +160,11 @@ export const ADAPTED = {
       "any local user can connect without a password; virsh dumpxml shows a password only with --security-info; <listen type='none'/> closes the port",
   },
   'loopback-only': {
-    xml: '`<graphics>` that listens on all addresses',
+    xml: '`<graphics>` that listens on all addresses, or on an address or network of the host',
     effect: 'listens on loopback only; connect through ssh -L',
   },
   'no-listener': {
-    xml: 'Any other `<graphics>`: no port, TLS only, a socket, a network, another address, or a second display',
+    xml: 'Any other `<graphics>`: no port, TLS only, a socket, or a second display',
     effect: "nothing listens for this display; Kemari offers one <graphics type='vnc' listen='127.0.0.1'/>",
   },
   'display-option': {
@@ -161,6 +183,11 @@ export const ADAPTED = {
   'extra-console': {
     xml: 'Further serial ports, virtio consoles',
     effect: 'omitted: the guest has only the first ISA serial port',
+  },
+  'virtio-console': {
+    xml: 'A virtio console in a domain without a serial port',
+    effect:
+      "omitted: the guest has no hvc0; for kemari console, add console=ttyS0 to the guest's kernel command line",
   },
   'console-backend': {
     xml: "A console of type `unix`, `null`, `stdio` or `vc`; `append='off'`",
@@ -181,6 +208,11 @@ export const ADAPTED = {
     paths:
       'os/dtb features/{viridian,privnet} qemu:{capabilities,deprecation} devices/interface/guest devices/interface/target/@managed',
     effect: 'has no effect',
+  },
+  'stray-attribute': {
+    paths: `{name,uuid,memory,currentMemory,vcpu,clock,features,pm,devices,on_poweroff,on_reboot,on_crash}/@*
+      os/{type,boot,bootmenu,kernel,initrd,cmdline}/@* devices/emulator/@* devices/interface/{model,mtu,link}/@*`,
+    effect: 'ignored, as under libvirt: the element has no such attribute',
   },
 } as const satisfies Record<string, AdaptedRow>;
 

@@ -70,11 +70,15 @@ export const REFUSED = {
     isDroppable: true,
   },
   'network-boot': {
-    xml: "`<boot dev='network'>`",
-    paths: 'devices/interface/boot',
+    xml: "`<boot dev='network'>`, or `<boot>` in an interface, unless a drive comes first",
     consequence: 'network boot needs an option ROM, which is not replicated',
     remedy: 'boot from a disk or an iPXE CD-ROM image, and remove it',
     isDroppable: true,
+  },
+  'no-boot-device': {
+    xml: 'Only empty drives, and no `<kernel>`',
+    consequence: 'every drive is empty, so the guest has nothing to boot from',
+    remedy: "add a <disk>, or put an image such as iPXE in a CD-ROM drive with <source file='PATH'/>",
   },
   filterref: {
     paths: 'devices/interface/filterref',
@@ -91,13 +95,13 @@ export const REFUSED = {
   vlan: {
     paths: 'devices/interface/vlan',
     consequence: "the guest's traffic would be untagged",
-    remedy: 'use a bridge on that VLAN, then remove it',
+    remedy: 'connect the interface to a bridge on that VLAN, then remove it',
     isDroppable: true,
   },
   virtualport: {
     paths: 'devices/interface/virtualport',
     consequence: 'Kemari cannot attach to Open vSwitch or 802.1Qb ports',
-    remedy: 'use a Linux bridge, then remove it',
+    remedy: 'connect the interface to a Linux bridge, then remove it',
     isDroppable: true,
   },
   'interface-setup': {
@@ -126,13 +130,30 @@ export const REFUSED = {
     xml: 'Other disk types and protocols, such as `rbd` and `iscsi`',
     consequence: 'the engine opens only files, block devices and NBD exports',
     remedy:
-      "map it on both nodes (rbd map, iscsiadm), and write <disk type='block'> with <source dev='PATH'/>",
+      "map it on both nodes (rbd map, iscsiadm), and write <disk type='block'> with <source dev='PATH'/> and without <auth>",
   },
   'storage-access': {
-    paths: 'devices/disk/{auth,encryption} devices/disk/source/{auth,encryption,slices,dataStore}',
+    paths: 'devices/disk/auth devices/disk/source/{auth,slices}',
     consequence: 'the engine cannot open the storage this way',
     remedy:
-      'open it on both nodes (cryptsetup, rbd map, losetup), use that block device as the source, and remove this element',
+      'open it on both nodes (rbd map, iscsiadm, losetup), use that block device as the source, and remove this element',
+  },
+  'luks-volume': {
+    xml: '`<encryption>` of a raw disk',
+    consequence: 'the engine cannot decrypt the disk',
+    remedy:
+      "run cryptsetup open on both nodes, write <disk type='block'> with <source dev='/dev/mapper/NAME'/>, and remove this element",
+  },
+  'luks-image': {
+    xml: '`<encryption>` of a qcow2 image',
+    consequence: 'the engine cannot decrypt the image',
+    remedy:
+      'put the passphrase in the file KEY, run qemu-img convert --object secret,id=key,file=KEY --image-opts driver=qcow2,file.filename=OLD,encrypt.key-secret=key -O qcow2 NEW, then write the new path and remove this element; the copy is not encrypted, so keep it on encrypted storage',
+  },
+  'data-file': {
+    paths: 'devices/disk/source/dataStore',
+    consequence: 'the engine does not open a data file that the XML names',
+    remedy: 'run qemu-img convert -O qcow2 OLD NEW, then write the new path and remove this element',
   },
   'image-format': {
     xml: 'Other image formats; a firmware image that is not raw',
@@ -143,6 +164,11 @@ export const REFUSED = {
     xml: 'Other disk buses, such as `usb` and `nvme`',
     consequence: 'Kemari cannot replicate a drive on this bus',
     remedy: "write bus='sata', and remove any <address>",
+  },
+  'read-only-bus': {
+    xml: 'A read-only disk on such a bus',
+    consequence: 'Kemari cannot replicate a drive on this bus',
+    remedy: "write bus='virtio', and remove any <address>",
   },
   'scsi-model': {
     xml: 'A drive on another SCSI controller model; the default is `lsilogic`',
@@ -227,6 +253,22 @@ export const REFUSED = {
     paths: 'qemu:override qemu:commandline/qemu:env',
     consequence: 'the engine controls the devices and environment of QEMU',
     remedy: 'remove it',
+    isDroppable: true,
+  },
+  architecture: {
+    xml: 'Another architecture, such as `aarch64`',
+    consequence: 'only x86-64 guests are supported',
+    remedy: 'keep this guest under libvirt',
+  },
+  'machine-type': {
+    xml: 'Other machine types, such as `xenfv` and `microvm`',
+    consequence: 'the guest must run on the i440FX or q35 chipset of QEMU',
+    remedy: "write machine='pc' or machine='q35', and import the result",
+  },
+  'xen-loader': {
+    xml: "Xen's `hvmloader` as the `<loader>`",
+    consequence: "QEMU cannot start Xen's hvmloader",
+    remedy: 'remove it to boot with SeaBIOS',
     isDroppable: true,
   },
   'machine-alias': {

@@ -38,5 +38,7 @@ const PATTERNS: readonly (readonly [RegExp, Classification])[] = [
 
 /** Classifies an element or attribute that no reader consumed. */
 export function classify(path: string): Classification {
-  return PATTERNS.find(([pattern]) => pattern.test(path))?.[1] ?? { class: 'refused', feature: 'unknown' };
+  // An unknown default namespace changes the meaning of the whole element.
+  const row = path.endsWith('@xmlns') ? undefined : PATTERNS.find(([pattern]) => pattern.test(path));
+  return row?.[1] ?? { class: 'refused', feature: 'unknown' };
 }

@@ -1,0 +1,74 @@
+// The instructions that kemari import prints for an accepted domain.
+import { stat } from 'node:fs/promises';
+import { shellWord } from '../common/shell-word.js';
+import { isDrbdPath, nameOfSource } from '../domain/disk-source.js';
+import type { Allowed } from '../domain/read-domain.js';
+import type { Disk, Vm } from '../domain/vm.js';
+import { isLocalFileSystem, isOnDrbd, mountContaining } from '../host/mounts.js';
+
+export interface Imported {
+  readonly vm: Vm;
+  readonly resource: string;
+  readonly path: string;
+  readonly allowed: Allowed;
+  /** The base images of the disks. */
+  readonly bases: readonly string[];
+  /** libvirt deletes the state of a TPM together with the domain. */
+  readonly hadTpm: boolean;
+}
+
+/** `local`: a writable image on a file system that the other node cannot share. */
+type Storage = 'drbd' | 'local' | 'other';
+
+export function defaultPath(name: string): string {
+  return `/etc/kemari/${name}.xml`;
+}
+
+async function storageOf({ source, read_only }: Disk): Promise<Storage> {
+  if (source.kind !== 'local') return 'other';
+  if (isDrbdPath(source.path) || (await isOnDrbd(source.path))) return 'drbd';
+  const file = read_only ? undefined : await stat(source.path).catch(() => undefined);
+  const isLocal = file?.isFile() === true && isLocalFileSystem((await mountContaining(source.path)).fstype);
+  return isLocal ? 'local' : 'other';
+}
+
+function adviceFor({ source, format }: Disk, storage: Storage): string {
+  const name = nameOfSource(source);
+  switch (storage) {
+    case 'drbd':
+      return `${name} is on DRBD, which Kemari replaces. The disk must be moved first: follow "From DRBD" in docs/migrating.md.`;
+    case 'local':
+      return `${name} is on a local file system. On the other node, create a blank ${format} image of the same virtual size at that path.`;
+    case 'other':
+      return `Both nodes must reach the same disk at ${name}, or have a copy each (disk_mode=replicated).`;
+  }
+}
+
+export async function nextSteps({ vm, resource, path, allowed, bases, hadTpm }: Imported): Promise<string[]> {
+  const disks = await Promise.all(vm.disks.map(async (disk) => ({ disk, storage: await storageOf(disk) })));
+  const modes = disks
+    .filter(({ disk, storage }) => storage !== 'other' && !disk.read_only)
+    .map(({ disk }) => `${disk.name}:replicated`);
+  const parameters = [
+    ...(path === defaultPath(resource) ? [] : [`config=${shellWord(path)}`]),
+    ...(modes.length === 0 ? [] : [`disk_mode=${shellWord(modes.join(';'))}`]),
+    ...(allowed.qemu_commandline === true ? ['allow_qemu_commandline=true'] : []),
+  ];
+  const files = new Set([
+    vm.firmware,
+    vm.kernel,
+    vm.initrd,
+    ...vm.cdroms.map(({ medium }) => medium),
+    ...bases,
+  ]);
+  return [
+    ...disks.map(({ disk, storage }) => adviceFor(disk, storage)),
+    ...[...files].filter((file) => file !== undefined).map((file) => `Both nodes need an identical ${file}.`),
+    'Shut the VM down, and delete its VirtualDomain resource if it has one.',
+    'Undefine the libvirt domain on every node that has it, so that libvirt cannot start a second copy:',
+    `  virsh undefine --keep-nvram${hadTpm ? ' --keep-tpm' : ''} ${shellWord(vm.name)}`,
+    'Then run:',
+    `  scp -p ${shellWord(path)} root@OTHER-NODE:${shellWord(path)}`,
+    `  ${['pcs resource create', resource, 'ocf:kemari:vm', ...parameters, 'promotable'].join(' ')}`,
+  ];
+}

@@ -1,0 +1,129 @@
+// What import reports for each file of test/fixtures/domains/cases.
+import { expect, test } from 'vitest';
+import type { ImportChoices } from '../../src/resolve/resolve-domain.js';
+import { rankNotices } from '../../src/domain/support/minor.js';
+import { fixture, fixtureNames, inspect } from '../domain/domains.js';
+import { atImport, hostWithoutQemu, textOf } from './fixture.js';
+
+const imported = async (name: string, choices: Partial<ImportChoices> = {}) =>
+  await atImport(fixture(`cases/${name}.xml`), await hostWithoutQemu(), choices);
+const bridges = (...options: string[]) => ({
+  bridges: options.map((option) => {
+    const [bridge = '', source] = option.split('=').reverse();
+    return { source, bridge };
+  }),
+});
+
+/** The notices that import shows without --verbose, apart from those about the PCI layout and the transport. */
+const ACCEPTED = {
+  'backing-store': ['backing-store'],
+  'boot-network-fallback': ['network-fallback'],
+  'clock-offset': ['clock-adjustment'],
+  'clock-stray-attribute': ['stray-attribute'],
+  'cpu-pinning': [],
+  'disk-on-drbd': ['drbd'],
+  'handwritten-nic-moves': [],
+  'nic-offloads': ['nic-queues', 'nic-offloads', 'nic-offloads'],
+  'rate-limits': ['rate-limit', 'rate-limit'],
+  'virtio-console-only': ['virtio-console'],
+  'vnc-on-address': ['video', 'no-password', 'loopback-only'],
+};
+
+/** A malformed value has no feature. */
+const REFUSED = {
+  'arch-arm': ['architecture'],
+  'boot-network-only': ['no-boot-device', 'network-boot'],
+  'disk-luks': ['luks-image'],
+  'disk-rbd': ['storage-protocol'],
+  'drop-moves-nic': ['filesystem'],
+  nwfilter: ['filterref'],
+  'ovs-vlan': ['virtualport', 'vlan'],
+  tpm: ['tpm'],
+  'two-networks-one-bridge': ['interface-type', 'libvirt-network'],
+  'usb-readonly-disk': ['read-only-bus'],
+  'vnc-password': ['graphics-password'],
+  'xen-hvm': [undefined, 'machine-type', 'xen-loader', undefined, 'interface-setup'],
+};
+
+test('every case has an expected result', () => {
+  const names = Object.keys({ ...ACCEPTED, ...REFUSED }).map((name) => `cases/${name}.xml`);
+  expect(names.sort()).toEqual(fixtureNames('cases/'));
+});
+
+test.each(Object.entries(ACCEPTED))('%s is accepted with the notices %j', async (name, expected) => {
+  const { vm, notices } = await imported(name);
+  expect(vm?.interfaces).toMatchObject([{ properties: { bus: 'pci.1', addr: '0x0' } }]);
+  const features = rankNotices(notices).visible.flatMap(({ feature }) => feature ?? []);
+  expect(features.filter((feature) => feature !== 'legacy-virtio')).toEqual(expected);
+});
+
+test.each(Object.entries(REFUSED))('%s is refused as %j', async (name, expected) => {
+  expect((await imported(name)).refusals.map(({ feature }) => feature)).toEqual(expected);
+});
+
+test('the interface stays on its bus when a share is dropped', async () => {
+  const { vm } = await imported('drop-moves-nic', { drop: ['filesystem'] });
+  expect(vm?.interfaces).toMatchObject([{ properties: { bus: 'pci.2', addr: '0x0' } }]);
+  expect(vm?.devices.slice(0, 2)).toMatchObject([
+    { properties: { id: 'pci.1' } },
+    { properties: { id: 'pci.2' } },
+  ]);
+});
+
+test('each network gets its own --bridge option', async () => {
+  const name = 'two-networks-one-bridge';
+  const { refusals, missingBridges } = await imported(name);
+  for (const findings of [refusals, inspect(fixture(`cases/${name}.xml`)).refusals])
+    expect(textOf(findings)).toMatch(/--bridge eth1=NAME.*\n.*--bridge lan=NAME/);
+  expect(missingBridges).toEqual(['eth1=NAME1', 'lan=NAME2']);
+  expect(await imported(name, bridges('eth1=wan', 'interface2=br0'))).toMatchObject({
+    warnings: [],
+    vm: { interfaces: [{ bridge: 'wan' }, { bridge: 'br0' }] },
+  });
+});
+
+test('an option that joins two networks gives a warning', async () => {
+  const text = fixture('cases/two-networks-one-bridge.xml');
+  const bridged = text.replace("type='network'", "type='bridge'").replace("network='lan'", "bridge='br0'");
+  for (const [domain, other] of [
+    [text, 'lan'],
+    [bridged, 'br0'],
+  ] as const) {
+    const { vm, warnings } = await atImport(domain, await hostWithoutQemu(), bridges('br0'));
+    expect(vm).toBeDefined();
+    expect(textOf(warnings)).toContain(`joins the separate networks eth1 and ${other} on bridge br0`);
+  }
+});
+
+test('an Open vSwitch bridge must be replaced', async () => {
+  expect((await imported('ovs-vlan', bridges('br0'))).missingBridges).toEqual(['ovs0=NAME']);
+  expect((await imported('ovs-vlan', bridges('ovs0=br20'))).missingBridges).toEqual([]);
+});
+
+test('a guest that boots only from the network is still refused after the drop', async () => {
+  const { refusals } = await imported('boot-network-only', { drop: ['network-boot'] });
+  expect(refusals).toMatchObject([{ feature: 'no-boot-device' }]);
+});
+
+test.each([
+  [2, 1, 'notices', 'network-fallback'],
+  [1, 2, 'refusals', 'network-boot'],
+] as const)('an interface with boot order %i and a disk with %i', (nic, disk, list, feature) => {
+  const text = fixture('cases/handwritten-nic-moves.xml')
+    .replace("<boot dev='hd'/>", '')
+    .replace('</interface>', `<boot order='${nic}'/></interface>`)
+    .replace('</disk>', `<boot order='${disk}'/></disk>`);
+  expect(inspect(text)[list]).toContainEqual(expect.objectContaining({ feature }));
+});
+
+test('a display on an address of the host is served on loopback', async () => {
+  expect((await imported('vnc-on-address')).vm?.vnc).toEqual({ address: '127.0.0.1' });
+});
+
+test('a stray attribute leaves the clock at UTC', async () => {
+  expect((await imported('clock-stray-attribute')).vm?.options).toEqual([]);
+});
+
+test('a guest of another architecture is left unchanged', async () => {
+  expect((await imported('arch-arm', bridges('br0'))).changes).toEqual([]);
+});
