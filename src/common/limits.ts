@@ -24,7 +24,7 @@ export const limits = {
   /** Poll interval for a socket or a process. */
   poll_ms: 25,
   /** Engine start-up, which includes starting QEMU and allocating up to 1 TiB of guest RAM. */
-  engine_start_ms: 300_000,
+  engine_start_ms: 1_200_000,
   /** Time to reconnect to a running engine before it is considered hung. */
   engine_reconnect_ms: 3_000,
   /** Wait for the engine's exit code after its socket closes. */
@@ -57,8 +57,8 @@ export const limits = {
   slow_request_ms: 500,
   /** Wait for an exit after SIGKILL. Uninterruptible I/O can exceed it. */
   kill_ms: 10_000,
-  /** Wait for an exiting process to release the memory of a very large guest. */
-  exit_ms: 90_000,
+  /** Wait for a killed engine to release its memory and sockets. A failover does not need that to finish. */
+  exit_ms: 100,
   /** Minimum wait after SIGKILL, even past the deadline. */
   kill_min_ms: 500,
   /** Inactivity after which the engine's data thread is considered hung. */
@@ -117,6 +117,8 @@ export const limits = {
   guest_disks_ms: 60_000,
   /** The same limit for disks that return I/O errors. It allows the cluster membership to settle. */
   disk_errors_ms: 10_000,
+  /** How long a checkpoint may be in transit before the guest counts as unhealthy. */
+  slow_link_ms: 3_000,
   /** After guest disk I/O has stalled this long, the primary sends no outdate request. */
   disk_stall_ms: 1_000,
   /** A write of state.json that takes longer counts as failed until it is done. */

@@ -53,7 +53,7 @@ function hasEnded(stat: Stat): boolean {
 /** PF_EXITING in include/linux/sched.h: the thread has left user space and is releasing its resources. */
 const EXITING = 0x4;
 
-/** Whether all threads are exiting. Releasing guest memory takes about 0.25 s per GiB. */
+/** Whether all threads are exiting. */
 function isExiting({ pid }: ProcessIdentity): boolean {
   try {
     const threads = readdirSync(`/proc/${pid}/task`);
@@ -68,6 +68,11 @@ export function isAlive(identity: ProcessIdentity): boolean {
   return stat?.start_time === identity.start_time && !hasEnded(stat);
 }
 
+/** Whether the process can still execute code or issue I/O. An exiting process cannot. */
+export function isRunning(identity: ProcessIdentity): boolean {
+  return isAlive(identity) && !isExiting(identity);
+}
+
 /** Sends SIGKILL, which also terminates a stopped process. */
 function kill(identity: ProcessIdentity): void {
   if (!isAlive(identity)) return;
@@ -78,7 +83,11 @@ function kill(identity: ProcessIdentity): void {
   }
 }
 
-/** Returns the processes still alive at the timeout. Extends the timeout to `exitingMs` if all of them are exiting. */
+/**
+ * Waits until the processes have ended. Releasing guest memory takes about 0.25 s per GiB, so the wait ends after
+ * `exitingMs` if only that remains.
+ * @returns the processes that are still running at the timeout
+ */
 export async function awaitExit(
   identities: readonly ProcessIdentity[],
   timeoutMs: number,
@@ -87,13 +96,14 @@ export async function awaitExit(
   const began = monotonic();
   for (;;) {
     const alive = identities.filter(isAlive);
-    const time = alive.every(isExiting) ? Math.max(exitingMs, timeoutMs) : timeoutMs;
-    if (alive.length === 0 || monotonic() - began >= time) return alive;
+    const running = alive.filter(isRunning);
+    if (alive.length === 0 || monotonic() - began >= (running.length > 0 ? timeoutMs : exitingMs))
+      return running;
     await sleep(limits.poll_ms);
   }
 }
 
-/** @returns the processes that are still alive at the timeout */
+/** @returns the processes that are still running at the timeout */
 export function killAndWait(
   identities: readonly ProcessIdentity[],
   timeoutMs: number = limits.kill_ms,

@@ -40,15 +40,16 @@ test('a process is alive until its last thread exits', async () => {
   expect(isAlive(identity)).toBe(false);
 });
 
-test('the timeout is extended while a process releases its memory', async () => {
-  const pid = started('perl', ['-e', '$memory = "x" x 2e9; print "there\\n"; sleep 3600']);
-  await eventually('it has the memory', () => stateOf(pid) === 'S' && residentPages(pid) > 400_000);
+test.for([0, 60_000])('a process that releases its memory is no survivor after %i ms', async (exiting_ms) => {
+  const pid = started('perl', ['-e', '$memory = "x" x 5e8; print "there\\n"; sleep 3600']);
+  await eventually('it has the memory', () => stateOf(pid) === 'S' && residentPages(pid) > 100_000);
   const identity = identify(pid);
   if (!identity) throw new Error('it has ended');
   process.kill(pid, 'SIGKILL');
   // Wait for PF_EXITING (field 9 of /proc/PID/stat), unless the process has already exited.
   while (isAlive(identity) && (flagsOf(pid) & 4) === 0);
-  expect(await awaitExit([identity], 0, 60_000)).toEqual([]);
+  expect(await awaitExit([identity], 0, exiting_ms)).toEqual([]);
+  if (exiting_ms > 0) expect(isAlive(identity)).toBe(false);
 });
 
 test('a pid with another start time is another process', async () => {

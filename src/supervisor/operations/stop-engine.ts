@@ -1,8 +1,7 @@
 import type { Logger } from 'pino';
-import { monotonic } from '../../common/clock.js';
 import { messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
-import { isAlive, type ProcessIdentity } from '../../common/process-identity.js';
+import { awaitExit, type ProcessIdentity } from '../../common/process-identity.js';
 import { durableAtStop } from '../../state/durable-transition.js';
 import type { EngineSession } from '../process/engine-session.js';
 import type { StateStore } from '../../state/store.js';
@@ -38,16 +37,9 @@ export async function stopEngine(
       mayStopGracefully = false;
     });
   }
-  const graceful = mayStopGracefully && (await isGone(session));
+  const graceful =
+    mayStopGracefully && (await awaitExit([session.engine], limits.engine_stop_ms, 0)).length === 0;
   const survivors = await session.kill();
   if (survivors.length > 0) log.error({ survivors }, 'processes outlived SIGKILL');
   return { survivors, graceful };
-}
-
-async function isGone(session: EngineSession): Promise<boolean> {
-  const deadline = monotonic() + limits.engine_stop_ms;
-  while (isAlive(session.engine) && monotonic() < deadline) {
-    await new Promise((resolve) => setTimeout(resolve, limits.poll_ms));
-  }
-  return !isAlive(session.engine);
 }

@@ -10,7 +10,14 @@ import type { GenerationRange } from '../../common/era.js';
 import { AgentError, messageOf } from '../../common/error.js';
 import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
-import { identify, isAlive, killAndWait, type ProcessIdentity } from '../../common/process-identity.js';
+import {
+  awaitExit,
+  identify,
+  isAlive,
+  isRunning,
+  killAndWait,
+  type ProcessIdentity,
+} from '../../common/process-identity.js';
 import { childrenOf, storageDaemons } from '../../state/process-record.js';
 
 export interface SessionOwner {
@@ -105,7 +112,13 @@ export class EngineSession {
   async status(): Promise<EngineStatus> {
     const events = this.#events;
     if (!events) throw new AgentError('not-running', 'the engine is not connected');
-    const status = await events.status();
+    // A dead engine closes its socket only after it has released the guest's memory.
+    const check = setTimeout(() => {
+      if (!isRunning(this.engine)) this.#loseToExit();
+    }, limits.slow_request_ms);
+    const status = await events.status().finally(() => {
+      clearTimeout(check);
+    });
     if (status.qemu_pid !== null && status.qemu_pid !== this.#qemu?.pid)
       this.#qemu = identify(status.qemu_pid);
     return status;
@@ -188,7 +201,7 @@ export class EngineSession {
 
   /**
    * Sends SIGKILL to the engine, QEMU and their helpers.
-   * @returns the processes still alive at the timeout
+   * @returns the processes still running at the timeout
    */
   async kill(timeoutMs: number = limits.kill_ms): Promise<readonly ProcessIdentity[]> {
     this.#over = true;
@@ -237,10 +250,11 @@ export class EngineSession {
     const deadline = monotonic() + limits.engine_reconnect_ms;
     let pause = 1;
     while (!this.#over) {
-      if (!isAlive(this.engine)) {
+      if (!isRunning(this.engine)) {
         // Wait briefly for the exit code, which is more precise than the log.
+        await awaitExit([this.engine], 0, limits.exit_ms);
         await sleep(limits.exit_code_ms);
-        this.#lose(engineExitError({}, readExitReason(this.#paths.engine_log, this.#logOffset)));
+        this.#loseToExit();
         return;
       }
       if (monotonic() >= deadline) {
@@ -262,6 +276,10 @@ export class EngineSession {
       await sleep(pause);
       pause = Math.min(pause * 2, limits.poll_ms);
     }
+  }
+
+  #loseToExit(): void {
+    this.#lose(engineExitError({}, readExitReason(this.#paths.engine_log, this.#logOffset)));
   }
 
   #lose(reason: AgentError): void {

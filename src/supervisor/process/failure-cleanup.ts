@@ -36,7 +36,7 @@ export class FailureCleanup {
 
   /** Kills the processes of an engine that has no session. */
   async endProcesses(processes: readonly ProcessIdentity[]): Promise<void> {
-    this.#survivors = await killAndWait(processes);
+    this.#survivors = await killAndWait(processes, limits.kill_ms, limits.exit_ms);
     this.#isCleanedUp = true;
   }
 

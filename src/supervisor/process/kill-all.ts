@@ -3,7 +3,7 @@ import { monotonic } from '../../common/clock.js';
 import { deleteAttribute } from '../../pacemaker/tools.js';
 import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
-import { isAlive, killAndWait, type ProcessIdentity } from '../../common/process-identity.js';
+import { isAlive, isRunning, killAndWait, type ProcessIdentity } from '../../common/process-identity.js';
 import { scoreAttribute } from '../../state/attribute.js';
 import { childrenOf, findProcesses, readProcessRecord, storageDaemons } from '../../state/process-record.js';
 import { lateWritesError, survivorError } from './survivor-error.js';
@@ -34,10 +34,13 @@ export async function killAll(
   const { promoted, writes_late } = await readProcessRecord(paths);
   const until = promoted ? Math.min(deadline, monotonic() + limits.kill_ms) : deadline;
   // Repeat until no process is left, because the engine may have just respawned the supervisor.
-  for (let found = await allProcesses(paths); found.length > 0; found = await allProcesses(paths)) {
+  let found = await allProcesses(paths);
+  while (found.length > 0) {
     const [left, exiting] = [until, deadline].map((end) => Math.max(end - monotonic(), limits.kill_min_ms));
     const survivors = await killAndWait(found, left, exiting);
     if (survivors.length > 0) throw survivorError(paths.resource, survivors);
+    // A process that is still releasing memory at the deadline cannot run the guest, and does not fail the stop.
+    found = (await allProcesses(paths)).filter(isRunning);
   }
   if (writes_late === true) throw lateWritesError(paths.resource);
   await rm(paths.run_dir, { recursive: true, force: true });
