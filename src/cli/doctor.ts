@@ -5,6 +5,7 @@ import type { Environment } from '../common/paths.js';
 import { printable } from '../common/printable.js';
 import { writeAll } from '../common/write-all.js';
 import { examineHost, type HostEvidence } from '../doctor/examine-host.js';
+import { examineTimeoutsForSize } from '../doctor/examine-operations.js';
 import { examineThrottle } from '../doctor/examine-throttle.js';
 import { examine } from '../doctor/examine.js';
 import type { DoctorEvidence, Finding } from '../doctor/finding.js';
@@ -24,7 +25,11 @@ import { collectHostEvidence, type VmAddresses } from './host-evidence.js';
 export async function doctor({ json }: { readonly json: boolean }, env: Environment): Promise<number> {
   const { cluster, host } = await collectEvidence(env);
   const throttle = examineThrottle(cluster.settings, availableParallelism());
-  const findings = [...examine(cluster), ...throttle, ...examineHost(host)];
+  const timeouts = cluster.settings.vms.flatMap(({ id, resource }) => {
+    const memory_mib = host.vms.find((vm) => vm.id === id)?.memory_mib ?? 0;
+    return examineTimeoutsForSize(resource, memory_mib).map((one) => ({ about: `resource ${id}`, ...one }));
+  });
+  const findings = [...examine(cluster), ...throttle, ...examineHost(host), ...timeouts];
   writeAll(1, json ? `${JSON.stringify(findings)}\n` : `${findings.map(describe).join('\n')}\n`);
   return findings.every(({ verdict }) => verdict === 'good') ? 0 : 1;
 }

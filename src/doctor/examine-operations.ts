@@ -2,12 +2,18 @@
 import { advice } from '../pacemaker/metadata.js';
 import { isPrimaryMonitor, type Operation, type ResourceSettings } from '../pacemaker/resource-settings.js';
 import type { Finding } from './finding.js';
+import { timeOf } from './settings.js';
 
 type Problem = Omit<Finding, 'about'>;
 
 /** The check level at which the agent runs `monitor_scripts`. */
 const SCRIPT_LEVEL = 20;
 const TIMED = ['start', 'stop', 'promote', 'demote'];
+/** What an operation needs for a small guest, and for each GiB of guest RAM. docs/sizing.md has the measurements. */
+const BASE_S = 20;
+const SECONDS_PER_GIB: Readonly<Record<string, number>> = { start: 1, stop: 0.5, promote: 0.25, demote: 0.5 };
+/** Below this size, the guest's own behaviour decides which timeouts it needs. */
+const LARGE_MIB = 16 * 1024;
 
 export function examineOperations(vm: ResourceSettings, hasScripts: boolean): Problem[] {
   return [...examineMonitors(vm, hasScripts), ...examineTimeouts(vm), ...examineOnFail(vm)];
@@ -77,6 +83,27 @@ function examineTimeouts({ id, operations, operationDefault }: ResourceSettings)
       remedy: commands.join('; '),
     },
   ];
+}
+
+/** Checks the configured timeouts against the size of the guest. */
+export function examineTimeoutsForSize(
+  { id, operations, operationDefault }: ResourceSettings,
+  memory_mib: number,
+): Problem[] {
+  if (memory_mib < LARGE_MIB) return [];
+  const gib = Math.ceil(memory_mib / 1024);
+  return TIMED.flatMap((name) => {
+    const op = operations.find((one) => one.name === name);
+    const configured = op?.timeout ?? operationDefault(name, 'timeout');
+    const needed_s = Math.ceil(BASE_S + gib * (SECONDS_PER_GIB[name] ?? 0));
+    if (configured === undefined || timeOf(configured) >= needed_s * 1000) return [];
+    const timeout = `${needed_s}s`;
+    return {
+      verdict: 'weak',
+      says: `the ${name} timeout is ${configured}, but ${gib} GiB of guest RAM need ${timeout}`,
+      remedy: op ? replaceCommand(id, op, { timeout }) : addCommand(id, name, { timeout }),
+    };
+  });
 }
 
 /** The agent adds on-fail=demote, so these findings concern an operator's value or an instance of release 0.2.0. */

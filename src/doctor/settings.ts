@@ -54,7 +54,7 @@ export interface ClusterSettings {
 const TIME = time(1, 0, 86_400_000_000);
 
 /** Returns milliseconds, or 0 if the value is missing or invalid. */
-function timeOf(text: string | undefined): number {
+export function timeOf(text: string | undefined): number {
   const parsed = TIME.parse((text ?? '').trim());
   return 'value' in parsed ? parsed.value / 1000 : 0;
 }
