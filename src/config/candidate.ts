@@ -16,7 +16,7 @@ const candidateDisk = v.object({
   identity: v.nullable(v.string()),
   is_replicated: v.boolean(),
   is_blank: v.boolean(),
-  /** The SHA-256 digest of the whole disk. It is computed only if another node may have the same data. */
+  /** The digest of the whole disk. It is computed only if another node may have the same data. */
   digest: v.optional(v.string()),
 });
 export const candidate = v.array(candidateDisk);

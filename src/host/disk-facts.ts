@@ -1,12 +1,14 @@
 // Reads the size, the identity and the contents of a guest disk without changing it.
-import { createHash, type Hash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { mkdtemp, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { execa } from 'execa';
 import * as v from 'valibot';
 import { limits } from '../common/limits.js';
+import { BlockHash } from './block-hash.js';
+import { dataExtents } from './images.js';
 import { isSharedFileSystem, mountContaining } from './mounts.js';
 
 /** A path or an NBD address, and the format of the data behind it. */
@@ -82,36 +84,48 @@ async function deviceIdentity(folder: string): Promise<string | null> {
   return wwid === null || partition === null ? wwid : `${wwid}, partition ${partition}`;
 }
 
-/** The SHA-256 digest of all `bytes` that the guest sees, whatever the format. */
+/** A digest of all `bytes` that the guest sees, whatever the format. Parts that are entirely holes are not read. */
 export async function digestDisk(disk: DiskLocation, bytes: number, signal: AbortSignal): Promise<string> {
-  const hash = createHash('sha256');
-  if (disk.format === 'raw' && !disk.is_nbd) await addFile(hash, disk.name, signal);
-  else await addImage(hash, disk, bytes, signal);
-  return hash.digest('hex');
-}
-
-async function addFile(hash: Hash, path: string, signal: AbortSignal): Promise<void> {
-  for await (const chunk of createReadStream(path, { highWaterMark: READ_BYTES, signal }))
-    hash.update(chunk as Buffer);
-}
-
-async function addImage(hash: Hash, disk: DiskLocation, bytes: number, signal: AbortSignal): Promise<void> {
+  const hash = new BlockHash();
   const folder = await mkdtemp(join(tmpdir(), 'kemari-digest-'));
-  const part = join(folder, 'part');
+  let offset = 0;
   try {
-    for (let offset = 0; offset < bytes; offset += PART_BYTES) {
-      const size = Math.min(PART_BYTES, bytes - offset);
-      const file = { driver: disk.format, file: await protocolOf(disk) };
-      const source = `json:${JSON.stringify({ driver: 'raw', offset, size, file })}`;
-      await execa('qemu-img', ['convert', '--force-share', '-O', 'raw', source, part], {
-        timeout: limits.action_ms,
-        cancelSignal: signal,
-      });
-      await addFile(hash, part, signal);
+    for await (const { start, length } of dataExtents(disk.name, disk.format)) {
+      offset = Math.max(offset, start - (start % PART_BYTES));
+      for (; offset < Math.min(start + length, bytes); offset += PART_BYTES) {
+        const size = Math.min(PART_BYTES, bytes - offset);
+        hash.add(offset, await readPart(disk, { offset, size }, join(folder, 'part'), signal));
+      }
     }
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
+  return hash.digest();
+}
+
+/** qemu-img converts the part of an image to the file `scratch`. */
+async function readPart(
+  disk: DiskLocation,
+  { offset, size }: { readonly offset: number; readonly size: number },
+  scratch: string,
+  signal: AbortSignal,
+): Promise<Buffer> {
+  if (disk.format === 'raw' && !disk.is_nbd)
+    return await buffer(
+      createReadStream(disk.name, {
+        start: offset,
+        end: offset + size - 1,
+        highWaterMark: READ_BYTES,
+        signal,
+      }),
+    );
+  const file = { driver: disk.format, file: await protocolOf(disk) };
+  const source = `json:${JSON.stringify({ driver: 'raw', offset, size, file })}`;
+  await execa('qemu-img', ['convert', '--force-share', '-O', 'raw', source, scratch], {
+    timeout: limits.action_ms,
+    cancelSignal: signal,
+  });
+  return await readFile(scratch);
 }
 
 async function protocolOf({ name, is_nbd }: DiskLocation): Promise<Record<string, unknown>> {

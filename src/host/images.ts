@@ -29,9 +29,12 @@ export async function convertImage(
 
 const extent = v.object({ start: v.number(), length: v.number(), zero: v.boolean() });
 
-/** Lists the ranges of a raw image that are not holes, in ascending order. */
-export async function* dataExtents(image: string): AsyncGenerator<{ start: number; length: number }> {
-  const args = ['map', '--force-share', '--output=json', '-f', 'raw', image];
+/** Lists the ranges of an image that are not holes, in ascending order. */
+export async function* dataExtents(
+  image: string,
+  format: DiskFormat = 'raw',
+): AsyncGenerator<{ start: number; length: number }> {
+  const args = ['map', '--force-share', '--output=json', '-f', format, image];
   const child = execa('qemu-img', args, { stdin: 'ignore', buffer: { stdout: false } });
   try {
     // qemu-img prints one extent per line. The whole list of a fragmented image may not fit in memory.
