@@ -1,7 +1,7 @@
 //! Liveness tracking for the data thread.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// The data thread's heartbeat, which other threads read. Clones share the same state.
@@ -10,6 +10,7 @@ pub struct Alive {
     made: Instant,
     last_beat_ms: Arc<AtomicU64>,
     disks_wait_ms: Arc<AtomicU64>,
+    are_disks_failing: Arc<AtomicBool>,
 }
 
 impl Default for Alive {
@@ -18,6 +19,7 @@ impl Default for Alive {
             made: Instant::now(),
             last_beat_ms: Arc::default(),
             disks_wait_ms: Arc::default(),
+            are_disks_failing: Arc::default(),
         }
     }
 }
@@ -33,6 +35,19 @@ impl Alive {
     pub fn beat_at_disks(&self, waited: Duration) {
         self.beat();
         self.disks_wait_ms.store(millis(waited), Ordering::Relaxed);
+        self.are_disks_failing.store(false, Ordering::Relaxed);
+    }
+
+    /// Like [`Alive::beat_at_disks`], for disks that return errors instead of hanging.
+    pub fn beat_at_failing_disks(&self, waited: Duration) {
+        self.are_disks_failing.store(true, Ordering::Relaxed);
+        self.last_beat_ms.store(self.now_ms(), Ordering::Relaxed);
+        self.disks_wait_ms.store(millis(waited), Ordering::Relaxed);
+    }
+
+    /// Whether the last wait for the disks was due to errors.
+    pub fn are_disks_failing(&self) -> bool {
+        self.are_disks_failing.load(Ordering::Relaxed)
     }
 
     /// How long the thread has been blocked on disk I/O, in ms. 0 if it is not blocked.

@@ -19,6 +19,7 @@ pub mod limits;
 pub mod link;
 mod log_budget;
 pub mod output_buffer;
+pub mod page_set;
 pub mod release;
 pub mod report;
 pub mod respawn;

@@ -42,7 +42,7 @@ pub struct Sizes {
     pub staging_pages: usize,
     /// Largest device state.
     pub device_state_bytes: usize,
-    /// Pages in the primary's delta cache; a power of two.
+    /// The least number of pages in the primary's delta cache; a power of two.
     pub delta_cache_pages: usize,
     /// Pages that the initial sync sends between polls for guest packets.
     pub initial_sync_chunk_pages: usize,
@@ -59,10 +59,24 @@ impl Sizes {
         initial_sync_chunk_pages: INITIAL_SYNC_CHUNK_PAGES,
         assembly_bytes: STAGING_RETAINED_BYTES,
     };
+
+    /// Returns the sizes for a guest with `pages` pages of RAM.
+    #[must_use]
+    pub fn for_guest(self, pages: usize) -> Self {
+        let share = (pages / DELTA_CACHE_RAM_SHARE).clamp(1, DELTA_CACHE_MAX_PAGES);
+        Self {
+            delta_cache_pages: self.delta_cache_pages.max(1 << share.ilog2()),
+            ..self
+        }
+    }
 }
 
-/// Pages in the primary's delta cache, which allows sending only the changed bytes.
+/// The least number of pages in the primary's delta cache, which allows sending only the changed bytes.
 pub const DELTA_CACHE_PAGES: usize = 2048;
+/// The delta cache of a larger guest takes at most this fraction (1/N) of its RAM size.
+const DELTA_CACHE_RAM_SHARE: usize = 64;
+/// The most pages in the delta cache.
+const DELTA_CACHE_MAX_PAGES: usize = 1 << 16;
 /// Capacity of the device state pipe while the engine captures guest RAM. One page is the kernel's minimum. The device state
 /// of any PC is larger.
 pub const DEVICE_STATE_GATE_BYTES: usize = 4096;
@@ -126,12 +140,18 @@ pub const DISK_READ_KEPT_BYTES: usize = 1 << 20;
 pub const DISK_RECEIVE_BYTES: usize = 64 << 10;
 /// Write size for emulating write-zeroes on a backend that lacks it.
 pub const DISK_ZEROES_BYTES: usize = 1 << 20;
+/// Longest write-zeroes or discard operation on a backend. A slow device completes it within [`COPY_STUCK_AFTER`].
+pub const DISK_CLEAR_BYTES: u64 = 128 << 20;
+/// Longest delay of a guest's write for a slow disk. The guest must not time out while no checkpoint is possible.
+pub const DISK_DELAY_MAX: Duration = Duration::from_secs(1);
 /// Grace period between SIGTERM and SIGKILL for a storage daemon.
 pub const STORAGE_DAEMON_END: Duration = Duration::from_secs(10);
 /// Read size during a disk resync.
 pub const COPY_PIECE_BYTES: u64 = 4 << 20;
 /// Size of a resync batch, which is sent and stored as a unit.
 pub const COPY_BATCH_BYTES: u64 = 8 << 20;
+/// The most that one batch of a resync or a backup covers, including holes.
+pub const COPY_SPAN_BYTES: u64 = 16 << 30;
 /// Maximum number of unconfirmed resync batches.
 pub const COPY_AHEAD: usize = 4;
 /// Stall timeout of a disk replica. On expiry the whole replica is dropped, because guest output waits for its disks.
@@ -194,9 +214,10 @@ pub const RELINK_PAUSE: Duration = Duration::from_secs(1);
 pub const HOLD_HIGH_WATER_PERCENT: usize = 50;
 /// How long the old primary forwards inbound packets after a switchover.
 pub const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum delay of a switchover while role reversal is prepared. The guest keeps running. Setting up dirty tracking for 64
-/// GiB takes five seconds.
-pub const SWAP_PREPARATION_MAX: Duration = Duration::from_secs(15);
+/// Maximum delay of a switchover while role reversal is prepared for a small guest. The guest keeps running.
+pub const SWAP_PREPARATION_BASE: Duration = Duration::from_secs(15);
+/// The further delay for each GiB of guest RAM. Setting up dirty tracking takes about a third of it.
+pub const SWAP_PREPARATION_PER_GIB: Duration = Duration::from_millis(250);
 /// Timeout for sending the outdate notice when a secondary stops.
 pub const OUTDATE_NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum plausible transit time of a transaction.

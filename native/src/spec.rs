@@ -5,6 +5,7 @@ mod check;
 mod check_devices;
 mod devices;
 mod hardware;
+mod host_tuning;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -15,10 +16,11 @@ use serde::{Deserialize, Serialize};
 pub use self::actions::{CrashAction, WatchdogAction};
 use self::check_devices::parse_mac;
 pub use self::devices::{
-    Cdrom, CdromBus, Disk, DiskBus, DiskFormat, DiskSource, GuestAgent, Interface, InterfaceModel,
-    Rng, RngRate, RngSource, Video, Vnc,
+    Cdrom, CdromBus, Disk, DiskBus, DiskFormat, DiskSource, ErrorPolicy, GuestAgent, Interface,
+    InterfaceModel, Rng, RngRate, RngSource, Video, Vnc,
 };
 pub use self::hardware::{Device, MachineOption, OptionName, Properties, Virtio};
+pub use self::host_tuning::{HostTuning, Scheduler, SchedulerPolicy, ThreadTuning};
 use crate::checkpoint::{EpochBounds, Tuning, TuningError};
 use crate::limits;
 
@@ -238,6 +240,9 @@ pub struct Machine {
     /// Arguments appended to QEMU's command line. The agent checks which options are allowed when it reads the domain XML.
     /// The engine checks that both hosts use the same arguments and that they add no device that a replica would lack.
     pub qemu_arguments: Vec<String>,
+    /// CPU placement and memory locking.
+    #[serde(default)]
+    pub host_tuning: HostTuning,
 }
 
 impl Machine {

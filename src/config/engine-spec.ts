@@ -120,6 +120,7 @@ function machineOf(vm: Vm, values: ParameterValues, paths: ResourcePaths): Machi
     }),
     ...(vm.on_watchdog && { on_watchdog: vm.on_watchdog }),
     ...(vm.on_crash && { on_crash: vm.on_crash }),
+    ...(vm.host_tuning && { host_tuning: vm.host_tuning }),
   };
 }
 

@@ -1,11 +1,15 @@
 // The `machine` part of engine.json. The agent decides the hardware, and the engine adds the back ends.
 import * as v from 'valibot';
-import { CRASH_ACTIONS, NIC_MODELS, WATCHDOG_ACTIONS } from '../domain/vm.js';
+import { CRASH_ACTIONS, NIC_MODELS, SCHEDULERS, WATCHDOG_ACTIONS } from '../domain/vm.js';
 
 const properties = v.record(v.string(), v.string());
 const virtio = v.optional(v.picklist(['legacy', 'transitional', 'modern']));
 const attachment = { virtio, properties: v.optional(properties) };
 const format = v.picklist(['raw', 'qcow2']);
+const threadTuning = v.strictObject({
+  cpus: v.optional(v.array(v.number())),
+  scheduler: v.optional(v.strictObject({ policy: v.picklist(SCHEDULERS), priority: v.number() })),
+});
 
 export const machineSpec = v.strictObject({
   uuid: v.string(),
@@ -53,6 +57,7 @@ export const machineSpec = v.strictObject({
       boot_order: v.nullable(v.number()),
       marks: v.nullable(v.string()),
       assumed_shared: v.boolean(),
+      error_policy: v.optional(v.strictObject({ stop_on_read: v.boolean(), stop_on_write: v.boolean() })),
     }),
   ),
   rng: v.nullable(
@@ -89,5 +94,13 @@ export const machineSpec = v.strictObject({
   on_watchdog: v.optional(v.picklist(WATCHDOG_ACTIONS)),
   on_crash: v.optional(v.picklist(CRASH_ACTIONS)),
   qemu_arguments: v.array(v.string()),
+  host_tuning: v.optional(
+    v.strictObject({
+      vcpus: v.array(threadTuning),
+      emulator: threadTuning,
+      cpu_shares: v.optional(v.number()),
+      locks_memory: v.boolean(),
+    }),
+  ),
 });
 export type MachineSpec = v.InferOutput<typeof machineSpec>;

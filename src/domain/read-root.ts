@@ -4,6 +4,7 @@ import { readClock } from './machine/clock.js';
 import { readCpu } from './machine/cpu.js';
 import { readFeatures } from './machine/features.js';
 import { readFirmware } from './machine/firmware.js';
+import { readHostTuning } from './machine/host-tuning.js';
 import { readLifecycle } from './machine/lifecycle.js';
 import { readBootOptions, readKernel, readMachineType } from './machine/os.js';
 import { mergeSettings } from './machine/settings.js';
@@ -93,8 +94,15 @@ export function readRoot(
     ...readKernel(os, devices?.children('disk').length !== 0),
     qemu_arguments: commandLine ? readQemuArguments(commandLine) : [],
   };
+  const host_tuning = readHostTuning(domain, machine.vcpus);
   if (!hardware) return undefined;
-  const vm = { ...machine, ...hardware.vm, devices: settings.devices, options: settings.options };
+  const vm = {
+    ...machine,
+    ...hardware.vm,
+    devices: settings.devices,
+    options: settings.options,
+    ...(host_tuning && { host_tuning }),
+  };
   checkLimits(devices, vm);
   return vm;
 }

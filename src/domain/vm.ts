@@ -3,6 +3,7 @@ import type { DiskFormat, DiskSource } from './disk-source.js';
 export const NIC_MODELS = ['virtio', 'e1000', 'e1000e', 'rtl8139', 'pcnet'] as const;
 export const WATCHDOG_ACTIONS = ['reset', 'shutdown', 'poweroff', 'pause', 'inject-nmi', 'none'] as const;
 export const CRASH_ACTIONS = ['destroy', 'restart', 'preserve'] as const;
+export const SCHEDULERS = ['batch', 'idle', 'fifo', 'rr'] as const;
 
 /** The virtual machine that a domain XML defines. `check-config --json` prints it, so field names are public. */
 export interface Vm {
@@ -54,6 +55,25 @@ export interface Vm {
   readonly options: readonly QemuOption[];
   /** The arguments of <qemu:commandline>. */
   readonly qemu_arguments: readonly string[];
+  /** Absent if the domain has none. */
+  readonly host_tuning?: HostTuning;
+}
+
+/** Settings that the guest does not see. They may differ between the nodes. */
+export interface HostTuning {
+  /** One entry for each online vCPU. */
+  readonly vcpus: ThreadTuning[];
+  /** QEMU's other threads. */
+  readonly emulator: ThreadTuning;
+  /** The weight of the VM's systemd scope. */
+  readonly cpu_shares?: number;
+  readonly locks_memory: boolean;
+}
+
+export interface ThreadTuning {
+  /** The host CPUs on which the thread may run. */
+  readonly cpus?: number[];
+  readonly scheduler?: { readonly policy: (typeof SCHEDULERS)[number]; readonly priority: number };
 }
 
 /** QEMU properties by name. The engine escapes the values. */
@@ -109,6 +129,8 @@ export interface Disk extends Attachment {
   readonly format: DiskFormat;
   readonly read_only: boolean;
   readonly serial: string | undefined;
+  /** The failed requests that pause the guest. Absent if the guest receives all errors. */
+  readonly error_policy?: { readonly stop_on_read: boolean; readonly stop_on_write: boolean };
   /** The firmware tries the lowest number first. */
   readonly boot_order: number | undefined;
 }

@@ -118,6 +118,8 @@ export const engineStatus = v.object({
   disks_wait_ms: v.optional(count, 0),
   /** A disk returns I/O errors. The engine keeps retrying. */
   disks_refuse: v.optional(v.boolean(), false),
+  /** How long the checkpoint in flight has waited for its ack, or the wait of the previous one if that is longer. */
+  ack_wait_ms: v.optional(count, 0),
   /** A local disk replica is inconsistent, so the guest cannot boot from it. */
   half_copies: v.optional(v.boolean(), false),
   /** The event that keeps the guest paused until the resource restarts. */

@@ -3,7 +3,7 @@ import { failuresOf, type ClusterStatus, type NodeStatus } from '../pacemaker/cl
 import { constraintId } from '../pacemaker/fencing-constraint.js';
 import { guestStateOf } from '../supervisor/cluster/status-attribute.js';
 import type { DatedCondition } from '../supervisor/health/condition.js';
-import { deriveProtection, primaryConditions } from '../supervisor/health/protection.js';
+import { deriveProtection, primaryConditions, SLOW_LINK_REASON } from '../supervisor/health/protection.js';
 
 export const vmStates = [
   ...primaryConditions,
@@ -87,7 +87,12 @@ function assessPrimary(
         `run on ${node}: kemari fence-peer ${resource} --dry-run`,
       );
     case 'unhealthy':
-      return advise(reason, `check the guest and its disks on ${node}`);
+      return advise(
+        reason,
+        reason === SLOW_LINK_REASON
+          ? 'check the speed, load and packet loss of the sync link (see docs/sizing.md)'
+          : `check the guest and its disks on ${node}`,
+      );
     case 'syncing':
       return advise(
         `the initial sync is at ${/\d+%/.exec(status)?.[0] ?? '0%'}`,

@@ -196,9 +196,10 @@ that has just ended. The setting applies to all disks, because output waits for 
   resync_rate: parameter({
     kind: mebibytesPerSecond(...ranges.resync_mib_per_s),
     fallback: '0',
-    short: 'Maximum disk resync rate (MiB/s)',
-    long: `Maximum rate in MiB/s for resynchronizing a replicated disk. Set it to leave disk and network bandwidth for
-other uses. 0 means unlimited.`,
+    short: 'Maximum rate of an initial sync (MiB/s)',
+    long: `Maximum rate in MiB/s for copying guest RAM and replicated disks to a new replica. Set it to leave disk and
+network bandwidth for other uses. Holes and zeroes do not count. The limit for RAM ends if the guest dirties memory
+too fast for it. 0 means unlimited.`,
   }),
   time_catch_up: parameter({
     kind: milliseconds(...ranges.time_catch_up_max_ms),

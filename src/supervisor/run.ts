@@ -21,7 +21,7 @@ import { DurableStore } from '../state/durable-state.js';
 import { readLaunch, readSpec } from '../state/launch.js';
 import { StateStore } from '../state/store.js';
 import { readProcessRecord } from '../state/process-record.js';
-import { hostSystemd, joinScope } from './process/scope.js';
+import { hostSystemd, joinScope, setCpuWeight } from './process/scope.js';
 import { FileSystemFreeze } from './freeze/file-system-freeze.js';
 import { thawAttributes } from './freeze/thaw-reminder.js';
 import { serve } from './server.js';
@@ -106,6 +106,10 @@ export async function supervise(runDir: string, env: Environment): Promise<numbe
     const reason = systemd && (await joinScope(launch.resource, systemd));
     if (reason !== undefined)
       log.warn({ reason }, 'failed to enter a systemd scope; the VM stays in the cgroup of Pacemaker');
+    const shares = (await readSpec(paths).catch(() => undefined))?.machine.host_tuning?.cpu_shares;
+    const failure = shares === undefined ? undefined : await setCpuWeight(launch.resource, systemd, shares);
+    if (failure !== undefined)
+      log.warn({ reason: failure }, 'failed to apply <shares>; the VM has the default CPU weight');
   };
 
   // Attach before listening, so that a monitor never gets "not running" for a live engine. Until then, monitors query

@@ -50,7 +50,7 @@ describe('benchmark arguments', () => {
     [['--fast'], /unknown argument --fast; usage: npm run bench/],
     [['--only'], /--only needs one of: scan, layout, ram-size, pause, echo/],
     [['--only', 'ech'], /--only needs one of: scan/],
-    [['--only', 'echo', '--cluster'], /--only needs one of: cluster-failover, cluster-move/],
+    [['--only', 'echo', '--cluster'], /--only needs one of: cluster-failover, cluster-defaults/],
     [['--kvm', '--only', 'echo'], /--only needs one of: kvm-replies, kvm-writes/],
     [['--density', '--only', 'echo'], /--only needs one of: density-idle, density-2, density-4/],
     [['--versus', '--only', 'echo'], /--only needs one of: versus-echo, versus-differing, .*colo/],

@@ -10,8 +10,11 @@ const text = fixture('basic/every-element.xml');
 const rootOf = (xml: string): Element => parseDomain(xml, FILE).root;
 
 test('the VM equals that of the release', () => {
-  const released = JSON.parse(fixture('basic/every-element.json')) as object;
-  expect(readDomain(text, FILE)).toEqual({ ...released, cdroms: [], devices: [], options: [] });
+  const released = JSON.parse(fixture('basic/every-element.json')) as { disks: object[] };
+  // That release ignored the error policy, which is no hardware.
+  const error_policy = { stop_on_read: true, stop_on_write: true };
+  const disks = released.disks.map((disk, at) => (at === 1 ? { ...disk, error_policy } : disk));
+  expect(readDomain(text, FILE)).toEqual({ ...released, disks, cdroms: [], devices: [], options: [] });
 });
 
 test('the spec has no layout, so QEMU assigns the slots and virtio is legacy', () => {

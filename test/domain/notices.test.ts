@@ -41,7 +41,7 @@ test.each([
 });
 
 test.each([
-  ['host-tuning', inDomain('<cputune><shares>1</shares></cputune>'), {}],
+  ['host-tuning', inDomain('<cputune><quota>1000</quota></cputune>'), {}],
   ['host-tuning', least.replace('<vcpu>', "<vcpu placement='auto' cpuset='1'>"), { vcpus: 1 }],
   ['balloon', inDomain("<currentMemory unit='MiB'>128</currentMemory>"), { memory_mib: 256 }],
   [

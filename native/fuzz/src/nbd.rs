@@ -42,6 +42,9 @@ pub fn run(data: &[u8]) {
             assert!(range.start < range.end && range.end <= EXPORT.bytes);
             assert!((range.start | range.end).is_multiple_of(EXPORT.block_bytes.into()));
         }
+        if let Ok(Command::Trim { range, .. }) = &request.command {
+            assert!(range.start < range.end && range.end <= EXPORT.bytes);
+        }
         let position = client.0.position() + u64::from(request.payload);
         client.0.set_position(position);
         reply(request.cookie, request.command.map(|_| ()));

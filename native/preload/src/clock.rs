@@ -32,8 +32,14 @@ static STATE: MainThread<State> = MainThread::new(State {
     override_ns: None,
 });
 
+static STOPS: AtomicU64 = AtomicU64::new(0);
 static LAST_PAUSED_NS: AtomicU64 = AtomicU64::new(0);
 static LAST_LOST_NS: AtomicU64 = AtomicU64::new(0);
+
+/// How often QEMU has stopped the guest.
+pub(crate) fn stops() -> u64 {
+    STOPS.load(Ordering::Relaxed)
+}
 
 /// A completed pause.
 pub(crate) struct Pause {
@@ -119,6 +125,7 @@ pub(crate) fn read(site: usize, ticks: u64) -> u64 {
     match reading.flatten() {
         Some((Reading::Stopped(_), timestamp)) => {
             page.note_stop(timestamp.ns);
+            STOPS.fetch_add(1, Ordering::Relaxed);
             timestamp.ticks
         }
         Some((

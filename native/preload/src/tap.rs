@@ -8,7 +8,7 @@
 //! features. The socket always carries only the first ten bytes, so a packet in flight during such a change stays valid.
 
 use std::ffi::{c_int, c_void};
-use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU64, AtomicUsize, Ordering};
 
 use kemari_guest_clock::{HEADER_BYTES, INTERFACES};
 
@@ -40,12 +40,15 @@ struct Device {
     descriptor: AtomicI32,
     /// The header length that QEMU has configured.
     header_bytes: AtomicUsize,
+    /// If QEMU has read the first packet in the socket: one more than the number of stops before that. Otherwise 0.
+    peeked_in: AtomicU64,
 }
 
 static DEVICES: [Device; INTERFACES] = [const {
     Device {
         descriptor: AtomicI32::new(0),
         header_bytes: AtomicUsize::new(HEADER_BYTES),
+        peeked_in: AtomicU64::new(0),
     }
 }; INTERFACES];
 
@@ -137,26 +140,44 @@ fn excess(descriptor: c_int) -> Option<usize> {
 
 /// Interposes read(2).
 ///
+/// QEMU keeps one packet while the guest's receive ring is full, and discards it when the guest stops
+/// (`net_vm_change_state_handler` in net/net.c). Each checkpoint could therefore lose a packet. The packet stays in the socket
+/// until QEMU's next read shows that it was delivered. After a stop, that read returns it again.
+///
 /// # Safety
 /// The requirements of the libc function apply.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn read(descriptor: c_int, into: *mut c_void, bytes: usize) -> isize {
-    let Some(excess) = excess(descriptor).filter(|excess| bytes > HEADER_BYTES + excess) else {
+    let Some((_, device)) = device(descriptor).filter(|_| bytes > HEADER_MAX_BYTES) else {
         // SAFETY: the caller guarantees valid arguments.
         return to_isize(unsafe { libc::syscall(libc::SYS_read, descriptor, into, bytes) });
     };
-    // SAFETY: both iovecs and the gap between them lie within the caller's buffer.
+    let run = clock::stops() + 1;
+    if device.peeked_in.swap(0, Ordering::Relaxed) == run {
+        // SAFETY: a read of no bytes writes nothing. It removes the whole datagram.
+        unsafe { libc::recv(descriptor, into, 0, libc::MSG_DONTWAIT) };
+    }
+    let excess = device.header_bytes.load(Ordering::Relaxed) - HEADER_BYTES;
+    // SAFETY: both iovecs and the gap between them lie within the caller's buffer. All zeros is a valid msghdr.
     let received = unsafe {
         let frame_at = into.byte_add(HEADER_BYTES + excess);
-        let parts = [
+        let mut parts = [
             part(into, HEADER_BYTES),
             part(frame_at, bytes - HEADER_BYTES - excess),
         ];
-        let count: c_int = 2;
-        let received = libc::syscall(libc::SYS_readv, descriptor, parts.as_ptr(), count);
+        let mut message: libc::msghdr = std::mem::zeroed();
+        (message.msg_iov, message.msg_iovlen) = (parts.as_mut_ptr(), parts.len());
         into.byte_add(HEADER_BYTES).write_bytes(0, excess);
-        to_isize(received)
+        to_isize(libc::syscall(
+            libc::SYS_recvmsg,
+            descriptor,
+            &raw mut message,
+            libc::MSG_PEEK,
+        ))
     };
+    if received >= 0 {
+        device.peeked_in.store(run, Ordering::Relaxed);
+    }
     let is_packet = usize::try_from(received).is_ok_and(|received| received >= HEADER_BYTES);
     if is_packet {
         received + excess.cast_signed()

@@ -172,6 +172,15 @@ mod tests {
     }
 
     #[test]
+    fn size_follows_ram_within_its_bounds() {
+        let mib = |ram_mib: usize| Sizes::FULL.for_guest(ram_mib << 8).delta_cache_pages >> 8;
+        assert_eq!(
+            [256, 1040, 3000, 8192, 1 << 20].map(mib),
+            [8, 16, 32, 128, 256]
+        );
+    }
+
+    #[test]
     fn hot_pages_are_not_evicted() {
         let mut delta_cache = DeltaCache::new(Sizes::FULL).expect("allocate the delta cache");
         for epoch in 0..100u8 {

@@ -4,9 +4,9 @@
 use std::io;
 use std::ops::Range;
 
-use crate::guest::pages::PageSet;
 use crate::guest::{GuestError, Vm};
 use crate::limits::{PAGE_BYTES, Sizes};
+use crate::page_set::PageSet;
 use crate::sys::memory::PrefaultedBuffer;
 use crate::wire::CapturedRun;
 

@@ -73,7 +73,7 @@ pub struct Tuning {
     pub freeze_timeout_ms: u32,
     /// The durability that a flush needs before subsequent packets are released.
     pub flush: Flush,
-    /// Disk resync rate limit, in MiB/s. 0 disables the limit.
+    /// Rate limit of the initial sync, in MiB/s. 0 disables the limit.
     pub resync_mib_per_s: u32,
 }
 

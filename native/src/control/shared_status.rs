@@ -7,6 +7,9 @@ use std::time::{Duration, Instant};
 use super::messages::Status;
 use crate::alive::{Alive, millis};
 
+/// Later than any time, so that no wait results from it.
+const NO_CHECKPOINT: u64 = u64::MAX;
+
 /// Written by the data thread, read by the control thread. Clones share it.
 #[derive(Debug, Clone)]
 pub struct SharedStatus {
@@ -20,6 +23,10 @@ struct Shared {
     created: Instant,
     /// Time of the last message from a peer, in milliseconds since `created`.
     heard_ms: AtomicU64,
+    /// Capture time of the checkpoint in flight, in milliseconds since `created`. [`NO_CHECKPOINT`] if there is none.
+    captured_ms: AtomicU64,
+    /// How long the previous checkpoint waited for its ack.
+    acked_after_ms: AtomicU64,
 }
 
 impl SharedStatus {
@@ -30,6 +37,8 @@ impl SharedStatus {
             alive,
             created: Instant::now(),
             heard_ms: AtomicU64::new(0),
+            captured_ms: AtomicU64::new(NO_CHECKPOINT),
+            acked_after_ms: AtomicU64::new(0),
         };
         Self {
             shared: Arc::new(shared),
@@ -53,10 +62,29 @@ impl SharedStatus {
 
     /// Records the time of the last message from a peer. This is as cheap as `beat`.
     pub fn record_peer_activity(&self, at: Instant) {
-        let since_creation = at.saturating_duration_since(self.shared.created);
-        self.shared
-            .heard_ms
-            .store(millis(since_creation), Ordering::Relaxed);
+        (self.shared.heard_ms).store(self.age_ms(at), Ordering::Relaxed);
+    }
+
+    /// Records the capture of a checkpoint. Its wait for the ack is then visible even while the data thread blocks on the link.
+    pub fn record_checkpoint(&self, at: Instant) {
+        (self.shared.captured_ms).store(self.age_ms(at), Ordering::Relaxed);
+    }
+
+    /// Ends the wait of that checkpoint.
+    pub fn record_ack(&self, at: Instant) {
+        let captured_ms = (self.shared.captured_ms).swap(NO_CHECKPOINT, Ordering::Relaxed);
+        let waited_ms = self.age_ms(at).saturating_sub(captured_ms);
+        (self.shared.acked_after_ms).store(waited_ms, Ordering::Relaxed);
+    }
+
+    /// Forgets the checkpoint after a disconnection.
+    pub fn forget_checkpoint(&self) {
+        (self.shared.captured_ms).store(NO_CHECKPOINT, Ordering::Relaxed);
+        self.shared.acked_after_ms.store(0, Ordering::Relaxed);
+    }
+
+    fn age_ms(&self, at: Instant) -> u64 {
+        millis(at.saturating_duration_since(self.shared.created))
     }
 
     /// Replaces the status and records a heartbeat. `snapshot` updates the time-dependent fields.
@@ -71,7 +99,7 @@ impl SharedStatus {
         self.beat();
     }
 
-    /// The status with `data_thread_idle_ms`, `disks_wait_ms` and `peer.silence_ms` as of now.
+    /// The status with `data_thread_idle_ms`, `disks_wait_ms`, `ack_wait_ms` and `peer.silence_ms` as of now.
     pub fn snapshot(&self) -> Status {
         let mut status = self.lock().clone();
         status.data_thread_idle_ms = self.shared.alive.idle_ms();
@@ -79,7 +107,12 @@ impl SharedStatus {
         status.peer.silence_ms = millis(self.shared.created.elapsed()).saturating_sub(heard_ms);
         let waited_ms = self.shared.alive.disks_wait_ms();
         // An I/O error published before the current wait may no longer apply.
-        status.disks_refuse &= waited_ms == 0;
+        if waited_ms > 0 {
+            status.disks_refuse = self.shared.alive.are_disks_failing();
+        }
+        let captured_ms = self.shared.captured_ms.load(Ordering::Relaxed);
+        let in_flight_ms = self.age_ms(Instant::now()).saturating_sub(captured_ms);
+        status.ack_wait_ms = in_flight_ms.max(self.shared.acked_after_ms.load(Ordering::Relaxed));
         status.disks_wait_ms = status.disks_wait_ms.max(waited_ms);
         status
     }

@@ -1,7 +1,7 @@
 //! Manages the disks of a guest: the NBD servers, the write buffer and the writeback thread.
 //!
 //! An unprotected guest writes through to its backends and waits for each flush. The writes of a protected guest complete
-//! immediately. QEMU drains all I/O when it pauses the guest, so no completion may depend on a checkpoint. The engine
+//! immediately, up to the limits of an epoch. QEMU drains all I/O when it pauses the guest, so no completion may depend on a checkpoint. The engine
 //! buffers these writes, along with the packets that could reveal them.
 
 mod replicas;
@@ -12,20 +12,22 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use self::replicas::Replication;
 use super::access::server::{DiskServer, ServedRole};
 use super::backend::lock::OtherHolders;
 use super::backend::store::Store;
 use super::backend::store_error::StoreError;
+use super::backend::writeback_error::WritebackError;
 use super::frontend::device::Device;
-use super::frontend::flash::{self, Flash, FlashImage};
+use super::frontend::flash::{self, Flash};
+use super::frontend::flash_image::FlashImage;
 use super::frontend::server::serve;
 use super::replication::sending::marked;
 use super::shared::{GuestIoError, Mode, Shared};
 use super::storage::{Storage, TakeOverError};
-use super::writeback::apply::{Stores, WritebackError, replay};
+use super::writeback::apply::replay_for_promotion;
 use super::writeback::writes::Writes;
 use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT, DISK_RETRY_INTERVAL};
 use crate::release::{Acked, Solo};
@@ -69,7 +71,7 @@ fn hung_for(shared: &Shared) -> Option<Duration> {
 
 fn is_in_flight(shared: &Shared) -> bool {
     let state = shared.lock();
-    let waits = state.is_behind() || state.through > 0;
+    let waits = state.is_behind() || state.through > 0 || state.is_failing();
     drop(state);
     waits || shared.stores.iter().any(Store::is_busy)
 }
@@ -168,7 +170,7 @@ impl Disks {
     /// Suspends or restores write throttling. Writes must not block while QEMU drains I/O to pause the guest.
     pub fn drain(&self, is_drained: bool) {
         let mut state = self.shared.lock();
-        let may_be_blocked = state.blocks_writes();
+        let may_be_blocked = state.blocks_writes() || state.delayed > 0;
         state.is_drained = is_drained;
         drop(state);
         // Every checkpoint calls this twice, and a notification also wakes the idle writeback thread.
@@ -196,7 +198,7 @@ impl Storage for Disks {
         let stores = &self.shared.stores;
         let opened = stores.iter().try_for_each(|store| store.open(others));
         let taken = opened.map_err(TakeOverError::from).and_then(|()| {
-            replay(stores, last, Stores::All)?;
+            replay_for_promotion(stores, last)?;
             Ok(flash::load(&self.shared)?)
         });
         if taken.is_err() {
@@ -215,26 +217,37 @@ impl Storage for Disks {
             state.through, 0,
             "a paused guest must have no I/O in flight"
         );
-        state.mode = Mode::Held;
+        (state.mode, state.unreadable) = (Mode::Held, None);
     }
 
     fn seal(&self, epoch: u64) -> Arc<Writes> {
-        self.shared.lock().complete_backlog().seal(epoch)
+        self.shared.lock().complete_buffer().seal(epoch)
     }
 
     fn unseal(&self) {
-        self.shared.lock().backlog.unseal();
+        self.shared.lock().buffer.unseal();
     }
 
-    fn settle(&self, permit: &Acked) {
+    fn start_writeback(&self, permit: &Acked) {
         let mut state = self.shared.lock();
-        if let Some(writes) = state.backlog.settle(permit) {
+        if let Some(writes) = state.buffer.start_writeback(permit) {
             state.acked_epoch = Some(permit.epoch());
+            state.storing = (!writes.is_empty()).then(|| (writes.load(), Instant::now()));
             state.record_released(writes);
         }
-        let has_work = !state.backlog.is_settled();
+        let has_work = !state.buffer.is_settled();
         drop(state);
         if has_work {
+            self.shared.changed.notify_all();
+        }
+    }
+
+    fn note_durable(&self) {
+        let mut state = self.shared.lock();
+        if let Some((load, since)) = state.storing.take() {
+            state.pace.record(load, since.elapsed());
+        }
+        if state.delayed > 0 {
             self.shared.changed.notify_all();
         }
     }
@@ -242,15 +255,15 @@ impl Storage for Disks {
     fn enable_write_through(&self, permit: &Solo) {
         let mut state = self.shared.lock();
         state.mode = Mode::Through;
-        state.acked_epoch = None;
-        let writes = state.complete_backlog().settle_all(permit);
+        (state.acked_epoch, state.storing) = (None, None);
+        let writes = state.complete_buffer().start_writeback_of_all(permit);
         state.record_released(writes);
         drop(state);
         self.shared.changed.notify_all();
     }
 
     fn is_settled(&self) -> bool {
-        self.shared.lock().backlog.is_settled() && !self.shared.is_probe_pending()
+        self.shared.lock().buffer.is_settled() && !self.shared.is_probe_pending()
     }
 
     fn probe(&self) {
@@ -269,20 +282,28 @@ impl Storage for Disks {
         hung_for(&self.shared)
     }
 
-    fn done(&self) -> u64 {
+    fn completed_operations(&self) -> u64 {
         self.shared.stores.iter().map(Store::done).sum()
     }
 
-    fn lost(&self) -> Option<WritebackError> {
+    fn take_writeback_error(&self) -> Option<WritebackError> {
         self.shared.lock().lost.take()
     }
 
-    fn refused(&self) -> Option<GuestIoError> {
+    fn take_guest_error(&self) -> Option<GuestIoError> {
         self.shared.lock().refused.take()
     }
 
+    fn take_read_error(&self) -> Option<WritebackError> {
+        self.shared.lock().unreadable.take()
+    }
+
+    fn wants_pause(&self) -> bool {
+        self.shared.lock().stopped > 0
+    }
+
     fn has_buffered_writes(&self) -> bool {
-        self.shared.lock().backlog.charged_to_epoch() > 0
+        self.shared.lock().buffer.charged_to_epoch() > 0
     }
 
     fn wants_checkpoint(&self) -> bool {

@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 use super::access::mirror::Mirror;
 use super::backend::store::Store;
-use super::frontend::flash::FlashImage;
-use super::writeback::apply::WritebackError;
-use super::writeback::backlog::WriteBuffer;
+use super::backend::writeback_error::WritebackError;
+use super::frontend::flash_image::FlashImage;
+use super::writeback::pace::{Load, Pace};
+use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
-use crate::limits::DISK_RETRY_INTERVAL;
+use crate::limits::{DISK_DELAY_MAX, DISK_RETRY_INTERVAL};
 use crate::wake::Wake;
 
 /// How guest writes reach the backends.
@@ -38,6 +39,17 @@ pub enum GuestIoError {
         #[source]
         source: io::Error,
     },
+    /// The request blocks and the guest is paused until the backend recovers.
+    #[error("the guest is paused until a failed {what} on {store} succeeds (error_policy='stop')")]
+    Stopped {
+        /// The backend name.
+        store: String,
+        /// `read`, `write` or `flush`.
+        what: &'static str,
+        /// The backend error.
+        #[source]
+        source: io::Error,
+    },
     /// The request blocks until space is available.
     #[error("guest writes are waiting for free space on {store}")]
     NoSpace {
@@ -55,7 +67,7 @@ pub struct State {
     /// The current write mode.
     pub mode: Mode,
     /// The write buffer.
-    pub backlog: WriteBuffer,
+    pub buffer: WriteBuffer,
     /// The last acknowledged epoch, while writes are buffered.
     pub acked_epoch: Option<u64>,
     /// Present while a backup runs.
@@ -64,9 +76,19 @@ pub struct State {
     pub flash: Option<FlashImage>,
     /// The size limit of the write buffer while the guest runs.
     pub bound_bytes: usize,
-    /// Lifts the limit while QEMU drains I/O.
+    /// The limits of one epoch.
+    pub pace: Pace,
+    /// The work in the last acknowledged epoch and the time of its ack, until both hosts have stored it.
+    pub storing: Option<(Load, Instant)>,
+    /// The number of requests that wait because of `pace`.
+    pub delayed: usize,
+    /// The number of failed requests that are being retried under `error_policy='stop'`.
+    pub stopped: usize,
+    /// A failed read of a replicated disk, which the other copy could serve.
+    pub unreadable: Option<WritebackError>,
+    /// Lifts the limits while QEMU drains I/O.
     pub is_drained: bool,
-    /// Lifts the limit while the guest shuts down.
+    /// Lifts the limits while the guest shuts down.
     pub is_unbounded: bool,
     /// The number of write-through requests in flight.
     pub through: usize,
@@ -85,11 +107,11 @@ pub struct State {
 
 impl State {
     /// Returns the write buffer after adding the pending changes of the UEFI variables to it.
-    pub fn complete_backlog(&mut self) -> &mut WriteBuffer {
+    pub fn complete_buffer(&mut self) -> &mut WriteBuffer {
         if let Some(flash) = &mut self.flash {
-            flash.move_changes_to(&mut self.backlog);
+            flash.move_changes_to(&mut self.buffer);
         }
-        &mut self.backlog
+        &mut self.buffer
     }
 
     /// Passes writes that were released to the backends on to a running backup.
@@ -107,9 +129,17 @@ impl State {
         }
     }
 
+    /// Whether a new write should wait for the next epoch, because the disks would need too long for this one.
+    pub fn delays_writes(&self) -> bool {
+        self.mode == Mode::Held
+            && !self.is_drained
+            && !self.is_unbounded
+            && self.pace.is_reached(self.buffer.load())
+    }
+
     /// Whether write-through I/O must wait for the writeback of earlier buffered writes.
     pub fn is_behind(&self) -> bool {
-        self.mode == Mode::Through && self.backlog.next().is_some()
+        self.mode == Mode::Through && self.buffer.next().is_some()
     }
 
     /// Whether a retried operation failed recently. Becomes false if the retry hangs.
@@ -119,12 +149,13 @@ impl State {
 
     /// Whether the write buffer has reached its limit.
     fn is_full(&self) -> bool {
-        self.backlog.charged() >= self.bound_bytes
+        self.buffer.charged() >= self.bound_bytes
     }
 
-    /// Whether the current epoch is large enough that guest writes would soon block.
+    /// Whether the current epoch delays a write, or is large enough that guest writes would soon block.
     pub fn wants_checkpoint(&self) -> bool {
-        self.mode == Mode::Held && self.backlog.charged_to_epoch() >= self.bound_bytes / 4
+        (self.delayed > 0 && self.delays_writes())
+            || (self.mode == Mode::Held && self.buffer.charged_to_epoch() >= self.bound_bytes / 4)
     }
 }
 
@@ -147,11 +178,16 @@ impl Shared {
         Self {
             state: Mutex::new(State {
                 mode: Mode::Through,
-                backlog: WriteBuffer::new(stores.len()),
+                buffer: WriteBuffer::new(stores.len()),
                 acked_epoch: None,
                 mirror: None,
                 flash: None,
                 bound_bytes,
+                pace: Pace::default(),
+                storing: None,
+                delayed: 0,
+                stopped: 0,
+                unreadable: None,
                 is_drained: false,
                 is_unbounded: false,
                 through: 0,
@@ -192,6 +228,23 @@ impl Shared {
     pub fn wait_for(&self, time: Duration) {
         let waits = |state: &mut State| !state.has_ended;
         drop(self.changed.wait_timeout_while(self.lock(), time, waits));
+    }
+
+    /// Waits until a guest's write may proceed or the disks are dropped.
+    pub fn admit_write(&self) -> MutexGuard<'_, State> {
+        let mut state = self.lock();
+        if state.delays_writes() {
+            state.delayed += 1;
+            self.wake.signal();
+            let waits = |state: &mut State| !state.has_ended && state.delays_writes();
+            let waited = self
+                .changed
+                .wait_timeout_while(state, DISK_DELAY_MAX, waits);
+            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            state.delayed -= 1;
+        }
+        let waits = |state: &mut State| !state.has_ended && state.blocks_writes();
+        (self.changed.wait_while(state, waits)).unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until `condition` is false or the disks are dropped.

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use super::backend::lock::{LockHolder, OtherHolders};
 use super::backend::store_error::StoreError;
+use super::backend::writeback_error::WritebackError;
 use super::replication::copies::DiskReplicas;
 use super::shared::GuestIoError;
-use super::writeback::apply::WritebackError;
 use super::writeback::writes::Writes;
 use crate::release::{Acked, Solo};
 
@@ -61,7 +61,10 @@ pub trait Storage: DiskReplicas {
     fn unseal(&self);
 
     /// Starts the writeback of the sealed epoch, which the secondary has acknowledged.
-    fn settle(&self, permit: &Acked);
+    fn start_writeback(&self, permit: &Acked);
+
+    /// Records that the last acknowledged epoch is durable on both hosts. The elapsed time limits the following epochs.
+    fn note_durable(&self) {}
 
     /// Writes back all buffered data and switches to write-through mode, because the guest runs unprotected.
     fn enable_write_through(&self, permit: &Solo);
@@ -90,16 +93,26 @@ pub trait Storage: DiskReplicas {
     }
 
     /// The number of completed backend operations.
-    fn done(&self) -> u64 {
+    fn completed_operations(&self) -> u64 {
         0
     }
 
     /// Takes the latest writeback or probe error. The failed operation is retried indefinitely.
-    fn lost(&self) -> Option<WritebackError>;
+    fn take_writeback_error(&self) -> Option<WritebackError>;
 
     /// Takes the latest guest-visible failure.
-    fn refused(&self) -> Option<GuestIoError> {
+    fn take_guest_error(&self) -> Option<GuestIoError> {
         None
+    }
+
+    /// Takes the latest failed read of a replicated disk. The guest may have received the error in the current epoch.
+    fn take_read_error(&self) -> Option<WritebackError> {
+        None
+    }
+
+    /// Whether a failed request waits under `error_policy='stop'`. A pause of the guest then lasts until it succeeds.
+    fn wants_pause(&self) -> bool {
+        false
     }
 
     /// Whether the current epoch has any buffered write.

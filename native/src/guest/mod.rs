@@ -6,7 +6,6 @@ mod allocation;
 pub mod cpu;
 pub mod dirty;
 mod error;
-pub mod pages;
 mod platform;
 pub mod qemu;
 mod stores;

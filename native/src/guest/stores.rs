@@ -104,7 +104,7 @@ fn find(spec: &Spec, disk: &Disk) -> Result<Store, StoreError> {
             node: node(disk),
         }),
     };
-    let store = Store::find(place, disk.read_only)?;
+    let store = Store::find(place, disk.read_only)?.with_error_policy(disk.error_policy);
     if is_flash(disk) && store.bytes() > FLASH_MAX_BYTES {
         let (store, bytes) = (store.name(), store.bytes());
         return Err(StoreError::FlashSize { store, bytes });

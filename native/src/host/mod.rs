@@ -20,7 +20,7 @@ use crate::link::{Channel, Dialer, Fetcher, Listener};
 use crate::release::{AgentServer, HostDevice};
 use crate::role::{Adoption, BufferSizes, PeerCaller, Ports, SecondaryBuffers};
 use crate::spec::{Machine, Spec};
-use crate::sys::bridge;
+use crate::sys::{bridge, memory};
 use crate::wake::Wake;
 use crate::wire::{Fingerprint, negotiate};
 
@@ -74,6 +74,14 @@ impl Ports for Host {
 
     fn start_guest(&self, spec: &Spec, how: Start) -> Result<Guest, GuestError> {
         Guest::start(spec, &self.platform_for(spec), how, self.wake.clone())
+    }
+
+    fn start_cold(&self, spec: &Spec, waiting: Guest) -> Result<Guest, GuestError> {
+        waiting.into_cold_start(spec, &self.platform_for(spec), self.wake.clone())
+    }
+
+    fn prepare_exit(&self) {
+        memory::release_at_exit();
     }
 
     fn start_test_restore(

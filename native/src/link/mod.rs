@@ -134,7 +134,6 @@ pub struct Link<T> {
     pub outgoing: Outgoing,
     /// Whether the peer has sent an ack on this connection, which confirms that it is alive.
     pub confirmed: bool,
-    protocol: u16,
     direction: SendState,
     /// The write position, and when it last advanced or the queue was empty.
     progress: (Written, Instant),
@@ -155,23 +154,24 @@ impl<T: Transport> Link<T> {
             reader: opened.reader,
             outgoing: opened.outgoing,
             confirmed: false,
-            protocol: PROTOCOL_MIN,
             direction: opened.direction,
             progress: ((0, false), now),
             arrivals: 0,
             heartbeat,
         }
+        .with_protocol(PROTOCOL_MIN)
     }
 
     /// Sets the protocol version from `Welcome`.
     #[must_use]
-    pub fn with_protocol(self, protocol: u16) -> Self {
-        Self { protocol, ..self }
+    pub fn with_protocol(mut self, protocol: u16) -> Self {
+        self.direction.set_protocol(protocol);
+        self
     }
 
     /// The negotiated protocol version. The peer understands no frame of a later version.
     pub fn protocol(&self) -> u16 {
-        self.protocol
+        self.direction.protocol()
     }
 
     /// Returns an encoder for the send queue.

@@ -4,9 +4,9 @@
 use std::io;
 
 use crate::checkpoint::{DeltaCache, Staging};
-use crate::guest::pages::PageSet;
 use crate::limits::{PACKET_MAX_BYTES, Sizes};
 use crate::output_buffer::OutputBuffer;
+use crate::page_set::PageSet;
 use crate::spec::Spec;
 use crate::wire::{Assembler, limits};
 
@@ -36,7 +36,7 @@ impl PrimaryBuffers {
             output: OutputBuffer::new(hold_bytes),
             capture: CaptureBuffers {
                 staging: Staging::new(sizes)?,
-                delta_cache: DeltaCache::new(sizes)?,
+                delta_cache: DeltaCache::new(sizes.for_guest(pages))?,
                 pending: PageSet::new(pages),
                 captured: PageSet::new(pages),
             },

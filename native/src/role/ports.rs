@@ -35,6 +35,18 @@ pub trait Ports {
     /// If the guest fails to start. Its resources are cleaned up.
     fn start_guest(&self, spec: &Spec, how: Start) -> Result<Self::Vm, GuestError>;
 
+    /// Replaces the guest of an empty secondary with one for a cold start.
+    ///
+    /// # Errors
+    /// See [`Ports::start_guest`].
+    fn start_cold(&self, spec: &Spec, waiting: Self::Vm) -> Result<Self::Vm, GuestError> {
+        drop(waiting);
+        self.start_guest(spec, Start::Cold)
+    }
+
+    /// Announces that the engine exits as soon as the role has ended.
+    fn prepare_exit(&self) {}
+
     /// Prepares a test restore on the RAM of `guest`. [`Ready::commands`] signals the result.
     ///
     /// # Errors

@@ -12,9 +12,9 @@ use super::oracle::Capture;
 use super::stamp::{Moment, STAMP_BYTES, Stamp, mix};
 use super::world::World;
 use crate::fault::{Fault, rarely};
-use crate::guest::pages::PageSet;
 use crate::guest::{GuestEvent, Start};
 use crate::limits::PAGE_BYTES;
+use crate::page_set::PageSet;
 
 pub(super) use self::copies::DiskCopy;
 pub(super) use self::disks::{Contents, EMPTY_DISKS, SimulatedDisks};

@@ -74,6 +74,9 @@ pub struct Disk {
     /// The disk was not explicitly configured as shared, so its storage identity must prove that it is.
     #[serde(default)]
     pub assumed_shared: bool,
+    /// The response to an I/O error of the storage.
+    #[serde(default)]
+    pub error_policy: ErrorPolicy,
     /// The serial number reported to the guest.
     pub serial: Option<String>,
     /// The boot priority, lowest first. The firmware skips disks without one.
@@ -87,6 +90,16 @@ pub struct Disk {
     /// Additional device properties, such as the address.
     #[serde(default)]
     pub properties: Properties,
+}
+
+/// The failed requests that pause the guest until they succeed. The guest receives the error of any other request.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ErrorPolicy {
+    /// Applies to reads.
+    pub stop_on_read: bool,
+    /// Applies to writes and flushes.
+    pub stop_on_write: bool,
 }
 
 /// How a disk is attached to the guest.

@@ -1,4 +1,4 @@
-//! CPU affinity; see `sched_setaffinity(2)`.
+//! CPU affinity and scheduling policies; see `sched_setaffinity(2)` and `sched_setscheduler(2)`.
 
 use std::io;
 
@@ -65,7 +65,39 @@ impl Drop for CpuIsolation {
     }
 }
 
-fn threads(process: u32) -> io::Result<Vec<Pid>> {
+/// Restricts `thread` to `cpus`.
+///
+/// # Errors
+/// The kernel's error. It is `EINVAL` if none of the CPUs is available.
+pub fn pin(thread: Pid, cpus: &[u16]) -> io::Result<()> {
+    let mut set = CpuSet::new();
+    let cpus = cpus.iter().map(|cpu| usize::from(*cpu));
+    (cpus.filter(|cpu| *cpu < CpuSet::MAX_CPU)).for_each(|cpu| set.set(cpu));
+    Ok(sched_setaffinity(Some(thread), &set)?)
+}
+
+/// Sets the scheduling policy of `thread` to a `SCHED_` constant.
+///
+/// # Errors
+/// The kernel's error.
+pub fn set_scheduler(thread: Pid, policy: libc::c_int, priority: u8) -> io::Result<()> {
+    let parameters = libc::sched_param {
+        sched_priority: priority.into(),
+    };
+    // SAFETY: `parameters` is valid during the call.
+    match unsafe {
+        libc::sched_setscheduler(thread.as_raw_nonzero().get(), policy, &raw const parameters)
+    } {
+        -1 => Err(io::Error::last_os_error()),
+        _ => Ok(()),
+    }
+}
+
+/// Lists the threads of `process`.
+///
+/// # Errors
+/// If the process has exited.
+pub fn threads(process: u32) -> io::Result<Vec<Pid>> {
     let mut threads = Vec::new();
     for entry in std::fs::read_dir(format!("/proc/{process}/task"))? {
         let name = entry?.file_name();

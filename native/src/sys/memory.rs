@@ -7,6 +7,7 @@ use std::arch::asm;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::ptr::NonNull;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::fs::{FallocateFlags, MemfdFlags};
 use rustix::mm::{MapFlags, ProtFlags};
@@ -259,7 +260,7 @@ impl SharedMapping {
         // SAFETY: the range is in bounds (checked), the caller passes an aligned offset, and all concurrent stores are
         // atomic.
         unsafe { std::sync::atomic::AtomicU64::from_ptr(self.start.as_ptr().add(offset).cast()) }
-            .store(value, std::sync::atomic::Ordering::Relaxed);
+            .store(value, Ordering::Relaxed);
     }
 
     /// Drops the page table entries of a range, as the kernel may do at any time. The contents are preserved.
@@ -291,8 +292,19 @@ impl SharedMapping {
     }
 }
 
+static IS_EXITING: AtomicBool = AtomicBool::new(false);
+
+/// Leaves all shared mappings, and so their files, to the exit of this process. Releasing guest RAM takes seconds in a system call
+/// that SIGKILL cannot interrupt. During the exit, the supervisor can see that the process will never run again.
+pub fn release_at_exit() {
+    IS_EXITING.store(true, Ordering::Relaxed);
+}
+
 impl Drop for SharedMapping {
     fn drop(&mut self) {
+        if IS_EXITING.load(Ordering::Relaxed) {
+            return;
+        }
         // SAFETY: start and length are those of our own mmap; nothing was borrowed from it.
         let _ = unsafe { rustix::mm::munmap(self.start.as_ptr().cast(), self.bytes) };
     }

@@ -1,6 +1,7 @@
 //! The only place with `unsafe` and ioctls: each file wraps one kernel interface in a safe type.
 
 pub mod affinity;
+pub mod block_device;
 pub mod bridge;
 pub mod clock_page;
 pub mod descriptor;

@@ -3,9 +3,10 @@
 //! ```text
 //! entry*
 //! entry  kind u8, disk u8, 0 u16, length u32, offset u64, then length bytes if kind is 1
-//! kind   1 data, 2 write zeroes, 3 write zeroes with unmap, 4 flush (offset and length 0)
+//! kind   1 data, 2 write zeroes, 3 write zeroes with unmap, 4 flush (offset and length 0), 5 discard
 //! ```
-//! The encoder splits long data and zero ranges into several entries.
+//! The encoder splits long data and zero ranges into several entries. Before protocol version 13, it sends a discard as
+//! kind 3.
 
 use std::ops::Range;
 
@@ -23,6 +24,9 @@ const DATA: u8 = 1;
 const ZEROES: u8 = 2;
 const UNMAPPED: u8 = 3;
 const FLUSH: u8 = 4;
+const DISCARD: u8 = 5;
+/// The first protocol version that has [`DISCARD`].
+const DISCARD_PROTOCOL: u16 = 13;
 
 /// An invalid `DiskWrites` payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -70,11 +74,11 @@ impl EncodedEntry {
     }
 }
 
-/// Encodes `writes` and calls `send` with the entries of each payload.
+/// Encodes `writes` for version `protocol` and calls `send` with the entries of each payload.
 ///
 /// # Panics
 /// If the guest has more than 256 disks.
-pub(super) fn encode(writes: &Writes, mut send: impl FnMut(&[EncodedEntry])) {
+pub(super) fn encode(writes: &Writes, protocol: u16, mut send: impl FnMut(&[EncodedEntry])) {
     let (mut payload, mut payload_bytes) = (Vec::new(), 0);
     let mut entry = |kind, disk: usize, range: Range<u64>, data: Bytes| {
         if payload_bytes + ENTRY_BYTES + data.len() > DISK_WRITES_PER_FRAME {
@@ -105,8 +109,12 @@ pub(super) fn encode(writes: &Writes, mut send: impl FnMut(&[EncodedEntry])) {
                             from = end;
                         }
                     }
-                    Content::Zeroes { unmap } => {
-                        let kind = if *unmap { UNMAPPED } else { ZEROES };
+                    Content::Zeroes { .. } | Content::Discarded => {
+                        let kind = match content {
+                            Content::Discarded if protocol >= DISCARD_PROTOCOL => DISCARD,
+                            Content::Zeroes { unmap: false } => ZEROES,
+                            _ => UNMAPPED,
+                        };
                         for from in range.clone().step_by(ZEROES_MAX_BYTES) {
                             let end = range.end.min(from + ZEROES_MAX_BYTES as u64);
                             entry(kind, disk, from..end, Bytes::new());
@@ -129,7 +137,7 @@ pub(super) fn encode(writes: &Writes, mut send: impl FnMut(&[EncodedEntry])) {
 /// Like [`encode`], but passes each payload as the receiver sees it.
 #[cfg(test)]
 pub(crate) fn encode_contiguous(writes: &Writes, mut send: impl FnMut(&[u8])) {
-    encode(writes, |entries| {
+    encode(writes, super::limits::PROTOCOL_MAX, |entries| {
         let parts: Vec<&[u8]> = entries.iter().flat_map(EncodedEntry::parts).collect();
         send(&parts.concat());
     });
@@ -159,6 +167,7 @@ pub fn decode(payload: &[u8], disks: &[u64], writes: &mut Writes) -> Result<(), 
                 writes.write(disk, range.start, Bytes::from_owner(own));
             }
             ZEROES | UNMAPPED => writes.zero(disk, range, entry.kind == UNMAPPED),
+            DISCARD => writes.put(disk, range, Content::Discarded),
             FLUSH => writes.flush(disk),
             found => return Err(DiskWritesError::Kind { found }),
         }
@@ -282,6 +291,23 @@ mod tests {
         fn random_input_does_not_panic(payload in prop::collection::vec(0..6u8, 0..200)) {
             let mut writes = Writes::new(DISKS.len());
             let _ = decode(&payload, &DISKS, &mut writes);
+        }
+    }
+
+    #[test]
+    fn older_peer_receives_a_discard_as_zeroes() {
+        let mut writes = Writes::new(1);
+        writes.put(0, 512..1024, Content::Discarded);
+        for (protocol, wanted) in [
+            (12, Content::Zeroes { unmap: true }),
+            (13, Content::Discarded),
+        ] {
+            let mut back = Writes::new(1);
+            encode(&writes, protocol, |entries| {
+                decode(&entries[0].header, &[4096], &mut back).expect("well-formed");
+            });
+            let found = back.segments()[0].disks[0].written.iter().next();
+            assert_eq!(found, Some((512..1024, &wanted)));
         }
     }
 

@@ -120,6 +120,10 @@ fn connection() -> Vec<u8> {
     for &kind in CONTROLS_12 {
         encoder.control(kind, 0, 0, b"contents");
     }
+    // Version 13.
+    let mut discard = Writes::new(DISKS.len());
+    discard.put(1, 4096..8192, crate::disk::Content::Discarded);
+    encoder.disk_copy(7, &discard);
     wire.extend(written(&mut outgoing, &[]));
     wire
 }

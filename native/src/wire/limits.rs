@@ -5,7 +5,7 @@ pub const FRAME_VERSION: u16 = 11;
 /// The oldest protocol version that this engine supports. It must not exceed the previous release's [`PROTOCOL_MAX`].
 pub const PROTOCOL_MIN: u16 = 11;
 /// The newest protocol version that this engine supports.
-pub const PROTOCOL_MAX: u16 = 12;
+pub const PROTOCOL_MAX: u16 = 13;
 /// Size of a guest page, in bytes.
 pub const PAGE_BYTES: usize = 4096;
 /// Size of a frame's header, in bytes.

@@ -281,6 +281,7 @@ fn tap_device() {
     let (ours, theirs) =
         kemari_engine::sys::descriptor::datagram_pair(1 << 16).expect("socketpair");
     let page = ClockPage::create().expect("create the clock page");
+    page.set_initial_stop_ns(monotonic_ns());
     let mut command = Command::new(std::env::current_exe().expect("locate the test binary"));
     let number = theirs.as_raw_fd().to_string();
     command
@@ -293,7 +294,7 @@ fn tap_device() {
     let no_flags = rustix::net::SendFlags::empty();
     let mut got = [0; 100];
     // The packet must survive every header length and iovec split.
-    for _ in 0..with_tap::HEADERS.len() * with_tap::CUTS.len() {
+    for _ in 0..=with_tap::HEADERS.len() * with_tap::CUTS.len() {
         rustix::net::send(&ours, &PACKET, no_flags).expect("sent");
         let (length, _) = rustix::net::recv(&ours, &mut got, rustix::net::RecvFlags::empty())
             .expect("receive a packet");

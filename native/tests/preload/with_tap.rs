@@ -42,6 +42,17 @@ pub fn run() {
             exchange(tap, header, cuts);
         }
     }
+    // A stop may have discarded the last packet, so it is read again. The next one follows after that.
+    super::start();
+    exchange(tap, HEADERS[2], CUTS[0]);
+    super::stop();
+    let mut again = [0_u8; 100];
+    // SAFETY: `again` is valid for writes of the given length, and the flags call takes no pointer.
+    let lengths = unsafe {
+        libc::fcntl(tap, libc::F_SETFL, libc::O_NONBLOCK);
+        [(); 2].map(|()| libc::read(tap, again.as_mut_ptr().cast(), again.len()))
+    };
+    assert_eq!(lengths, [PACKET.len().cast_signed() + 10, -1]);
     let mut none: c_int = 9;
     assert_eq!(ask(SET_HEADER, (&raw mut none).cast()), -1);
 }

@@ -177,6 +177,11 @@ impl Medium for RecordingBackend<'_> {
         Medium::zero(self.store, range, unmap)
     }
 
+    fn discard(&self, range: Range<u64>) -> Result<(), Failure> {
+        self.record("discard");
+        Medium::discard(self.store, range)
+    }
+
     fn flush(&self) -> Result<(), Failure> {
         self.record("flush");
         Medium::flush(self.store)
@@ -269,4 +274,21 @@ fn locked_image_is_refused_unless_its_owner_is_known_dead() {
     store
         .open(OtherHolders::Live)
         .expect("open the unlocked image");
+}
+
+/// A loop device counts discards, and would count a fallback to write-zeroes as a write.
+#[test]
+fn block_device_receives_discards() {
+    let served = Served::new(Kind::Device, 8 * MIB, false);
+    let socket = served.folder.path().join("socket");
+    let remote = format!(
+        "driver=nbd,server.type=unix,server.path={}",
+        socket.display()
+    );
+    run(
+        "qemu-io",
+        &["--image-opts", "-d", "unmap", &remote],
+        "write 0 8M\ndiscard 1M 4M\n",
+    );
+    assert_eq!(served.discarded_sectors(), 4 * MIB / 512);
 }

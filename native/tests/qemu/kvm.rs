@@ -17,10 +17,10 @@ use crate::common::random::Random;
 use crate::common::{Lab, in_lab, skip};
 use kemari_engine::guest::accel::Accel;
 use kemari_engine::guest::dirty::choice::Kind;
-use kemari_engine::guest::pages::PageSet;
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, Memory, RunControl};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
+use kemari_engine::page_set::PageSet;
 use kemari_engine::report::chain;
 use serde_json::json;
 

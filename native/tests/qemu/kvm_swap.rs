@@ -59,7 +59,7 @@ fn memory_pressure_does_not_swap_out_the_replica() {
         let _restore = OnDrop(|| shell(SWAP_OFF));
         let locked = secondary(2);
         eventually("the engine has locked the RAM", || {
-            (locked.log_count("locked the replica's RAM") > 0).then_some(())
+            (locked.log_count("locked guest RAM") > 0).then_some(())
         });
         shell(RECLAIM);
         let [control, locked] = [control, locked].map(|engine| swapped_kib(engine.qemu_pid()));

@@ -12,10 +12,10 @@ use crate::common::engine::{Engine, spec};
 use crate::common::guest::{emulated, track};
 use crate::common::pair::assert_failover_under_load;
 use crate::common::{Lab, WAIT_TIMEOUT, alone_in_guest_lab, available_mib, eventually, skip};
-use kemari_engine::guest::pages::PageSet;
 use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{AfterSave, Devices, Memory, RunControl};
 use kemari_engine::limits::{DEVICE_STATE_MAX_BYTES, PAGE_BYTES};
+use kemari_engine::page_set::PageSet;
 use serde_json::{Value, json};
 
 const MEMORY_MIB: u64 = 16 << 10;

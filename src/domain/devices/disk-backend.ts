@@ -1,6 +1,7 @@
 import { isDrbdPath, type DiskFormat, type DiskSource } from '../disk-source.js';
 import type { ElementReader } from '../element-reader.js';
 import { absolutePath, matching, numberAttribute } from '../values.js';
+import type { Disk } from '../vm.js';
 
 const FORMATS = ['raw', 'qcow2'] as const;
 const NBD_PORT = 10_809;
@@ -79,4 +80,16 @@ export function readFormat(disk: ElementReader): DiskFormat {
   const format = FORMATS.find((one) => one === (driver?.attribute('type') ?? 'raw'));
   if (!format) driver?.refuse('image-format', ['type']);
   return format ?? 'raw';
+}
+
+/** As in libvirt, `error_policy` also applies to reads unless `rerror_policy` is set. */
+export function readErrorPolicy(disk: ElementReader): Pick<Disk, 'error_policy'> {
+  const driver = disk.child('driver');
+  const [write, read = write] = ['error_policy', 'rerror_policy'].map((name) => {
+    const policy = driver?.attribute(name);
+    if (!['stop', 'report', 'enospace', undefined].includes(policy)) driver?.adapt('error-policy', [name]);
+    return policy;
+  });
+  const error_policy = { stop_on_read: read === 'stop', stop_on_write: write === 'stop' };
+  return read === 'stop' || write === 'stop' ? { error_policy } : {};
 }

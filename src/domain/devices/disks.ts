@@ -6,7 +6,7 @@ import type { Unplaced } from '../pci/layout.js';
 import type { Platform } from '../platform.js';
 import { matching, properties, refuseDuplicates, requiredNumber } from '../values.js';
 import type { Cdrom, Disk } from '../vm.js';
-import { isEmptyDrive, readFormat, readSource } from './disk-backend.js';
+import { isEmptyDrive, readErrorPolicy, readFormat, readSource } from './disk-backend.js';
 import {
   driveAddressProperties,
   driveNumber,
@@ -125,6 +125,7 @@ function readDisk({ element, name, address, boot_order }: Drive, { isQ35 }: Plat
       source: readSource(element) ?? { kind: 'local', path: '' },
       format: readFormat(element),
       read_only: readOnly !== undefined,
+      ...readErrorPolicy(element),
       serial: identity.serial,
       boot_order,
       ...(address && { bus: address.type }),

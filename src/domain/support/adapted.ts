@@ -4,11 +4,16 @@ import type { AdaptedRow } from './row.js';
 export const ADAPTED = {
   'host-tuning': {
     xml: "`<vcpu placement='auto'>`",
-    paths: `cputune numatune memtune blkiotune resource perf iothreads iothreadids defaultiothread throttlegroups vcpu/@cpuset
+    paths: `cputune/* cputune/*/* numatune memtune blkiotune resource perf iothreads iothreadids defaultiothread throttlegroups
       features/{hap,ioapic,msrs,tcg,async-teardown} features/kvm/{hint-dedicated,dirty-ring}
       devices/{controller,rng,video,input}/driver devices/interface/driver/* devices/controller/{@vectors,@ports,target,pcihole64} devices/controller/target/*
       devices/interface/{tune,coalesce,backend,@trustGuestRxFilters} devices/interface/source/@macTableManager`,
-    effect: 'ignored: Kemari does not apply host tuning',
+    effect: 'ignored: Kemari does not apply this host tuning',
+  },
+  'invalid-tuning': {
+    xml: 'An invalid CPU list, scheduler or share in `<cputune>`',
+    effect:
+      "ignored: the value is invalid; write CPU lists like '1-4,^3', and give fifo and rr a priority from 1 to 99",
   },
   'rate-limit': {
     paths: 'devices/disk/{iotune,throttlefilters} devices/interface/bandwidth',
@@ -16,8 +21,11 @@ export const ADAPTED = {
   },
   'disk-tuning': {
     paths: 'devices/disk/driver/* devices/disk/source/{reconnect,timeout,readahead}',
-    effect:
-      'ignored: the engine controls caching and queues, passes discards on, and reports I/O errors to the guest',
+    effect: 'ignored: the engine controls caching and queues, and passes discards on',
+  },
+  'error-policy': {
+    xml: "`error_policy='ignore'`",
+    effect: 'the guest receives I/O errors, because hiding them would corrupt its data',
   },
   'backing-store': {
     xml: '`<backingStore>` with a source',
@@ -38,7 +46,7 @@ export const ADAPTED = {
     effect: 'ignored: the source must exist when the guest starts',
   },
   'memory-backing': {
-    paths: 'memoryBacking',
+    paths: 'memoryBacking/* memoryBacking/locked/*',
     effect: 'ignored: guest RAM is shared memory without huge pages',
   },
   'security-label': {

@@ -19,6 +19,11 @@ export const SUPPORTED: readonly SupportedRow[] = [
     details: '1 to 64 online vCPUs. With `current`, up to 255 possible vCPUs. There is no hotplug.',
   },
   {
+    xml: '`<cputune>`, `<vcpu cpuset>`, `<memoryBacking><locked>`',
+    details:
+      '`vcpupin`, `emulatorpin`, `vcpusched`, `emulatorsched` and `shares`. See [Host tuning](sizing.md#host-tuning).',
+  },
+  {
     xml: '`<cpu>`',
     details:
       "`custom` with a `<model>`, or `host-passthrough` on identical hosts. `<topology>`, `<feature>` and `<maxphysaddr mode='emulate'>`. The default model is `qemu64`. See [CPU features](#cpu-features).",
@@ -81,7 +86,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<disk>`',
     details:
-      'Up to 16 raw or qcow2 disks on virtio, virtio-scsi, SATA or IDE. The source is a file, a block device or an NBD export. `<readonly>`, `<serial>`, `<wwn>`, `<vendor>`, `<product>` and `<blockio>`.',
+      'Up to 16 raw or qcow2 disks on virtio, virtio-scsi, SATA or IDE. The source is a file, a block device or an NBD export. `<readonly>`, `<serial>`, `<wwn>`, `<vendor>`, `<product>` and `<blockio>`. `error_policy` and `rerror_policy`; see [Storage failures](storage.md#storage-failures).',
   },
   {
     xml: "`<disk device='cdrom'>`",

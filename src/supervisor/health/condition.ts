@@ -5,7 +5,7 @@ import { printable } from '../../common/printable.js';
 import { runsGuest, type EngineStatus } from '../../engine/messages.js';
 import { asciiText } from '../../pacemaker/exit-reason.js';
 import { formatTimestamp } from '../cluster/status-attribute.js';
-import { deriveProtection, primaryConditions } from './protection.js';
+import { deriveProtection, primaryConditions, SLOW_LINK_REASON } from './protection.js';
 
 /** `unready` describes a complete replica that cannot be promoted. */
 const conditionNames = [...primaryConditions, 'unready'] as const;
@@ -20,7 +20,10 @@ export type DatedCondition = v.InferOutput<typeof datedCondition>;
 export type Condition = Omit<DatedCondition, 'since_ms'>;
 
 export interface ConditionEvidence {
-  readonly engine: Pick<EngineStatus, 'state' | 'crash' | 'disks_wait_ms' | 'disks_refuse' | 'last_error'>;
+  readonly engine: Pick<
+    EngineStatus,
+    'state' | 'crash' | 'disks_wait_ms' | 'disks_refuse' | 'ack_wait_ms' | 'last_error'
+  >;
   /** Why a health check or the guest agent indicates a broken guest. */
   readonly guest_problem?: string | undefined;
   /** Why this node could not be promoted although it has a replica. */
@@ -36,7 +39,7 @@ export function conditionOf(evidence: ConditionEvidence): Condition | undefined 
   if (!runsGuest(state)) return undefined;
   return deriveProtection(state, {
     crashed: crash === null ? undefined : crashReason(crash),
-    unhealthy: diskProblem(engine) ?? guest_problem,
+    unhealthy: diskProblem(engine) ?? linkProblem(engine) ?? guest_problem,
     replication: last_error,
   });
 }
@@ -50,6 +53,12 @@ function crashReason(event: string): string {
 function diskProblem(engine: ConditionEvidence['engine']): string | undefined {
   if (engine.disks_refuse) return engine.last_error ?? "the guest's disks return I/O errors";
   return engine.disks_wait_ms >= limits.disk_errors_ms ? "the guest's disks do not respond" : undefined;
+}
+
+/** The engine keeps a link that still makes progress, however slowly. */
+function linkProblem({ state, ack_wait_ms }: ConditionEvidence['engine']): string | undefined {
+  if (state !== 'protected' || ack_wait_ms < limits.slow_link_ms) return undefined;
+  return SLOW_LINK_REASON;
 }
 
 /** Dates the conditions. A change between two unprotected conditions keeps the time at which protection was lost. */

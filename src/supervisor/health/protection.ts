@@ -33,3 +33,6 @@ export function deriveProtection(state: GuestState, problems: Problems = {}): Gu
   if (state === 'solo') return { name: 'unprotected', reason: replication ?? 'no secondary is connected' };
   return { name: state, reason: null };
 }
+
+/** The reason for `unhealthy` while a checkpoint makes progress, but takes seconds. */
+export const SLOW_LINK_REASON = "the sync link is too slow, and delays the guest's output by seconds";

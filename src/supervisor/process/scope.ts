@@ -91,3 +91,27 @@ export async function joinScope(
   }
   return undefined;
 }
+
+/**
+ * Applies `<shares>` to the scope. This enables the cpu controller, so the priority boost no longer ranks the VM above
+ * other cgroups.
+ * @returns the reason if that failed
+ */
+export async function setCpuWeight(
+  resource: string,
+  systemd: Systemd | undefined,
+  weight: number,
+): Promise<string | undefined> {
+  if (!systemd) return 'this host does not run systemd';
+  const method = [
+    'SetUnitProperties',
+    'sba(sv)',
+    scopeName(resource),
+    'true',
+    '1',
+    'CPUWeight',
+    't',
+    String(weight),
+  ];
+  return await systemd.call(method, JOIN_TIMEOUT_MS).then(() => undefined, messageOf);
+}

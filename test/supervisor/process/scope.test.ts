@@ -1,6 +1,6 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { hostSystemd, joinScope, type Systemd } from '../../../src/supervisor/process/scope.js';
+import { hostSystemd, joinScope, setCpuWeight, type Systemd } from '../../../src/supervisor/process/scope.js';
 
 const OUTSIDE = '0::/system.slice/pacemaker.service\n';
 const INSIDE = '0::/machine.slice/kemari-vm1.scope\n';
@@ -48,4 +48,12 @@ test('only a host that systemd has booted uses scopes', async () => {
   expect(hostSystemd(env)).toBeUndefined();
   await mkdir(`${run}/systemd/system`, { recursive: true });
   expect(hostSystemd(env)).toBeDefined();
+});
+
+test('shares become the weight of the scope, and a host without systemd gives a reason', async () => {
+  const calls: (readonly string[])[] = [];
+  const systemd = { ...mock(0), call: (method: readonly string[]) => Promise.resolve(calls.push(method)) };
+  expect(await setCpuWeight('vm1', systemd, 2048)).toBeUndefined();
+  expect(calls.flat().join(' ')).toBe('SetUnitProperties sba(sv) kemari-vm1.scope true 1 CPUWeight t 2048');
+  expect(await setCpuWeight('vm1', undefined, 2048)).toMatch(/systemd/);
 });

@@ -102,12 +102,12 @@ impl Storage for IdleDisk {
         Arc::clone(&self.0)
     }
     fn unseal(&self) {}
-    fn settle(&self, _: &Acked) {}
+    fn start_writeback(&self, _: &Acked) {}
     fn enable_write_through(&self, _: &Solo) {}
     fn is_settled(&self) -> bool {
         true
     }
-    fn lost(&self) -> Option<WritebackError> {
+    fn take_writeback_error(&self) -> Option<WritebackError> {
         None
     }
     fn has_buffered_writes(&self) -> bool {

@@ -2,6 +2,7 @@
 //! the TSC again. KVM keeps it running during later pauses.
 
 use std::ffi::c_int;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use kemari_guest_clock::forward_ns;
 
@@ -15,6 +16,9 @@ const _: () = assert!(SET_MSRS == 0x4008_ae89 && GET_TSC_KHZ == 0xaea3);
 
 /// `MSR_IA32_TSC`.
 const TSC: u32 = 0x10;
+
+/// Whether a vCPU has received its loaded TSC.
+static IS_SET: AtomicBool = AtomicBool::new(false);
 
 /// `struct kvm_msrs`, aligned for the entries that follow it.
 #[repr(C, align(8))]
@@ -51,6 +55,28 @@ pub(super) unsafe fn advance_if_loading(descriptor: c_int, msrs: *mut MsrsHeader
     let khz = unsafe { real(descriptor, GET_TSC_KHZ, std::ptr::null_mut()) };
     let ticks = u128::from(ns) * u128::try_from(khz).unwrap_or(0) / 1_000_000;
     entry.data = entry.data.wrapping_add(u64::try_from(ticks).unwrap_or(0));
+    if !IS_SET.swap(true, Ordering::Relaxed) {
+        // SAFETY: the caller guarantees a vCPU descriptor.
+        unsafe { write_distant(descriptor, entry.data) };
+    }
+}
+
+/// KVM ignores a value within one second of the running TSC, because it takes that for an attempt to synchronize the vCPUs
+/// (`kvm_synchronize_tsc` in arch/x86/kvm/x86.c). That happens if both hosts started QEMU at the same time. After a distant value,
+/// KVM accepts `wanted` for the first vCPU and synchronizes the others with it.
+unsafe fn write_distant(descriptor: c_int, wanted: u64) {
+    #[repr(C)]
+    struct OneMsr(MsrsHeader, MsrEntry);
+    let mut msrs = OneMsr(
+        MsrsHeader { count: 1, pad: 0 },
+        MsrEntry {
+            index: TSC,
+            reserved: 0,
+            data: wanted.wrapping_add(1 << 40),
+        },
+    );
+    // SAFETY: the header is followed by one entry.
+    unsafe { real(descriptor, SET_MSRS, (&raw mut msrs).cast()) };
 }
 
 /// Returns the age of the state that QEMU is loading, capped at the catch-up limit.

@@ -326,6 +326,9 @@ pub struct Status {
     pub disks_wait_ms: u64,
     /// Whether a disk returns I/O errors. The engine keeps retrying.
     pub disks_refuse: bool,
+    /// Milliseconds for which the checkpoint in flight has waited for its ack, or the wait of the previous one if that is longer.
+    #[serde(default)]
+    pub ack_wait_ms: u64,
     /// Whether a local disk replica is inconsistent, which prevents a cold start.
     pub half_copies: bool,
     /// The event that keeps the guest paused until the resource restarts.
@@ -389,6 +392,7 @@ impl Status {
             data_thread_idle_ms: 0,
             disks_wait_ms: 0,
             disks_refuse: false,
+            ack_wait_ms: 0,
             half_copies: false,
             crash: None,
             totals: Totals::default(),

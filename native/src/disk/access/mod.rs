@@ -4,5 +4,6 @@ mod digest;
 pub(super) mod mirror;
 pub mod protocol;
 pub(super) mod server;
+mod session;
 #[cfg(test)]
 mod tests;

@@ -13,8 +13,8 @@ use rustix::event::{PollFd, PollFlags, poll};
 use serde_json::{Value, json};
 
 use super::digest::digests;
-use super::mirror::{LOG_BYTES, MirrorError, Session};
 use super::protocol::{Command, Outcome, Reply, Request, SOCKET_NAME, VERSION};
+use super::session::{LOG_BYTES, MirrorError, Session};
 use crate::disk::backend::store::Store;
 use crate::disk::shared::Shared;
 use crate::report;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::digest::digests;
-use super::mirror::{LOG_BYTES, MirrorError, Session};
 use super::protocol::Batch;
+use super::session::{LOG_BYTES, MirrorError, Session};
 use crate::disk::frontend::server::Medium;
 use crate::disk::{Buffer, Disks, Location, OtherHolders, Storage, Store};
 use crate::release::{Acked, Awaited};
@@ -99,7 +99,7 @@ fn consistent_batch_completes_exactly_the_acknowledged_checkpoint() {
                 if random.u8(..4) == 0 {
                     disks.unseal();
                 } else {
-                    disks.settle(&acked(epoch));
+                    disks.start_writeback(&acked(epoch));
                     (wanted, checkpoint) = (sealed, Some(epoch));
                 }
             } else {
@@ -131,7 +131,7 @@ fn stalled_client_neither_blocks_the_guest_nor_retains_its_writes() {
         .map(|epoch| {
             write_randomly(&disks, &mut guest, &mut random);
             let writes = disks.seal(epoch);
-            disks.settle(&acked(epoch));
+            disks.start_writeback(&acked(epoch));
             Arc::downgrade(&writes)
         })
         .collect();
@@ -154,7 +154,11 @@ fn one_mirror_at_a_time_and_none_after_the_disks_close() {
     drop(first);
     let session = Session::start(&shared, LOG_BYTES).expect("start");
     session.next(1).expect("read");
-    assert_eq!(disks.done(), 0, "a backup read must not hide a hung write");
+    assert_eq!(
+        disks.completed_operations(),
+        0,
+        "a backup read must not hide a hung write"
+    );
     disks.close();
     assert!(matches!(session.next(1), Err(MirrorError::Ended)));
 }

@@ -6,8 +6,17 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
 use rustix::io::Errno;
+
+/// What a backend holds from a given offset up to `end`, which may lie beyond the requested range.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Allocation {
+    /// The range reads as zeroes.
+    Hole { end: u64 },
+    /// The range may hold data.
+    Data { end: u64 },
+}
 
 /// Thread-safe block I/O. Reads and writes must be block-aligned.
 pub trait Backing: Debug + Send + Sync {
@@ -29,6 +38,24 @@ pub trait Backing: Debug + Send + Sync {
     /// See [`Backing::read`]. [`io::ErrorKind::Unsupported`] means that the caller must fall back to ordinary writes.
     fn zero(&self, range: Range<u64>, unmap: bool) -> io::Result<()>;
 
+    /// Deallocates `range`, which [`Backing::discardable`] returned. A block device may return any data for it afterwards.
+    ///
+    /// # Errors
+    /// See [`Backing::zero`].
+    fn discard(&self, range: Range<u64>) -> io::Result<()> {
+        self.zero(range, true)
+    }
+
+    /// The part of `range` that consists of whole allocation units.
+    fn discardable(&self, range: Range<u64>) -> Range<u64> {
+        range
+    }
+
+    /// Whether `range` starts with a hole or with data. A backend that cannot tell reports data.
+    fn allocation(&self, range: Range<u64>) -> Allocation {
+        Allocation::Data { end: range.end }
+    }
+
     /// Flushes all completed writes to stable storage.
     ///
     /// # Errors
@@ -36,7 +63,7 @@ pub trait Backing: Debug + Send + Sync {
     fn flush(&self) -> io::Result<()>;
 }
 
-/// A raw image, or a block device.
+/// A raw image.
 impl Backing for File {
     fn read(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         self.read_exact_at(into, offset)
@@ -59,6 +86,17 @@ impl Backing for File {
                 Err(io::ErrorKind::Unsupported.into())
             }
             done => Ok(done?),
+        }
+    }
+
+    fn allocation(&self, range: Range<u64>) -> Allocation {
+        match seek(self, SeekFrom::Data(range.start)) {
+            // There is no further data.
+            Err(Errno::NXIO) => Allocation::Hole { end: range.end },
+            Ok(end) if end > range.start => Allocation::Hole { end },
+            _ => Allocation::Data {
+                end: seek(self, SeekFrom::Hole(range.start)).unwrap_or(range.end),
+            },
         }
     }
 

@@ -2,12 +2,12 @@
 
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::activity::Activity;
-use super::backing::Backing;
+use super::backing::{Allocation, Backing};
 use super::buffer::Buffer;
-use crate::limits::DISK_ZEROES_BYTES;
+use crate::limits::{DISK_CLEAR_BYTES, DISK_ZEROES_BYTES};
 
 /// An open backend that accepts unaligned requests.
 #[derive(Debug)]
@@ -17,6 +17,8 @@ pub struct Blocks {
     activity: Arc<Activity>,
     /// Serializes read-modify-write cycles.
     rmw_lock: Mutex<()>,
+    /// The last run of data that the backend reported. The search for its end takes time in proportion to its length.
+    known_data: Mutex<Range<u64>>,
 }
 
 impl Blocks {
@@ -27,6 +29,7 @@ impl Blocks {
             block_bytes: block_bytes.into(),
             activity,
             rmw_lock: Mutex::default(),
+            known_data: Mutex::default(),
         }
     }
 
@@ -88,20 +91,74 @@ impl Blocks {
     /// # Errors
     /// See [`Blocks::read`].
     pub fn zero(&self, range: Range<u64>, unmap: bool) -> io::Result<()> {
-        let first = range.start.next_multiple_of(self.block_bytes);
-        let whole = first..range.end / self.block_bytes * self.block_bytes;
-        if whole.is_empty() {
-            return self.write_zeroes(range);
-        }
+        let whole = self.whole_blocks(&range);
         // The unaligned head and tail need a read-modify-write cycle.
         self.write_zeroes(range.start..whole.start)?;
         self.write_zeroes(whole.end..range.end)?;
-        let zero = || self.backing.zero(whole.clone(), unmap);
-        match self.activity.count(zero) {
-            // Fall back to ordinary writes.
-            Err(error) if error.kind() == io::ErrorKind::Unsupported => self.write_zeroes(whole),
-            done => done,
+        self.clear(whole, true, |piece| self.backing.zero(piece, unmap))
+    }
+
+    /// Deallocates the whole allocation units in `range`. With `zeroes_rest`, writes zeroes to what the backend keeps.
+    ///
+    /// # Errors
+    /// See [`Blocks::read`].
+    pub fn discard(&self, range: Range<u64>, zeroes_rest: bool) -> io::Result<()> {
+        let whole = self.whole_blocks(&self.backing.discardable(range.clone()));
+        if zeroes_rest {
+            self.zero(range.start..whole.start, false)?;
+            self.zero(whole.end..range.end, false)?;
         }
+        // The range may be a hole from now on.
+        *self.known_data() = 0..0;
+        self.clear(whole, zeroes_rest, |piece| self.backing.discard(piece))
+    }
+
+    /// The block-aligned part of `range`. It is empty and at the start of `range` if there is none.
+    fn whole_blocks(&self, range: &Range<u64>) -> Range<u64> {
+        let first = range.start.next_multiple_of(self.block_bytes);
+        let whole = first..range.end / self.block_bytes * self.block_bytes;
+        if whole.is_empty() {
+            return range.start..range.start;
+        }
+        whole
+    }
+
+    /// Applies `operation` in pieces, so that a slow backend does not appear hung. With `falls_back`, ordinary writes replace
+    /// an operation that the backend lacks.
+    fn clear(
+        &self,
+        range: Range<u64>,
+        falls_back: bool,
+        operation: impl Fn(Range<u64>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut from = range.start;
+        while from < range.end {
+            let piece = from..range.end.min((from + 1).next_multiple_of(DISK_CLEAR_BYTES));
+            from = piece.end;
+            match self.activity.count(|| operation(piece.clone())) {
+                Err(error) if error.kind() != io::ErrorKind::Unsupported => return Err(error),
+                Err(_) if falls_back => self.write_zeroes(piece)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// See [`Backing::allocation`].
+    pub fn allocation(&self, range: Range<u64>) -> Allocation {
+        let (start, known) = (range.start, self.known_data().clone());
+        if known.contains(&start) {
+            return Allocation::Data { end: known.end };
+        }
+        let found = self.backing.allocation(range);
+        if let Allocation::Data { end } = found {
+            *self.known_data() = start..end;
+        }
+        found
+    }
+
+    fn known_data(&self) -> MutexGuard<'_, Range<u64>> {
+        (self.known_data.lock()).unwrap_or_else(PoisonError::into_inner)
     }
 
     fn write_zeroes(&self, range: Range<u64>) -> io::Result<()> {

@@ -4,25 +4,25 @@
 //! image, and no I/O is in flight after it exits.
 
 use std::fs;
-use std::io::{self, Read};
+use std::io;
 use std::ops::Range;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::AsRawFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Condvar, Mutex, PoisonError, mpsc};
-use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use serde_json::{Value, json};
 
-use super::backing::Backing;
-use crate::disk::nbd::{Client, Export};
-use crate::limits::{DISK_WORKERS, STORAGE_DAEMON_END};
-use crate::sys::process::{Confinement, Files, spawn_bound};
+use super::backing::{Allocation, Backing};
+use super::daemon_process::Process;
+use crate::disk::nbd::{BlockStatus, Client, Export, Run};
+use crate::limits::DISK_WORKERS;
+use crate::sys::process::{Confinement, Files};
+
+/// From this length on, a range is checked for holes before it is zeroed. Zeroing a hole in a qcow2 image allocates metadata.
+const CHECKED_ZEROES_BYTES: u64 = 1 << 20;
 
 /// The configuration of an image for the storage daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,6 +57,8 @@ pub enum Access {
 pub struct Daemon {
     idle: Mutex<Vec<Client>>,
     freed: Condvar,
+    /// `None` if the query is unavailable.
+    block_status: Mutex<Option<BlockStatus>>,
     export: Export,
     process: Process,
 }
@@ -79,11 +81,12 @@ impl Daemon {
         let pid_file = image.folder.join(format!("disk-{number}.pid"));
         let listener = UnixListener::bind(&path)?;
         // The connections wait in the listen queue. Unlinking the socket prevents further connections.
-        let streams: io::Result<Vec<_>> = (0..DISK_WORKERS)
+        let streams: io::Result<Vec<_>> = (0..=DISK_WORKERS)
             .map(|_| UnixStream::connect(&path))
             .collect();
         fs::remove_file(&path)?;
-        let streams = streams?;
+        let mut streams = streams?;
+        let status_stream = streams.pop();
         let mut command = command(image, access, listener.as_raw_fd(), &pid_file);
         let (confinement, daemon_end) = Confinement::prepare(&mut command)?;
         let process = Process::start(command, [listener.into(), daemon_end], pid_file)?;
@@ -92,17 +95,18 @@ impl Daemon {
             match Client::negotiate(stream) {
                 Ok(client) => clients.push(client),
                 Err(error) => {
-                    drop(clients);
+                    drop((clients, status_stream));
                     return Err(process.explain(io::Error::other(error)));
                 }
             }
         }
+        let block_status = status_stream.and_then(|stream| BlockStatus::negotiate(stream).ok());
         let files = match image.file {
             Some(_) => Files::OwnDescriptors,
             None => Files::Public,
         };
         if let Err(error) = confinement.apply(files) {
-            drop(clients);
+            drop((clients, block_status));
             return Err(io::Error::other(format!(
                 "failed to drop the privileges of qemu-storage-daemon: {error}"
             )));
@@ -111,6 +115,7 @@ impl Daemon {
             export: clients[0].export(),
             idle: Mutex::new(clients),
             freed: Condvar::new(),
+            block_status: Mutex::new(block_status),
             process,
         })
     }
@@ -118,6 +123,10 @@ impl Daemon {
     /// The properties of the export.
     pub fn export(&self) -> Export {
         self.export
+    }
+
+    fn block_status(&self) -> MutexGuard<'_, Option<BlockStatus>> {
+        (self.block_status.lock()).unwrap_or_else(PoisonError::into_inner)
     }
 
     fn with(&self, request: impl FnOnce(&mut Client) -> io::Result<()>) -> io::Result<()> {
@@ -150,8 +159,31 @@ impl Backing for Daemon {
         self.with(|client| client.write(offset, data))
     }
 
-    fn zero(&self, range: Range<u64>, unmap: bool) -> io::Result<()> {
+    fn zero(&self, mut range: Range<u64>, unmap: bool) -> io::Result<()> {
+        if unmap
+            && range.end - range.start >= CHECKED_ZEROES_BYTES
+            && let Allocation::Hole { end } = self.allocation(range.clone())
+        {
+            range.start = end - end % u64::from(self.export.block_bytes);
+        }
         self.with(|client| client.zero(range, unmap))
+    }
+
+    fn allocation(&self, range: Range<u64>) -> Allocation {
+        let mut connection = self.block_status();
+        let run = connection.as_mut().map(|status| status.first_run(&range));
+        let end = |bytes| range.start + bytes;
+        match run {
+            Some(Ok(Some(Run { bytes, is_zero }))) if is_zero => {
+                Allocation::Hole { end: end(bytes) }
+            }
+            Some(Ok(Some(Run { bytes, .. }))) => Allocation::Data { end: end(bytes) },
+            None | Some(Ok(None)) => Allocation::Data { end: range.end },
+            Some(Err(_)) => {
+                *connection = None;
+                Allocation::Data { end: range.end }
+            }
+        }
     }
 
     fn flush(&self) -> io::Result<()> {
@@ -164,6 +196,7 @@ impl Drop for Daemon {
         // The daemon exits cleanly only when it has no clients.
         let idle = self.idle.get_mut().unwrap_or_else(PoisonError::into_inner);
         idle.clear();
+        *self.block_status() = None;
         self.process.end();
     }
 }
@@ -196,96 +229,4 @@ fn command(image: &Image, access: Access, listener: i32, pid_file: &Path) -> Com
         .stdout(Stdio::null())
         .stderr(Stdio::piped());
     command
-}
-
-/// A child process that cannot outlive the engine. The kernel kills it when its parent thread exits, so it has a dedicated
-/// thread.
-#[derive(Debug)]
-struct Process {
-    pidfd: OwnedFd,
-    /// The daemon cannot remove this file after it has dropped its privileges.
-    pid_file: PathBuf,
-    /// The parent thread, which returns the daemon's stderr.
-    parent_thread: Option<JoinHandle<String>>,
-}
-
-impl Process {
-    fn start(command: Command, inherit: [OwnedFd; 2], pid_file: PathBuf) -> io::Result<Self> {
-        let (sender, receiver) = mpsc::sync_channel(1);
-        let parent_thread = thread::Builder::new().name("disk-daemon".to_owned());
-        let parent_thread = parent_thread.spawn(move || {
-            let started = spawn_bound(command, &inherit.each_ref().map(AsFd::as_fd));
-            // Close these copies so that queued connections fail immediately if the daemon is not running.
-            drop(inherit);
-            let started = started.and_then(|child| Ok((pidfd_of(&child)?, child)));
-            match started {
-                Ok((pidfd, child)) => {
-                    let _ = sender.send(Ok(pidfd));
-                    collect_stderr(child)
-                }
-                Err(error) => {
-                    let _ = sender.send(Err(error));
-                    String::new()
-                }
-            }
-        })?;
-        let pidfd = receiver
-            .recv()
-            .expect("the thread reports the spawn result")?;
-        let parent_thread = Some(parent_thread);
-        Ok(Self {
-            pidfd,
-            pid_file,
-            parent_thread,
-        })
-    }
-
-    /// Stops the daemon and returns its last stderr line as an error, or `otherwise` if there is none.
-    fn explain(mut self, otherwise: io::Error) -> io::Error {
-        let output = self.end();
-        let last = output.lines().rev().find(|line| !line.trim().is_empty());
-        last.map_or(otherwise, |line| io::Error::other(line.trim().to_owned()))
-    }
-
-    /// Sends SIGTERM, then SIGKILL after a timeout. Returns the daemon's stderr.
-    fn end(&mut self) -> String {
-        let Some(parent_thread) = self.parent_thread.take() else {
-            return String::new();
-        };
-        let _ = pidfd_send_signal(&self.pidfd, Signal::TERM);
-        if !self.exits_within(STORAGE_DAEMON_END) {
-            let _ = pidfd_send_signal(&self.pidfd, Signal::KILL);
-        }
-        let output = parent_thread.join().unwrap_or_default();
-        let _ = fs::remove_file(&self.pid_file);
-        output
-    }
-
-    fn exits_within(&self, time: Duration) -> bool {
-        let time = Timespec::try_from(time).expect("the timeout fits in a timespec");
-        let mut ended = [PollFd::new(&self.pidfd, PollFlags::IN)];
-        !matches!(poll(&mut ended, Some(&time)), Ok(0))
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.end();
-    }
-}
-
-fn pidfd_of(child: &Child) -> io::Result<OwnedFd> {
-    Ok(pidfd_open(Pid::from_child(child), PidfdFlags::empty())?)
-}
-
-/// Waits for the child to exit and returns the start of its stderr.
-fn collect_stderr(mut child: Child) -> String {
-    const KEPT_BYTES: u64 = 4096;
-    let mut output = Vec::new();
-    if let Some(mut stderr) = child.stderr.take() {
-        let _ = stderr.by_ref().take(KEPT_BYTES).read_to_end(&mut output);
-        let _ = io::copy(&mut stderr, &mut io::sink());
-    }
-    let _ = child.wait();
-    String::from_utf8_lossy(&output).into_owned()
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, CWD, OFlags, StatxFlags, statx};
 
 use super::backing::Backing;
+use super::block_device::{self, BlockDevice};
 use super::daemon::{Access, Daemon, Image};
 use super::identity::{is_remote, sysfs_dir};
 use super::store_error::StoreError;
@@ -71,10 +72,7 @@ impl Location {
         if found.is_file() {
             return is_remote(path).is_ok_and(|is_remote| !is_remote);
         }
-        let read = |file: &str| fs::read_to_string(sysfs_dir(found.rdev()).join(file));
-        let most = read("queue/write_zeroes_max_bytes")
-            .or_else(|_| read("../queue/write_zeroes_max_bytes"));
-        most.is_ok_and(|most| most.trim() != "0")
+        block_device::trims(found.rdev())
     }
 
     /// Opens the backend and also returns its size.
@@ -95,6 +93,10 @@ fn open_raw(path: &Path, read_only: bool) -> io::Result<(Box<dyn Backing>, u64)>
     options.custom_flags(OFlags::DIRECT.bits().cast_signed());
     let mut file = options.open(path)?;
     let bytes = file.seek(SeekFrom::End(0))?;
+    let found = file.metadata()?;
+    if found.file_type().is_block_device() {
+        return Ok((Box::new(BlockDevice::new(file, found.rdev())), bytes));
+    }
     Ok((Box::new(file), bytes))
 }
 

@@ -2,12 +2,16 @@
 
 pub mod activity;
 pub mod backing;
+pub mod block_device;
 pub mod blocks;
 pub mod buffer;
 pub mod daemon;
+mod daemon_process;
 pub mod identity;
 pub mod location;
 pub mod lock;
 mod pool;
+pub mod sparse;
 pub mod store;
 pub mod store_error;
+pub mod writeback_error;

@@ -7,10 +7,10 @@ use std::ops::Range;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::activity::Activity;
+use super::backing::Allocation;
 #[cfg(test)]
 use super::backing::Backing;
 use super::blocks::Blocks;
@@ -19,12 +19,12 @@ use super::identity::{StorageIdentity, identify_storage, identity_of};
 use super::location::Location;
 use super::lock::{Lock, OtherHolders};
 use super::store_error::StoreError;
-use crate::disk::frontend::server::Medium;
-use crate::disk::nbd::{Export, Failure};
+use crate::disk::backend::writeback_error::WritebackError;
+use crate::disk::nbd::Export;
 use crate::disk::replication::bitmap::{Bitmap, InFlightWrite};
-use crate::disk::replication::overwrite::revoke_permit;
-use crate::disk::writeback::apply::WritebackError;
+use crate::disk::replication::permit::revoke_permit;
 use crate::report;
+use crate::spec::ErrorPolicy;
 
 const BEGINNING_BYTES: u64 = 1 << 20;
 
@@ -39,6 +39,7 @@ pub struct Store {
     marks: Option<Arc<Bitmap>>,
     /// See [`Store::expendable`].
     is_expendable: bool,
+    error_policy: ErrorPolicy,
     /// Each I/O operation holds the read lock.
     opened: RwLock<Option<Opened>>,
     activity: Arc<Activity>,
@@ -72,6 +73,7 @@ impl Store {
             read_only,
             marks: None,
             is_expendable: false,
+            error_policy: ErrorPolicy::default(),
             opened: RwLock::default(),
             activity: Arc::default(),
         })
@@ -100,6 +102,20 @@ impl Store {
     /// See [`Store::expendable`].
     pub fn is_expendable(&self) -> bool {
         self.is_expendable
+    }
+
+    /// Makes failed guest requests wait for the backend instead of returning an error.
+    #[must_use]
+    pub fn with_error_policy(self, error_policy: ErrorPolicy) -> Self {
+        Self {
+            error_policy,
+            ..self
+        }
+    }
+
+    /// See [`Store::with_error_policy`].
+    pub fn error_policy(&self) -> ErrorPolicy {
+        self.error_policy
     }
 
     /// Opens the store on a mock backend.
@@ -321,6 +337,23 @@ impl Store {
         self.block_bytes
     }
 
+    /// The properties that a client of this disk sees.
+    pub fn export(&self) -> Export {
+        Export {
+            bytes: self.bytes,
+            block_bytes: self.block_bytes,
+            read_only: self.read_only,
+            trims: self.place.trims(),
+        }
+    }
+
+    /// Whether `range` starts with a hole or with data. A closed backend reports data, so that the read fails.
+    pub fn allocation(&self, range: Range<u64>) -> Allocation {
+        let end = range.end;
+        let found = self.with(|blocks| Ok(blocks.allocation(range)));
+        found.unwrap_or(Allocation::Data { end })
+    }
+
     /// Fills `into` with the data at `offset`.
     ///
     /// # Errors
@@ -368,6 +401,21 @@ impl Store {
         self.with(|blocks| blocks.zero(range, unmap))
     }
 
+    /// Deallocates `range`. A replicated disk also zeroes the parts that the device would keep, so that the copies stay equal.
+    ///
+    /// # Errors
+    /// See [`Store::read`].
+    pub fn discard(&self, range: Range<u64>) -> io::Result<()> {
+        let _in_flight = self.mark(&range)?;
+        self.with(|blocks| blocks.discard(range, self.marks.is_some()))
+    }
+
+    /// Makes the next resync rewrite `range`, which lets a drive replace a bad sector.
+    pub fn mark_unreadable(&self, range: &Range<u64>) {
+        // Without the mark, the range only stays unreadable.
+        let _ = self.mark(range);
+    }
+
     fn mark(&self, range: &Range<u64>) -> io::Result<Option<InFlightWrite<'_>>> {
         let marks = self.marks.as_ref();
         // Count bitmap updates as I/O, because they can also stall.
@@ -392,41 +440,6 @@ impl Store {
     /// See [`Store::read`]. After a failure, earlier writes may be lost even if a later flush succeeds.
     pub fn flush(&self) -> io::Result<()> {
         self.with(Blocks::flush)
-    }
-}
-
-/// Exports the backend directly, without a write buffer.
-impl Medium for Store {
-    fn export(&self) -> Export {
-        Export {
-            bytes: self.bytes,
-            block_bytes: self.block_bytes,
-            read_only: self.read_only,
-            trims: self.place.trims(),
-        }
-    }
-
-    fn is_instant(&self) -> bool {
-        false
-    }
-
-    fn read(&self, offset: u64, into: &mut Buffer) -> Result<(), Failure> {
-        self.read(offset, into)
-            .map_err(|error| Failure::of_store(&error))
-    }
-
-    fn write(&self, offset: u64, data: Bytes) -> Result<(), Failure> {
-        self.write(offset, &data)
-            .map_err(|error| Failure::of_store(&error))
-    }
-
-    fn zero(&self, range: Range<u64>, unmap: bool) -> Result<(), Failure> {
-        self.zero(range, unmap)
-            .map_err(|error| Failure::of_store(&error))
-    }
-
-    fn flush(&self) -> Result<(), Failure> {
-        self.flush().map_err(|error| Failure::of_store(&error))
     }
 }
 

@@ -6,11 +6,11 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use super::Disks;
+use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::replication::bitmap::Bitmap;
 use crate::disk::replication::copies::{DiskReplicas, Identity, ReplicaBitmap, Rest, Stored};
 use crate::disk::replication::receiving::Receiver;
 use crate::disk::replication::sending::{Sender, marked};
-use crate::disk::writeback::apply::WritebackError;
 use crate::disk::writeback::writes::Writes;
 use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT};
 
@@ -145,6 +145,10 @@ impl DiskReplicas for Disks {
             Some(sending) => sending.unsent_bytes(),
             None => (self.copies() == 0).then_some(0),
         }
+    }
+
+    fn unconfirmed_bytes(&self) -> u64 {
+        (self.replication().sending.as_ref()).map_or(0, Sender::unconfirmed_bytes)
     }
 
     fn unreadable(&self) -> Option<io::Error> {

@@ -1,3 +1,5 @@
+mod slow_and_failing;
+
 use std::fs;
 use std::ops::Range;
 use std::os::unix::net::UnixListener;
@@ -119,7 +121,7 @@ fn reads_return_latest_writes_for_any_epoch_outcome() {
             } else if random.u8(..4) == 0 {
                 disks.unseal();
             } else {
-                disks.settle(&acked(epoch));
+                disks.start_writeback(&acked(epoch));
             }
         }
         writers
@@ -157,7 +159,7 @@ fn nothing_reaches_the_store_before_its_ack() {
     written(3);
     thread::sleep(Duration::from_millis(20));
     assert_eq!(stored(), 1);
-    disks.settle(&acked(1));
+    disks.start_writeback(&acked(1));
     wait_for(&disks);
     assert_eq!(stored(), 2);
 }
@@ -248,7 +250,7 @@ fn standard_nbd_clients_read_buffered_writes() {
             epoch += 1;
             disks.seal(epoch);
             thread::sleep(Duration::from_micros(500));
-            disks.settle(&acked(epoch));
+            disks.start_writeback(&acked(epoch));
             wait_for(&disks);
         }
         tools.join().expect("all clients succeed");
@@ -305,7 +307,7 @@ fn unprotected_guest_waits_for_free_space() {
         let write = || disks.device(0).write(0, Bytes::from_owner(data));
         let guest = scope.spawn(write);
         let deadline = Instant::now() + Duration::from_mins(1);
-        while !matches!(disks.refused(), Some(GuestIoError::NoSpace { .. })) {
+        while !matches!(disks.take_guest_error(), Some(GuestIoError::NoSpace { .. })) {
             assert!(Instant::now() < deadline && !guest.is_finished());
             thread::sleep(Duration::from_millis(1));
         }
@@ -388,7 +390,11 @@ fn probe_skips_released_disk() {
     disks.probe();
     let deadline = Instant::now() + Duration::from_mins(1);
     while !disks.is_settled() {
-        assert!(Instant::now() < deadline, "{:?}", disks.lost());
+        assert!(
+            Instant::now() < deadline,
+            "{:?}",
+            disks.take_writeback_error()
+        );
         thread::sleep(Duration::from_millis(1));
     }
 }
@@ -425,7 +431,7 @@ fn writeback_keeps_order_after_enospc() {
     };
     let lost = || {
         let deadline = Instant::now() + Duration::from_mins(1);
-        while disks.lost().is_none() {
+        while disks.take_writeback_error().is_none() {
             assert!(Instant::now() < deadline, "timed out waiting for a retry");
             thread::sleep(Duration::from_millis(1));
         }
@@ -433,7 +439,7 @@ fn writeback_keeps_order_after_enospc() {
     disks.hold();
     write(1);
     disks.seal(1);
-    disks.settle(&acked(1));
+    disks.start_writeback(&acked(1));
     lost();
     // Switch to unprotected mode with a write still buffered.
     write(2);

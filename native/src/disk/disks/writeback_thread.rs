@@ -14,9 +14,9 @@ pub(super) fn run(shared: &Shared) {
     let mut cleaner = BitmapCleaner::now();
     let mut is_retry = false;
     loop {
-        let is_idle = |state: &State| state.backlog.next().is_none() && !shared.is_probe_pending();
+        let is_idle = |state: &State| state.buffer.next().is_none() && !shared.is_probe_pending();
         let state = shared.wait_while(is_idle);
-        let (next, has_ended) = (state.backlog.next(), state.has_ended);
+        let (next, has_ended) = (state.buffer.next(), state.has_ended);
         drop(state);
         if has_ended {
             return;
@@ -40,7 +40,7 @@ pub(super) fn run(shared: &Shared) {
         shared.set_probe_pending(false);
         if next.is_some() {
             cleaner.run_if_due(&shared.stores);
-            shared.lock().backlog.complete_writeback();
+            shared.lock().buffer.complete_writeback();
             shared.changed.notify_all();
         }
         shared.wake.signal();

@@ -10,10 +10,17 @@ use bytes::Bytes;
 use super::server::Medium;
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store::Store;
-use crate::disk::nbd::{Export, Failure, is_full};
-use crate::disk::shared::{GuestIoError, Mode, Shared, State};
+use crate::disk::backend::writeback_error::WritebackError;
+use crate::disk::nbd::{Export, Failure};
+use crate::disk::shared::{GuestIoError, Mode, Shared};
+use crate::disk::writeback::extents::Content;
 use crate::disk::writeback::writes::Writes;
 use crate::limits::DISK_RETRY_INTERVAL;
+
+/// The names of the requests in messages.
+const READ: &str = "read";
+const WRITE: &str = "write";
+const FLUSH: &str = "flush";
 
 /// Handles QEMU's requests for one disk.
 pub struct Device<'a> {
@@ -37,13 +44,13 @@ impl<'a> Device<'a> {
         note: impl FnOnce(&mut Writes),
         through: impl FnOnce(&Store) -> io::Result<()>,
     ) -> Result<(), Failure> {
-        let mut state = self.shared.wait_while(State::blocks_writes);
+        let mut state = self.shared.admit_write();
         if state.has_ended {
             return Err(Failure::Shutdown);
         }
         if state.mode == Mode::Held {
             let was_wanted = state.wants_checkpoint();
-            note(state.backlog.current());
+            note(state.buffer.current());
             if state.wants_checkpoint() && !was_wanted {
                 self.shared.wake.signal();
             }
@@ -60,26 +67,73 @@ impl<'a> Device<'a> {
             state.record_released(Arc::new(writes));
         }
         drop(state);
-        done.map_err(|error| self.report_error("write", error))
+        done.map_err(|error| self.report_error(WRITE, error))
     }
 
-    /// Retries `write` until the backend has free space. A guest would treat `ENOSPC` as a disk failure.
-    fn retry_on_enospc(&self, write: impl Fn() -> io::Result<()>) -> io::Result<()> {
+    /// Retries `request` while the backend is full, because a guest would treat `ENOSPC` as a disk failure. With `stops`,
+    /// also retries after any other error, and asks for a pause of the guest.
+    fn retry(
+        &self,
+        what: &'static str,
+        stops: bool,
+        mut request: impl FnMut() -> io::Result<()>,
+    ) -> io::Result<()> {
         loop {
-            let source = match write() {
-                Err(error) if is_full(&error) => error,
-                done => return done,
+            let Err(source) = request() else {
+                return Ok(());
             };
-            let store = self.store().name();
+            let store = || self.store().name();
+            let (refused, stopped) = match Failure::of_store(&source) {
+                Failure::NoSpace if what == WRITE => (
+                    GuestIoError::NoSpace {
+                        store: store(),
+                        source,
+                    },
+                    0,
+                ),
+                Failure::Io if stops => (
+                    GuestIoError::Stopped {
+                        store: store(),
+                        what,
+                        source,
+                    },
+                    1,
+                ),
+                _ => return Err(source),
+            };
             let mut state = self.shared.lock();
             state.refused_at = Some(Instant::now());
-            state.refused = Some(GuestIoError::NoSpace { store, source });
+            state.refused = Some(refused);
+            state.stopped += stopped;
             drop(state);
+            self.shared.wake.signal();
             self.shared.wait_for(DISK_RETRY_INTERVAL);
-            if self.shared.lock().has_ended {
+            let mut state = self.shared.lock();
+            state.stopped -= stopped;
+            if state.has_ended {
                 return Err(io::ErrorKind::NotConnected.into());
             }
         }
+    }
+
+    fn retry_write(&self, write: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+        self.retry(WRITE, self.store().error_policy().stop_on_write, write)
+    }
+
+    /// Reads from the backend. Tells the role about a failure that a failover to the other copy would hide from the guest.
+    fn read_store(&self, offset: u64, into: &mut Buffer) -> io::Result<()> {
+        let store = self.store();
+        store.read(offset, into).inspect_err(|error| {
+            let is_copied = store.marks().is_some() && self.shared.lock().mode == Mode::Held;
+            if is_copied && Failure::of_store(error) == Failure::Io {
+                store.mark_unreadable(&(offset..offset + into.len() as u64));
+                self.shared.lock().unreadable = Some(WritebackError::Unreadable {
+                    store: store.name(),
+                    source: io::Error::new(error.kind(), error.to_string()),
+                });
+                self.shared.wake.signal();
+            }
+        })
     }
 
     /// Records a backend error and converts it to the error for the guest.
@@ -105,17 +159,17 @@ impl Medium for Device<'_> {
 
     fn is_instant(&self) -> bool {
         let state = self.shared.lock();
-        state.mode == Mode::Held && !state.blocks_writes()
+        state.mode == Mode::Held && !state.blocks_writes() && !state.delays_writes()
     }
 
     fn read(&self, offset: u64, into: &mut Buffer) -> Result<(), Failure> {
         let range = offset..offset + into.len() as u64;
         // Buffered data is at least as recent as the data that the backend returns afterwards.
-        let held = self.shared.lock().backlog.find(self.number, &range);
+        let held = self.shared.lock().buffer.find(self.number, &range);
         if !held.covers(range) {
-            self.store()
-                .read(offset, into)
-                .map_err(|error| self.report_error("read", error))?;
+            let stops = self.store().error_policy().stop_on_read;
+            let read = self.retry(READ, stops, || self.read_store(offset, into));
+            read.map_err(|error| self.report_error(READ, error))?;
         }
         held.overlay(offset, into);
         Ok(())
@@ -125,14 +179,21 @@ impl Medium for Device<'_> {
         let kept = data.clone();
         self.change(
             |writes| writes.write(self.number, offset, kept),
-            |store| self.retry_on_enospc(|| store.write(offset, &data)),
+            |store| self.retry_write(|| store.write(offset, &data)),
         )
     }
 
     fn zero(&self, range: Range<u64>, unmap: bool) -> Result<(), Failure> {
         self.change(
             |writes| writes.zero(self.number, range.clone(), unmap),
-            |store| self.retry_on_enospc(|| store.zero(range.clone(), unmap)),
+            |store| self.retry_write(|| store.zero(range.clone(), unmap)),
+        )
+    }
+
+    fn discard(&self, range: Range<u64>) -> Result<(), Failure> {
+        self.change(
+            |writes| writes.put(self.number, range.clone(), Content::Discarded),
+            |store| self.retry_write(|| store.discard(range.clone())),
         )
     }
 
@@ -142,7 +203,12 @@ impl Medium for Device<'_> {
             return Err(Failure::Io);
         }
         drop(state);
-        let flushed = self.change(|writes| writes.flush(self.number), Store::flush);
+        // All I/O is direct, so a failed flush can be repeated.
+        let stops = self.store().error_policy().stop_on_write;
+        let flushed = self.change(
+            |writes| writes.flush(self.number),
+            |store| self.retry(FLUSH, stops, || store.flush()),
+        );
         // Only an I/O error loses data. After `ENOSPC`, the data is kept until space is available.
         if flushed == Err(Failure::Io) {
             let mut state = self.shared.lock();

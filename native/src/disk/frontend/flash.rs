@@ -10,67 +10,12 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::device::Device;
+use super::flash_image::{FlashImage, index};
 use super::server::Medium;
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store_error::StoreError;
 use crate::disk::nbd::{Export, Failure};
 use crate::disk::shared::{Mode, Shared};
-use crate::disk::writeback::backlog::WriteBuffer;
-
-/// Fills the image until the store is opened. Unlike zero, it identifies the chip's memory in QEMU.
-const PLACEHOLDER: u8 = 0xa5;
-
-/// The contents of the chip.
-#[derive(Debug)]
-pub struct FlashImage {
-    /// The number of its disk.
-    pub disk: usize,
-    contents: Buffer,
-    /// Covers all changes that are in neither the store nor the write buffer.
-    dirty: Option<Range<usize>>,
-}
-
-impl FlashImage {
-    pub fn placeholder(disk: usize, bytes: u64) -> Self {
-        let mut contents = Buffer::new(index(bytes));
-        contents.fill(PLACEHOLDER);
-        Self {
-            disk,
-            contents,
-            dirty: None,
-        }
-    }
-
-    pub fn contents(&self) -> &[u8] {
-        &self.contents
-    }
-
-    /// Adds the pending changes to the running epoch.
-    pub fn move_changes_to(&mut self, backlog: &mut WriteBuffer) {
-        if let Some((offset, data)) = self.changes() {
-            backlog.write(self.disk, offset, data);
-            backlog.flush(self.disk);
-            self.dirty = None;
-        }
-    }
-
-    /// Ignores a write that changes nothing, such as QEMU's write-back of the whole chip after a failover.
-    fn write(&mut self, offset: usize, data: &[u8]) {
-        let range = offset..offset + data.len();
-        if self.contents[range.clone()] != *data {
-            self.contents[range.clone()].copy_from_slice(data);
-            let dirty = self.dirty.take().unwrap_or(range.clone());
-            self.dirty = Some(dirty.start.min(range.start)..dirty.end.max(range.end));
-        }
-    }
-
-    fn changes(&self) -> Option<(u64, Bytes)> {
-        let range = self.dirty.clone()?;
-        let mut data = Buffer::new(range.len());
-        data.copy_from_slice(&self.contents[range.clone()]);
-        Some((range.start as u64, Bytes::from_owner(data)))
-    }
-}
 
 /// Reads the image from its open store, if the guest has a chip. An image with pending changes is newer and stays.
 pub fn load(shared: &Shared) -> Result<(), StoreError> {
@@ -141,6 +86,10 @@ impl Medium for Flash<'_> {
         self.write(range.start, vec![0; index(range.end - range.start)].into())
     }
 
+    fn discard(&self, range: Range<u64>) -> Result<(), Failure> {
+        self.zero(range, true)
+    }
+
     fn flush(&self) -> Result<(), Failure> {
         if self.is_instant() {
             // Held changes are always followed by a flush.
@@ -148,10 +97,6 @@ impl Medium for Flash<'_> {
         }
         self.device.flush()
     }
-}
-
-fn index(bytes: u64) -> usize {
-    usize::try_from(bytes).expect("a flash chip fits in memory")
 }
 
 #[cfg(test)]

@@ -40,6 +40,11 @@ pub trait Medium: Sync {
     /// # Errors
     /// See [`Medium::read`].
     fn zero(&self, range: Range<u64>, unmap: bool) -> Result<(), Failure>;
+    /// Deallocates `range`. Its contents are undefined afterwards.
+    ///
+    /// # Errors
+    /// See [`Medium::read`].
+    fn discard(&self, range: Range<u64>) -> Result<(), Failure>;
     /// Flushes all completed writes.
     ///
     /// # Errors
@@ -97,11 +102,12 @@ impl<M: Medium> Server<'_, M> {
             };
             // Keep the lock for a buffered write, which is cheaper than waking another worker.
             let _still_receives = match request.command {
-                Ok(Command::Write { .. } | Command::Zero { .. } | Command::Flush)
-                    if self.medium.is_instant() =>
-                {
-                    Some(requests)
-                }
+                Ok(
+                    Command::Write { .. }
+                    | Command::Zero { .. }
+                    | Command::Trim { .. }
+                    | Command::Flush,
+                ) if self.medium.is_instant() => Some(requests),
                 _ => {
                     drop(requests);
                     None
@@ -136,6 +142,10 @@ impl<M: Medium> Server<'_, M> {
                 flushes,
             } => {
                 self.medium.zero(range, unmap)?;
+                self.flush_if(flushes)
+            }
+            Command::Trim { range, flushes } => {
+                self.medium.discard(range)?;
                 self.flush_if(flushes)
             }
             Command::Flush => self.medium.flush(),

@@ -4,17 +4,11 @@ use std::io::{self, IoSlice, Read, Write};
 use std::ops::Range;
 use std::os::unix::net::UnixStream;
 
-use super::message::{Message, read, unexpected};
-use super::numbers::{
-    DISCONNECT, FIXED_NEWSTYLE, FLUSH, GO, GREETING, INFO_BLOCK_SIZE, INFO_EXPORT, NO_HOLE,
-    NO_ZEROES, OPTION, OPTION_REPLY, READ, READ_ONLY, REPLY, REPLY_ACK, REPLY_INFO, REQUEST,
-    SEND_FLUSH, SEND_TRIM, SEND_WRITE_ZEROES, WRITE, WRITE_ZEROES,
-};
+use super::client_handshake::{greet, select_export};
+use super::message::Message;
+use super::numbers::{DISCONNECT, FLUSH, NO_HOLE, READ, REPLY, REQUEST, WRITE, WRITE_ZEROES};
 use super::{Export, ProtocolError};
-use crate::limits::{DISK_REQUEST_MAX_BYTES, NBD_OPTION_MAX_BYTES, NBD_OPTIONS_MAX};
 
-/// The minimum block size.
-const SECTOR_BYTES: u32 = 512;
 /// Maximum length of a write-zeroes request.
 const ZERO_MAX_BYTES: u32 = 1 << 30;
 
@@ -36,31 +30,8 @@ impl Client {
     /// # Errors
     /// A [`ProtocolError`] if the server violates the protocol, lacks the export or disconnects.
     pub fn negotiate(mut stream: UnixStream) -> Result<Self, ProtocolError> {
-        for wanted in [GREETING, OPTION] {
-            let magic = u64::from_be_bytes(read(&mut stream)?);
-            if magic != wanted {
-                return Err(ProtocolError::Unexpected {
-                    what: "server magic",
-                    value: magic,
-                });
-            }
-        }
-        let flags = u16::from_be_bytes(read(&mut stream)?);
-        if flags & FIXED_NEWSTYLE == 0 {
-            return Err(unexpected("server flags", flags.into()));
-        }
-        let mut option = Message::new();
-        option
-            .u32(u32::from(flags & (FIXED_NEWSTYLE | NO_ZEROES)))
-            .u64(OPTION)
-            .u32(GO)
-            // Option length: name length (4 bytes), request count (2) and one information type (2).
-            .u32(8)
-            .u32(0)
-            .u16(1)
-            .u16(INFO_BLOCK_SIZE);
-        stream.write_all(&option.0)?;
-        let (export, payload_max_bytes) = read_export_info(&mut stream)?;
+        greet(&mut stream)?;
+        let (export, payload_max_bytes) = select_export(&mut stream)?;
         Ok(Self {
             stream,
             export,
@@ -183,7 +154,7 @@ impl Drop for Client {
     }
 }
 
-fn request(kind: u16, flags: u16, cookie: u64, offset: u64, length: u32) -> Vec<u8> {
+pub(super) fn request(kind: u16, flags: u16, cookie: u64, offset: u64, length: u32) -> Vec<u8> {
     let mut request = Message::new();
     request
         .u32(REQUEST)
@@ -199,67 +170,6 @@ fn length(piece: &[u8]) -> u32 {
     u32::try_from(piece.len()).expect("the length is within the request limit")
 }
 
-/// Reads the export information and the maximum payload from the replies to `NBD_OPT_GO`.
-fn read_export_info(stream: &mut UnixStream) -> Result<(Export, u32), ProtocolError> {
-    let mut size = None;
-    let mut block_bytes = SECTOR_BYTES;
-    let mut payload_max_bytes = DISK_REQUEST_MAX_BYTES;
-    for _ in 0..NBD_OPTIONS_MAX {
-        let magic = u64::from_be_bytes(read(stream)?);
-        if magic != OPTION_REPLY {
-            return Err(ProtocolError::Unexpected {
-                what: "option reply magic",
-                value: magic,
-            });
-        }
-        let _option: [u8; 4] = read(stream)?;
-        let kind = u32::from_be_bytes(read(stream)?);
-        let length = u32::from_be_bytes(read(stream)?);
-        if length > NBD_OPTION_MAX_BYTES {
-            return Err(unexpected("option reply length", length));
-        }
-        let mut data = [0; NBD_OPTION_MAX_BYTES as usize];
-        let data = &mut data[..length as usize];
-        stream.read_exact(data)?;
-        match (kind, data.split_first_chunk()) {
-            (REPLY_ACK, _) => break,
-            (REPLY_INFO, Some((kind, mut rest))) => match u16::from_be_bytes(*kind) {
-                INFO_EXPORT => {
-                    let bytes = u64::from_be_bytes(read(&mut rest)?);
-                    size = Some((bytes, u16::from_be_bytes(read(&mut rest)?)));
-                }
-                INFO_BLOCK_SIZE => {
-                    block_bytes = u32::from_be_bytes(read(&mut rest)?).max(SECTOR_BYTES);
-                    let _preferred: [u8; 4] = read(&mut rest)?;
-                    let offered = u32::from_be_bytes(read(&mut rest)?);
-                    let usable = offered.min(DISK_REQUEST_MAX_BYTES);
-                    if usable < block_bytes {
-                        return Err(unexpected("maximum payload", offered));
-                    }
-                    payload_max_bytes = usable - usable % block_bytes;
-                }
-                _ => {}
-            },
-            _ => return Err(unexpected("option reply type", kind)),
-        }
-    }
-    let (bytes, flags) = size.ok_or_else(|| unexpected("number of export size replies", 0))?;
-    let read_only = flags & READ_ONLY != 0;
-    if !read_only && flags & (SEND_FLUSH | SEND_WRITE_ZEROES) != SEND_FLUSH | SEND_WRITE_ZEROES {
-        return Err(unexpected(
-            "transmission flags (flush and write-zeroes are required)",
-            flags.into(),
-        ));
-    }
-    let export = Export {
-        bytes,
-        block_bytes,
-        read_only,
-        trims: flags & SEND_TRIM != 0,
-    };
-    Ok((export, payload_max_bytes))
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::unix::net::UnixStream;
@@ -267,6 +177,7 @@ mod tests {
 
     use super::super::{Command, Failure, Request, negotiate, reply};
     use super::*;
+    use crate::limits::DISK_REQUEST_MAX_BYTES;
 
     const EXPORT: Export = Export {
         bytes: 1 << 32,

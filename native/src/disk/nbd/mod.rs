@@ -4,7 +4,9 @@
 //! The engine is an NBD server for QEMU and a client of `qemu-storage-daemon`. It starts both processes and connects to them
 //! over private sockets. QEMU is still untrusted, because the guest may have compromised it.
 
+mod block_status;
 mod client;
+mod client_handshake;
 mod message;
 mod negotiation;
 mod numbers;
@@ -12,6 +14,7 @@ mod request;
 
 use std::io;
 
+pub use block_status::{BlockStatus, Run};
 pub use client::Client;
 pub use negotiation::{Outcome, negotiate};
 pub use request::{Command, Request, reply};
@@ -25,7 +28,7 @@ pub struct Export {
     pub block_bytes: u32,
     /// Whether the export is read-only.
     pub read_only: bool,
-    /// Whether trim is supported. Trimmed ranges read as zeroes on every replica.
+    /// Whether trim is supported.
     pub trims: bool,
 }
 
@@ -83,7 +86,7 @@ impl Failure {
 }
 
 /// Whether the error is `ENOSPC` or `EDQUOT`.
-pub fn is_full(error: &io::Error) -> bool {
+fn is_full(error: &io::Error) -> bool {
     use io::ErrorKind::{QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded)
 }

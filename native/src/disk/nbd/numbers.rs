@@ -14,10 +14,13 @@ pub const ABORT: u32 = 2;
 pub const LIST: u32 = 3;
 pub const INFO: u32 = 6;
 pub const GO: u32 = 7;
+pub const STRUCTURED_REPLY: u32 = 8;
+pub const SET_META_CONTEXT: u32 = 10;
 
 pub const REPLY_ACK: u32 = 1;
 pub const REPLY_SERVER: u32 = 2;
 pub const REPLY_INFO: u32 = 3;
+pub const REPLY_META_CONTEXT: u32 = 4;
 pub const REPLY_UNSUPPORTED: u32 = (1 << 31) + 1;
 pub const REPLY_INVALID: u32 = (1 << 31) + 3;
 
@@ -40,6 +43,14 @@ pub const DISCONNECT: u16 = 2;
 pub const FLUSH: u16 = 3;
 pub const TRIM: u16 = 4;
 pub const WRITE_ZEROES: u16 = 6;
+pub const BLOCK_STATUS: u16 = 7;
 
 pub const FUA: u16 = 1 << 0;
 pub const NO_HOLE: u16 = 1 << 1;
+pub const REQ_ONE: u16 = 1 << 3;
+
+/// The magic number of one chunk of a structured reply.
+pub const CHUNK: u32 = 0x668e_33ef;
+pub const CHUNK_DONE: u16 = 1 << 0;
+pub const CHUNK_BLOCK_STATUS: u16 = 5;
+pub const STATE_ZERO: u32 = 1 << 1;

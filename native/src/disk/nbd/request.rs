@@ -30,6 +30,13 @@ pub enum Command {
         /// Whether to flush afterwards (FUA).
         flushes: bool,
     },
+    /// Deallocate a byte range.
+    Trim {
+        /// The byte range, which need not be aligned.
+        range: Range<u64>,
+        /// Whether to flush afterwards (FUA).
+        flushes: bool,
+    },
     /// Make all completed writes durable.
     Flush,
     /// Disconnect without a reply.
@@ -133,11 +140,7 @@ fn command(
         READ => Ok(Command::Read(range)),
         WRITE => Ok(Command::Write { range, flushes }),
         TRIM if !export.trims => Err(Failure::Invalid),
-        TRIM => Ok(Command::Zero {
-            range,
-            unmap: true,
-            flushes,
-        }),
+        TRIM => Ok(Command::Trim { range, flushes }),
         _ => Ok(Command::Zero {
             range,
             unmap: flags & NO_HOLE == 0,
@@ -224,7 +227,8 @@ mod tests {
         };
         assert_eq!(ask(WRITE_ZEROES, 0), zeroes(true, false));
         assert_eq!(ask(WRITE_ZEROES, NO_HOLE | FUA), zeroes(false, true));
-        assert_eq!(ask(TRIM, FUA), zeroes(true, true));
+        let (range, flushes) = (0..512, true);
+        assert_eq!(ask(TRIM, FUA), Ok(Command::Trim { range, flushes }));
         assert_eq!(ask(WRITE, NO_HOLE), Err(Failure::Invalid));
     }
 

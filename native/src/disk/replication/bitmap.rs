@@ -5,6 +5,8 @@
 //! covers all differences. Bits are cleared lazily once both replicas match. The file holds a superset of the dirty bits, so
 //! random writes rarely wait for a bitmap update.
 
+mod state;
+
 use std::fs::File;
 use std::io::{self, Read};
 use std::ops::Range;
@@ -16,9 +18,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use fixedbitset::FixedBitSet;
 use uuid::Uuid;
 
+use self::state::State;
 use super::bitmap_file::{
     DiskReplicaState, Header, PAGE_BITS, PAGE_BYTES, decode_bits, decode_header, encode_header,
-    full, open, page_of, put_page, replace_file,
+    full, open, put_page, replace_file,
 };
 use super::dirty_set::DirtySet;
 use super::lineage::new_lineage;
@@ -28,8 +31,6 @@ use crate::disk::backend::identity::StorageIdentity;
 const CHUNK_BYTES: u64 = 64 << 10;
 /// Maximum number of chunks. The bitmap must fit in one frame.
 const CHUNKS_MAX: u64 = 1 << 22;
-/// Number of adjacent chunks marked together in the file, because each update costs a flush.
-const GROUP: usize = 64;
 
 /// An I/O error on the bitmap file.
 #[derive(Debug, thiserror::Error)]
@@ -70,45 +71,6 @@ pub struct Bitmap {
     state: Mutex<State>,
     /// Serializes writes of bitmap pages. Never lock it while holding `state`.
     writing: Mutex<()>,
-}
-
-#[derive(Debug)]
-struct State {
-    copy: DiskReplicaState,
-    marks: DirtySet,
-    /// The target contents of the file: a superset of the dirty bits.
-    wanted: FixedBitSet,
-    /// The bits known to be on stable storage.
-    durable: FixedBitSet,
-}
-
-impl State {
-    /// Adds `chunks` to the target bits. If any is not durable yet, returns the enclosing groups, which must be saved.
-    fn want(&mut self, chunks: Range<usize>) -> Option<Range<usize>> {
-        self.wanted.insert_range(chunks.clone());
-        if self.durable.contains_all_in_range(chunks.clone()) {
-            return None;
-        }
-        let end = chunks.end.next_multiple_of(GROUP).min(self.wanted.len());
-        let group = chunks.start / GROUP * GROUP..end;
-        self.wanted.insert_range(group.clone());
-        Some(group)
-    }
-
-    /// Returns the number and new contents of each changed page within `pages`.
-    fn begin_saving(&mut self, pages: Range<usize>) -> Vec<(usize, [u8; PAGE_BYTES])> {
-        let mut changed = Vec::new();
-        for page in pages {
-            let (new, old) = (page_of(&self.wanted, page), page_of(&self.durable, page));
-            if new != old {
-                // A bit that is being cleared must stop counting as durable before the write starts.
-                let kept = std::array::from_fn(|at| new[at] & old[at]);
-                put_page(&mut self.durable, page, &kept);
-                changed.push((page, new));
-            }
-        }
-        changed
-    }
 }
 
 /// Keeps the chunks of an in-flight write dirty until it is dropped.
@@ -430,7 +392,12 @@ impl Bitmap {
 
     /// The number of bytes that remain to be sent.
     pub fn unsent_bytes(&self) -> u64 {
-        self.lock().marks.unsent_bytes() as u64 * self.chunk_bytes()
+        self.lock().marks.unsent() as u64 * self.chunk_bytes()
+    }
+
+    /// The number of bytes that were taken but not yet confirmed.
+    pub fn unconfirmed_bytes(&self) -> u64 {
+        self.lock().marks.unconfirmed() as u64 * self.chunk_bytes()
     }
 
     /// Dequeues up to `most` consecutive unsent chunks at or after `from`. Read their data only after this call.
@@ -438,10 +405,15 @@ impl Bitmap {
         self.lock().marks.take(from, most)
     }
 
+    /// Queues the chunks from `from` on again. `taken` is the last result of [`Bitmap::take`].
+    pub fn put_back(&self, taken: &Range<usize>, from: usize) {
+        self.lock().marks.put_back(taken, from);
+    }
+
     /// Records that both hosts have durably stored the data sent for these chunks.
-    pub fn confirm(&self, chunks: Range<usize>) {
+    pub fn confirm(&self, runs: impl Iterator<Item = Range<usize>>) {
         let state = &mut *self.lock();
-        state.marks.confirm(chunks);
+        runs.for_each(|chunks| state.marks.confirm(chunks));
         state.wanted.clone_from(state.marks.dirty());
     }
 

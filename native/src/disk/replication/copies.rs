@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use crate::disk::writeback::apply::WritebackError;
+use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::writeback::writes::Writes;
 
 /// Identifies a disk replica between hosts.
@@ -93,6 +93,12 @@ pub trait DiskReplicas {
     /// The number of bytes left to send. `None` if it is not known yet or no resync is running.
     fn unsent_bytes(&self) -> Option<u64> {
         Some(0)
+    }
+
+    /// The length of the ranges that the secondary has not confirmed yet. A batch with long holes is small, but the secondary
+    /// may need long to zero them.
+    fn unconfirmed_bytes(&self) -> u64 {
+        0
     }
 
     /// Takes the error that stopped the resync reader, if any.

@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use fixedbitset::FixedBitSet;
 
+use crate::page_set::PageSet;
+
 /// The dirty chunks of one disk.
 #[derive(Debug)]
 pub struct DirtySet {
@@ -12,7 +14,7 @@ pub struct DirtySet {
     /// Chunks with writes in flight. They always stay dirty.
     in_flight: Vec<Range<usize>>,
     /// The chunks that remain to be sent. `None` outside a resync.
-    unsent_bytes: Option<FixedBitSet>,
+    unsent: Option<PageSet>,
     /// Ranges sent but not yet confirmed. The same chunk can be in flight twice.
     sent: Vec<Range<usize>>,
 }
@@ -23,7 +25,7 @@ impl DirtySet {
         Self {
             dirty,
             in_flight: Vec::new(),
-            unsent_bytes: None,
+            unsent: None,
             sent: Vec::new(),
         }
     }
@@ -50,8 +52,8 @@ impl DirtySet {
             self.in_flight.swap_remove(at);
         }
         // Queue the chunks only now, because a read during the write may have returned torn data.
-        if let Some(unsent_bytes) = &mut self.unsent_bytes {
-            unsent_bytes.insert_range(chunks.clone());
+        if let Some(unsent) = &mut self.unsent {
+            unsent.insert(chunks.clone());
         }
     }
 
@@ -65,32 +67,47 @@ impl DirtySet {
 
     /// Starts a resync by queuing all dirty chunks.
     pub fn send(&mut self) {
-        self.unsent_bytes = Some(self.dirty.clone());
+        let mut unsent = PageSet::new(self.dirty.len());
+        if self.dirty.is_full() {
+            unsent.fill();
+        } else {
+            (self.dirty.ones()).for_each(|chunk| unsent.insert(chunk..chunk + 1));
+        }
+        self.unsent = Some(unsent);
     }
 
     /// Ends the resync.
     pub fn end_sending(&mut self) {
-        self.unsent_bytes = None;
+        self.unsent = None;
         self.sent.clear();
     }
 
     /// The number of chunks that remain to be sent.
-    pub fn unsent_bytes(&self) -> usize {
-        self.unsent_bytes
-            .as_ref()
-            .map_or(0, |unsent_bytes| unsent_bytes.count_ones(..))
+    pub fn unsent(&self) -> usize {
+        self.unsent.as_ref().map_or(0, PageSet::count)
+    }
+
+    /// The number of chunks that were taken but not yet confirmed.
+    pub fn unconfirmed(&self) -> usize {
+        self.sent.iter().map(Range::len).sum()
     }
 
     /// Dequeues up to `most` consecutive unsent chunks at or after `from`, for the caller to read.
     pub fn take(&mut self, from: usize, most: usize) -> Option<Range<usize>> {
-        let unsent_bytes = self.unsent_bytes.as_mut()?;
-        let start = first_from(unsent_bytes, from)?;
-        let end = (start..unsent_bytes.len().min(start + most))
-            .find(|&chunk| !unsent_bytes.contains(chunk))
-            .unwrap_or(unsent_bytes.len().min(start + most));
-        unsent_bytes.remove_range(start..end);
-        self.sent.push(start..end);
-        Some(start..end)
+        let unsent = self.unsent.as_mut()?;
+        let run = unsent.next_run(from, most)?;
+        unsent.remove(run.clone());
+        self.sent.push(run.clone());
+        Some(run)
+    }
+
+    /// Queues the chunks from `from` on again. `taken` is the last result of [`DirtySet::take`].
+    pub fn put_back(&mut self, taken: &Range<usize>, from: usize) {
+        let last = self.sent.last_mut().filter(|last| *last == taken);
+        if let Some((last, unsent)) = last.zip(self.unsent.as_mut()) {
+            last.end = from;
+            unsent.insert(from..taken.end);
+        }
     }
 
     /// Records that the peer has durably stored the oldest transfer of these chunks.
@@ -98,31 +115,26 @@ impl DirtySet {
         if let Some(at) = self.sent.iter().position(|other| *other == chunks) {
             self.sent.remove(at);
         }
-        for chunk in chunks {
-            let mut newer = self.in_flight.iter().chain(&self.sent);
-            let is_newer = self
-                .unsent_bytes
-                .as_ref()
-                .is_none_or(|unsent_bytes| unsent_bytes[chunk])
-                || newer.any(|other| other.contains(&chunk));
-            if !is_newer {
-                self.dirty.remove(chunk);
+        let Some(unsent) = &self.unsent else { return };
+        self.dirty.remove_range(chunks.clone());
+        // Chunks with newer contents stay dirty.
+        let mut from = chunks.start;
+        while let Some(run) = unsent.next_run(from, chunks.end - from)
+            && run.start < chunks.end
+        {
+            from = run.end.min(chunks.end);
+            self.dirty.insert_range(run.start..from);
+            if from == chunks.end {
+                break;
+            }
+        }
+        for other in self.in_flight.iter().chain(&self.sent) {
+            let overlap = other.start.max(chunks.start)..other.end.min(chunks.end);
+            if !overlap.is_empty() {
+                self.dirty.insert_range(overlap);
             }
         }
     }
-}
-
-/// The first number that is in `set`, from this one on.
-fn first_from(set: &FixedBitSet, from: usize) -> Option<usize> {
-    const BITS: usize = usize::BITS as usize;
-    let words = set.as_slice();
-    let first = words.get(from / BITS)? >> (from % BITS);
-    if first != 0 {
-        return Some(from + first.trailing_zeros() as usize);
-    }
-    let later = from / BITS + 1;
-    let found = later + words[later..].iter().position(|word| *word != 0)?;
-    Some(found * BITS + words[found].trailing_zeros() as usize)
 }
 
 #[cfg(test)]
@@ -181,7 +193,10 @@ mod tests {
                         marks.end(&chunks);
                     }
                     Step::Take(most) => match marks.take(from, most) {
-                        Some(chunks) => {
+                        Some(taken) => {
+                            // A reader that runs out of budget keeps only the first part.
+                            let chunks = taken.start..taken.end - taken.len() / 2 * (number % 2);
+                            marks.put_back(&taken, chunks.end);
                             sent.push_back((chunks.clone(), ours[chunks.clone()].to_vec()));
                             from = chunks.end;
                         }

@@ -1,11 +1,13 @@
 //! Keeps per-host disk replicas in sync with write-intent bitmaps.
 
+pub mod batch;
 pub mod bitmap;
 pub mod bitmap_file;
 pub mod copies;
 pub mod dirty_set;
 pub mod lineage;
 pub mod overwrite;
+pub mod permit;
 pub mod receiving;
 pub mod recognition;
 pub mod sending;

@@ -11,14 +11,16 @@ use uuid::Uuid;
 use super::bitmap::Bitmap;
 use super::bitmap_file::DiskReplicaState;
 use super::copies::{Identity, Stored};
-use super::overwrite::{admit, forget_refusal, revoke_permit};
+use super::overwrite::admit;
+use super::permit::{forget_refusal, revoke_permit};
 use super::recognition::forget_former_disks;
 use super::sending::{BitmapCleaner, marked};
 use crate::disk::backend::lock::OtherHolders;
 use crate::disk::backend::store::Store;
 use crate::disk::backend::store_error::StoreError;
+use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::shared::Shared;
-use crate::disk::writeback::apply::{Stores, WritebackError, apply, replay};
+use crate::disk::writeback::apply::{Stores, apply, replay};
 use crate::disk::writeback::writes::Writes;
 use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT};
 

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use super::bitmap::{Bitmap, BitmapError, Contents, of_path};
 use super::bitmap_file::{PreviousState, Record, store_digest};
 use super::lineage::{new_lineage, renew};
-use super::overwrite::{forget_refusal, label_of, permit_if_absent};
+use super::permit::{forget_refusal, label_of, permit_if_absent};
 use crate::disk::backend::identity::StorageIdentity;
 use crate::disk::backend::store::Store;
 

@@ -2,33 +2,19 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::ops::Range;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-
-use super::bitmap::{Bitmap, chunk_bytes};
+use super::batch::{Batch, Chunks, Cursor, read_batch};
+use super::bitmap::Bitmap;
 use super::bitmap_file::DiskReplicaState;
 use super::copies::{Identity, ReplicaBitmap, Rest};
 use super::lineage::renew;
-use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store::Store;
-use crate::disk::nbd::Failure;
 use crate::disk::shared::Shared;
-use crate::disk::writeback::extents::{Content, sparse_extents};
 use crate::disk::writeback::writes::Writes;
-use crate::limits::{BITMAP_CLEAN_INTERVAL, COPY_AHEAD, COPY_BATCH_BYTES, COPY_PIECE_BYTES};
-
-/// A disk number and a range of chunks.
-type Chunks = (usize, Range<usize>);
-
-#[derive(Debug)]
-struct Batch {
-    chunks: Vec<Chunks>,
-    writes: Arc<Writes>,
-}
+use crate::limits::{BITMAP_CLEAN_INTERVAL, COPY_AHEAD};
 
 /// The flow control mode of the reader.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -40,14 +26,6 @@ enum Pace {
     Rest,
     /// Stop reading.
     Ended,
-}
-
-/// A round-robin cursor, which prevents frequently written chunks from starving the others.
-#[derive(Debug, Default)]
-struct Cursor {
-    disk: usize,
-    /// The next chunk of each disk.
-    chunks: Vec<usize>,
 }
 
 #[derive(Debug, Default)]
@@ -165,6 +143,12 @@ impl Sender {
         })
     }
 
+    /// See [`crate::disk::DiskReplicas::unconfirmed_bytes`].
+    pub fn unconfirmed_bytes(&self) -> u64 {
+        let bitmaps = marked(&self.inner.disks.stores);
+        bitmaps.map(Bitmap::unconfirmed_bytes).sum()
+    }
+
     /// Takes the error that stopped the reader, if any.
     pub fn failure(&self) -> Option<io::Error> {
         self.inner.lock().failure.take()
@@ -173,9 +157,12 @@ impl Sender {
     /// Records that the peer has durably stored the oldest batch.
     pub fn confirm(&self) {
         let chunks = self.inner.lock().unconfirmed.pop_front();
-        for (disk, chunks) in chunks.into_iter().flatten() {
-            if let Some(marks) = self.inner.disks.stores[disk].marks() {
-                marks.confirm(chunks);
+        for of_disk in chunks
+            .unwrap_or_default()
+            .chunk_by(|one, next| one.0 == next.0)
+        {
+            if let Some(marks) = self.inner.disks.stores[of_disk[0].0].marks() {
+                marks.confirm(of_disk.iter().map(|(_, chunks)| chunks.clone()));
             }
         }
         self.inner.changed.notify_all();
@@ -287,73 +274,4 @@ fn merge_bitmaps(stores: &[Store], theirs: &[ReplicaBitmap]) -> io::Result<Vec<I
         });
     }
     Ok(copies)
-}
-
-/// The maximum memory charge of a batch on the receiver, for the given disk sizes. A batch exceeds its nominal size by at
-/// most one read, and splitting it into frames adds overhead.
-pub fn batch_charge_max(disks: &[u64]) -> u64 {
-    let part = disks.iter().map(|bytes| chunk_bytes(*bytes)).max();
-    2 * (COPY_BATCH_BYTES + COPY_PIECE_BYTES.max(part.unwrap_or(0)))
-}
-
-/// Reads the next batch and flushes the local disks so that its data is durable. Returns `None` if no chunks remain.
-fn read_batch(disks: &Shared, next: &mut Cursor) -> io::Result<Option<Batch>> {
-    let stores = &disks.stores;
-    next.chunks.resize(stores.len(), 0);
-    let mut writes = Writes::new(stores.len());
-    let (mut chunks, mut bytes) = (Vec::new(), 0);
-    let mut last = None;
-    let round_robin = (next.disk..stores.len()).chain(0..next.disk);
-    for disk in round_robin {
-        let store = &stores[disk];
-        let Some(marks) = store.marks() else { continue };
-        let most = usize::try_from(COPY_PIECE_BYTES / marks.chunk_bytes()).unwrap_or(1);
-        let before = chunks.len();
-        while bytes < COPY_BATCH_BYTES
-            && let Some(taken) =
-                (marks.take(next.chunks[disk], most.max(1))).or_else(|| marks.take(0, most.max(1)))
-        {
-            next.chunks[disk] = taken.end;
-            let range = marks.range_of(&taken);
-            bytes += range.end - range.start;
-            read_piece(store, disk, range, &mut writes)?;
-            chunks.push((disk, taken));
-        }
-        if chunks.len() > before {
-            // A backend reports a flush error only once, so record it for the guest's next flush.
-            if let Err(error) = store.flush() {
-                if Failure::of_store(&error) == Failure::Io {
-                    disks.lock().pending_flush_errors.insert(disk);
-                }
-                return Err(error);
-            }
-            last = Some(disk);
-        }
-    }
-    // A single flush marks the end of the batch, even across several disks. The peer then flushes all of them.
-    if let Some(last) = last {
-        writes.flush(last);
-        next.disk = (last + 1) % stores.len();
-    }
-    let writes = Arc::new(writes);
-    Ok((!chunks.is_empty()).then_some(Batch { chunks, writes }))
-}
-
-/// Reads `range` into `writes`. Zero runs become write-zeroes entries, which carry no data.
-fn read_piece(
-    store: &Store,
-    disk: usize,
-    range: Range<u64>,
-    writes: &mut Writes,
-) -> io::Result<()> {
-    let length = usize::try_from(range.end - range.start).expect("the length fits in usize");
-    let mut buffer = Buffer::new(length);
-    store.read(range.start, &mut buffer)?;
-    for (part, content) in sparse_extents(range.start, &Bytes::from_owner(buffer)) {
-        match content {
-            Content::Zeroes { unmap } => writes.zero(disk, part, unmap),
-            Content::Data(data) => writes.write(disk, part.start, data),
-        }
-    }
-    Ok(())
 }

@@ -1,52 +1,16 @@
 //! Applies buffered writes to the storage backends.
 
-use std::io;
 use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::Duration;
 
 use super::extents::Content;
-use super::replay::replay_position;
+use super::replay::{remaining_segments, replay_position};
 use super::writes::{Segment, Writes};
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store::Store;
+use crate::disk::backend::writeback_error::WritebackError;
 use crate::limits::DISK_WRITERS;
-
-/// A failure to store a write that has already completed for the guest. The guest must not continue on this host.
-#[derive(Debug, thiserror::Error)]
-pub enum WritebackError {
-    /// The backend returned an error.
-    #[error("failed to write buffered guest data to {store}")]
-    Io {
-        /// The backend name.
-        store: String,
-        /// The backend error.
-        #[source]
-        source: io::Error,
-    },
-    /// The backend failed a probe read, so writes are expected to fail too.
-    #[error("failed to read the disk {store}")]
-    Unreadable {
-        /// The backend name.
-        store: String,
-        /// The backend error.
-        #[source]
-        source: io::Error,
-    },
-    /// A resync would overwrite data that may exist nowhere else. Nothing was written.
-    #[error("unknown data on {disks}, which is not a copy of the guest's disk")]
-    Foreign {
-        /// The target names and backend names.
-        disks: String,
-    },
-    /// The backend hangs, so the outcome of the write is unknown.
-    #[error("I/O to the local disk replicas has stalled for {} s", waited.as_secs())]
-    Stuck {
-        /// The time without progress.
-        waited: Duration,
-    },
-}
 
 /// Selects the backends to write to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,14 +48,33 @@ impl Stores {
 /// The [`WritebackError`] that stopped the writeback.
 pub fn apply(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), WritebackError> {
     mark(stores, writes)?;
-    write_all(stores, writes, which)
+    write_all(stores, writes.segments(), which)
 }
 
-/// Replays an epoch that may be partly written, either by a failed host or by a failed local attempt.
+/// Replays an epoch that a failed local attempt may have partly written.
 ///
 /// # Errors
 /// See [`apply`].
 pub fn replay(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), WritebackError> {
+    replay_filtered(stores, writes, which, |_| true)
+}
+
+/// Replays the last epoch of a failed host. Omits its discards, so that their length does not delay the promotion. The disk
+/// replicas have already stored them, and a shared disk only keeps unused data.
+///
+/// # Errors
+/// See [`apply`].
+pub fn replay_for_promotion(stores: &[Store], writes: &Writes) -> Result<(), WritebackError> {
+    let keeps = |content: &Content| *content != Content::Discarded;
+    replay_filtered(stores, writes, Stores::All, keeps)
+}
+
+fn replay_filtered(
+    stores: &[Store],
+    writes: &Writes,
+    which: Stores,
+    keeps: impl Fn(&Content) -> bool,
+) -> Result<(), WritebackError> {
     mark(stores, writes)?;
     for &which in which.split() {
         let disks: Vec<usize> = (0..stores.len())
@@ -100,14 +83,18 @@ pub fn replay(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), Wr
         let read = |disk: usize, at, into: &mut Buffer| stores[disk].read(at, into);
         // If the read fails, replay from the start: writes may still succeed.
         let done = replay_position(writes, &disks, read).unwrap_or(0);
-        write_all(stores, &writes.from(done), which)?;
+        let mut segments = remaining_segments(writes, done);
+        for part in segments.iter_mut().flat_map(|segment| &mut segment.disks) {
+            part.written = part.written.filtered(&keeps);
+        }
+        write_all(stores, &segments, which)?;
     }
     Ok(())
 }
 
-fn write_all(stores: &[Store], writes: &Writes, which: Stores) -> Result<(), WritebackError> {
+fn write_all(stores: &[Store], segments: &[Segment], which: Stores) -> Result<(), WritebackError> {
     let mut unflushed = vec![false; stores.len()];
-    for segment in writes.segments() {
+    for segment in segments {
         write(stores, segment, which)?;
         for (disk, part) in segment.disks.iter().enumerate() {
             if !which.include(&stores[disk]) {
@@ -168,6 +155,7 @@ fn write(stores: &[Store], segment: &Segment, which: Stores) -> Result<(), Write
             let written = match content {
                 Content::Data(bytes) => store.write(range.start, bytes),
                 Content::Zeroes { unmap } => store.zero(range.clone(), *unmap),
+                Content::Discarded => store.discard(range.clone()),
             };
             written.map_err(|source| store.lost(source))?;
         }

@@ -15,16 +15,18 @@ pub enum Content {
         /// Whether the backend may deallocate the range.
         unmap: bool,
     },
+    /// The guest no longer needs the range, and accepts any contents. The write buffer returns zeroes for it.
+    Discarded,
 }
 
 impl Content {
     /// Returns a slice. `range` is relative to the start of the extent.
-    fn part(&self, range: Range<u64>) -> Self {
+    pub(super) fn part(&self, range: Range<u64>) -> Self {
         match self {
             Self::Data(bytes) => {
                 Self::Data(bytes.slice(in_memory(range.start)..in_memory(range.end)))
             }
-            Self::Zeroes { unmap } => Self::Zeroes { unmap: *unmap },
+            Self::Zeroes { .. } | Self::Discarded => self.clone(),
         }
     }
 }
@@ -72,6 +74,16 @@ impl Extents {
         }
     }
 
+    /// Returns the extents whose content `keeps` accepts.
+    #[must_use]
+    pub fn filtered(&self, keeps: impl Fn(&Content) -> bool) -> Self {
+        let kept = self.0.iter().filter(|(_, extent)| keeps(&extent.content));
+        Self(
+            kept.map(|(start, extent)| (*start, extent.clone()))
+                .collect(),
+        )
+    }
+
     /// Iterates over the extents in offset order.
     pub fn iter(&self) -> impl Iterator<Item = (Range<u64>, &Content)> {
         let extents = self.0.iter();
@@ -85,6 +97,18 @@ impl Extents {
             let content = extent.content.part(part.start - start..part.end - start);
             (part, content)
         })
+    }
+
+    /// The parts of `range` that no extent covers.
+    pub fn gaps(&self, range: Range<u64>) -> Vec<Range<u64>> {
+        let (mut gaps, mut reached) = (Vec::new(), range.start);
+        for (start, extent) in self.touching(range.clone()) {
+            gaps.push(reached..start);
+            reached = extent.end;
+        }
+        gaps.push(reached..range.end);
+        gaps.retain(|gap| !gap.is_empty());
+        gaps
     }
 
     /// Whether the extents cover all of `range`.
@@ -105,7 +129,7 @@ impl Extents {
             let place = &mut below[in_memory(part.start - offset)..in_memory(part.end - offset)];
             match content {
                 Content::Data(bytes) => place.copy_from_slice(&bytes),
-                Content::Zeroes { .. } => place.fill(0),
+                Content::Zeroes { .. } | Content::Discarded => place.fill(0),
             }
         }
     }

@@ -2,10 +2,11 @@
 //! must not overwrite them with older data even temporarily, because this host may fail too.
 
 use std::io;
+use std::iter;
 use std::ops::Range;
 
 use super::extents::{Content, Extents};
-use super::writes::Writes;
+use super::writes::{Part, Segment, Writes};
 use crate::disk::backend::buffer::Buffer;
 
 /// The smallest unit that a disk writes atomically.
@@ -35,8 +36,9 @@ pub fn replay_position(
             .map(|segment| &segment.disks[disk].written)
             .collect();
         let mut all = Extents::default();
+        // Only data can be overwritten with older data. Other ranges may be far longer, and are not read.
         for written in &by_segment {
-            all.put_all(written);
+            all.put_all(&written.filtered(|content| matches!(content, Content::Data(_))));
         }
         for piece in all.iter().flat_map(|(range, _)| pieces(range)) {
             let mut found = Buffer::new(in_memory(piece.end - piece.start));
@@ -45,6 +47,51 @@ pub fn replay_position(
         }
     }
     Ok(tally.most())
+}
+
+/// Returns the segments to write if [`replay_position`] has returned `done`.
+///
+/// The first `done` segments must be rewritten, because a local flush may not cover another host's writes. Their data is merged
+/// into one segment, so that old data never overwrites new data. Their other ranges may still be missing, and keep their order.
+pub fn remaining_segments(writes: &Writes, done: usize) -> Vec<Segment> {
+    let (there, rest) = writes.segments().split_at(done);
+    let mut remaining = rest.to_vec();
+    let Some(last) = there.last() else {
+        return remaining;
+    };
+    // The walk goes backwards, so `later` holds everything that supersedes the current segment.
+    let mut later = vec![Extents::default(); last.disks.len()];
+    let mut cleared = Vec::new();
+    let is_data = |content: &Content| matches!(content, Content::Data(_));
+    for segment in there.iter().rev() {
+        let parts = segment.disks.iter().zip(&mut later).map(|(part, later)| {
+            let mut written = Extents::default();
+            for (range, content) in part.written.iter() {
+                for gap in later.gaps(range.clone()) {
+                    let kept = content.part(gap.start - range.start..gap.end - range.start);
+                    if !is_data(content) {
+                        written.put(gap.clone(), kept.clone());
+                    }
+                    later.put(gap, kept);
+                }
+            }
+            flushed(written)
+        });
+        cleared.push(Segment {
+            disks: parts.collect(),
+        });
+    }
+    let data = later.iter().map(|all| flushed(all.filtered(is_data)));
+    let data = Segment {
+        disks: data.collect(),
+    };
+    remaining.splice(..0, iter::once(data).chain(cleared.into_iter().rev()));
+    remaining
+}
+
+fn flushed(written: Extents) -> Part {
+    let flushed = !written.is_empty();
+    Part { written, flushed }
 }
 
 fn pieces(range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
@@ -95,6 +142,7 @@ impl Tally {
                     let is_match = match &content {
                         Content::Data(data) => data[bytes(at)] == *there,
                         Content::Zeroes { .. } => there.iter().all(|byte| *byte == 0),
+                        Content::Discarded => true,
                     };
                     // A segment may be partly written.
                     if seen.is_match {
@@ -138,6 +186,8 @@ fn in_memory(bytes: u64) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use bytes::Bytes;
     use proptest::prelude::*;
 
@@ -175,14 +225,14 @@ mod tests {
     }
 
     /// The value that a segment writes to each sector.
-    fn written(writes: &Writes, segment: usize) -> [[Option<u8>; SECTORS]; DISKS] {
+    fn written(segment: &Segment) -> [[Option<u8>; SECTORS]; DISKS] {
         let mut all = [[None; SECTORS]; DISKS];
-        for (disk, part) in writes.segments()[segment].disks.iter().enumerate() {
+        for (disk, part) in segment.disks.iter().enumerate() {
             for (range, content) in part.written.iter() {
                 for at in range.step_by(SECTOR_BYTES) {
                     all[disk][in_memory(at) / SECTOR_BYTES] = Some(match content {
                         Content::Data(data) => data[0],
-                        Content::Zeroes { .. } => 0,
+                        Content::Zeroes { .. } | Content::Discarded => 0,
                     });
                 }
             }
@@ -190,8 +240,8 @@ mod tests {
         all
     }
 
-    fn play(writes: &Writes, segment: usize, keeps: impl Fn(usize) -> bool, disks: &mut Sectors) {
-        for (disk, sectors) in written(writes, segment).into_iter().enumerate() {
+    fn play(segment: &Segment, keeps: impl Fn(usize) -> bool, disks: &mut Sectors) {
+        for (disk, sectors) in written(segment).into_iter().enumerate() {
             for (sector, byte) in sectors.into_iter().enumerate() {
                 if let Some(byte) = byte.filter(|_| keeps(disk * SECTORS + sector)) {
                     disks[disk][sector] = byte;
@@ -212,9 +262,9 @@ mod tests {
             let count = writes.segments().len();
             let done = done.min(count);
             let mut disks = original;
-            (0..done).for_each(|segment| play(&writes, segment, |_| true, &mut disks));
+            (0..done).for_each(|segment| play(&writes.segments()[segment], |_| true, &mut disks));
             if done < count {
-                play(&writes, done, |sector| part & 1 << sector != 0, &mut disks);
+                play(&writes.segments()[done], |sector| part & 1 << sector != 0, &mut disks);
             }
             let found = replay_position(&writes, &[0, 1], |disk, at, into| {
                 let sectors = into.chunks_mut(SECTOR_BYTES).zip(&disks[disk][in_memory(at) / SECTOR_BYTES..]);
@@ -223,15 +273,56 @@ mod tests {
             });
             let found = found.expect("read");
             prop_assert!(found >= done || count < 2, "found position {found} of {count}, but {done} segments were written");
-            let mut explained = original;
-            (0..found).for_each(|segment| play(&writes, segment, |_| true, &mut explained));
-            for disk in 0..DISKS {
-                for sector in 0..SECTORS {
-                    let next = (found < count).then(|| written(&writes, found)[disk][sector]).flatten();
-                    let is = disks[disk][sector];
-                    prop_assert!(is == explained[disk][sector] || Some(is) == next, "disk {disk}, sector {sector}");
+            // No step of the replay may put an older value over a newer one, and the last step leaves the final contents.
+            let mut states = vec![original];
+            for segment in 0..count {
+                let mut next = states[segment];
+                play(&writes.segments()[segment], |_| true, &mut next);
+                states.push(next);
+            }
+            for segment in remaining_segments(&writes, found) {
+                play(&segment, |_| true, &mut disks);
+                for (disk, sector) in (0..DISKS).flat_map(|disk| (0..SECTORS).map(move |sector| (disk, sector))) {
+                    let is_current = states[done..].iter().any(|state| state[disk][sector] == disks[disk][sector]);
+                    prop_assert!(is_current || count < 2, "disk {disk}, sector {sector}");
                 }
             }
+            prop_assert_eq!(disks, states[count]);
         }
+    }
+
+    #[test]
+    fn discarded_and_zeroed_ranges_are_not_read() {
+        let mut writes = Writes::new(1);
+        let data = || Bytes::from(vec![1; SECTOR_BYTES]);
+        writes.write(0, 0, data());
+        writes.flush(0);
+        writes.put(0, 0..16 << 30, Content::Discarded);
+        writes.zero(0, 16 << 30..32 << 30, true);
+        writes.flush(0);
+        writes.write(0, 4096, data());
+        let read_bytes = Cell::new(0);
+        let found = replay_position(&writes, &[0], |_, at, into| {
+            read_bytes.set(read_bytes.get() + into.len());
+            // A block device may return anything for the discarded sector.
+            into.fill(if at == 0 { 9 } else { 1 });
+            Ok(())
+        });
+        assert_eq!(
+            (found.expect("read"), read_bytes.get()),
+            (3, 2 * SECTOR_BYTES)
+        );
+    }
+
+    #[test]
+    fn unverified_zeroes_keep_their_order() {
+        let remaining = remaining_segments(&log(&[Some((0, 1, 0)), None, Some((0, 0, 0))]), 2);
+        let starts = remaining.iter().flat_map(|segment| {
+            let part = &segment.disks[0];
+            part.written
+                .iter()
+                .map(|(range, _)| (range.start, part.flushed))
+        });
+        assert_eq!(starts.collect::<Vec<_>>(), [(512, true), (0, true)]);
     }
 }

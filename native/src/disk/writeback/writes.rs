@@ -5,6 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::extents::{Content, Extents};
+use super::pace::Load;
 use crate::limits::{DISK_ENTRY_BYTES, PAGE_BYTES};
 
 /// The writes between two flush barriers. They may reach the backends in any order. Later writes must wait until the flushes
@@ -43,6 +44,8 @@ pub struct Writes {
     /// Only the last segment may lack a flush.
     segments: Vec<Segment>,
     charged: usize,
+    /// The total length of the write-zeroes and discard requests.
+    cleared_bytes: u64,
 }
 
 impl Writes {
@@ -52,6 +55,7 @@ impl Writes {
             disks,
             segments: Vec::new(),
             charged: 0,
+            cleared_bytes: 0,
         }
     }
 
@@ -70,6 +74,16 @@ impl Writes {
         self.charged
     }
 
+    /// The work that the log gives a backend.
+    pub fn load(&self) -> Load {
+        let unflushed = usize::from(!self.is_empty() && !self.is_flushed());
+        Load {
+            flushes: (self.segments.len() - unflushed) as u64,
+            data_bytes: self.charged as u64,
+            cleared_bytes: self.cleared_bytes,
+        }
+    }
+
     /// The total length of the written extents.
     pub fn bytes(&self) -> u64 {
         let parts = self.segments.iter().flat_map(|segment| &segment.disks);
@@ -82,21 +96,28 @@ impl Writes {
         &self.segments
     }
 
-    /// Appends a write. The charge includes one page for the alignment of its [`crate::disk::Buffer`].
+    /// Appends a write.
     pub fn write(&mut self, disk: usize, offset: u64, data: Bytes) {
-        self.charged += data.len() + PAGE_BYTES + DISK_ENTRY_BYTES;
         let range = offset..offset + data.len() as u64;
-        self.open().disks[disk]
-            .written
-            .put(range, Content::Data(data));
+        self.put(disk, range, Content::Data(data));
     }
 
     /// Appends a write-zeroes request. With `unmap`, the backend may deallocate the range.
     pub fn zero(&mut self, disk: usize, range: Range<u64>, unmap: bool) {
+        self.put(disk, range, Content::Zeroes { unmap });
+    }
+
+    /// Appends a request of any kind.
+    pub fn put(&mut self, disk: usize, range: Range<u64>, content: Content) {
         self.charged += DISK_ENTRY_BYTES;
-        self.open().disks[disk]
-            .written
-            .put(range, Content::Zeroes { unmap });
+        match &content {
+            // One more page is needed for the alignment of a `Buffer`.
+            Content::Data(data) => self.charged += data.len() + PAGE_BYTES,
+            Content::Zeroes { .. } | Content::Discarded => {
+                self.cleared_bytes += range.end - range.start;
+            }
+        }
+        self.open().disks[disk].written.put(range, content);
     }
 
     /// Appends a flush of `disk`.
@@ -111,29 +132,10 @@ impl Writes {
         }
     }
 
-    /// Returns the log to replay when the first `done` segments are already on disk. They must be rewritten, because a local
-    /// flush may not cover another host's writes. They are merged into one segment so that old data never overwrites new
-    /// data.
-    #[must_use]
-    pub fn from(&self, done: usize) -> Self {
-        let (there, rest) = self.segments.split_at(done);
-        let there = there.iter().cloned().reduce(|mut all, later| {
-            for (part, newer) in all.disks.iter_mut().zip(later.disks) {
-                part.written.put_all(&newer.written);
-                part.flushed |= newer.flushed;
-            }
-            all
-        });
-        Self {
-            disks: self.disks,
-            segments: there.into_iter().chain(rest.iter().cloned()).collect(),
-            charged: self.charged,
-        }
-    }
-
     /// Appends the `later` log.
     pub fn append(&mut self, later: Self) {
         self.charged += later.charged;
+        self.cleared_bytes += later.cleared_bytes;
         let mut later = later.segments.into_iter();
         // Merge the adjoining segments if no flush separates them.
         if let Some(last) = self.segments.last_mut()

@@ -4,7 +4,7 @@
 //! killer instead. The new pages count for no process, so the victim would be the largest running guest.
 
 mod available;
-pub(super) mod replica_lock;
+pub(super) mod ram_lock;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +21,10 @@ use available::Available;
 const STEP_BYTES: usize = 64 << 20;
 /// Memory for QEMU and the engine's buffers.
 const PROCESS_BYTES: u64 = 128 << 20;
-/// QEMU and the engine each need a page table entry of 8 bytes for each page of 4 KiB.
+/// The overhead that grows with guest RAM, as a fraction (1/N) of it: page tables, the delta cache and the working set.
+const OVERHEAD_SHARE: u64 = 40;
+/// Beyond this amount, only the page tables grow. QEMU and the engine each need 8 bytes for each page of 4 KiB.
+const CACHES_MAX_BYTES: u64 = 384 << 20;
 const PAGE_TABLE_SHARE: u64 = 256;
 /// How long to wait for a process that is freeing its memory. The wait repeats while that makes progress.
 const RELEASE_WAIT: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 1000 });
@@ -83,7 +86,11 @@ pub(super) fn allocate(
 ) -> Result<MemoryFile, AllocationError> {
     let _victim = (purpose != Use::Standby).then(OomVictim::volunteer);
     let spare = match purpose {
-        Use::Replica => PROCESS_BYTES + bytes as u64 / PAGE_TABLE_SHARE,
+        Use::Replica => {
+            let bytes = bytes as u64;
+            PROCESS_BYTES
+                + (bytes / OVERHEAD_SHARE).min(CACHES_MAX_BYTES + bytes / PAGE_TABLE_SHARE)
+        }
         Use::ColdStart | Use::Standby => 0,
     };
     let available = || (purpose != Use::ColdStart).then(|| available::read(Path::new("/")))?;

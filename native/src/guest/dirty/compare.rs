@@ -5,8 +5,8 @@
 use std::io;
 use std::ops::ControlFlow;
 
-use crate::guest::pages::PageSet;
 use crate::limits::PAGE_BYTES;
+use crate::page_set::PageSet;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 
 /// Pages to compare between progress callbacks. This takes a few milliseconds.

@@ -12,10 +12,10 @@
 
 use std::ops::Range;
 
-use crate::guest::pages::PageSet;
+use crate::page_set::PageSet;
 
-/// Minimum chunk size in pages.
-const CHUNK_PAGES_MIN: usize = 64;
+/// The chunk size in pages. A transition covers one chunk, and all write faults wait for it.
+pub const CHUNK_PAGES: usize = 64;
 /// Writes to a cold chunk that make it hot.
 const HEATING_WRITES: u32 = 4;
 /// Half-life of a chunk's write count, in collections.
@@ -24,8 +24,6 @@ const HALF_LIFE: u32 = 16;
 const COOLING_AGE: u32 = 40;
 /// Maximum hot chunks to examine per search for idle chunks.
 const SEARCH_CHUNKS: usize = 512;
-/// Maximum pages to cool at once, unless one chunk is larger. All write faults wait during the transition.
-const COOLED_PAGES_MAX: usize = 64;
 /// Up to this many idle chunks between hot ones stay hot, because scanning them is cheaper than a second scan call.
 const GAP_CHUNKS: usize = 4;
 
@@ -50,7 +48,8 @@ struct Chunk {
 #[derive(Debug)]
 pub struct Hotness {
     pages: usize,
-    chunk_pages: usize,
+    /// The most chunks that may be hot.
+    hot_max: usize,
     chunks: Box<[Chunk]>,
     /// Indexed by chunk.
     hot: PageSet,
@@ -61,16 +60,17 @@ pub struct Hotness {
 }
 
 impl Hotness {
-    /// Divides `pages` pages into at most `chunks_max` chunks. Each hot/cold boundary splits a mapping in QEMU.
-    pub fn new(pages: usize, chunks_max: usize) -> Self {
-        let chunk_pages = pages
-            .div_ceil(chunks_max)
-            .next_power_of_two()
-            .max(CHUNK_PAGES_MIN);
-        let chunks = pages.div_ceil(chunk_pages);
+    /// Divides `pages` pages into chunks. The hot ones split QEMU's mapping into at most `mappings_max` parts.
+    pub fn new(pages: usize, mappings_max: usize) -> Self {
+        let chunks = pages.div_ceil(CHUNK_PAGES);
         Self {
             pages,
-            chunk_pages,
+            // Each hot chunk can add two mappings, but there is at most one mapping for each chunk.
+            hot_max: if chunks <= mappings_max {
+                chunks
+            } else {
+                mappings_max / 2
+            },
             chunks: vec![Chunk::default(); chunks].into_boxed_slice(),
             hot: PageSet::new(chunks),
             now: 0,
@@ -85,19 +85,18 @@ impl Hotness {
         self.cursor = 0;
     }
 
-    /// The maximum number of pages in one transition.
-    pub fn most_pages_at_once(&self) -> usize {
-        self.chunk_pages * self.cooled_chunks_max()
-    }
-
     /// The chunk that holds `page`.
+    #[expect(
+        clippy::unused_self,
+        reason = "the chunk layout is private to this type"
+    )]
     pub fn chunk_of(&self, page: usize) -> usize {
-        page / self.chunk_pages
+        page / CHUNK_PAGES
     }
 
     /// The pages of `chunks`.
     pub fn pages_of(&self, chunks: Range<usize>) -> Range<usize> {
-        chunks.start * self.chunk_pages..(chunks.end * self.chunk_pages).min(self.pages)
+        chunks.start * CHUNK_PAGES..(chunks.end * CHUNK_PAGES).min(self.pages)
     }
 
     /// Whether `chunk` is hot.
@@ -107,15 +106,13 @@ impl Hotness {
 
     /// The first run of hot pages at or after `page`.
     pub fn next_hot(&self, page: usize) -> Option<Range<usize>> {
-        let chunks = self
-            .hot
-            .next_run(page.div_ceil(self.chunk_pages), usize::MAX)?;
+        let chunks = self.hot.next_run(page.div_ceil(CHUNK_PAGES), usize::MAX)?;
         Some(self.pages_of(chunks))
     }
 
     /// Hot pages.
     pub fn hot_pages(&self) -> usize {
-        self.hot.count() * self.chunk_pages
+        self.hot.count() * CHUNK_PAGES
     }
 
     /// Returns the longest prefix of `pages` that is all hot or all cold, and whether it is hot.
@@ -123,10 +120,10 @@ impl Hotness {
         let chunk = self.chunk_of(pages.start);
         let is_hot = self.is_hot(chunk);
         let mut end = chunk + 1;
-        while end * self.chunk_pages < pages.end && self.is_hot(end) == is_hot {
+        while end * CHUNK_PAGES < pages.end && self.is_hot(end) == is_hot {
             end += 1;
         }
-        (pages.start..(end * self.chunk_pages).min(pages.end), is_hot)
+        (pages.start..(end * CHUNK_PAGES).min(pages.end), is_hot)
     }
 
     /// Counts a write fault in the cold `chunk` and decides how to resolve it.
@@ -136,7 +133,7 @@ impl Hotness {
         let half_lives = now.wrapping_sub(chunk.written_at) / HALF_LIFE;
         chunk.writes = chunk.writes.checked_shr(half_lives).unwrap_or(0) + 1;
         chunk.written_at = now;
-        if chunk.writes >= HEATING_WRITES {
+        if chunk.writes >= HEATING_WRITES && self.hot.count() < self.hot_max {
             FaultAction::MakeHot
         } else {
             FaultAction::MarkDirty
@@ -151,7 +148,7 @@ impl Hotness {
 
     /// Records that a scan found `pages` dirty.
     pub fn written(&mut self, pages: Range<usize>) {
-        let chunks = self.chunk_of(pages.start)..pages.end.div_ceil(self.chunk_pages);
+        let chunks = self.chunk_of(pages.start)..pages.end.div_ceil(CHUNK_PAGES);
         for chunk in &mut self.chunks[chunks] {
             chunk.written_at = self.now;
         }
@@ -196,15 +193,11 @@ impl Hotness {
                 && self.is_hot(extent.end);
             if !is_gap {
                 // Cool from one end, so that the remainder is not mistaken for a short gap.
-                self.cursor = extent.end.min(extent.start + self.cooled_chunks_max());
+                self.cursor = extent.start + 1;
                 return Some(extent.start..self.cursor);
             }
         }
         None
-    }
-
-    fn cooled_chunks_max(&self) -> usize {
-        (COOLED_PAGES_MAX / self.chunk_pages).max(1)
     }
 
     fn is_idle(&self, chunk: usize) -> bool {
@@ -212,9 +205,9 @@ impl Hotness {
             && self.now.wrapping_sub(self.chunks[chunk].written_at) >= COOLING_AGE
     }
 
-    /// Returns the idle run around `chunk`, limited to one cooling batch or one more than `GAP_CHUNKS`, whichever is larger.
+    /// Returns the idle run around `chunk`, limited to one more than `GAP_CHUNKS`.
     fn idle_extent(&self, chunk: usize) -> Range<usize> {
-        let most = self.cooled_chunks_max().max(GAP_CHUNKS + 1);
+        let most = GAP_CHUNKS + 1;
         let (mut start, mut end) = (chunk, chunk + 1);
         while end < self.chunks.len() && end - start < most && self.is_idle(end) {
             end += 1;
@@ -292,7 +285,7 @@ mod tests {
                     }
                     Step::Cool => {
                         if let Some(chunks) = hotness.idle() {
-                            prop_assert!(hotness.pages_of(chunks.clone()).len() <= hotness.most_pages_at_once());
+                            prop_assert!(hotness.pages_of(chunks.clone()).len() <= CHUNK_PAGES);
                             for chunk in chunks.clone() {
                                 prop_assert!(hotness.is_hot(chunk));
                                 prop_assert!(last_write[chunk].is_none_or(|at| now - at >= COOLING_AGE));
@@ -380,16 +373,12 @@ mod tests {
     }
 
     #[test]
-    fn chunks_grow_with_ram_so_that_their_number_is_bounded() {
-        for (mib, chunks_max, chunk_pages) in [
-            (128, 57_344, 64),
-            (4096, 57_344, 64),
-            (16_384, 57_344, 128),
-            (1 << 20, 57_344, 8192),
-        ] {
-            let hotness = Hotness::new(mib * 256, chunks_max);
-            assert_eq!(hotness.chunk_pages, chunk_pages, "{mib} MiB");
-            assert!(hotness.chunks.len() <= chunks_max);
+    fn transitions_and_mappings_stay_bounded_in_a_terabyte_guest() {
+        let mut hotness = Hotness::new(1 << 28, 1000);
+        for chunk in (0..4000).step_by(2) {
+            (0..HEATING_WRITES).for_each(|_| write(&mut hotness, chunk * CHUNK_PAGES));
         }
+        assert_eq!(hotness.hot_pages(), 500 * CHUNK_PAGES);
+        assert_eq!(hotness.pages_of(0..1).len(), CHUNK_PAGES);
     }
 }

@@ -36,7 +36,7 @@ pub use strategy::Strategy;
 pub use tracked_ram::Counts;
 pub use write_faults::WriteFaults;
 
-use crate::guest::pages::PageSet;
+use crate::page_set::PageSet;
 use crate::sys::memory::SharedMapping;
 
 /// A dirty-page tracking error.

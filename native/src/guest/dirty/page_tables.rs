@@ -11,8 +11,8 @@ use super::strategy::Strategy;
 use super::tracked_ram::{Counts, Parts, Scanner, TrackedRam};
 use super::write_faults::WriteFaults;
 use super::{Purpose, TrackerError};
-use crate::guest::pages::PageSet;
 use crate::limits::QEMU_MAPPINGS;
+use crate::page_set::PageSet;
 use crate::sys::memory::{MemoryFile, SharedMapping};
 use crate::sys::pagemap::Pagemap;
 use crate::sys::userfault::{Mode, Userfault};
@@ -72,7 +72,7 @@ impl PageTables {
             compares: strategy.compares(),
             ram: SharedMapping::new(ram).map_err(TrackerError::call("mmap"))?,
             layout,
-            chunks_max: chunks_max(),
+            mappings_max: mappings_max(),
         })?;
         Ok(Self {
             fault_handler: None,
@@ -162,8 +162,8 @@ impl PageTables {
     }
 }
 
-/// Returns the maximum chunk count, leaving room for QEMU's other mappings.
-fn chunks_max() -> usize {
+/// Returns how many mappings guest RAM may have, leaving room for QEMU's other mappings.
+fn mappings_max() -> usize {
     std::fs::read_to_string("/proc/sys/vm/max_map_count")
         .ok()
         .and_then(|text| text.trim().parse().ok())

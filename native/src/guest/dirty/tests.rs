@@ -217,10 +217,10 @@ fn counting_scan_loses_no_page() {
         assert_eq!(pages.runs().flatten().collect::<Vec<_>>(), [5, 2000]);
         rig.capture(&pages);
         rig.write(6);
-        // Only this strategy leaves the hot page writable.
-        let is_writable = rig.name == format!("{:?}", Some(Strategy::Scan));
-        let expected: &[usize] = if is_writable { &[5, 6] } else { &[6] };
-        assert_eq!(rig.collect(), expected, "{}", rig.name);
+        // A counted page may have stayed writable, and is then reported again.
+        let mut reported = rig.collect();
+        reported.retain(|page| ![5, 2000].contains(page));
+        assert_eq!(reported, [6], "{}", rig.name);
         rig.write_all([5, 2000]);
         assert_eq!(rig.collect(), [5, 2000], "{}", rig.name);
         assert_eq!(rig.missed(), Vec::<usize>::new(), "{}", rig.name);

@@ -22,13 +22,13 @@ use std::io;
 use std::ops::Range;
 use std::time::Instant;
 
-use super::hotness::{FaultAction, Hotness};
+use super::hotness::{CHUNK_PAGES, FaultAction, Hotness};
 use super::layout::{Layout, Span};
 use super::working_set::WorkingSet;
 use super::write_faults::WriteFaults;
 use super::{Purpose, TrackerError};
-use crate::guest::pages::PageSet;
 use crate::limits::{PAGE_BYTES, REARMED_AT_ONCE_PAGES, SCAN_REGIONS};
+use crate::page_set::PageSet;
 use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
 use crate::sys::pagemap::{Pagemap, Rearm, Region};
 use crate::sys::userfault::Userfault;
@@ -98,20 +98,20 @@ pub(super) struct Parts {
     pub(super) compares: bool,
     pub(super) ram: SharedMapping,
     pub(super) layout: Layout,
-    pub(super) chunks_max: usize,
+    pub(super) mappings_max: usize,
 }
 
 impl TrackedRam {
     /// Registers all of RAM as cold; nothing is protected before [`TrackedRam::rearm`].
     pub(super) fn new(parts: Parts) -> Result<Self, TrackerError> {
         let pages = parts.ram.bytes() / PAGE_BYTES;
-        let hotness = Hotness::new(pages, parts.chunks_max);
+        let hotness = Hotness::new(pages, parts.mappings_max);
         let tracked_ram = Self {
             cold: parts.cold,
             scanner: parts.scanner,
             working_set: (parts.compares.then(|| WorkingSet::new(pages)).transpose())
                 .map_err(TrackerError::call("allocating the working set"))?,
-            before: PrefaultedBuffer::new(hotness.most_pages_at_once() * PAGE_BYTES)
+            before: PrefaultedBuffer::new(CHUNK_PAGES * PAGE_BYTES)
                 .map_err(TrackerError::call("mmap"))?,
             regions: vec![Region::default(); SCAN_REGIONS].into_boxed_slice(),
             ram: parts.ram,

@@ -16,15 +16,25 @@
 use std::io;
 use std::ops::Range;
 
-use crate::guest::pages::PageSet;
 use crate::limits::PAGE_BYTES;
+use crate::page_set::PageSet;
 use crate::sys::memory::{PrefaultedBuffer, SharedMapping};
 
-/// Maximum number of members. This bounds the comparison time in a pause and the reference copies (16 MiB).
-pub(super) const CAPACITY_PAGES: u16 = 4096;
+/// The set holds one page for this many pages of guest RAM. That includes the guest's page tables, which KVM reports as written
+/// at every walk.
+const RAM_SHARE: usize = 256;
+/// Bounds of the capacity: 16 MiB and 128 MiB of reference copies. The upper one bounds the comparison time in a pause.
+const CAPACITY_MIN_PAGES: u16 = 4096;
+const CAPACITY_MAX_PAGES: u16 = 32_768;
 /// Checkpoints without a change after which a member is protected again. That many comparisons cost about as much as
 /// protecting the page once and taking its faults.
 pub(super) const IDLE_CHECKPOINTS: u64 = 32;
+
+/// The maximum number of members for a guest of `pages` pages.
+pub(super) fn capacity(pages: usize) -> u16 {
+    let share = u16::try_from(pages / RAM_SHARE).unwrap_or(u16::MAX);
+    share.clamp(CAPACITY_MIN_PAGES, CAPACITY_MAX_PAGES)
+}
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Slot {
@@ -52,12 +62,13 @@ pub(super) struct WorkingSet {
 impl WorkingSet {
     /// Creates an empty set for a guest of `pages` pages.
     pub(super) fn new(pages: usize) -> io::Result<Self> {
+        let capacity = capacity(pages);
         Ok(Self {
             members: PageSet::new(pages),
             slot_of: vec![0; pages],
-            slots: vec![Slot::default(); CAPACITY_PAGES.into()].into_boxed_slice(),
-            free: (0..CAPACITY_PAGES).rev().collect(),
-            references: PrefaultedBuffer::new(usize::from(CAPACITY_PAGES) * PAGE_BYTES)?,
+            slots: vec![Slot::default(); capacity.into()].into_boxed_slice(),
+            free: (0..capacity).rev().collect(),
+            references: PrefaultedBuffer::new(usize::from(capacity) * PAGE_BYTES)?,
             recent: [PageSet::new(pages), PageSet::new(pages)],
             checkpoints: 0,
         })
@@ -68,7 +79,8 @@ impl WorkingSet {
         self.members.clear();
         self.recent.iter_mut().for_each(PageSet::clear);
         self.free.clear();
-        self.free.extend((0..CAPACITY_PAGES).rev());
+        self.free
+            .extend((0..capacity(self.members.capacity())).rev());
     }
 
     /// The number of members.
@@ -85,16 +97,13 @@ impl WorkingSet {
         }
     }
 
-    /// Admits the pages of `unprotected` that were also written recently. Then removes all members from `unprotected`. The
-    /// caller must report and protect the remaining pages. Returns the number of new members.
+    /// Admits the pages of `unprotected` that were also written recently, and removes them from it. `unprotected` holds no
+    /// members. The caller must report and protect the remaining pages. Returns the number of new members.
     pub(super) fn admit(&mut self, unprotected: &mut PageSet) -> usize {
         let before = self.members.count();
         for page in unprotected.runs().flatten() {
             let is_recent = self.recent.iter().any(|recent| recent.contains(page));
-            if is_recent
-                && !self.members.contains(page)
-                && let Some(slot) = self.free.pop()
-            {
+            if is_recent && let Some(slot) = self.free.pop() {
                 self.members.insert(page..page + 1);
                 self.slot_of[page] = slot;
                 self.slots[usize::from(slot)] = Slot {
@@ -103,11 +112,18 @@ impl WorkingSet {
                 };
             }
         }
-        for run in self.members.runs() {
-            unprotected.remove(run);
+        if self.members.count() > before {
+            self.exclude(unprotected);
         }
         self.recent[0].union_with(unprotected);
         self.members.count() - before
+    }
+
+    /// Removes the members from `pages`.
+    pub(super) fn exclude(&self, pages: &mut PageSet) {
+        for run in self.members.runs() {
+            pages.remove(run);
+        }
     }
 
     /// Returns the first run of idle members at or after page `from`.

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use super::network::Receive;
 use crate::guest::dirty::{Purpose, WriteFaults};
 use crate::guest::error::GuestError;
-use crate::guest::pages::PageSet;
+use crate::page_set::PageSet;
 use crate::sys::memory::SharedMapping;
 
 /// Guest RAM. It can change concurrently, so callers copy data and never borrow it.

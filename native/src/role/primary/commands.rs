@@ -111,6 +111,7 @@ impl<P: Ports> Primary<P> {
                 EngineCommand::CheckGuest => self.check_guest(reply)?,
                 EngineCommand::Stop => {
                     reply.ok(OkBody::Empty);
+                    engine.ports.prepare_exit();
                     return Ok(Some(Next::Stopped));
                 }
             }

@@ -53,7 +53,7 @@ impl<P: Ports> Primary<P> {
     /// Publishes how long disk I/O has been stalled. The supervisor decides whether a failover would help.
     pub(super) fn publish_disk_health(&mut self, engine: &Engine<P>) {
         let (disks, now) = (self.guest.disks(), engine.now());
-        let done = disks.done();
+        let done = disks.completed_operations();
         let is_settled = disks.is_settled();
         self.disk_health.has_failed &= !is_settled;
         self.disk_health.is_probing &= !is_settled;
@@ -85,7 +85,7 @@ impl<P: Ports> Primary<P> {
 
     /// Reports to the operator an I/O error that was returned to the guest.
     pub(super) fn report_disk_error(&self, engine: &Engine<P>) {
-        if let Some(refused) = self.guest.disks().refused() {
+        if let Some(refused) = self.guest.disks().take_guest_error() {
             engine.report_error(report::chain(&refused));
         }
     }

@@ -37,6 +37,7 @@ impl<P: Runtime> Primary<P> {
             }
             Err(fatal) => fatal,
         };
+        engine.ports.prepare_exit();
         engine.failed_guest = Some(Box::new(self));
         Err(fatal)
     }

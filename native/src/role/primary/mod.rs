@@ -106,6 +106,9 @@ impl<P: Ports> Primary<P> {
             self.serve_link(engine);
         }
         self.poll_write_back(engine)?;
+        if ready.commands {
+            self.fail_over_if_unreadable()?;
+        }
         self.check_test_restore(engine);
         // Check the timeouts after reading the link, so that a queued ack does not count as overdue.
         self.maintain_link(engine);
@@ -128,6 +131,9 @@ impl<P: Ports> Primary<P> {
             && let Some(next) = self.dispatch(engine)?
         {
             return Ok(Some(next));
+        }
+        if ready.commands {
+            self.enforce_error_policy(engine)?;
         }
         self.enforce_sync_commit(engine)?;
         self.enforce_epoch_limit(engine)?;

@@ -249,6 +249,19 @@ impl<P: Ports> Primary<P> {
         }
     }
 
+    /// Keeps the guest paused while a failed request is retried under `error_policy='stop'`. Its own I/O timeouts would
+    /// otherwise turn the wait into an error. QEMU completes the pause only when the request has succeeded.
+    pub(super) fn enforce_error_policy(&mut self, engine: &mut Engine<P>) -> Result<(), Fatal> {
+        if !self.guest.disks().wants_pause() || self.lifecycle.is_halted() {
+            return Ok(());
+        }
+        self.report_disk_error(engine);
+        self.publish_disk_health(engine);
+        self.pause_guest(engine)?;
+        self.handle_events(engine);
+        self.resume_guest(engine)
+    }
+
     /// Pauses the guest. The caller has set a pause reason.
     fn pause_guest(&mut self, engine: &Engine<P>) -> Result<(), Fatal> {
         self.guest.pause()?;

@@ -92,6 +92,7 @@ impl<P: Ports> Secondary<P> {
             EngineCommand::Stop => {
                 self.send_outdate_notice(engine);
                 order.reply.ok(OkBody::Empty);
+                engine.ports.prepare_exit();
                 return Ok(StepOutcome::Leave(Next::Stopped));
             }
         }

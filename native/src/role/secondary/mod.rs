@@ -126,6 +126,7 @@ impl<P: Ports> Secondary<P> {
             status.checkpoint_bound = false;
             status.disks_wait_ms = 0;
         });
+        engine.shared_status.forget_checkpoint();
         secondary
     }
 

@@ -12,7 +12,7 @@ use crate::control::messages::PromotionTimes;
 use crate::control::{ErrorCode, PromoteMode, ReplyHandle};
 use crate::disk::{DiskReplicas, OtherHolders, Storage, Writes};
 use crate::fault::{Fault, is_injected};
-use crate::guest::{Devices, GuestError, Memory, Network, RunControl, Start, Vm};
+use crate::guest::{Devices, GuestError, Memory, Network, RunControl, Vm};
 use crate::limits::{DISK_IO_TIMEOUT, PROMOTION_TIMEOUT};
 use crate::release::{Promoted, Solo};
 use crate::report;
@@ -287,8 +287,7 @@ impl<P: Ports> Secondary<P> {
     ) -> Result<Next<P>, Fatal> {
         engine.handle_memory();
         let sized_for = self.guest.pages();
-        drop(self.guest);
-        let mut guest = match start_configured(engine) {
+        let mut guest = match start_configured(engine, self.guest) {
             Ok(guest) => guest,
             Err(error) => {
                 reply.error(ErrorCode::EngineFailed, report::chain(&error));
@@ -317,9 +316,10 @@ impl<P: Ports> Secondary<P> {
 }
 
 /// Starts QEMU for a cold boot. This node's configuration replaces the definition of the previous guest.
-fn start_configured<P: Ports>(engine: &mut Engine<P>) -> Result<P::Vm, GuestError> {
+fn start_configured<P: Ports>(engine: &mut Engine<P>, waiting: P::Vm) -> Result<P::Vm, GuestError> {
     if let Some(machine) = engine.ports.configured_machine()? {
         engine.spec.machine = machine;
     }
-    engine.start_guest(Start::Cold)
+    engine.handle_memory();
+    engine.ports.start_cold(&engine.spec, waiting)
 }

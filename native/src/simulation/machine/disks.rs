@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use super::copies::Copying;
 use crate::disk::{
-    Extents, OtherHolders, Part, Storage, StoreError, TakeOverError, WriteBuffer, WritebackError,
-    Writes,
+    Content, Extents, OtherHolders, Part, Storage, StoreError, TakeOverError, WriteBuffer,
+    WritebackError, Writes,
 };
 use crate::limits::{DISK_ENTRY_BYTES, PAGE_BYTES};
 use crate::release::{Acked, Solo};
@@ -40,7 +40,7 @@ pub(in super::super) struct SimulatedDisks {
 }
 
 struct State {
-    backlog: WriteBuffer,
+    buffer: WriteBuffer,
     is_held: bool,
     is_open: bool,
     is_unbounded: bool,
@@ -53,7 +53,7 @@ impl SimulatedDisks {
             node,
             copying: RefCell::default(),
             state: RefCell::new(State {
-                backlog: WriteBuffer::new(DISKS),
+                buffer: WriteBuffer::new(DISKS),
                 is_held: false,
                 is_open,
                 is_unbounded: false,
@@ -74,20 +74,20 @@ impl SimulatedDisks {
         let state = self.state.borrow();
         for (disk, contents) in contents.iter_mut().enumerate() {
             let all = 0..contents.len() as u64;
-            state.backlog.find(disk, &all).overlay(0, contents);
+            state.buffer.find(disk, &all).overlay(0, contents);
         }
         contents
     }
 
-    /// Writes `value` to a random block and records it in `expected_disks`, or flushes a disk. Does nothing if the guest would
-    /// block.
+    /// Writes `value` to a random block or discards it, and records that in `expected_disks`. Or flushes a disk. Does nothing if
+    /// the guest would block.
     pub(super) fn act(&self, value: u64, expected_disks: &mut Contents) {
         let state = &mut *self.state.borrow_mut();
-        let charged = state.backlog.charged();
+        let charged = state.buffer.charged();
         let waits = if state.is_held {
             charged >= BOUND_BYTES && !state.is_unbounded
         } else {
-            !state.backlog.is_settled()
+            !state.buffer.is_settled()
         };
         if waits {
             return;
@@ -99,19 +99,24 @@ impl SimulatedDisks {
         let (disk, block) = (self.world.below(DISKS), self.world.below(BLOCKS));
         if self.world.one_in(4) {
             if state.is_held {
-                state.backlog.flush(disk);
+                state.buffer.flush(disk);
             }
             return;
         }
-        let (place, bytes) = (block * BLOCK_BYTES, value.to_le_bytes());
-        expected_disks[disk][place..][..BLOCK_BYTES].copy_from_slice(&bytes);
-        if state.is_held {
-            let data = bytes.to_vec().into();
-            state.backlog.write(disk, place as u64, data);
+        let (place, is_discard) = (block * BLOCK_BYTES, value.is_multiple_of(8));
+        let (bytes, content) = if is_discard {
+            ([0; BLOCK_BYTES], Content::Discarded)
         } else {
-            let data = bytes.to_vec().into();
+            let bytes = value.to_le_bytes();
+            (bytes, Content::Data(bytes.to_vec().into()))
+        };
+        expected_disks[disk][place..][..BLOCK_BYTES].copy_from_slice(&bytes);
+        let range = place as u64..(place + BLOCK_BYTES) as u64;
+        if state.is_held {
+            state.buffer.current().put(disk, range, content);
+        } else {
             let mut writes = Writes::new(DISKS);
-            writes.write(disk, place as u64, data);
+            writes.put(disk, range, content);
             self.carry_out(&writes);
         }
     }
@@ -138,7 +143,7 @@ impl SimulatedDisks {
         if !std::mem::take(&mut state.is_open) {
             return;
         }
-        let writes = state.backlog.next();
+        let writes = state.buffer.next();
         let Some(first) = writes.as_ref().and_then(|writes| writes.segments().first()) else {
             return;
         };
@@ -190,41 +195,41 @@ impl Storage for SimulatedDisks {
     }
 
     fn seal(&self, epoch: u64) -> Arc<Writes> {
-        self.state.borrow_mut().backlog.seal(epoch)
+        self.state.borrow_mut().buffer.seal(epoch)
     }
 
     fn unseal(&self) {
-        self.state.borrow_mut().backlog.unseal();
+        self.state.borrow_mut().buffer.unseal();
     }
 
-    fn settle(&self, permit: &Acked) {
-        self.state.borrow_mut().backlog.settle(permit);
+    fn start_writeback(&self, permit: &Acked) {
+        self.state.borrow_mut().buffer.start_writeback(permit);
     }
 
     fn enable_write_through(&self, permit: &Solo) {
         let mut state = self.state.borrow_mut();
         state.is_held = false;
-        state.backlog.settle_all(permit);
+        state.buffer.start_writeback_of_all(permit);
     }
 
     /// Write-back takes a random number of polls and can fail.
     fn is_settled(&self) -> bool {
         let state = &mut *self.state.borrow_mut();
         if state.is_open
-            && let Some(writes) = state.backlog.next()
+            && let Some(writes) = state.buffer.next()
             && self.world.one_in(3)
         {
             if !self.world.fault_free.get() && self.world.one_in(30) {
                 self.has_refused.set(true);
             } else {
                 self.carry_out(&writes);
-                state.backlog.complete_writeback();
+                state.buffer.complete_writeback();
             }
         }
-        state.backlog.is_settled()
+        state.buffer.is_settled()
     }
 
-    fn lost(&self) -> Option<WritebackError> {
+    fn take_writeback_error(&self) -> Option<WritebackError> {
         self.has_refused.take().then(|| WritebackError::Io {
             store: "a disk".to_owned(),
             source: io::ErrorKind::StorageFull.into(),
@@ -232,12 +237,12 @@ impl Storage for SimulatedDisks {
     }
 
     fn has_buffered_writes(&self) -> bool {
-        self.state.borrow().backlog.charged_to_epoch() > 0
+        self.state.borrow().buffer.charged_to_epoch() > 0
     }
 
     fn wants_checkpoint(&self) -> bool {
         let state = self.state.borrow();
-        state.is_held && state.backlog.charged_to_epoch() >= BOUND_BYTES / 4
+        state.is_held && state.buffer.charged_to_epoch() >= BOUND_BYTES / 4
     }
 
     fn set_unbounded(&self, is_unbounded: bool) {

@@ -13,11 +13,11 @@ use super::{Machine, QUEUE, SimulatedDisks};
 use crate::clock::Clock;
 use crate::fault::{Fault, rarely};
 use crate::guest::dirty::{Purpose, TrackerError};
-use crate::guest::pages::PageSet;
 use crate::guest::{
     AfterSave, CapturedAt, Devices, GuestError, GuestEvent, GuestTime, Memory, Network,
     ProgressCallback, Ram, RunControl, RunState, Start, Vm,
 };
+use crate::page_set::PageSet;
 use crate::simulation::invariant::Invariant;
 use crate::simulation::stamp::Stamp;
 use crate::simulation::world::{VirtualClock, World};

@@ -51,6 +51,7 @@ struct EpochId {
 #[derive(Debug)]
 pub struct SendState {
     session: u64,
+    protocol: u16,
     next_sequence: u64,
     open: Option<EpochId>,
     tally: Tally,
@@ -71,6 +72,7 @@ impl SendState {
     pub fn new() -> Self {
         Self {
             session: NO_SESSION,
+            protocol: super::limits::PROTOCOL_MAX,
             next_sequence: 0,
             open: None,
             tally: Tally::new(),
@@ -84,6 +86,16 @@ impl SendState {
     /// Sets the session ID for all subsequent frames.
     pub fn join(&mut self, session: u64) {
         self.session = session;
+    }
+
+    /// Restricts all subsequent frames to version `protocol`.
+    pub fn set_protocol(&mut self, protocol: u16) {
+        self.protocol = protocol;
+    }
+
+    /// The protocol version of the connection.
+    pub fn protocol(&self) -> u16 {
+        self.protocol
     }
 
     /// Returns an encoder that appends frames to `outgoing`.
@@ -193,7 +205,7 @@ impl Encoder<'_> {
     /// Encodes the epoch's disk writes in as many frames as needed.
     pub fn disk_writes(&mut self, writes: &Writes) {
         let epoch_id = self.epoch_id();
-        disk_writes::encode(writes, |entries| {
+        disk_writes::encode(writes, self.direction.protocol, |entries| {
             self.disk_frame(FrameKind::DiskWrites, epoch_id, entries);
         });
     }
@@ -214,7 +226,7 @@ impl Encoder<'_> {
             generation,
             epoch: 0,
         };
-        disk_writes::encode(contents, |entries| {
+        disk_writes::encode(contents, self.direction.protocol, |entries| {
             self.disk_frame(FrameKind::DiskCopy, epoch_id, entries);
         });
     }

@@ -41,7 +41,16 @@ pub struct Served {
     pub folder: TempDir,
     kind: Kind,
     device: Option<String>,
+    discarded_before: usize,
     servers: Vec<Child>,
+}
+
+/// Field 14 of the device's statistics; see Linux `Documentation/block/stat.rst`.
+fn discarded_sectors(device: Option<&str>) -> usize {
+    let Some(device) = device else { return 0 };
+    let stat = fs::read_to_string(device.replace("/dev", "/sys/block") + "/stat").expect("read");
+    let field = stat.split_whitespace().nth(13).expect("the field");
+    field.parse().expect("a number")
 }
 
 impl Drop for Served {
@@ -120,9 +129,15 @@ impl Served {
         Self {
             folder,
             kind,
+            discarded_before: discarded_sectors(device.as_deref()),
             device,
             servers,
         }
+    }
+
+    /// The sectors that the loop device has discarded since it was attached.
+    pub fn discarded_sectors(&self) -> usize {
+        discarded_sectors(self.device.as_deref()) - self.discarded_before
     }
 
     /// Reads the disk contents directly from the backend.

@@ -33,10 +33,10 @@ fn held_writes_never_wait_and_are_merged() {
     for byte in 2..200 {
         write(&shared, 1, byte).expect("write");
     }
-    let writes = shared.lock().complete_backlog().seal(1);
+    let writes = shared.lock().complete_buffer().seal(1);
     assert_eq!(writes.bytes(), BLOCK as u64);
     assert!(writes.is_flushed() && writes.charged() < 3 * BLOCK);
-    assert_eq!(shared.lock().complete_backlog().charged_to_epoch(), 0);
+    assert_eq!(shared.lock().complete_buffer().charged_to_epoch(), 0);
     assert_eq!(fs::read(&file).expect("read"), [1; 2 * BLOCK]);
 }
 

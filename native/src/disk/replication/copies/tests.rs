@@ -171,7 +171,8 @@ fn commit(from: &Host, to: &Host, epoch: u64) {
         epoch,
     };
     let ack = Acked::from_frame(&Header::forged_ack(1, epoch), awaited);
-    from.disks.settle(&ack.expect("the ack matches the epoch"));
+    from.disks
+        .start_writeback(&ack.expect("the ack matches the epoch"));
     until(|| from.disks.is_settled().then_some(()));
     until(|| {
         (to.disks.stored().expect("store the received data").epoch == Some(epoch)).then_some(())
@@ -431,7 +432,8 @@ fn hung_bitmap_counts_as_hung_replica() {
         epoch: 2,
     };
     let ack = Acked::from_frame(&Header::forged_ack(1, 2), awaited);
-    one.disks.settle(&ack.expect("the ack matches the epoch"));
+    one.disks
+        .start_writeback(&ack.expect("the ack matches the epoch"));
     let stuck = until(|| other.disks.stored().err());
     assert!(matches!(stuck, WritebackError::Stuck { .. }), "{stuck}");
     assert!(one.disks.are_busy() && !one.disks.is_settled());

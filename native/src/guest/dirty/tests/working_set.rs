@@ -1,7 +1,7 @@
 //! Tests of the strategies that leave frequently written pages unprotected.
 
 use super::*;
-use crate::guest::dirty::working_set::CAPACITY_PAGES;
+use crate::guest::dirty::working_set::capacity;
 
 const NONE: [usize; 0] = [];
 
@@ -131,7 +131,7 @@ fn member_reverted_after_a_capture_is_reported() {
 
 #[test]
 fn pages_beyond_the_capacity_stay_protected() {
-    let capacity = usize::from(CAPACITY_PAGES);
+    let capacity = usize::from(capacity(PAGES));
     let pages = capacity + 500;
     each_comparing(pages, |mut rig| {
         for _ in 0..4 {
@@ -144,6 +144,29 @@ fn pages_beyond_the_capacity_stay_protected() {
         // The evictions have freed the slots.
         rig.mark_hot(&[pages - 1]);
         assert_eq!(rig.counts().compared_pages, 1, "{}", rig.name);
+        assert_eq!(rig.missed(), NONE, "{}", rig.name);
+    });
+}
+
+#[test]
+fn capacity_follows_ram_within_its_bounds() {
+    let mib = |ram_mib: usize| usize::from(capacity(ram_mib << 8)) >> 8;
+    assert_eq!([256, 4096, 8192, 1 << 20].map(mib), [16, 16, 32, 128]);
+}
+
+#[test]
+fn counting_scan_protects_no_page_of_a_small_epoch() {
+    each_comparing(PAGES, |mut rig| {
+        let written: Vec<usize> = (0..PAGES).step_by(67).collect();
+        rig.write_all(written.iter().copied());
+        let before = rig.counts().protect_calls;
+        let mut found = PageSet::new(PAGES);
+        let mut proceed = || ControlFlow::Continue(());
+        let scan = rig.tracker.scan(&mut found, Purpose::Count, &mut proceed);
+        assert!(scan.expect("scan").is_continue());
+        assert_eq!(found.count(), written.len(), "{}", rig.name);
+        assert_eq!(rig.counts().protect_calls, before, "{}", rig.name);
+        assert_eq!(rig.checkpoint(), written, "{}", rig.name);
         assert_eq!(rig.missed(), NONE, "{}", rig.name);
     });
 }

@@ -5,8 +5,12 @@ use std::io;
 use super::{HookPoint, TrackedRam};
 use crate::guest::dirty::layout::Span;
 use crate::guest::dirty::{Purpose, TrackerError};
-use crate::guest::pages::PageSet;
+use crate::page_set::PageSet;
 use crate::sys::pagemap::{Rearm, Region};
+
+/// A counting scan leaves up to this many pages for the checkpoint to protect. Under KVM, each call flushes the TLBs of all
+/// running vCPUs. More pages would lengthen the pause.
+const UNPROTECTED_MAX_PAGES: usize = 512;
 
 impl TrackedRam {
     pub(super) fn find_written(
@@ -16,6 +20,11 @@ impl TrackedRam {
     ) -> Result<(), TrackerError> {
         self.scan_hot_chunks(pages, purpose)?;
         if let Some(working_set) = &mut self.working_set {
+            working_set.exclude(&mut self.dirty);
+            if purpose == Purpose::Count && self.dirty.count() <= UNPROTECTED_MAX_PAGES {
+                pages.union_with(&self.dirty);
+                return self.compare_working_set(pages);
+            }
             self.write_faults.add(working_set.admit(&mut self.dirty));
         }
         self.write_faults.add(self.dirty.count());
@@ -80,7 +89,6 @@ impl TrackedRam {
                         pages.insert(written);
                     }
                     (Rearm::Atomically, Purpose::Count) => pages.insert(written),
-                    // Protecting takes a call per run of pages, which is too slow to leave for the pause.
                     (Rearm::ByCaller, _) => self.dirty.insert(written),
                 }
             }

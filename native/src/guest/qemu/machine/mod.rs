@@ -6,5 +6,6 @@ pub mod fingerprint;
 pub mod identity;
 mod medium;
 pub(super) mod nvram;
+pub(super) mod placement;
 pub mod ram_blocks;
 pub(super) mod vcpus;

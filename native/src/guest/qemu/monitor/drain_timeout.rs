@@ -33,12 +33,11 @@ impl IoDrainTimeout {
         let should_wait = self.work.is_in_flight();
         if should_wait {
             // A disk that returns I/O errors is not hung, but another disk may be.
-            let waited = if self.work.is_failing() {
-                self.work.hung_for().unwrap_or_default()
-            } else {
-                since.elapsed()
-            };
-            self.alive.beat_at_disks(waited);
+            match (self.work.is_failing(), self.work.hung_for()) {
+                (true, None) => self.alive.beat_at_failing_disks(since.elapsed()),
+                (true, Some(hung)) => self.alive.beat_at_disks(hung),
+                (false, _) => self.alive.beat_at_disks(since.elapsed()),
+            }
             if self
                 .logged_at
                 .get()

@@ -6,9 +6,9 @@ use super::Guest;
 use super::network::receive;
 use crate::guest::dirty::{Counts, PageTables, Purpose, Tracker, TrackerError, WriteFaults};
 use crate::guest::error::GuestError;
-use crate::guest::pages::PageSet;
 use crate::guest::{Memory, ProgressCallback};
 use crate::limits::PAGE_BYTES;
+use crate::page_set::PageSet;
 use crate::sys::memory::SharedMapping;
 
 impl Memory for Guest {

@@ -17,7 +17,7 @@ use rustix::process::{PidfdFlags, Signal};
 pub use self::standby::StandbyQemu;
 use crate::disk::{Disks, OtherHolders, Storage};
 use crate::guest::accel::Accel;
-use crate::guest::allocation::replica_lock;
+use crate::guest::allocation::ram_lock;
 use crate::guest::allocation::{self, Use};
 use crate::guest::cpu::Cpu;
 use crate::guest::dirty::choice::Kind;
@@ -31,6 +31,7 @@ use crate::guest::qemu::machine::checks;
 use crate::guest::qemu::machine::fingerprint;
 use crate::guest::qemu::machine::identity::Identity;
 use crate::guest::qemu::machine::nvram::NvramMemory;
+use crate::guest::qemu::machine::placement;
 use crate::guest::qemu::machine::vcpus::Vcpus;
 use crate::guest::qemu::monitor::drain_timeout::IoDrainTimeout;
 use crate::guest::qemu::monitor::incoming::Incoming;
@@ -107,6 +108,26 @@ impl Guest {
         Self::start_on(ram_file, LOGS[0], spec, platform, purpose, wake)
     }
 
+    /// Replaces this waiting QEMU with one for a cold start. Keeps the RAM if its size fits, because releasing and allocating it
+    /// takes minutes for a large guest. As after a reset, the guest may find its own old data there.
+    ///
+    /// # Errors
+    /// See [`Guest::start`].
+    pub fn into_cold_start(
+        self,
+        spec: &Spec,
+        platform: &Platform,
+        wake: Wake,
+    ) -> Result<Self, GuestError> {
+        let bytes = spec.machine.ram_bytes() + spec.machine.video_bytes();
+        let kept = (self.ram_file.share().ok()).filter(|file| file.bytes() == bytes);
+        drop(self);
+        match kept {
+            Some(file) => Self::start_on(file, LOGS[0], spec, platform, Use::ColdStart, wake),
+            None => Self::start(spec, platform, Start::Cold, wake),
+        }
+    }
+
     /// Like [`Guest::start`], but uses existing memory. QEMU logs to the file `log` in the runtime directory.
     fn start_on(
         ram_file: MemoryFile,
@@ -175,10 +196,7 @@ impl Guest {
             agent,
             disks,
             nvram: None,
-            _ram_lock: match how {
-                Start::Cold => None,
-                Start::Incoming => replica_lock::lock(&ram_file),
-            },
+            _ram_lock: ram_lock::lock(&ram_file, how, machine.host_tuning.locks_memory),
             ram_file,
             ram,
             gate,
@@ -198,6 +216,7 @@ impl Guest {
         guest.vcpus = Vcpus::query(&mut guest.monitor, accel)?;
         let required = &machine.required_cpu_features;
         guest.vcpus.require(&mut guest.monitor, required, accel)?;
+        placement::apply(&machine.host_tuning, &mut guest.monitor, pid);
         checks::state(&mut guest.monitor)?;
         checks::memory(&mut guest.monitor, machine, &guest.ram_file, pid)?;
         if let Some(served) = guest.disks.flash_contents() {

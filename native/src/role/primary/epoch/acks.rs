@@ -23,6 +23,7 @@ impl<P: Ports> Primary<P> {
         let (in_flight, acked_at, progress) =
             self.output.acknowledge(engine, disks, header, written)?;
         self.apply(engine, progress);
+        engine.shared_status.record_ack(acked_at);
         // Do this after the release, so that it does not delay the output.
         self.update_estimates(engine, &in_flight, acked_at);
         self.capture.captured.clear();
@@ -56,7 +57,7 @@ impl<P: Ports> Primary<P> {
     ) -> Result<(), Fatal> {
         let is_entering_solo = matches!(self.output.mode(), Mode::EnteringSolo(_));
         if self.output.is_writing_back() || is_entering_solo || self.disk_health.is_probing() {
-            if let Some(lost) = self.guest.disks().lost() {
+            if let Some(lost) = self.guest.disks().take_writeback_error() {
                 if self.has_promotable_replica() || is_injected(Fault::KillOnDiskError) {
                     return Err(lost.into());
                 }
@@ -66,6 +67,23 @@ impl<P: Ports> Primary<P> {
                 }
             }
             self.release_if_durable(engine);
+        }
+        Ok(())
+    }
+
+    /// Fails over after a failed read of a replicated disk. No committed checkpoint contains the error, so the promoted guest repeats
+    /// the read on the other copy. Without a replica, the guest keeps the error.
+    ///
+    /// # Errors
+    /// The read error, if a promotable replica exists.
+    pub(in crate::role::primary) fn fail_over_if_unreadable(&self) -> Result<(), Fatal> {
+        if matches!(self.output.mode(), Mode::Replicated)
+            && let Some(error) = self.guest.disks().take_read_error()
+            && self.has_promotable_replica()
+            && self.peer.is_confirmed()
+            && !self.lifecycle.is_halted()
+        {
+            return Err(error.into());
         }
         Ok(())
     }
@@ -81,6 +99,7 @@ impl<P: Ports> Primary<P> {
     /// Rolls back the transaction in flight, if there is one. Its pages and output join the next epoch (I5).
     pub(in crate::role::primary) fn fail_in_flight(&mut self, engine: &mut Engine<P>, sent: u64) {
         if let Some(progress) = self.output.roll_back(engine, self.guest.disks(), sent) {
+            engine.shared_status.forget_checkpoint();
             self.capture.roll_back();
             self.policy.unsealed(engine.now());
             self.apply(engine, progress);

@@ -118,6 +118,8 @@ impl<P: Ports> Primary<P> {
             return Err(error.into());
         }
         let saved_at = engine.now();
+        // QEMU has drained its I/O, so any read error of this epoch is known.
+        self.fail_over_if_unreadable()?;
         // The guest may have powered off just before the pause. QEMU then keeps it stopped, and this checkpoint is
         // final.
         self.handle_events(engine);
@@ -153,6 +155,7 @@ impl<P: Ports> Primary<P> {
         engine.statistics.record_checkpoint(pages);
         if !is_first {
             engine.statistics.record_epoch(ran);
+            engine.shared_status.record_checkpoint(saved_at);
         }
         let excess = copied.and_then(|()| self.copy_pages(engine, awaited, &opening, pre_copy));
         self.capture.pending.clear();

@@ -21,8 +21,8 @@ pub(super) use self::pause_timer::PauseTimer;
 pub(super) use self::send::pages_in;
 use crate::checkpoint::{Compression, DeltaCache, EncodingSelector, Staging};
 use crate::fault::{Fault, is_injected};
-use crate::guest::pages::PageSet;
 use crate::guest::{GuestError, Memory, Vm};
+use crate::page_set::PageSet;
 use crate::role::buffers::CaptureBuffers;
 
 /// Tracks which pages the secondary needs, and holds the copy that is being sent.

@@ -274,7 +274,7 @@ impl OutputCommit {
             .ok_or_else(|| unexpected("the transaction has not been fully sent"))?;
         let acked_at = engine.now();
         self.acked_epoch = permit.epoch();
-        disks.settle(&permit);
+        disks.start_writeback(&permit);
         let is_released = engine.tuning.flush == Flush::Memory;
         if is_released {
             self.release_epoch(engine, &permit);
@@ -316,6 +316,7 @@ impl OutputCommit {
                 self.release_epoch(engine, &stored.permit);
                 progress.released = true;
             }
+            disks.note_durable();
             progress.completed = Some(stored.last);
         }
         if let Mode::EnteringSolo(permit) = &self.mode {

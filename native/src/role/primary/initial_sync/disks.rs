@@ -65,26 +65,27 @@ impl<P: Ports> Primary<P> {
             initial_sync.awaits_disk_batch = true;
             return false;
         };
-        let is_bulk_phase = disk_pending > COPY_REST_BYTES;
+        // The first checkpoint's output waits for the secondary to store everything before it, including long holes.
+        let has_bulk = disk_pending > COPY_REST_BYTES;
+        let is_bulk_phase = has_bulk || disks.unconfirmed_bytes() > COPY_REST_BYTES;
         initial_sync.disk_pending = disk_pending;
         initial_sync.disk_total_bytes = initial_sync.disk_total_bytes.max(disk_pending);
         let stalled_round =
-            (is_bulk_phase.then(|| initial_sync.stalled_disk_round(engine.now()))).flatten();
+            (has_bulk.then(|| initial_sync.stalled_disk_round(engine.now()))).flatten();
         if let Some(copies) = disks.begun() {
             let payload = encode_copies(&copies);
             link.encoder()
                 .control(ControlKind::DiskBegin, self.generation, 0, &payload);
         }
         let now = engine.now();
-        if initial_sync.disk_batch_due <= now
+        if initial_sync.limit.due <= now
             && let Some(contents) = disks.next()
         {
             initial_sync.awaits_disk_batch = false;
             initial_sync.copied += contents.bytes();
             // The rate limit does not apply to the tail, which must catch up with the guest's writes.
             if is_bulk_phase {
-                initial_sync.disk_batch_due =
-                    now + engine.tuning.resync_time(contents.charged() as u64);
+                initial_sync.limit.due = now + engine.tuning.resync_time(contents.charged() as u64);
             }
             link.encoder().disk_copy(self.generation, &contents);
             self.flush_link(engine);

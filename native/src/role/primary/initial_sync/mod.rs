@@ -2,12 +2,14 @@
 
 mod chunks;
 mod disks;
+mod rate_limit;
 mod test_restore;
 mod throttle;
 
 use std::time::{Duration, Instant};
 
 use self::chunks::ChunkCosts;
+use self::rate_limit::RateLimit;
 use self::test_restore::TestRestoreStage;
 use self::throttle::{Convergence, Round, THROTTLE_MAX_PERCENT, Throttle, Verdict};
 use super::{Engine, Fatal, Ports, Primary};
@@ -16,9 +18,9 @@ use crate::control::messages::SyncProgress;
 use crate::disk::{ReplicaBitmap, Storage};
 use crate::fault::{Fault, is_injected};
 use crate::guest::dirty::Purpose;
-use crate::guest::pages::PageSet;
 use crate::guest::{Devices, GuestError, Memory};
 use crate::limits::{PAGE_BYTES, TEST_RESTORE_BACKOFF};
+use crate::page_set::PageSet;
 use crate::report;
 use crate::wire::CapturedRun;
 
@@ -55,8 +57,7 @@ pub(super) struct InitialSync {
     copied: u64,
     /// Start of the current disk round.
     disk_round_start: Instant,
-    /// Earliest time for the next disk batch under the `resync_rate` limit.
-    disk_batch_due: Instant,
+    limit: RateLimit,
     /// No disk batch was ready. The disk reader wakes the event loop when it has one.
     awaits_disk_batch: bool,
     test_restore: TestRestoreStage,
@@ -106,7 +107,7 @@ impl InitialSync {
             disk_total_bytes: 0,
             copied: 0,
             disk_round_start: now,
-            disk_batch_due: now,
+            limit: RateLimit::new(now),
             awaits_disk_batch: false,
             test_restore: TestRestoreStage::NotStarted,
             chunks: ChunkCosts::new(compression),
@@ -132,7 +133,7 @@ impl InitialSync {
 
     /// Discards the delay that was computed from the previous rate limit.
     pub(super) fn retune(&mut self, now: Instant) {
-        self.disk_batch_due = now;
+        self.limit.due = now;
     }
 
     /// When to try sending next.
@@ -141,9 +142,9 @@ impl InitialSync {
             return None;
         }
         if self.awaits_disk_batch {
-            return (self.disk_batch_due > now).then_some(self.disk_batch_due);
+            return (self.limit.due > now).then_some(self.limit.due);
         }
-        Some(now)
+        Some(self.limit.due.max(now))
     }
 
     pub(super) fn note_sent(&mut self, runs: &[CapturedRun]) {
@@ -209,7 +210,7 @@ impl InitialSync {
     fn end_round(
         &mut self,
         left: usize,
-        is_demoting: bool,
+        (is_demoting, is_limited): (bool, bool),
         link_bytes: u64,
         now: Instant,
     ) -> Verdict {
@@ -235,7 +236,17 @@ impl InitialSync {
             seconds,
             left,
         };
-        let verdict = self.convergence.evaluate(round, is_demoting);
+        let verdict = if is_limited && self.convergence.is_stalled(round) {
+            // The limit exists to protect other traffic. It must neither throttle the guest nor leave it unprotected.
+            tracing::info!(
+                left,
+                "the guest dirties memory faster than resync_rate allows; sending the rest without a limit"
+            );
+            self.limit.covers_ram = false;
+            Verdict::Continue
+        } else {
+            self.convergence.evaluate(round, is_demoting)
+        };
         let percent = self.convergence.throttle_percent();
         if percent != before {
             tracing::warn!(
@@ -298,9 +309,16 @@ impl<P: Ports> Primary<P> {
         if !self.send_disk_batch(engine) {
             return Ok(());
         }
+        let is_limited = self.limits_ram_rate(engine);
         let Some(initial_sync) = &mut self.initial_sync else {
             return Ok(());
         };
+        let began = engine.now();
+        if !is_limited {
+            initial_sync.limit.due = initial_sync.limit.due.min(began);
+        } else if began < initial_sync.limit.due {
+            return Ok(());
+        }
         if let Some(next) = self.capture.stage_pending(
             &mut self.guest,
             initial_sync.cursor,
@@ -309,13 +327,22 @@ impl<P: Ports> Primary<P> {
             self.capture.mark_staged_sent();
             initial_sync.note_sent(self.capture.staging().runs());
             initial_sync.cursor = next;
+            let before = self.encoded_bytes();
             self.send_chunk(engine);
+            if is_limited {
+                self.delay_next_chunk(engine, began, before);
+            }
             return Ok(());
         }
         if !initial_sync.has_copied() {
             initial_sync.awaits_disk_batch = true;
             return Ok(());
         }
+        self.finish_round(engine, is_limited)
+    }
+
+    /// Scans for the pages of the next round, and decides whether there is one.
+    fn finish_round(&mut self, engine: &mut Engine<P>, is_limited: bool) -> Result<(), Fatal> {
         match self.scan_dirty_pages(engine, Purpose::Capture)? {
             Ok(true) => {}
             // The output buffer is nearly full. The next iteration pauses the guest.
@@ -333,7 +360,12 @@ impl<P: Ports> Primary<P> {
         let left = self.capture.pending().count() + disk_pending / PAGE_BYTES;
         let is_demoting = self.demotion.is_some();
         let now = engine.now();
-        match initial_sync.end_round(left, is_demoting, link.outgoing.bytes_encoded(), now) {
+        match initial_sync.end_round(
+            left,
+            (is_demoting, is_limited),
+            link.outgoing.bytes_encoded(),
+            now,
+        ) {
             Verdict::Continue => Ok(()),
             Verdict::StopAndCopy if initial_sync.test_restore == TestRestoreStage::NotStarted => {
                 self.begin_test_restore(engine)

@@ -82,6 +82,11 @@ impl Convergence {
         (self.halve_from, self.stalled_rounds) = (f64::INFINITY, 0);
     }
 
+    /// Whether `round` neither halved the remaining pages nor left few enough.
+    pub(super) fn is_stalled(&self, round: Round) -> bool {
+        round.left > self.rest_pages && as_f64(round.left) > as_f64(round.sent) * SHRINK
+    }
+
     /// Evaluates a finished round. With `is_demoting`, a demotion is waiting and the final pause has no limit.
     pub(super) fn evaluate(&mut self, round: Round, is_demoting: bool) -> Verdict {
         if round.sent == 0 && round.left > self.rest_pages {

@@ -19,7 +19,7 @@ use crate::control::messages::GuestState;
 use crate::control::{DemoteOutcome, Role, State};
 use crate::disk::Storage;
 use crate::guest::{CapturedAt, Devices, Memory, RunControl, Standby};
-use crate::limits::SWAP_PREPARATION_MAX;
+use crate::limits::{PAGE_BYTES, SWAP_PREPARATION_BASE, SWAP_PREPARATION_PER_GIB};
 use crate::report;
 use crate::role::primary::{Engine, Mode, Next, PeerLink, Ports, Primary, RoleStatus};
 use crate::role::{BufferSizes, SecondaryBuffers};
@@ -79,6 +79,12 @@ impl<S> RoleReversal<S> {
     }
 }
 
+/// How long a switchover waits for the preparation of a guest with `pages` pages, if `left` remains of the demotion.
+fn preparation_time(pages: usize, left: Duration) -> Duration {
+    let gib = u32::try_from((pages * PAGE_BYTES) >> 30).unwrap_or(u32::MAX);
+    (SWAP_PREPARATION_BASE.min(left / 4) + SWAP_PREPARATION_PER_GIB * gib).min(left / 2)
+}
+
 /// The guest state that the old primary retains as a replica. It is identical to the target's.
 pub struct RetainedReplica<P: Ports> {
     pub(in crate::role) guest: P::Vm,
@@ -118,11 +124,11 @@ impl<P: Ports> Primary<P> {
                 let (ports, wanted) = (&engine.ports, &self.fingerprint);
                 match ports.start_standby(&engine.spec, &self.guest, wanted, measures) {
                     Ok(standby) => {
-                        let budget = demotion.deadline.saturating_duration_since(now) / 4;
+                        let left = demotion.deadline.saturating_duration_since(now);
                         demotion.role_reversal = RoleReversal::Preparing {
                             generation,
                             standby,
-                            until: now + budget.min(SWAP_PREPARATION_MAX),
+                            until: now + preparation_time(self.guest.pages(), left),
                             is_tracked: false,
                         };
                         if let Some(link) = self.peer.link_mut() {
@@ -216,6 +222,25 @@ impl<P: Ports> Primary<P> {
         CapturedAt {
             at: now.checked_sub(paused).unwrap_or(now),
             lag: self.guest.time().unwrap_or_default().lag,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn preparation_time_grows_with_ram_up_to_half_of_the_demotion() {
+        for (gib, left_s, wanted_s) in [
+            (0, 120, 15),
+            (0, 20, 5),
+            (128, 120, 47),
+            (1024, 120, 60),
+            (1024, 600, 271),
+        ] {
+            let found = preparation_time(gib << 18, Duration::from_secs(left_s));
+            assert_eq!(found.as_secs(), wanted_s, "{gib} GiB, {left_s} s");
         }
     }
 }

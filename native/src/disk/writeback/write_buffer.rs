@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::extents::Extents;
+use super::pace::Load;
 use super::writes::Writes;
 use crate::release::{Acked, Solo};
 
@@ -44,11 +45,6 @@ impl WriteBuffer {
         self.open.write(disk, offset, data);
     }
 
-    /// Adds a write-zeroes request to the current epoch.
-    pub fn zero(&mut self, disk: usize, range: Range<u64>, unmap: bool) {
-        self.open.zero(disk, range, unmap);
-    }
-
     /// Adds a flush to the current epoch.
     pub fn flush(&mut self, disk: usize) {
         self.open.flush(disk);
@@ -57,6 +53,11 @@ impl WriteBuffer {
     /// The writes of the current epoch.
     pub fn current(&mut self) -> &mut Writes {
         &mut self.open
+    }
+
+    /// The work in the current epoch.
+    pub fn load(&self) -> Load {
+        self.open.load()
     }
 
     /// Memory used by the current epoch, in bytes.
@@ -117,13 +118,13 @@ impl WriteBuffer {
     }
 
     /// Queues the sealed epoch for writeback if `permit` acknowledges it, and returns its writes.
-    pub fn settle(&mut self, permit: &Acked) -> Option<Arc<Writes>> {
+    pub fn start_writeback(&mut self, permit: &Acked) -> Option<Arc<Writes>> {
         let (_, writes) = self.sealed.take_if(|(epoch, _)| *epoch == permit.epoch())?;
         Some(self.queue_writeback(writes))
     }
 
     /// Queues all writes for writeback because the guest runs unprotected, and returns them.
-    pub fn settle_all(&mut self, _permit: &Solo) -> Arc<Writes> {
+    pub fn start_writeback_of_all(&mut self, _permit: &Solo) -> Arc<Writes> {
         self.unseal();
         let writes = std::mem::replace(&mut self.open, Writes::new(self.disks));
         self.queue_writeback(Arc::new(writes))
@@ -201,7 +202,7 @@ mod tests {
 
     /// A write buffer, a model backend and the contents that the guest must read.
     struct Model {
-        backlog: WriteBuffer,
+        buffer: WriteBuffer,
         store: [u8; BYTES as usize],
         wanted: [u8; BYTES as usize],
         /// The disk contents when the in-flight epoch was sealed.
@@ -214,7 +215,7 @@ mod tests {
         fn new() -> Self {
             let empty = [0; BYTES as usize];
             Self {
-                backlog: WriteBuffer::new(1),
+                buffer: WriteBuffer::new(1),
                 store: empty,
                 wanted: empty,
                 sealed: None,
@@ -229,26 +230,26 @@ mod tests {
             match step {
                 Step::Write(range) => {
                     self.wanted[place(&range)].fill(byte);
-                    self.backlog
+                    self.buffer
                         .write(0, range.start, vec![byte; place(&range).len()].into());
                 }
                 Step::Zero(range) => {
                     self.wanted[place(&range)].fill(0);
-                    self.backlog.zero(0, range, true);
+                    self.buffer.current().zero(0, range, true);
                 }
-                Step::Flush => self.backlog.flush(0),
+                Step::Flush => self.buffer.flush(0),
                 Step::Seal if self.sealed.is_none() => {
                     self.epoch += 1;
-                    self.backlog.seal(self.epoch);
+                    self.buffer.seal(self.epoch);
                     self.sealed = Some(self.wanted);
                 }
                 Step::Unseal => {
-                    self.backlog.unseal();
+                    self.buffer.unseal();
                     self.sealed = None;
                 }
                 Step::Ack => {
                     if let Some(then) = self.sealed.take() {
-                        self.backlog.settle(&acked(self.epoch));
+                        self.buffer.start_writeback(&acked(self.epoch));
                         self.acked = then;
                     }
                 }
@@ -259,14 +260,14 @@ mod tests {
 
         fn write_back(&mut self) {
             for segment in self
-                .backlog
+                .buffer
                 .next()
                 .iter()
                 .flat_map(|writes| writes.segments())
             {
                 segment.disks[0].written.overlay(0, &mut self.store);
             }
-            self.backlog.complete_writeback();
+            self.buffer.complete_writeback();
         }
     }
 
@@ -277,10 +278,10 @@ mod tests {
             for (number, step) in steps.into_iter().enumerate() {
                 model.step(number, step);
                 let mut read = model.store;
-                model.backlog.find(0, &(0..BYTES)).overlay(0, &mut read);
+                model.buffer.find(0, &(0..BYTES)).overlay(0, &mut read);
                 prop_assert_eq!(read, model.wanted);
             }
-            while model.backlog.next().is_some() {
+            while model.buffer.next().is_some() {
                 model.write_back();
             }
             prop_assert_eq!(model.store, model.acked);
@@ -289,27 +290,27 @@ mod tests {
 
     #[test]
     fn empty_epoch_needs_no_writeback() {
-        let mut backlog = WriteBuffer::new(1);
-        backlog.seal(1);
-        backlog.settle(&acked(1));
-        assert!(backlog.is_settled());
-        backlog.flush(0);
-        backlog.seal(2);
-        assert!(backlog.is_settled());
-        backlog.settle(&acked(2));
-        assert!(!backlog.is_settled());
-        backlog.complete_writeback();
-        assert!(backlog.is_settled());
+        let mut buffer = WriteBuffer::new(1);
+        buffer.seal(1);
+        buffer.start_writeback(&acked(1));
+        assert!(buffer.is_settled());
+        buffer.flush(0);
+        buffer.seal(2);
+        assert!(buffer.is_settled());
+        buffer.start_writeback(&acked(2));
+        assert!(!buffer.is_settled());
+        buffer.complete_writeback();
+        assert!(buffer.is_settled());
     }
 
     #[test]
     fn ack_for_another_epoch_releases_nothing() {
-        let mut backlog = WriteBuffer::new(1);
-        backlog.zero(0, 0..1, false);
-        backlog.seal(2);
-        backlog.settle(&acked(1));
-        assert!(backlog.next().is_none());
-        let found = backlog.find(0, &(0..1));
+        let mut buffer = WriteBuffer::new(1);
+        buffer.current().zero(0, 0..1, false);
+        buffer.seal(2);
+        buffer.start_writeback(&acked(1));
+        assert!(buffer.next().is_none());
+        let found = buffer.find(0, &(0..1));
         assert_eq!(
             found.iter().next(),
             Some((0..1, &Content::Zeroes { unmap: false }))

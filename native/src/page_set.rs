@@ -1,4 +1,4 @@
-//! A set of guest pages.
+//! A set of guest pages, or of the chunks of RAM or of a disk.
 
 use std::ops::Range;
 

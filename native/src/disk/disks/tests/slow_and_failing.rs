@@ -1,0 +1,168 @@
+//! Backends that are slow or return errors.
+
+use super::*;
+use crate::disk::nbd::Failure;
+use crate::spec::ErrorPolicy;
+
+/// A backend that fails every request while its flag is set.
+#[derive(Debug)]
+struct Failing(Arc<AtomicBool>);
+
+impl Failing {
+    fn outcome(&self) -> io::Result<()> {
+        if self.0.load(Ordering::Relaxed) {
+            return Err(io::Error::from_raw_os_error(libc::EIO));
+        }
+        Ok(())
+    }
+}
+
+impl Backing for Failing {
+    fn read(&self, _: u64, _: &mut [u8]) -> io::Result<()> {
+        self.outcome()
+    }
+
+    fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
+        self.outcome()
+    }
+
+    fn zero(&self, _: Range<u64>, _: bool) -> io::Result<()> {
+        self.outcome()
+    }
+
+    fn flush(&self) -> io::Result<()> {
+        self.outcome()
+    }
+}
+
+fn failing(folder: &Path, adapt: impl FnOnce(Store) -> Store) -> (Disks, Arc<AtomicBool>) {
+    let fails = Arc::new(AtomicBool::new(true));
+    let (store, _) = full_store(&folder.join("store"));
+    let store = adapt(store).with_backing(Box::new(Failing(Arc::clone(&fails))));
+    let disks = Disks::new(
+        vec![store],
+        1 << 20,
+        Wake::new().expect("create an eventfd"),
+    );
+    (disks.expect("spawn the thread"), fails)
+}
+
+fn until(what: &str, condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + Duration::from_mins(1);
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
+        thread::sleep(Duration::from_millis(1));
+    }
+}
+
+#[test]
+fn writer_waits_for_a_checkpoint_once_the_epoch_has_its_flushes() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let disks = disks(&folder, 1 << 20);
+    disks.hold();
+    let disk = disks.device(0);
+    let commit = || {
+        let written = disk.write(0, Bytes::from_owner(Buffer::new(BLOCK)));
+        written.and_then(|()| disk.flush()).expect("write");
+    };
+    commit();
+    assert!(
+        !disks.wants_checkpoint(),
+        "the reply may still join the epoch"
+    );
+    thread::scope(|scope| {
+        let writer = scope.spawn(commit);
+        until("the request for a checkpoint", || disks.wants_checkpoint());
+        disk.read(0, &mut Buffer::new(BLOCK))
+            .expect("a reader does not wait");
+        disks.drain(true);
+        writer.join().expect("no panic");
+    });
+    assert_eq!(disks.seal(1).load().flushes, 2);
+    disks.drain(false);
+    assert!(disk.is_instant());
+}
+
+#[test]
+fn failed_read_of_a_replicated_disk_reaches_the_role_and_marks_the_range() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let (disks, _) = failing(folder.path(), |store| {
+        let known = store.known("a guest").expect("read the identity");
+        let marks = Bitmap::create(
+            &folder.path().join("marks"),
+            BLOCK as u64,
+            &known,
+            Contents::Data,
+        );
+        store.with_bitmap(Arc::new(marks.expect("create")))
+    });
+    let read = || disks.device(0).read(0, &mut Buffer::new(BLOCK));
+    disks.mark_clean();
+    assert_eq!(read(), Err(Failure::Io));
+    assert!(
+        disks.take_read_error().is_none(),
+        "the guest is unprotected"
+    );
+    disks.hold();
+    assert_eq!(read(), Err(Failure::Io));
+    assert!(disks.take_read_error().is_some());
+    assert_eq!(disks.marks()[0].marks, [1]);
+}
+
+#[test]
+fn stop_policy_holds_each_kind_of_request_until_it_succeeds() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let policy = ErrorPolicy {
+        stop_on_read: true,
+        stop_on_write: true,
+    };
+    let (disks, fails) = failing(folder.path(), |store| store.with_error_policy(policy));
+    let disk = disks.device(0);
+    thread::scope(|scope| {
+        let requests = [
+            scope.spawn(|| disk.read(0, &mut Buffer::new(BLOCK))),
+            scope.spawn(|| disk.write(0, Bytes::from_owner(Buffer::new(BLOCK)))),
+            scope.spawn(|| disk.flush()),
+        ];
+        until("three held requests", || disks.shared.lock().stopped == 3);
+        assert!(disks.are_failing() && disks.work().is_in_flight());
+        fails.store(false, Ordering::Relaxed);
+        assert_eq!(
+            requests.map(|request| request.join().expect("no panic")),
+            [Ok(()); 3]
+        );
+    });
+    assert!(!disks.wants_pause());
+}
+
+/// Counts the backend operations of a promotion whose last epoch writes, discards `bytes`, and writes again.
+fn operations_of_promotion(bytes: u64) -> u64 {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let path = folder.path().join("store");
+    let file = fs::File::create(&path).expect("create");
+    file.set_len(16 << 30).expect("set the size");
+    let store = Store::find(Location::Raw(path), false).expect("find the backend");
+    let disks = Disks::new(vec![store], BLOCK, Wake::new().expect("create an eventfd"));
+    let disks = disks.expect("spawn the thread");
+    let mut last = Writes::new(1);
+    let write = |writes: &mut Writes| {
+        writes.write(0, 0, Bytes::from_owner(Buffer::new(BLOCK)));
+        writes.flush(0);
+    };
+    write(&mut last);
+    last.put(0, 0..bytes, crate::disk::Content::Discarded);
+    write(&mut last);
+    disks
+        .take_over(&last, OtherHolders::Gone)
+        .expect("take over");
+    disks.completed_operations()
+}
+
+#[test]
+fn promotion_neither_reads_nor_repeats_a_discard() {
+    // The second write replaces a discard of one block.
+    assert_eq!(
+        operations_of_promotion(16 << 30),
+        operations_of_promotion(BLOCK as u64)
+    );
+}

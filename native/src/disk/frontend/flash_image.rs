@@ -1,0 +1,67 @@
+//! The in-memory image of the flash chip that holds the UEFI variables; see [`super::flash`].
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::disk::backend::buffer::Buffer;
+use crate::disk::writeback::write_buffer::WriteBuffer;
+
+/// Fills the image until the store is opened. Unlike zero, it identifies the chip's memory in QEMU.
+const PLACEHOLDER: u8 = 0xa5;
+
+/// The contents of the chip.
+#[derive(Debug)]
+pub struct FlashImage {
+    /// The number of its disk.
+    pub disk: usize,
+    pub(super) contents: Buffer,
+    /// Covers all changes that are in neither the store nor the write buffer.
+    pub(super) dirty: Option<Range<usize>>,
+}
+
+impl FlashImage {
+    pub fn placeholder(disk: usize, bytes: u64) -> Self {
+        let mut contents = Buffer::new(index(bytes));
+        contents.fill(PLACEHOLDER);
+        Self {
+            disk,
+            contents,
+            dirty: None,
+        }
+    }
+
+    pub fn contents(&self) -> &[u8] {
+        &self.contents
+    }
+
+    /// Adds the pending changes to the running epoch.
+    pub fn move_changes_to(&mut self, buffer: &mut WriteBuffer) {
+        if let Some((offset, data)) = self.changes() {
+            buffer.write(self.disk, offset, data);
+            buffer.flush(self.disk);
+            self.dirty = None;
+        }
+    }
+
+    /// Ignores a write that changes nothing, such as QEMU's write-back of the whole chip after a failover.
+    pub(super) fn write(&mut self, offset: usize, data: &[u8]) {
+        let range = offset..offset + data.len();
+        if self.contents[range.clone()] != *data {
+            self.contents[range.clone()].copy_from_slice(data);
+            let dirty = self.dirty.take().unwrap_or(range.clone());
+            self.dirty = Some(dirty.start.min(range.start)..dirty.end.max(range.end));
+        }
+    }
+
+    pub(super) fn changes(&self) -> Option<(u64, Bytes)> {
+        let range = self.dirty.clone()?;
+        let mut data = Buffer::new(range.len());
+        data.copy_from_slice(&self.contents[range.clone()]);
+        Some((range.start as u64, Bytes::from_owner(data)))
+    }
+}
+
+pub(super) fn index(bytes: u64) -> usize {
+    usize::try_from(bytes).expect("a flash chip fits in memory")
+}

@@ -1,0 +1,50 @@
+//! The bits of a bitmap in memory: those that are dirty, those that the file should hold and those that it holds.
+
+use std::ops::Range;
+
+use fixedbitset::FixedBitSet;
+
+use crate::disk::replication::bitmap_file::{DiskReplicaState, PAGE_BYTES, page_of, put_page};
+use crate::disk::replication::dirty_set::DirtySet;
+
+/// Number of adjacent chunks marked together in the file, because each update costs a flush.
+const GROUP: usize = 64;
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) copy: DiskReplicaState,
+    pub(super) marks: DirtySet,
+    /// The target contents of the file: a superset of the dirty bits.
+    pub(super) wanted: FixedBitSet,
+    /// The bits known to be on stable storage.
+    pub(super) durable: FixedBitSet,
+}
+
+impl State {
+    /// Adds `chunks` to the target bits. If any is not durable yet, returns the enclosing groups, which must be saved.
+    pub(super) fn want(&mut self, chunks: Range<usize>) -> Option<Range<usize>> {
+        self.wanted.insert_range(chunks.clone());
+        if self.durable.contains_all_in_range(chunks.clone()) {
+            return None;
+        }
+        let end = chunks.end.next_multiple_of(GROUP).min(self.wanted.len());
+        let group = chunks.start / GROUP * GROUP..end;
+        self.wanted.insert_range(group.clone());
+        Some(group)
+    }
+
+    /// Returns the number and new contents of each changed page within `pages`.
+    pub(super) fn begin_saving(&mut self, pages: Range<usize>) -> Vec<(usize, [u8; PAGE_BYTES])> {
+        let mut changed = Vec::new();
+        for page in pages {
+            let (new, old) = (page_of(&self.wanted, page), page_of(&self.durable, page));
+            if new != old {
+                // A bit that is being cleared must stop counting as durable before the write starts.
+                let kept = std::array::from_fn(|at| new[at] & old[at]);
+                put_page(&mut self.durable, page, &kept);
+                changed.push((page, new));
+            }
+        }
+        changed
+    }
+}

@@ -1,0 +1,75 @@
+// Reads <cputune>, <vcpu cpuset> and <memoryBacking>. A value that cannot be applied gives a notice and no refusal,
+// because earlier releases ignored these elements.
+import type { ElementReader } from '../element-reader.js';
+import { SCHEDULERS, type HostTuning, type ThreadTuning } from '../vm.js';
+
+/** The size of the kernel's default CPU mask. */
+const CPUS_MAX = 1024;
+const PRIORITY_MAX = 99;
+/** The range of cpu.weight in cgroup v2. */
+const SHARES_MAX = 10_000;
+
+/** Parses libvirt's CPU list, such as `1-4,^3,6`. Returns undefined for an invalid or empty one. */
+export function parseCpuList(text: string): number[] | undefined {
+  const cpus = new Set<number>();
+  for (const item of text.split(',')) {
+    const [, isExcluded, from, to = from] = /^\s*(\^)?(\d+)\s*(?:-\s*(\d+)\s*)?$/.exec(item) ?? [];
+    const [first, last] = [Number(from), Number(to)];
+    if (!(first <= last && last < CPUS_MAX)) return undefined;
+    for (let cpu = first; cpu <= last; cpu += 1) cpus[isExcluded ? 'delete' : 'add'](cpu);
+  }
+  return cpus.size > 0 ? [...cpus].sort((one, other) => one - other) : undefined;
+}
+
+function readList(element: ElementReader | undefined, name: string): number[] | undefined {
+  const list = parseCpuList(element?.attribute(name) ?? '');
+  if (!list) element?.adapt('invalid-tuning', [name]);
+  return list;
+}
+
+function readScheduler(element: ElementReader | undefined): ThreadTuning['scheduler'] {
+  const policy = SCHEDULERS.find((one) => one === element?.attribute('scheduler'));
+  const given = Number(element?.attribute('priority'));
+  if (policy === 'batch' || policy === 'idle') return { policy, priority: 0 };
+  if (policy && Number.isInteger(given) && given >= 1 && given <= PRIORITY_MAX)
+    return { policy, priority: given };
+  element?.adapt('invalid-tuning', ['scheduler', 'priority']);
+  return undefined;
+}
+
+function readShares(element: ElementReader | undefined): number | undefined {
+  const text = element?.text() ?? '0';
+  if (!/^\d{1,15}$/.test(text)) element?.adapt('invalid-tuning');
+  else if (Number(text) > 0) return Math.min(Number(text), SHARES_MAX);
+  return undefined;
+}
+
+function thread(cpus: ThreadTuning['cpus'], scheduler: ThreadTuning['scheduler']): ThreadTuning {
+  return { ...(cpus && { cpus }), ...(scheduler && { scheduler }) };
+}
+
+/** Returns undefined if the domain has no setting that Kemari applies. */
+export function readHostTuning(domain: ElementReader, vcpuCount: number): HostTuning | undefined {
+  const [vcpu] = domain.children('vcpu');
+  const all = (name: string) => domain.children('cputune').flatMap((one) => one.children(name));
+  const isStatic = vcpu?.attribute('cpuset') !== undefined && vcpu.attribute('placement') !== 'auto';
+  const everyThread = isStatic ? readList(vcpu, 'cpuset') : undefined;
+  const pins = all('vcpupin').map((pin) => ({ vcpus: readList(pin, 'vcpu'), cpus: readList(pin, 'cpuset') }));
+  const schedulers = all('vcpusched').map((one) => ({
+    vcpus: readList(one, 'vcpus'),
+    scheduler: readScheduler(one),
+  }));
+  const vcpus = Array.from({ length: vcpuCount }, (_, number) =>
+    thread(
+      pins.find((pin) => pin.vcpus?.includes(number))?.cpus ?? everyThread,
+      schedulers.find((one) => one.vcpus?.includes(number))?.scheduler,
+    ),
+  );
+  const [emulatorPin] = all('emulatorpin').map((pin) => readList(pin, 'cpuset'));
+  const emulator = thread(emulatorPin ?? everyThread, all('emulatorsched').map(readScheduler)[0]);
+  const [cpu_shares] = all('shares').map(readShares);
+  const locks_memory = domain.children('memoryBacking').flatMap((one) => one.children('locked')).length > 0;
+  const isUsed = [emulator, ...vcpus].some((one) => Object.keys(one).length > 0);
+  if (!isUsed && cpu_shares === undefined && !locks_memory) return undefined;
+  return { vcpus, emulator, ...(cpu_shares !== undefined && { cpu_shares }), locks_memory };
+}
