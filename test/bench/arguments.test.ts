@@ -7,6 +7,7 @@ import { KVM } from './kvm/measure.js';
 import { NAMES } from './measures/all.js';
 import { FIELDS } from './report/fields.js';
 import { FULL, QUICK } from './settings.js';
+import { SITE } from './site/run.js';
 import { VERSUS } from './versus/run.js';
 
 const MEASURES = {
@@ -15,6 +16,7 @@ const MEASURES = {
   cluster: CLUSTER.map(({ name }) => name),
   density: DENSITY.map(({ name }) => name),
   kvm: KVM.map(({ name }) => name),
+  site: SITE.map(({ name }) => name),
   versus: VERSUS,
 };
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { SyncMode } from './arguments.js';
 import type { Subject } from './rounds.js';
 import { copySystem, createDisks } from './testbed/disks.js';
-import { BenchEngine } from './testbed/engine.js';
+import { BenchEngine, withPreload } from './testbed/engine.js';
 import { startMirrored } from './testbed/mirrored-guest.js';
 import { addressOf, soloVariant, macOf, specOf, type Machine } from './testbed/machine.js';
 import { Pair, guestAnswers, guestIsUp } from './testbed/pair.js';
@@ -56,6 +56,7 @@ export class Fixture {
     const { qemu_pid } = await pair.primary.status();
     const plain = await PlainGuest.start(testbed, {
       ...{ name: `p${machine.name}`, host: 'n1', like: qemu_pid ?? 0, disk },
+      adapt: (command) => [...withPreload(machine.preload), ...command],
       mac: macOf(machine.number + 1),
       address: addressOf(machine.number + 1),
     });

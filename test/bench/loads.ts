@@ -32,6 +32,7 @@ export interface RequestStats {
   readonly per_second: number;
   readonly p50_us: number;
   readonly p99_us: number;
+  readonly max_us: number;
 }
 
 export interface RequestOptions {
@@ -39,6 +40,8 @@ export interface RequestOptions {
   readonly port: number;
   readonly connections: number;
   readonly request: string;
+  /** The mean pause of a client between a reply and its next request. */
+  readonly think_us?: number;
 }
 
 /** Measures request rate and latency with one outstanding request per connection. */
@@ -47,11 +50,11 @@ export async function measureRequests(
   settings: Settings,
   options: RequestOptions,
 ): Promise<RequestStats> {
-  const { address, port, connections, request } = options;
+  const { address, port, connections, request, think_us = 0 } = options;
   const times = [settings.warm_up_ms, settings.measured_ms];
-  const [found] = await testbed.load('ask', [address, port, connections, ...times, request]);
-  const { answers, seconds, p50_us, p99_us } = v.parse(requestReport, found);
-  return { per_second: answers / seconds, p50_us, p99_us };
+  const [found] = await testbed.load('ask', [address, port, connections, ...times, request, think_us]);
+  const { answers, seconds, p50_us, p99_us, max_us } = v.parse(requestReport, found);
+  return { per_second: answers / seconds, p50_us, p99_us, max_us };
 }
 
 /** Returns the total throughput in MB/s. */

@@ -4,6 +4,7 @@
 // npm run bench -- --kvm [--quick] [--json] [--only NAME]: KVM events per checkpoint.
 // npm run bench -- --versus [--quick] [--json] [--only NAME]: comparison with COLO and VirtualDomain.
 // npm run bench -- --density [--quick] [--json] [--only NAME]: the cost of idle VMs, and concurrent initial syncs.
+// npm run bench -- --site [--quick] [--json] [--only NAME]: slow and sparse disks, large guests and a distant secondary.
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
@@ -26,6 +27,7 @@ import { evaluate, measuresOf } from './report/fields.js';
 import { plot } from './report/plot.js';
 import { checkpointsTable, detailsTable, pausesTable, spreadsTable, targetsTable } from './report/table.js';
 import { measureAll, type Run } from './run.js';
+import { SITE, measureSite } from './site/run.js';
 import { Testbed } from './testbed/testbed.js';
 import { plotComparisons } from './versus/plot.js';
 import { VERSUS, measureVersus } from './versus/run.js';
@@ -40,6 +42,7 @@ const MEASURES: Readonly<Record<Subject, readonly string[]>> = {
   cluster: CLUSTER.map(({ name }) => name),
   density: DENSITY.map(({ name }) => name),
   kvm: KVM.map(({ name }) => name),
+  site: SITE.map(({ name }) => name),
   versus: VERSUS,
 };
 
@@ -98,7 +101,7 @@ async function report({ results, failures }: Run): Promise<void> {
     checkpointsTable(checkpoints),
   );
   section('Workloads: median (min - max) over all rounds', rows, () =>
-    wanted.subject === 'engine' ? detailsTable(rows) : spreadsTable(rows),
+    wanted.subject === 'engine' || wanted.subject === 'site' ? detailsTable(rows) : spreadsTable(rows),
   );
   section('Comparison: median (share of unprotected)', comparisons, () => comparisonTable(comparisons));
   reporter.title('Results and targets');
@@ -141,6 +144,7 @@ async function measure(): Promise<Run> {
   }
   const testbed = await reporter.wait('start two hosts and a client', Testbed.up());
   place = testbed;
+  if (wanted.subject === 'site') return await measureSite(testbed, wanted, reporter);
   if (wanted.subject === 'versus') return await measureVersus(testbed, wanted, reporter);
   return await (wanted.subject === 'kvm' ? measureKvm : measureAll)(testbed, wanted, reporter);
 }

@@ -76,6 +76,11 @@ export function scriptNeeds(script: string, args: readonly string[]): Needs | un
       if (args.includes('--density')) return withGuests(CLUSTER, ['build'], 7000);
       // A protected Debian guest of 1 GiB, its replica, and an unprotected guest.
       const memory_mib = 4600;
+      if (args.includes('--site')) {
+        // Three copies of a guest of 2 GiB.
+        const images = ['build', 'guest-pc', 'guest-debian', 'guest-disk', 'measures'] as const;
+        return withGuests([...bootstrap, 'redis-tools', 'qemu-utils'], images, memory_mib + 3 * 1024);
+      }
       const libvirt = ['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients'];
       if (args.includes('--versus')) {
         // COLO adds two more copies of that guest, and its secondary keeps a third as a cache.

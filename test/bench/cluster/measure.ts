@@ -36,6 +36,14 @@ async function measureFailovers(settings: Settings, results: Results): Promise<v
   });
 }
 
+/** Corosync's default token and consensus times, and a fence device that takes 5 s. */
+async function measureDefaultFailovers(settings: Settings, results: Results): Promise<void> {
+  await withGuest({ token_ms: 3000, consensus_ms: 3600, fence_duration_s: 5 }, results, async (guest) => {
+    const gaps = await repeated(settings.heavy_rounds, () => failoverGap(guest));
+    results.record('power failure to first reply, default timeouts', 'ms', gaps);
+  });
+}
+
 async function measureMoves(settings: Settings, results: Results): Promise<void> {
   await withGuest(FAST, results, async (guest) => {
     const gaps = await repeated(settings.moves, () => switchoverGap(guest));
@@ -84,6 +92,11 @@ export const CLUSTER: readonly ClusterBenchmark[] = [
     name: 'cluster-failover',
     title: 'failover after power loss (token 300 ms, consensus 150 ms)',
     run: measureFailovers,
+  },
+  {
+    name: 'cluster-defaults',
+    title: "failover with Corosync's default timeouts and 5 s of fencing",
+    run: measureDefaultFailovers,
   },
   { name: 'cluster-move', title: 'switchover', run: measureMoves },
   { name: 'cluster-three-nodes', title: 'failover with three nodes and with two', run: measureThreeNodes },

@@ -1,7 +1,8 @@
 /*
  * ask: keeps one request outstanding on each connection. A reply must be as long as its request.
  * Prints one JSON object with the reply count, the measured duration and the round-trip time quantiles.
- * usage: ask ADDRESS PORT CONNECTIONS WARM-UP-MS MEASURED-MS REQUEST
+ * With THINK-US, each client waits for a random time of up to twice that before its next request.
+ * usage: ask ADDRESS PORT CONNECTIONS WARM-UP-MS MEASURED-MS REQUEST [THINK-US]
  */
 #define _GNU_SOURCE
 #include <poll.h>
@@ -11,11 +12,13 @@
 
 #include "clock.h"
 
-enum { CONNECTIONS_MAX = 256, REQUEST_BYTES_MAX = 4096, ROUND_TRIPS_MAX = 1 << 22, SILENCE_MAX_MS = 30000 };
+enum { CONNECTIONS_MAX = 256, REQUEST_BYTES_MAX = 4096, ROUND_TRIPS_MAX = 1 << 22, SILENCE_MAX_US = 30000000 };
 
 struct client {
 	long sent_us;
 	size_t wanted_bytes;
+	/* The time of the next request, or 0 while one is outstanding. */
+	long due_us;
 };
 
 static struct client clients[CONNECTIONS_MAX];
@@ -28,6 +31,22 @@ static void ask(int number, const char *request, size_t bytes)
 	clients[number] = (struct client){ .sent_us = clock_us(), .wanted_bytes = bytes };
 	if (write(polled[number].fd, request, bytes) != (ssize_t)bytes)
 		die("failed to send a request");
+}
+
+/* Sends the requests that are due. Returns the time until the next one. */
+static long ask_when_due(int connections, const char *request, size_t bytes)
+{
+	long wait_us = SILENCE_MAX_US, now_us = clock_us();
+
+	for (int i = 0; i < connections; i++) {
+		long left_us = clients[i].due_us - now_us;
+
+		if (clients[i].due_us && left_us <= 0)
+			ask(i, request, bytes);
+		else if (clients[i].due_us && left_us < wait_us)
+			wait_us = left_us;
+	}
+	return wait_us;
 }
 
 /* Reads the available data. Returns 1 when the reply is complete. */
@@ -61,11 +80,11 @@ int main(int argc, char **argv)
 	static char request[REQUEST_BYTES_MAX];
 	int connections;
 	size_t bytes;
-	long begin_us, end_us, now_us;
+	long begin_us, end_us, now_us, think_us = argc == 8 ? atol(argv[7]) : 0;
 
-	if (argc != 7 || (connections = atoi(argv[3])) < 1 || connections > CONNECTIONS_MAX ||
+	if (argc < 7 || argc > 8 || (connections = atoi(argv[3])) < 1 || connections > CONNECTIONS_MAX ||
 	    (bytes = strlen(argv[6])) < 1 || bytes + 1 > sizeof request) {
-		fprintf(stderr, "usage: ask ADDRESS PORT CONNECTIONS WARM-UP-MS MEASURED-MS REQUEST\n");
+		fprintf(stderr, "usage: ask ADDRESS PORT CONNECTIONS WARM-UP-MS MEASURED-MS REQUEST [THINK-US]\n");
 		return 2;
 	}
 	/* Exit with the parent process that entered the namespace. */
@@ -79,10 +98,12 @@ int main(int argc, char **argv)
 	for (int i = 0; i < connections; i++)
 		ask(i, request, bytes);
 	while ((now_us = clock_us()) < end_us) {
-		int ready = poll(polled, (nfds_t)connections, SILENCE_MAX_MS);
+		long wait_us = think_us ? ask_when_due(connections, request, bytes) : SILENCE_MAX_US;
+		struct timespec timeout = { wait_us / 1000000, wait_us % 1000000 * 1000 };
+		int ready = ppoll(polled, (nfds_t)connections, &timeout, NULL);
 		if (ready < 0 && errno != EINTR)
 			die("poll");
-		if (ready == 0)
+		if (ready == 0 && wait_us == SILENCE_MAX_US)
 			give_up("timed out waiting for a reply from the guest");
 		for (int i = 0; i < connections; i++) {
 			if (!polled[i].revents || !answered(i))
@@ -90,7 +111,10 @@ int main(int argc, char **argv)
 			now_us = clock_us();
 			if (now_us >= begin_us && now_us < end_us && round_trips < ROUND_TRIPS_MAX)
 				round_trips_us[round_trips++] = (unsigned)(now_us - clients[i].sent_us);
-			ask(i, request, bytes);
+			if (think_us)
+				clients[i].due_us = now_us + random() % (2 * think_us);
+			else
+				ask(i, request, bytes);
 		}
 	}
 	if (!round_trips)

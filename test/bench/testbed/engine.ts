@@ -39,6 +39,11 @@ export interface Usage {
   readonly own_mib: number;
 }
 
+/** The prefix of a command that runs with `library` preloaded. */
+export function withPreload(library: string | undefined): string[] {
+  return library === undefined ? [] : ['env', `LD_PRELOAD=${library}`];
+}
+
 export class BenchEngine {
   readonly host: string;
   readonly #testbed: Testbed;
@@ -55,7 +60,12 @@ export class BenchEngine {
   }
 
   /** Starts the engine and connects to its control socket. */
-  static async start(testbed: Testbed, host: string, spec: EngineSpec): Promise<BenchEngine> {
+  static async start(
+    testbed: Testbed,
+    host: string,
+    spec: EngineSpec,
+    preload?: string,
+  ): Promise<BenchEngine> {
     const folder = spec.runtime_dir;
     const [file, log, pidFile] = ['spec.json', 'engine.log', 'pid'].map((name) => join(folder, name)) as [
       string,
@@ -66,7 +76,7 @@ export class BenchEngine {
     await rm(spec.control_socket, { force: true });
     await writeFile(file, JSON.stringify(spec));
     const script = 'echo $$ >"$1"; exec 2>>"$2" >/dev/null </dev/null; exec "${@:3}"';
-    const command = [join(PROJECT, 'dist/kemari-engine'), '--spec', file];
+    const command = [...withPreload(preload), join(PROJECT, 'dist/kemari-engine'), '--spec', file];
     const { child } = await testbed
       .host(host)
       .start(['bash', '-c', script, 'engine', pidFile, log, ...command]);
@@ -142,6 +152,11 @@ export class BenchEngine {
   async kill(): Promise<void> {
     this.#client.close();
     await this.#testbed.host(this.host).run(['kill', '-KILL', String(this.#pid)]);
+    await this.exited();
+  }
+
+  /** Waits until the process has released all its memory. */
+  async exited(): Promise<void> {
     await waitFor(
       `the engine on ${this.host} to exit`,
       async () =>

@@ -21,6 +21,12 @@ export interface Machine {
   readonly disk_mode?: 'shared' | 'replicated';
   /** The file in test/bench/layouts that defines its devices. */
   readonly layout?: string;
+  /** A replicated disk without a file system. The caller creates both images. */
+  readonly data_disk?: 'raw' | 'qcow2';
+  /** A library that is preloaded into the engines and the unprotected QEMU. */
+  readonly preload?: string;
+  /** The primary on n1 reaches its peer through this local port. */
+  readonly proxy_port?: number;
   /** Overrides the automatic choice. */
   readonly tracker?: EngineSpec['machine']['tracker'];
 }
@@ -52,8 +58,17 @@ export const COPIES: Machine = { ...DISK, name: 'copies', number: 40, disk_mode:
 const PORT = 7900;
 
 /** The disk of a guest on a host. */
-export function diskOf(run: string, { name, disk_mode }: Machine, host: 'n1' | 'n2'): string {
-  return join(run, disk_mode === 'replicated' ? `${name}-${host}.img` : `${name}.img`);
+export function diskOf(run: string, machine: Machine, host: 'n1' | 'n2'): string {
+  return join(run, isReplicated(machine) ? `${machine.name}-${host}.img` : `${machine.name}.img`);
+}
+
+function isReplicated({ disk_mode, data_disk }: Machine): boolean {
+  return disk_mode === 'replicated' || data_disk !== undefined;
+}
+
+/** The port on which the engines of a guest listen. */
+export function portOf({ number }: Machine): number {
+  return PORT + number;
 }
 
 /** Path of the key that the engines of a testbed share. */
@@ -85,12 +100,17 @@ export async function specOf({ machine, host, run, sync_mode }: SpecOptions): Pr
   const folder = join(run, `${machine.name}-${host}`);
   const other = host === 'n1' ? 'n2' : 'n1';
   const image = join(PROJECT, 'cache', machine.image);
-  const port = PORT + machine.number;
+  const port = portOf(machine);
+  const proxy = host === 'n1' && machine.proxy_port && { address: '10.77.2.1', port: machine.proxy_port };
   const [first] = golden.machine.interfaces;
   const disk = {
-    ...{ source: { kind: 'local', path: diskOf(run, machine, host) }, format: 'raw', read_only: false },
+    ...{
+      source: { kind: 'local', path: diskOf(run, machine, host) },
+      format: machine.data_disk ?? 'raw',
+      read_only: false,
+    },
     ...{ serial: null, boot_order: null },
-    marks: machine.disk_mode === 'replicated' ? join(run, `${machine.name}-${host}.marks`) : null,
+    marks: isReplicated(machine) ? join(run, `${machine.name}-${host}.marks`) : null,
     assumed_shared: false,
   };
   const spec = v.parse(engineSpec, {
@@ -98,7 +118,7 @@ export async function specOf({ machine, host, run, sync_mode }: SpecOptions): Pr
     resource: machine.name,
     node: host,
     listen: { address: `10.77.2.${host.slice(1)}`, port },
-    peers: [{ node: other, address: `10.77.2.${other.slice(1)}`, port }],
+    peers: [{ node: other, address: `10.77.2.${other.slice(1)}`, port, ...proxy }],
     transport: { kind: 'tls', key: syncKeyOf(run) },
     runtime_dir: folder,
     control_socket: join(folder, 'engine.sock'),
@@ -114,7 +134,7 @@ export async function specOf({ machine, host, run, sync_mode }: SpecOptions): Pr
       initrd: join(image, 'initrd.gz'),
       cmdline: `console=ttyS0 quiet panic=-1 kemari.ip=${addressOf(machine.number)}/24${machine.disk_mode ? ' kemari.root=/dev/vda' : ''}`,
       console_log: join(folder, 'console'),
-      disks: machine.disk_mode ? [disk] : [],
+      disks: (machine.disk_mode ?? machine.data_disk) ? [disk] : [],
       interfaces: [{ ...first, mac: macOf(machine.number), tap: `k${machine.name}`, bridge: 'br0' }],
     },
   });
