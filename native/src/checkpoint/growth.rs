@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::policy::update_average;
+use super::average::update_average;
 use crate::limits::{SCAN_INTERVAL_MAX, SCAN_INTERVAL_MIN};
 
 /// Weight of a new dirty rate sample.

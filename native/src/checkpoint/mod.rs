@@ -1,5 +1,6 @@
 //! Checkpoint scheduling, staging, encoding selection and statistics.
 
+mod average;
 mod delta_cache;
 mod encoding;
 mod growth;

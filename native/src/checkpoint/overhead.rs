@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use super::policy::update_average;
+use super::average::update_average;
 
 /// Weight of a new sample in the moving averages.
 const SAMPLE_WEIGHT: f64 = 0.25;

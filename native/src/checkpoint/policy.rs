@@ -10,6 +10,7 @@
 
 use std::time::{Duration, Instant};
 
+use super::average::update_average;
 use super::growth::Growth;
 use super::overhead::Overhead;
 use super::{SyncMode, Tuning};
@@ -303,10 +304,6 @@ impl Policy {
     fn min_run_time(&self) -> Duration {
         self.overhead.min_run_time(self.tuning.paused_max_percent)
     }
-}
-
-pub(super) fn update_average(mean: &mut f64, sample: f64, weight: f64) {
-    *mean += (sample - *mean) * weight;
 }
 
 #[cfg(test)]

@@ -22,7 +22,13 @@ const LAYERS: &[&[&str]] = &[
         "wake",
         "wire::limits",
     ],
-    &["interfaces", "output_buffer", "sys", "unix_listener"],
+    &[
+        "interfaces",
+        "output_buffer",
+        "page_set",
+        "sys",
+        "unix_listener",
+    ],
     &[
         "checkpoint::policy",
         "checkpoint::tuning",
@@ -38,9 +44,6 @@ const LAYERS: &[&[&str]] = &[
     &["host"],
     &["run"],
 ];
-
-/// Top-level modules whose files still import each other in a cycle.
-const CYCLES_TOLERATED_IN: &[&str] = &["checkpoint", "disk"];
 
 static GRAPH: LazyLock<Graph> = LazyLock::new(|| imports::graph(&source()));
 
@@ -91,11 +94,7 @@ fn imports_go_one_way() {
 
 #[test]
 fn files_form_no_import_cycle() {
-    let cycles = imports_where(&GRAPH, |from, to| {
-        let is_tolerated =
-            from.first() == to.first() && CYCLES_TOLERATED_IN.contains(&from[0].as_str());
-        !is_tolerated && is_on_cycle(&GRAPH, from, to)
-    });
+    let cycles = imports_where(&GRAPH, |from, to| is_on_cycle(&GRAPH, from, to));
     assert!(cycles.is_empty(), "imports on a cycle: {cycles:#?}");
 }
 
