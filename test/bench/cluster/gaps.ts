@@ -44,3 +44,17 @@ export function switchoverGap(guest: ProtectedGuest): Promise<number> {
     guest.lab.node(primary).run(moveCommand(guest.resource, secondary)),
   );
 }
+
+/** Returns the gap while `event` makes the primary continue without its replica. */
+export async function freezeGap(
+  guest: ProtectedGuest,
+  event: (secondary: string) => Promise<unknown>,
+): Promise<number> {
+  await guest.protected();
+  await guest.lab.settled(SETTLED_MS);
+  const [primary, secondary] = [await guest.protected(), await guest.secondary()];
+  return gapDuring(guest.lab, async () => {
+    await event(secondary);
+    await guest.state(primary, ['solo', 'syncing']);
+  });
+}

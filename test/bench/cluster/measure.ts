@@ -8,7 +8,7 @@ import { ProtectedGuest } from '../../scenarios/protected-guest.js';
 import type { Results } from '../report/results.js';
 import { repeated } from '../measures/benchmark.js';
 import type { Settings } from '../settings.js';
-import { FAST, failoverGap, switchoverGap } from './gaps.js';
+import { FAST, failoverGap, freezeGap, switchoverGap } from './gaps.js';
 import { measureThreeNodes } from './three-nodes.js';
 
 /** Runs `work` with a protected guest on a new cluster. */
@@ -41,6 +41,22 @@ async function measureDefaultFailovers(settings: Settings, results: Results): Pr
   await withGuest({ token_ms: 3000, consensus_ms: 3600, fence_duration_s: 5 }, results, async (guest) => {
     const gaps = await repeated(settings.heavy_rounds, () => failoverGap(guest));
     results.record('power failure to first reply, default timeouts', 'ms', gaps);
+  });
+}
+
+async function measureFreezes(settings: Settings, results: Results): Promise<void> {
+  await withGuest({ token_ms: 1000 }, results, async (guest) => {
+    const { power } = guest.lab;
+    const crashes = await repeated(settings.heavy_rounds, () =>
+      freezeGap(guest, (node) => power.crash(node)),
+    );
+    results.record("secondary's power failure to first reply", 'ms', crashes);
+    const cuts = await repeated(settings.heavy_rounds, async () => {
+      const gap_ms = await freezeGap(guest, (node) => power.cut(node, 'sync'));
+      for (const node of guest.lab.nodes) await power.uncut(node, 'sync');
+      return gap_ms;
+    });
+    results.record('sync link failure to first reply', 'ms', cuts);
   });
 }
 
@@ -97,6 +113,11 @@ export const CLUSTER: readonly ClusterBenchmark[] = [
     name: 'cluster-defaults',
     title: "failover with Corosync's default timeouts and 5 s of fencing",
     run: measureDefaultFailovers,
+  },
+  {
+    name: 'cluster-freeze',
+    title: 'loss of the secondary or the sync link (token 1000 ms)',
+    run: measureFreezes,
   },
   { name: 'cluster-move', title: 'switchover', run: measureMoves },
   { name: 'cluster-three-nodes', title: 'failover with three nodes and with two', run: measureThreeNodes },
