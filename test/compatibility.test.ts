@@ -1,5 +1,5 @@
 // Scripts, configurations and stored files of release be195c3 keep working. The status fields are checked on a cluster
-// (demo/verify.ts), and the disk bitmaps in native/src/disk/bitmap/tests.rs.
+// (demo/verify.ts), and the disk bitmaps in native/src/disk/replication/bitmap/tests.rs.
 import { DOMParser } from '@xmldom/xmldom';
 import { expect, test } from 'vitest';
 import manifest from '../package.json' with { type: 'json' };

@@ -4,6 +4,7 @@ import { wallClock } from '../common/clock.js';
 import { eraOf } from '../common/era.js';
 import { AgentError, messageOf } from '../common/error.js';
 import { limits } from '../common/limits.js';
+import { CONSTRAINT_REMEDY } from '../fencing/decide.js';
 import { downReason } from '../fencing/proof.js';
 import { raiseAdminEpoch } from '../pacemaker/admin-epoch.js';
 import { clusterView } from '../pacemaker/dc-query.js';
@@ -160,7 +161,10 @@ async function planClaim(vm: ConfiguredVm): Promise<Claim> {
   const isFenced = (peer: string) =>
     cluster.quorate && downReason(cluster, peer, vm.values.allow_unfenced) === 'fenced';
   if (constraint === null || target === undefined)
-    throw new AgentError('refused', `the fencing constraint of ${resource} is malformed: check the CIB`);
+    throw new AgentError(
+      'refused',
+      `the fencing constraint of ${resource} is malformed: ${CONSTRAINT_REMEDY}`,
+    );
   const decision = decideRestore({
     resource,
     me: node,
