@@ -11,17 +11,17 @@ use std::ffi::{c_int, c_void};
 use std::sync::atomic::{AtomicI32, AtomicU64, AtomicUsize, Ordering};
 
 use kemari_guest_clock::{HEADER_BYTES, INTERFACES};
+use linux_raw_sys::ioctl;
 
 use crate::clock;
 
-/// `linux/if_tun.h`.
-const TUNSETOFFLOAD: u64 = 0x4004_54d0;
-const TUNGETIFF: u64 = 0x8004_54d2;
-const TUNSETSNDBUF: u64 = 0x4004_54d4;
-const TUNGETVNETHDRSZ: u64 = 0x8004_54d7;
-const TUNSETVNETHDRSZ: u64 = 0x4004_54d8;
-const TUNSETVNETLE: u64 = 0x4004_54dc;
-const TUNSETSTEERINGEBPF: u64 = 0x8004_54e0;
+const TUNSETOFFLOAD: u64 = ioctl::TUNSETOFFLOAD as u64;
+const TUNGETIFF: u64 = ioctl::TUNGETIFF as u64;
+const TUNSETSNDBUF: u64 = ioctl::TUNSETSNDBUF as u64;
+const TUNGETVNETHDRSZ: u64 = ioctl::TUNGETVNETHDRSZ as u64;
+const TUNSETVNETHDRSZ: u64 = ioctl::TUNSETVNETHDRSZ as u64;
+const TUNSETVNETLE: u64 = ioctl::TUNSETVNETLE as u64;
+const TUNSETSTEERINGEBPF: u64 = ioctl::TUNSETSTEERINGEBPF as u64;
 
 /// `IFF_TAP | IFF_NO_PI | IFF_VNET_HDR`.
 const FLAGS: i16 = 0x0002 | 0x1000 | 0x4000;
