@@ -11,6 +11,7 @@ pub struct Alive {
     last_beat_ms: Arc<AtomicU64>,
     disks_wait_ms: Arc<AtomicU64>,
     are_disks_failing: Arc<AtomicBool>,
+    waiting_reads: Arc<AtomicU64>,
 }
 
 impl Default for Alive {
@@ -20,6 +21,7 @@ impl Default for Alive {
             last_beat_ms: Arc::default(),
             disks_wait_ms: Arc::default(),
             are_disks_failing: Arc::default(),
+            waiting_reads: Arc::default(),
         }
     }
 }
@@ -53,6 +55,18 @@ impl Alive {
     /// How long the thread has been blocked on disk I/O, in ms. 0 if it is not blocked.
     pub fn disks_wait_ms(&self) -> u64 {
         self.disks_wait_ms.load(Ordering::Relaxed)
+    }
+
+    /// Runs `wait`, in which a failed read waits for a failover. The data thread may block on that read, so it cannot report it.
+    pub fn while_unreadable(&self, wait: impl FnOnce()) {
+        self.waiting_reads.fetch_add(1, Ordering::Relaxed);
+        wait();
+        self.waiting_reads.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Whether a failed read waits for a failover.
+    pub fn is_unreadable(&self) -> bool {
+        self.waiting_reads.load(Ordering::Relaxed) > 0
     }
 
     /// Counts the thread as alive for the next `most`. Call this before an uninterruptible operation.

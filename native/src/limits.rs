@@ -144,6 +144,10 @@ pub const DISK_ZEROES_BYTES: usize = 1 << 20;
 pub const DISK_CLEAR_BYTES: u64 = 128 << 20;
 /// Longest delay of a guest's write for a slow disk. The guest must not time out while no checkpoint is possible.
 pub const DISK_DELAY_MAX: Duration = Duration::from_secs(1);
+/// How long a failed read of a replicated disk waits for the supervisor to fail over. All guest output waits too.
+pub const DISK_FAILOVER_WAIT: Duration = Duration::from_secs(5);
+/// The least time between the starts of two such waits, so that a bad disk does not stall a guest that cannot fail over.
+pub const DISK_FAILOVER_WAIT_INTERVAL: Duration = Duration::from_mins(1);
 /// Grace period between SIGTERM and SIGKILL for a storage daemon.
 pub const STORAGE_DAEMON_END: Duration = Duration::from_secs(10);
 /// Read size during a disk resync.

@@ -118,6 +118,8 @@ export const engineStatus = v.object({
   disks_wait_ms: v.optional(count, 0),
   /** A disk returns I/O errors. The engine keeps retrying. */
   disks_refuse: v.optional(v.boolean(), false),
+  /** A failed read of a replicated disk waits for a failover. The guest receives the error after a few seconds. */
+  disks_unreadable: v.optional(v.boolean(), false),
   /** How long the checkpoint in flight has waited for its ack, or the wait of the previous one if that is longer. */
   ack_wait_ms: v.optional(count, 0),
   /** A local disk replica is inconsistent, so the guest cannot boot from it. */

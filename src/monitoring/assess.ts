@@ -1,6 +1,12 @@
 // Decides from the reports of all nodes whether a VM survives the loss of its primary.
 import { failuresOf, type ClusterStatus, type NodeStatus } from '../pacemaker/cluster-status.js';
-import { constraintId } from '../pacemaker/fencing-constraint.js';
+import {
+  banOn,
+  NO_QUORUM,
+  promotionObstacle,
+  unavailability,
+  type Obstacle,
+} from '../pacemaker/obstacles.js';
 import { guestStateOf } from '../supervisor/cluster/status-attribute.js';
 import type { DatedCondition } from '../supervisor/health/condition.js';
 import { deriveProtection, primaryConditions, SLOW_LINK_REASON } from '../supervisor/health/protection.js';
@@ -115,8 +121,6 @@ function overwriteAdvice(reason: string): string | undefined {
   return command && `check the disk paths on both nodes; if they are right, ${command}`;
 }
 
-type Obstacle = readonly [reason: string, next_step: string];
-
 /** Explains why no other node has an instance. Returns undefined if one has. */
 function missingSecondary(
   { resource, cluster, instances }: VmEvidence,
@@ -137,28 +141,6 @@ function missingSecondary(
   );
 }
 
-export function unavailability({ name, online, standby, maintenance }: NodeStatus): Obstacle | undefined {
-  if (!online)
-    return [`${name} is offline`, `find the cause on ${name}, then run: pcs cluster start ${name}`];
-  if (standby) return [`${name} is in standby`, `pcs node unstandby ${name}`];
-  return maintenance ? [`${name} is in maintenance`, `pcs node unmaintenance ${name}`] : undefined;
-}
-
-/** Ignores the fencing constraint, which the supervisor removes once the replica is complete. */
-function banOn(
-  { bans, vms }: ClusterStatus,
-  resource: string,
-  node: string,
-  role: 'primary' | 'secondary',
-): Obstacle | undefined {
-  const names = [resource, vms.find(({ id }) => id === resource)?.clone];
-  const ban = bans
-    .filter(({ id }) => !`${id}-`.startsWith(`${constraintId(resource)}-`))
-    .filter(({ promoted_only }) => role === 'primary' || !promoted_only)
-    .find((one) => one.node === node && names.includes(one.resource));
-  return ban && [`the constraint ${ban.id} bans ${resource} from ${node}`, `pcs constraint remove ${ban.id}`];
-}
-
 function lastFailedAction(
   cluster: ClusterStatus,
   resource: string,
@@ -169,8 +151,6 @@ function lastFailedAction(
   );
   return failure && [failure.summary, `fix the cause, then run: pcs resource cleanup ${resource}`];
 }
-
-const NO_QUORUM: Obstacle = ['this node has no quorum', 'bring back another node or the quorum device'];
 
 /** A complete replica protects the guest only if Pacemaker could promote it. */
 function assessFailover(
@@ -190,15 +170,8 @@ function assessFailover(
     const why = `${replica.node} cannot take over: ${replica.condition?.reason ?? replica.status}`;
     return verdict('unprotected', why, `repair this on ${replica.node}`, replica.condition?.since_ms);
   }
-  const away = cluster.nodes.filter(({ name }) => name === replica.node).map(unavailability)[0];
-  const obstacle = away ?? banOn(cluster, resource, replica.node, 'primary');
+  const obstacle = promotionObstacle(cluster, resource, replica.node);
   if (obstacle) return verdict('unprotected', ...obstacle);
-  if (cluster.instances.some((one) => one.resource === resource && !one.managed))
-    return verdict(
-      'unprotected',
-      'Pacemaker does not manage the resource, so it would not fail over',
-      `end the maintenance mode, or run: pcs resource manage ${resource}`,
-    );
   const since_ms = primary.condition?.name === 'protected' ? primary.condition.since_ms : null;
   return { state: 'protected', since_ms, reason: null, next_step: null };
 }

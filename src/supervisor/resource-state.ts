@@ -226,7 +226,7 @@ export class ResourceState {
       this.abandon(
         new AgentError(
           'engine-failed',
-          `the guest's disks are unresponsive on this node: failing over to ${failoverNode}`,
+          `the guest's disks are ${engine.disks_unreadable ? 'unreadable' : 'unresponsive'} on this node: failing over to ${failoverNode}`,
         ),
       );
   }

@@ -99,7 +99,7 @@ impl SharedStatus {
         self.beat();
     }
 
-    /// The status with `data_thread_idle_ms`, `disks_wait_ms`, `ack_wait_ms` and `peer.silence_ms` as of now.
+    /// The status with `data_thread_idle_ms`, `disks_wait_ms`, `disks_unreadable`, `ack_wait_ms` and `peer.silence_ms` as of now.
     pub fn snapshot(&self) -> Status {
         let mut status = self.lock().clone();
         status.data_thread_idle_ms = self.shared.alive.idle_ms();
@@ -114,6 +114,7 @@ impl SharedStatus {
         let in_flight_ms = self.age_ms(Instant::now()).saturating_sub(captured_ms);
         status.ack_wait_ms = in_flight_ms.max(self.shared.acked_after_ms.load(Ordering::Relaxed));
         status.disks_wait_ms = status.disks_wait_ms.max(waited_ms);
+        status.disks_unreadable = self.shared.alive.is_unreadable();
         status
     }
 

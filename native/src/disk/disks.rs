@@ -29,6 +29,7 @@ use super::shared::{GuestIoError, Mode, Shared};
 use super::storage::{Storage, TakeOverError};
 use super::writeback::apply::replay_for_promotion;
 use super::writeback::writes::Writes;
+use crate::alive::Alive;
 use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT, DISK_RETRY_INTERVAL};
 use crate::release::{Acked, Solo};
 use crate::report;
@@ -47,6 +48,11 @@ pub struct Disks {
 pub struct IoState(Arc<Shared>);
 
 impl IoState {
+    /// Makes a failed read of a replicated disk wait for a failover, and reports the wait through `alive`.
+    pub fn report_to(&self, alive: &Alive) {
+        self.0.alive.get_or_init(|| alive.clone());
+    }
+
     /// Whether backend I/O is in flight, or guest writes must wait for writeback.
     pub fn is_in_flight(&self) -> bool {
         is_in_flight(&self.0)
@@ -217,11 +223,13 @@ impl Storage for Disks {
             state.through, 0,
             "a paused guest must have no I/O in flight"
         );
-        (state.mode, state.unreadable) = (Mode::Held, None);
+        (state.mode, state.unreadable_since) = (Mode::Held, None);
     }
 
     fn seal(&self, epoch: u64) -> Arc<Writes> {
-        self.shared.lock().complete_buffer().seal(epoch)
+        let mut state = self.shared.lock();
+        state.is_epoch_overdue = false;
+        state.complete_buffer().seal(epoch)
     }
 
     fn unseal(&self) {
@@ -292,10 +300,6 @@ impl Storage for Disks {
 
     fn take_guest_error(&self) -> Option<GuestIoError> {
         self.shared.lock().refused.take()
-    }
-
-    fn take_read_error(&self) -> Option<WritebackError> {
-        self.shared.lock().unreadable.take()
     }
 
     fn wants_pause(&self) -> bool {

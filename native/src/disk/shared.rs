@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::access::mirror::Mirror;
@@ -13,7 +13,10 @@ use super::frontend::flash_image::FlashImage;
 use super::writeback::pace::{Load, Pace};
 use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
-use crate::limits::{DISK_DELAY_MAX, DISK_RETRY_INTERVAL};
+use crate::alive::Alive;
+use crate::limits::{
+    DISK_DELAY_MAX, DISK_FAILOVER_WAIT, DISK_FAILOVER_WAIT_INTERVAL, DISK_RETRY_INTERVAL,
+};
 use crate::wake::Wake;
 
 /// How guest writes reach the backends.
@@ -63,6 +66,7 @@ pub enum GuestIoError {
 
 /// The mutable state of all disks.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct State {
     /// The current write mode.
     pub mode: Mode,
@@ -84,8 +88,10 @@ pub struct State {
     pub delayed: usize,
     /// The number of failed requests that are being retried under `error_policy='stop'`.
     pub stopped: usize,
-    /// A failed read of a replicated disk, which the other copy could serve.
-    pub unreadable: Option<WritebackError>,
+    /// When failed reads last began to wait for a failover.
+    pub unreadable_since: Option<Instant>,
+    /// A delayed write has timed out, so no checkpoint is possible at present.
+    pub is_epoch_overdue: bool,
     /// Lifts the limits while QEMU drains I/O.
     pub is_drained: bool,
     /// Lifts the limits while the guest shuts down.
@@ -134,6 +140,7 @@ impl State {
         self.mode == Mode::Held
             && !self.is_drained
             && !self.is_unbounded
+            && !self.is_epoch_overdue
             && self.pace.is_reached(self.buffer.load())
     }
 
@@ -154,8 +161,9 @@ impl State {
 
     /// Whether the current epoch delays a write, or is large enough that guest writes would soon block.
     pub fn wants_checkpoint(&self) -> bool {
+        let is_large = self.buffer.charged_to_epoch() >= self.bound_bytes / 4;
         (self.delayed > 0 && self.delays_writes())
-            || (self.mode == Mode::Held && self.buffer.charged_to_epoch() >= self.bound_bytes / 4)
+            || (self.mode == Mode::Held && (is_large || self.is_epoch_overdue))
     }
 }
 
@@ -170,6 +178,8 @@ pub struct Shared {
     pub changed: Condvar,
     /// Signalled when writeback completes or fails, or when a checkpoint is needed.
     pub wake: Wake,
+    /// Makes a failed read visible in the status.
+    pub alive: OnceLock<Alive>,
 }
 
 impl Shared {
@@ -187,7 +197,8 @@ impl Shared {
                 storing: None,
                 delayed: 0,
                 stopped: 0,
-                unreadable: None,
+                unreadable_since: None,
+                is_epoch_overdue: false,
                 is_drained: false,
                 is_unbounded: false,
                 through: 0,
@@ -201,6 +212,7 @@ impl Shared {
             probe_pending: AtomicBool::new(false),
             changed: Condvar::new(),
             wake,
+            alive: OnceLock::new(),
         }
     }
 
@@ -230,6 +242,19 @@ impl Shared {
         drop(self.changed.wait_timeout_while(self.lock(), time, waits));
     }
 
+    /// Delays the error of a failed read, so that the supervisor can fail over before a checkpoint contains that error.
+    pub fn await_failover(&self) {
+        let mut state = self.lock();
+        let is_recent = |since: &Instant| since.elapsed() < DISK_FAILOVER_WAIT_INTERVAL;
+        let since = (state.unreadable_since.filter(is_recent)).unwrap_or_else(Instant::now);
+        state.unreadable_since = Some(since);
+        drop(state);
+        let left = DISK_FAILOVER_WAIT.saturating_sub(since.elapsed());
+        if let Some(alive) = self.alive.get().filter(|_| !left.is_zero()) {
+            alive.while_unreadable(|| self.wait_for(left));
+        }
+    }
+
     /// Waits until a guest's write may proceed or the disks are dropped.
     pub fn admit_write(&self) -> MutexGuard<'_, State> {
         let mut state = self.lock();
@@ -242,6 +267,10 @@ impl Shared {
                 .wait_timeout_while(state, DISK_DELAY_MAX, waits);
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
             state.delayed -= 1;
+            if state.delays_writes() {
+                state.is_epoch_overdue = true;
+                self.changed.notify_all();
+            }
         }
         let waits = |state: &mut State| !state.has_ended && state.blocks_writes();
         (self.changed.wait_while(state, waits)).unwrap_or_else(PoisonError::into_inner)

@@ -105,11 +105,6 @@ pub trait Storage: DiskReplicas {
         None
     }
 
-    /// Takes the latest failed read of a replicated disk. The guest may have received the error in the current epoch.
-    fn take_read_error(&self) -> Option<WritebackError> {
-        None
-    }
-
     /// Whether a failed request waits under `error_policy='stop'`. A pause of the guest then lasts until it succeeds.
     fn wants_pause(&self) -> bool {
         false

@@ -46,7 +46,7 @@ fn read_with_errors(trigger: &Path, verifier: &mut WriteVerifier) {
 fn failed_read_is_repeated_on_the_other_copy() {
     in_guest_lab(|lab| {
         let mut disks = [1, 2].map(|node| served(lab, node));
-        let [mut first, second] = [1, 2].map(|node| {
+        let [first, second] = [1, 2].map(|node| {
             let disk = &mut disks[usize::from(node) - 1].0;
             disk["marks"] = json!(lab.folder().join(format!("{node}.marks")));
             Engine::start(&with(spec(lab, node), disk.clone()))
@@ -56,8 +56,8 @@ fn failed_read_is_repeated_on_the_other_copy() {
         let mut verifier = WriteVerifier::open();
         verifier.write(20);
         read_with_errors(&disks[0].2, &mut verifier);
-        assert_eq!(first.wait_exit().code(), Some(4));
-        assert!(first.last_line().contains("failed to read the disk"));
+        first.wait_status("a failed read", |status| status["disks_unreadable"] == true);
+        first.kill();
         second.promote("hot", 2).expect("hot");
         assert_eq!(verifier.read_reply(), "noted 20\n");
         verifier.write(5);

@@ -42,6 +42,7 @@ mod refusals;
 mod reset;
 mod role_reversal;
 mod same_machine;
+mod sparse_disks;
 mod storage_backends;
 mod suspend;
 mod time;

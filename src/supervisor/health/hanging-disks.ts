@@ -1,6 +1,7 @@
 import { limits } from '../../common/limits.js';
 import type { EngineStatus } from '../../engine/messages.js';
-import { queryAttributes } from '../../pacemaker/tools.js';
+import { promotionObstacle } from '../../pacemaker/obstacles.js';
+import { queryAttributes, clusterStatus } from '../../pacemaker/tools.js';
 import { scoreAttribute } from '../../state/attribute.js';
 
 /** Score of a replica whose host reaches the guest's disks (`fencing/promotion/score.ts`). */
@@ -16,16 +17,22 @@ export function disksHang({
 }
 
 /**
- * Returns a failover target if the local disks have hung or failed for too long. The target must have a replica and
- * report that it reaches the disks. Without such a node the fault is probably in the storage, and the guest waits.
+ * Returns a failover target if the local disks have hung or failed for too long, or if a read of a replicated disk has
+ * failed. The target must have a replica and report that it reaches the disks. Without such a node the fault is probably in
+ * the storage, and the guest waits.
  */
 export async function diskFailoverTarget(
   { resource, node }: { readonly resource: string; readonly node: string },
-  { state, disks_wait_ms, disks_refuse }: Pick<EngineStatus, 'state' | 'disks_wait_ms' | 'disks_refuse'>,
+  engine: Pick<EngineStatus, 'state' | 'disks_wait_ms' | 'disks_refuse' | 'disks_unreadable'>,
 ): Promise<string | undefined> {
+  const { state, disks_wait_ms, disks_refuse, disks_unreadable } = engine;
   // An unprotected guest has no replica.
   if (state !== 'protected' && state !== 'frozen') return undefined;
-  if (disks_wait_ms < (disks_refuse ? limits.disk_errors_ms : limits.guest_disks_ms)) return undefined;
+  const isStuck = disks_wait_ms >= (disks_refuse ? limits.disk_errors_ms : limits.guest_disks_ms);
+  if (!isStuck && !(disks_unreadable && state === 'protected')) return undefined;
   const scores = await queryAttributes(scoreAttribute(resource));
-  return [...scores].find(([other, score]) => other !== node && Number(score) >= READY)?.[0];
+  const target = [...scores].find(([other, score]) => other !== node && Number(score) >= READY)?.[0];
+  if (isStuck || target === undefined) return target;
+  // A guest survives a read error, so it must not end unless its replica takes over.
+  return promotionObstacle(await clusterStatus(), resource, target) ? undefined : target;
 }

@@ -247,6 +247,7 @@ pub struct EngineInfo {
 /// The reply to `status`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "each flag is a JSON field")]
 pub struct Status {
     /// The engine instance id, unique for each start.
     pub engine_id: Uuid,
@@ -326,6 +327,9 @@ pub struct Status {
     pub disks_wait_ms: u64,
     /// Whether a disk returns I/O errors. The engine keeps retrying.
     pub disks_refuse: bool,
+    /// Whether a failed read of a replicated disk waits for a failover to the other copy.
+    #[serde(default)]
+    pub disks_unreadable: bool,
     /// Milliseconds for which the checkpoint in flight has waited for its ack, or the wait of the previous one if that is longer.
     #[serde(default)]
     pub ack_wait_ms: u64,
@@ -392,6 +396,7 @@ impl Status {
             data_thread_idle_ms: 0,
             disks_wait_ms: 0,
             disks_refuse: false,
+            disks_unreadable: false,
             ack_wait_ms: 0,
             half_copies: false,
             crash: None,

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use super::server::Medium;
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store::Store;
-use crate::disk::backend::writeback_error::WritebackError;
 use crate::disk::nbd::{Export, Failure};
 use crate::disk::shared::{GuestIoError, Mode, Shared};
 use crate::disk::writeback::extents::Content;
@@ -120,18 +119,15 @@ impl<'a> Device<'a> {
         self.retry(WRITE, self.store().error_policy().stop_on_write, write)
     }
 
-    /// Reads from the backend. Tells the role about a failure that a failover to the other copy would hide from the guest.
+    /// Reads from the backend. A failure waits if a failover to the other copy would hide it from the guest.
     fn read_store(&self, offset: u64, into: &mut Buffer) -> io::Result<()> {
         let store = self.store();
         store.read(offset, into).inspect_err(|error| {
             let is_copied = store.marks().is_some() && self.shared.lock().mode == Mode::Held;
             if is_copied && Failure::of_store(error) == Failure::Io {
                 store.mark_unreadable(&(offset..offset + into.len() as u64));
-                self.shared.lock().unreadable = Some(WritebackError::Unreadable {
-                    store: store.name(),
-                    source: io::Error::new(error.kind(), error.to_string()),
-                });
-                self.shared.wake.signal();
+                tracing::warn!(%error, offset, "failed to read the replicated disk {}", store.name());
+                self.shared.await_failover();
             }
         })
     }

@@ -35,6 +35,8 @@ struct State {
     /// Whether the bitmaps of both hosts have been merged.
     has_begun: bool,
     is_reading: bool,
+    /// The unsent bytes before the current read. The reader takes far more chunks than it reads, and puts the rest back.
+    unsent_before_read: u64,
     next: Cursor,
     ready: Option<Batch>,
     /// Batches that await confirmation, oldest first.
@@ -135,12 +137,11 @@ impl Sender {
 
     /// The number of bytes left to send, or `None` before the bitmaps are merged.
     pub fn unsent_bytes(&self) -> Option<u64> {
-        let is_known = self.inner.lock().has_begun;
-        is_known.then(|| {
-            marked(&self.inner.disks.stores)
-                .map(Bitmap::unsent_bytes)
-                .sum()
-        })
+        let state = self.inner.lock();
+        if state.is_reading {
+            return Some(state.unsent_before_read);
+        }
+        state.has_begun.then(|| self.inner.unsent_bytes())
     }
 
     /// See [`crate::disk::DiskReplicas::unconfirmed_bytes`].
@@ -203,7 +204,7 @@ impl Inner {
             if state.pace == Pace::Ended {
                 return;
             }
-            state.is_reading = true;
+            (state.is_reading, state.unsent_before_read) = (true, self.unsent_bytes());
             let mut next = std::mem::take(&mut state.next);
             drop(state);
             let read = read_batch(&self.disks, &mut next);
@@ -218,8 +219,12 @@ impl Inner {
         }
     }
 
+    fn unsent_bytes(&self) -> u64 {
+        marked(&self.disks.stores).map(Bitmap::unsent_bytes).sum()
+    }
+
     fn is_lacking(&self) -> bool {
-        marked(&self.disks.stores).any(|marks| marks.unsent_bytes() > 0)
+        self.unsent_bytes() > 0
     }
 }
 

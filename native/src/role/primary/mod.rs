@@ -106,9 +106,6 @@ impl<P: Ports> Primary<P> {
             self.serve_link(engine);
         }
         self.poll_write_back(engine)?;
-        if ready.commands {
-            self.fail_over_if_unreadable()?;
-        }
         self.check_test_restore(engine);
         // Check the timeouts after reading the link, so that a queued ack does not count as overdue.
         self.maintain_link(engine);

@@ -84,7 +84,7 @@ fn writer_waits_for_a_checkpoint_once_the_epoch_has_its_flushes() {
 }
 
 #[test]
-fn failed_read_of_a_replicated_disk_reaches_the_role_and_marks_the_range() {
+fn failed_read_of_a_replicated_disk_waits_for_a_failover_and_marks_the_range() {
     let folder = tempfile::tempdir().expect("create a directory");
     let (disks, _) = failing(folder.path(), |store| {
         let known = store.known("a guest").expect("read the identity");
@@ -97,15 +97,22 @@ fn failed_read_of_a_replicated_disk_reaches_the_role_and_marks_the_range() {
         store.with_bitmap(Arc::new(marks.expect("create")))
     });
     let read = || disks.device(0).read(0, &mut Buffer::new(BLOCK));
+    let alive = crate::alive::Alive::default();
+    disks.work().report_to(&alive);
     disks.mark_clean();
     assert_eq!(read(), Err(Failure::Io));
-    assert!(
-        disks.take_read_error().is_none(),
-        "the guest is unprotected"
-    );
+    let has_waited = disks.shared.lock().unreadable_since.is_some();
+    assert!(!has_waited, "the guest is unprotected");
     disks.hold();
-    assert_eq!(read(), Err(Failure::Io));
-    assert!(disks.take_read_error().is_some());
+    std::thread::scope(|scope| {
+        let request = scope.spawn(read);
+        while !alive.is_unreadable() {
+            assert!(!request.is_finished(), "the error must wait");
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
+        assert_eq!(request.join().expect("no panic"), Err(Failure::Io));
+    });
+    assert!(!alive.is_unreadable());
     assert_eq!(disks.marks()[0].marks, [1]);
 }
 
@@ -160,9 +167,9 @@ fn operations_of_promotion(bytes: u64) -> u64 {
 
 #[test]
 fn promotion_neither_reads_nor_repeats_a_discard() {
-    // The second write replaces a discard of one block.
+    // A long discard would take many operations.
     assert_eq!(
         operations_of_promotion(16 << 30),
-        operations_of_promotion(BLOCK as u64)
+        operations_of_promotion(1 << 20)
     );
 }

@@ -187,6 +187,7 @@ impl Guest {
             step: "pidfd_open",
             source: e.into(),
         })?;
+        disks.work().report_to(&platform.alive);
         let drain_timeout = IoDrainTimeout::new(disks.work(), platform.alive.clone());
         let mut guest = Self {
             child: launched.child,

@@ -71,23 +71,6 @@ impl<P: Ports> Primary<P> {
         Ok(())
     }
 
-    /// Fails over after a failed read of a replicated disk. No committed checkpoint contains the error, so the promoted guest repeats
-    /// the read on the other copy. Without a replica, the guest keeps the error.
-    ///
-    /// # Errors
-    /// The read error, if a promotable replica exists.
-    pub(in crate::role::primary) fn fail_over_if_unreadable(&self) -> Result<(), Fatal> {
-        if matches!(self.output.mode(), Mode::Replicated)
-            && let Some(error) = self.guest.disks().take_read_error()
-            && self.has_promotable_replica()
-            && self.peer.is_confirmed()
-            && !self.lifecycle.is_halted()
-        {
-            return Err(error.into());
-        }
-        Ok(())
-    }
-
     /// Whether a responsive secondary could take over now.
     fn has_promotable_replica(&self) -> bool {
         let is_responsive = self.peer.link().is_some() && !self.is_peer_silent();

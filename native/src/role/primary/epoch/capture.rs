@@ -118,8 +118,6 @@ impl<P: Ports> Primary<P> {
             return Err(error.into());
         }
         let saved_at = engine.now();
-        // QEMU has drained its I/O, so any read error of this epoch is known.
-        self.fail_over_if_unreadable()?;
         // The guest may have powered off just before the pause. QEMU then keeps it stopped, and this checkpoint is
         // final.
         self.handle_events(engine);
