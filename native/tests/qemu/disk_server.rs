@@ -104,7 +104,12 @@ fn compare_with_a_plain_file(kind: Kind) {
         let how = match random.below(8) {
             0 => format!("write -z {from} {length}"),
             1 => format!("write -z -u {from} {length}"),
-            2 => format!("discard {from} {length}"),
+            // A block device keeps the data of a partly discarded block.
+            2 => format!(
+                "discard {} {}",
+                from / 4096 * 4096,
+                (length / 4096).max(1) * 4096
+            ),
             3 => format!("write -f -P {} {from} {length}", number % 256),
             4 => "flush".to_owned(),
             _ => format!(
