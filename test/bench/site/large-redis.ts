@@ -6,8 +6,9 @@ import { ratios } from '../statistics.js';
 import { DEBIAN } from '../testbed/machine.js';
 import { withFixture } from './guests.js';
 
-const [FEW_KEYS, MANY_KEYS] = [1000, 2 ** 20];
-const VALUE_BYTES = 1000;
+const [FEW_KEYS, MANY_KEYS] = [256, 2 ** 18];
+/** Each value fills a page. More keys would take minutes to create under TCG. */
+const VALUE_BYTES = 4000;
 const TIMEOUT_MS = 600_000;
 /** Creates the keys that redis-benchmark uses. */
 const FILL = `local value = string.rep('x', ${VALUE_BYTES})
