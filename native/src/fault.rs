@@ -18,6 +18,10 @@ pub(crate) enum Fault {
     StaleBase,
     /// Do not resend the pages of a failed checkpoint.
     DropPendingPages,
+    /// Release the output of both epochs in flight at the first ack.
+    ReleaseBothEpochs,
+    /// Resend only the pages of the later of two failed checkpoints.
+    DropOverlappedPages,
     /// Do not capture the pages that changed between the pre-copy and the pause.
     KeepPreCopy,
     /// Resume a guest that was stopped permanently.

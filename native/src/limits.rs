@@ -48,6 +48,8 @@ pub struct Sizes {
     pub initial_sync_chunk_pages: usize,
     /// Staging memory that the secondary allocates before the first transaction.
     pub assembly_bytes: usize,
+    /// Consecutive slow acks after which the link counts as distant.
+    pub distant_acks: u32,
 }
 
 impl Sizes {
@@ -58,6 +60,7 @@ impl Sizes {
         delta_cache_pages: DELTA_CACHE_PAGES,
         initial_sync_chunk_pages: INITIAL_SYNC_CHUNK_PAGES,
         assembly_bytes: STAGING_RETAINED_BYTES,
+        distant_acks: 32,
     };
 
     /// Returns the sizes for a guest with `pages` pages of RAM.
@@ -71,6 +74,11 @@ impl Sizes {
     }
 }
 
+/// An ack is slow if it takes this much longer than the transfer of its checkpoint. A faster one takes about as long as a pause,
+/// so a second checkpoint would gain nothing.
+pub const SLOW_ACK: Duration = Duration::from_millis(2);
+/// The most output of an epoch that a second checkpoint may overlap. That checkpoint carries the output again.
+pub const OVERLAP_OUTPUT_BYTES: usize = 64 << 10;
 /// The least number of pages in the primary's delta cache, which allows sending only the changed bytes.
 pub const DELTA_CACHE_PAGES: usize = 2048;
 /// The delta cache of a larger guest takes at most this fraction (1/N) of its RAM size.

@@ -87,3 +87,13 @@ fn pages_of_a_failed_checkpoint_must_be_resent() {
 fn initial_sync_must_send_all_pages() {
     assert_needed_for(Guard::InitialSyncSendsAll, NO_PAGE_LOST);
 }
+
+#[test]
+fn first_of_two_acks_must_release_only_its_epoch() {
+    assert_needed_for(Guard::ReleaseEarlierOnly, OUTPUT_COMMIT);
+}
+
+#[test]
+fn pages_of_an_overlapped_checkpoint_must_be_resent() {
+    assert_needed_for(Guard::ResendOverlappedPages, NO_PAGE_LOST);
+}

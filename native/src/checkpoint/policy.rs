@@ -70,6 +70,8 @@ pub struct Policy {
     /// Mean gap between outputs of a burst, in seconds.
     gap_s: f64,
     overhead: Overhead,
+    /// The link's latency exceeds the cost of a checkpoint, so waiting for a burst saves nothing.
+    is_distant: bool,
 }
 
 impl Policy {
@@ -89,6 +91,7 @@ impl Policy {
             burst: 1.0,
             gap_s: 0.0,
             overhead: Overhead::default(),
+            is_distant: false,
         }
     }
 
@@ -100,6 +103,16 @@ impl Policy {
     /// Applies new settings immediately.
     pub fn retune(&mut self, tuning: Tuning) {
         self.tuning = tuning;
+    }
+
+    /// Records whether the link is distant.
+    pub fn set_distant(&mut self, is_distant: bool) {
+        self.is_distant = is_distant;
+    }
+
+    /// Whether the link is distant and output waits for the next checkpoint.
+    pub fn wants_overlap(&self) -> bool {
+        self.is_distant && self.open.is_some()
     }
 
     /// Records `count` new outputs in the current epoch.
@@ -291,7 +304,7 @@ impl Policy {
 
     fn burst_complete(&self, open: &PendingOutput) -> Instant {
         let missing = self.burst - f64::from(open.count);
-        if missing <= 0.5 {
+        if missing <= 0.5 || self.is_distant {
             return open.first;
         }
         let costs = ((missing - 1.0) * SILENCE_COSTS_PER_OUTPUT).min(SILENCE_COSTS_MAX);

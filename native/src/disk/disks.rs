@@ -238,8 +238,8 @@ impl Storage for Disks {
 
     fn start_writeback(&self, permit: &Acked) {
         let mut state = self.shared.lock();
+        state.acked_epoch = Some(permit.epoch());
         if let Some(writes) = state.buffer.start_writeback(permit) {
-            state.acked_epoch = Some(permit.epoch());
             state.storing = (!writes.is_empty()).then(|| (writes.load(), Instant::now()));
             state.record_released(writes);
         }

@@ -10,14 +10,17 @@ mod packet_log;
 
 pub use packet_log::PacketLog;
 
+use crate::fault::{Fault, is_injected};
 use crate::limits::{HOLD_HIGH_WATER_PERCENT, PACKET_MAX_BYTES};
 
-/// Output of the current epoch and of the epoch in flight.
+/// Output of the current epoch and of the epochs in flight.
 #[derive(Debug)]
 pub struct OutputBuffer {
     open: PacketLog,
     sealed: PacketLog,
     sealed_epoch: Option<u64>,
+    /// An earlier epoch that is also in flight, and its number of packets. They are the first ones in `sealed`.
+    overlapped: Option<(u64, usize)>,
     bound_bytes: usize,
 }
 
@@ -30,6 +33,7 @@ impl OutputBuffer {
             open: PacketLog::with_capacity(most),
             sealed: PacketLog::with_capacity(most),
             sealed_epoch: None,
+            overlapped: None,
             bound_bytes,
         }
     }
@@ -75,38 +79,43 @@ impl OutputBuffer {
     /// Ends the current epoch and assigns its output to `epoch`.
     ///
     /// # Panics
-    /// If another epoch is sealed already.
+    /// If two epochs are sealed already.
     pub fn seal(&mut self, epoch: u64) {
-        assert!(
-            self.sealed_epoch.is_none(),
-            "only one epoch may be sealed at a time"
-        );
-        std::mem::swap(&mut self.open, &mut self.sealed);
-        self.sealed_epoch = Some(epoch);
+        assert!(self.overlapped.is_none(), "two epochs are sealed already");
+        if let Some(earlier) = self.sealed_epoch.replace(epoch) {
+            self.overlapped = Some((earlier, self.sealed.len()));
+            self.sealed.append(&mut self.open);
+        } else {
+            std::mem::swap(&mut self.open, &mut self.sealed);
+        }
     }
 
-    /// The outputs of the sealed epoch.
+    /// The outputs of all sealed epochs.
     pub fn sealed(&self) -> &PacketLog {
         &self.sealed
     }
 
-    /// Merges the sealed epoch back into the current one after a failed transaction. Preserves packet order.
+    /// Merges the sealed epochs back into the current one after a failed transaction. Preserves packet order.
     pub fn unseal(&mut self) {
+        self.overlapped = None;
         if self.sealed_epoch.take().is_some() {
             self.sealed.append(&mut self.open);
             std::mem::swap(&mut self.open, &mut self.sealed);
         }
     }
 
-    /// Passes the output of the sealed `epoch` to `release` and clears it. Only `release/` calls this, with a permit.
-    pub(crate) fn settle(&mut self, epoch: u64, release: impl FnOnce(&PacketLog)) {
-        assert_eq!(
-            self.sealed_epoch.take(),
-            Some(epoch),
-            "an ack for another epoch"
-        );
-        release(&self.sealed);
-        self.sealed.clear();
+    /// Passes the output of `epoch`, the oldest sealed one, to `release` and clears it. Only `release/` calls this, with a permit.
+    pub(crate) fn settle(&mut self, epoch: u64, release: impl FnMut(&[u8])) {
+        let oldest = (self.overlapped.take())
+            .or_else(|| Some((self.sealed_epoch.take()?, self.sealed.len())));
+        let (_, mut count) = oldest
+            .filter(|(sealed, _)| *sealed == epoch)
+            .expect("an ack for another epoch");
+        if is_injected(Fault::ReleaseBothEpochs) {
+            count = self.sealed.len();
+        }
+        self.sealed.iter().take(count).for_each(release);
+        self.sealed.remove_first(count);
     }
 
     /// Passes all buffered output to `release` and clears it.
@@ -150,14 +159,15 @@ mod tests {
         #[test]
         fn outputs_leave_once_in_order_and_only_after_their_ack(steps in prop::collection::vec(step(), 0..60)) {
             let mut hold = OutputBuffer::new(1 << 20);
-            let (mut pushed, mut released, mut sealed_upto, mut epoch) = (Vec::new(), Vec::new(), None, 0);
+            let (mut pushed, mut released, mut epoch) = (Vec::new(), Vec::new(), 0);
+            let mut sealed = std::collections::VecDeque::new();
             for step in steps {
                 match step {
                     Step::Push(byte) => { hold.push(&[byte]); pushed.push(vec![byte]); }
-                    Step::Seal if sealed_upto.is_none() => { epoch += 1; hold.seal(epoch); sealed_upto = Some(pushed.len()); }
-                    Step::Fail => { hold.unseal(); sealed_upto = None; }
-                    Step::Ack => if let Some(upto) = sealed_upto.take() {
-                        hold.settle(epoch, |log| released.extend(log.iter().map(<[u8]>::to_vec)));
+                    Step::Seal if sealed.len() < 2 => { epoch += 1; hold.seal(epoch); sealed.push_back((epoch, pushed.len())); }
+                    Step::Fail => { hold.unseal(); sealed.clear(); }
+                    Step::Ack => if let Some((epoch, upto)) = sealed.pop_front() {
+                        hold.settle(epoch, |packet| released.push(packet.to_vec()));
                         prop_assert_eq!(&released[..], &pushed[..upto]);
                     },
                     Step::Seal => {}

@@ -47,6 +47,17 @@ impl PacketLog {
         self.charged += std::mem::take(&mut other.charged);
     }
 
+    /// Removes the first `count` packets.
+    pub fn remove_first(&mut self, count: usize) {
+        let removed = self.iter().take(count);
+        self.charged -= (removed.map(|packet| packet.len().max(PACKET_MIN_BYTES))).sum::<usize>();
+        let bytes = self.ends.drain(..count).next_back().unwrap_or(0);
+        self.bytes.drain(..bytes);
+        for end in &mut self.ends {
+            *end -= bytes;
+        }
+    }
+
     /// Removes all packets and keeps the allocation.
     pub fn clear(&mut self) {
         self.bytes.clear();

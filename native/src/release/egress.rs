@@ -52,7 +52,7 @@ impl<D: Device> Egress<D> {
 
     /// Releases the output of an acknowledged epoch, in order.
     pub fn release_epoch(&mut self, permit: &Acked, hold: &mut OutputBuffer) {
-        hold.settle(permit.epoch(), |log| self.emit_all(log));
+        hold.settle(permit.epoch(), |packet| self.emit(packet));
     }
 
     /// Releases all buffered output on entering solo mode.

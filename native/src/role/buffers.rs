@@ -24,6 +24,7 @@ pub(super) struct CaptureBuffers {
     pub(super) delta_cache: DeltaCache,
     pub(super) pending: PageSet,
     pub(super) captured: PageSet,
+    pub(super) overlapped: PageSet,
 }
 
 impl PrimaryBuffers {
@@ -39,6 +40,7 @@ impl PrimaryBuffers {
                 delta_cache: DeltaCache::new(sizes.for_guest(pages))?,
                 pending: PageSet::new(pages),
                 captured: PageSet::new(pages),
+                overlapped: PageSet::new(pages),
             },
             packet: vec![0; PACKET_MAX_BYTES].into_boxed_slice(),
         })

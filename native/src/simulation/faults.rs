@@ -71,6 +71,16 @@ fn detects_pages_lost_with_failed_checkpoint() {
 }
 
 #[test]
+fn detects_release_of_both_epochs_in_flight() {
+    assert_detected(Fault::ReleaseBothEpochs, &[OutputCommit]);
+}
+
+#[test]
+fn detects_pages_lost_with_an_overlapped_checkpoint() {
+    assert_detected(Fault::DropOverlappedPages, &[NoPageLost]);
+}
+
+#[test]
 fn detects_outdated_pre_copy() {
     assert_detected(Fault::KeepPreCopy, &[AtomicCheckpoint, NoPageLost]);
 }

@@ -10,8 +10,8 @@ use stateright::{Model, Property};
 
 use self::properties::properties;
 use self::state::{
-    Action, Frame, GENERATION, InFlight, Mode, PAGES, Primary, ReplicaState, Secondary, Snapshot,
-    State,
+    Action, Frame, GENERATION, InFlight, Mode, Overlapped, PAGES, Primary, ReplicaState, Secondary,
+    Snapshot, State,
 };
 
 /// Maximum number of guest actions.
@@ -40,6 +40,10 @@ pub enum Guard {
     ResendFailedPages,
     /// An initial sync starts with every page pending.
     InitialSyncSendsAll,
+    /// With two checkpoints in flight, the first ack releases only the earlier epoch.
+    ReleaseEarlierOnly,
+    /// The pages of both failed checkpoints become pending again.
+    ResendOverlappedPages,
 }
 
 /// Model parameters. `missing` is the disabled guard.
@@ -56,13 +60,17 @@ impl Primary {
     }
 
     fn capture_and_send(&mut self, fallback: bool, records: bool) {
-        let epoch = self.epoch + 1;
+        let epoch = self.in_flight.as_ref().map_or(self.epoch, |it| it.epoch) + 1;
+        self.overlapped = self.in_flight.as_ref().map(|_| Overlapped {
+            captured: self.captured,
+            packets: self.sealed.len(),
+        });
         std::mem::swap(&mut self.captured, &mut self.pending);
         self.pending = [false; PAGES];
         for page in 0..PAGES {
             self.captured[page] |= std::mem::take(&mut self.dirty[page]);
         }
-        self.sealed = std::mem::take(&mut self.open);
+        self.sealed.append(&mut self.open);
         let mut frames = vec![Frame::Begin {
             generation: GENERATION,
             epoch,
@@ -91,7 +99,8 @@ impl Primary {
 
     fn is_ready_for_checkpoint(&self) -> bool {
         self.mode == Mode::Guarded
-            && self.in_flight.is_none()
+            && self.overlapped.is_none()
+            && (self.in_flight.as_ref()).is_none_or(|it| !it.fallback && !self.open.is_empty())
             && !self.initial_sync
             && self.link.is_some()
             && self.outgoing.is_empty()
@@ -126,7 +135,7 @@ impl Protocol {
         let is_same = primary.mode == Mode::Guarded
             && primary.replica_holder
             && secondary.state == ReplicaState::InSync
-            && (secondary.epoch == primary.epoch || secondary.epoch == primary.epoch + 1);
+            && (primary.epoch..=primary.epoch + 2).contains(&secondary.epoch);
         if is_same {
             primary.epoch = secondary.epoch;
             secondary.next_epoch = Some(secondary.epoch + 1);
@@ -160,6 +169,13 @@ impl Protocol {
         if self.has_guard(Guard::ResendFailedPages) {
             for page in 0..PAGES {
                 primary.pending[page] |= primary.captured[page];
+            }
+        }
+        if let Some(earlier) = primary.overlapped.take()
+            && self.has_guard(Guard::ResendOverlappedPages)
+        {
+            for page in 0..PAGES {
+                primary.pending[page] |= earlier.captured[page];
             }
         }
         primary.captured = [false; PAGES];
@@ -250,8 +266,19 @@ impl Protocol {
         true
     }
 
-    fn take_ack(primary: &mut Primary, epoch: u8, seen: &mut u8) {
-        if primary.in_flight.as_ref().is_some_and(|f| f.epoch == epoch) {
+    fn take_ack(&self, primary: &mut Primary, epoch: u8, seen: &mut u8) {
+        if primary.overlapped.is_some() {
+            if let Some(earlier) = primary.overlapped.take_if(|_| epoch == primary.epoch + 1) {
+                primary.epoch = epoch;
+                let is_split = self.has_guard(Guard::ReleaseEarlierOnly);
+                let packets = if is_split {
+                    earlier.packets
+                } else {
+                    primary.sealed.len()
+                };
+                release(seen, &mut primary.sealed.drain(..packets).collect());
+            }
+        } else if primary.in_flight.as_ref().is_some_and(|f| f.epoch == epoch) {
             primary.in_flight = None;
             primary.epoch = epoch;
             primary.captured = [false; PAGES];
@@ -364,7 +391,7 @@ impl Model for Protocol {
             }
             Action::TakeAck => {
                 let epoch = state.to_primary.pop_front()?;
-                Self::take_ack(state.primary.as_mut()?, epoch, &mut state.seen);
+                self.take_ack(state.primary.as_mut()?, epoch, &mut state.seen);
             }
             Action::LoseLinkAtPrimary => self.lose_link_at_primary(&mut state),
             Action::LoseLinkAtSecondary => {

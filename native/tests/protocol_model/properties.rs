@@ -30,7 +30,11 @@ pub fn properties() -> Vec<Property<Protocol>> {
                 && primary.replica_holder
                 && secondary.state == ReplicaState::InSync;
             let knows = |page: usize| {
-                primary.dirty[page] || primary.pending[page] || primary.captured[page]
+                let is_overlapped = (primary.overlapped.iter()).any(|it| it.captured[page]);
+                primary.dirty[page]
+                    || primary.pending[page]
+                    || primary.captured[page]
+                    || is_overlapped
             };
             !is_ours
                 || (0..PAGES).all(|page| primary.ram[page] == secondary.ram[page] || knows(page))

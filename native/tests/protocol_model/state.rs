@@ -39,6 +39,14 @@ pub struct InFlight {
     pub commit_written: bool,
 }
 
+/// The earlier of two checkpoints in flight.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Overlapped {
+    pub captured: Pages,
+    /// Its packets are the first ones in `sealed`.
+    pub packets: usize,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Primary {
     pub ram: Ram,
@@ -53,6 +61,7 @@ pub struct Primary {
     pub sealed: Vec<u8>,
     pub initial_sync: bool,
     pub in_flight: Option<InFlight>,
+    pub overlapped: Option<Overlapped>,
     /// The current connection.
     pub link: Option<u8>,
     /// The secondary has started an initial sync from this engine instance.
@@ -137,6 +146,7 @@ impl State {
                 sealed: Vec::new(),
                 initial_sync: false,
                 in_flight: None,
+                overlapped: None,
                 link: None,
                 replica_holder: false,
                 outgoing: VecDeque::new(),

@@ -250,6 +250,7 @@ where
             delta_cache_pages: 4,
             initial_sync_chunk_pages: 4,
             assembly_bytes: 1 << 12,
+            distant_acks: Sizes::FULL.distant_acks,
         },
         shared_status: SharedStatus::new(first_status(&spec, id, &platform, 1), Alive::default()),
         events: EventSender::discarding().expect("create the event sender"),

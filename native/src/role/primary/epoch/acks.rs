@@ -17,6 +17,9 @@ impl<P: Ports> Primary<P> {
         engine: &mut Engine<P>,
         header: &Header,
     ) -> Result<(), LinkError> {
+        if self.handle_overlapped_ack(engine, header)? {
+            return Ok(());
+        }
         // Include bytes buffered in the transport, because their send time is unknown.
         let written = (self.peer.link()).map_or(0, |link| link.outgoing.bytes_written());
         let disks = self.guest.disks();
@@ -25,7 +28,9 @@ impl<P: Ports> Primary<P> {
         self.apply(engine, progress);
         engine.shared_status.record_ack(acked_at);
         // Do this after the release, so that it does not delay the output.
+        self.peer.record_ack(self.capture.captured.count());
         self.update_estimates(engine, &in_flight, acked_at);
+        self.store_delta_bases();
         self.capture.captured.clear();
         if let Some(link) = self.peer.link_mut()
             && !link.confirmed

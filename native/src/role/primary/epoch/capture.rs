@@ -24,7 +24,7 @@ impl<P: Ports> Primary<P> {
     /// Whether a checkpoint can be taken now.
     pub(in crate::role::primary) fn is_ready_for_checkpoint(&self) -> bool {
         matches!(self.output.mode(), Mode::Replicated)
-            && self.output.in_flight().is_none()
+            && (self.output.in_flight().is_none() || self.may_overlap())
             && !self.output.is_writing_back()
             && self.initial_sync.is_none()
             && self
@@ -74,6 +74,10 @@ impl<P: Ports> Primary<P> {
         &mut self,
         engine: &mut Engine<P>,
     ) -> Result<(), Fatal> {
+        if self.output.in_flight().is_some() {
+            self.begin_overlap();
+            return self.capture_and_send(engine, None, PreCopy::Skipped);
+        }
         match self.pre_copy(engine)? {
             PreCopy::Failed => Ok(()),
             pre_copy => self.capture_and_send(engine, None, pre_copy),
@@ -96,7 +100,7 @@ impl<P: Ports> Primary<P> {
         let is_first = fallback.is_some();
         let awaited = Awaited {
             generation: self.generation,
-            epoch: self.output.acked_epoch() + 1,
+            epoch: self.output.next_epoch(),
         };
         self.prepare_sending(engine);
         self.drain_before_pause(engine)?;
@@ -129,7 +133,7 @@ impl<P: Ports> Primary<P> {
             .seal(self.guest.disks(), awaited.epoch, is_first);
         let copied = self.send_remaining_disk_data(engine);
         self.ingress.start_epoch();
-        let opening = self.transaction_header(paused_at);
+        let opening = self.transaction_header(awaited, paused_at);
         stopwatch.lap(Part::Drain, engine.now());
         let collected = self.collect_captured(engine);
         let pages = self.capture.captured.count();
@@ -287,13 +291,13 @@ impl<P: Ports> Primary<P> {
     }
 
     /// Builds the transaction header for the paused guest. `requested_at` is the time of the stop request.
-    fn transaction_header(&self, requested_at: SystemTime) -> TransactionHeader {
+    fn transaction_header(&self, awaited: Awaited, requested_at: SystemTime) -> TransactionHeader {
         let captured_at = self.guest.stopped_at().unwrap_or(requested_at);
         let since_1970 = captured_at.duration_since(SystemTime::UNIX_EPOCH);
         let lag = self.guest.time().unwrap_or_default().lag;
         TransactionHeader {
-            // A checkpoint starts only after the previous epoch's output has been released.
-            released_epoch: self.output.acked_epoch(),
+            // The transaction carries all output of earlier epochs that has not been released.
+            released_epoch: awaited.epoch - 1,
             captured_ns: nanoseconds(since_1970.unwrap_or_default()),
             lag_ns: nanoseconds(lag),
             ended: self.lifecycle.is_powered_off(),

@@ -8,6 +8,7 @@ use crate::checkpoint::{
     Compression, DrainRate, EncodingSelector, LinkRate, UNKNOWN_LINK_NS_PER_BYTE,
 };
 use crate::fault::{Fault, is_injected};
+use crate::limits::SLOW_ACK;
 use crate::role::primary::{Engine, Ports, Primary};
 
 /// Cost estimates for checkpoint encoding.
@@ -17,6 +18,8 @@ pub struct EncodingCosts {
     link: LinkRate,
     /// Local cost per byte written, for copying and encryption. The peer pays a similar cost.
     writing: DrainRate,
+    /// The number of consecutive acks that took at least [`SLOW_ACK`].
+    pub slow_acks: u32,
 }
 
 impl EncodingCosts {
@@ -25,6 +28,7 @@ impl EncodingCosts {
             chooser: EncodingSelector::new(compression),
             link: LinkRate::with_prior(UNKNOWN_LINK_NS_PER_BYTE),
             writing: DrainRate::default(),
+            slow_acks: 0,
         }
     }
 
@@ -33,6 +37,19 @@ impl EncodingCosts {
         if bytes > 0 {
             self.writing.drained(bytes, ns);
         }
+    }
+
+    /// Records that a transaction of `bytes` was acknowledged `ns` after it was sent.
+    #[expect(clippy::cast_precision_loss, reason = "far below 2^52")]
+    fn acked(&mut self, bytes: u64, ns: u64) {
+        self.link.acked(bytes, ns);
+        let latency_ns = ns as f64 - bytes as f64 * self.link.ns_per_byte();
+        let is_slow = latency_ns >= SLOW_ACK.as_nanos() as f64;
+        self.slow_acks = if is_slow {
+            self.slow_acks.saturating_add(1)
+        } else {
+            0
+        };
     }
 
     /// Marginal cost of a byte. On a fast link, the local write cost dominates.
@@ -68,20 +85,18 @@ impl<P: Ports> Primary<P> {
         }
     }
 
-    /// Updates the cost estimates and the delta cache after an ack.
+    /// Updates the cost estimates after an ack.
     pub(super) fn update_estimates(
         &mut self,
         engine: &Engine<P>,
         in_flight: &InFlight,
         acked_at: Instant,
     ) {
-        self.peer.record_ack(self.capture.captured.count());
         if let Some((bytes, burst_from)) = in_flight.whole_burst() {
-            self.capture
-                .costs
-                .link
-                .acked(bytes, since(burst_from, acked_at));
+            (self.capture.costs).acked(bytes, since(burst_from, acked_at));
         }
+        self.policy
+            .set_distant(self.capture.costs.slow_acks >= engine.sizes.distant_acks);
         let ns_per_byte = self.capture.costs.ns_per_byte();
         let chooser = &mut self.capture.costs.chooser;
         chooser.link(ns_per_byte);
@@ -100,6 +115,10 @@ impl<P: Ports> Primary<P> {
                 .shared_status
                 .update(|status| status.encoding = Some(encoding));
         }
+    }
+
+    /// Makes the staged checkpoint the base for deltas. The secondary applies it before any later one on this link.
+    pub(super) fn store_delta_bases(&mut self) {
         if is_injected(Fault::StaleBase) && !self.output.acked_epoch().is_multiple_of(3) {
             return;
         }

@@ -6,7 +6,7 @@ use std::time::Instant;
 use crate::disk::Writes;
 use crate::release::{Awaited, Solo};
 
-/// The transaction that awaits its ack. There is at most one.
+/// A transaction that awaits its ack.
 #[derive(Debug)]
 pub struct InFlight {
     pub(super) awaited: Awaited,

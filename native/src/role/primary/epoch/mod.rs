@@ -1,12 +1,13 @@
 //! The checkpoint cycle. `pre_copy` and `capture` copy the guest's state. `send` and `encoding` transmit the copy.
 //! `output_commit` buffers the guest's output, handles the ack and releases the output. `acks` connects it to the
-//! rest of the primary.
+//! rest of the primary. `overlap` allows a second checkpoint in flight on a distant link.
 
 mod acks;
 mod capture;
 mod encoding;
 mod in_flight;
 mod output_commit;
+mod overlap;
 mod pause_timer;
 mod pre_copy;
 mod send;
@@ -35,6 +36,8 @@ pub(super) struct Capture {
     pending: PageSet,
     /// Pages of the checkpoint that is being captured or is in flight.
     captured: PageSet,
+    /// Pages of the earlier checkpoint while two are in flight.
+    overlapped: PageSet,
     /// Number of pages in the last checkpoint.
     last_pages: usize,
 }
@@ -47,6 +50,7 @@ impl Capture {
             costs: EncodingCosts::new(compression),
             pending: buffers.pending,
             captured: buffers.captured,
+            overlapped: buffers.overlapped,
             last_pages: 0,
         }
     }
@@ -82,6 +86,7 @@ impl Capture {
             self.delta_cache.forget();
         }
         self.costs.reset_link_rate(None);
+        self.costs.slow_acks = 0;
     }
 
     pub(super) fn mark_all_pending(&mut self) {
@@ -154,6 +159,10 @@ impl Capture {
         if !is_injected(Fault::DropPendingPages) {
             self.pending.union_with(&self.captured);
         }
+        if !is_injected(Fault::DropOverlappedPages) {
+            self.pending.union_with(&self.overlapped);
+        }
         self.captured.clear();
+        self.overlapped.clear();
     }
 }

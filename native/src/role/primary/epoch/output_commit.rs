@@ -7,6 +7,7 @@
 //! ```
 //! Packets follow the durable disk writes of their epoch. With `flush=memory` they are released at the ack instead.
 //! The next checkpoint always waits for the write-back. Entering solo mode also writes back before it releases.
+//! An epoch without disk writes has no write-back, so the next checkpoint may start before its ack (`overlap.rs`).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,6 +18,7 @@ use crate::clock::Clock;
 use crate::disk::{Storage, Writes};
 use crate::fault::{Fault, is_injected};
 use crate::interfaces::agent_bytes;
+use crate::limits::OVERLAP_OUTPUT_BYTES;
 use crate::link::LinkError;
 use crate::output_buffer::OutputBuffer;
 use crate::release::{Acked, Awaited, Device, Egress, Solo};
@@ -30,7 +32,10 @@ pub struct OutputCommit {
     /// Last acknowledged epoch of this generation.
     acked_epoch: u64,
     buffer: OutputBuffer,
+    /// The latest transaction that awaits its ack.
     in_flight: Option<InFlight>,
+    /// The transaction before it, if that also awaits its ack, and the arrival of its oldest packet.
+    overlapped: Option<(InFlight, Option<Instant>)>,
     write_back: Option<WriteBack>,
     peer_disks: PeerDisks,
     /// Arrival of the oldest packet of the running epoch.
@@ -95,6 +100,7 @@ impl OutputCommit {
             acked_epoch: 0,
             buffer,
             in_flight: None,
+            overlapped: None,
             write_back: None,
             peer_disks: PeerDisks::Unknown,
             open_since: None,
@@ -125,6 +131,21 @@ impl OutputCommit {
 
     pub fn in_flight(&self) -> Option<&InFlight> {
         self.in_flight.as_ref()
+    }
+
+    /// The epoch that the next checkpoint ends.
+    pub(super) fn next_epoch(&self) -> u64 {
+        let in_flight = self.in_flight.as_ref();
+        in_flight.map_or(self.acked_epoch, |it| it.awaited.epoch) + 1
+    }
+
+    /// Whether exactly one transaction is in flight, and its ack alone will release its output.
+    pub(super) fn may_overlap(&self) -> bool {
+        self.overlapped.is_none()
+            && self.buffer.sealed().bytes() <= OVERLAP_OUTPUT_BYTES
+            && !matches!(self.peer_disks, PeerDisks::Awaited(_))
+            && (self.in_flight.as_ref())
+                .is_some_and(|it| it.fallback.is_none() && !it.last && it.writes.is_empty())
     }
 
     /// Whether an acknowledged epoch is waiting for its disk writes to become durable.
@@ -184,6 +205,11 @@ impl OutputCommit {
 
     /// Ends the paused guest's epoch and returns its disk writes. The `first` checkpoint also enables write buffering.
     pub(super) fn seal(&mut self, disks: &impl Storage, epoch: u64, first: bool) -> Arc<Writes> {
+        if let Some(earlier) = self.in_flight.take() {
+            // It has no disk writes.
+            disks.unseal();
+            self.overlapped = Some((earlier, self.sealed_since.take()));
+        }
         self.buffer.seal(epoch);
         self.seal_arrivals();
         if first {
@@ -223,7 +249,8 @@ impl OutputCommit {
             begins_at,
             commit_ends_at: None,
             burst_from: None,
-            written_at: None,
+            // The earlier ack is due first.
+            written_at: self.overlapped.as_ref().and_then(|(it, _)| it.written_at),
         });
     }
 
@@ -251,6 +278,34 @@ impl OutputCommit {
         let now = clock.now();
         let written_at = *in_flight.written_at.get_or_insert(now);
         Some((now.saturating_duration_since(written_at), now))
+    }
+
+    /// Validates the ack of the earlier of two transactions, and releases its output. Returns that transaction, or `None` if
+    /// only one is in flight.
+    pub(super) fn acknowledge_overlapped<P: Ports>(
+        &mut self,
+        engine: &mut Engine<P>,
+        disks: &impl Storage,
+        header: &Header,
+    ) -> Result<Option<InFlight>, LinkError> {
+        let Some((earlier, _)) = &self.overlapped else {
+            return Ok(None);
+        };
+        let permit =
+            Acked::from_frame(header, earlier.awaited).ok_or(LinkError::UnexpectedFrame {
+                found: FrameKind::Ack,
+                state: "an earlier transaction is in flight",
+            })?;
+        self.acked_epoch = permit.epoch();
+        disks.start_writeback(&permit);
+        engine.egress.release_epoch(&permit, &mut self.buffer);
+        if let Some(later) = &mut self.in_flight {
+            later.written_at = None;
+        }
+        Ok(self.overlapped.take().map(|(earlier, since)| {
+            record_output_delay(engine, since);
+            earlier
+        }))
     }
 
     /// Validates an ack and starts the write-back of its epoch. The link has `written` bytes so far. Returns the
@@ -322,7 +377,7 @@ impl OutputCommit {
         if let Mode::EnteringSolo(permit) = &self.mode {
             engine.egress.release_all(permit, &mut self.buffer);
             self.seal_arrivals();
-            self.record_output_delay(engine);
+            record_output_delay(engine, self.sealed_since.take());
             if let Mode::EnteringSolo(permit) = std::mem::replace(&mut self.mode, Mode::Replicated)
             {
                 self.mode = Mode::Solo(permit);
@@ -334,17 +389,10 @@ impl OutputCommit {
 
     fn release_epoch<P: Ports>(&mut self, engine: &mut Engine<P>, permit: &Acked) {
         engine.egress.release_epoch(permit, &mut self.buffer);
-        self.record_output_delay(engine);
+        record_output_delay(engine, self.sealed_since.take());
     }
 
-    fn record_output_delay<P: Ports>(&mut self, engine: &mut Engine<P>) {
-        if let Some(since) = self.sealed_since.take() {
-            let delay = engine.now().saturating_duration_since(since);
-            engine.statistics.record_output_delay(delay);
-        }
-    }
-
-    /// Rolls back the transaction in flight, whose output joins the next epoch (I5). Returns `None` if there is none. A
+    /// Rolls back the transactions in flight, whose output joins the next epoch (I5). Returns `None` if there is none. A
     /// primary that was solo returns to solo mode if the `sent` bytes cannot include the commit frame.
     pub(super) fn roll_back<P: Ports>(
         &mut self,
@@ -353,6 +401,9 @@ impl OutputCommit {
         sent: u64,
     ) -> Option<Progress> {
         let in_flight = self.in_flight.take()?;
+        if let Some((_, since)) = self.overlapped.take() {
+            self.sealed_since = since.or(self.sealed_since);
+        }
         self.buffer.unseal();
         disks.unseal();
         let may_be_delivered =
@@ -374,5 +425,41 @@ impl OutputCommit {
         self.forget_peer_disks();
         self.mode = Mode::EnteringSolo(permit);
         self.release_if_durable(engine, disks)
+    }
+}
+
+/// Records the delay of released output whose oldest packet arrived at `since`.
+fn record_output_delay<P: Ports>(engine: &mut Engine<P>, since: Option<Instant>) {
+    if let Some(since) = since {
+        let delay = engine.now().saturating_duration_since(since);
+        engine.statistics.record_output_delay(delay);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn in_flight(writes: Writes, last: bool) -> OutputCommit {
+        let mut output = OutputCommit::new(Mode::Replicated, OutputBuffer::new(1 << 16));
+        let awaited = Awaited {
+            generation: 1,
+            epoch: 1,
+        };
+        output.begin_transaction(awaited, Arc::new(writes), None, last, 0);
+        output
+    }
+
+    /// With `flush=strict`, the output of any other epoch must also wait for the disks.
+    #[test]
+    fn only_an_epoch_without_disk_data_may_be_overlapped() {
+        assert!(in_flight(Writes::new(1), false).may_overlap());
+        assert!(!in_flight(Writes::new(1), true).may_overlap());
+        let mut writes = Writes::new(1);
+        writes.zero(0, 0..512, false);
+        assert!(!in_flight(writes, false).may_overlap());
+        let mut resynced = in_flight(Writes::new(1), false);
+        resynced.peer_disks = PeerDisks::Awaited(1);
+        assert!(!resynced.may_overlap());
     }
 }

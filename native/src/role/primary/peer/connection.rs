@@ -149,11 +149,9 @@ impl<P: Ports> Primary<P> {
             && replica.generation == self.generation
             // The epoch was unbounded during shutdown. It may exceed the secondary's transaction size limit.
             && !(self.lifecycle.is_shutting_down() && self.policy.is_large());
-        // The secondary is one epoch ahead if its ack was lost. That epoch's output is released with the next epoch.
-        (ours
-            && (replica.epoch == self.output.acked_epoch()
-                || replica.epoch == self.output.acked_epoch() + 1))
-            .then_some(replica.epoch)
+        // The secondary is up to two epochs ahead if their acks were lost. Their output is released with the next epoch.
+        let acked = self.output.acked_epoch();
+        (ours && (acked..=acked + 2).contains(&replica.epoch)).then_some(replica.epoch)
     }
 
     fn begin_initial_sync(&mut self, engine: &mut Engine<P>, welcome: &Welcome) {

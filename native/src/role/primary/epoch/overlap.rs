@@ -1,0 +1,47 @@
+//! A second checkpoint in flight. On a distant link, a reply would otherwise wait for the ack of the previous checkpoint before its
+//! own could start.
+//!
+//! The secondary keeps the output and the disk writes of its last epoch only. The second transaction therefore repeats the
+//! output of the first, and the first must have no disk writes. The secondary cannot tell that the two overlapped.
+
+use crate::checkpoint::Commit;
+use crate::guest::Devices;
+use crate::link::LinkError;
+use crate::role::primary::{Engine, Ports, Primary};
+use crate::wire::Header;
+
+impl<P: Ports> Primary<P> {
+    /// Whether a checkpoint may start before the ack of the one in flight.
+    pub(super) fn may_overlap(&self) -> bool {
+        self.policy.wants_overlap()
+            && self.policy.tuning().commit == Commit::Pipelined
+            && self.output.may_overlap()
+            && self.peer.link().is_some_and(|link| link.confirmed)
+            && !self.pause_reasons.any()
+            && !self.lifecycle.is_halted()
+            && !self.is_leaving()
+    }
+
+    /// Frees the staging area and the set of captured pages for the second checkpoint.
+    pub(super) fn begin_overlap(&mut self) {
+        self.store_delta_bases();
+        let capture = &mut self.capture;
+        std::mem::swap(&mut capture.captured, &mut capture.overlapped);
+    }
+
+    /// Handles the ack of the earlier checkpoint. Returns false if only one is in flight.
+    pub(super) fn handle_overlapped_ack(
+        &mut self,
+        engine: &mut Engine<P>,
+        header: &Header,
+    ) -> Result<bool, LinkError> {
+        let (disks, acked_at) = (self.guest.disks(), engine.now());
+        let Some(earlier) = self.output.acknowledge_overlapped(engine, disks, header)? else {
+            return Ok(false);
+        };
+        self.peer.record_ack(self.capture.overlapped.count());
+        self.update_estimates(engine, &earlier, acked_at);
+        self.capture.overlapped.clear();
+        Ok(true)
+    }
+}
