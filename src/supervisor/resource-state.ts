@@ -6,7 +6,7 @@ import { offeredScore } from './cluster/score-attribute.js';
 import type { Phase } from './health/decide-monitor.js';
 import type { EngineSession, SessionOwner } from './process/engine-session.js';
 import { GuestHealth } from './health/guest-health.js';
-import { diskFailoverTarget } from './health/hanging-disks.js';
+import { diskFailoverTarget, readAwaitsFailover } from './health/hanging-disks.js';
 import { LocalEngine, type EarlierEngine, type LocalEngineParts } from './process/local-engine.js';
 import { SerialQueue } from '../common/serial-queue.js';
 import { OutdateRequest } from './cluster/outdate-request.js';
@@ -222,7 +222,9 @@ export class ResourceState {
     await this.bootWatch.apply(session, engine, offeredScore(this.#parts.score.wanted) !== null);
     await this.local.record();
     const failoverNode = await diskFailoverTarget(this.#parts.launch, engine);
-    if (failoverNode !== undefined)
+    if (failoverNode === undefined) return;
+    // The cluster tools take time. The guest may have received the error or lost its replica since.
+    if (!engine.disks_unreadable || readAwaitsFailover(await this.local.observe(session)))
       this.abandon(
         new AgentError(
           'engine-failed',

@@ -1,8 +1,8 @@
 //! The delta cache: the secondary's committed versions of hot pages and of the device state.
 //!
-//! The primary updates the cache from each acknowledged transaction. Only one transaction is in flight at a time, so the
-//! secondary has committed every base that the next one uses. A failed transaction closes the connection. Each connection
-//! starts with an empty cache.
+//! The primary updates the cache from each transaction before it starts the next. The secondary commits them in order, so it
+//! has every base that a transaction uses. A failed transaction closes the connection. Each connection starts with an empty
+//! cache.
 
 use std::io;
 
@@ -64,7 +64,7 @@ impl DeltaCache {
         })
     }
 
-    /// Caches the device state of the transaction that was just acknowledged.
+    /// Caches the device state of the last transaction.
     pub fn store_device_state(&mut self, state: &[u8]) {
         self.device_state.clear();
         self.device_state.extend_from_slice(state);
@@ -81,7 +81,7 @@ impl DeltaCache {
         })
     }
 
-    /// Caches the pages of the transaction that was just acknowledged. `runs` locates them in `body`.
+    /// Caches the pages of the last transaction. `runs` locates them in `body`.
     pub fn note(&mut self, body: &[u8], runs: &[CapturedRun]) {
         self.now += 1;
         let total: usize = runs.iter().map(|run| run.pages as usize).sum();

@@ -77,6 +77,11 @@ impl SharedStatus {
         (self.shared.acked_after_ms).store(waited_ms, Ordering::Relaxed);
     }
 
+    /// Records the wait of the earlier of two checkpoints in flight.
+    pub fn record_ack_wait(&self, waited: Duration) {
+        (self.shared.acked_after_ms).store(millis(waited), Ordering::Relaxed);
+    }
+
     /// Forgets the checkpoint after a disconnection.
     pub fn forget_checkpoint(&self) {
         (self.shared.captured_ms).store(NO_CHECKPOINT, Ordering::Relaxed);

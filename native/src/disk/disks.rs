@@ -79,7 +79,9 @@ fn is_in_flight(shared: &Shared) -> bool {
     let state = shared.lock();
     let waits = state.is_behind() || state.through > 0 || state.is_failing();
     drop(state);
-    waits || shared.stores.iter().any(Store::is_busy)
+    waits
+        || shared.stores.iter().any(Store::is_busy)
+        || shared.alive.get().is_some_and(Alive::is_unreadable)
 }
 
 impl Disks {

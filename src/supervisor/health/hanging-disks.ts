@@ -16,6 +16,11 @@ export function disksHang({
   return role === 'primary' && !disks_refuse && disks_wait_ms >= limits.disk_stall_ms;
 }
 
+/** Whether the other copy of a replicated disk could still hide a failed read from the guest. */
+export function readAwaitsFailover(engine: Pick<EngineStatus, 'state' | 'disks_unreadable'>): boolean {
+  return engine.disks_unreadable && engine.state === 'protected';
+}
+
 /**
  * Returns a failover target if the local disks have hung or failed for too long, or if a read of a replicated disk has
  * failed. The target must have a replica and report that it reaches the disks. Without such a node the fault is probably in
@@ -25,11 +30,11 @@ export async function diskFailoverTarget(
   { resource, node }: { readonly resource: string; readonly node: string },
   engine: Pick<EngineStatus, 'state' | 'disks_wait_ms' | 'disks_refuse' | 'disks_unreadable'>,
 ): Promise<string | undefined> {
-  const { state, disks_wait_ms, disks_refuse, disks_unreadable } = engine;
+  const { state, disks_wait_ms, disks_refuse } = engine;
   // An unprotected guest has no replica.
   if (state !== 'protected' && state !== 'frozen') return undefined;
   const isStuck = disks_wait_ms >= (disks_refuse ? limits.disk_errors_ms : limits.guest_disks_ms);
-  if (!isStuck && !(disks_unreadable && state === 'protected')) return undefined;
+  if (!isStuck && !readAwaitsFailover(engine)) return undefined;
   const scores = await queryAttributes(scoreAttribute(resource));
   const target = [...scores].find(([other, score]) => other !== node && Number(score) >= READY)?.[0];
   if (isStuck || target === undefined) return target;

@@ -250,7 +250,8 @@ where
             delta_cache_pages: 4,
             initial_sync_chunk_pages: 4,
             assembly_bytes: 1 << 12,
-            distant_acks: Sizes::FULL.distant_acks,
+            // The primary's oracle awaits one ack at a time. The simulator covers two.
+            distant_acks: u32::MAX,
         },
         shared_status: SharedStatus::new(first_status(&spec, id, &platform, 1), Alive::default()),
         events: EventSender::discarding().expect("create the event sender"),

@@ -111,7 +111,7 @@ impl WriteBuffer {
 
     /// Merges the sealed epoch back into the current one after its transaction failed.
     pub fn unseal(&mut self) {
-        if let Some((_, writes)) = self.sealed.take() {
+        if let Some((_, writes)) = self.sealed.take().filter(|(_, writes)| !writes.is_empty()) {
             let later = std::mem::replace(&mut self.open, Arc::unwrap_or_clone(writes));
             self.open.append(later);
         }

@@ -110,6 +110,7 @@ fn failed_read_of_a_replicated_disk_waits_for_a_failover_and_marks_the_range() {
             assert!(!request.is_finished(), "the error must wait");
             std::thread::sleep(std::time::Duration::from_millis(1));
         }
+        assert!(disks.work().is_in_flight(), "QEMU's stop must not time out");
         assert_eq!(request.join().expect("no panic"), Err(Failure::Io));
     });
     assert!(!alive.is_unreadable());

@@ -15,6 +15,8 @@ impl<P: Ports> Primary<P> {
     pub(super) fn may_overlap(&self) -> bool {
         self.policy.wants_overlap()
             && self.policy.tuning().commit == Commit::Pipelined
+            // Sending a large epoch would delay the output of the first.
+            && !self.policy.is_large()
             && self.output.may_overlap()
             && self.peer.link().is_some_and(|link| link.confirmed)
             && !self.pause_reasons.any()
@@ -25,6 +27,8 @@ impl<P: Ports> Primary<P> {
     /// Frees the staging area and the set of captured pages for the second checkpoint.
     pub(super) fn begin_overlap(&mut self) {
         self.store_delta_bases();
+        // The secondary applies the first checkpoint before it accepts the second.
+        self.peer.record_ack(self.capture.captured.count());
         let capture = &mut self.capture;
         std::mem::swap(&mut capture.captured, &mut capture.overlapped);
     }
@@ -39,7 +43,9 @@ impl<P: Ports> Primary<P> {
         let Some(earlier) = self.output.acknowledge_overlapped(engine, disks, header)? else {
             return Ok(false);
         };
-        self.peer.record_ack(self.capture.overlapped.count());
+        if let Some((_, sent_at)) = earlier.whole_burst() {
+            (engine.shared_status).record_ack_wait(acked_at.saturating_duration_since(sent_at));
+        }
         self.update_estimates(engine, &earlier, acked_at);
         self.capture.overlapped.clear();
         Ok(true)
