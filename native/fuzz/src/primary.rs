@@ -151,7 +151,7 @@ impl Host {
 
     /// Sends one guest packet and steps the primary until it is idle. `heard` describes the frame received in the first
     /// step.
-    fn start_writeback(&mut self, mut heard: Option<(u8, (u64, u64))>) {
+    fn settle(&mut self, mut heard: Option<(u8, (u64, u64))>) {
         let is_over = self.model.borrow().over;
         self.model.borrow_mut().sent += u64::from(!is_over);
         for _ in 0..TURNS_MAX {
