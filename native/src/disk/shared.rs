@@ -257,7 +257,22 @@ impl Shared {
 
     /// Waits until a guest's write may proceed or the disks are dropped.
     pub fn admit_write(&self) -> MutexGuard<'_, State> {
-        let mut state = self.lock();
+        let state = self.await_next_epoch(self.lock());
+        let waits = |state: &mut State| !state.has_ended && state.blocks_writes();
+        (self.changed.wait_while(state, waits)).unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Delays the completion of the last flush that fits into the epoch, if the disks are still busy with the previous one. The
+    /// guest's next write would join this epoch when QEMU drains its I/O, and would need a further flush.
+    pub fn delay_flush(&self) {
+        let state = self.lock();
+        if state.buffer.charged() > state.buffer.charged_to_epoch() || state.storing.is_some() {
+            drop(self.await_next_epoch(state));
+        }
+    }
+
+    /// Waits while the epoch is at its limits.
+    fn await_next_epoch<'a>(&self, mut state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
         if state.delays_writes() {
             state.delayed += 1;
             self.wake.signal();
@@ -272,8 +287,7 @@ impl Shared {
                 self.changed.notify_all();
             }
         }
-        let waits = |state: &mut State| !state.has_ended && state.blocks_writes();
-        (self.changed.wait_while(state, waits)).unwrap_or_else(PoisonError::into_inner)
+        state
     }
 
     /// Waits until `condition` is false or the disks are dropped.

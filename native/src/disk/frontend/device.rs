@@ -205,6 +205,7 @@ impl Medium for Device<'_> {
             |writes| writes.flush(self.number),
             |store| self.retry(FLUSH, stops, || store.flush()),
         );
+        self.shared.delay_flush();
         // Only an I/O error loses data. After `ENOSPC`, the data is kept until space is available.
         if flushed == Err(Failure::Io) {
             let mut state = self.shared.lock();

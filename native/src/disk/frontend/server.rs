@@ -102,12 +102,11 @@ impl<M: Medium> Server<'_, M> {
             };
             // Keep the lock for a buffered write, which is cheaper than waking another worker.
             let _still_receives = match request.command {
-                Ok(
-                    Command::Write { .. }
-                    | Command::Zero { .. }
-                    | Command::Trim { .. }
-                    | Command::Flush,
-                ) if self.medium.is_instant() => Some(requests),
+                Ok(Command::Write { .. } | Command::Zero { .. } | Command::Trim { .. })
+                    if self.medium.is_instant() =>
+                {
+                    Some(requests)
+                }
                 _ => {
                     drop(requests);
                     None

@@ -81,6 +81,14 @@ fn writer_waits_for_a_checkpoint_once_the_epoch_has_its_flushes() {
     assert_eq!(disks.seal(1).load().flushes, 2);
     disks.drain(false);
     assert!(disk.is_instant());
+    // While that epoch is not stored, the flush itself waits.
+    thread::scope(|scope| {
+        let writer = scope.spawn(commit);
+        until("the request for a checkpoint", || disks.wants_checkpoint());
+        disks.drain(true);
+        writer.join().expect("no panic");
+    });
+    assert_eq!(disks.shared.lock().buffer.load().flushes, 1);
 }
 
 #[test]
