@@ -152,6 +152,9 @@ pub const DISK_ZEROES_BYTES: usize = 1 << 20;
 pub const DISK_CLEAR_BYTES: u64 = 128 << 20;
 /// Longest delay of a guest's write for a slow disk. The guest must not time out while no checkpoint is possible.
 pub const DISK_DELAY_MAX: Duration = Duration::from_secs(1);
+/// The usual time from the start of a pause until the vCPUs have stopped. A delayed disk request completes only then, because the
+/// guest would otherwise add further requests to the epoch.
+pub const VCPU_STOP_TIME: Duration = Duration::from_micros(600);
 /// How long a failed read of a replicated disk waits for the supervisor to fail over. All guest output waits too.
 pub const DISK_FAILOVER_WAIT: Duration = Duration::from_secs(5);
 /// The least time between the starts of two such waits, so that a bad disk does not stall a guest that cannot fail over.

@@ -16,6 +16,7 @@ use super::writeback::writes::Writes;
 use crate::alive::Alive;
 use crate::limits::{
     DISK_DELAY_MAX, DISK_FAILOVER_WAIT, DISK_FAILOVER_WAIT_INTERVAL, DISK_RETRY_INTERVAL,
+    VCPU_STOP_TIME,
 };
 use crate::wake::Wake;
 
@@ -272,7 +273,7 @@ impl Shared {
     }
 
     /// Waits while the epoch is at its limits.
-    fn await_next_epoch<'a>(&self, mut state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
+    fn await_next_epoch<'a>(&'a self, mut state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
         if state.delays_writes() {
             state.delayed += 1;
             self.wake.signal();
@@ -285,6 +286,10 @@ impl Shared {
             if state.delays_writes() {
                 state.is_epoch_overdue = true;
                 self.changed.notify_all();
+            } else if state.is_drained {
+                drop(state);
+                std::thread::sleep(VCPU_STOP_TIME);
+                return self.lock();
             }
         }
         state
