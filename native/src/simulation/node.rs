@@ -183,7 +183,8 @@ impl Node {
                 delta_cache_pages: 16,
                 initial_sync_chunk_pages: 3,
                 assembly_bytes: 1 << 12,
-                distant_acks: if world.one_in(2) { 0 } else { 2 },
+                // A third of the engines always allow a second checkpoint in flight.
+                distant_acks: if staging_pages == 16 { 0 } else { 32 },
             },
             shared_status,
             events: mock_control.events(),

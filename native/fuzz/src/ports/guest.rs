@@ -9,8 +9,8 @@ use std::time::SystemTime;
 use kemari_engine::clock::Clock;
 use kemari_engine::guest::qemu::qmp::QmpError;
 use kemari_engine::guest::{
-    AfterSave, CapturedAt, Devices, GuestError, GuestEvent, GuestTime, Memory, Network,
-    RunControl, RunState, Vm,
+    AfterSave, CapturedAt, Devices, GuestError, GuestEvent, GuestTime, Memory, Network, RunControl,
+    RunState, Vm,
 };
 use kemari_engine::limits::PAGE_BYTES;
 use kemari_engine::page_set::PageSet;
