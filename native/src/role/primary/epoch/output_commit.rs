@@ -9,12 +9,18 @@
 //! The next checkpoint always waits for the write-back. Entering solo mode also writes back before it releases.
 //! An epoch without disk writes has no write-back, so the next checkpoint may start before its ack (`overlap.rs`).
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+mod mode;
+#[cfg(test)]
+mod tests;
+mod timing;
 
+use std::sync::Arc;
+use std::time::Instant;
+
+pub use self::mode::Mode;
+use self::timing::record_output_delay;
 use super::in_flight::InFlight;
 use crate::checkpoint::Flush;
-use crate::clock::Clock;
 use crate::disk::{Storage, Writes};
 use crate::fault::{Fault, is_injected};
 use crate::interfaces::agent_bytes;
@@ -42,21 +48,6 @@ pub struct OutputCommit {
     open_since: Option<Instant>,
     /// Arrival of the oldest unreleased packet of earlier epochs. A rollback keeps it.
     sealed_since: Option<Instant>,
-}
-
-/// Determines when guest output may be released.
-#[derive(Debug)]
-pub enum Mode {
-    /// No replica exists. Output is released immediately.
-    Solo(Solo),
-    /// Changing to `Solo`. Output is buffered until the buffered disk writes are durable.
-    EnteringSolo(Solo),
-    /// Output is buffered until its epoch is acknowledged.
-    Replicated,
-    /// Demoted without a replica. The only copy of the guest is paused.
-    Parked,
-    /// The guest has powered off.
-    Ended,
 }
 
 /// The effects of a transition that concern the rest of the primary.
@@ -108,10 +99,6 @@ impl OutputCommit {
         }
     }
 
-    pub fn mode(&self) -> &Mode {
-        &self.mode
-    }
-
     pub fn acked_epoch(&self) -> u64 {
         self.acked_epoch
     }
@@ -153,35 +140,9 @@ impl OutputCommit {
         self.write_back.is_some()
     }
 
-    /// Drops all further output, because the guest has powered off.
-    pub fn end(&mut self) {
-        self.mode = Mode::Ended;
-    }
-
-    /// Drops all further output until [`Self::unpark`].
-    pub fn park(&mut self) {
-        self.mode = Mode::Parked;
-    }
-
-    /// Returns a parked guest to solo mode.
-    pub fn unpark(&mut self, permit: Solo) {
-        self.mode = Mode::Solo(permit);
-    }
-
     /// Stops waiting for the secondary's disks. They may diverge from the local disks from now on.
     pub fn forget_peer_disks(&mut self) {
         self.peer_disks = PeerDisks::Unknown;
-    }
-
-    /// Leaves solo mode for the first checkpoint. Returns the permit, which is needed if that checkpoint fails.
-    pub(super) fn start_buffering(&mut self) -> Option<Solo> {
-        match std::mem::replace(&mut self.mode, Mode::Replicated) {
-            Mode::Solo(permit) => Some(permit),
-            other => {
-                self.mode = other;
-                None
-            }
-        }
     }
 
     /// Buffers an outgoing packet, or releases it immediately in solo mode.
@@ -191,16 +152,6 @@ impl OutputCommit {
             Mode::Replicated | Mode::EnteringSolo(_) => self.buffer.push(packet),
             Mode::Parked | Mode::Ended => {}
         }
-    }
-
-    /// Records that packets were buffered at `now`.
-    pub fn note_buffered(&mut self, now: Instant) {
-        self.open_since.get_or_insert(now);
-    }
-
-    /// Adds the running epoch's packets to those whose delay the next release reports.
-    fn seal_arrivals(&mut self) {
-        self.sealed_since = self.sealed_since.or(self.open_since.take());
     }
 
     /// Ends the paused guest's epoch and returns its disk writes. The `first` checkpoint also enables write buffering.
@@ -252,32 +203,6 @@ impl OutputCommit {
             // The earlier ack is due first.
             written_at: self.overlapped.as_ref().and_then(|(it, _)| it.written_at),
         });
-    }
-
-    /// Records the start time of a transaction that is sent in one burst.
-    pub(super) fn record_burst(&mut self, began: Instant) {
-        if let Some(in_flight) = &mut self.in_flight {
-            in_flight.burst_from = Some(began);
-        }
-    }
-
-    /// Records the stream offset at which the commit frame ends. Returns the size of the transaction.
-    pub(super) fn record_commit(&mut self, end: u64) -> Option<u64> {
-        let in_flight = self.in_flight.as_mut()?;
-        in_flight.commit_ends_at = Some(end);
-        Some(end - in_flight.begins_at)
-    }
-
-    /// How long the ack has been outstanding, and the current time. The timer starts once the `sent` bytes
-    /// include the commit frame.
-    pub fn ack_wait(&mut self, sent: u64, clock: &impl Clock) -> Option<(Duration, Instant)> {
-        let in_flight = self.in_flight.as_mut()?;
-        if !in_flight.may_be_delivered(sent) {
-            return None;
-        }
-        let now = clock.now();
-        let written_at = *in_flight.written_at.get_or_insert(now);
-        Some((now.saturating_duration_since(written_at), now))
     }
 
     /// Validates the ack of the earlier of two transactions, and releases its output. Returns that transaction, or `None` if
@@ -425,41 +350,5 @@ impl OutputCommit {
         self.forget_peer_disks();
         self.mode = Mode::EnteringSolo(permit);
         self.release_if_durable(engine, disks)
-    }
-}
-
-/// Records the delay of released output whose oldest packet arrived at `since`.
-fn record_output_delay<P: Ports>(engine: &mut Engine<P>, since: Option<Instant>) {
-    if let Some(since) = since {
-        let delay = engine.now().saturating_duration_since(since);
-        engine.statistics.record_output_delay(delay);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn in_flight(writes: Writes, last: bool) -> OutputCommit {
-        let mut output = OutputCommit::new(Mode::Replicated, OutputBuffer::new(1 << 16));
-        let awaited = Awaited {
-            generation: 1,
-            epoch: 1,
-        };
-        output.begin_transaction(awaited, Arc::new(writes), None, last, 0);
-        output
-    }
-
-    /// With `flush=strict`, the output of any other epoch must also wait for the disks.
-    #[test]
-    fn only_an_epoch_without_disk_data_may_be_overlapped() {
-        assert!(in_flight(Writes::new(1), false).may_overlap());
-        assert!(!in_flight(Writes::new(1), true).may_overlap());
-        let mut writes = Writes::new(1);
-        writes.zero(0, 0..512, false);
-        assert!(!in_flight(writes, false).may_overlap());
-        let mut resynced = in_flight(Writes::new(1), false);
-        resynced.peer_disks = PeerDisks::Awaited(1);
-        assert!(!resynced.may_overlap());
     }
 }
