@@ -119,6 +119,10 @@ KEMARI_INTERRUPT_FIRMWARE:
     movl $0x42, %fs:8(%ebx)
     movl $0, %fs:12(%ebx)
     out_to (.LVIRTIO+8), (.LRING>>12), %eax
+    mov $(.LVIRTIO+12), %dx         # the available ring follows the descriptors, whose number depends on QEMU's version
+    in %dx, %ax
+    shl $4, %ax
+    mov %ax, %si
     out_to (.LVIRTIO+22), 0, %ax    # the queue uses that entry
     out_to (.LVIRTIO+18), 7, %al    # DRIVER_OK
     movl $.LREQUEST, .LRING         # descriptors of a read of sector 0: header, then data and status
@@ -139,7 +143,7 @@ KEMARI_INTERRUPT_FIRMWARE:
     await_step 0
     call .Lsleep
     begin_step 2
-    incw .LRING+0x1002              # every slot of the available ring names descriptor 0
+    incw .LRING+2(%si)              # every slot of the available ring names descriptor 0
     out_to (.LVIRTIO+16), 0, %ax
     await_step 2
     call .Lsleep
