@@ -212,6 +212,8 @@ pub struct Machine {
     pub cmdline: String,
     /// The serial console log. It is not buffered, so it can show epochs that are later rolled back.
     pub console_log: PathBuf,
+    /// The value of `TZ` for a real-time clock that starts in local time. The device state carries the time after that.
+    pub rtc_timezone: Option<String>,
     /// Network interfaces. At least one is required.
     pub interfaces: Vec<Interface>,
     /// Disks, indexed by disk number.

@@ -106,6 +106,7 @@ function machineOf(vm: Vm, values: ParameterValues, paths: ResourcePaths): Machi
     video: vm.video ? { ...vm.video, firmware: videoBios() } : null,
     vnc: vm.vnc ? { address: vm.vnc.address, port: vm.vnc.port ?? null } : null,
     qemu_arguments: [...vm.qemu_arguments],
+    ...(vm.rtc_timezone !== undefined && { rtc_timezone: vm.rtc_timezone }),
     ...(vm.firmware_format && { firmware_format: vm.firmware_format }),
     ...(vm.required_cpu_features && { required_cpu_features: [...vm.required_cpu_features] }),
     ...(vm.max_vcpus !== undefined && { max_vcpus: vm.max_vcpus }),

@@ -19,6 +19,7 @@ export const machineSpec = v.strictObject({
   cpu: v.string(),
   required_cpu_features: v.optional(v.array(v.string())),
   hpet: v.boolean(),
+  rtc_timezone: v.optional(v.string()),
   accel: v.picklist(['auto', 'kvm', 'tcg']),
   tracker: v.picklist(['auto', 'pagemap-scan', 'userfaultfd', 'compare']),
   memory_mib: v.number(),

@@ -1,5 +1,6 @@
 import type { Element } from '../common/xml.js';
 import { isBasicDomain } from './basic-domain.js';
+import { hardwareVersionOf, type HardwareVersion } from './hardware-version.js';
 import { bridgeOptions } from './network-name.js';
 
 /** Facts about the whole domain that decide how single elements are translated. */
@@ -9,6 +10,7 @@ export interface Platform {
   readonly isWindows: boolean;
   /** See basic-domain.ts. */
   readonly isBasic: boolean;
+  readonly hardwareVersion: HardwareVersion;
   /** The buses that devices in <qemu:commandline> use, such as pci.7. Their controllers are not omitted. */
   readonly busesInArguments: ReadonlySet<string>;
   /** See network-name.ts. */
@@ -47,6 +49,7 @@ export function platformOf(root: Element): Platform {
     isQ35: machine.includes('q35'),
     isWindows: hasHyperv || (metadata !== undefined && namesWindows(metadata)),
     isBasic: isBasicDomain(root),
+    hardwareVersion: hardwareVersionOf(root),
     busesInArguments: new Set(busesOf(childOf(root, 'qemu:commandline'))),
     bridgeOptions: bridgeOptions(root),
   };

@@ -3,12 +3,13 @@ import { printable } from '../common/printable.js';
 import { XmlError, parseDocument, type Element, type XmlDocument } from '../common/xml.js';
 import { ElementReader } from './element-reader.js';
 import type { Assignment, Finding, Findings, Refusal } from './finding.js';
+import { KEMARI_NAMESPACE } from './hardware-version.js';
 import { hasForeignArchitecture, platformOf } from './platform.js';
 import { readRoot } from './read-root.js';
 import type { Vm } from './vm.js';
 
-/** https://libvirt.org/drvqemu.html, "Pass-through of arbitrary qemu commands". */
-const PREFIXES = { 'http://libvirt.org/schemas/domain/qemu/1.0': 'qemu' };
+/** For `qemu`, see https://libvirt.org/drvqemu.html, "Pass-through of arbitrary qemu commands". */
+const PREFIXES = { 'http://libvirt.org/schemas/domain/qemu/1.0': 'qemu', [KEMARI_NAMESPACE]: 'kemari' };
 
 /** Pacemaker 2.1.5 truncates an exit reason at this length. */
 const EXIT_REASON_BYTES = 128;

@@ -1,5 +1,6 @@
 import { readDevices } from './devices/devices.js';
 import type { ElementReader } from './element-reader.js';
+import { checkHardwareVersion } from './hardware-version.js';
 import { readClock } from './machine/clock.js';
 import { readCpu } from './machine/cpu.js';
 import { readFeatures } from './machine/features.js';
@@ -68,9 +69,10 @@ export function readRoot(
   // If it stays unread, the support table refuses it.
   const commandLine = allowsCommandLine ? domain.child('qemu:commandline') : undefined;
 
+  checkHardwareVersion(domain);
   const hardware = devices && readDevices(devices, platform, os);
   const firmware = readFirmware(os, platform);
-  const clock = readClock(domain.child('clock'));
+  const clock = readClock(domain.child('clock'), platform);
   const lifecycle = readLifecycle(domain, platform);
   const settings = mergeSettings([
     hardware?.settings ?? {},
@@ -86,6 +88,7 @@ export function readRoot(
     accel: type === 'kvm' ? ('auto' as const) : ('tcg' as const),
     ...readCpu(domain, platform, settings.cpuFlags),
     hpet: clock.hpet,
+    ...(clock.timezone !== undefined && { rtc_timezone: clock.timezone }),
     machine: readMachineType(os) ?? '',
     firmware: firmware.image,
     ...(firmware.format && { firmware_format: firmware.format }),

@@ -25,6 +25,8 @@ export interface Vm {
   /** Features in `cpu` that the host must provide under KVM. Absent if there are none. */
   readonly required_cpu_features?: readonly string[];
   readonly hpet: boolean;
+  /** The value of TZ for the real-time clock. Absent if the clock starts at UTC or at the host's local time. */
+  readonly rtc_timezone?: string;
   /** The read-only firmware image. The default is SeaBIOS. */
   readonly firmware: string | undefined;
   /** Absent for a raw image. */

@@ -10,6 +10,7 @@ import { resolveCpu } from './cpu.js';
 import { dropFeatures } from './drop.js';
 import { resolveEmulator } from './emulator.js';
 import { replaceForeignLoader, selectFirmware } from './firmware.js';
+import { selectHardwareVersion } from './hardware-version.js';
 import { resolveHpet } from './hpet.js';
 import { resolveMacAddresses, resolveUuid } from './identity.js';
 import { resolveMachine } from './machine.js';
@@ -109,7 +110,14 @@ export async function resolveForImport(
   host: HostProbes,
 ): Promise<ImportReport> {
   const input = document.root;
-  const resolvers = [...AT_IMPORT, assignBridges(bridges), ...AT_START, reportMissingNvram, pinAddresses];
+  const resolvers = [
+    ...AT_IMPORT,
+    assignBridges(bridges),
+    ...AT_START,
+    reportMissingNvram,
+    selectHardwareVersion,
+    pinAddresses,
+  ];
   const result = await run(document, resolvers, host);
   const chains = await inspectChains(document.root, host);
   settleChains(chains, result);

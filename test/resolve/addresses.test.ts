@@ -27,7 +27,10 @@ const samples = [
       `<controller type='pci' index='1' model='pcie-expander-bus'/>${disk('vda', "<address type='pci' bus='2'/>")}`,
     ),
   },
-].filter(({ text }) => layoutOf(text)?.interfaces[0]?.properties);
+]
+  .filter(({ text }) => layoutOf(text)?.interfaces[0]?.properties)
+  // Import adds the console of this one; see hardware-version.test.ts.
+  .filter(({ name }) => name !== 'cases/virtio-console-only.xml');
 
 test('the samples include the domains with implicit devices', () => {
   expect(samples.filter(({ name }) => !name.endsWith('.xml'))).toHaveLength(3);

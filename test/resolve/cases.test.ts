@@ -18,14 +18,14 @@ const bridges = (...options: string[]) => ({
 const ACCEPTED = {
   'backing-store': ['backing-store'],
   'boot-network-fallback': ['network-fallback'],
-  'clock-offset': ['clock-adjustment'],
+  'clock-offset': [],
   'clock-stray-attribute': ['stray-attribute'],
   'cpu-pinning': [],
   'disk-on-drbd': ['drbd'],
   'handwritten-nic-moves': [],
   'nic-offloads': ['nic-queues', 'nic-offloads', 'nic-offloads'],
   'rate-limits': ['rate-limit', 'rate-limit'],
-  'virtio-console-only': ['virtio-console'],
+  'virtio-console-only': [],
   'vnc-on-address': ['video', 'no-password', 'loopback-only'],
 };
 

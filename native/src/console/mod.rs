@@ -1,4 +1,4 @@
-//! The guest's serial console. It is exempt from output commit.
+//! The guest's serial or virtio console. It is exempt from output commit.
 //!
 //! ```text
 //!  terminal ◄──► `kemari-engine console` ◄── socket ──► relay thread ◄── pipes ──► QEMU
@@ -7,8 +7,10 @@
 //! Each QEMU has its own relay and socket, so a session ends when its QEMU exits.
 
 pub mod client;
+mod input;
 mod relay;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use input::Input;
 pub(crate) use relay::Console;

@@ -3,15 +3,17 @@
 //! A guest waits for its UART while QEMU cannot write. The relay therefore never waits for the client.
 
 use std::fs::File;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::sync::Arc;
 use std::thread;
 
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::net::{SendFlags, send};
 
+use super::input::Input;
 use crate::rotating_log::{RotatingLog, Rotation};
 use crate::unix_listener::Listener;
 
@@ -39,11 +41,11 @@ impl Console {
     }
 
     /// Serves `socket` from a new thread until QEMU closes `output`.
-    pub(crate) fn serve(self, socket: &Path, input: OwnedFd, output: OwnedFd) -> io::Result<()> {
+    pub(crate) fn serve(self, socket: &Path, input: Arc<Input>, output: OwnedFd) -> io::Result<()> {
         let relay = Relay {
             log: self.log,
             listener: Some(Listener::bind(socket)?),
-            input: input.into(),
+            input,
             output: output.into(),
             client: None,
         };
@@ -55,7 +57,7 @@ impl Console {
 struct Relay {
     log: RotatingLog,
     listener: Option<Listener>,
-    input: File,
+    input: Arc<Input>,
     output: File,
     client: Option<Client>,
 }
@@ -77,7 +79,7 @@ impl Relay {
             if has_caller {
                 self.accept();
             }
-            let input = takes_input.then_some(&self.input);
+            let input = takes_input.then_some(&*self.input);
             if self.client.as_mut().is_some_and(|one| !one.serve(input)) {
                 self.client = None;
             }
@@ -151,10 +153,9 @@ impl Client {
     }
 
     /// Moves pending bytes in both directions. `input` is given if it is writable. Returns false once the client is gone.
-    fn serve(&mut self, input: Option<&File>) -> bool {
-        if let Some(mut input) = input {
-            // The write fails only if QEMU has exited.
-            let _ = input.write_all(&self.typed);
+    fn serve(&mut self, input: Option<&Input>) -> bool {
+        if let Some(input) = input {
+            input.send(&self.typed);
             self.typed.clear();
         }
         if !self.backlog.is_empty() {

@@ -4,11 +4,12 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use tempfile::TempDir;
 
-use super::Console;
 use super::client::{Ending, run_session};
+use super::{Console, Input};
 
 /// A relay, and the ends of its pipes that QEMU would have.
 struct Fixture {
@@ -20,11 +21,11 @@ struct Fixture {
 impl Fixture {
     fn new() -> Self {
         let folder = tempfile::tempdir().expect("a folder");
-        let (input, relay_input) = pipe().expect("pipe");
+        let (relay_input, input) = Input::create().expect("pipe");
         let (relay_output, output) = pipe().expect("pipe");
         let socket = folder.path().join("socket");
         Console::open(&folder.path().join("log"))
-            .and_then(|console| console.serve(&socket, relay_input.into(), relay_output.into()))
+            .and_then(|console| console.serve(&socket, Arc::new(relay_input), relay_output.into()))
             .expect("start the relay");
         Self {
             folder,
@@ -133,4 +134,15 @@ fn escape_works_while_the_guest_takes_no_input() {
     keyboard.write_all(&vec![b'x'; 2 << 20]).expect("paste");
     keyboard.write_all(b"\x1d").expect("type");
     assert_eq!(session.join().expect("join").ok(), Some(Ending::Left));
+}
+
+#[test]
+fn a_closed_input_drops_unread_and_later_bytes() {
+    let (input, mut qemu_end) = Input::create().expect("pipe");
+    input.send(b"unread");
+    input.close();
+    input.send(b"later");
+    input.open();
+    input.send(b"resumed");
+    assert_eq!(read(&mut qemu_end, 7), b"resumed");
 }

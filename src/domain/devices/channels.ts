@@ -1,7 +1,7 @@
 import type { ElementReader } from '../element-reader.js';
 import { addressOfType } from '../pci/device.js';
 import { absolutePath, numberAttribute, refuseDuplicates } from '../values.js';
-import type { GuestAgent } from '../vm.js';
+import type { Device, GuestAgent } from '../vm.js';
 import type { ControllerReference } from './controller-list.js';
 import { CONTROLLER_INDEX_MAX } from './drive-address.js';
 import { isVirtioConsole } from './serial.js';
@@ -19,6 +19,13 @@ export interface SerialPort {
   readonly controller: number;
   readonly number: number;
 }
+
+export const CONSOLE_PORT: SerialPort = { controller: 0, number: 0 };
+/** The engine connects this device to the console. */
+export const CONSOLE_DEVICE: Device = {
+  driver: 'virtconsole',
+  properties: { bus: 'virtio-serial0.0', nr: '0' },
+};
 
 export interface Channels {
   readonly agent: GuestAgent | undefined;

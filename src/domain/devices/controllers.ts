@@ -57,11 +57,12 @@ function readSata(controller: Controller, drives: readonly DriveAddress[]): Unpl
   };
 }
 
-function readVirtioSerial(controller: Controller, agent: SerialPort | undefined): Unplaced<Device> {
+function readVirtioSerial(controller: Controller, used: readonly SerialPort[]): Unplaced<Device> {
   const { element, declaration, index } = controller;
-  const isUsed = agent?.controller === index;
+  const numbers = used.filter((port) => port.controller === index).map(({ number }) => number);
+  const isUsed = numbers.length > 0;
   // Each port adds two queues to every checkpoint.
-  const ports = (agent?.number ?? 0) + 1;
+  const ports = Math.max(0, ...numbers) + 1;
   if (isUsed && numberAttribute(declaration, 'ports', [1, 511]) !== ports)
     element.adapt('virtio-serial-ports', [], `${ports} ports`);
   const pci: PciDevice = declaration
@@ -81,14 +82,14 @@ export function readController(
   controller: Controller,
   { isQ35 }: Platform,
   drives: readonly DriveAddress[],
-  agent: SerialPort | undefined,
+  serialPorts: readonly SerialPort[],
 ): Unplaced<Device> | undefined {
   const { type, index, declaration } = controller;
   const isInChipset = index === 0 && type === (isQ35 ? 'sata' : 'ide');
   if (isInChipset) declaration?.skipRest();
   else if (type === 'scsi') return readScsi(controller, drives);
   else if (type === 'sata') return readSata(controller, drives);
-  else if (type === 'virtio-serial') return readVirtioSerial(controller, agent);
+  else if (type === 'virtio-serial') return readVirtioSerial(controller, serialPorts);
   else declaration?.omit('unused-controller', ['type']);
   return undefined;
 }

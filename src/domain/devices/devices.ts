@@ -8,7 +8,7 @@ import type { Platform } from '../platform.js';
 import { pathText } from '../values.js';
 import type { Attachment, Vm } from '../vm.js';
 import { checkBootOrder } from './boot.js';
-import { readChannels } from './channels.js';
+import { CONSOLE_DEVICE, CONSOLE_PORT, readChannels } from './channels.js';
 import { listControllers } from './controller-list.js';
 import { readController } from './controllers.js';
 import { readStorage } from './disks.js';
@@ -18,7 +18,7 @@ import { readInterfaces } from './interfaces.js';
 import { readBalloons, readSoundCards } from './omitted.js';
 import { readRefusedDevices } from './refused-pci.js';
 import { readRng } from './rng.js';
-import { readConsoleLog } from './serial.js';
+import { readConsole } from './serial.js';
 import { readUsb } from './usb.js';
 import { readVideo } from './video.js';
 import { readPanicDevices, readWatchdogs } from './watchdog.js';
@@ -53,6 +53,8 @@ export function readDevices(
   const { drives, disks, cdroms } = readStorage(devices, platform, readBootDevices(os));
   checkBootOrder(os, devices, drives);
   const channels = readChannels(devices);
+  const guestConsole = readConsole(devices, platform);
+  const serialPorts = [channels.agentPort ?? [], guestConsole.isVirtio ? CONSOLE_PORT : []].flat();
   const inputs = readInputs(devices);
   const rng = readRng(devices.child('rng'));
   const video = readVideo(devices, platform);
@@ -73,7 +75,7 @@ export function readDevices(
       (one) =>
         (one.type === 'usb'
           ? usb.controllers.get(one)
-          : readController(one, platform, driveAddresses, channels.agentPort)) ?? [],
+          : readController(one, platform, driveAddresses, serialPorts)) ?? [],
     );
 
   const isPassthrough = ({ element }: PciDevice): boolean => element.attribute('type') === 'hostdev';
@@ -105,7 +107,7 @@ export function readDevices(
   return {
     vm: {
       emulator: pathText(devices.child('emulator')),
-      console_log: readConsoleLog(devices),
+      console_log: guestConsole.log,
       interfaces: interfaces.map((one) => attach(one, layout)),
       disks: disks.map((one) => attach(one, layout)),
       cdroms,
@@ -116,7 +118,12 @@ export function readDevices(
       on_watchdog: watchdogs.action,
     },
     settings: {
-      devices: [...layout.devices, ...withoutBackend, ...usb.devices],
+      devices: [
+        ...layout.devices,
+        ...withoutBackend,
+        ...usb.devices,
+        ...(guestConsole.isVirtio ? [CONSOLE_DEVICE] : []),
+      ],
       options: watchdogs.options,
       cpuFlags: panic.cpuFlags,
     },

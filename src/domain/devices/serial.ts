@@ -1,4 +1,5 @@
 import type { ElementReader } from '../element-reader.js';
+import type { Platform } from '../platform.js';
 import { absolutePath, ON_OFF } from '../values.js';
 
 /** These back ends only give an administrator a terminal. Other back ends may carry application data. */
@@ -22,7 +23,7 @@ function readLogFile(element: ElementReader | undefined, attribute: string): str
 }
 
 /** Returns the log file of the port, if it is the console and has one. */
-function readPort(port: ElementReader, isConsole: boolean, hasIsaPort: boolean): string | undefined {
+function readPort(port: ElementReader, isConsole: boolean, hasConsole: boolean): string | undefined {
   const type = port.attribute('type') ?? 'pty';
   if (type !== 'pty' && type !== 'file' && !TERMINAL_BACKENDS.includes(type)) {
     port.refuse('serial', ['type']);
@@ -30,7 +31,7 @@ function readPort(port: ElementReader, isConsole: boolean, hasIsaPort: boolean):
     return undefined;
   }
   if (!isConsole) {
-    port.omit(!hasIsaPort && isVirtioConsole(port) ? 'virtio-console' : 'extra-console');
+    port.omit(!hasConsole && isVirtioConsole(port) ? 'virtio-console' : 'extra-console');
     return undefined;
   }
   port.child('target')?.child('model')?.choice('name', ['isa-serial']);
@@ -41,13 +42,22 @@ function readPort(port: ElementReader, isConsole: boolean, hasIsaPort: boolean):
   return readLogFile(port.child('log'), 'file');
 }
 
-/** Returns the console's log file. libvirt lists the first serial port twice: as <serial> and as <console>. */
-export function readConsoleLog(devices: ElementReader): string | undefined {
+export interface GuestConsole {
+  readonly log: string | undefined;
+  /** Otherwise the console is the first ISA serial port. */
+  readonly isVirtio: boolean;
+}
+
+/** libvirt lists the first serial port twice: as <serial> and as <console>. */
+export function readConsole(devices: ElementReader, { hardwareVersion }: Platform): GuestConsole {
   const hasIsaPort = ['serial', 'console'].some((name) => devices.children(name).some(isFirstIsaPort));
+  const virtio =
+    !hasIsaPort && hardwareVersion >= 2 ? devices.children('console').find(isVirtioConsole) : undefined;
   const logs = ['serial', 'console'].flatMap((name) => {
     const ports = devices.children(name);
-    const first = ports.find(isFirstIsaPort);
-    return ports.map((port) => readPort(port, port === first, hasIsaPort));
+    const first = ports.find(isFirstIsaPort) ?? virtio;
+    return ports.map((port) => readPort(port, port === first, hasIsaPort || virtio !== undefined));
   });
-  return logs.find((path) => path !== undefined);
+  virtio?.child('target')?.skipRest();
+  return { log: logs.find((path) => path !== undefined), isVirtio: virtio !== undefined };
 }

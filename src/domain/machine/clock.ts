@@ -1,19 +1,12 @@
 import type { ElementReader } from '../element-reader.js';
+import type { Platform } from '../platform.js';
 import { numberAttribute, properties, YES_NO } from '../values.js';
 import type { QemuOption } from '../vm.js';
+import { readRtcBase } from './rtc-base.js';
 import { globalOption, type Settings } from './settings.js';
 
 const TIMERS = ['rtc', 'pit', 'hpet', 'kvmclock', 'hypervclock', 'tsc'] as const;
 const TSC_MAX_HZ = 100e9;
-
-function startsInLocalTime(clock: ElementReader): boolean {
-  const offset = clock.choice('offset', ['utc', 'localtime', 'variable', 'timezone']);
-  const basis = clock.choice('basis', ['utc', 'localtime']);
-  const isAdjusted = !['0', 'reset'].includes(clock.attribute('adjustment') ?? '0');
-  if (clock.attribute('timezone') !== undefined || isAdjusted)
-    clock.adapt('clock-adjustment', ['adjustment', 'timezone']);
-  return offset === 'localtime' || offset === 'timezone' || basis === 'localtime';
-}
 
 /** QEMU delays missed ticks by default, and has one alternative policy for each timer. */
 function hasTickPolicy(timer: ElementReader, alternative: 'catchup' | 'discard'): boolean {
@@ -22,7 +15,10 @@ function hasTickPolicy(timer: ElementReader, alternative: 'catchup' | 'discard')
   return policy === alternative;
 }
 
-export function readClock(clock: ElementReader | undefined): Settings & { readonly hpet: boolean } {
+export function readClock(
+  clock: ElementReader | undefined,
+  platform: Platform,
+): Settings & { readonly hpet: boolean; readonly timezone: string | undefined } {
   const cpuFlags: string[] = [];
   const options: QemuOption[] = [];
   let hpet = true;
@@ -53,7 +49,8 @@ export function readClock(clock: ElementReader | undefined): Settings & { readon
       }
     }
   }
-  const base = clock && startsInLocalTime(clock) ? 'localtime' : undefined;
+  const { isLocal = false, timezone } = clock ? readRtcBase(clock, platform) : {};
+  const base = isLocal ? 'localtime' : undefined;
   if (base ?? driftfix) options.push({ name: 'rtc', properties: properties({ base, driftfix }) });
-  return { hpet, cpuFlags, options };
+  return { hpet, timezone, cpuFlags, options };
 }

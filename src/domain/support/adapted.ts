@@ -95,7 +95,12 @@ export const ADAPTED = {
     effect: "the duration of a failover counts against this watchdog's timeout; prefer i6300esb",
   },
   'clock-adjustment': {
-    xml: '`<clock>` with `adjustment` or `timezone`',
+    xml: '`<clock>` with `adjustment` or `timezone`, in hardware version 1',
+    effect:
+      "ignored: the guest's clock starts at the host's UTC or local time; kemari import applies the offset",
+  },
+  'clock-offset': {
+    xml: 'An `adjustment` of local time or of more than 24 hours; an invalid `timezone`',
     effect: "ignored: the guest's clock starts at the host's UTC or local time; set the guest to expect that",
   },
   'timer-detail': {
@@ -136,7 +141,7 @@ export const ADAPTED = {
   },
   'virtio-serial-ports': {
     xml: "`<controller type='virtio-serial'>`",
-    effect: "virtio-serial ports after the guest agent's are omitted to shorten checkpoint pauses",
+    effect: 'virtio-serial ports after the last used one are omitted to shorten checkpoint pauses',
   },
   'network-bridge': {
     xml: "`<interface type='network'>` with a bridge",
@@ -190,17 +195,16 @@ export const ADAPTED = {
   },
   'extra-console': {
     xml: 'Further serial ports, virtio consoles',
-    effect: 'omitted: the guest has only the first ISA serial port',
+    effect: 'omitted: the guest has only one console',
   },
   'virtio-console': {
-    xml: 'A virtio console in a domain without a serial port',
-    effect:
-      "omitted: the guest has no hvc0; for kemari console, add console=ttyS0 to the guest's kernel command line",
+    xml: 'A virtio console in a domain without a serial port, in hardware version 1',
+    effect: 'omitted: the guest has COM1 instead of hvc0; kemari import adds the virtio console',
   },
   'console-backend': {
     xml: "A console of type `unix`, `null`, `stdio` or `vc`; `append='off'`",
     paths: 'devices/{serial,console}/{log,protocol,address}',
-    effect: 'the console is the standard COM1 port, and only appends to one log file',
+    effect: 'kemari console serves the console, which only appends to one log file',
   },
   'empty-drive': {
     xml: "An empty floppy drive; an empty CD-ROM drive on USB or on an emulated SCSI controller; `<boot dev='fd'>`",

@@ -74,7 +74,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<clock>`',
     details:
-      '`utc` or `localtime`. Timers: `rtc` (`catchup`, `delay`), `pit` (`delay`, `discard`), `hpet`, `kvmclock`, `hypervclock`, and the `tsc` frequency.',
+      '`utc`, `localtime`, `timezone`, or `variable` with an `adjustment` of UTC. Timers: `rtc` (`catchup`, `delay`), `pit` (`delay`, `discard`), `hpet`, `kvmclock`, `hypervclock`, and the `tsc` frequency.',
   },
   {
     xml: '`<on_poweroff>`, `<on_reboot>`, `<on_crash>`',
@@ -106,7 +106,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: '`<serial>`, `<console>`',
     details:
-      "The first ISA serial port, for `kemari console`. Its log goes to the path of `type='file'` or `<log>`, or else to `/var/log/kemari/RESOURCE.console`.",
+      "The first ISA serial port, or else the first virtio console, for `kemari console`. Its log goes to the path of `type='file'` or `<log>`, or else to `/var/log/kemari/RESOURCE.console`.",
   },
   {
     xml: "`<channel type='unix'>`",

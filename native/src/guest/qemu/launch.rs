@@ -4,9 +4,10 @@ use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::process::Child;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::console::Console;
+use crate::console::{Console, Input};
 use crate::guest::Start;
 use crate::guest::dirty::choice::Kind;
 use crate::guest::error::{GuestError, call};
@@ -28,6 +29,7 @@ pub(super) struct Launched {
     pub(super) log: QemuLog,
     pub(super) monitor: Monitor,
     pub(super) nets: Vec<OwnedFd>,
+    pub(super) console_input: Arc<Input>,
     pub(super) incoming: Option<Incoming>,
     /// `None` with the compare tracker.
     pub(super) userfaults: Option<[OwnedFd; 2]>,
@@ -50,7 +52,8 @@ pub(super) fn launch(
     };
     let (preload, qemu_preload) = UnixStream::pair().map_err(call("socketpair"))?;
     let console = Console::open(&machine.console_log).map_err(call("opening the console log"))?;
-    let (qemu_input, input) = io::pipe().map_err(call("pipe2"))?;
+    let (input, qemu_input) = Input::create().map_err(call("pipe2"))?;
+    let console_input = Arc::new(input);
     let (output, qemu_output) = io::pipe().map_err(call("pipe2"))?;
     let extra = [state.as_fd(), qemu_preload.as_fd(), clock.as_fd()];
     let accel = platform.accel.accel;
@@ -69,13 +72,16 @@ pub(super) fn launch(
                 format!("{}:{offset}:{bytes}", fds.ram),
             );
         }
-        // The serial console uses QEMU's standard input and output.
+        if let Some(zone) = &machine.rtc_timezone {
+            qemu.env("TZ", zone);
+        }
+        // The console uses QEMU's standard input and output.
         qemu.stdin(qemu_input).stdout(qemu_output);
     })?;
     // Close the engine's copy, so that the socket reports QEMU's exit.
     drop(qemu_preload);
     let socket = (spec.runtime_dir).join(format!("console-{}.sock", spawned.child.pid()));
-    (console.serve(&socket, input.into(), output.into()))
+    (console.serve(&socket, Arc::clone(&console_input), output.into()))
         .map_err(call("creating the console socket"))?;
     let connected = connect(
         &preload,
@@ -90,6 +96,7 @@ pub(super) fn launch(
             log: spawned.log,
             monitor,
             nets: spawned.nets,
+            console_input,
             incoming: (how == Start::Incoming).then_some(spawned.incoming),
             userfaults,
         }),

@@ -58,8 +58,9 @@ pub trait Devices {
     /// by the time since the capture. Take over the disks first, because they hold the UEFI variables.
     fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError>;
 
-    /// Discards the input for the guest agent that has not reached the guest yet.
-    fn discard_agent_input(&self) {}
+    /// Discards the input for the guest agent and the console that has not reached the guest yet. The console takes no
+    /// more input until the guest resumes.
+    fn discard_port_input(&self) {}
 
     /// Starts the VNC listener, if configured. A failure is only logged, because the guest can run without it.
     fn start_vnc(&mut self) {}

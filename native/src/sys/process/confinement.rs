@@ -33,7 +33,9 @@ impl Confinement {
         ours.set_read_timeout(Some(QEMU_START_TIMEOUT))?;
         command.env("KEMARI_PRELOAD_CONFINE", theirs.as_raw_fd().to_string());
         // Without TZ, the C library looks for this file again at each mktime(3), and uses UTC if it is unreachable.
-        command.env("TZ", ":/etc/localtime");
+        if command.get_envs().all(|(name, _)| name != "TZ") {
+            command.env("TZ", ":/etc/localtime");
+        }
         Ok((Self(ours), theirs.into()))
     }
 

@@ -49,6 +49,10 @@ pub fn options(machine: &Machine, fds: Descriptors<'_>) -> Vec<(&'static str, St
     list
 }
 
+pub fn is_virtio_console(device: &Device) -> bool {
+    device.driver == "virtconsole"
+}
+
 fn plain_device(device: &Device) -> String {
     let Device {
         driver,
@@ -57,6 +61,7 @@ fn plain_device(device: &Device) -> String {
     } = device;
     match virtio {
         Some(virtio) => format!("{driver},{}{properties}", transport(*virtio)),
+        None if is_virtio_console(device) => format!("{driver},chardev=console{properties}"),
         None => format!("{driver}{properties}"),
     }
 }

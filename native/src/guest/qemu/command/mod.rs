@@ -122,7 +122,9 @@ pub fn arguments(
     }
     // The engine relays the console. Pipes merge single bytes, where a socket would be full after a few hundred.
     add("-chardev", "stdio,id=console,signal=off".into());
-    add("-serial", "chardev:console".into());
+    if !machine.devices.iter().any(devices::is_virtio_console) {
+        add("-serial", "chardev:console".into());
+    }
     add(
         "-chardev",
         format!("socket,id=talk,fd={}", fds.general).into(),

@@ -101,7 +101,8 @@ impl Devices for Guest {
         Ok(self.vcpus.refresh(&mut self.monitor)?)
     }
 
-    fn discard_agent_input(&self) {
+    fn discard_port_input(&self) {
+        self.console_input.close();
         if let Some(port) = &self.agent {
             port.discard_input();
         }

@@ -9,12 +9,14 @@ mod vcpu_cache;
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::process::Child;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{PidfdFlags, Signal};
 
 pub use self::standby::StandbyQemu;
+use crate::console::Input;
 use crate::disk::{Disks, OtherHolders, Storage};
 use crate::guest::accel::Accel;
 use crate::guest::allocation::ram_lock;
@@ -61,6 +63,7 @@ pub struct Guest {
     pub monitor: Monitor,
     net: Interfaces<OwnedFd>,
     agent: Option<AgentPort>,
+    console_input: Arc<Input>,
     /// The guest's disks.
     pub disks: Disks,
     nvram: Option<NvramMemory>,
@@ -195,6 +198,7 @@ impl Guest {
             monitor: launched.monitor.with_drain_timeout(drain_timeout),
             net: network::gather(launched.nets, agent.as_ref()).map_err(call("epoll_create"))?,
             agent,
+            console_input: launched.console_input,
             disks,
             nvram: None,
             _ram_lock: ram_lock::lock(&ram_file, how, machine.host_tuning.locks_memory),

@@ -17,6 +17,7 @@ impl RunControl for Guest {
 
     fn resume(&mut self) -> Result<(), GuestError> {
         self.clock.start();
+        self.console_input.open();
         self.clock.page().hold_vcpus(false);
         self.disks.drain(false);
         Ok(self.monitor.cont()?)

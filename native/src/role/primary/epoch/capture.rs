@@ -95,7 +95,7 @@ impl<P: Ports> Primary<P> {
             self.lifecycle.demote();
         }
         if self.lifecycle.is_halted() {
-            self.guest.discard_agent_input();
+            self.guest.discard_port_input();
         }
         let is_first = fallback.is_some();
         let awaited = Awaited {
