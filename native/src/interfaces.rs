@@ -30,6 +30,11 @@ pub fn frame_of(packet: &[u8]) -> Option<(usize, &[u8])> {
     Some((usize::from(*number), rest.get(HEADER_BYTES..)?))
 }
 
+/// The packet for a frame, with its header, on interface `number`.
+pub fn packet_of(number: u8, frame: &[u8]) -> Vec<u8> {
+    [&[number], frame].concat()
+}
+
 /// One endpoint per interface: either QEMU's sockets or the TAP devices.
 #[derive(Debug)]
 pub struct Interfaces<T> {

@@ -18,6 +18,7 @@ pub mod interfaces;
 pub mod limits;
 pub mod link;
 mod log_budget;
+pub mod network;
 pub mod output_buffer;
 pub mod page_set;
 pub mod release;

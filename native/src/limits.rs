@@ -100,6 +100,8 @@ pub const INITIAL_SYNC_CHUNK_PAGES: usize = 256;
 pub const NET_SOCKET_BYTES: usize = 4 << 20;
 /// Maximum number of NICs per guest.
 pub const INTERFACES_MAX: usize = kemari_guest_clock::INTERFACES;
+/// Maximum number of tagged VLANs per NIC. A promotion writes announcements and queries for each.
+pub const TRUNK_VLANS_MAX: usize = 256;
 /// Largest packet from the guest or the TAP device: a 64 KiB GSO packet plus headers ([`crate::interfaces`]).
 pub const PACKET_MAX_BYTES: usize = 65_600;
 /// Packets forwarded or released per event loop iteration.

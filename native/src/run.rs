@@ -21,15 +21,14 @@ use crate::guest::dirty::choice::{self, Kind};
 use crate::guest::qemu::Guest;
 use crate::guest::{GuestError, Platform, Start, Vm, marks};
 use crate::host::Host;
-use crate::interfaces::Interfaces;
 use crate::limits::Sizes;
 use crate::link::{Dialer, Key, KeyError, ListenError, Listener};
+use crate::network;
 use crate::release::{AgentServer, Egress, HostDevice};
 use crate::report;
 use crate::respawn::Respawner;
 use crate::role::{Engine, Fatal, LinkRevisions, Next, PeerCaller, Secondary};
 use crate::spec::{Spec, SpecError, TransportChoice};
-use crate::sys::interface::Tap;
 use crate::wake::Wake;
 
 /// The reason for an unrequested engine exit.
@@ -133,11 +132,8 @@ pub fn engine(
     let id = Uuid::new_v4();
     let wake = Wake::new().map_err(EngineError::Setup)?;
     let listener = Listener::start(&spec, wake.clone())?;
-    let taps = (spec.machine.interfaces.iter())
-        .map(|interface| Tap::open(&interface.tap, interface.bridge.as_deref(), interface.mtu))
-        .collect::<std::io::Result<Vec<Tap>>>()
-        .and_then(Interfaces::new)
-        .map_err(EngineError::Network)?;
+    let (ports, _cleanup) =
+        network::open(&spec.machine.interfaces, &spec.runtime_dir).map_err(EngineError::Network)?;
     let _preload = pin_preload(&mut spec);
     let definitions = read_definition(spec_path, &mut spec)?;
     let marks = marks(&spec).map_err(EngineError::Start)?;
@@ -190,7 +186,7 @@ pub fn engine(
         shared_status,
         events,
         commands,
-        egress: Egress::new(HostDevice { taps, agent }),
+        egress: Egress::new(HostDevice { ports, agent }),
         dialer,
         listener,
         tuning,
@@ -275,6 +271,8 @@ fn start_secondary(
     engine: &mut Engine<Host>,
     caller: Option<PeerCaller<Host>>,
 ) -> Result<Secondary<Host>, Fatal> {
+    // QEMU takes a while to start, and the guest already runs elsewhere.
+    engine.egress.set_active(false);
     // The previous role may have left commands in the queue.
     engine.ports.wake.signal();
     let definitions = engine.ports.definitions.clone();

@@ -3,9 +3,11 @@
 mod actions;
 mod check;
 mod check_devices;
+mod check_port;
 mod devices;
 mod hardware;
 mod host_tuning;
+mod port;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -21,6 +23,9 @@ pub use self::devices::{
 };
 pub use self::hardware::{Device, MachineOption, OptionName, Properties, Virtio};
 pub use self::host_tuning::{HostTuning, Scheduler, SchedulerPolicy, ThreadTuning};
+pub use self::port::{
+    Filter, FilterName, Macvtap, MacvtapMode, OpenVswitch, PortSettings, RateLimit, Vlan,
+};
 use crate::checkpoint::{EpochBounds, Tuning, TuningError};
 use crate::limits;
 

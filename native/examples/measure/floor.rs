@@ -13,13 +13,12 @@ use kemari_engine::guest::qemu::Guest;
 use kemari_engine::guest::{
     AfterSave, Devices, GuestEvent, Network, Platform, RunControl, Start, accel,
 };
-use kemari_engine::interfaces::Interfaces;
 use kemari_engine::limits::{
     DEVICE_STATE_MAX_BYTES, PACKET_MAX_BYTES, PACKETS_PER_TURN, QMP_TIMEOUT,
 };
+use kemari_engine::network;
 use kemari_engine::release::{Device, HostDevice};
 use kemari_engine::spec::Spec;
-use kemari_engine::sys::interface::Tap;
 use kemari_engine::wake::Wake;
 use rustix::event::{PollFd, PollFlags, poll};
 
@@ -45,10 +44,9 @@ impl Floor {
             marks: Vec::new(),
             alive: Alive::default(),
         };
-        let interface = &spec.machine.interfaces[0];
-        let tap = Tap::open(&interface.tap, interface.bridge.as_deref(), interface.mtu)?;
+        let (ports, _) = network::open(&spec.machine.interfaces[..1], &spec.runtime_dir)?;
         let tap = HostDevice {
-            taps: Interfaces::new(vec![tap])?,
+            ports,
             agent: Rc::default(),
         };
         let mut guest = Guest::start(&spec, &platform, Start::Cold, Wake::new()?)?;

@@ -118,11 +118,14 @@ fn bind_each(
         .collect()
 }
 
-/// The engine creates the TAP devices at startup, so an interface must keep its position.
+/// The engine creates the TAP devices at startup, so an interface must keep its position. A filter and a macvtap device
+/// are made for the configured MAC address, and would cut off a guest that has another.
 fn interface(device: &Device<'_>) -> Result<Value, DefinitionError> {
     let theirs = device.theirs;
-    let is_same =
-        |ours: &&Value| ours["mac"] == theirs["mac"] || ours["bridge"] == theirs["bridge"];
+    let is_same = |ours: &&Value| {
+        let takes_any_mac = ours["port"]["filter"].is_null() && ours["port"]["macvtap"].is_null();
+        ours["mac"] == theirs["mac"] || (takes_any_mac && ours["bridge"] == theirs["bridge"])
+    };
     let ours = device.all_ours.get(device.index).filter(is_same);
     let ours = ours.ok_or_else(|| {
         unbound(&format!(

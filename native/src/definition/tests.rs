@@ -101,6 +101,22 @@ fn executables_and_paths_stay_local() {
 }
 
 #[test]
+fn port_settings_stay_local_and_a_filter_needs_the_same_mac_address() {
+    let filter = json!({"filter": {"name": "clean-traffic"}});
+    let (_first, primary) = node("1", |_| ());
+    let (_second, filtered) = node("1", |machine| {
+        machine["interfaces"][0]["port"] = filter.clone();
+    });
+    let definition = transfer(&primary.active(), &filtered).expect("accepted");
+    assert!(definition.machine().interfaces[0].port.filter.is_some());
+    let (_third, renumbered) = node("1", |machine| {
+        machine["interfaces"][0]["mac"] = json!("52:54:00:00:00:09");
+    });
+    assert!(transfer(&renumbered.active(), &primary).is_ok());
+    assert!(transfer(&renumbered.active(), &filtered).is_err());
+}
+
+#[test]
 fn invalid_definitions_are_refused_by_name() {
     let (_folder, registry) = node("1", |_| ());
     let option = |name: &str, properties: Value| json!([{"name": name, "properties": properties}]);

@@ -17,6 +17,7 @@ use crate::guest::qemu::machine::executable;
 use crate::guest::qemu::{Guest, QemuTestRestore, StandbyQemu};
 use crate::guest::{GuestError, Platform, Start, Vm};
 use crate::link::{Channel, Dialer, Fetcher, Listener};
+use crate::network;
 use crate::release::{AgentServer, HostDevice};
 use crate::role::{Adoption, BufferSizes, PeerCaller, Ports, SecondaryBuffers};
 use crate::spec::{Machine, Spec};
@@ -139,5 +140,9 @@ impl Ports for Host {
 
     fn flush_bridge_fdb(&self, bridge: &str) -> io::Result<()> {
         bridge::flush_bridge_fdb(bridge)
+    }
+
+    fn flush_openvswitch_fdb(&self, bridge: &str) -> io::Result<()> {
+        network::flush_openvswitch_fdb(bridge)
     }
 }

@@ -30,6 +30,22 @@ pub trait Device {
     fn set_offloads(&self, _offloads: &dyn Fn(usize) -> u32) -> io::Result<()> {
         Ok(())
     }
+
+    /// Claims the guest's addresses on this host, or gives them up. Sends nothing.
+    ///
+    /// # Errors
+    /// If the device fails. A later call tries again.
+    fn set_active(&self, _is_active: bool) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Notes what an announcement needs to know about a packet that the guest has sent on another node.
+    fn observe(&self, _packet: &[u8]) {}
+
+    /// Inbound packets that make the guest report its multicast groups.
+    fn membership_queries(&self) -> Vec<Vec<u8>> {
+        Vec::new()
+    }
 }
 
 /// The guest's connection to the network.
@@ -38,6 +54,7 @@ pub struct Egress<D> {
     device: D,
     released: u64,
     refused: u64,
+    has_failed_to_switch: bool,
 }
 
 impl<D: Device> Egress<D> {
@@ -47,6 +64,7 @@ impl<D: Device> Egress<D> {
             device,
             released: 0,
             refused: 0,
+            has_failed_to_switch: false,
         }
     }
 
@@ -81,6 +99,28 @@ impl<D: Device> Egress<D> {
     ) -> io::Result<Option<usize>> {
         self.device.set_offloads(offloads)?;
         self.device.receive(into)
+    }
+
+    /// Tells the device whether the guest runs on this node. Each role calls this in every step, which retries a failure.
+    /// A failure is not fatal, because this node may have the only copy of the guest.
+    pub fn set_active(&mut self, is_active: bool) {
+        let outcome = self.device.set_active(is_active);
+        if let Err(error) = &outcome
+            && !self.has_failed_to_switch
+        {
+            tracing::warn!(%error, "failed to switch a network port; retrying");
+        }
+        self.has_failed_to_switch = outcome.is_err();
+    }
+
+    /// Shows the device a packet from a checkpoint. Sends nothing.
+    pub fn observe(&self, packet: &[u8]) {
+        self.device.observe(packet);
+    }
+
+    /// Inbound packets for a promoted guest. Its answers tell snooping switches where its multicast groups are now.
+    pub fn membership_queries(&self) -> Vec<Vec<u8>> {
+        self.device.membership_queries()
     }
 
     /// Packets released since the engine started.

@@ -6,22 +6,22 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::rc::Rc;
 
 use super::{AgentServer, Device};
-use crate::interfaces::{Interfaces, agent_bytes};
-use crate::sys::interface::Tap;
+use crate::interfaces::{Interfaces, agent_bytes, packet_of};
+use crate::network::Port;
 
 /// Routes each packet by its interface number.
 #[derive(Debug)]
 pub struct HostDevice {
-    /// One TAP device for each NIC.
-    pub taps: Interfaces<Tap>,
+    /// One port for each NIC.
+    pub ports: Interfaces<Port>,
     /// Shared with the primary's event loop, which serves the clients.
     pub agent: Rc<RefCell<AgentServer>>,
 }
 
 impl Device for HostDevice {
     fn name(&self, packet: &[u8]) -> &str {
-        let tap = self.taps.address(packet).map(|(tap, _)| tap);
-        tap.unwrap_or(self.taps.first()).name()
+        let port = self.ports.address(packet).map(|(port, _)| port);
+        port.unwrap_or(self.ports.first()).tap().name()
     }
 
     fn send(&self, packet: &[u8]) -> io::Result<()> {
@@ -30,22 +30,46 @@ impl Device for HostDevice {
             return Ok(());
         }
         // The handshake has verified that both hosts have the same interfaces.
-        let (tap, frame) = self.taps.address(packet).ok_or(io::ErrorKind::NotFound)?;
-        tap.send(frame)
+        let (port, frame) = self.ports.address(packet).ok_or(io::ErrorKind::NotFound)?;
+        port.send(frame)
     }
 
     fn receive(&self, into: &mut [u8]) -> io::Result<Option<usize>> {
-        self.taps.receive(into, Tap::receive)
+        self.ports
+            .receive(into, |port, frame| port.tap().receive(frame))
     }
 
     fn set_offloads(&self, offloads: &dyn Fn(usize) -> u32) -> io::Result<()> {
-        let mut taps = self.taps.iter().enumerate();
-        taps.try_for_each(|(number, tap)| tap.set_offloads(offloads(number)))
+        let mut ports = self.ports.iter().enumerate();
+        ports.try_for_each(|(number, port)| port.tap().set_offloads(offloads(number)))
+    }
+
+    fn set_active(&self, is_active: bool) -> io::Result<()> {
+        // One failed port must not disconnect the others.
+        let mut outcome = Ok(());
+        for port in self.ports.iter() {
+            outcome = outcome.and(port.set_active(is_active));
+        }
+        outcome
+    }
+
+    fn observe(&self, packet: &[u8]) {
+        if let Some((port, frame)) = self.ports.address(packet) {
+            port.observe(frame);
+        }
+    }
+
+    fn membership_queries(&self) -> Vec<Vec<u8>> {
+        let of_port = |(port, number): (&Port, u8)| {
+            let frames = port.membership_queries().into_iter();
+            frames.map(move |frame| packet_of(number, &frame))
+        };
+        self.ports.iter().zip(0..).flat_map(of_port).collect()
     }
 }
 
 impl AsFd for HostDevice {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.taps.as_fd()
+        self.ports.as_fd()
     }
 }

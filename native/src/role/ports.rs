@@ -96,6 +96,14 @@ pub trait Ports {
     /// # Errors
     /// If the kernel rejects the request.
     fn flush_bridge_fdb(&self, bridge: &str) -> io::Result<()>;
+
+    /// Starts to do the same for an Open vSwitch bridge.
+    ///
+    /// # Errors
+    /// If the flush cannot be started.
+    fn flush_openvswitch_fdb(&self, _bridge: &str) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// The outcome of [`Ports::adopt_definition`] for the connection `C`.

@@ -34,6 +34,7 @@ impl Machine {
             if others.iter().any(|other| other.tap == interface.tap) {
                 return reject("machine.interfaces: tap", interface.tap.clone(), unique);
             }
+            interface.check_port()?;
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use serde::Deserialize;
 
 use super::hardware::{Properties, Virtio};
+use super::port::PortSettings;
 
 /// A network interface of the guest.
 #[derive(Debug, Clone, Deserialize)]
@@ -20,6 +21,9 @@ pub struct Interface {
     pub tap: String,
     /// Bridge to add it to.
     pub bridge: Option<String>,
+    /// VLANs, filters and other settings of the host side.
+    #[serde(default)]
+    pub port: PortSettings,
     /// MTU of the TAP device, which a virtio NIC also announces to the guest. Defaults to the MTU of the bridge.
     pub mtu: Option<u16>,
     /// Applies to a virtio device only.

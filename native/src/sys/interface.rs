@@ -9,7 +9,7 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use libc::{IFF_NO_PI, IFF_TAP, IFF_UP, IFF_VNET_HDR, ifreq};
 use linux_raw_sys::ioctl::{
     SIOCGIFFLAGS, SIOCGIFHWADDR, SIOCGIFINDEX, SIOCGIFMTU, SIOCSIFFLAGS, SIOCSIFHWADDR, SIOCSIFMTU,
-    TUNSETIFF, TUNSETOFFLOAD, TUNSETVNETHDRSZ,
+    TUNSETIFF, TUNSETOFFLOAD, TUNSETSNDBUF, TUNSETVNETHDRSZ,
 };
 use linux_raw_sys::net::IFNAMSIZ;
 use rustix::fs::{Mode, OFlags};
@@ -59,7 +59,7 @@ impl Request {
     }
 }
 
-/// An open TAP device; it disappears with its descriptor.
+/// An open TAP or macvtap device. A TAP device disappears with its descriptor.
 #[derive(Debug)]
 pub struct Tap {
     device: OwnedFd,
@@ -68,15 +68,12 @@ pub struct Tap {
 }
 
 impl Tap {
-    /// Makes the TAP device `name`, adds it to `bridge` and brings it up. Reads and writes do not block.
-    /// Without `mtu` it inherits the MTU of the bridge, because a port with a smaller MTU would lower that of the bridge.
+    /// Makes the TAP device `name` and leaves it down. Reads and writes do not block.
+    /// Without `mtu` it inherits the MTU of `bridge`, because a port with a smaller MTU would lower that of the bridge.
     ///
     /// # Errors
     /// An error that names the failed step, the interface and the remedy.
-    pub fn open(name: &str, bridge: Option<&str>, mtu: Option<u16>) -> io::Result<Self> {
-        let explain = |step: String| {
-            move |error: io::Error| io::Error::new(error.kind(), format!("{step}: {error}"))
-        };
+    pub fn create(name: &str, bridge: Option<&str>, mtu: Option<u16>) -> io::Result<Self> {
         let device = rustix::fs::open(
             "/dev/net/tun",
             OFlags::RDWR | OFlags::CLOEXEC | OFlags::NONBLOCK,
@@ -85,6 +82,35 @@ impl Tap {
         .map_err(|error| {
             explain("cannot open /dev/net/tun (modprobe tun)".to_owned())(error.into())
         })?;
+        let tap = Self::configure(device, name)?;
+        let control = control_socket()?;
+        // A missing bridge is reported when the device joins it.
+        let inherited = bridge.and_then(|bridge| mtu_of(&control, bridge).ok());
+        if let Some(mtu) = mtu.map(i32::from).or(inherited) {
+            set_mtu(&control, name, mtu.min(MTU_MAX))
+                .map_err(explain(format!("failed to set the MTU of {name} to {mtu}")))?;
+        }
+        raise_address(&control, name)
+            .map_err(explain(format!("failed to set the MAC address of {name}")))?;
+        Ok(tap)
+    }
+
+    /// Opens the existing macvtap device `name`. It outlives the descriptor.
+    ///
+    /// # Errors
+    /// An error that names the failed step and the interface.
+    pub fn open_macvtap(name: &str) -> io::Result<Self> {
+        let step = || explain(format!("cannot open the macvtap device {name}"));
+        let device = super::macvtap::open(name).map_err(step())?;
+        // As on a TAP device. The default buffer is too small for the output of an epoch, which is written at once.
+        let mut bytes = i32::MAX;
+        // SAFETY: TUNSETSNDBUF takes a pointer to an int.
+        unsafe { ioctl(&device, Updater::<TUNSETSNDBUF, i32>::new(&mut bytes)) }
+            .map_err(|error| step()(error.into()))?;
+        Self::configure(device, name)
+    }
+
+    fn configure(device: OwnedFd, name: &str) -> io::Result<Self> {
         let mut request = Request::named(name)?;
         request.value = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR;
         request.call::<TUNSETIFF>(&device).map_err(explain(format!(
@@ -104,31 +130,32 @@ impl Tap {
                 "failed to set the vnet header size and offloads of {name}"
             ))(error.into())
         })?;
-        let control = rustix::net::socket_with(
-            AddressFamily::INET,
-            SocketType::DGRAM,
-            SocketFlags::CLOEXEC,
-            None,
-        )?;
-        // A missing bridge is reported in the next step.
-        let inherited = bridge.and_then(|bridge| mtu_of(&control, bridge).ok());
-        if let Some(mtu) = mtu.map(i32::from).or(inherited) {
-            set_mtu(&control, name, mtu.min(MTU_MAX))
-                .map_err(explain(format!("failed to set the MTU of {name} to {mtu}")))?;
-        }
-        raise_address(&control, name)
-            .map_err(explain(format!("failed to set the MAC address of {name}")))?;
-        if let Some(bridge) = bridge {
-            add_to_bridge(&control, name, bridge).map_err(explain(format!(
-                "cannot add {name} to the bridge {bridge} (does the bridge exist?)"
-            )))?;
-        }
-        bring_up(&control, name).map_err(explain(format!("cannot bring {name} up")))?;
         Ok(Self {
             device,
             name: name.to_owned(),
             offloads: Cell::new(0),
         })
+    }
+
+    /// Adds the device to a Linux bridge.
+    ///
+    /// # Errors
+    /// An error that names the device and the bridge.
+    pub fn join_bridge(&self, bridge: &str) -> io::Result<()> {
+        let name = &self.name;
+        add_to_bridge(&control_socket()?, name, bridge).map_err(explain(format!(
+            "cannot add {name} to the bridge {bridge} (does the bridge exist?)"
+        )))
+    }
+
+    /// Brings the device up or down.
+    ///
+    /// # Errors
+    /// An error that names the device.
+    pub fn set_up(&self, is_up: bool) -> io::Result<()> {
+        let (name, state) = (&self.name, if is_up { "up" } else { "down" });
+        set_up(&control_socket()?, name, is_up)
+            .map_err(explain(format!("cannot bring {name} {state}")))
     }
 
     /// The interface's name.
@@ -180,6 +207,20 @@ impl AsFd for Tap {
     }
 }
 
+fn explain(step: String) -> impl FnOnce(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("{step}: {error}"))
+}
+
+fn control_socket() -> io::Result<OwnedFd> {
+    let (family, kind) = (AddressFamily::INET, SocketType::DGRAM);
+    Ok(rustix::net::socket_with(
+        family,
+        kind,
+        SocketFlags::CLOEXEC,
+        None,
+    )?)
+}
+
 fn mtu_of(control: &OwnedFd, name: &str) -> io::Result<i32> {
     let mut request = Request::named(name)?;
     request.call::<SIOCGIFMTU>(control)?;
@@ -212,10 +253,10 @@ fn add_to_bridge(control: &OwnedFd, name: &str, bridge: &str) -> io::Result<()> 
     request.call::<SIOCBRADDIF>(control)
 }
 
-fn bring_up(control: &OwnedFd, name: &str) -> io::Result<()> {
+fn set_up(control: &OwnedFd, name: &str, is_up: bool) -> io::Result<()> {
     let mut request = Request::named(name)?;
     request.call::<SIOCGIFFLAGS>(control)?;
-    request.value |= IFF_UP;
+    request.value = request.value & !IFF_UP | if is_up { IFF_UP } else { 0 };
     request.call::<SIOCSIFFLAGS>(control)
 }
 

@@ -8,6 +8,7 @@ pub mod descriptor;
 pub mod file_lock;
 pub mod interface;
 pub mod kvm;
+mod macvtap;
 pub mod memory;
 pub mod memory_lock;
 #[cfg(test)]

@@ -35,7 +35,7 @@ const LAYERS: &[&[&str]] = &[
         "definition",
         "spec",
     ],
-    &["disk", "release", "wire"],
+    &["disk", "network", "release", "wire"],
     &["backup", "console", "link", "respawn"],
     &["guest"],
     &["checkpoint"],

@@ -22,7 +22,8 @@ fn a_tap_device_does_not_change_the_address_of_its_bridge() {
         ip(&format!("link add uplink address {UPLINK} type veth"));
         ip("link set uplink master br1");
         for _ in 0..10 {
-            let _tap = Tap::open("kt1", Some("br1"), None).expect("a TAP device");
+            let tap = Tap::create("kt1", Some("br1"), None).expect("a TAP device");
+            tap.join_bridge("br1").expect("a bridge");
             assert!(link("br1").contains(UPLINK), "{}", link("br1"));
         }
     });

@@ -34,6 +34,7 @@ mod kvm_swap;
 mod large;
 mod link;
 mod modes;
+mod networks;
 mod nvram;
 mod output_commit;
 mod power_off;

@@ -102,6 +102,7 @@ impl<P: Ports> Primary<P> {
         if self.forwarding_until.is_some() {
             return Ok(self.forward(engine, ready));
         }
+        engine.egress.set_active(true);
         if ready.link {
             self.serve_link(engine);
         }

@@ -172,6 +172,9 @@ impl<P: Ports> Secondary<P> {
         link.encoder().ack(acknowledgement);
         let sent = link.flush(&[]);
         let first = !self.replica.is_complete();
+        for packet in transaction.packets() {
+            engine.egress.observe(packet);
+        }
         // Keep sending heartbeats while applying a large transaction.
         let meanwhile = || {
             engine.shared_status.beat();

@@ -13,9 +13,16 @@ impl<P: Ports> Secondary<P> {
             return;
         }
         let interfaces = engine.spec.machine.interfaces.iter();
-        let bridges: BTreeSet<&String> = interfaces.filter_map(|one| one.bridge.as_ref()).collect();
-        for bridge in bridges {
-            match engine.ports.flush_bridge_fdb(bridge) {
+        let bridges: BTreeSet<(&String, bool)> = interfaces
+            .filter_map(|one| Some((one.bridge.as_ref()?, one.port.openvswitch.is_some())))
+            .collect();
+        for (bridge, is_openvswitch) in bridges {
+            let outcome = if is_openvswitch {
+                engine.ports.flush_openvswitch_fdb(bridge)
+            } else {
+                engine.ports.flush_bridge_fdb(bridge)
+            };
+            match outcome {
                 Ok(()) => tracing::info!(
                     bridge,
                     "the primary is unresponsive; buffering inbound frames for the guest"

@@ -185,6 +185,9 @@ impl<P: Ports> Secondary<P> {
         if ready.inbound {
             self.read_inbound(engine)?;
         }
+        if !self.is_forwarding(engine.now()) {
+            engine.egress.set_active(false);
+        }
         self.notice_silence(engine);
         if self.disks_until.is_some_and(|until| engine.now() >= until) {
             self.close_disks();

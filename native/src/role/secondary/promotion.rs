@@ -157,6 +157,7 @@ impl<P: Ports> Secondary<P> {
         generation: u64,
         reply: ReplyHandle,
     ) -> Result<Next<P>, Fatal> {
+        engine.egress.set_active(true);
         if self.replica.ended {
             return Ok(self.promote_powered_off(engine, generation, reply));
         }
@@ -196,6 +197,9 @@ impl<P: Ports> Secondary<P> {
         for packet in self.ingress_buffer.recent(engine.now()) {
             self.guest.deliver(packet).map_err(Fatal::Network)?;
             buffered += 1;
+        }
+        for packet in engine.egress.membership_queries() {
+            self.guest.deliver(&packet).map_err(Fatal::Network)?;
         }
         self.guest.start_vnc();
         let micros =

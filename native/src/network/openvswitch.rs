@@ -1,0 +1,130 @@
+//! Ports of an Open vSwitch bridge. See ovs-vsctl(8) and ovs-vswitchd.conf.db(5).
+
+use std::cell::RefCell;
+use std::io;
+use std::thread::{self, JoinHandle};
+
+use super::cleanup::Cleanup;
+use super::tool::{self, explain};
+use crate::spec::{Interface, OpenVswitch, Vlan};
+
+/// Without a timeout, ovs-vsctl waits for a stopped daemon forever.
+const VSCTL: &str = "ovs-vsctl --timeout=10";
+
+pub(super) fn attach(
+    interface: &Interface,
+    bridge: &str,
+    ids: &OpenVswitch,
+    cleanup: &mut Cleanup,
+) -> io::Result<()> {
+    let (name, settings) = (&interface.tap, &interface.port);
+    let step = || explain(format!("cannot add {name} to Open vSwitch bridge {bridge}"));
+    let datapath = tool::run(&format!("{VSCTL} get Bridge {bridge} datapath_type"));
+    // That datapath reads frames from a packet socket, before nftables sees them.
+    if datapath.map_err(step())? == "netdev" {
+        if settings.filter.is_some() {
+            return Err(io::Error::other(format!(
+                "{bridge} bypasses <filterref>; use a bridge without datapath_type=netdev"
+            )));
+        }
+        if settings.outbound.is_some() {
+            tracing::warn!(
+                bridge,
+                "the userspace datapath bypasses the outbound rate limit"
+            );
+        }
+    }
+    cleanup.add(&format!(
+        "ovs-vsctl --timeout=2 --no-wait --if-exists del-port {name}"
+    ))?;
+    let vlan = settings
+        .vlan
+        .as_ref()
+        .map_or_else(String::new, vlan_columns);
+    let profile = (ids.profile_id.as_ref())
+        .map_or_else(String::new, |id| format!("external_ids:port-profile={id}"));
+    // The database outlives a power failure, so it may still have the port. Open vSwitch's service removes transient ports.
+    tool::run(&format!(
+        "{VSCTL} -- --if-exists del-port {name} \
+         -- add-port {bridge} {name} {vlan} protected={} other_config:transient=true \
+         -- set Interface {name} external_ids:attached-mac=\"{}\" {profile}",
+        settings.isolated, interface.mac
+    ))
+    .map_err(step())?;
+    // ovs-vsctl succeeds even if the daemon cannot use the device.
+    let problem = tool::run(&format!("{VSCTL} get Interface {name} error")).map_err(step())?;
+    match &*problem {
+        "[]" => Ok(()),
+        _ => Err(step()(io::Error::other(problem))),
+    }
+}
+
+fn vlan_columns(Vlan { tagged, native }: &Vlan) -> String {
+    let trunks: Vec<String> = tagged.iter().map(u16::to_string).collect();
+    let trunks = trunks.join(",");
+    match native {
+        None => format!("vlan_mode=trunk trunks={trunks}"),
+        Some(id) if tagged.is_empty() => format!("vlan_mode=access tag={id}"),
+        Some(id) if tagged.contains(id) => {
+            format!("vlan_mode=native-tagged tag={id} trunks={trunks}")
+        }
+        Some(id) => format!("vlan_mode=native-untagged tag={id} trunks={trunks}"),
+    }
+}
+
+/// Starts to flush the addresses that `bridge` has learned.
+///
+/// # Errors
+/// If no thread can be created. A later failure is logged.
+pub fn flush_fdb(bridge: &str) -> io::Result<()> {
+    let command = format!("ovs-appctl --timeout=2 fdb/flush {bridge}");
+    run_in_background(command, None).map(drop)
+}
+
+/// The `iface-id` of a port. A controller such as OVN sends the guest's traffic to the host that shows it, so only an active
+/// port does.
+#[derive(Debug)]
+pub(super) struct Binding {
+    claim: String,
+    release: String,
+    last: RefCell<Option<JoinHandle<()>>>,
+}
+
+impl Binding {
+    pub(super) fn of(interface: &Interface) -> Option<Self> {
+        let (name, id) = (
+            &interface.tap,
+            interface.port.openvswitch.as_ref()?.interface_id?,
+        );
+        Some(Self {
+            claim: format!(
+                "{VSCTL} set Interface {name} external_ids:iface-id=\"{id}\" external_ids:iface-status=active"
+            ),
+            release: format!("{VSCTL} remove Interface {name} external_ids iface-id iface-status"),
+            last: RefCell::new(None),
+        })
+    }
+
+    /// Does not wait for the database. The changes take effect in order.
+    pub(super) fn set(&self, is_active: bool) {
+        let command = if is_active {
+            &self.claim
+        } else {
+            &self.release
+        };
+        match run_in_background(command.clone(), self.last.take()) {
+            Ok(thread) => *self.last.borrow_mut() = Some(thread),
+            Err(error) => tracing::warn!(command, %error, "failed to start ovs-vsctl"),
+        }
+    }
+}
+
+fn run_in_background(command: String, after: Option<JoinHandle<()>>) -> io::Result<JoinHandle<()>> {
+    let builder = thread::Builder::new().name("openvswitch".to_owned());
+    builder.spawn(move || {
+        let _ = after.map(JoinHandle::join);
+        if let Err(error) = tool::run(&command) {
+            tracing::warn!(command, %error, "an Open vSwitch command failed");
+        }
+    })
+}

@@ -1,0 +1,69 @@
+//! VLANs on a Linux bridge, and the kernel datapath of Open vSwitch. The suite `networks-host-vm` runs these tests.
+
+use serde_json::json;
+
+use super::failover::{add_bridges, add_uplinks};
+use super::frames::{GUEST, PEER, STRANGER, TestPort, plain, run};
+use super::openvswitch::{self, Switch};
+use super::ports::{assert_limited, limit};
+use super::trunk;
+use crate::common::{Lab, in_guest_lab, ip, kvm, skip};
+
+fn in_host_vm(test: impl FnOnce(&Lab) + Send) {
+    if kvm::is_in_host_vm() {
+        in_guest_lab(test);
+    } else {
+        skip("this test needs the host VM's kernel; run `npm run test:long -- networks-host-vm`");
+    }
+}
+
+#[test]
+fn bridge_ports_have_their_vlans() {
+    in_host_vm(|lab| {
+        ip("link set br0 type bridge vlan_filtering 1");
+        trunk::check_modes(lab, "br0", &json!({}));
+        ip("link set br0 type bridge vlan_default_pvid 40");
+        trunk::check_modes(lab, "br0", &json!({}));
+    });
+}
+
+#[test]
+fn openvswitch_ports_have_their_vlans_filters_and_rate_limits() {
+    in_host_vm(|lab| {
+        run("modprobe openvswitch");
+        let switch = Switch::start("system");
+        switch.add_bridge("ovs0");
+        openvswitch::check_ports(lab);
+        let wire = TestPort::open(lab, "wire", Some("ovs0"), &openvswitch::base());
+        let settings = json!({"openvswitch": {}, "filter": {"name": "no-mac-spoofing"}, "inbound": limit(), "outbound": limit()});
+        let guest = TestPort::open(lab, "guest", Some("ovs0"), &settings);
+        guest.assert_filters(
+            &wire,
+            &[plain(GUEST, PEER, &[])],
+            &[plain(STRANGER, PEER, &[])],
+        );
+        assert_limited(&guest, &wire, [GUEST, PEER]);
+        assert_limited(&wire, &guest, [PEER, GUEST]);
+    });
+}
+
+#[test]
+fn bridge_trunk_survives_a_failover_on_every_vlan() {
+    in_host_vm(|lab| {
+        add_uplinks();
+        add_bridges();
+        for bridge in ["br0", "br1", "br2"] {
+            ip(&format!("link set {bridge} type bridge vlan_filtering 1"));
+        }
+        for port in ["up1", "up2", "down1", "down2"] {
+            run(&format!("bridge vlan add dev {port} vid 20-30"));
+        }
+        run("bridge vlan add dev br0 vid 20 pvid untagged self");
+        run("bridge vlan add dev br0 vid 30 self");
+        ip("link add link br0 name v30 up type vlan id 30");
+        ip("addr add 10.77.30.254/24 dev v30");
+        ip("addr add fd00:30::1/64 dev v30 nodad");
+        let port = json!({"vlan": {"tagged": [30], "native": 20}});
+        trunk::check_failover(lab, ["br1", "br2"], &port);
+    });
+}
