@@ -27,8 +27,10 @@ Requires:       util-linux
 %if %{needs_node}
 Requires:       /usr/bin/node
 %endif
+Recommends:     iproute-tc
 Recommends:     iputils
 Recommends:     logrotate
+Recommends:     nftables
 Recommends:     pcs
 Suggests:       edk2-ovmf
 

@@ -11,6 +11,7 @@ import { exitCode } from '../pacemaker/exit-codes.js';
 import { writeAll } from '../common/write-all.js';
 import { hostProbes } from '../host/probes.js';
 import { resolveForCheck } from '../resolve/resolve-domain.js';
+import { describeInterface } from './describe-interface.js';
 import { readDomainInput } from './domain-input.js';
 
 function printJson(file: string, refusals: readonly Finding[], notices: readonly Finding[], vm?: Vm): void {
@@ -126,13 +127,7 @@ function describeVm(vm: Vm): string[] {
     ...bootRows(vm),
     ...vm.disks.map(diskRow),
     ...vm.cdroms.map(({ name, medium }): Row => [`CD-ROM ${name}`, medium ?? 'empty']),
-    ...vm.interfaces.map(
-      ({ mac, bridge, tap, model, mtu }) =>
-        [
-          'network',
-          `${mac}, ${model}, bridge ${bridge}${tap === undefined ? '' : `, TAP ${tap}`}${mtu ? `, MTU ${mtu}` : ''}`,
-        ] as const,
-    ),
+    ...vm.interfaces.map((nic): Row => ['network', describeInterface(nic)]),
     ...optionalRow(
       'PCI layout',
       vm.interfaces.some(({ properties }) => properties) ? undefined : BASIC_LAYOUT,

@@ -1,6 +1,7 @@
 // Probes this host for `kemari doctor`.
 import { hostname, release } from 'node:os';
 import { messageOf } from '../common/error.js';
+import { linuxBridgesOf, missingForPorts } from '../config/port-support.js';
 import { readVm } from '../config/read-config.js';
 import { checkSyncKey } from '../config/sync-key.js';
 import type { HostEvidence, HostVm } from '../doctor/examine-host.js';
@@ -8,6 +9,7 @@ import type { VmSettings } from '../doctor/settings.js';
 import { listBridges } from '../host/bridges.js';
 import { findDefinedDomain } from '../host/libvirt.js';
 import { resolvePath } from '../host/mounts.js';
+import { hostProbes } from '../host/probes.js';
 import { availableMemoryMib, kvmProblem } from '../host/resources.js';
 import { measureLink } from '../host/sync-link.js';
 import type { Overview } from '../monitoring/overview.js';
@@ -75,7 +77,8 @@ async function inspect({ id, environment }: VmSettings, is_running: boolean): Pr
         is_config: (await resolvePath(defined.file)) === (await resolvePath(values.config)),
       },
       ...{ id, is_running, config_error: undefined, memory_mib: vm.memory_mib },
-      bridges: vm.interfaces.map(({ bridge }) => bridge),
+      bridges: linuxBridgesOf(vm),
+      port_problems: await missingForPorts(vm, hostProbes()),
       reports_panic: vm.on_crash !== undefined || vm.guest_agent !== undefined,
     };
   } catch (error) {

@@ -4,6 +4,7 @@ import type { HostProbes } from '../host/probes.js';
 import type { QemuCapabilities } from '../host/qemu.js';
 import { attempt } from '../resolve/resolution.js';
 import { qemuOf } from './engine-spec.js';
+import { linuxBridgesOf, missingForPorts } from './port-support.js';
 
 function missingInQemu(vm: Vm, { machines, cpu_models, cpu_properties }: QemuCapabilities): string[] {
   const [model = '', ...settings] = vm.cpu.split(',');
@@ -21,8 +22,8 @@ function missingInQemu(vm: Vm, { machines, cpu_models, cpu_properties }: QemuCap
   ];
 }
 
-function missingBridges({ interfaces }: Vm, present: readonly string[]): string[] {
-  return [...new Set(interfaces.map(({ bridge }) => bridge))]
+function missingBridges(vm: Vm, present: readonly string[]): string[] {
+  return linuxBridgesOf(vm)
     .filter((bridge) => !present.includes(bridge))
     .map((bridge) => {
       const remedy = bridge.startsWith('virbr') ? 'start its network (virsh net-start)' : 'create it';
@@ -30,7 +31,7 @@ function missingBridges({ interfaces }: Vm, present: readonly string[]): string[
     });
 }
 
-/** One message for each machine type, CPU model, CPU flag or bridge of the VM that this host lacks. */
+/** One message for each machine type, CPU model, CPU flag or network requirement of the VM that this host lacks. */
 export async function missingOnHost(vm: Vm, host: HostProbes): Promise<string[]> {
   const [qemu, bridges] = await Promise.all([
     attempt(host.capabilities(qemuOf(vm))),
@@ -41,6 +42,7 @@ export async function missingOnHost(vm: Vm, host: HostProbes): Promise<string[]>
       ? [`${qemu.message}: install QEMU or correct the path`]
       : missingInQemu(vm, qemu)),
     ...(bridges instanceof AgentError ? [bridges.message] : missingBridges(vm, bridges)),
+    ...(await missingForPorts(vm, host)),
   ];
 }
 

@@ -1,5 +1,6 @@
 // The `machine` part of engine.json. The agent decides the hardware, and the engine adds the back ends.
 import * as v from 'valibot';
+import { port } from '../domain/port.js';
 import { CRASH_ACTIONS, NIC_MODELS, SCHEDULERS, WATCHDOG_ACTIONS } from '../domain/vm.js';
 
 const properties = v.record(v.string(), v.string());
@@ -41,7 +42,8 @@ export const machineSpec = v.strictObject({
       mtu: v.optional(v.number()),
       ...attachment,
       tap: v.string(),
-      bridge: v.string(),
+      bridge: v.optional(v.string()),
+      port: v.optional(port),
     }),
   ),
   disks: v.array(

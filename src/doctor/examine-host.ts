@@ -12,6 +12,8 @@ export interface HostVm {
   readonly config_error: string | undefined;
   readonly memory_mib: number;
   readonly bridges: readonly string[];
+  /** What the VM's interfaces lack here, apart from Linux bridges. Each message ends with its remedy. */
+  readonly port_problems?: readonly string[];
   readonly reports_panic: boolean;
   /** libvirt's definition of the same guest. `is_config`: the resource uses that very file. */
   readonly libvirt?: (DefinedDomain & { readonly is_config: boolean }) | undefined;
@@ -51,7 +53,7 @@ export function examineHost(host: HostEvidence): readonly Finding[] {
     ...about('KVM', [examineKvm(host)]),
     ...about('tracker', [examineTracker(host)]),
     ...about('memory', examineMemory(host)),
-    ...about('bridges', examineBridges(host)),
+    ...about('bridges', [...examineBridges(host), ...examinePorts(host)]),
     ...about('sync key', examineKeys(host)),
     ...host.links.map((link) => ({ about: `sync link to ${link.peer}`, ...examineLink(link) })),
     ...host.vms.flatMap((vm) => about(`domain of ${vm.id}`, examineDomain(vm))),
@@ -104,6 +106,12 @@ function examineBridges({ bridges, vms }: HostEvidence): Result[] {
       `create bridge ${name}`,
     );
   });
+}
+
+function examinePorts({ vms }: HostEvidence): Result[] {
+  return vms.flatMap(({ id, port_problems = [] }) =>
+    port_problems.map((problem) => bad(`${id} cannot use its network here`, problem)),
+  );
 }
 
 function examineKeys({ keys }: HostEvidence): Result[] {

@@ -1,4 +1,5 @@
 import type { DiskFormat, DiskSource } from './disk-source.js';
+import type { Port } from './port.js';
 
 export const NIC_MODELS = ['virtio', 'e1000', 'e1000e', 'rtl8139', 'pcnet'] as const;
 export const WATCHDOG_ACTIONS = ['reset', 'shutdown', 'poweroff', 'pause', 'inject-nmi', 'none'] as const;
@@ -115,7 +116,10 @@ export interface Nvram {
 
 export interface NetworkInterface extends Attachment {
   readonly mac: string;
-  readonly bridge: string;
+  /** Absent for macvtap. */
+  readonly bridge?: string;
+  /** Absent for a plain port of a Linux bridge. */
+  readonly port?: Port;
   /** The name of the TAP device, if the XML names one. */
   readonly tap: string | undefined;
   readonly model: (typeof NIC_MODELS)[number];

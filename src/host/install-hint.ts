@@ -4,6 +4,8 @@ import { existsSync } from 'node:fs';
 const PACKAGES = {
   qemu: ['qemu-system-x86', 'qemu-kvm-core'],
   storage_daemon: ['qemu-utils', 'qemu-img'],
+  nftables: ['nftables', 'nftables'],
+  openvswitch: ['openvswitch-switch', 'openvswitch'],
   video_bios: ['seabios', 'seavgabios-bin'],
 } as const;
 

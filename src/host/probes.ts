@@ -4,6 +4,7 @@ import { listBridges } from './bridges.js';
 import { flashSize, listFirmware, type Firmware } from './firmware.js';
 import { baseImages } from './images.js';
 import { readLibvirtDefinition, type LibvirtObject } from './libvirt.js';
+import { checkNftables, listLinks, listOpenvswitchBridges } from './links.js';
 import { resolvePath } from './mounts.js';
 import { installedEmulator, isExecutable, queryCapabilities, queryCpus } from './qemu.js';
 
@@ -14,6 +15,9 @@ export interface HostProbes {
   readonly capabilities: typeof queryCapabilities;
   readonly cpus: typeof queryCpus;
   readonly bridges: typeof listBridges;
+  readonly links: typeof listLinks;
+  readonly openvswitchBridges: typeof listOpenvswitchBridges;
+  readonly nftables: typeof checkNftables;
   readonly baseImages: typeof baseImages;
   readonly resolvePath: typeof resolvePath;
   readonly flashSize: typeof flashSize;
@@ -29,6 +33,9 @@ export function hostProbes(root = '/'): HostProbes {
     capabilities: queryCapabilities,
     cpus: queryCpus,
     bridges: listBridges,
+    links: listLinks,
+    openvswitchBridges: listOpenvswitchBridges,
+    nftables: checkNftables,
     baseImages,
     resolvePath,
     flashSize: (path) => flashSize(join(root, path)),

@@ -1,4 +1,4 @@
-import type { XmlDocument } from '../common/xml.js';
+import { findAll, type XmlDocument } from '../common/xml.js';
 import type { Finding } from '../domain/finding.js';
 import { inspectDomain, type Allowed } from '../domain/read-domain.js';
 import type { RefusedFeature } from '../domain/support/refused.js';
@@ -26,15 +26,32 @@ const EFFECTS: Readonly<Record<string, string>> = {
   unknown: 'Kemari does not know how this affects the guest',
 } satisfies Partial<Record<RefusedFeature, string>>;
 
-/** Removes the refused settings of the given kinds. @returns one change for each, with its consequence. */
+/** The elements that `--drop` removes even in a form that Kemari supports. */
+const SUPPORTED: Readonly<Record<string, string>> = {
+  filterref: 'devices/interface/filterref',
+  'port-isolation': 'devices/interface/port',
+  vlan: 'devices/interface/vlan',
+  virtualport: 'devices/interface/virtualport',
+} satisfies Partial<Record<RefusedFeature, string>>;
+
+function removal(line: number, subject: string, feature: string): Finding {
+  const effect = EFFECTS[feature] ?? 'the guest now runs without it';
+  return { line, text: `removed ${subject} (--drop ${feature}): ${effect}` };
+}
+
+/** Removes the settings of the given kinds. @returns one change for each, with its consequence. */
 export function dropFeatures(document: XmlDocument, kinds: readonly string[], allowed: Allowed): Finding[] {
   const changes: Finding[] = [];
+  for (const [feature, path] of Object.entries(SUPPORTED).filter(([one]) => kinds.includes(one)))
+    for (const element of findAll(document.root, path)) {
+      element.remove();
+      changes.push(removal(element.line, `<${element.name}>`, feature));
+    }
   for (const { line, text, feature, drop } of inspectDomain(document.root, allowed).refusals) {
     if (!drop || feature === undefined || !kinds.includes(feature)) continue;
     drop();
     const subject = /^(.*?) is not supported/.exec(text)?.[1] ?? feature;
-    const effect = EFFECTS[feature] ?? 'the guest now runs without it';
-    changes.push({ line, text: `removed ${subject} (--drop ${feature}): ${effect}` });
+    changes.push(removal(line, subject, feature));
   }
   // A removal can expose another refusal, such as the next boot device.
   return changes.length === 0 ? [] : [...changes, ...dropFeatures(document, kinds, allowed)];

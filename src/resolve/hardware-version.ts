@@ -8,6 +8,7 @@ import type { Resolver } from './resolution.js';
 const VERSION_2: Readonly<Record<string, string>> = {
   'virtio-console': 'the virtio console',
   'clock-adjustment': "the clock's offset",
+  'nic-offloads': 'the offload settings',
 } satisfies Partial<Record<AdaptedFeature, string>>;
 
 /** Selects hardware version 2 if the domain needs it and does not state a version. */

@@ -2,6 +2,8 @@ import { AgentError, quote } from '../common/error.js';
 import { shellWord } from '../common/shell-word.js';
 import { attributeAt, find, findAll, type Element } from '../common/xml.js';
 import { bridgeAdvice, bridgeOptions, networkNames } from '../domain/network-name.js';
+import { MACVTAP_MODES } from '../domain/port.js';
+import { inheritPortSettings } from './port-settings.js';
 import { attempt, type Resolution, type Resolver } from './resolution.js';
 
 /** One `--bridge [SOURCE=]NAME` option. */
@@ -44,8 +46,9 @@ function warnOfJoins(nics: readonly Element[], options: readonly BridgeOption[],
 }
 
 /**
- * The `--bridge` values that another import needs. A port setting needs one too, because its bridge is an Open vSwitch
- * bridge or carries several VLANs. `input` and `output` are the domain before and after the resolvers ran.
+ * The `--bridge` values that another import needs. A macvtap interface gets one only beside another, so that the advice
+ * names every network that a plain `--bridge NAME` would join. `input` and `output` are the domain before and after the
+ * resolvers ran.
  */
 export function missingBridgeOptions(
   input: Element,
@@ -53,25 +56,32 @@ export function missingBridgeOptions(
   options: readonly BridgeOption[],
 ): string[] {
   const [advised, resolved] = [bridgeOptions(input), findAll(output, 'devices/interface')];
-  const missing = findAll(input, 'devices/interface').flatMap((nic, index) => {
-    const hasBridge = resolved[index]?.attributes.get('type') === 'bridge';
-    const isUsable = hasBridge && !find(nic, 'virtualport') && !find(nic, 'vlan');
-    return isUsable || !isReplaceable(nic) || optionFor(nic, index, options) ? [] : (advised[index] ?? []);
+  const unbridged = findAll(input, 'devices/interface').flatMap((nic, index) => {
+    const type = resolved[index]?.attributes.get('type');
+    const isSettled = type === 'bridge' || !isReplaceable(nic) || optionFor(nic, index, options);
+    return isSettled ? [] : [{ type, option: advised[index] ?? 'NAME' }];
   });
+  const missing = unbridged.every(({ type }) => type === 'direct')
+    ? []
+    : unbridged.map(({ option }) => option);
   return [...new Set(missing)].map((option, index, all) =>
     all.length > 1 ? `${option}${index + 1}` : option,
   );
 }
 
-function connect(nic: Element, bridge: string): void {
+function connect(
+  nic: Element,
+  type: 'bridge' | 'direct',
+  attributes: Readonly<Record<string, string>>,
+): void {
   // These belong to the old back end. libvirt names a macvtap device in <target>.
   if (!['network', 'bridge'].includes(nic.attributes.get('type') ?? ''))
     for (const name of ['target', 'backend']) find(nic, name)?.remove();
-  nic.setAttribute('type', 'bridge');
+  nic.setAttribute('type', type);
   const source = find(nic, 'source') ?? nic.addChild('source', 'mac');
   for (const name of source.attributes.keys()) source.removeAttribute(name);
   source.setText('');
-  source.setAttribute('bridge', bridge);
+  for (const [name, value] of Object.entries(attributes)) source.setAttribute(name, value);
 }
 
 /** Applies the `--bridge` options. */
@@ -87,7 +97,7 @@ export function assignBridges(options: readonly BridgeOption[]): Resolver {
       const name = attributeAt(nic, 'source', 'network');
       const network = name === undefined ? undefined : await attempt(host.libvirt('network', name));
       if (network && !(network instanceof AgentError)) inheritPortSettings(network, nic);
-      connect(nic, option.bridge);
+      connect(nic, 'bridge', { bridge: option.bridge });
       const before = `'${nic.attributes.get('type') ?? ''}' ('${quote(networkNames(nic, index)[0])}')`;
       result.changed(nic, `connected the interface of type ${before} to bridge ${option.bridge}`);
     }
@@ -101,48 +111,37 @@ export function assignBridges(options: readonly BridgeOption[]): Resolver {
   };
 }
 
-/** The elements that libvirt would apply to the port. Ignoring one would put the guest on the wrong segment. */
-function portSettings(network: Element, nic: Element): string[] {
-  const wanted = attributeAt(nic, 'source', 'portgroup');
-  const groups = findAll(network, 'portgroup').filter(({ attributes }) =>
-    wanted === undefined ? attributes.get('default') === 'yes' : attributes.get('name') === wanted,
+type Lookup =
+  | { readonly bridge: string; readonly mode: string }
+  | { readonly dev: string; readonly mode: string }
+  | { readonly problem: string };
+
+/** libvirt picks one of several devices at each start, but all nodes must know the device in advance. */
+function macvtapOf(forward: Element): Lookup | undefined {
+  const mode = MACVTAP_MODES.find((one) => one === forward.attributes.get('mode'));
+  const devices = [forward, ...findAll(forward, 'interface')].flatMap(
+    ({ attributes }) => attributes.get('dev') ?? [],
   );
-  return [
-    ...(attributeAt(network, 'port', 'isolated') === 'yes' ? ['port'] : []),
-    ...['virtualport', 'vlan'].filter((name) => [network, ...groups].some((one) => find(one, name))),
-  ];
+  const [dev, ...others] = new Set(devices);
+  if (mode === undefined || dev === undefined) return undefined;
+  return others.length === 0 ? { dev, mode } : { problem: 'has several host interfaces' };
 }
 
-/** Marks the interface with the port settings of its network, so that only an explicit `--drop` removes them. */
-function inheritPortSettings(network: Element, nic: Element): void {
-  for (const name of portSettings(network, nic).filter((one) => !find(nic, one))) {
-    const setting = nic.addChild(name, 'source');
-    if (name === 'port') setting.setAttribute('isolated', 'yes');
-  }
-}
-
-type Lookup = { readonly bridge: string; readonly mode: string } | { readonly problem: string };
-
-function bridgeOf(network: Element | AgentError | undefined, nic: Element): Lookup {
+function lookUp(network: Element | AgentError | undefined, nic: Element): Lookup {
   if (network === undefined || network instanceof AgentError) {
     // A live dump names the bridge. It keeps type='network' only for networks that libvirt itself manages.
     const bridge = attributeAt(nic, 'source', 'bridge');
     if (bridge !== undefined) return { bridge, mode: 'managed by libvirt' };
     return { problem: network ? `is unavailable: ${network.message}` : 'is not defined on this host' };
   }
-  const [setting] = portSettings(network, nic);
-  if (setting !== undefined)
-    return {
-      problem: `uses ${setting === 'port' ? 'port isolation' : `<${setting}>`}, which Kemari does not apply`,
-    };
   const bridge = attributeAt(network, 'bridge', 'name');
-  if (bridge === undefined) return { problem: 'has no bridge' };
   const forward = find(network, 'forward');
+  if (bridge === undefined) return (forward && macvtapOf(forward)) ?? { problem: 'has no bridge' };
   const mode = forward ? (forward.attributes.get('mode') ?? 'nat') : 'isolated';
   return { bridge, mode: mode === 'nat' ? 'NAT' : mode };
 }
 
-/** Replaces each libvirt network with its bridge on this host. */
+/** Replaces each libvirt network with its bridge or host interface, and its port settings. */
 export const resolveNetworks: Resolver = async (domain, result, host) => {
   const advised = bridgeOptions(domain);
   for (const [index, nic] of findAll(domain, 'devices/interface').entries()) {
@@ -150,12 +149,19 @@ export const resolveNetworks: Resolver = async (domain, result, host) => {
     const advice = bridgeAdvice(advised[index] ?? 'NAME');
     const name = attributeAt(nic, 'source', 'network') ?? '';
     const subject = `network '${quote(name)}'`;
-    const found = bridgeOf(await attempt(host.libvirt('network', name)), nic);
+    const network = await attempt(host.libvirt('network', name));
+    const found = lookUp(network, nic);
     if ('problem' in found) {
       result.failed(nic, 'libvirt-network', `${subject} ${found.problem}; run ${advice}`);
       continue;
     }
-    connect(nic, found.bridge);
+    if (network && !(network instanceof AgentError)) inheritPortSettings(network, nic);
+    if ('dev' in found) {
+      connect(nic, 'direct', found);
+      result.changed(nic, `resolved ${subject} to a macvtap device on ${quote(found.dev)}`);
+      continue;
+    }
+    connect(nic, 'bridge', { bridge: found.bridge });
     result.changed(nic, `resolved ${subject} to bridge ${quote(found.bridge)}`);
     if (found.mode !== 'bridge')
       result.notice(

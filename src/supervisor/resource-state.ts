@@ -57,7 +57,7 @@ export class ResourceState {
     });
     this.earlyResume = new EarlyResume(parts.stateStore, parts.log);
     this.local = new LocalEngine(parts, this.earlyResume, this.health);
-    this.#cleanup = new FailureCleanup(parts.launch, parts.log);
+    this.#cleanup = new FailureCleanup(parts.launch, parts.paths, parts.log);
     this.outdateRequest = new OutdateRequest(parts.launch, parts.log);
   }
 

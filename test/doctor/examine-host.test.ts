@@ -48,6 +48,7 @@ test.each<[Partial<HostEvidence>, string, string]>([
   [{ available_mib: 100 }, 'memory on n1', 'good note'],
   [{ vms: [{ ...vm, is_running: false }] }, 'memory on n1', 'bad'],
   [{ bridges: ['br1'] }, 'bridges on n1', 'bad'],
+  [{ vms: [{ ...vm, port_problems: ['nft is missing'] }] }, 'bridges on n1', 'bad'],
   [{ keys: new Map([['/k', 'the sync key /k does not exist']]) }, 'sync key on n1', 'bad'],
   [{ links: [{ ...link, mtu: undefined }] }, 'sync link to n2', 'bad'],
   [{ links: [{ ...link, carries_mtu: false }] }, 'sync link to n2', 'weak'],

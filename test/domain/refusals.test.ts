@@ -16,6 +16,8 @@ import {
 
 const QEMU = "xmlns:q='http://libvirt.org/schemas/domain/qemu/1.0'";
 const inside = (parent: string, xml: string): string => least.replace(`</${parent}>`, `${xml}</${parent}>`);
+const onMacvtap = (xml: string): string =>
+  inside('interface', xml).replace("'bridge'", "'direct'").replace("bridge='br0'", "dev='eth0'");
 const rng = (xml: string): string => `<rng model='virtio'>${xml}</rng>`;
 
 const DROPPABLE_SAMPLES: Record<string, string> = {
@@ -31,10 +33,10 @@ const DROPPABLE_SAMPLES: Record<string, string> = {
   serial: withDevices("<serial type='tcp'><source mode='bind' service='4555'/></serial>"),
   'graphics-password': withDevices("<graphics type='vnc' passwd='secret'/>"),
   'network-boot': inside('interface', "<boot order='1'/>"),
-  filterref: inside('interface', "<filterref filter='clean-traffic'/>"),
-  'port-isolation': inside('interface', "<port isolated='yes'/>"),
-  vlan: inside('interface', "<vlan><tag id='5'/></vlan>"),
-  virtualport: inside('interface', "<virtualport type='openvswitch'/>"),
+  filterref: inside('interface', "<filterref filter='my-own'/>"),
+  'port-isolation': onMacvtap("<port isolated='yes'/>"),
+  vlan: onMacvtap("<vlan><tag id='5'/></vlan>"),
+  virtualport: inside('interface', "<virtualport type='802.1Qbh'/>"),
   'interface-setup': inside('interface', "<script path='/etc/ifup'/>"),
   'link-down': inside('interface', "<link state='down'/>"),
   shareable: withDevices(disk('vda', '<shareable/>')),
@@ -114,7 +116,7 @@ test.each([
   ['<features>', "<cpu><topology sockets='2'/></cpu><features>", 11, 'describes 2 vCPUs, but <vcpu> has 1'],
   ['<features>', '<cpu><model>x,hv=on</model></cpu><features>', 11, '<model> has "x,hv=on": write a name'],
   ['<features>', '<on_reboot>sleep</on_reboot><features>', 11, '<on_reboot> has "sleep": write restart'],
-  ["type='bridge'>", "type='direct'>", 13, "write type='bridge'"],
+  ["type='bridge'>", "type='user'>", 13, "write type='bridge'"],
   ['52:54:00:6b:00:01', '53:54:00:6b:00:01', 14, 'write a unicast MAC address'],
   ["bridge='br0'", "bridge='a-very-long-name'", 15, 'of at most 15 characters'],
   ["type='virtio'", "type='ne2k_isa'", 16, "write type='virtio' or type='e1000'"],

@@ -29,8 +29,8 @@ const samples = [
   },
 ]
   .filter(({ text }) => layoutOf(text)?.interfaces[0]?.properties)
-  // Import adds the console of this one; see hardware-version.test.ts.
-  .filter(({ name }) => name !== 'cases/virtio-console-only.xml');
+  // Import selects hardware version 2 for these; see hardware-version.test.ts and cases.test.ts.
+  .filter(({ name }) => !['cases/virtio-console-only.xml', 'cases/nic-offloads.xml'].includes(name));
 
 test('the samples include the domains with implicit devices', () => {
   expect(samples.filter(({ name }) => !name.endsWith('.xml'))).toHaveLength(3);

@@ -23,8 +23,10 @@ const ACCEPTED = {
   'cpu-pinning': [],
   'disk-on-drbd': ['drbd'],
   'handwritten-nic-moves': [],
-  'nic-offloads': ['nic-queues', 'nic-offloads', 'nic-offloads'],
-  'rate-limits': ['rate-limit', 'rate-limit'],
+  'nic-offloads': ['nic-queues'],
+  nwfilter: ['ip-learning'],
+  'ovs-vlan': [],
+  'rate-limits': ['rate-limit'],
   'virtio-console-only': [],
   'vnc-on-address': ['video', 'no-password', 'loopback-only'],
 };
@@ -36,10 +38,8 @@ const REFUSED = {
   'disk-luks': ['luks-image'],
   'disk-rbd': ['storage-protocol'],
   'drop-moves-nic': ['filesystem'],
-  nwfilter: ['filterref'],
-  'ovs-vlan': ['virtualport', 'vlan'],
   tpm: ['tpm'],
-  'two-networks-one-bridge': ['interface-type', 'libvirt-network'],
+  'two-networks-one-bridge': ['libvirt-network'],
   'usb-readonly-disk': ['read-only-bus'],
   'vnc-password': ['graphics-password'],
   'xen-hvm': [undefined, 'machine-type', 'xen-loader', undefined, 'interface-setup'],
@@ -72,10 +72,10 @@ test('the interface stays on its bus when a share is dropped', async () => {
 
 test('each network gets its own --bridge option', async () => {
   const name = 'two-networks-one-bridge';
-  const { refusals, missingBridges } = await imported(name);
-  for (const findings of [refusals, inspect(fixture(`cases/${name}.xml`)).refusals])
-    expect(textOf(findings)).toMatch(/--bridge eth1=NAME.*\n.*--bridge lan=NAME/);
-  expect(missingBridges).toEqual(['eth1=NAME1', 'lan=NAME2']);
+  const report = await imported(name);
+  for (const { notices, refusals } of [report, inspect(fixture(`cases/${name}.xml`))])
+    expect(textOf([...notices, ...refusals])).toMatch(/--bridge eth1=NAME[^]*--bridge lan=NAME/);
+  expect(report.missingBridges).toEqual(['eth1=NAME1', 'lan=NAME2']);
   expect(await imported(name, bridges('eth1=wan', 'interface2=br0'))).toMatchObject({
     warnings: [],
     vm: { interfaces: [{ bridge: 'wan' }, { bridge: 'br0' }] },
@@ -95,9 +95,13 @@ test('an option that joins two networks gives a warning', async () => {
   }
 });
 
-test('an Open vSwitch bridge must be replaced', async () => {
-  expect((await imported('ovs-vlan', bridges('br0'))).missingBridges).toEqual(['ovs0=NAME']);
-  expect((await imported('ovs-vlan', bridges('ovs0=br20'))).missingBridges).toEqual([]);
+test.each([
+  ['ovs-vlan', { bridge: 'ovs0', port: { openvswitch: {}, vlan: { native: 20 } } }],
+  ['nwfilter', { port: { filter: { name: 'clean-traffic' } } }],
+  ['rate-limits', { port: { outbound: { average_bytes_per_s: 12_500_000 } } }],
+  ['nic-offloads', { properties: { csum: 'off', host_tso4: 'off', guest_csum: 'off', guest_tso4: 'off' } }],
+])('the interface of %s keeps its settings', async (name, nic) => {
+  expect(await imported(name)).toMatchObject({ missingBridges: [], vm: { interfaces: [nic] } });
 });
 
 test('a guest that boots only from the network is still refused after the drop', async () => {

@@ -35,18 +35,42 @@ test('the active network takes precedence over its definition and over a live du
 test.each([
   ['is not defined', {}],
   ['failed to read', network('<')],
-  ['has no bridge', network("<forward mode='bridge'><interface dev='eth0'/></forward>")],
-  ['<virtualport>', network("<bridge name='ovs0'/><virtualport type='openvswitch'/>")],
-  ['<vlan>', network("<bridge name='br7'/><portgroup name='a' default='yes'><vlan/></portgroup>")],
-  ['port isolation', network("<bridge name='br7'/><port isolated='yes'/>")],
+  ['has no bridge', network("<forward mode='hostdev'><pf dev='eth0'/></forward>")],
+  [
+    'several host interfaces',
+    network("<forward mode='vepa'><interface dev='a'/><interface dev='b'/></forward>"),
+  ],
 ])('a network refused with "%s" imports with --bridge', async (reason, files) => {
   const host = await hostWith(files);
   expect(textOf((await atStart(text, host)).refusals)).toMatch(new RegExp(`^.*${reason}.*--bridge NAME$`));
-  const drop =
-    { '<virtualport>': ['virtualport'], '<vlan>': ['vlan'], 'port isolation': ['port-isolation'] }[reason] ??
-    [];
-  expect((await atImport(text, host, br0)).refusals.map(({ feature }) => feature)).toEqual(drop);
-  expect((await atImport(text, host, { ...br0, drop })).vm?.interfaces).toMatchObject([{ bridge: 'br0' }]);
+  expect((await atImport(text, host, br0)).vm?.interfaces).toMatchObject([{ bridge: 'br0' }]);
+});
+
+const vlan = (...ids: number[]) => `<vlan>${ids.map((id) => `<tag id='${id}'/>`).join('')}</vlan>`;
+const GROUP = `<portgroup name='a' default='yes'>${vlan(2, 3)}<bandwidth><inbound average='5'/></bandwidth></portgroup>`;
+
+test.each([
+  ["<port isolated='yes'/><bandwidth><inbound average='9'/></bandwidth>", '', { isolated: true }],
+  [vlan(1) + GROUP, '', { vlan: { tagged: [2, 3] }, inbound: { average_bytes_per_s: 5000 } }],
+  [vlan(1), vlan(4), { vlan: { tagged: [], native: 4 } }],
+  [
+    "<virtualport type='openvswitch'><parameters profileid='web'/></virtualport>",
+    "<virtualport><parameters interfaceid='200995d2-7a1b-581f-9c9a-1b4fc61d598d'/></virtualport>",
+    { openvswitch: { profile_id: 'web', interface_id: '200995d2-7a1b-581f-9c9a-1b4fc61d598d' } },
+  ],
+])('an interface inherits %s from its network', async (settings, own, port) => {
+  const host = await hostWith(network(`<forward mode='bridge'/><bridge name='br7'/>${settings}`));
+  const domain = text.replace('</interface>', `${own}</interface>`);
+  for (const { vm } of [await atStart(domain, host), await atImport(domain, host, br0)])
+    expect(vm?.interfaces[0]?.port).toEqual(port);
+});
+
+test('a network with one host interface resolves to macvtap', async () => {
+  const host = await hostWith(
+    network("<forward mode='private' dev='eth0'><interface dev='eth0'/></forward>"),
+  );
+  const { vm } = await atStart(text, host);
+  expect(vm?.interfaces[0]?.port).toEqual({ macvtap: { device: 'eth0', mode: 'private' } });
 });
 
 test('--bridge selects interfaces by source, and keeps an existing bridge unless it is named', async () => {

@@ -101,6 +101,22 @@ export const LONG_SUITES: readonly Suite[] = [
     vitest: [scenarios('devices')],
   },
   {
+    name: 'networks',
+    description: 'Macvtap, Open vSwitch, port isolation, filters, rate limits and offloads',
+    packages: [...CLUSTER, 'nftables', 'openvswitch-switch'],
+    images: ['guest-pc'],
+    qemu: modules('networks'),
+    vitest: [scenarios('networks')],
+  },
+  {
+    name: 'networks-host-vm',
+    description: 'VLANs on Linux bridges and the kernel datapath of Open vSwitch, in the host VM',
+    packages: [],
+    images: ['guest-pc'],
+    qemu: modules('networks::host_vm'),
+    kvm: { kernel: 'debian-13', repeats: modules('networks::filters', 'networks::ports') },
+  },
+  {
     name: 'engine-disks',
     description: "The engine's NBD server, shared and replicated disks, storage back ends",
     packages: [...NBD_CLIENTS, 'nbdkit', 'tgt', 'qemu-block-extra'],

@@ -1,13 +1,16 @@
 import type { ElementReader } from '../element-reader.js';
+import { bridgeAdvice } from '../network-name.js';
 import { readPciDevice, readVirtioDevice, VIRTIO_MODELS, type PciDevice } from '../pci/device.js';
 import type { Unplaced } from '../pci/layout.js';
 import type { Platform } from '../platform.js';
+import { MACVTAP_MODES, type Port } from '../port.js';
 import { matching, refuseDuplicates, requiredNumber } from '../values.js';
 import { NIC_MODELS, type NetworkInterface } from '../vm.js';
+import { readOffloads } from './offloads.js';
+import { readPort } from './port.js';
 
 const INTERFACES_MAX = 8;
 const MTU_RANGE = [68, 65_521] as const;
-const OFFLOADS = ['csum', 'gso', 'tso4', 'tso6', 'ecn', 'ufo', 'mrg_rxbuf'];
 const MAC_EXAMPLE = '52:54:00:6b:00:01';
 
 /** IFNAMSIZ is 16 bytes including the terminator. */
@@ -51,10 +54,18 @@ function readBridgeName(element: ElementReader, bridgeOption: string): string | 
   return undefined;
 }
 
+function readMacvtap(element: ElementReader, bridgeOption: string): Port['macvtap'] {
+  const source = element.requiredChild('source', "<source dev='eth0' mode='bridge'/>");
+  if (!source) return undefined;
+  const device = interfaceName(source, source.required('dev', 'eth0')) ?? '';
+  source.adapt('macvtap', ['dev'], `to use a bridge, run ${bridgeAdvice(bridgeOption)}`);
+  return { device, mode: source.choice('mode', MACVTAP_MODES) ?? 'vepa' };
+}
+
 function readTap(target: ElementReader | undefined): string | undefined {
   const name = target && interfaceName(target, target.required('dev', 'vm1-net'));
   // libvirt generates these names, and also ignores them in its input.
-  return /^vnet\d+$/.test(name ?? '') ? undefined : name;
+  return /^(vnet|macvtap)\d+$/.test(name ?? '') ? undefined : name;
 }
 
 function readModel(element: ElementReader): { model: NetworkInterface['model']; pci: PciDevice } {
@@ -69,39 +80,40 @@ function readModel(element: ElementReader): { model: NetworkInterface['model']; 
   return { model: model ?? 'e1000', pci: readPciDevice(element, isExpress ? 'express' : 'conventional') };
 }
 
-/** Reports the settings that the guest would notice. The other contents of <driver> only tune the host. */
-function readDriver(driver: ElementReader | undefined): void {
-  if (Number(driver?.attribute('queues') ?? 1) > 1) driver?.adapt('nic-queues', ['queues']);
-  for (const side of ['host', 'guest']) driver?.child(side)?.omit('nic-offloads', OFFLOADS);
-}
-
-function readInterface(element: ElementReader, bridgeOption: string): Unplaced<NetworkInterface> {
-  readDriver(element.child('driver'));
+function readInterface(
+  element: ElementReader,
+  index: number,
+  platform: Platform,
+): Unplaced<NetworkInterface> {
   const { model, pci } = readModel(element);
+  // The other contents of <driver> only tune the host.
+  const driver = element.child('driver');
+  if (Number(driver?.attribute('queues') ?? 1) > 1) driver?.adapt('nic-queues', ['queues']);
+  const offloads = readOffloads(driver, model === 'virtio', platform);
   const mtu = requiredNumber(element.child('mtu'), 'size', MTU_RANGE, 1500);
   const link = element.child('link');
   if (link?.choice('state', ['up', 'down']) === 'down') link.refuse('link-down', ['state']);
-  const port = element.child('port');
-  if (port?.choice('isolated', ['yes', 'no']) === 'yes') port.refuse('port-isolation', ['isolated']);
+  const bridgeOption = platform.bridgeOptions[index] ?? 'NAME';
+  const isMacvtap = element.attribute('type') === 'direct';
+  const port = readPort(element, isMacvtap ? readMacvtap(element, bridgeOption) : undefined);
   return {
     pci,
     value: {
       mac: readMac(element) ?? '',
-      bridge: readBridgeName(element, bridgeOption) ?? '',
+      ...(!isMacvtap && { bridge: readBridgeName(element, bridgeOption) ?? '' }),
       model,
       tap: readTap(element.child('target')),
       ...(mtu !== undefined && { mtu }),
+      ...(port && { port }),
+      ...(Object.keys(offloads).length > 0 && { properties: offloads }),
     },
   };
 }
 
-export function readInterfaces(
-  devices: ElementReader,
-  { bridgeOptions }: Platform,
-): Unplaced<NetworkInterface>[] {
+export function readInterfaces(devices: ElementReader, platform: Platform): Unplaced<NetworkInterface>[] {
   const interfaces = devices
     .children('interface')
-    .map((element, index) => ({ element, ...readInterface(element, bridgeOptions[index] ?? 'NAME') }));
+    .map((element, index) => ({ element, ...readInterface(element, index, platform) }));
   if (interfaces.length < 1 || interfaces.length > INTERFACES_MAX)
     devices.invalid(`has ${interfaces.length} interfaces: a VM has 1 to ${INTERFACES_MAX}`);
   refuseDuplicates(interfaces, ({ value: { mac } }) => mac && `MAC address ${mac}`);

@@ -16,7 +16,7 @@ export const ADAPTED = {
       "ignored: the value is invalid; write CPU lists like '1-4,^3', and give fifo and rr a priority from 1 to 99",
   },
   'rate-limit': {
-    paths: 'devices/disk/{iotune,throttlefilters} devices/interface/bandwidth',
+    paths: 'devices/disk/{iotune,throttlefilters}',
     effect: 'ignored: the guest runs without this rate limit',
   },
   'disk-tuning': {
@@ -153,8 +153,26 @@ export const ADAPTED = {
     effect: 'ignored: the interface has one queue in each direction',
   },
   'nic-offloads': {
-    xml: '`<host>` and `<guest>` in the `<driver>` of an interface',
-    effect: "ignored: the interface has QEMU's default offloads; turn them off in the guest with ethtool -K",
+    xml: '`<host>` and `<guest>` in the `<driver>` of an interface, in hardware version 1',
+    effect: "ignored: the interface has QEMU's default offloads; to apply the settings, run kemari import",
+  },
+  macvtap: {
+    xml: "`<interface type='direct'>`",
+    effect:
+      'a macvtap device receives no packets during a failover, so clients wait for their retransmission',
+  },
+  'ip-learning': {
+    xml: 'A filter without the parameter `IP`',
+    effect:
+      "each node allows only the first IPv4 address that the guest uses there; to set the addresses, add <parameter name='IP' value='ADDRESS'/>",
+  },
+  'rate-floor': {
+    xml: '`floor` in `<bandwidth>`',
+    effect: 'ignored: the interface has no guaranteed rate',
+  },
+  'invalid-bandwidth': {
+    xml: 'An invalid rate in `<bandwidth>`',
+    effect: 'ignored: the value is invalid; write kilobytes as whole numbers up to 16000000',
   },
   'network-fallback': {
     xml: 'Network boot after a disk or a loaded CD-ROM drive',
@@ -216,7 +234,7 @@ export const ADAPTED = {
     effect: 'omitted: the guest runs without this device',
   },
   'no-effect': {
-    xml: '`<cmdline>` without a kernel, an unused `<sysinfo>`',
+    xml: '`<cmdline>` without a kernel, an unused `<sysinfo>`, a filter that only accepts',
     paths:
       'os/dtb features/{viridian,privnet} qemu:{capabilities,deprecation} devices/interface/guest devices/interface/target/@managed',
     effect: 'has no effect',

@@ -1,6 +1,8 @@
 import type { Logger } from 'pino';
 import { limits } from '../../common/limits.js';
+import type { ResourcePaths } from '../../common/paths.js';
 import { killAndWait, type ProcessIdentity } from '../../common/process-identity.js';
+import { cleanUpNetwork } from '../../engine/network-cleanup.js';
 import type { ReportEvidence } from '../cluster/decide-report.js';
 import type { EngineSession } from './engine-session.js';
 import type { Launch } from '../../state/launch.js';
@@ -11,6 +13,7 @@ import { lateWritesError, survivorError } from './survivor-error.js';
 /** Cleans up after an engine failure: kills the remaining processes and reports the failure to Pacemaker. */
 export class FailureCleanup {
   readonly #launch: Launch;
+  readonly #paths: ResourcePaths;
   readonly #log: Logger;
   #survivors: readonly ProcessIdentity[] = [];
   /** SIGKILL was sent and waited for. */
@@ -19,7 +22,8 @@ export class FailureCleanup {
   #isDemoted = false;
   #report: 'none' | 'due' | 'over' = 'none';
 
-  constructor(launch: Launch, log: Logger) {
+  constructor(launch: Launch, paths: ResourcePaths, log: Logger) {
+    this.#paths = paths;
     this.#launch = launch;
     this.#log = log;
   }
@@ -37,14 +41,20 @@ export class FailureCleanup {
   /** Kills the processes of an engine that has no session. */
   async endProcesses(processes: readonly ProcessIdentity[]): Promise<void> {
     this.#survivors = await killAndWait(processes, limits.kill_ms, limits.exit_ms);
-    this.#isCleanedUp = true;
+    this.#noteKilled();
   }
 
   async end(session: EngineSession | undefined): Promise<void> {
     if (session) this.#survivors = await session.kill();
-    this.#isCleanedUp = true;
+    this.#noteKilled();
     if (this.#survivors.length > 0)
       this.#log.error({ survivors: this.#survivors }, 'processes outlived SIGKILL');
+  }
+
+  /** A macvtap device still holds the guest's address on this host. Its removal must not delay the failover. */
+  #noteKilled(): void {
+    if (!this.#isCleanedUp) void cleanUpNetwork(this.#paths);
+    this.#isCleanedUp = true;
   }
 
   /**

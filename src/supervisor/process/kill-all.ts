@@ -4,6 +4,7 @@ import { deleteAttribute } from '../../pacemaker/tools.js';
 import { limits } from '../../common/limits.js';
 import type { ResourcePaths } from '../../common/paths.js';
 import { isAlive, isRunning, killAndWait, type ProcessIdentity } from '../../common/process-identity.js';
+import { cleanUpNetwork } from '../../engine/network-cleanup.js';
 import { scoreAttribute } from '../../state/attribute.js';
 import { childrenOf, findProcesses, readProcessRecord, storageDaemons } from '../../state/process-record.js';
 import { lateWritesError, survivorError } from './survivor-error.js';
@@ -42,6 +43,7 @@ export async function killAll(
     // A process that is still releasing memory at the deadline cannot run the guest, and does not fail the stop.
     found = (await allProcesses(paths)).filter(isRunning);
   }
+  await cleanUpNetwork(paths);
   if (writes_late === true) throw lateWritesError(paths.resource);
   await rm(paths.run_dir, { recursive: true, force: true });
   if (node !== undefined) {
