@@ -64,6 +64,8 @@ pub(crate) enum Fault {
     /// Do not send the disk blocks that are still dirty at the first checkpoint.
     #[cfg(test)]
     ForgetRest,
+    /// Do not add the writes of a checkpoint to the secondary's change record.
+    SkipCommittedChanges,
     /// Accept frames out of sequence.
     AnySequence,
     /// Accept frames from other connections.

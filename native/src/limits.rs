@@ -152,6 +152,8 @@ pub const DISK_RECEIVE_BYTES: usize = 64 << 10;
 pub const DISK_ZEROES_BYTES: usize = 1 << 20;
 /// Longest write-zeroes or discard operation on a backend. A slow device completes it within [`COPY_STUCK_AFTER`].
 pub const DISK_CLEAR_BYTES: u64 = 128 << 20;
+/// The number of backups of a disk that can be the base of an incremental backup. Each needs a bitmap of up to 512 KiB.
+pub const BACKUPS_RECORDED: usize = 8;
 /// Longest delay of a guest's write for a slow disk. The guest must not time out while no checkpoint is possible.
 pub const DISK_DELAY_MAX: Duration = Duration::from_secs(1);
 /// The usual time from the start of a pause until the vCPUs have stopped. A delayed disk request completes only then, because the

@@ -56,6 +56,9 @@ enum Tool {
         /// Bytes to read per second; 0 means no limit.
         #[arg(long, value_name = "BYTES", default_value_t = 0)]
         rate: u64,
+        /// Write only the changes of one disk, to an existing qcow2 overlay.
+        #[arg(long, value_name = "JSON", value_parser = |text: &str| serde_json::from_str::<backup::Overlay>(text))]
+        overlay: Vec<backup::Overlay>,
         /// The images to create, one for each disk.
         #[arg(required = true)]
         files: Vec<PathBuf>,
@@ -72,8 +75,9 @@ fn run_tool(tool: Tool) -> ExitCode {
         Tool::Backup {
             socket,
             rate,
+            overlay,
             files,
-        } => backup::run(&socket, &files, rate)
+        } => backup::run(&socket, &files, &overlay, rate)
             .map(|()| ExitCode::SUCCESS)
             .map_err(|error| report::chain(&error)),
         Tool::Identify { path } => disk::identity_of(&path)

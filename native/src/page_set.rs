@@ -27,6 +27,21 @@ impl PageSet {
         }
     }
 
+    /// Creates a set of `pages` pages from its [`PageSet::words`]. Returns `None` if `next` ends early or names a page
+    /// beyond the end.
+    pub fn from_words(pages: usize, mut next: impl FnMut() -> Option<u64>) -> Option<Self> {
+        let mut set = Self::new(pages);
+        for (word, valid) in parts(0..pages) {
+            set.set(word, next().filter(|bits| bits & !valid == 0)?);
+        }
+        Some(set)
+    }
+
+    /// One bit per page, lowest first.
+    pub fn words(&self) -> &[u64] {
+        &self.words
+    }
+
     /// The total number of guest pages.
     pub fn capacity(&self) -> usize {
         self.pages

@@ -5,6 +5,7 @@ import type { Environment } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
 import { backUp } from '../disks/backup.js';
 import { readConfiguredVm, requireRoot } from '../disks/configured-vm.js';
+import { imageOf } from '../disks/manifest.js';
 import { restore } from '../disks/restore.js';
 import { formatBytes, withProgress } from './progress.js';
 import { parseRate } from './rate-option.js';
@@ -21,21 +22,32 @@ function absolute(directory: string): string {
 }
 
 export async function backupCommand(
-  given: Common & { readonly rate: readonly string[]; readonly freeze: boolean },
+  given: Common & {
+    readonly rate: readonly string[];
+    readonly freeze: boolean;
+    readonly incremental: boolean;
+    readonly base: string | undefined;
+  },
   env: Environment,
 ): Promise<number> {
   const [directory, bytes_per_s] = [absolute(given.directory), parseRate(given.rate)];
+  const base = given.base === undefined ? undefined : absolute(given.base);
+  const incremental = given.incremental || base !== undefined;
   requireRoot('backup');
   const vm = await readConfiguredVm(given.resource, env);
   const manifest = await withProgress((report, signal) =>
-    backUp(vm, { directory, bytes_per_s, freeze: given.freeze, signal }, report),
+    backUp(vm, { directory, bytes_per_s, freeze: given.freeze, incremental, base, signal }, report),
   );
   const { resource, time, checkpoint, frozen_file_systems: frozen, disks } = manifest;
   const lines = [
     `Backed up ${resource} to ${directory}`,
     `  time         ${time} (${checkpoint === null ? 'unprotected' : `checkpoint ${checkpoint}`})`,
     `  consistency  ${frozen > 0 ? `${frozen} frozen file system${frozen > 1 ? 's' : ''}` : 'as after a power failure'}`,
-    ...disks.map(({ name, bytes }) => `  ${`${name}.img`.padEnd(11)}  ${formatBytes(bytes)}`),
+    ...(manifest.base === undefined ? [] : [`  base         ${manifest.base}`]),
+    ...disks.map((disk) => {
+      const changes = disk.overlay ? `${formatBytes(disk.overlay.file_bytes)} of changes to ` : '';
+      return `  ${imageOf('', disk).padEnd(11)}  ${changes}${formatBytes(disk.bytes)}`;
+    }),
   ];
   writeAll(1, `${given.json ? JSON.stringify({ directory, ...manifest }) : lines.join('\n')}\n`);
   return 0;

@@ -10,6 +10,7 @@ import { imageFileOf } from './check-storage.js';
 import { sha256 } from './checksum.js';
 import { engineOf, type ConfiguredVm } from './configured-vm.js';
 import { copyDisks } from './copy-process.js';
+import { withOverlays, type Overlay } from './incremental.js';
 import type { Manifest } from './manifest.js';
 import { requirePrimary } from './node-states.js';
 import type { Reporter } from './reporter.js';
@@ -21,6 +22,10 @@ export interface BackupOptions {
   /** 0 means no limit. */
   readonly bytes_per_s: number;
   readonly freeze: boolean;
+  /** Store only the changes since an earlier backup. */
+  readonly incremental: boolean;
+  /** The absolute path of that backup. By default, it is the newest usable one beside `directory`. */
+  readonly base: string | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -52,11 +57,13 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
   const names = disks.map(({ name }) => name);
   const [xml, mounts] = [await readFile(values.config), await mountsOfImages(vm)];
   const directory = await BackupDirectory.create(options.directory, names, xml);
-  try {
-    await copyDisks({
+  let ids: readonly string[] = [];
+  const copy = (overlays: readonly Overlay[]) =>
+    copyDisks({
       engine: engineOf(vm),
       socket,
       images: directory.partialImages,
+      overlays,
       bytes_per_s: options.bytes_per_s,
       signal: options.signal,
       onProgress: (done, total) => {
@@ -71,7 +78,8 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
           notFrozen(messageOf(error));
         }
       },
-      async afterCapture(checkpoint) {
+      async afterCapture(checkpoint, captured) {
+        ids = captured;
         Object.assign(point, { time: new Date().toISOString(), checkpoint });
         if (!lease.isHeld) return;
         lease.isHeld = false;
@@ -80,10 +88,14 @@ export async function backUp(vm: ConfiguredVm, options: BackupOptions, report: R
           point.frozen_file_systems = notFrozen('the file systems were thawed before the copy was complete');
       },
     });
-    const details = { version: 1, resource: paths.resource, vm_uuid: vm.vm.uuid, node, ...point } as const;
+  try {
+    if (options.incremental)
+      await withOverlays({ vm, socket, target: directory, base: options.base }, report, copy);
+    else await copy([]);
+    const details = { resource: paths.resource, vm_uuid: vm.vm.uuid, node, ...point };
     return await directory.complete(
       { ...details, domain_sha256: sha256(xml) },
-      mounts,
+      new Map(names.map((name, disk) => [name, { mount: mounts.get(name), id: ids[disk] }])),
       options.signal,
       report,
     );

@@ -1,4 +1,4 @@
-// The checksum of a raw image. It does not depend on which zeroes are holes, so it survives any copy of the backup.
+// The checksum of an image file. It does not depend on which zeroes are holes, so it survives any copy of the backup.
 import { createHash } from 'node:crypto';
 import { AgentError } from '../common/error.js';
 import { BLOCK_BYTES, BlockHash } from '../host/block-hash.js';

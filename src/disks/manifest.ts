@@ -13,6 +13,8 @@ const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 
 const digest = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
 
+const uuid = v.pipe(v.string(), v.uuid());
+
 const disk = v.object({
   name: v.pipe(v.string(), v.regex(/^[\w-]{1,64}$/)),
   bytes: count,
@@ -20,13 +22,21 @@ const disk = v.object({
   checksum: v.optional(digest),
   /** The mount point of the file system that held the guest's image file. */
   mount: v.optional(v.string()),
+  /** Names this backup of this disk in the engine's change record. */
+  id: v.optional(uuid),
+  /** Present if the image holds only the changes since the disk `base_id` of the base backup. */
+  overlay: v.optional(v.object({ base_id: uuid, file_bytes: count })),
 });
+export type DiskEntry = v.InferOutput<typeof disk>;
 
 /** Release 0.2.0 writes none of the optional fields, and ignores them. */
 const manifest = v.object({
-  version: v.literal(1),
+  /** An incremental backup has version 2, which release 0.2.0 refuses. */
+  version: v.picklist([1, 2]),
+  /** Version 2: the directory of the base backup, relative to this one. */
+  base: v.optional(v.string()),
   resource: v.string(),
-  vm_uuid: v.pipe(v.string(), v.uuid()),
+  vm_uuid: uuid,
   node: v.string(),
   /** The point in time. */
   time: v.pipe(v.string(), v.isoTimestamp()),
@@ -38,9 +48,9 @@ const manifest = v.object({
 });
 export type Manifest = v.InferOutput<typeof manifest>;
 
-/** The raw image of a disk. */
-export function imageOf(directory: string, disk: string): string {
-  return join(directory, `${disk}.img`);
+/** The raw image of a disk, or its qcow2 overlay. */
+export function imageOf(directory: string, disk: { name: string; overlay?: object | undefined }): string {
+  return join(directory, `${disk.name}.${disk.overlay ? 'qcow2' : 'img'}`);
 }
 
 /** @throws AgentError refused */
@@ -54,6 +64,9 @@ export async function readManifest(directory: string): Promise<Manifest> {
     const hasChecksums = found.domain_sha256 !== undefined;
     if (found.disks.some(({ checksum }) => (checksum !== undefined) !== hasChecksums))
       throw new Error('a checksum is missing');
+    const isIncremental = found.disks.some(({ overlay }) => overlay);
+    if (isIncremental && (found.version !== 2 || found.base === undefined || !hasChecksums))
+      throw new Error('the fields of an incremental backup are incomplete');
     return found;
   } catch (error) {
     throw new AgentError('refused', `failed to read ${path}: ${quote(messageOf(error))}`, { cause: error });

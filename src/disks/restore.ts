@@ -122,7 +122,7 @@ async function writeDisks(
     const total = targets.reduce((sum, { image }) => sum + image.bytes, 0);
     let done = 0;
     for (const { image, ...disk } of targets) {
-      await writeImage(image.descriptor_path, disk, signal, (share) => {
+      await writeImage(image.source, disk, signal, (share) => {
         report.progress('Restoring', done + share * image.bytes, total);
       });
       done += image.bytes;

@@ -62,7 +62,11 @@ async function flush(path: string): Promise<void> {
   await file.sync().finally(() => file.close());
 }
 
-/** Overwrites the disk in place. `is_new` means that it contains only zeroes. @throws AgentError refused */
+/**
+ * Overwrites the disk in place. `is_new` means that it contains only zeroes.
+ * @param image a `json:` name that states the format
+ * @throws AgentError refused
+ */
 export async function writeImage(
   image: string,
   disk: NamedDisk & { readonly is_new: boolean },
@@ -71,7 +75,7 @@ export async function writeImage(
 ): Promise<void> {
   const target = nameOfSource(disk.source);
   // The default cache mode of `convert` never flushes.
-  const how = ['-p', '-n', '-t', 'none', '-f', 'raw', '-O', disk.format];
+  const how = ['-p', '-n', '-t', 'none', '-O', disk.format];
   if (disk.is_new) how.push('--target-is-zero');
   const child = execa('qemu-img', ['convert', ...how, image, target], {
     reject: false,

@@ -27,6 +27,17 @@ export async function convertImage(
   await execa('qemu-img', ['convert', '-f', from, '-O', to, source, target], { timeout: limits.mounts_ms });
 }
 
+/** Creates an empty qcow2 image on the backing file `base`, without opening that file. */
+export async function createOverlayImage(
+  path: string,
+  bytes: number,
+  base: string,
+  format: DiskFormat,
+): Promise<void> {
+  const args = ['create', '-f', 'qcow2', '-u', '-b', base, '-F', format, path, String(bytes)];
+  await execa('qemu-img', args, { timeout: limits.action_ms });
+}
+
 const extent = v.object({ start: v.number(), length: v.number(), zero: v.boolean() });
 
 /** Lists the ranges of an image that are not holes, in ascending order. */

@@ -1,4 +1,4 @@
-//! A sparse raw image that receives the copy of one disk.
+//! The image that receives the copy of one disk: a sparse raw image, or a qcow2 overlay on an earlier backup.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -10,8 +10,9 @@ use fixedbitset::FixedBitSet;
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, fstatvfs};
 
 use super::BackupError;
-use crate::disk::chunk_bytes;
+use super::overlay::Overlay;
 use crate::disk::protocol::Extent;
+use crate::disk::{Store, chunk_bytes};
 
 /// Bounds the dirty page cache. A large flush would delay guests that use the same storage.
 const SYNC_AFTER_BYTES: u64 = 16 << 20;
@@ -26,6 +27,8 @@ pub(super) struct Image {
     /// The chunks that have been written to. All others are still holes.
     written: FixedBitSet,
     unsynced_bytes: u64,
+    /// Receives the writes if the image is an overlay.
+    overlay: Option<Store>,
 }
 
 impl Image {
@@ -40,12 +43,37 @@ impl Image {
             bytes,
             written: FixedBitSet::with_capacity(index(bytes.div_ceil(chunk_bytes(bytes)))),
             unsynced_bytes: 0,
+            overlay: None,
+        })
+    }
+
+    /// Opens an empty overlay that should have the virtual size `bytes`.
+    pub(super) fn open_overlay(
+        path: &Path,
+        bytes: u64,
+        overlay: &Overlay,
+    ) -> Result<Self, BackupError> {
+        let store = overlay.open(path).map_err(io::Error::other);
+        let store = store.map_err(failed(path))?;
+        if store.bytes() != bytes {
+            return Err(BackupError::Resized);
+        }
+        Ok(Self {
+            path: path.to_owned(),
+            file: File::open(path).map_err(failed(path))?,
+            bytes,
+            written: FixedBitSet::new(),
+            unsynced_bytes: 0,
+            overlay: Some(store),
         })
     }
 
     /// Flushes the image and drops it from the page cache.
     pub(super) fn sync(&mut self) -> Result<(), BackupError> {
-        self.file.sync_all().map_err(failed(&self.path))?;
+        let flushed = self.overlay.as_ref().map_or(Ok(()), Store::flush);
+        flushed
+            .and_then(|()| self.file.sync_all())
+            .map_err(failed(&self.path))?;
         self.unsynced_bytes = 0;
         // The advice is optional.
         let _ = fadvise(&self.file, 0, None, Advice::DontNeed);
@@ -72,14 +100,20 @@ impl Image {
     }
 
     fn write(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.unsynced_bytes += data.len() as u64;
+        if let Some(overlay) = &self.overlay {
+            return overlay.write(offset, data);
+        }
         let chunks = self.chunks_of(&(offset..offset + data.len() as u64));
         self.written.insert_range(chunks);
-        self.unsynced_bytes += data.len() as u64;
         self.file.write_all_at(data, offset)
     }
 
     /// Skips the holes, so that the image is also sparse on a file system that cannot punch holes.
     fn zero(&mut self, range: &Range<u64>) -> io::Result<()> {
+        if let Some(overlay) = &self.overlay {
+            return overlay.zero(range.clone(), true);
+        }
         let size = chunk_bytes(self.bytes);
         for chunk in self.chunks_of(range) {
             if !self.written.contains(chunk) {
@@ -106,6 +140,9 @@ pub(super) fn apply(
         let image = &mut images[of_disk[0].disk];
         image.require_space(data.len() as u64)?;
         for extent in of_disk {
+            if extent.offset + extent.bytes > image.bytes {
+                return Err(BackupError::Resized);
+            }
             let written = if extent.is_zero {
                 image.zero(&(extent.offset..extent.offset + extent.bytes))
             } else {

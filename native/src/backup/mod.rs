@@ -5,6 +5,7 @@
 //! then selects the point in time. End of input cancels the backup.
 
 mod image;
+mod overlay;
 mod source;
 
 use std::io::{self, Write};
@@ -14,8 +15,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
+use uuid::Uuid;
 
 use self::image::Image;
+pub use self::overlay::Overlay;
 use self::source::Source;
 
 /// The longest time between two batches. The engine's log of guest writes must not overflow meanwhile.
@@ -57,6 +60,9 @@ pub enum BackupError {
         "the guest writes faster than the backup can copy: use a faster target or a higher rate, or retry when the guest writes less"
     )]
     Diverged,
+    /// A disk no longer has the size of its image.
+    #[error("a disk was resized during the backup: repeat the command")]
+    Resized,
     /// The caller has exited.
     #[error("the backup was cancelled")]
     Cancelled,
@@ -73,7 +79,10 @@ enum Event {
     /// The images have caught up with the guest.
     Ready,
     /// The last data has been received. The file systems may be thawed while it is written.
-    Captured { checkpoint: Option<u64> },
+    Captured {
+        checkpoint: Option<u64>,
+        ids: Vec<Uuid>,
+    },
 }
 
 fn print(event: &Event) -> Result<(), BackupError> {
@@ -118,21 +127,32 @@ fn watch_input() -> Receiver<()> {
     lines
 }
 
-/// Creates `files`, one for each disk, and returns when they durably hold the disks at one point in time. Reads at most
-/// `bytes_per_s` from the guest's storage, unless that is 0.
+/// Creates `files`, one for each disk, and returns when they durably hold the disks at one point in time. The file of a disk
+/// in `overlays` must exist, and receives only the changes. Reads at most `bytes_per_s` from the guest's storage, unless that
+/// is 0.
 ///
 /// # Errors
 /// A [`BackupError`]. The files are then incomplete.
-pub fn run(socket: &Path, files: &[PathBuf], bytes_per_s: u64) -> Result<(), BackupError> {
-    let mut source = Source::connect(socket)?;
+pub fn run(
+    socket: &Path,
+    files: &[PathBuf],
+    overlays: &[Overlay],
+    bytes_per_s: u64,
+) -> Result<(), BackupError> {
+    let overlay_of = |disk| overlays.iter().find(|overlay| overlay.disk == disk);
+    let bases = (0..files.len()).map(|disk| Some(overlay_of(disk)?.base_id));
+    let mut source = Source::connect(socket, bases.collect())?;
     let sizes = source.sizes()?;
     if sizes.len() != files.len() {
         let (disks, files) = (sizes.len(), files.len());
         let message = format!("the guest has {disks} disks, but {files} files were given");
         return Err(BackupError::Engine(message));
     }
-    let images = files.iter().zip(&sizes);
-    let images = images.map(|(path, bytes)| Image::create(path, *bytes));
+    let images = files.iter().zip(&sizes).enumerate();
+    let images = images.map(|(disk, (path, bytes))| match overlay_of(disk) {
+        Some(overlay) => Image::open_overlay(path, *bytes, overlay),
+        None => Image::create(path, *bytes),
+    });
     let mut images = images.collect::<Result<Vec<_>, _>>()?;
     let total_bytes: u64 = sizes.iter().sum();
     let input = watch_input();
@@ -150,11 +170,11 @@ pub fn run(socket: &Path, files: &[PathBuf], bytes_per_s: u64) -> Result<(), Bac
             Err(TryRecvError::Empty) => {}
         }
         let began = Instant::now();
-        let (batch, data) = source.next(pace.allowance(began))?;
+        let (batch, data) = source.next(pace.allowance(began), is_finishing)?;
         let is_last = is_finishing && batch.is_consistent;
         if is_last {
-            let checkpoint = batch.checkpoint;
-            print(&Event::Captured { checkpoint })?;
+            let (checkpoint, ids) = (batch.checkpoint, batch.ids.clone());
+            print(&Event::Captured { checkpoint, ids })?;
         }
         image::apply(&mut images, &batch.extents, data)?;
         if is_last || (batch.is_consistent && !is_ready) {

@@ -5,6 +5,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
+use uuid::Uuid;
 
 use super::BackupError;
 use crate::disk::protocol::{Batch, Command, Outcome, Reply, Request, VERSION};
@@ -13,15 +14,18 @@ use crate::disk::protocol::{Batch, Command, Outcome, Reply, Request, VERSION};
 #[derive(Debug)]
 pub(super) struct Source {
     socket: BufReader<UnixStream>,
+    /// The base of each disk, until the first batch has been requested.
+    bases: Vec<Option<Uuid>>,
     /// The data of the last batch.
     data: Vec<u8>,
 }
 
 impl Source {
-    pub(super) fn connect(path: &Path) -> Result<Self, BackupError> {
+    pub(super) fn connect(path: &Path, bases: Vec<Option<Uuid>>) -> Result<Self, BackupError> {
         let socket = UnixStream::connect(path).map_err(BackupError::Connection)?;
         Ok(Self {
             socket: BufReader::new(socket),
+            bases,
             data: Vec::new(),
         })
     }
@@ -31,8 +35,17 @@ impl Source {
     }
 
     /// Returns the next batch and the concatenated data of its extents.
-    pub(super) fn next(&mut self, read_bytes: u64) -> Result<(Batch, &[u8]), BackupError> {
-        let batch: Batch = self.request(Command::Next { read_bytes })?;
+    pub(super) fn next(
+        &mut self,
+        read_bytes: u64,
+        is_final: bool,
+    ) -> Result<(Batch, &[u8]), BackupError> {
+        let bases = std::mem::take(&mut self.bases);
+        let batch: Batch = self.request(Command::Next {
+            read_bytes,
+            bases,
+            is_final,
+        })?;
         let with_data = batch.extents.iter().filter(|extent| !extent.is_zero);
         let bytes: u64 = with_data.map(|extent| extent.bytes).sum();
         let bytes = usize::try_from(bytes).expect("a batch fits in memory");

@@ -5,6 +5,7 @@
 //! buffers these writes, along with the packets that could reveal them.
 
 mod replicas;
+mod saved_changes;
 mod writeback_thread;
 
 use std::io;
@@ -20,6 +21,8 @@ use super::backend::lock::OtherHolders;
 use super::backend::store::Store;
 use super::backend::store_error::StoreError;
 use super::backend::writeback_error::WritebackError;
+use super::changes::record::ChangeRecord;
+use super::changes::stamp::Stamp;
 use super::frontend::device::Device;
 use super::frontend::flash::{self, Flash};
 use super::frontend::flash_image::FlashImage;
@@ -28,6 +31,7 @@ use super::replication::sending::marked;
 use super::shared::{GuestIoError, Mode, Shared};
 use super::storage::{Storage, TakeOverError};
 use super::writeback::apply::replay_for_promotion;
+use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
 use crate::alive::Alive;
 use crate::limits::{COPY_STUCK_AFTER, DISK_IO_TIMEOUT, DISK_RETRY_INTERVAL};
@@ -41,6 +45,8 @@ pub struct Disks {
     shared: Arc<Shared>,
     writeback_thread: Option<JoinHandle<()>>,
     replication: Mutex<Replication>,
+    /// The stamp that each backend had when this host last closed it.
+    closed_stamps: Mutex<Vec<Option<Stamp>>>,
 }
 
 /// A handle for observing the I/O state of the backends.
@@ -96,6 +102,7 @@ impl Disks {
         let writeback_thread = thread::Builder::new().name("disk-writes".to_owned());
         let writeback_thread = writeback_thread.spawn(move || writeback_thread::run(&theirs))?;
         Ok(Self {
+            closed_stamps: Mutex::new(vec![None; shared.stores.len()]),
             shared,
             writeback_thread: Some(writeback_thread),
             replication: Mutex::default(),
@@ -144,6 +151,7 @@ impl Disks {
     pub fn open(&self, others: OtherHolders) -> Result<(), StoreError> {
         let mut stores = self.shared.stores.iter();
         stores.try_for_each(|store| store.open(others))?;
+        self.load_changes();
         flash::load(&self.shared)
     }
 
@@ -201,7 +209,10 @@ impl Storage for Disks {
         match others {
             OtherHolders::Gone => self.store_received()?,
             // A cold start has no use for an unfinished resync.
-            OtherHolders::Live => self.finish_receiving(DISK_IO_TIMEOUT)?,
+            OtherHolders::Live => {
+                self.finish_receiving(DISK_IO_TIMEOUT)?;
+                self.save_changes();
+            }
         }
         let stores = &self.shared.stores;
         let opened = stores.iter().try_for_each(|store| store.open(others));
@@ -216,7 +227,7 @@ impl Storage for Disks {
     }
 
     fn close(&self) {
-        self.shared.stores.iter().for_each(Store::close);
+        self.close_stores();
     }
 
     fn hold(&self) {
@@ -270,6 +281,14 @@ impl Storage for Disks {
         state.record_released(writes);
         drop(state);
         self.shared.changed.notify_all();
+    }
+
+    fn with_changes<T: Default>(
+        &self,
+        action: impl FnOnce(&mut ChangeRecord, &WriteBuffer) -> T,
+    ) -> T {
+        let state = &mut *self.shared.lock();
+        action(&mut state.changes, &state.buffer)
     }
 
     fn is_settled(&self) -> bool {
@@ -332,8 +351,8 @@ impl Drop for Disks {
         }
         // Store the data already received from the primary.
         let _ = self.finish_receiving(COPY_STUCK_AFTER);
-        // Release the backends so that another host can open them.
-        self.shared.stores.iter().for_each(Store::close);
+        // This also releases the backends, so that another host can open them.
+        self.save_changes();
         self.shared
             .stores
             .iter()

@@ -2,6 +2,7 @@
 
 mod access;
 mod backend;
+mod changes;
 mod disks;
 mod frontend;
 pub mod nbd;
@@ -20,6 +21,8 @@ pub use backend::lock::{LockHolder, OtherHolders};
 pub use backend::store::Store;
 pub use backend::store_error::StoreError;
 pub use backend::writeback_error::WritebackError;
+pub use changes::chunk_set::ChunkSet;
+pub use changes::record::ChangeRecord;
 pub use disks::{Disks, IoState};
 pub use frontend::server;
 pub use replication::batch::batch_charge_max;

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use super::access::mirror::Mirror;
 use super::backend::store::Store;
 use super::backend::writeback_error::WritebackError;
+use super::changes::record::ChangeRecord;
 use super::frontend::flash_image::FlashImage;
 use super::writeback::pace::{Load, Pace};
 use super::writeback::write_buffer::WriteBuffer;
@@ -77,6 +78,8 @@ pub struct State {
     pub acked_epoch: Option<u64>,
     /// Present while a backup runs.
     pub mirror: Option<Mirror>,
+    /// The changes since the recent backups. It covers all released writes.
+    pub changes: ChangeRecord,
     /// The UEFI variables, if the guest has any.
     pub flash: Option<FlashImage>,
     /// The size limit of the write buffer while the guest runs.
@@ -121,10 +124,19 @@ impl State {
         &mut self.buffer
     }
 
-    /// Passes writes that were released to the backends on to a running backup.
+    /// Passes writes that were released to the backends on to the change record and to a running backup.
     pub fn record_released(&mut self, writes: Arc<Writes>) {
+        self.changes.mark(&writes);
         if let Some(mirror) = self.mirror.as_mut().filter(|_| !writes.is_empty()) {
             mirror.record(writes);
+        }
+    }
+
+    /// Records a failed write or flush. The contents of the backend may then differ from all that was recorded.
+    pub fn record_failed(&mut self, disk: usize) {
+        self.changes.forget(disk);
+        if let Some(mirror) = &mut self.mirror {
+            mirror.distrust(disk);
         }
     }
 
@@ -192,6 +204,7 @@ impl Shared {
                 buffer: WriteBuffer::new(stores.len()),
                 acked_epoch: None,
                 mirror: None,
+                changes: ChangeRecord::new(stores.len()),
                 flash: None,
                 bound_bytes,
                 pace: Pace::default(),

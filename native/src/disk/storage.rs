@@ -9,8 +9,10 @@ use std::time::Duration;
 use super::backend::lock::{LockHolder, OtherHolders};
 use super::backend::store_error::StoreError;
 use super::backend::writeback_error::WritebackError;
+use super::changes::record::ChangeRecord;
 use super::replication::copies::DiskReplicas;
 use super::shared::GuestIoError;
+use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
 use crate::release::{Acked, Solo};
 
@@ -68,6 +70,14 @@ pub trait Storage: DiskReplicas {
 
     /// Writes back all buffered data and switches to write-through mode, because the guest runs unprotected.
     fn enable_write_through(&self, permit: &Solo);
+
+    /// Calls `action` with the change record and the write buffer, unless the disks keep no record.
+    fn with_changes<T: Default>(
+        &self,
+        _action: impl FnOnce(&mut ChangeRecord, &WriteBuffer) -> T,
+    ) -> T {
+        T::default()
+    }
 
     /// Whether all released writes are on stable storage.
     fn is_settled(&self) -> bool;

@@ -50,6 +50,11 @@ fn detects_incomplete_resync() {
 }
 
 #[test]
+fn detects_checkpoint_missing_from_change_record() {
+    assert_detected(Fault::SkipCommittedChanges, &[Disk]);
+}
+
+#[test]
 fn detects_solo_after_first_commit_was_sent() {
     assert_detected(Fault::SoloAlthoughSent, &[OutputCommit]);
 }

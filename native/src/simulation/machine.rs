@@ -1,5 +1,6 @@
 //! A simulated guest. It writes pages, receives packets, and sends packets stamped with its logical time.
 
+mod backups;
 mod copies;
 mod disks;
 mod vm;
@@ -125,6 +126,9 @@ impl Machine {
             0..=44 => self.write(world),
             45..=54 => {
                 self.check_disks(world);
+                if self.chain.is_multiple_of(5) {
+                    self.disks.back_up();
+                }
                 self.disks.act(self.chain, &mut self.expected_disks);
             }
             55..=79 => self.send(world),

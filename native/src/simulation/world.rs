@@ -30,6 +30,8 @@ pub(super) struct World {
     /// Shared storage. The last disk is replicated and uses `copies` instead.
     pub(super) stores: RefCell<Contents>,
     pub(super) copies: [RefCell<DiskCopy>; NODES],
+    /// The contents of each backup, indexed by its ID.
+    pub(super) backups: RefCell<Vec<Contents>>,
     /// Number of hosts.
     pub(super) nodes: usize,
     /// Guest RAM size in pages.
@@ -54,6 +56,7 @@ impl World {
             inbound: Default::default(),
             stores: RefCell::new(EMPTY_DISKS),
             copies: Default::default(),
+            backups: RefCell::default(),
             // Most clusters have two nodes.
             nodes: if rarely(seed % 4 == 3, Fault::DialOtherPeers, true) {
                 3

@@ -98,6 +98,8 @@ pub enum FrameKind {
     BootFileRequest = 37,
     /// Primary: a piece of the requested boot file.
     BootFile = 38,
+    /// Primary: the chunks of one disk that have changed since one backup, outside any epoch.
+    DiskChanges = 47,
 }
 
 impl FrameKind {
@@ -170,6 +172,7 @@ impl FrameKind {
             36 => Self::Definition,
             37 => Self::BootFileRequest,
             38 => Self::BootFile,
+            47 => Self::DiskChanges,
             _ => return None,
         })
     }

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::frame::Header;
 use super::limits::{HEADER_BYTES, PAGE_BYTES, PROTOCOL_MAX, PROTOCOL_MIN};
 use super::*;
-use crate::disk::{Identity, ReplicaBitmap, Writes};
+use crate::disk::{ChangeRecord, ChunkSet, Identity, ReplicaBitmap, WriteBuffer, Writes};
 
 const CONTROLS: [ControlKind; 20] = [
     ControlKind::Hello,
@@ -124,8 +124,16 @@ fn connection() -> Vec<u8> {
     let mut discard = Writes::new(DISKS.len());
     discard.put(1, 4096..8192, crate::disk::Content::Discarded);
     encoder.disk_copy(7, &discard);
+    encoder.disk_changes(7, &changes());
     wire.extend(written(&mut outgoing, &[]));
     wire
+}
+
+fn changes() -> Vec<u8> {
+    let mut record = ChangeRecord::new(DISKS.len());
+    record.add(1, Uuid::from_u128(5), ChunkSet::new(DISKS[1]));
+    record.mark(&writes());
+    (record.export(&mut 0, &WriteBuffer::new(DISKS.len()))).concat()
 }
 
 fn marked() -> ReplicaBitmap {

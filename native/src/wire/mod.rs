@@ -29,6 +29,7 @@
 //!    │ ◀──────────────────────────────────────────────────── │  then it is applied, in order
 //!    │                                                       │
 //!    │ Input*                     copies of inbound packets  │
+//!    │ DiskChanges*               the change record          │
 //!    │ Handover / HandoverAck     planned switchover         │
 //!    │ End / EndAck               the guest powered off      │
 //!    │              OutdateNotice the replica is outdated    │
@@ -77,7 +78,7 @@
 //! | 10 | `Prepare` carries the new generation |
 //! | 11 | `DiskMarks`, `DiskBegin`, `DiskCopy`, `DiskCopied`, `DiskStored` |
 //! | 12 | version negotiation; only the guest-visible part of the fingerprint must match; `DefinitionRequest`, `Definition`, `BootFileRequest`, `BootFile` (`link/transfer.rs`) |
-//! | 13 | discard entries in `DiskWrites` |
+//! | 13 | discard entries in `DiskWrites`; `DiskChanges` (`disk/changes/record.rs`) |
 
 pub mod compression;
 mod cpu_properties;

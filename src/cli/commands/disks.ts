@@ -13,15 +13,25 @@ export const diskCommands: readonly Command[] = [
     name: 'backup',
     summary: 'Back up the disks of a running guest',
     description:
-      'Copy all disks, the UEFI variables and the domain XML at one acknowledged checkpoint. The guest keeps running and stays protected. Run this on the node that runs the guest. If the guest has an agent, its file systems are frozen briefly at the end.',
+      'Copy all disks, the UEFI variables and the domain XML at one acknowledged checkpoint. The guest keeps running and stays protected. Run this on the node that runs the guest. If the guest has an agent, its file systems are frozen briefly at the end. An incremental backup builds on the newest backup of the VM in the same parent directory. If the changes since then are unknown, the command says so and makes a full backup.',
     kind: 'operator',
     arguments: [
       { name: 'resource', required: true, summary: 'Resource whose guest runs on this node' },
       { name: 'directory', required: true, summary: 'New or empty directory' },
     ],
-    options: [rate],
-    switches: [{ name: 'skip-freeze', summary: "Do not freeze the guest's file systems" }, json],
-    examples: [['kemari backup vm1 /backup/vm1-monday --rate 50', 'Back up at 50 MiB/s']],
+    options: [
+      rate,
+      { name: 'base', value: 'DIRECTORY', summary: 'Make an incremental backup on this earlier backup' },
+    ],
+    switches: [
+      { name: 'incremental', summary: 'Store only the changes since the previous backup' },
+      { name: 'skip-freeze', summary: "Do not freeze the guest's file systems" },
+      json,
+    ],
+    examples: [
+      ['kemari backup vm1 /backup/vm1-monday --rate 50', 'Back up at 50 MiB/s'],
+      ['kemari backup vm1 /backup/vm1-tuesday --incremental', 'Store only the changes since Monday'],
+    ],
     codes: [
       [0, 'The backup is complete.'],
       [1, 'The backup failed or was cancelled, and its files were removed.'],
@@ -32,6 +42,8 @@ export const diskCommands: readonly Command[] = [
           resource: given.arguments[0] ?? '',
           directory: given.arguments[1] ?? '',
           rate: given.options.get('rate') ?? [],
+          incremental: given.switches.has('incremental'),
+          base: given.options.get('base')?.at(-1),
           freeze: !given.switches.has('skip-freeze'),
           json: given.switches.has('json'),
         },
@@ -42,7 +54,7 @@ export const diskCommands: readonly Command[] = [
     name: 'restore',
     summary: 'Overwrite the disks of a stopped VM with a backup',
     description:
-      'Overwrite the writable disks and the UEFI variables of a stopped VM with a backup. The command first verifies the checksums. The guest next boots on this node, and the other node receives a full copy of each replicated disk. The domain XML stays unchanged.',
+      'Overwrite the writable disks and the UEFI variables of a stopped VM with a backup. The command first verifies the checksums, also of the earlier backups that an incremental backup needs. The guest next boots on this node, and the other node receives a full copy of each replicated disk. The domain XML stays unchanged.',
     kind: 'operator',
     arguments: [
       { name: 'resource', required: true, summary: 'Resource that is stopped on all nodes' },

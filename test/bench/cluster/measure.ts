@@ -9,6 +9,7 @@ import type { Results } from '../report/results.js';
 import { repeated } from '../measures/benchmark.js';
 import type { Settings } from '../settings.js';
 import { FAST, failoverGap, freezeGap, switchoverGap } from './gaps.js';
+import { measureIncrementalBackup } from './incremental-backup.js';
 import { measureThreeNodes } from './three-nodes.js';
 
 /** Runs `work` with a protected guest on a new cluster. */
@@ -126,4 +127,5 @@ export const CLUSTER: readonly ClusterBenchmark[] = [
     title: 'false failovers under CPU load (token 1000 ms)',
     run: measureContention,
   },
+  { name: 'cluster-backup', title: 'incremental backup after 1% has changed', run: measureIncrementalBackup },
 ];

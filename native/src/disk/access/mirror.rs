@@ -3,57 +3,53 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::disk::replication::bitmap::chunk_bytes;
+use crate::disk::changes::chunk_set::ChunkSet;
+use crate::disk::writeback::extents::{Content, Extents};
 use crate::disk::writeback::writes::Writes;
 use crate::limits::COPY_SPAN_BYTES;
-use crate::page_set::PageSet;
 
 /// The memory that a log entry needs beyond its writes.
 const ENTRY_BYTES: usize = 1024;
 /// The most runs of chunks that one batch takes.
 const RUNS_MAX: usize = 64;
 
-/// The chunks of one disk that must be read.
+/// The state of the copy of one disk.
 #[derive(Debug)]
-struct Pending {
-    chunks: PageSet,
-    /// The chunk at which the search continues, so that rewritten chunks do not starve the others.
-    cursor: usize,
-    disk_bytes: u64,
+pub(super) struct DiskCopy {
+    /// The chunks that must be read.
+    pending: ChunkSet,
+    /// The offset at which the search continues, so that rewritten chunks do not starve the others.
+    cursor: u64,
+    /// The chunks in which the copy may differ from the backend even when it is complete. The copy has zeroes for a
+    /// discard, but a shared disk may keep its data.
+    uncertain: ChunkSet,
 }
 
-impl Pending {
-    fn all(disk_bytes: u64) -> Self {
-        let mut chunks = PageSet::new(index(disk_bytes.div_ceil(chunk_bytes(disk_bytes))));
-        chunks.fill();
-        Self {
-            chunks,
+impl DiskCopy {
+    /// `due` holds the released writes that the backend may still lack.
+    pub(super) fn new(disk_bytes: u64, pending: ChunkSet, due: &Extents) -> Self {
+        let mut copy = Self {
+            pending,
             cursor: 0,
-            disk_bytes,
+            uncertain: ChunkSet::new(disk_bytes),
+        };
+        copy.note_discards(due);
+        copy
+    }
+
+    fn note_discards(&mut self, written: &Extents) {
+        for (range, content) in written.iter() {
+            if matches!(content, Content::Discarded) {
+                self.uncertain.insert(&range);
+            }
         }
     }
 
-    fn bytes(&self) -> u64 {
-        (self.chunks.count() as u64 * chunk_bytes(self.disk_bytes)).min(self.disk_bytes)
-    }
-
-    fn chunks_of(&self, range: &Range<u64>) -> Range<usize> {
-        let size = chunk_bytes(self.disk_bytes);
-        index(range.start / size)..index(range.end.div_ceil(size))
-    }
-
-    fn insert(&mut self, range: &Range<u64>) {
-        self.chunks.insert(self.chunks_of(range));
-    }
-
-    /// Removes a run of chunks of about `most` bytes.
+    /// Removes a run of pending chunks of about `most` bytes.
     fn take(&mut self, most: u64) -> Option<Range<u64>> {
-        let size = chunk_bytes(self.disk_bytes);
-        let next_run = |from| self.chunks.next_run(from, index(most.div_ceil(size)));
-        let run = next_run(self.cursor).or_else(|| next_run(0))?;
-        self.chunks.remove(run.clone());
+        let run = (self.pending.take(self.cursor, most)).or_else(|| self.pending.take(0, most))?;
         self.cursor = run.end;
-        Some(run.start as u64 * size..(run.end as u64 * size).min(self.disk_bytes))
+        Some(run)
     }
 }
 
@@ -61,17 +57,17 @@ impl Pending {
 #[derive(Debug)]
 pub struct Mirror {
     /// Indexed by disk number.
-    pending: Vec<Pending>,
+    disks: Vec<DiskCopy>,
     log: Vec<Arc<Writes>>,
     charged: usize,
     limit_bytes: usize,
 }
 
 impl Mirror {
-    /// Starts with all of the disks pending. The log may use `limit_bytes` of memory.
-    pub(super) fn new(disk_bytes: impl Iterator<Item = u64>, limit_bytes: usize) -> Self {
+    /// The log may use `limit_bytes` of memory.
+    pub(super) fn new(disks: Vec<DiskCopy>, limit_bytes: usize) -> Self {
         Self {
-            pending: disk_bytes.map(Pending::all).collect(),
+            disks,
             log: Vec::new(),
             charged: 0,
             limit_bytes,
@@ -81,17 +77,29 @@ impl Mirror {
     /// Records writes that have been released to the backends. Does no I/O.
     pub fn record(&mut self, writes: Arc<Writes>) {
         let charged = self.charged + writes.charged() + ENTRY_BYTES;
-        if charged <= self.limit_bytes {
-            self.charged = charged;
-            return self.log.push(writes);
-        }
+        let is_logged = charged <= self.limit_bytes;
         for segment in writes.segments() {
-            for (pending, part) in self.pending.iter_mut().zip(&segment.disks) {
-                for (range, _) in part.written.iter() {
-                    pending.insert(&range);
+            for (copy, part) in self.disks.iter_mut().zip(&segment.disks) {
+                copy.note_discards(&part.written);
+                if !is_logged {
+                    (part.written.iter()).for_each(|(range, _)| copy.pending.insert(&range));
                 }
             }
         }
+        if is_logged {
+            self.charged = charged;
+            self.log.push(writes);
+        }
+    }
+
+    /// Records that `disk` may differ from its copy anywhere.
+    pub fn distrust(&mut self, disk: usize) {
+        self.disks[disk].uncertain.fill();
+    }
+
+    /// The chunks in which the complete copy may differ from the backend.
+    pub(super) fn uncertain(&self, disk: usize) -> ChunkSet {
+        self.disks[disk].uncertain.clone()
     }
 
     /// Returns the log and empties it.
@@ -103,10 +111,10 @@ impl Mirror {
     /// Removes the pending ranges for one batch. They may be mostly holes, so they exceed what the batch can read.
     pub(super) fn take_ranges(&mut self) -> Vec<(usize, Range<u64>)> {
         let (mut ranges, mut most) = (Vec::new(), COPY_SPAN_BYTES);
-        for (disk, pending) in self.pending.iter_mut().enumerate() {
+        for (disk, copy) in self.disks.iter_mut().enumerate() {
             while most > 0
                 && ranges.len() < RUNS_MAX
-                && let Some(range) = pending.take(most)
+                && let Some(range) = copy.take(most)
             {
                 most = most.saturating_sub(range.end - range.start);
                 ranges.push((disk, range));
@@ -118,18 +126,14 @@ impl Mirror {
     /// Returns the ranges that a batch has not read. The next batch starts with the first of them.
     pub(super) fn put_back(&mut self, ranges: &[(usize, Range<u64>)]) {
         for (disk, range) in ranges.iter().rev() {
-            let pending = &mut self.pending[*disk];
-            pending.insert(range);
-            pending.cursor = pending.chunks_of(range).start;
+            let copy = &mut self.disks[*disk];
+            copy.pending.insert(range);
+            copy.cursor = range.start;
         }
     }
 
     /// How much remains to be read.
     pub(super) fn pending_bytes(&self) -> u64 {
-        self.pending.iter().map(Pending::bytes).sum()
+        self.disks.iter().map(|copy| copy.pending.bytes()).sum()
     }
-}
-
-fn index(number: u64) -> usize {
-    usize::try_from(number).expect("the number fits in usize")
 }

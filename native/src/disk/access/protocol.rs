@@ -3,6 +3,7 @@
 //! The reply to [`Command::Next`] is followed by the data of its extents, in their order.
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 /// The name of the socket in the runtime directory.
 pub const SOCKET_NAME: &str = "disks.sock";
@@ -22,15 +23,23 @@ pub struct Request {
 }
 
 /// An operation on the disks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "kebab-case")]
 pub enum Command {
     /// Returns the size of each disk.
     Sizes,
+    /// Returns the [`RecordedBackups`]. Release 0.2.0 rejects this command.
+    Backups,
     /// Returns the next [`Batch`] of a mirror. The first call starts the mirror, and a disconnection ends it.
     Next {
         /// How much to read from the backends. With 0, the batch has only the guest's recent writes.
         read_bytes: u64,
+        /// For the first call: the backup that the copy of each disk already equals, if any.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        bases: Vec<Option<Uuid>>,
+        /// The backup ends with this batch if it is consistent.
+        #[serde(default)]
+        is_final: bool,
     },
     /// Returns one digest for each block of a range, as the local backend holds it.
     Digest {
@@ -80,6 +89,18 @@ pub struct Batch {
     pub pending_bytes: u64,
     /// The changed ranges. They do not overlap.
     pub extents: Vec<Extent>,
+    /// In the batch that ends a backup: the ID of each disk's backup in the change record. Release 0.2.0 sends none.
+    #[serde(default)]
+    pub ids: Vec<Uuid>,
+}
+
+/// The backups that can be the base of an incremental backup.
+#[derive(Debug, Serialize)]
+pub struct RecordedBackups {
+    /// The IDs in the change record, for each disk.
+    pub ids: Vec<Vec<Uuid>>,
+    /// The connected secondary has a release that keeps no change record.
+    pub peer_lacks_support: bool,
 }
 
 /// A changed range of a disk.

@@ -13,7 +13,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 use serde_json::{Value, json};
 
 use super::digest::digests;
-use super::protocol::{Command, Outcome, Reply, Request, SOCKET_NAME, VERSION};
+use super::protocol::{Command, Outcome, RecordedBackups, Reply, Request, SOCKET_NAME, VERSION};
 use super::session::{LOG_BYTES, MirrorError, Session};
 use crate::disk::backend::store::Store;
 use crate::disk::shared::Shared;
@@ -21,7 +21,7 @@ use crate::report;
 use crate::unix_listener::Listener;
 use crate::wake::Wake;
 
-const REQUEST_MAX_BYTES: u64 = 4096;
+const REQUEST_MAX_BYTES: u64 = 16 << 10;
 /// How long a digest request waits for the secondary to open its disk replicas.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -163,16 +163,28 @@ impl Inner {
                 let sizes: Vec<u64> = stores.iter().map(Store::bytes).collect();
                 Ok((json!(sizes), Vec::new()))
             }
+            Command::Backups => {
+                let record = &self.disks.lock().changes;
+                let backups = RecordedBackups {
+                    ids: (0..stores.len()).map(|disk| record.backups(disk)).collect(),
+                    peer_lacks_support: record.peer_lacks_support,
+                };
+                Ok((json!(backups), Vec::new()))
+            }
             Command::Next { .. } if self.role == ServedRole::Secondary => {
                 Err("the guest does not run on this node".to_owned())
             }
-            Command::Next { read_bytes } => {
+            Command::Next {
+                read_bytes,
+                bases,
+                is_final,
+            } => {
                 let failed = |error: MirrorError| report::chain(&error);
-                let session = match mirror {
-                    Some(session) => session,
-                    None => mirror.insert(Session::start(&self.disks, LOG_BYTES).map_err(failed)?),
-                };
-                let (batch, data) = session.next(read_bytes).map_err(failed)?;
+                if mirror.is_none() {
+                    *mirror = Some(Session::start(&self.disks, &bases, LOG_BYTES).map_err(failed)?);
+                }
+                let session = mirror.as_ref().expect("set above");
+                let (batch, data) = session.next(read_bytes, is_final).map_err(failed)?;
                 Ok((json!(batch), data))
             }
             Command::Digest {

@@ -1,6 +1,6 @@
 //! Copies the disks of a running guest without delaying it.
 //!
-//! The mirror reads every chunk once and logs the writes that are released to the backends meanwhile. The guest's write
+//! The mirror reads every chunk once, or only those in the change record, and logs the writes that are released to the backends meanwhile. The guest's write
 //! path only appends a reference to the log. If the log is full, it marks the written chunks to be read again instead.
 //!
 //! A batch takes the log and some pending chunks under one lock, and reads those chunks afterwards. A read can return
@@ -12,14 +12,15 @@ use std::io;
 use std::ops::Range;
 
 use bytes::Bytes;
+use uuid::Uuid;
 
-use super::mirror::Mirror;
+use super::mirror::{DiskCopy, Mirror};
 use super::protocol::{Batch, Extent};
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::sparse::{SparseRead, read_sparse};
-use crate::disk::backend::store::Store;
+use crate::disk::changes::chunk_set::ChunkSet;
 use crate::disk::replication::bitmap::chunk_bytes;
-use crate::disk::shared::Shared;
+use crate::disk::shared::{Shared, State};
 use crate::disk::writeback::extents::{Content, Extents};
 
 /// The memory limit of the log.
@@ -34,6 +35,8 @@ pub enum MirrorError {
     Busy,
     #[error("the guest no longer runs on this node")]
     Ended,
+    #[error("the change record of {store} was lost while the backup started: repeat the command")]
+    RecordLost { store: String },
     #[error("failed to read {store}")]
     Read {
         store: String,
@@ -47,19 +50,47 @@ pub enum MirrorError {
 pub(super) struct Session<'a>(&'a Shared);
 
 impl<'a> Session<'a> {
-    /// Starts a mirror whose log may use `limit_bytes` of memory.
-    pub(super) fn start(shared: &'a Shared, limit_bytes: usize) -> Result<Self, MirrorError> {
-        let mirror = Mirror::new(shared.stores.iter().map(Store::bytes), limit_bytes);
+    /// Starts a mirror whose log may use `limit_bytes` of memory. `bases` names the backup that the copy of each disk
+    /// already equals, if any.
+    pub(super) fn start(
+        shared: &'a Shared,
+        bases: &[Option<Uuid>],
+        limit_bytes: usize,
+    ) -> Result<Self, MirrorError> {
+        // One lock ensures that each write is either in the change record or in the log.
         let mut state = shared.lock();
         if state.mirror.is_some() {
             return Err(MirrorError::Busy);
         }
-        state.mirror = Some(mirror);
+        let mut disks = Vec::new();
+        for (disk, store) in shared.stores.iter().enumerate() {
+            let bytes = store.bytes();
+            let pending = if let Some(Some(base)) = bases.get(disk) {
+                let changed = state.changes.since(disk, *base);
+                let changed = changed.and_then(|changed| changed.grown_to(bytes));
+                changed.ok_or_else(|| MirrorError::RecordLost {
+                    store: store.name(),
+                })?
+            } else {
+                let mut all = ChunkSet::new(bytes);
+                all.fill();
+                all
+            };
+            let due = state.buffer.find_due(disk, &(0..bytes));
+            disks.push(DiskCopy::new(bytes, pending, &due));
+        }
+        state.mirror = Some(Mirror::new(disks, limit_bytes));
         Ok(Self(shared))
     }
 
     /// Returns the next batch and the data of its extents. The session is unusable after an error.
-    pub(super) fn next(&self, read_bytes: u64) -> Result<(Batch, Vec<Bytes>), MirrorError> {
+    ///
+    /// With `is_final`, a consistent batch ends the backup, and the change record gets an entry for it.
+    pub(super) fn next(
+        &self,
+        read_bytes: u64,
+        is_final: bool,
+    ) -> Result<(Batch, Vec<Bytes>), MirrorError> {
         let budget = read_bytes.min(READ_MAX_BYTES);
         let mut state = self.0.lock();
         let checkpoint = state.acked_epoch;
@@ -71,7 +102,15 @@ impl<'a> Session<'a> {
             Vec::new()
         };
         let log = mirror.take_log();
+        let disks = 0..self.0.stores.len();
+        let ids = (disks.filter(|_| is_final && is_consistent))
+            .map(|disk| record_backup(&mut state, disk))
+            .collect();
         drop(state);
+        if is_final && is_consistent {
+            // The data thread sends the new entries to the secondary.
+            self.0.wake.signal();
+        }
 
         let mut changes = vec![Extents::default(); self.0.stores.len()];
         for segment in log.iter().flat_map(|writes| writes.segments()) {
@@ -107,6 +146,7 @@ impl<'a> Session<'a> {
             read_bytes,
             pending_bytes,
             extents,
+            ids,
         };
         Ok((batch, data))
     }
@@ -147,6 +187,18 @@ impl Drop for Session<'_> {
         let mirror = self.0.lock().mirror.take();
         drop(mirror);
     }
+}
+
+/// Starts to record the changes of `disk` since this instant, and returns the ID of the backup.
+fn record_backup(state: &mut State, disk: usize) -> Uuid {
+    let mut changed = state.mirror.as_ref().expect("set by start").uncertain(disk);
+    // The backend never receives these writes if the engine stops first.
+    for (range, _) in state.buffer.find_due(disk, &(0..u64::MAX)).iter() {
+        changed.insert(&range);
+    }
+    let id = Uuid::new_v4();
+    state.changes.add(disk, id, changed);
+    id
 }
 
 /// Lists the extents of each disk, and the data of those that are not zero.

@@ -1,15 +1,18 @@
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
+use uuid::Uuid;
 
 use super::digest::digests;
 use super::protocol::Batch;
 use super::session::{LOG_BYTES, MirrorError, Session};
 use crate::disk::frontend::server::Medium;
-use crate::disk::{Buffer, Disks, Location, OtherHolders, Storage, Store};
+use crate::disk::{Buffer, Disks, Location, OtherHolders, Storage, Store, chunk_bytes};
+use crate::limits::BACKUPS_RECORDED;
 use crate::release::{Acked, Awaited};
 use crate::wake::Wake;
 use crate::wire::Header;
@@ -58,7 +61,10 @@ fn write_randomly(disks: &Disks, contents: &mut Contents, random: &mut fastrand:
 }
 
 fn copy_next(session: &Session, copy: &mut Contents, read_bytes: u64) -> Batch {
-    let (batch, data) = session.next(read_bytes).expect("read");
+    apply(session.next(read_bytes, false).expect("read"), copy)
+}
+
+fn apply((batch, data): (Batch, Vec<Bytes>), copy: &mut Contents) -> Batch {
     let mut data = data.iter();
     for extent in &batch.extents {
         let [offset, bytes] =
@@ -82,7 +88,7 @@ fn consistent_batch_completes_exactly_the_acknowledged_checkpoint() {
         let disks = disks(&folder);
         let shared = disks.shared();
         let limit_bytes = if seed % 2 == 0 { LOG_BYTES } else { 100 << 10 };
-        let session = Session::start(&shared, limit_bytes).expect("start");
+        let session = Session::start(&shared, &[], limit_bytes).expect("start");
         let mut guest = [vec![1; BYTES], vec![1; BYTES]];
         let mut copy = [vec![9; BYTES], vec![9; BYTES]];
         let (mut wanted, mut checkpoint, mut compared) = (guest.clone(), None, 0);
@@ -118,12 +124,135 @@ fn consistent_batch_completes_exactly_the_acknowledged_checkpoint() {
     }
 }
 
+/// Each backup starts from a random earlier one. Some are abandoned, and the guest writes before and during each.
+#[test]
+fn incremental_backup_on_any_recorded_base_equals_the_released_state() {
+    for seed in 0..8 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let folder = tempfile::tempdir().expect("create a directory");
+        let disks = disks(&folder);
+        let shared = disks.shared();
+        let limit_bytes = if seed % 2 == 0 { LOG_BYTES } else { 100 << 10 };
+        let is_protected = seed % 3 != 0;
+        if is_protected {
+            disks.hold();
+        }
+        let (mut guest, mut epoch) = ([vec![1; BYTES], vec![1; BYTES]], 0);
+        let mut run_epoch = |random: &mut fastrand::Rng| {
+            write_randomly(&disks, &mut guest, random);
+            if !is_protected {
+                return guest.clone();
+            }
+            epoch += 1;
+            disks.seal(epoch);
+            let sealed = guest.clone();
+            write_randomly(&disks, &mut guest, random);
+            disks.start_writeback(&acked(epoch));
+            sealed
+        };
+        let mut backups = vec![(Vec::new(), [vec![9; BYTES], vec![9; BYTES]])];
+        for _ in 0..BACKUPS_RECORDED {
+            let mut wanted = run_epoch(&mut random);
+            let (bases, mut copy) = backups[random.usize(..backups.len())].clone();
+            let session = Session::start(&shared, &bases, limit_bytes).expect("start");
+            while random.u8(..30) != 0 {
+                if random.u8(..3) == 0 {
+                    wanted = run_epoch(&mut random);
+                }
+                let batch = apply(session.next(2 << 16, true).expect("read"), &mut copy);
+                if batch.is_consistent {
+                    assert!(copy == wanted, "seed {seed}");
+                    backups.push((batch.ids.into_iter().map(Some).collect(), copy));
+                    break;
+                }
+            }
+        }
+        assert!(backups.len() > 2, "seed {seed}");
+    }
+}
+
+/// Runs a backup, and returns its IDs and the amount that it read. `meanwhile` runs when the copy has caught up.
+fn back_up(
+    disks: &Disks,
+    bases: &[Option<Uuid>],
+    meanwhile: impl FnOnce(),
+) -> (Vec<Option<Uuid>>, u64) {
+    let shared = disks.shared();
+    let session = Session::start(&shared, bases, LOG_BYTES).expect("start");
+    let next = |is_final| session.next(u64::MAX, is_final).expect("read").0;
+    let batches = std::iter::repeat_with(|| next(false)).take_while(|batch| !batch.is_consistent);
+    let read_bytes = batches.map(|batch| batch.read_bytes).sum();
+    meanwhile();
+    (next(true).ids.into_iter().map(Some).collect(), read_bytes)
+}
+
+#[test]
+fn incremental_backup_reads_only_the_changed_chunks() {
+    const CHUNK: u64 = 64 << 10;
+    let folder = tempfile::tempdir().expect("create a directory");
+    let disks = disks(&folder);
+    let zero = |at: u64| disks.device(1).zero(at..at + 4096, false).expect("write");
+    let discard = |at: u64| disks.device(0).discard(at..at + 4096).expect("discard");
+    let (full, _) = back_up(&disks, &[], || zero(0));
+    assert_eq!(back_up(&disks, &full, || ()).1, 0);
+    zero(3 * CHUNK);
+    discard(5 * CHUNK);
+    let (second, read_bytes) = back_up(&disks, &full, || discard(CHUNK));
+    assert_eq!(read_bytes, 2 * CHUNK);
+    // The backup has zeroes for a discard in its log, whatever the backend has made of it.
+    assert_eq!(back_up(&disks, &second, || ()).1, CHUNK);
+    let shared = disks.shared();
+    shared.lock().record_failed(0);
+    let refused = Session::start(&shared, &second, LOG_BYTES);
+    assert!(matches!(refused, Err(MirrorError::RecordLost { .. })));
+}
+
+#[test]
+fn full_backup_of_a_large_sparse_disk_reads_only_the_allocated_data() {
+    const BYTES: u64 = 2 << 40;
+    const PIECE: usize = 256 << 10;
+    let places = [0, 3 << 30, 1 << 40, BYTES - PIECE as u64];
+    let folder = tempfile::tempdir().expect("create a directory");
+    let path = folder.path().join("sparse");
+    let file = fs::File::create(&path).expect("create");
+    for offset in places {
+        file.write_all_at(&vec![7; PIECE], offset).expect("write");
+    }
+    file.sync_all().expect("flush");
+    let store = Store::find(Location::Raw(path), false).expect("find the backend");
+    let wake = Wake::new().expect("create an eventfd");
+    let disks = Disks::new(vec![store], 64 << 20, wake).expect("start");
+    disks.open(OtherHolders::Live).expect("open");
+    let shared = disks.shared();
+    let session = Session::start(&shared, &[], LOG_BYTES).expect("start");
+    // The kernel counts all that this thread reads.
+    let read_bytes = || {
+        let counters = fs::read_to_string("/proc/thread-self/io").expect("read the counters");
+        let count = counters
+            .lines()
+            .find_map(|line| line.strip_prefix("rchar: "));
+        count.expect("rchar").parse::<u64>().expect("a number")
+    };
+    let (before, mut with_data) = (read_bytes(), Vec::new());
+    loop {
+        let (batch, _) = session.next(u64::MAX, true).expect("read");
+        let extents = batch.extents.iter().filter(|extent| !extent.is_zero);
+        with_data.extend(extents.map(|extent| (extent.offset, extent.bytes)));
+        // Each piece lies in one chunk.
+        assert!(read_bytes() - before < 5 * chunk_bytes(BYTES));
+        if batch.is_consistent {
+            break;
+        }
+    }
+    assert_eq!(with_data, places.map(|offset| (offset, PIECE as u64)));
+}
+
 #[test]
 fn stalled_client_neither_blocks_the_guest_nor_retains_its_writes() {
     let folder = tempfile::tempdir().expect("create a directory");
     let disks = disks(&folder);
     let shared = disks.shared();
-    let _session = Session::start(&shared, 200 << 10).expect("start");
+    let _session = Session::start(&shared, &[], 200 << 10).expect("start");
     let mut guest = [vec![1; BYTES], vec![1; BYTES]];
     let mut random = fastrand::Rng::with_seed(1);
     disks.hold();
@@ -148,19 +277,19 @@ fn one_mirror_at_a_time_and_none_after_the_disks_close() {
     let folder = tempfile::tempdir().expect("create a directory");
     let disks = disks(&folder);
     let shared = disks.shared();
-    let first = Session::start(&shared, LOG_BYTES).expect("start");
-    let second = Session::start(&shared, LOG_BYTES);
+    let first = Session::start(&shared, &[], LOG_BYTES).expect("start");
+    let second = Session::start(&shared, &[], LOG_BYTES);
     assert!(matches!(second, Err(MirrorError::Busy)));
     drop(first);
-    let session = Session::start(&shared, LOG_BYTES).expect("start");
-    session.next(1).expect("read");
+    let session = Session::start(&shared, &[], LOG_BYTES).expect("start");
+    session.next(1, false).expect("read");
     assert_eq!(
         disks.completed_operations(),
         0,
         "a backup read must not hide a hung write"
     );
     disks.close();
-    assert!(matches!(session.next(1), Err(MirrorError::Ended)));
+    assert!(matches!(session.next(1, false), Err(MirrorError::Ended)));
 }
 
 #[test]

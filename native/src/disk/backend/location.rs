@@ -36,7 +36,7 @@ impl Location {
     }
 
     /// The file to lock, or `None` for a network export.
-    pub(super) fn file(&self) -> Option<&Path> {
+    pub(in crate::disk) fn file(&self) -> Option<&Path> {
         match self {
             Self::Raw(path) => Some(path),
             Self::Image(image) => image.file.as_deref(),

@@ -283,6 +283,11 @@ impl Store {
         }
     }
 
+    /// Where the backend is.
+    pub fn location(&self) -> &Location {
+        &self.place
+    }
+
     /// The name used in messages.
     pub fn name(&self) -> String {
         self.place.name()

@@ -68,6 +68,10 @@ impl Disks {
             return Ok(());
         };
         let closed = receiving.close(timeout);
+        if closed.is_err() {
+            // The disk replicas may lack writes that a backup contains.
+            self.shared.lock().changes.clear();
+        }
         if receiving.has_ended() {
             replication.receiving = None;
         }

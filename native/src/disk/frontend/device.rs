@@ -60,7 +60,9 @@ impl<'a> Device<'a> {
         let done = through(self.store());
         let mut state = self.shared.lock();
         state.through -= 1;
-        if state.mirror.is_some() && done.is_ok() {
+        if done.is_err() {
+            state.record_failed(self.number);
+        } else if state.mirror.is_some() || state.changes.tracks(self.number) {
             let mut writes = Writes::new(self.shared.stores.len());
             note(&mut writes);
             state.record_released(Arc::new(writes));
@@ -196,6 +198,7 @@ impl Medium for Device<'_> {
     fn flush(&self) -> Result<(), Failure> {
         let mut state = self.shared.lock();
         if !state.is_drained && state.pending_flush_errors.remove(&self.number) {
+            state.record_failed(self.number);
             return Err(Failure::Io);
         }
         drop(state);

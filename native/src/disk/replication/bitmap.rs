@@ -30,7 +30,7 @@ use crate::disk::backend::identity::StorageIdentity;
 /// Minimum chunk size. A large disk uses larger chunks to stay within the maximum chunk count.
 const CHUNK_BYTES: u64 = 64 << 10;
 /// Maximum number of chunks. The bitmap must fit in one frame.
-const CHUNKS_MAX: u64 = 1 << 22;
+pub const CHUNKS_MAX: u64 = 1 << 22;
 
 /// An I/O error on the bitmap file.
 #[derive(Debug, thiserror::Error)]

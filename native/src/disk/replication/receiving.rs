@@ -19,6 +19,7 @@ use crate::disk::backend::lock::OtherHolders;
 use crate::disk::backend::store::Store;
 use crate::disk::backend::store_error::StoreError;
 use crate::disk::backend::writeback_error::WritebackError;
+use crate::disk::changes;
 use crate::disk::shared::Shared;
 use crate::disk::writeback::apply::{Stores, apply, replay};
 use crate::disk::writeback::writes::Writes;
@@ -302,6 +303,8 @@ impl Inner {
         }
         let mut copies = stores.iter().filter(|store| store.marks().is_some());
         copies.try_for_each(|store| {
+            // A crash could lose the timestamp of the following writes, but keep their data.
+            changes::file::take(store);
             let opened = store.open_for_resync(OtherHolders::Live);
             opened.map_err(|source| store.lost(io::Error::other(source)))
         })

@@ -211,6 +211,7 @@ impl<P: Ports> Primary<P> {
                 self.peer.clear_outdated();
                 self.peer.forget_replica();
                 self.generation = generation;
+                self.note_generation();
                 self.output.continue_from(0);
                 self.switch_to_solo(engine, permit);
                 self.publish_status(engine);
@@ -253,6 +254,7 @@ impl<P: Ports> Primary<P> {
                 return Ok(());
             }
             self.generation = generation;
+            self.note_generation();
             self.output.continue_from(0);
             self.lifecycle.unpark();
             self.output

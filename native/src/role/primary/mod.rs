@@ -110,6 +110,7 @@ impl<P: Ports> Primary<P> {
         self.check_test_restore(engine);
         // Check the timeouts after reading the link, so that a queued ack does not count as overdue.
         self.maintain_link(engine);
+        self.send_changes();
         if ready.guest {
             self.read_outputs(engine)?;
         }

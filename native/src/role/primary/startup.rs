@@ -103,6 +103,7 @@ impl<P: Ports> Primary<P> {
             refusals: Refusals::default(),
             guest,
         };
+        primary.note_generation();
         engine
             .shared_status
             .update(|status| status.qemu_pid = Some(primary.guest.pid()));

@@ -4,6 +4,7 @@ use super::super::{Engine, Fatal, Ports};
 use super::Secondary;
 use super::connection::Connection;
 use crate::disk::{DiskReplicas, Storage, Stored, WritebackError, Writes, batch_charge_max};
+use crate::fault::{Fault, is_injected};
 use crate::guest::Devices;
 use crate::link::LinkError;
 use crate::report;
@@ -42,9 +43,17 @@ impl<P: Ports> Secondary<P> {
         Ok(())
     }
 
+    /// Drops the change record, because this host has missed writes.
+    pub(super) fn forget_changes(&self) {
+        self.guest.disks().with_changes(|record, _| record.clear());
+    }
+
     /// Queues the disk writes of an acknowledged epoch. The `first` epoch also completes the resync.
     pub(super) fn store_epoch(&mut self, epoch: u64, first: bool) {
         let disks = self.guest.disks();
+        if !is_injected(Fault::SkipCommittedChanges) {
+            disks.with_changes(|record, _| record.mark(&self.replica.writes));
+        }
         if disks.copies() > 0 && (first || !self.replica.writes.is_empty()) {
             disks.queue_epoch(epoch, &self.replica.writes);
         }
@@ -60,6 +69,7 @@ impl<P: Ports> Secondary<P> {
             Ok(stored) => stored,
             // The outdate notice lets the primary continue unprotected without delay.
             Err(lost) if self.replica.is_complete() => {
+                self.forget_changes();
                 self.send_outdate_notice(engine);
                 return Err(lost.into());
             }

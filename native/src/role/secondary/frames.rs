@@ -47,6 +47,15 @@ fn read_generation(found: FrameKind, payload: &[u8]) -> Result<u64, LinkError> {
     Ok(u64::from_le_bytes(bytes))
 }
 
+/// Adds an entry of the primary's change record to the local one.
+fn import_changes(disks: &impl Storage, header: &Header, entry: &[u8]) -> Result<(), LinkError> {
+    let added = disks.with_changes(|record, _| record.import(header.generation, entry));
+    added.ok_or(LinkError::UnexpectedFrame {
+        found: header.kind,
+        state: "its change record is invalid",
+    })
+}
+
 impl<P: Ports> Secondary<P> {
     /// Handles one frame. Returns false if none is available.
     pub(super) fn handle_frame(&mut self, engine: &Engine<P>) -> Result<bool, LinkError> {
@@ -96,6 +105,7 @@ impl<P: Ports> Secondary<P> {
                 self.replica.begin(header.generation, *engine_id);
                 self.receiving_since = engine.now();
                 self.prepare_test_restore(engine);
+                self.forget_changes();
                 self.send_dirty_bitmaps()?;
                 self.publish_status(engine);
             }
@@ -111,6 +121,9 @@ impl<P: Ports> Secondary<P> {
                 disk_writes::decode(frame.payload, &sizes, &mut self.copied)
                     .map_err(|error| LinkError::Violation(error.into()))?;
                 self.handle_disk_copy()?;
+            }
+            FrameKind::DiskChanges if self.replica.is_complete() => {
+                import_changes(self.guest.disks(), &header, frame.payload)?;
             }
             FrameKind::TrialState => {
                 let limit = engine.sizes.device_state_bytes;

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::disks::{BLOCK_BYTES, BLOCKS, DISK_BYTES, DISKS, SimulatedDisks, put};
 use crate::disk::{
-    DiskReplicas, Extents, Identity, ReplicaBitmap, Rest, Stored, WritebackError, Writes,
+    DiskReplicas, Extents, Identity, ReplicaBitmap, Rest, Storage, Stored, WritebackError, Writes,
 };
 use crate::fault::{Fault, is_injected};
 use crate::simulation::invariant::Invariant;
@@ -170,6 +170,8 @@ impl DiskReplicas for SimulatedDisks {
     }
 
     fn marks(&self) -> Vec<ReplicaBitmap> {
+        let is_stale = self.with_changes(|record, _| record.tracks(DISK));
+        assert!(!is_stale, "an initial sync must drop the change record");
         self.store_all();
         let copy = self.copy();
         vec![ReplicaBitmap {

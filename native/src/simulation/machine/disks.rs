@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use super::copies::Copying;
 use crate::disk::{
-    Content, Extents, OtherHolders, Part, Storage, StoreError, TakeOverError, WriteBuffer,
-    WritebackError, Writes,
+    ChangeRecord, Content, Extents, OtherHolders, Part, Storage, StoreError, TakeOverError,
+    WriteBuffer, WritebackError, Writes,
 };
 use crate::limits::{DISK_ENTRY_BYTES, PAGE_BYTES};
 use crate::release::{Acked, Solo};
@@ -41,6 +41,7 @@ pub(in super::super) struct SimulatedDisks {
 
 struct State {
     buffer: WriteBuffer,
+    changes: ChangeRecord,
     is_held: bool,
     is_open: bool,
     is_unbounded: bool,
@@ -54,6 +55,7 @@ impl SimulatedDisks {
             copying: RefCell::default(),
             state: RefCell::new(State {
                 buffer: WriteBuffer::new(DISKS),
+                changes: ChangeRecord::new(DISKS),
                 is_held: false,
                 is_open,
                 is_unbounded: false,
@@ -63,14 +65,14 @@ impl SimulatedDisks {
     }
 
     /// The backend contents as seen from this host.
-    fn stored(&self) -> Contents {
+    pub(super) fn backend_contents(&self) -> Contents {
         let [shared, _] = *self.world.stores.borrow();
         [shared, self.world.copies[self.node].borrow().bytes]
     }
 
     /// The contents that the guest reads, including buffered writes.
     pub(super) fn read(&self) -> Contents {
-        let mut contents = self.stored();
+        let mut contents = self.backend_contents();
         let state = self.state.borrow();
         for (disk, contents) in contents.iter_mut().enumerate() {
             let all = 0..contents.len() as u64;
@@ -117,6 +119,7 @@ impl SimulatedDisks {
         } else {
             let mut writes = Writes::new(DISKS);
             writes.put(disk, range, content);
+            state.changes.mark(&writes);
             self.carry_out(&writes);
         }
     }
@@ -203,13 +206,25 @@ impl Storage for SimulatedDisks {
     }
 
     fn start_writeback(&self, permit: &Acked) {
-        self.state.borrow_mut().buffer.start_writeback(permit);
+        let state = &mut *self.state.borrow_mut();
+        if let Some(writes) = state.buffer.start_writeback(permit) {
+            state.changes.mark(&writes);
+        }
     }
 
     fn enable_write_through(&self, permit: &Solo) {
         let mut state = self.state.borrow_mut();
         state.is_held = false;
-        state.buffer.start_writeback_of_all(permit);
+        let writes = state.buffer.start_writeback_of_all(permit);
+        state.changes.mark(&writes);
+    }
+
+    fn with_changes<T: Default>(
+        &self,
+        action: impl FnOnce(&mut ChangeRecord, &WriteBuffer) -> T,
+    ) -> T {
+        let state = &mut *self.state.borrow_mut();
+        action(&mut state.changes, &state.buffer)
     }
 
     /// Write-back takes a random number of polls and can fail.

@@ -220,6 +220,15 @@ impl Encoder<'_> {
         self.small_frame(FrameKind::DiskMarks, epoch_id, &payload);
     }
 
+    /// Encodes one entry of the change record.
+    pub fn disk_changes(&mut self, generation: u64, entry: &[u8]) {
+        let epoch_id = EpochId {
+            generation,
+            epoch: 0,
+        };
+        self.small_frame(FrameKind::DiskChanges, epoch_id, entry);
+    }
+
     /// Encodes disk resync data, outside any transaction, in as many frames as needed.
     pub fn disk_copy(&mut self, generation: u64, contents: &Writes) {
         let epoch_id = EpochId {

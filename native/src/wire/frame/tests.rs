@@ -22,7 +22,8 @@ fn header_round_trips_for_every_kind() {
         })
         .collect();
     // Kind 11 (`Cancel`) is retired.
-    assert_eq!(numbers, (1..=38).filter(|&n| n != 11).collect::<Vec<_>>());
+    let wanted = (1..=38).filter(|&n| n != 11).chain([47]);
+    assert_eq!(numbers, wanted.collect::<Vec<_>>());
 }
 
 #[test]

@@ -111,6 +111,7 @@ impl<P: Ports> Primary<P> {
         self.peer.reconnect.connected();
         self.peer.kernel.clone_from(&welcome.kernel);
         self.peer.dial_errors = LogLimiter::default();
+        self.peer.changes_sent = 0;
         self.capture.reset_for_new_link();
         self.peer.link = Some(link.with_protocol(welcome.protocol));
         self.peer.ack_timeout = AckTimeout::default();

@@ -1,6 +1,7 @@
 //! The connection to the secondary, and what is known about its replica.
 
 mod ack_timeout;
+mod changes;
 mod connection;
 mod dial;
 mod reconnect;
@@ -46,6 +47,8 @@ pub(super) struct Peer<P: Ports> {
     /// The secondary's outdate notice, until it is used or invalidated.
     outdated: Option<PeerOutdated>,
     dial_errors: LogLimiter<String>,
+    /// The revision of the change record that has been sent on the current link.
+    changes_sent: u64,
 }
 
 impl<P: Ports> Peer<P> {
@@ -61,6 +64,7 @@ impl<P: Ports> Peer<P> {
             replica_holder: None,
             outdated: None,
             dial_errors: LogLimiter::default(),
+            changes_sent: 0,
         }
     }
 

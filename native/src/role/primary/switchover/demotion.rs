@@ -212,6 +212,10 @@ impl<P: Ports> Primary<P> {
             ?outcome,
             "demoted"
         );
+        if !matches!(outcome, DemoteOutcome::Discarded) {
+            // The target continues the change record. Saving it here would only delay the role reversal.
+            self.guest.disks().with_changes(|record, _| record.clear());
+        }
         // Publish first, because the supervisor may query the status immediately after the reply.
         engine.publish_status(role_status);
         if let Some(mut demotion) = self.demotion.take() {

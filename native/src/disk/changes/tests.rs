@@ -1,0 +1,208 @@
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::thread;
+use std::time::Duration;
+
+use uuid::Uuid;
+
+use super::stamp::Stamp;
+use crate::disk::frontend::server::Medium;
+use crate::disk::{
+    ChangeRecord, ChunkSet, Disks, Location, OtherHolders, Storage, Store, WriteBuffer, Writes,
+};
+use crate::limits::BACKUPS_RECORDED;
+use crate::wake::Wake;
+
+const CHUNK: u64 = 64 << 10;
+/// Not a multiple of the chunk size.
+const BYTES: u64 = 70 * CHUNK + 4096;
+const BACKUP: Uuid = Uuid::from_u128(1);
+
+fn changes(record: &mut ChangeRecord) -> Option<Vec<std::ops::Range<u64>>> {
+    Some(record.since(0, BACKUP)?.ranges().collect())
+}
+
+#[test]
+fn grown_disk_keeps_its_changes_and_adds_the_new_space() {
+    let mut changed = ChunkSet::new(BYTES);
+    changed.insert(&(CHUNK..CHUNK + 1));
+    changed.insert(&(2 * BYTES..3 * BYTES));
+    let ranges = |bytes| Some(changed.grown_to(bytes)?.ranges().collect::<Vec<_>>());
+    assert_eq!(ranges(BYTES), Some(vec![CHUNK..2 * CHUNK]));
+    assert_eq!(
+        ranges(4 * BYTES),
+        Some(vec![CHUNK..2 * CHUNK, 70 * CHUNK..4 * BYTES])
+    );
+    // This size has chunks of 256 KiB.
+    assert_eq!(
+        ranges(1 << 40),
+        Some(vec![0..4 * CHUNK, 68 * CHUNK..1 << 40])
+    );
+    assert_eq!(ranges(BYTES - 4096), None);
+}
+
+#[test]
+fn failed_backups_do_not_evict_their_base() {
+    let mut record = ChangeRecord::new(1);
+    record.add(0, BACKUP, ChunkSet::new(BYTES));
+    for _ in 0..3 * BACKUPS_RECORDED {
+        assert!(changes(&mut record).is_some());
+        record.add(0, Uuid::new_v4(), ChunkSet::new(BYTES));
+    }
+    assert_eq!(record.backups(0).len(), BACKUPS_RECORDED);
+}
+
+#[test]
+fn exported_entry_includes_buffered_writes_and_rejects_damage() {
+    let (mut primary, mut secondary) = (ChangeRecord::new(1), ChangeRecord::new(1));
+    let (mut buffer, mut sent) = (WriteBuffer::new(1), 0);
+    primary.add(0, BACKUP, ChunkSet::new(BYTES));
+    buffer.current().zero(0, BYTES - 512..BYTES, false);
+    let payload = primary.export(&mut sent, &buffer).concat();
+    assert!(primary.export(&mut sent, &buffer).is_empty());
+    for length in 0..payload.len() {
+        assert_eq!(secondary.import(1, &payload[..length]), None);
+    }
+    // The disk number, the disk size, the chunk size and a bit beyond the end.
+    for (at, byte) in [(0, 1), (24, 0xff), (27, 0), (payload.len() - 1, 1)] {
+        let mut damaged = payload.clone();
+        damaged[at] = byte;
+        assert_eq!(secondary.import(1, &damaged), None, "byte {at}");
+    }
+    assert_eq!(secondary.import(1, &payload), Some(()));
+    assert_eq!(changes(&mut secondary), Some(vec![70 * CHUNK..BYTES]));
+}
+
+fn closed(image: &Path) -> Disks {
+    let store = Store::find(Location::Raw(image.to_owned()), false).expect("find the backend");
+    let wake = Wake::new().expect("create an eventfd");
+    Disks::new(vec![store], 1 << 20, wake).expect("start")
+}
+
+fn boot(image: &Path, generation: u64) -> Disks {
+    let disks = closed(image);
+    disks.open(OtherHolders::Live).expect("open");
+    disks.with_changes(|record, _| record.begin_generation(generation));
+    disks
+}
+
+/// Returns the disks of a guest in generation 5 that has changed its first chunk since a backup.
+fn running(folder: &tempfile::TempDir) -> (PathBuf, Disks) {
+    let image = folder.path().join("image");
+    let file = File::create(&image).expect("create");
+    file.set_len(BYTES).expect("set the size");
+    let disks = boot(&image, 5);
+    disks.with_changes(|record, _| record.add(0, BACKUP, ChunkSet::new(BYTES)));
+    disks.device(0).zero(0..4096, false).expect("write");
+    (image, disks)
+}
+
+fn is_kept(disks: &Disks) -> bool {
+    let found = disks.with_changes(|record, _| changes(record));
+    found
+        .inspect(|found| assert_eq!(*found, [0..CHUNK]))
+        .is_some()
+}
+
+/// Writes like another tool, which also restores the modification time.
+fn modify(path: &Path) {
+    // No tool starts within one tick of the file system's clock.
+    thread::sleep(Duration::from_millis(20));
+    let file = File::options().write(true).open(path).expect("open");
+    let modified = file.metadata().and_then(|found| found.modified());
+    file.write_all_at(b"x", 100).expect("write");
+    file.set_modified(modified.expect("stat"))
+        .expect("set the time");
+}
+
+#[test]
+fn record_survives_a_stop_and_a_boot_that_fails() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let (image, disks) = running(&folder);
+    drop(disks);
+    // The check before a cold start, and a QEMU that does not start.
+    let checked = closed(&image).take_over(&Writes::default(), OtherHolders::Live);
+    checked.expect("open");
+    closed(&image).open(OtherHolders::Live).expect("open");
+    assert!(is_kept(&boot(&image, 6)));
+    assert!(is_kept(&boot(&image, 7)));
+}
+
+#[test]
+fn record_is_lost_if_anything_may_have_written_in_between() {
+    type Action<'a> = &'a dyn Fn(&Path);
+    let saved = |image: &Path| image.with_extension("kemari-changes");
+    let cases: [(&str, u64, Action); 5] = [
+        ("another generation", 7, &|_| ()),
+        ("an earlier generation", 5, &|_| ()),
+        ("another tool", 6, &modify),
+        ("a damaged record", 6, &|image| {
+            let mut contents = fs::read(saved(image)).expect("read");
+            contents[64] ^= 1;
+            fs::write(saved(image), contents).expect("write");
+        }),
+        ("a crash", 6, &|image| {
+            let disks = boot(image, 6);
+            assert!(!saved(image).exists());
+            disks.with_changes(|record, _| record.clear());
+        }),
+    ];
+    for (name, generation, between) in cases {
+        let folder = tempfile::tempdir().expect("create a directory");
+        let (image, disks) = running(&folder);
+        drop(disks);
+        assert!(saved(&image).exists());
+        between(&image);
+        assert!(!is_kept(&boot(&image, generation)), "{name}");
+    }
+}
+
+#[test]
+fn record_is_not_saved_if_the_image_changed_after_this_host_closed_it() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let (image, disks) = running(&folder);
+    disks.close();
+    modify(&image);
+    drop(disks);
+    assert!(!is_kept(&boot(&image, 6)));
+}
+
+#[test]
+fn secondary_saves_no_record_for_a_shared_disk() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let (image, primary) = running(&folder);
+    primary.with_changes(|record, _| record.clear());
+    drop(primary);
+    let secondary = closed(&image);
+    secondary.with_changes(|record, _| {
+        record.add(0, BACKUP, ChunkSet::new(BYTES));
+        record.begin_generation(5);
+    });
+    let checked = secondary.take_over(&Writes::default(), OtherHolders::Live);
+    checked.expect("open");
+    drop(secondary);
+    assert!(!is_kept(&boot(&image, 6)));
+}
+
+#[test]
+fn stamp_covers_the_backing_chain_and_needs_local_files() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let create = |arguments: &str| {
+        let mut command = Command::new("qemu-img");
+        command.current_dir(&folder).args(["create", "-q"]);
+        let status = command.args(arguments.split(' ')).status();
+        assert!(status.expect("run qemu-img").success());
+    };
+    let stamp = |name: &str| Stamp::of_file(&folder.path().join(name), false, BYTES);
+    create("-f raw base 1M");
+    create("-f qcow2 -b base -F raw top");
+    create("-f qcow2 -o data_file=data external 1M");
+    create("-f qcow2 -u -b nbd://localhost/base -F raw remote 1M");
+    let before = stamp("top");
+    assert!(before.is_some() && stamp("top") == before);
+    modify(&folder.path().join("base"));
+    assert_ne!(stamp("top"), before);
+    assert_eq!(["external", "remote", "/dev/null"].map(stamp), [None; 3]);
+}
