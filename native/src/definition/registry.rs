@@ -14,6 +14,16 @@ use crate::spec::{Machine, Spec};
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 /// The file in the runtime directory from which `kemari status` reads the pending changes.
 const PENDING_FILE: &str = "pending.json";
+/// The file from which the libvirt server reads the hardware of the current QEMU, and the keys of a machine that it holds.
+const MACHINE_FILE: &str = "machine.json";
+const MACHINE_KEYS: [&str; 6] = [
+    "type",
+    "memory_mib",
+    "vcpus",
+    "max_vcpus",
+    "topology",
+    "interfaces",
+];
 
 /// Only the data thread changes the registry. The link's threads read it.
 #[derive(Debug)]
@@ -142,11 +152,13 @@ impl Registry {
         });
     }
 
-    /// Records `definition` as that of the current QEMU, and publishes the pending changes.
+    /// Records `definition` as that of the current QEMU, and publishes its hardware and the pending changes.
     pub fn activate(&self, definition: Arc<Definition>) {
         let mut state = self.state();
         let configured = &state.configured.description.machine;
         let changes = pending::changes(&definition.description.machine, configured);
+        let machine = &definition.description.machine;
+        let hardware = MACHINE_KEYS.map(|key| (key, machine[key].clone()));
         (state.active, state.failed) = (definition, None);
         drop(state);
         if !changes.is_empty() {
@@ -155,9 +167,14 @@ impl Registry {
                 "using the running guest's definition; local changes apply at the next cold boot"
             );
         }
-        let path = self.runtime_dir.join(PENDING_FILE);
+        self.publish(PENDING_FILE, &json!(changes));
+        self.publish(MACHINE_FILE, &Value::from_iter(hardware));
+    }
+
+    fn publish(&self, file: &str, contents: &Value) {
+        let path = self.runtime_dir.join(file);
         let temporary = path.with_extension("new");
-        let written = fs::write(&temporary, json!(changes).to_string());
+        let written = fs::write(&temporary, contents.to_string());
         if let Err(error) = written.and_then(|()| fs::rename(&temporary, &path)) {
             tracing::warn!(%error, "failed to write {}", path.display());
         }

@@ -11,6 +11,7 @@ use super::backend::store::Store;
 use super::backend::writeback_error::WritebackError;
 use super::changes::record::ChangeRecord;
 use super::frontend::flash_image::FlashImage;
+use super::frontend::usage::Counters;
 use super::writeback::pace::{Load, Pace};
 use super::writeback::write_buffer::WriteBuffer;
 use super::writeback::writes::Writes;
@@ -185,6 +186,8 @@ impl State {
 pub struct Shared {
     /// Indexed by disk number.
     pub stores: Vec<Store>,
+    /// Indexed by disk number.
+    pub counters: Vec<Counters>,
     state: Mutex<State>,
     /// Whether a probe of the backends is pending.
     probe_pending: AtomicBool,
@@ -222,6 +225,7 @@ impl Shared {
                 pending_flush_errors: BTreeSet::new(),
                 has_ended: false,
             }),
+            counters: stores.iter().map(|_| Counters::default()).collect(),
             stores,
             probe_pending: AtomicBool::new(false),
             changed: Condvar::new(),

@@ -28,6 +28,8 @@ pub struct Request {
 pub enum Command {
     /// Returns the size of each disk.
     Sizes,
+    /// Returns the size and the I/O counters of each disk.
+    Usage,
     /// Returns the [`RecordedBackups`]. Release 0.2.0 rejects this command.
     Backups,
     /// Returns the next [`Batch`] of a mirror. The first call starts the mirror, and a disconnection ends it.

@@ -163,6 +163,11 @@ impl Inner {
                 let sizes: Vec<u64> = stores.iter().map(Store::bytes).collect();
                 Ok((json!(sizes), Vec::new()))
             }
+            Command::Usage => {
+                let disks = stores.iter().zip(&self.disks.counters);
+                let usage = disks.map(|(store, counters)| counters.usage(store.bytes()));
+                Ok((json!(usage.collect::<Vec<_>>()), Vec::new()))
+            }
             Command::Backups => {
                 let record = &self.disks.lock().changes;
                 let backups = RecordedBackups {

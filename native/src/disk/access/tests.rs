@@ -307,3 +307,23 @@ fn digests_identify_the_changed_block() {
         assert!(digests(&shared.stores[0], 0..end, block_bytes).is_err());
     }
 }
+
+#[test]
+fn usage_counts_the_requests_of_each_disk() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let disks = disks(&folder);
+    let device = disks.device(1);
+    let data = Bytes::from_owner(Buffer::new(2 * BLOCK));
+    device.write(0, data).expect("write");
+    device.zero(0..BLOCK as u64, true).expect("zero");
+    device.read(0, &mut Buffer::new(BLOCK)).expect("read");
+    device.flush().expect("flush");
+    let usage = |disk: usize| serde_json::json!(disks.shared().counters[disk].usage(7));
+    let expected = |reads: usize, writes: usize, written_blocks: usize| {
+        serde_json::json!({
+            "capacity_bytes": 7, "reads": reads, "read_bytes": reads * BLOCK,
+            "writes": writes, "written_bytes": written_blocks * BLOCK,
+        })
+    };
+    assert_eq!([usage(0), usage(1)], [expected(0, 0, 0), expected(1, 2, 3)]);
+}

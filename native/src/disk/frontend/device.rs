@@ -8,6 +8,7 @@ use std::time::Instant;
 use bytes::Bytes;
 
 use super::server::Medium;
+use super::usage::Counters;
 use crate::disk::backend::buffer::Buffer;
 use crate::disk::backend::store::Store;
 use crate::disk::nbd::{Export, Failure};
@@ -35,6 +36,10 @@ impl<'a> Device<'a> {
 
     fn store(&self) -> &Store {
         &self.shared.stores[self.number]
+    }
+
+    fn counters(&self) -> &Counters {
+        &self.shared.counters[self.number]
     }
 
     /// Buffers a change with `note`, or applies it with `through` in write-through mode.
@@ -170,6 +175,7 @@ impl Medium for Device<'_> {
             read.map_err(|error| self.report_error(READ, error))?;
         }
         held.overlay(offset, into);
+        self.counters().reads.add(into.len() as u64);
         Ok(())
     }
 
@@ -179,6 +185,7 @@ impl Medium for Device<'_> {
             |writes| writes.write(self.number, offset, kept),
             |store| self.retry_write(|| store.write(offset, &data)),
         )
+        .inspect(|()| self.counters().writes.add(data.len() as u64))
     }
 
     fn zero(&self, range: Range<u64>, unmap: bool) -> Result<(), Failure> {
@@ -186,6 +193,7 @@ impl Medium for Device<'_> {
             |writes| writes.zero(self.number, range.clone(), unmap),
             |store| self.retry_write(|| store.zero(range.clone(), unmap)),
         )
+        .inspect(|()| self.counters().writes.add(range.end - range.start))
     }
 
     fn discard(&self, range: Range<u64>) -> Result<(), Failure> {

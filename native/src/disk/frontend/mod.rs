@@ -5,3 +5,4 @@ mod direct;
 pub mod flash;
 pub mod flash_image;
 pub mod server;
+pub mod usage;
