@@ -56,7 +56,7 @@ fail() {
 
 if [[ $uninstall == yes ]]; then
   rm -f "$destdir"{"$command","$agent","$logrotate","$completion"}
-  for file in kemari "${native[@]}" "${bundles[@]}" "$dtd" "$legacy_preload"; do rm -f "$destdir$lib/$file"; done
+  for file in kemari libvirt-server "${native[@]}" "${bundles[@]}" "$dtd" "$legacy_preload"; do rm -f "$destdir$lib/$file"; done
   for page in "${pages[@]}"; do rm -f "$destdir$man/man${page##*.}/$page"; done
   rm -rf "${destdir}${doc:?}" "${destdir}${data:?}"
   for folder in "$lib" "${agent%/*}"; do
@@ -93,6 +93,7 @@ if [[ -n $node ]]; then
 else
   replace 0755 "$dist/kemari" kemari
 fi
+replace 0755 "$here/libvirt-server.sh" libvirt-server
 ln -sfn "$lib/kemari" "$destdir$command"
 ln -sfn "$lib/kemari" "$destdir$agent"
 install -D -m 0644 "$here/logrotate" "$destdir$logrotate"

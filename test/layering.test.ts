@@ -19,7 +19,12 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   actions: ['supervisor', 'state', 'fencing', 'engine', 'config', 'host', 'domain', 'pacemaker', 'common'],
   disks: ['actions', 'supervisor', 'state', 'fencing', 'config', 'host', 'domain', 'pacemaker', 'common'],
   monitoring: ['supervisor', 'state', 'engine', 'pacemaker', 'common'],
+  libvirt: [
+    ...['monitoring', 'actions', 'supervisor', 'state', 'engine'],
+    ...['config', 'host', 'domain', 'pacemaker', 'common'],
+  ],
   cli: [
+    'libvirt',
     'disks',
     'monitoring',
     'actions',

@@ -33,6 +33,7 @@ Recommends:     logrotate
 Recommends:     nftables
 Recommends:     pcs
 Suggests:       edk2-ovmf
+Suggests:       libvirt-client
 
 %description
 Kemari replicates a running virtual machine to a second host. If the first

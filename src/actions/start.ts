@@ -19,6 +19,7 @@ import { writeAll } from '../common/write-all.js';
 import { DurableStore } from '../state/durable-state.js';
 import { createRunDir, type Launch } from '../state/launch.js';
 import { recordDomain } from '../state/pending-changes.js';
+import { recordDefinition } from '../state/running-definition.js';
 import { readProcessRecord } from '../state/process-record.js';
 import { startSupervisor, supervisorCommand } from '../supervisor/client/start-supervisor.js';
 import { killAll } from '../supervisor/process/kill-all.js';
@@ -121,6 +122,7 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
     // The supervisor reports the configured values that this start could not use.
     if (chosen.running) writeParameters(paths.run_dir, env);
     await recordDomain(paths, values.config);
+    await recordDefinition(paths, values.config, vm);
     const child = await startSupervisor(paths, env);
     const status = await awaitSupervisor(paths, child, deadline - monotonic());
     if (status.phase === 'running') {

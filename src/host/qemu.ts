@@ -101,6 +101,30 @@ export async function queryCapabilities(emulator: string): Promise<QemuCapabilit
   };
 }
 
+export interface InstalledQemu {
+  readonly path: string;
+  readonly version: { readonly major: number; readonly minor: number; readonly micro: number };
+  /** Includes the aliases. */
+  readonly machine_types: readonly string[];
+}
+
+/** @throws AgentError missing-requirement if the emulator does not answer. */
+export async function queryInstalledQemu(): Promise<InstalledQemu> {
+  const path = (await installedEmulator()) ?? DEFAULT_EMULATOR;
+  const version = v.object({ major: v.number(), minor: v.number(), micro: v.number() });
+  const [{ qemu }, machines] = await query(
+    path,
+    'tcg',
+    [{ execute: 'query-version' }, { execute: 'query-machines' }],
+    v.tuple([v.object({ qemu: version }), machineTypes]),
+  );
+  return {
+    path,
+    version: qemu,
+    machine_types: machines.flatMap(({ name, alias }) => [name, alias ?? []].flat()),
+  };
+}
+
 /** @throws AgentError missing-requirement if the emulator does not answer. */
 export async function queryCpus(emulator: string, wantsKvm: boolean): Promise<HostCpus> {
   const accelerator = wantsKvm ? await usableAccelerator() : 'tcg';

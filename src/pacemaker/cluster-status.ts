@@ -43,6 +43,8 @@ export interface ConfiguredVm {
   readonly clone: string | undefined;
   /** Its target role is Stopped. */
   readonly disabled: boolean;
+  /** False in maintenance mode, and after `pcs resource unmanage`. */
+  readonly managed: boolean;
 }
 
 /** A location constraint that forbids a node to run or to promote a resource. */
@@ -104,7 +106,8 @@ function readVms(document: Element): ConfiguredVm[] {
       const clone = clones.find((one) => descendants(one, 'resource').includes(resource));
       const target = resource.attributes.get('target_role') ?? clone?.attributes.get('target_role');
       const id = resource.attributes.get('id')?.replace(/:\d+$/, '') ?? '';
-      return { id, clone: clone?.attributes.get('id'), disabled: target?.toLowerCase() === 'stopped' };
+      const [disabled, managed] = [target?.toLowerCase() === 'stopped', isTrue(resource, 'managed')];
+      return { id, clone: clone?.attributes.get('id'), disabled, managed };
     });
   return [...new Map(vms.map((vm) => [vm.id, vm])).values()];
 }

@@ -221,7 +221,9 @@ test('the cause replaces "Simulated failure"', () => {
 
 test('the VMs in the output of Pacemaker 3 are found', () => {
   const xml = readFileSync(new URL('../fixtures/pacemaker-3/crm_mon.xml', import.meta.url), 'utf8');
-  expect(readClusterStatus(parseXml(xml)).vms).toEqual([{ id: 'vm1', clone: 'vm1-clone', disabled: false }]);
+  expect(readClusterStatus(parseXml(xml)).vms).toEqual([
+    { id: 'vm1', clone: 'vm1-clone', disabled: false, managed: true },
+  ]);
 });
 
 const replyOf = (role: string) =>

@@ -26,7 +26,7 @@ async function built(files: readonly string[]): Promise<{ install: string; destd
   onTestFinished(() => rm(folder, { recursive: true }));
   await mkdir(join(folder, 'packaging'));
   await mkdir(join(folder, 'dist'));
-  for (const file of ['install.sh', 'launcher.sh', 'logrotate'])
+  for (const file of ['install.sh', 'launcher.sh', 'libvirt-server.sh', 'logrotate'])
     await copyFile(join(packaging, file), join(folder, 'packaging', file));
   for (const file of files) await writeFile(join(folder, 'dist', file), '#!/bin/sh\n');
   return { install: join(folder, 'packaging', 'install.sh'), destdir: join(folder, 'root') };
@@ -44,7 +44,9 @@ test('installation is idempotent, and uninstalling removes all files', async () 
     expect(await readdir(join(destdir, 'usr/share/doc/kemari', folder))).toEqual(
       await readdir(join(packaging, '..', folder)),
     );
-  expect((await readdir(join(destdir, 'usr/lib/kemari'))).sort()).toEqual(FILES);
+  expect((await readdir(join(destdir, 'usr/lib/kemari'))).sort()).toEqual(
+    [...FILES, 'libvirt-server'].sort(),
+  );
   expect((await lstat(join(destdir, 'usr/lib/kemari/kemari'))).mode & 0o777).toBe(0o755);
   for (const link of ['usr/sbin/kemari', 'usr/lib/ocf/resource.d/kemari/vm']) {
     expect(await readlink(join(destdir, link))).toBe('/usr/lib/kemari/kemari');

@@ -27,6 +27,7 @@ import { readLaunch, type Launch } from '../../src/state/launch.js';
 import { readProcessRecord } from '../../src/state/process-record.js';
 import { supervisorRequest } from '../../src/supervisor/client/protocol.js';
 import { mutate, random } from '../fixtures/mutate.js';
+import { sampleRequests, serveMutant } from '../libvirt/fuzz-target.js';
 
 const seed = Number(process.env['KEMARI_TEST_SEED'] ?? Date.now() % 1_000_000);
 const mutants = 400;
@@ -97,6 +98,10 @@ parser('control messages', async () => {
     for (const schema of schemas) v.safeParse(schema, message);
     v.safeParse(statusReply, message['ok']);
   });
+});
+
+parser('the requests of a libvirt client', async () => {
+  await fuzz(sampleRequests(), serveMutant);
 });
 
 parser('domain XML', async () => {

@@ -10,6 +10,12 @@ export const internalCommands: readonly Command[] = [
       (await import('../../supervisor/run.js')).supervise(given.arguments[0] ?? '', env),
   },
   {
+    name: 'libvirt-server',
+    summary: 'Serve one libvirt client on standard input and output',
+    kind: 'internal',
+    run: async (env) => (await import('../libvirt-server.js')).serveLibvirt(env),
+  },
+  {
     name: 'read-state',
     summary: 'Print state.json of a resource',
     kind: 'internal',

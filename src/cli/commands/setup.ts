@@ -88,4 +88,13 @@ export const setupCommands: readonly Command[] = [
         allowed: { qemu_commandline: given.switches.has('allow-qemu-commandline') },
       }),
   },
+  {
+    name: 'setup-virsh',
+    summary: 'Let virsh and virt-manager connect to Kemari',
+    description:
+      'Add the URI alias "kemari" to /etc/libvirt/libvirt.conf. Other settings stay as they are. Connections over SSH need no alias.',
+    kind: 'operator',
+    examples: [['kemari setup-virsh', 'Run once on each node, then use: virsh -c kemari list']],
+    run: async () => (await import('../setup-virsh.js')).setUpVirsh(),
+  },
 ];

@@ -49,9 +49,15 @@ export class GuestAgent {
   }
 
   /** @throws AgentError refused if the agent returns an error; not-running, timeout */
-  async execute(command: string, timeoutMs: number): Promise<unknown> {
-    const reply = await this.#exchange({ execute: command }, () => true, timeoutMs);
+  execute(command: string, timeoutMs: number): Promise<unknown> {
+    return this.run({ execute: command }, timeoutMs);
+  }
+
+  /** Like {@link execute}, for a request that may have arguments. */
+  async run(request: Message, timeoutMs: number): Promise<unknown> {
+    const reply = await this.#exchange(request, () => true, timeoutMs);
     if ('return' in reply) return reply['return'];
+    const command = quote(String(request['execute']));
     throw new AgentError('refused', `${command} failed in the guest: ${quote(JSON.stringify(reply))}`);
   }
 

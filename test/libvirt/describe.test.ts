@@ -1,0 +1,109 @@
+import { expect, test } from 'vitest';
+import { attributeAt, find, parseXml } from '../../src/common/xml.js';
+import { matchesFilter, requireLocal } from '../../src/libvirt/domain.js';
+import { listChanges } from '../../src/libvirt/events.js';
+import { isSameHost } from '../../src/libvirt/node/cluster-control.js';
+import { describeDomain } from '../../src/libvirt/node/describe.js';
+import { parseInterfaceUsage } from '../../src/libvirt/node/proc.js';
+import { DOMAIN, domainWith, GUEST, VM, XML } from './fixture.js';
+
+const nowhere = { ...VM.protection, primary: null };
+const ELSEWHERE = domainWith({ protection: { ...VM.protection, primary: 'n2' } }, null);
+const OFF = domainWith({ is_enabled: false, protection: { ...nowhere, state: 'stopped' } }, null);
+const DOWN = domainWith({ protection: { ...nowhere, state: 'down' } }, null);
+const STOPPING = domainWith({ is_enabled: false, is_stopping: true }, null);
+const SOLO = domainWith({
+  protection: { ...VM.protection, state: 'unprotected', reason: 'n2 is <offline>' },
+});
+
+test('the live XML has the running hardware, the VNC port and the TAP device', () => {
+  expect(DOMAIN.xml).toMatch(/^<domain type='kvm' id='4242'>/);
+  for (const part of [
+    "<memory unit='KiB'>524288</memory>",
+    '<vcpu>2</vcpu>',
+    "machine='pc-i440fx-7.2'",
+    "<target dev='kvm1'/>",
+    "<graphics type='vnc' port='5903' autoport='yes' listen='127.0.0.1'>",
+  ])
+    expect(DOMAIN.xml).toContain(part);
+});
+
+test('an edit of the file shows only in the inactive XML', () => {
+  const { xml, inactive_xml } = domainWith({ xml: XML.replace('vm1.img', 'new.img') });
+  expect(xml).toContain('vm1.img');
+  expect(inactive_xml).toContain('new.img');
+  expect(inactive_xml).toContain("<memory unit='KiB'>1048576</memory>");
+  expect(inactive_xml).not.toContain('kvm1');
+});
+
+test('no XML reveals a password', () => {
+  for (const { xml, inactive_xml } of [DOMAIN, OFF]) expect(xml + inactive_xml).not.toMatch(/secret|passwd/);
+});
+
+test('text stays text', () => {
+  const texts = `<title>a="b" &amp; 'c'</title><metadata><x><![CDATA[<!-- a="b"]]></x><y z="it's &gt; 1"/></metadata>`;
+  const root = parseXml(domainWith({ xml: XML.replace('<memory', `${texts}<memory`) }, null).xml);
+  expect(find(root, 'title')?.text).toContain(`a="b" & 'c' (`);
+  expect(find(root, 'metadata/x')?.text).toBe('<!-- a="b"');
+  expect(attributeAt(root, 'metadata/y', 'z')).toBe("it's > 1");
+  expect(find(parseXml(SOLO.xml), 'description')?.text).toContain('Reason: n2 is <offline>');
+});
+
+test('the title says whether the VM is protected, and where it runs', () => {
+  expect([DOMAIN, SOLO, ELSEWHERE, OFF, DOWN, STOPPING].map(({ title }) => title)).toEqual([
+    'web (protected)',
+    'web (NOT protected)',
+    'web (protected, runs on n2)',
+    'web (stopped)',
+    'web (NOT protected: down)',
+    'web (stopping)',
+  ]);
+  expect(() => requireLocal(ELSEWHERE)).toThrow('it runs on n2');
+});
+
+test('a domain is active until the whole resource has stopped', () => {
+  const [ACTIVE, RUNNING] = [0x1, 0x10];
+  const all = [DOMAIN, STOPPING, ELSEWHERE, OFF];
+  expect(all.filter((one) => matchesFilter(one, ACTIVE))).toEqual([DOMAIN, STOPPING]);
+  expect(all.filter((one) => matchesFilter(one, RUNNING))).toEqual([DOMAIN]);
+});
+
+test('a running guest needs no file, and a duplicate name gives way to the resource name', () => {
+  for (const xml of [undefined, '<domain', '<domain/>']) {
+    expect(describeDomain({ ...VM, xml }, undefined, [])).toBeUndefined();
+    expect(describeDomain({ ...VM, xml }, GUEST, ['web'])?.name).toBe('vm1');
+  }
+});
+
+test.each([
+  ['no change', DOMAIN, DOMAIN, []],
+  ['a boot', OFF, DOMAIN, ['booted', 'title', 'description']],
+  ['a failover', ELSEWHERE, domainWith({}, { state: 'arrived' }), ['arrived', 'title', 'description']],
+  ['a switchover', DOMAIN, ELSEWHERE, ['elsewhere', 'title', 'description']],
+  ['two switchovers', DOMAIN, domainWith({}, { state: 'arrived', qemu_pid: 7 }), ['elsewhere', 'arrived']],
+  ['the loss of the replica', DOMAIN, SOLO, ['title', 'description']],
+  ['a shutdown request', DOMAIN, STOPPING, ['stopping', 'title', 'description']],
+  ['the end of a shutdown', STOPPING, OFF, ['off', 'title', 'description']],
+  ['a panic', DOMAIN, domainWith({}, { state: 'panicked' }), ['panicked']],
+  ['a reset after a panic', domainWith({}, { state: 'panicked' }), DOMAIN, ['resumed']],
+  ['a late VNC listener', domainWith({}, { vnc: undefined }), DOMAIN, ['updated']],
+  ['an edit', DOMAIN, domainWith({ xml: XML.replace('br0', 'br1') }), ['updated']],
+  ['a new resource', undefined, DOMAIN, ['added', 'booted']],
+  ['a deleted resource', OFF, undefined, ['removed']],
+])('the events of %s', (_, before, after, events) => {
+  const changes = listChanges(before ? [before] : [], after ? [after] : []);
+  expect(changes.map(([, change]) => change)).toEqual(events);
+});
+
+test("a TAP device's counters are reversed", () => {
+  const table =
+    ' face |bytes\n  kvm1: 1 2 3 4 0 0 0 0 5 6 7 8 0 0 0 0\n kvm10:9 9 9 9 0 0 0 0 9 9 9 9 0 0 0 0\n';
+  const usage = (is_tap: boolean) => parseInterfaceUsage(table, [{ name: 'kvm1', is_tap }]).get('kvm1');
+  expect(usage(true)).toEqual({ received: [5, 6, 7, 8], sent: [1, 2, 3, 4] });
+  expect(usage(false)).toEqual({ received: [1, 2, 3, 4], sent: [5, 6, 7, 8] });
+});
+
+test('a migration target may have or lack its domain', () => {
+  const hosts = ['n2', 'N2.example.net', 'n20', 'n'];
+  expect(hosts.map((host) => isSameHost(host, 'n2'))).toEqual([true, true, false, false]);
+});
