@@ -38,7 +38,8 @@ fi
 
 # Keep the services from starting at boot.
 if [ -d /run/systemd/system ]; then
-	for service in corosync corosync-qdevice corosync-qnetd pacemaker pcsd prometheus; do
-		case " ${missing[*]} " in *" ${service/pcsd/pcs} "*) systemctl disable --now "$service" || true ;; esac
+	for service in corosync corosync-qdevice corosync-qnetd pacemaker pcsd prometheus prometheus-libvirt-exporter ssh; do
+		package=${service/pcsd/pcs}
+		case " ${missing[*]} " in *" ${package/ssh/openssh-server} "*) systemctl disable --now "$service" || true ;; esac
 	done
 fi

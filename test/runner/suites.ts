@@ -8,7 +8,9 @@ export type Image =
   | 'guest-debian'
   | 'guest-disk'
   | 'guest-libvirt'
+  | 'guest-agent'
   | 'debian-13'
+  | 'debian-13-clients'
   | 'host-vm'
   | 'host-vm-systemd'
   | 'previous-release';
@@ -240,6 +242,20 @@ export const LONG_SUITES: readonly Suite[] = [
     images: ['guest-libvirt'],
     memory_mib: 3600,
     vitest: [scenarios('libvirt')],
+  },
+  {
+    name: 'virsh',
+    description: 'virsh, python3-libvirt, the Prometheus exporter and virt-manager of Debian 12 and 13',
+    // test/scenarios/virsh/build-clients.sh installs the same clients on Debian 13.
+    packages: [
+      ...[...CLUSTER, 'debootstrap', 'libvirt-clients', 'libvirt-daemon', 'libvirt-daemon-driver-qemu'],
+      ...['python3-libvirt', 'prometheus-libvirt-exporter', 'virt-manager', 'gir1.2-spiceclientgtk-3.0'],
+      ...['xvfb', 'xdotool', 'fonts-dejavu-core', 'librsvg2-common'],
+      ...['openssh-client', 'openssh-server', 'netcat-openbsd'],
+    ],
+    images: ['guest-pc', 'guest-agent', 'debian-13-clients'],
+    memory_mib: 3600,
+    vitest: [scenarios('virsh')],
   },
   {
     name: 'debian-13',

@@ -1,0 +1,3 @@
+import { defineScenario } from './scenario.js';
+
+defineScenario(undefined);
