@@ -80,6 +80,10 @@ pub(crate) enum Fault {
     ForgetWrites,
     /// Release output without an ack after a switchover, although the source keeps a replica.
     IgnoreSourceReplica,
+    /// Change the secondary's drive before it has a checkpoint of the guest with that drive.
+    ReplaceBeforeCheckpoint,
+    /// Use a connection whose handshake described the drives before a change.
+    KeepStaleHandshake,
 }
 
 #[cfg(test)]

@@ -187,6 +187,12 @@ pub const NBD_OPTIONS_MAX: u32 = 32;
 pub const NBD_OPTION_MAX_BYTES: u32 = 4352;
 /// Disk I/O timeout, after which the guest fails over. It exceeds the failover time of a storage array.
 pub const DISK_IO_TIMEOUT: Duration = Duration::from_mins(1);
+/// How long a change of medium may take until it is applied. A resize has no limit, because it may zero a large range.
+pub const MEDIUM_CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the guest has to unlock the tray of a CD-ROM drive.
+pub const TRAY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval between two requests to open a locked tray.
+pub const TRAY_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum time from disk takeover to promotion. The supervisor persists its own state in between.
 pub const PROMOTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait for QEMU's answer to one command.

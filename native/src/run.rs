@@ -281,12 +281,16 @@ fn start_secondary(
         match engine.start_guest(Start::Incoming) {
             Ok(guest) => {
                 definitions.activate(definition);
+                if let Err(error) = definitions.record_media() {
+                    tracing::warn!(%error, "a cold boot on this node may use an earlier CD-ROM medium");
+                }
                 return Secondary::with_guest(engine, guest, caller);
             }
             Err(error) => definitions.reject(definition, report::chain(&error), engine.now()),
         }
-        engine.spec.machine = definitions.active().machine();
     }
+    // A drive may have changed since the previous QEMU started.
+    engine.spec.machine = definitions.active().machine();
     Secondary::start(engine, caller)
 }
 

@@ -5,6 +5,7 @@ mod check;
 mod check_devices;
 mod check_port;
 mod devices;
+mod drives;
 mod hardware;
 mod host_tuning;
 mod port;
@@ -21,6 +22,7 @@ pub use self::devices::{
     Cdrom, CdromBus, Disk, DiskBus, DiskFormat, DiskSource, ErrorPolicy, GuestAgent, Interface,
     InterfaceModel, Rng, RngRate, RngSource, Video, Vnc,
 };
+pub use self::drives::{DISK_MAX_BYTES, Drive, DriveAction, DriveChange};
 pub use self::hardware::{Device, MachineOption, OptionName, Properties, Virtio};
 pub use self::host_tuning::{HostTuning, Scheduler, SchedulerPolicy, ThreadTuning};
 pub use self::port::{
@@ -223,6 +225,11 @@ pub struct Machine {
     pub interfaces: Vec<Interface>,
     /// Disks, indexed by disk number.
     pub disks: Vec<Disk>,
+    /// The size that the running guest sees of each disk. If this is empty, the storage determines the sizes.
+    #[serde(default)]
+    pub disk_bytes: Vec<u64>,
+    /// The file that keeps the changes of `kemari media` for the next cold boot.
+    pub media_record: Option<PathBuf>,
     /// CD-ROM drives.
     #[serde(default)]
     pub cdroms: Vec<Cdrom>,

@@ -7,6 +7,8 @@
 
 #[path = "disk_model/mod.rs"]
 mod model;
+#[path = "disk_model/resize.rs"]
+mod resize;
 #[path = "common/search.rs"]
 mod search;
 
@@ -109,4 +111,22 @@ fn bitmap_must_stay_dirty_until_both_store_an_epoch() {
 #[test]
 fn replay_must_not_restore_older_data() {
     assert_needed(DiskMode::Shared, Guard::ReplaySkipsStored, DURABLE);
+}
+
+#[test]
+fn a_resize_is_atomic_across_power_cuts() {
+    search(resize::Resize { missing: None }, None).assert_properties();
+}
+
+#[test]
+fn a_resize_needs_each_guard() {
+    for (guard, property) in [
+        (resize::Guard::ZeroAddedRange, resize::EQUAL_COPIES),
+        (resize::Guard::MissedRangeIsDirty, resize::EQUAL_COPIES),
+        (resize::Guard::SwitchWithCheckpoint, resize::SAME_SIZE),
+        (resize::Guard::ReplyAfterAck, resize::STAYS_GROWN),
+    ] {
+        let missing = Some(guard);
+        assert_violated(guard, resize::Resize { missing }, property);
+    }
 }

@@ -11,6 +11,7 @@ import { exitCode } from '../pacemaker/exit-codes.js';
 import { initialParameters } from '../pacemaker/parameter-record.js';
 import { coldBootNames, differingNames, textsOf } from '../pacemaker/parameter-texts.js';
 import { readParameters } from '../pacemaker/parameters.js';
+import { withoutReplacedMedia } from '../state/changed-media.js';
 import { spawnBackground } from './background-process.js';
 import { contextOf } from './context.js';
 import { isEmpty } from './is-empty.js';
@@ -27,7 +28,7 @@ export async function restartBeforeBoot(paths: ResourcePaths, given: Environment
   try {
     const values = readParameters(env);
     const vm = await readVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
-    await checkRequirements(vm, values);
+    await checkRequirements(await withoutReplacedMedia(vm, paths), values);
   } catch (error) {
     writeAll(2, `${messageOf(error)}: the previous values remain in effect\n`);
     return;

@@ -16,6 +16,7 @@ import { bounded } from '../common/bounded.js';
 import { AgentError, messageOf, systemCodeOf } from '../common/error.js';
 import { libraryDir, type Environment, type ResourcePaths } from '../common/paths.js';
 import { writeAll } from '../common/write-all.js';
+import { withoutReplacedMedia } from '../state/changed-media.js';
 import { DurableStore } from '../state/durable-state.js';
 import { createRunDir, type Launch } from '../state/launch.js';
 import { recordDomain } from '../state/pending-changes.js';
@@ -80,7 +81,7 @@ async function startInstance(env: Environment, caller: 'action' | 'background'):
   const values = valuesOf(resource, chosen.texts);
   const report = await inspectConfig(values.config, { qemu_commandline: values.allow_qemu_commandline });
   const vm = requireVm(report, values.config);
-  await checkRequirements(vm, values);
+  await checkRequirements(await withoutReplacedMedia(vm, paths), values);
   const notPromotable = cib && notPromotableReason(cib, env);
   if (notPromotable !== undefined) {
     // This code stops the resource on every node. That is harmless here, because no guest can be running.

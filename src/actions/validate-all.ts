@@ -11,6 +11,7 @@ import { readParameters } from '../pacemaker/parameters.js';
 import { AgentError } from '../common/error.js';
 import { libraryDir, type Environment } from '../common/paths.js';
 import { join } from 'node:path';
+import { withoutReplacedMedia } from '../state/changed-media.js';
 import { contextOf } from './context.js';
 import { addressesOf } from '../config/sync-addresses.js';
 
@@ -31,10 +32,10 @@ export async function validateAll(env: Environment): Promise<number> {
 async function validate(env: Environment): Promise<number> {
   const values = readParameters(env);
   // The name is empty when the resource does not exist yet.
-  if ((env['OCF_RESOURCE_INSTANCE'] ?? '') !== '') contextOf(env);
+  const context = (env['OCF_RESOURCE_INSTANCE'] ?? '') === '' ? undefined : contextOf(env);
   if (checkLevel(env) < 10) return exitCode.ok;
   const vm = await readVerifiedVm(values.config, { qemu_commandline: values.allow_qemu_commandline });
-  await checkRequirements(vm, values);
+  await checkRequirements(context ? await withoutReplacedMedia(vm, context.paths) : vm, values);
   await checkHostSupport(vm, hostProbes());
   const libraries = libraryDir(env);
   for (const file of ['kemari-engine', 'libkemari_qemu.so']) {

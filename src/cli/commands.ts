@@ -1,6 +1,7 @@
 import { actionCommands } from './commands/actions.js';
 import type { Command, CommandGroup } from './commands/command.js';
 import { diskCommands } from './commands/disks.js';
+import { driveCommands } from './commands/drives.js';
 import { guestCommands } from './commands/guest.js';
 import { internalCommands } from './commands/internal.js';
 import { monitoringCommands } from './commands/monitoring.js';
@@ -12,7 +13,7 @@ export const groups: readonly CommandGroup[] = [
   { title: 'Set up a host or a VM', commands: setupCommands },
   { title: 'Monitor the cluster', commands: monitoringCommands },
   { title: 'Control a guest', commands: guestCommands },
-  { title: 'Manage the disks', commands: diskCommands },
+  { title: 'Manage the disks', commands: [...driveCommands, ...diskCommands] },
   { title: 'Recover from a failure', commands: recoveryCommands },
 ];
 

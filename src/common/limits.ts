@@ -33,6 +33,8 @@ export const limits = {
   monitor_ms: 8_000,
   /** Short engine commands such as enter-solo. Promote and demote use the remaining time of their action. */
   engine_command_ms: 60_000,
+  /** A resize may zero terabytes of a block device. */
+  drive_change_ms: 86_400_000,
   /** Promotion time reserved for the engine while writes to state.json are retried. */
   promote_reserve_ms: 5_000,
   /** How long a guest may run on the switchover target without a promote from Pacemaker. */

@@ -20,6 +20,8 @@ export interface ResourcePaths {
   readonly deferred_start: string;
   readonly state_dir: string;
   readonly state: string;
+  /** The media that `kemari media` has changed. The engine writes this file. */
+  readonly media_record: string;
   readonly log_dir: string;
   readonly log: string;
   readonly engine_log: string;
@@ -58,6 +60,7 @@ export function pathsOf(resource: string, env: Environment): ResourcePaths {
     deferred_start: `${runRoot(env)}/.${resource}.starting`,
     state_dir: stateDir,
     state: `${stateDir}/state.json`,
+    media_record: `${stateDir}/media.json`,
     log_dir: logDir,
     log: `${logDir}/${resource}.log`,
     engine_log: `${logDir}/${resource}.engine.log`,

@@ -56,6 +56,7 @@ export function qemuOf(vm: Vm): string {
 const DRIVE_BUS = { scsi: 'scsi', sata: 'ide', ide: 'ide' } as const;
 
 function cdromOf({
+  name,
   bus,
   medium,
   format,
@@ -63,6 +64,7 @@ function cdromOf({
   properties,
 }: Cdrom): NonNullable<MachineSpec['cdroms']>[number] {
   return {
+    name,
     bus: DRIVE_BUS[bus],
     medium: medium ?? null,
     ...(format !== 'raw' && { format }),
@@ -95,6 +97,7 @@ function machineOf(vm: Vm, values: ParameterValues, paths: ResourcePaths): Machi
       tap: tap ?? tapName(paths.resource, number),
     })),
     disks: vm.disks.map(({ name, bus, serial, boot_order, ...disk }) => ({
+      name,
       ...disk,
       ...(bus && { bus: DRIVE_BUS[bus] }),
       serial: serial ?? null,
@@ -110,7 +113,7 @@ function machineOf(vm: Vm, values: ParameterValues, paths: ResourcePaths): Machi
     ...(vm.firmware_format && { firmware_format: vm.firmware_format }),
     ...(vm.required_cpu_features && { required_cpu_features: [...vm.required_cpu_features] }),
     ...(vm.max_vcpus !== undefined && { max_vcpus: vm.max_vcpus }),
-    ...(vm.cdroms.length > 0 && { cdroms: vm.cdroms.map(cdromOf) }),
+    ...(vm.cdroms.length > 0 && { cdroms: vm.cdroms.map(cdromOf), media_record: paths.media_record }),
     ...(vm.devices.length > 0 && { devices: [...vm.devices] }),
     ...(vm.options.length > 0 && { options: [...vm.options] }),
     ...(vm.guest_agent && {

@@ -48,6 +48,7 @@ export const machineSpec = v.strictObject({
   ),
   disks: v.array(
     v.strictObject({
+      name: v.optional(v.string()),
       source: v.variant('kind', [
         v.strictObject({ kind: v.literal('local'), path: v.string() }),
         v.strictObject({ kind: v.literal('nbd'), host: v.string(), port: v.number(), export: v.string() }),
@@ -77,6 +78,7 @@ export const machineSpec = v.strictObject({
   cdroms: v.optional(
     v.array(
       v.strictObject({
+        name: v.optional(v.string()),
         bus: v.picklist(['scsi', 'ide']),
         medium: v.nullable(v.string()),
         format: v.optional(format),
@@ -84,6 +86,7 @@ export const machineSpec = v.strictObject({
       }),
     ),
   ),
+  media_record: v.optional(v.string()),
   devices: v.optional(v.array(v.strictObject({ driver: v.string(), virtio, properties }))),
   options: v.optional(
     v.array(

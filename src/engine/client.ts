@@ -171,6 +171,16 @@ export class EngineClient {
     await this.#ask({ command: 'reset-guest' }, emptyReply, limits.engine_command_ms);
   }
 
+  /** Returns when both nodes have the new size. */
+  async resizeDisk(name: string, bytes: number): Promise<void> {
+    await this.#ask({ command: 'resize-disk', name, bytes }, emptyReply, limits.drive_change_ms);
+  }
+
+  /** Returns when both nodes have the new medium. @param path null ejects the medium */
+  async changeMedium(name: string, path: string | null, force: boolean): Promise<void> {
+    await this.#ask({ command: 'change-medium', name, path, force }, emptyReply, limits.drive_change_ms);
+  }
+
   /** Forces the guest off and invalidates its replica. The state changes to `ended` asynchronously. */
   async endGuest(): Promise<void> {
     await this.#ask({ command: 'end-guest' }, emptyReply, limits.engine_command_ms);

@@ -46,6 +46,12 @@ export type EpochLimits = v.InferOutput<typeof epochLimits>;
 const linkChange = v.strictObject({ ...linkSettings, key_replaced: v.boolean() });
 export type LinkChange = v.InferOutput<typeof linkChange>;
 
+const drive = v.variant('kind', [
+  v.object({ kind: v.literal('disk'), name: v.string(), bytes: count }),
+  v.object({ kind: v.literal('cdrom'), name: v.string(), medium: v.nullable(v.string()) }),
+]);
+export type Drive = v.InferOutput<typeof drive>;
+
 export const engineStatus = v.object({
   engine_id: v.string(),
   engine_version: v.string(),
@@ -133,6 +139,8 @@ export const engineStatus = v.object({
     ),
     null,
   ),
+  /** The current sizes and media. Absent if the guest has no drives, and for an engine of release 0.2.0. */
+  drives: v.optional(v.array(drive)),
   last_error: v.nullable(v.string()),
 });
 export type EngineStatus = v.InferOutput<typeof engineStatus>;
@@ -220,6 +228,13 @@ export const engineRequest = v.variant('command', [
   v.strictObject(command('agent-shutdown')),
   v.strictObject({ ...command('reboot-guest'), agent: v.boolean() }),
   v.strictObject(command('reset-guest')),
+  v.strictObject({ ...command('resize-disk'), name: v.string(), bytes: count }),
+  v.strictObject({
+    ...command('change-medium'),
+    name: v.string(),
+    path: v.nullable(v.string()),
+    force: v.boolean(),
+  }),
   v.strictObject(command('end-guest')),
   v.strictObject(command('check-guest')),
   v.strictObject(command('stop')),

@@ -1,5 +1,5 @@
 import { printable } from '../common/printable.js';
-import type { ReportedEngineStatus } from '../engine/messages.js';
+import type { Drive, ReportedEngineStatus } from '../engine/messages.js';
 import { formatTimestamp } from '../supervisor/cluster/status-attribute.js';
 import type { InstanceStatus } from './local-instance.js';
 
@@ -28,6 +28,11 @@ function describeProgress(progress: NonNullable<ReportedEngineStatus['sync_progr
     ...(typeof seconds === 'number' ? [`about ${seconds} s`] : []),
     ...(brake > 0 ? [`the guest is paused ${brake}% of the time to let the link keep up`] : []),
   ].join(', ');
+}
+
+function describeDrive(drive: Drive): string {
+  if (drive.kind === 'cdrom') return `${drive.name} ${drive.medium ?? 'empty'}`;
+  return `${drive.name} ${Number((drive.bytes / 2 ** 30).toFixed(3))} GiB`;
 }
 
 /** Explanations of `paused_for`. Other engine versions may report other reasons. */
@@ -68,6 +73,7 @@ function engineRows(engine: ReportedEngineStatus, since: number | null | undefin
   if (engine.guest_lag_ms !== null) rows.push(['guest time', `${engine.guest_lag_ms} ms behind the host's`]);
   rows.push(['accelerator', [engine.accel, engine.accel_reason].filter(Boolean).join(': ')]);
   rows.push(['tracker', [engine.tracker, engine.tracker_reason].filter(Boolean).join(': ')]);
+  if (engine.drives) rows.push(['drives', engine.drives.map(describeDrive).join(', ')]);
   if (engine.last_error !== null) rows.push(['last error', engine.last_error]);
   return rows;
 }

@@ -94,10 +94,10 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'devices',
     description: 'Failover with each disk bus, NIC model, firmware and other device',
-    packages: ['ovmf'],
+    packages: ['ovmf', 'qemu-utils'],
     images: ['guest-pc'],
     qemu: [
-      ...modules('devices', 'interfaces', 'buses', 'nvram', 'guest_agent', 'watchdog'),
+      ...modules('devices', 'interfaces', 'buses', 'nvram', 'guest_agent', 'watchdog', 'media', 'resize'),
       'output_commit::e1000_output',
     ],
     vitest: [scenarios('devices')],
@@ -212,8 +212,9 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'storage',
-    description: 'Replicated disks, image formats and storage failures in a cluster',
-    packages: [...CLUSTER, 'nbdkit'],
+    description: 'Replicated disks, image formats, drive changes and storage failures in a cluster',
+    packages: [...CLUSTER, 'nbdkit', 'xorriso'],
+    images: ['guest-pc'],
     vitest: [scenarios('storage')],
   },
   {
@@ -261,7 +262,7 @@ export const LONG_SUITES: readonly Suite[] = [
     name: 'debian-13',
     description: 'Failover on Debian 13 hosts (Pacemaker 3, QEMU 10)',
     packages: [...CLUSTER, 'debootstrap'],
-    images: ['debian-13'],
+    images: ['debian-13', 'guest-pc'],
     vitest: [scenarios('debian-13')],
   },
   {

@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use rustix::event::{EventfdFlags, eventfd};
 
 use crate::checkpoint::{Tuning, TuningChange, TuningError};
-use crate::spec::{LinkSettings, UserLimits};
+use crate::spec::{DriveAction, LinkSettings, UserLimits};
 
 use super::messages::{
     DemoteOutcome, ErrorBody, ErrorCode, Event, OkBody, Outcome, PromoteMode, Reply,
@@ -92,6 +92,15 @@ pub enum EngineCommand {
     },
     /// Reset the guest at once.
     ResetGuest,
+    /// Grow a disk or change a medium.
+    ChangeDrive {
+        /// The target name of the drive.
+        name: String,
+        /// What happens to the drive.
+        action: DriveAction,
+        /// Open a tray that the guest has locked.
+        force: bool,
+    },
     /// Terminate the guest as if it had powered off.
     EndGuest,
     /// Query the guest's run state.

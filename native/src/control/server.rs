@@ -19,6 +19,7 @@ use super::limits::{
 };
 use super::messages::{Command, ErrorBody, ErrorCode, EventLine, OkBody, Outcome, Reply, Request};
 use super::shared_status::SharedStatus;
+use crate::spec::DriveAction;
 use crate::unix_listener::Listener;
 
 /// The running server. Dropping it flushes queued output for up to half a second, stops the thread and removes the socket.
@@ -276,6 +277,16 @@ impl<W: AsFd> EventLoop<W> {
             Command::AgentShutdown {} => EngineCommand::AgentShutdown,
             Command::RebootGuest { agent } => EngineCommand::RebootGuest { agent },
             Command::ResetGuest {} => EngineCommand::ResetGuest,
+            Command::ResizeDisk { name, bytes } => EngineCommand::ChangeDrive {
+                name,
+                action: DriveAction::Resize { bytes },
+                force: false,
+            },
+            Command::ChangeMedium { name, path, force } => EngineCommand::ChangeDrive {
+                name,
+                action: DriveAction::for_medium(path),
+                force,
+            },
             Command::EndGuest {} => EngineCommand::EndGuest,
             Command::CheckGuest {} => EngineCommand::CheckGuest,
             Command::Stop {} => EngineCommand::Stop,

@@ -2,6 +2,7 @@
 //!
 //! The result starts as a copy of the local configuration. Only the keys listed here come from the peer. Executables, paths,
 //! bridges and extra QEMU arguments therefore stay local. A peer's path serves only to find the matching local device.
+//! The exception is an image that `kemari media` has inserted. The engine opens it only if it is an ISO image.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -158,12 +159,20 @@ fn disk(device: &Device<'_>) -> Result<Value, DefinitionError> {
 
 fn cdrom(device: &Device<'_>) -> Result<Value, DefinitionError> {
     let theirs = device.theirs;
-    if theirs["medium"].is_null() {
-        return Ok(overlay(&json!({"medium": null}), theirs, &CDROM_KEYS));
+    let mut drive = if theirs["replaces"].is_string() {
+        overlay(&json!({}), theirs, &["medium", "replaces"])
+    } else if theirs["medium"].is_null() {
+        json!({"medium": null})
+    } else {
+        let missing = || unbound(&format!("the CD-ROM image {}", theirs["medium"]));
+        device.counterpart("medium").ok_or_else(missing)?.clone()
+    };
+    // Release 0.2.0 sends no names.
+    let ours = device.all_ours.get(device.index);
+    if let Some(name) = theirs.get("name").or_else(|| ours?.get("name")) {
+        drive["name"] = name.clone();
     }
-    let ours = device.counterpart("medium");
-    let ours = ours.ok_or_else(|| unbound(&format!("the CD-ROM image {}", theirs["medium"])))?;
-    Ok(overlay(ours, theirs, &CDROM_KEYS))
+    Ok(overlay(&drive, theirs, &CDROM_KEYS))
 }
 
 fn unbound(device: &str) -> DefinitionError {

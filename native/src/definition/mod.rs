@@ -6,6 +6,8 @@
 mod allowed;
 mod bind;
 mod boot_file;
+mod iso;
+mod media;
 mod pending;
 mod registry;
 
@@ -18,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub use self::boot_file::{BOOT_FILE_MAX_BYTES, BootFile, descriptor_path};
+pub use self::iso::open_iso;
 pub use self::registry::Registry;
 use crate::spec::{Machine, SpecError};
 
@@ -125,6 +128,21 @@ impl Definition {
             machine,
             files: sizes.collect(),
         };
+        Self { description, files }
+    }
+
+    /// Sets the sizes that the guest sees of its disks.
+    #[must_use]
+    pub fn with_disk_bytes(mut self, sizes: &[u64]) -> Self {
+        self.description.machine["disk_bytes"] = json!(sizes);
+        self
+    }
+
+    /// Returns a copy whose machine `change` has modified. It shares the boot files.
+    fn modified(&self, change: impl FnOnce(&mut Value)) -> Self {
+        let mut description = self.description.clone();
+        change(&mut description.machine);
+        let files = self.files.clone();
         Self { description, files }
     }
 

@@ -1,14 +1,15 @@
 //! Owns this engine's definitions: the configured one, the active one, and a peer's one that waits for a QEMU restart.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::{Definition, DefinitionError, Description, allowed, bind, pending};
-use crate::spec::{Machine, Spec};
+use super::{Definition, DefinitionError, Description, allowed, bind, media, pending};
+use crate::spec::{DriveAction, DriveChange, Machine, Spec};
 
 /// How long the engine refuses a definition with which QEMU failed to start. The primary redials four times a second.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
@@ -56,7 +57,12 @@ impl Registry {
     /// # Errors
     /// If a boot file cannot be read.
     pub fn new(spec: Value, runtime_dir: PathBuf) -> Result<Self, DefinitionError> {
-        let configured = Arc::new(Definition::snapshot(&spec["machine"])?);
+        if let Err(error) = media::prune(&spec["machine"]) {
+            tracing::warn!(%error, "failed to remove outdated media from the record");
+        }
+        let configured = Arc::new(Definition::snapshot(&media::with_recorded(
+            &spec["machine"],
+        ))?);
         let state = Mutex::new(State {
             configured: configured.clone(),
             active: configured.clone(),
@@ -96,7 +102,8 @@ impl Registry {
     /// # Errors
     /// If a boot file cannot be read.
     pub fn activate_configured(&self) -> Result<Machine, DefinitionError> {
-        let configured = Arc::new(Definition::snapshot(&self.spec["machine"])?);
+        let configured = media::with_recorded(&self.spec["machine"]);
+        let configured = Arc::new(Definition::snapshot(&configured)?);
         self.state().configured = configured.clone();
         let machine = configured.machine();
         self.activate(configured);
@@ -123,7 +130,10 @@ impl Registry {
     pub fn propose(&self, definition: Definition, now: Instant) -> Result<bool, String> {
         let mut state = self.state();
         let is_same = |other: &Definition| {
-            pending::changes(&other.description.machine, &definition.description.machine).is_empty()
+            let (other, proposed) = (&other.description.machine, &definition.description.machine);
+            let sizes = proposed.get("disk_bytes");
+            pending::changes(other, proposed).is_empty()
+                && sizes.is_none_or(|sizes| *sizes == other["disk_bytes"])
         };
         if is_same(&state.active) {
             return Ok(false);
@@ -150,6 +160,42 @@ impl Registry {
             reason,
             at,
         });
+    }
+
+    /// Applies `change` to the active definition.
+    ///
+    /// # Errors
+    /// See [`Self::record_media`].
+    pub fn change_drive(&self, change: &DriveChange) -> io::Result<()> {
+        let changed = self.active().modified(|machine| {
+            if let DriveAction::Resize { .. } = change.action {
+                // The storage has the new size.
+                machine["disk_bytes"] = json!([]);
+            } else {
+                let medium = change.action.medium();
+                media::change(machine, change.index, medium, &self.spec["machine"]);
+            }
+        });
+        self.activate(Arc::new(changed));
+        self.record_media()
+    }
+
+    /// Makes the changed media of the active definition apply to the next cold boot too.
+    ///
+    /// # Errors
+    /// If the record cannot be written.
+    pub fn record_media(&self) -> io::Result<()> {
+        let active = self.active();
+        media::record(&active.description.machine)?;
+        let recorded = media::with_recorded(&self.spec["machine"]);
+        if let Some(drives) = recorded.get("cdroms") {
+            let mut state = self.state();
+            let configured =
+                (state.configured).modified(|machine| machine["cdroms"] = drives.clone());
+            state.configured = Arc::new(configured);
+        }
+        self.activate(active);
+        Ok(())
     }
 
     /// Records `definition` as that of the current QEMU, and publishes its hardware and the pending changes.

@@ -5,6 +5,7 @@
 //! buffers these writes, along with the packets that could reveal them.
 
 mod replicas;
+mod resize;
 mod saved_changes;
 mod writeback_thread;
 
@@ -47,6 +48,8 @@ pub struct Disks {
     replication: Mutex<Replication>,
     /// The stamp that each backend had when this host last closed it.
     closed_stamps: Mutex<Vec<Option<Stamp>>>,
+    /// Set in a [view](Disks::view): the sizes that it exports.
+    view_sizes: Option<Vec<u64>>,
 }
 
 /// A handle for observing the I/O state of the backends.
@@ -106,6 +109,7 @@ impl Disks {
             shared,
             writeback_thread: Some(writeback_thread),
             replication: Mutex::default(),
+            view_sizes: None,
         })
     }
 
@@ -165,12 +169,12 @@ impl Disks {
     /// # Errors
     /// If the thread cannot be spawned.
     pub fn serve(&self, number: usize, socket: UnixStream) -> io::Result<()> {
-        let shared = Arc::clone(&self.shared);
+        let (shared, bytes) = (Arc::clone(&self.shared), self.sizes()[number]);
         let server = thread::Builder::new().name(format!("disk-{number}"));
         server.spawn(move || {
             let outcome = match Flash::new(&shared, number) {
                 Some(flash) => serve(&socket, &flash),
-                None => serve(&socket, &Device::new(&shared, number)),
+                None => serve(&socket, &Device::new(&shared, number).with_size(bytes)),
             };
             if let Err(error) = outcome {
                 tracing::warn!(
@@ -198,7 +202,8 @@ impl Disks {
 
 impl Storage for Disks {
     fn sizes(&self) -> Vec<u64> {
-        self.shared.stores.iter().map(Store::bytes).collect()
+        let current = || self.shared.stores.iter().map(Store::bytes).collect();
+        self.view_sizes.clone().unwrap_or_else(current)
     }
 
     fn are_consistent(&self) -> bool {
@@ -343,6 +348,9 @@ impl Storage for Disks {
 
 impl Drop for Disks {
     fn drop(&mut self) {
+        if self.view_sizes.is_some() {
+            return;
+        }
         self.shared.lock().has_ended = true;
         self.shared.changed.notify_all();
         if let Some(writeback_thread) = self.writeback_thread.take() {

@@ -13,6 +13,9 @@ use crate::guest::qemu::qmp::QmpError;
 /// A failure to start or run a guest.
 #[derive(Debug, thiserror::Error)]
 pub enum GuestError {
+    /// A drive cannot be changed. The guest is unaffected.
+    #[error("{0}")]
+    Drive(String),
     /// The host lacks the memory.
     #[error(transparent)]
     Memory(#[from] AllocationError),

@@ -16,6 +16,6 @@ pub use error::GuestError;
 pub use platform::Platform;
 pub use stores::marks;
 pub use vm::{
-    AfterSave, CapturedAt, Devices, GuestEvent, GuestTime, Memory, Network, ProgressCallback, Ram,
-    Receive, RunControl, RunState, Standby, Start, TestRestore, Vm,
+    AfterSave, Applied, CapturedAt, Devices, Drives, GuestEvent, GuestTime, Memory, Network,
+    ProgressCallback, Ram, Receive, RunControl, RunState, Standby, Start, TestRestore, Vm,
 };

@@ -40,15 +40,24 @@ pub(super) fn is_flash(disk: &Disk) -> bool {
     disk.bus == DiskBus::Pflash
 }
 
+/// Whether the guest's size of `disk` may differ from that of its storage.
+pub(super) fn is_resizable(disk: &Disk) -> bool {
+    !disk.read_only && !is_flash(disk)
+}
+
 fn stores(spec: &Spec, marks: &[Option<Arc<Bitmap>>]) -> Result<Vec<Store>, GuestError> {
     let marks = marks.iter().cloned().chain(iter::repeat(None));
     let disks = spec.machine.disks.iter().zip(marks);
-    let found = disks.map(|(disk, marks)| {
+    let found = disks.enumerate().map(|(number, (disk, marks))| {
         let store = find(spec, disk)?;
-        Ok(match marks {
+        let store = match marks {
             Some(marks) => store.with_bitmap(marks),
             None => store,
-        })
+        };
+        match spec.machine.disk_bytes.get(number) {
+            Some(&bytes) if is_resizable(disk) => store.with_size(bytes, disk.marks.is_some()),
+            _ => Ok(store),
+        }
     });
     Ok(found.collect::<Result<_, StoreError>>()?)
 }

@@ -20,7 +20,7 @@ use crate::link::{Channel, Dialer, Fetcher, Listener};
 use crate::network;
 use crate::release::{AgentServer, HostDevice};
 use crate::role::{Adoption, BufferSizes, PeerCaller, Ports, SecondaryBuffers};
-use crate::spec::{Machine, Spec};
+use crate::spec::{DriveChange, Machine, Spec};
 use crate::sys::{bridge, memory};
 use crate::wake::Wake;
 use crate::wire::{Fingerprint, negotiate};
@@ -111,7 +111,11 @@ impl Ports for Host {
         )
     }
 
-    fn adopt_definition(&self, mut caller: PeerCaller<Self>) -> Adoption<PeerCaller<Self>> {
+    fn adopt_definition(
+        &self,
+        mut caller: PeerCaller<Self>,
+        own: &Fingerprint,
+    ) -> Adoption<PeerCaller<Self>> {
         if !negotiate(&caller.hello).is_ok_and(|protocol| protocol >= DEFINITION_PROTOCOL) {
             return Adoption::Unchanged(caller, None);
         }
@@ -119,11 +123,20 @@ impl Ports for Host {
             self.fetcher.start(caller, self.definitions.clone());
             return Adoption::Fetching;
         };
+        let sizes = caller.hello.fingerprint.disk_sizes();
+        let fetched = match sizes.filter(|sizes| own.disk_sizes().as_ref() != Some(sizes)) {
+            Some(sizes) => fetched.map(|definition| definition.with_disk_bytes(&sizes)),
+            None => fetched,
+        };
         match fetched.and_then(|definition| self.definitions.propose(definition, Instant::now())) {
             Ok(true) => Adoption::Restart(caller),
             Ok(false) => Adoption::Unchanged(caller, None),
             Err(failure) => Adoption::Unchanged(caller, Some(failure)),
         }
+    }
+
+    fn record_drive_change(&self, change: &DriveChange) -> io::Result<()> {
+        self.definitions.change_drive(change)
     }
 
     fn configured_machine(&self) -> Result<Option<Machine>, GuestError> {

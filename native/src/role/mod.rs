@@ -33,7 +33,7 @@ use crate::control::{
     ErrorCode, Event, EventSender, OkBody, PendingCommand, ReplyHandle, Role, SharedStatus, State,
 };
 use crate::disk::WritebackError;
-use crate::guest::{GuestError, RunState, Start};
+use crate::guest::{Drives, GuestError, RunState, Start, Vm};
 use crate::limits::Sizes;
 use crate::release::Egress;
 use crate::spec::Spec;
@@ -204,6 +204,14 @@ impl<P: Ports> Engine<P> {
                 epoch: role_status.epoch,
             });
         }
+    }
+
+    /// Publishes the process and the drives of `guest`.
+    fn publish_guest(&self, guest: &P::Vm) {
+        let mut drives = guest.drives();
+        drives.retain(|drive| !drive.name().is_empty());
+        self.shared_status
+            .update(|status| (status.qemu_pid, status.drives) = (Some(guest.pid()), drives));
     }
 
     /// Changes the replication settings.

@@ -7,7 +7,7 @@ use crate::clock::Clock;
 use crate::guest::{GuestError, Standby, Start, TestRestore, Vm};
 use crate::link::{Accept, Dial, IncomingPeer, Link, Transport};
 use crate::release::Device;
-use crate::spec::{Machine, Spec};
+use crate::spec::{DriveChange, Machine, Spec};
 use crate::wire::Fingerprint;
 
 /// All external dependencies of a role.
@@ -70,9 +70,21 @@ pub trait Ports {
         measures: BufferSizes,
     ) -> Result<Self::Standby, GuestError>;
 
-    /// Obtains the definition of the guest that `caller` runs, for the next QEMU.
-    fn adopt_definition(&self, caller: PeerCaller<Self>) -> Adoption<PeerCaller<Self>> {
+    /// Obtains the definition of the guest that `caller` runs, for the next QEMU. `own` describes the current one.
+    fn adopt_definition(
+        &self,
+        caller: PeerCaller<Self>,
+        _own: &Fingerprint,
+    ) -> Adoption<PeerCaller<Self>> {
         Adoption::Unchanged(caller, None)
+    }
+
+    /// Adds a completed drive change to the running definition, and records it for a cold boot.
+    ///
+    /// # Errors
+    /// If the record cannot be written. The running definition has the change anyway.
+    fn record_drive_change(&self, _change: &DriveChange) -> io::Result<()> {
+        Ok(())
     }
 
     /// Discards an adopted definition before a cold boot. Returns the configured machine, or `None` to keep the current one.

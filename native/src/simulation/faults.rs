@@ -223,3 +223,13 @@ fn detects_unacknowledged_output_after_role_reversal() {
     // Writes to the shared disk expose the fault first.
     assert_detected(Fault::IgnoreSourceReplica, &[Disk, OutputCommit]);
 }
+
+#[test]
+fn detects_drive_change_before_its_checkpoint() {
+    assert_detected(Fault::ReplaceBeforeCheckpoint, &[AtomicCheckpoint]);
+}
+
+#[test]
+fn detects_handshake_from_before_a_drive_change() {
+    assert_detected(Fault::KeepStaleHandshake, &[AtomicCheckpoint]);
+}

@@ -19,7 +19,9 @@ use crate::page_set::PageSet;
 
 pub(super) use self::copies::DiskCopy;
 pub(super) use self::disks::{Contents, EMPTY_DISKS, SimulatedDisks};
-pub(super) use self::vm::{SimulatedStandby, SimulatedTestRestore, SimulatedVm};
+pub(super) use self::vm::{
+    SimulatedStandby, SimulatedTestRestore, SimulatedVm, medium_after, medium_in,
+};
 
 /// Capacity of each guest queue, in packets.
 const QUEUE: usize = 48;
@@ -39,6 +41,8 @@ pub(super) struct Machine {
     disks: Rc<SimulatedDisks>,
     /// The disk contents that the guest expects to read.
     expected_disks: Contents,
+    /// The medium in the CD-ROM drive.
+    medium: String,
     dirty: PageSet,
     outputs: VecDeque<Vec<u8>>,
     /// Logical time of the last packet that the engine has read.
@@ -90,6 +94,7 @@ impl Machine {
             written_to: false,
             expected_disks: disks.read(),
             disks: Rc::new(disks),
+            medium: world.media[node].borrow().clone(),
             dirty: PageSet::new(world.pages),
             outputs: VecDeque::new(),
             taken: 0,
@@ -239,6 +244,7 @@ impl Machine {
             chain: self.chain,
             ram: self.ram.clone(),
             expected_disks: self.expected_disks,
+            medium: self.medium.clone(),
             taken: 0,
             ended: self.ended,
         });

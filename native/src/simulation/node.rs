@@ -10,7 +10,9 @@ use uuid::Uuid;
 
 use super::handshake::{SimulatedDialer, SimulatedListener};
 use super::invariant::Invariant;
-use super::machine::{SimulatedStandby, SimulatedTestRestore, SimulatedVm};
+use super::machine::{
+    SimulatedStandby, SimulatedTestRestore, SimulatedVm, medium_after, medium_in,
+};
 use super::network::SimulatedTransport;
 use super::oracle::ReplicaReport;
 use super::world::{VirtualClock, World};
@@ -27,11 +29,11 @@ use crate::guest::{GuestError, Platform, Start};
 use crate::limits::Sizes;
 use crate::release::{Device, Egress};
 use crate::role::{
-    BufferSizes, Engine, Fatal, LinkRevisions, Next, Ports, Primary, Ready, Secondary,
-    SecondaryBuffers, StepOutcome,
+    Adoption, BufferSizes, Engine, Fatal, LinkRevisions, Next, PeerCaller, Ports, Primary, Ready,
+    Secondary, SecondaryBuffers, StepOutcome,
 };
 use crate::run::first_status;
-use crate::spec::{Peer, Spec};
+use crate::spec::{DriveChange, Peer, Spec};
 use crate::wire::Fingerprint;
 
 /// The ports of a simulated engine.
@@ -72,6 +74,20 @@ impl Ports for Simulated {
         let secondary_buffers =
             SecondaryBuffers::new(measures).expect("allocate the secondary's buffers");
         Ok(SimulatedStandby::new(guest, secondary_buffers))
+    }
+
+    fn adopt_definition(
+        &self,
+        caller: PeerCaller<Self>,
+        _: &Fingerprint,
+    ) -> Adoption<PeerCaller<Self>> {
+        self.world.media[self.node].replace(medium_in(&caller.hello.fingerprint));
+        Adoption::Restart(caller)
+    }
+
+    fn record_drive_change(&self, change: &DriveChange) -> io::Result<()> {
+        self.world.media[self.node].replace(medium_after(change));
+        Ok(())
     }
 
     fn flush_bridge_fdb(&self, _: &str) -> io::Result<()> {

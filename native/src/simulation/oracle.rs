@@ -23,6 +23,8 @@ pub(super) struct Capture {
     pub(super) ram: Vec<u8>,
     /// The expected disk contents.
     pub(super) expected_disks: Contents,
+    /// The medium in the CD-ROM drive.
+    pub(super) medium: String,
     /// Logical time of the last packet in the epoch.
     pub(super) taken: u64,
     /// The guest had powered itself off.
@@ -452,5 +454,18 @@ impl Oracle {
             ..stamp.at
         });
         Some((Stamp { at, ..stamp }, expected_disks))
+    }
+
+    /// Checks that a machine with `medium` may load `device_state`.
+    pub(super) fn check_medium(&mut self, device_state: &[u8], medium: &str) {
+        let id = Stamp::decode(device_state).map(|stamp| stamp.capture);
+        let capture = self.captures.iter().find(|(known, _)| Some(*known) == id);
+        if let Some((_, capture)) = capture.filter(|(_, capture)| capture.medium != medium) {
+            let message = format!(
+                "a guest with {:?} was loaded with {medium:?}",
+                capture.medium
+            );
+            self.violated(Invariant::AtomicCheckpoint, message);
+        }
     }
 }

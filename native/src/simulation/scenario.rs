@@ -24,6 +24,7 @@ struct FaultRates {
     network: usize,
     tampering: usize,
     admin: usize,
+    drive_change: usize,
 }
 
 /// Runs one seed.
@@ -35,6 +36,7 @@ pub(super) fn run(seed: u64, traced: bool) -> Result<Tally, Violation> {
             network: [12, 50, 400][rng.usize(0..3)],
             tampering: [40, 400, 100_000][rng.usize(0..3)],
             admin: [8, 30, 100][rng.usize(0..3)],
+            drive_change: [4, 40, 100_000][rng.usize(0..3)],
         }),
         tampering: None,
         cluster: Cluster::new(&world),
@@ -189,6 +191,9 @@ impl Scenario {
         let world = Rc::clone(&self.world);
         if world.one_in(self.fault_rates.admin) {
             self.cluster.random_command();
+        }
+        if world.one_in(self.fault_rates.drive_change) {
+            self.cluster.change_medium();
         }
         if world.one_in(self.fault_rates.crash) {
             self.kill(world.below(world.nodes));

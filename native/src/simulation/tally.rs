@@ -10,6 +10,8 @@ pub(super) struct Tally {
     pub(super) powered_off_promotions: u64,
     /// Switchovers with role reversal.
     pub(super) swaps: u64,
+    /// Drive changes of a replica.
+    pub(super) drive_changes: u64,
 }
 
 impl std::ops::AddAssign for Tally {
@@ -20,5 +22,6 @@ impl std::ops::AddAssign for Tally {
         self.hot_promotions += other.hot_promotions;
         self.powered_off_promotions += other.powered_off_promotions;
         self.swaps += other.swaps;
+        self.drive_changes += other.drive_changes;
     }
 }

@@ -32,6 +32,8 @@ pub(super) struct World {
     pub(super) copies: [RefCell<DiskCopy>; NODES],
     /// The contents of each backup, indexed by its ID.
     pub(super) backups: RefCell<Vec<Contents>>,
+    /// The medium with which each host starts a guest.
+    pub(super) media: [RefCell<String>; NODES],
     /// Number of hosts.
     pub(super) nodes: usize,
     /// Guest RAM size in pages.
@@ -57,6 +59,7 @@ impl World {
             stores: RefCell::new(EMPTY_DISKS),
             copies: Default::default(),
             backups: RefCell::default(),
+            media: Default::default(),
             // Most clusters have two nodes.
             nodes: if rarely(seed % 4 == 3, Fault::DialOtherPeers, true) {
                 3

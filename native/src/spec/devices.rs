@@ -67,6 +67,9 @@ impl InterfaceModel {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Disk {
+    /// The target name in the domain XML.
+    #[serde(default)]
+    pub name: String,
     /// The storage location.
     pub source: DiskSource,
     /// The image format.
@@ -125,6 +128,11 @@ pub enum DiskBus {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cdrom {
+    /// The target name in the domain XML.
+    #[serde(default)]
+    pub name: String,
+    /// Set if `kemari media` has changed the medium: the medium in the domain XML, or an empty string if it has none.
+    pub replaces: Option<String>,
     /// How the drive is attached.
     pub bus: CdromBus,
     /// An image with the same contents on both hosts; `None` for an empty drive.

@@ -5,6 +5,7 @@ pub mod block_device;
 pub mod bridge;
 pub mod clock_page;
 pub mod descriptor;
+pub mod durable_file;
 pub mod file_lock;
 pub mod interface;
 pub mod kvm;

@@ -35,6 +35,15 @@ const REPORT_ORDER: [&str; 8] = [
 ];
 
 impl Fingerprint {
+    /// The key of the disk sizes in `values`.
+    pub const DISK_SIZES: &str = "sizes of the disks (bytes)";
+
+    /// The sizes of the disks in bytes, or `None` if the machine has no disks.
+    pub fn disk_sizes(&self) -> Option<Vec<u64>> {
+        let sizes = self.values.get(Self::DISK_SIZES)?.split(", ");
+        sizes.map(|size| size.parse().ok()).collect()
+    }
+
     /// Describes how the `values` and `sets` of two nodes differ, for use after a colon in an error message. Returns `None` if they match.
     pub fn difference(&self, node: &str, theirs: &Self, their_node: &str) -> Option<String> {
         let mut names = different(&self.values, &theirs.values);

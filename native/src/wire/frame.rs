@@ -98,6 +98,14 @@ pub enum FrameKind {
     BootFileRequest = 37,
     /// Primary: a piece of the requested boot file.
     BootFile = 38,
+    /// Primary: asks the secondary to prepare a drive change, as JSON. The epoch field numbers the request.
+    DriveChange = 43,
+    /// Secondary: an empty payload if it has prepared that request, and otherwise the reason why it has not.
+    DriveChangeResult = 44,
+    /// Primary: the following transactions come from the guest with the changed drive.
+    DriveChangeCommit = 45,
+    /// Primary: abandons the drive change.
+    DriveChangeCancel = 46,
     /// Primary: the chunks of one disk that have changed since one backup, outside any epoch.
     DiskChanges = 47,
 }
@@ -172,6 +180,10 @@ impl FrameKind {
             36 => Self::Definition,
             37 => Self::BootFileRequest,
             38 => Self::BootFile,
+            43 => Self::DriveChange,
+            44 => Self::DriveChangeResult,
+            45 => Self::DriveChangeCommit,
+            46 => Self::DriveChangeCancel,
             47 => Self::DiskChanges,
             _ => return None,
         })

@@ -45,6 +45,14 @@ const CONTROLS_12: &[ControlKind] = &[
     ControlKind::BootFile,
 ];
 
+/// The control frames that protocol version 13 added.
+const CONTROLS_13: &[ControlKind] = &[
+    ControlKind::DriveChange,
+    ControlKind::DriveChangeResult,
+    ControlKind::DriveChangeCommit,
+    ControlKind::DriveChangeCancel,
+];
+
 /// Sizes of the guest's disks, in bytes.
 const DISKS: [u64; 2] = [4096, 1 << 20];
 
@@ -125,6 +133,9 @@ fn connection() -> Vec<u8> {
     discard.put(1, 4096..8192, crate::disk::Content::Discarded);
     encoder.disk_copy(7, &discard);
     encoder.disk_changes(7, &changes());
+    for &kind in CONTROLS_13 {
+        encoder.control(kind, 7, 1, b"contents");
+    }
     wire.extend(written(&mut outgoing, &[]));
     wire
 }

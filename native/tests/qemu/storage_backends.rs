@@ -12,6 +12,7 @@ use crate::common::disk::{
     ENTRIES, ENTRY_BYTES, WriteVerifier, store, stored, with, with_disk, with_replicated_disk,
 };
 use crate::common::engine::{Engine, behind_proxy, signal_process, spec};
+use crate::common::loop_device::LoopDevice;
 use crate::common::proxy::Proxy;
 use crate::common::{eventually, in_guest_lab};
 use kemari_engine::limits::QMP_TIMEOUT;
@@ -152,15 +153,21 @@ fn backends_bypass_the_host_page_cache() {
 #[test]
 fn undersized_disk_replica_is_refused_and_the_guest_continues() {
     in_guest_lab(|lab| {
-        let [(first, _), (second, copy)] =
+        let [(first, _), (mut second, copy)] =
             [1, 2].map(|node| with_replicated_disk(spec(lab, node), lab, node));
-        let small = fs::File::options().write(true).open(copy);
+        let small = fs::File::options().write(true).open(&copy);
         let small = small.and_then(|copy| copy.set_len((ENTRIES / 2 * ENTRY_BYTES) as u64));
         small.expect("half as large");
+        // The engine would grow a file.
+        let device = LoopDevice::attach(&copy);
+        second["machine"]["disks"][0]["source"]["path"] = json!(device.path());
+        // Both nodes must use the same target name.
+        second["machine"]["disks"][0]["marks"] = json!(lab.folder().join("n2/copy-1.marks"));
         let engines = [first, second].each_ref().map(Engine::start);
         engines[0].promote("cold", 1).expect("cold");
         let mut verifier = WriteVerifier::open();
         for engine in &engines {
+            engine.wait_error("has 8388608 bytes, but the disk needs 16777216");
             engine.wait_error("sizes of the disks (bytes): \"8388608\" on n2, \"16777216\" on n1");
         }
         verifier.write(20);

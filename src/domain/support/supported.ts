@@ -91,7 +91,7 @@ export const SUPPORTED: readonly SupportedRow[] = [
   {
     xml: "`<disk device='cdrom'>`",
     details:
-      'Drives on SATA, IDE or virtio-scsi, empty or with a raw or qcow2 image. Both nodes need the same image at the same path. The medium cannot be changed at run time.',
+      'Drives on SATA, IDE or virtio-scsi, empty or with a raw or qcow2 image. Both nodes need the same image at the same path. `kemari media` changes the medium at run time.',
   },
   {
     xml: '`<interface>`',

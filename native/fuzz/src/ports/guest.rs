@@ -127,6 +127,8 @@ impl Vm for MockGuest {
     }
 }
 
+impl kemari_engine::guest::Drives for MockGuest {}
+
 impl Memory for MockGuest {
     type Ram = MockRam;
 

@@ -1,5 +1,7 @@
 //! Requests from the supervisor.
 
+use std::path::PathBuf;
+
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tracing::level_filters::LevelFilter;
@@ -110,6 +112,22 @@ pub enum Command {
     },
     /// Reset the guest at once.
     ResetGuest {},
+    /// Grow a disk. The reply follows when both hosts have the new size.
+    ResizeDisk {
+        /// The target name of the disk.
+        name: String,
+        /// The new size.
+        bytes: u64,
+    },
+    /// Change the medium of a CD-ROM drive. The reply follows when both hosts have the new medium.
+    ChangeMedium {
+        /// The target name of the drive.
+        name: String,
+        /// The ISO image, or `None` to eject the medium.
+        path: Option<PathBuf>,
+        /// Open a tray that the guest has locked.
+        force: bool,
+    },
     /// Terminate the guest as if it had powered off, so that no replica resumes it.
     EndGuest {},
     /// Query the guest's run state. A successful reply means that the guest is healthy.

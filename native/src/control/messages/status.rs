@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::checkpoint::{EncodingName, Tuning};
+use crate::spec::Drive;
 
 /// The engine's replication role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -341,6 +342,9 @@ pub struct Status {
     /// Cumulative counters.
     #[serde(default)]
     pub totals: Totals,
+    /// The disks and CD-ROM drives that have a target name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drives: Vec<Drive>,
     /// The most recent error. It is cleared when replication or a failing disk recovers.
     pub last_error: Option<String>,
 }
@@ -401,6 +405,7 @@ impl Status {
             half_copies: false,
             crash: None,
             totals: Totals::default(),
+            drives: Vec::new(),
             last_error: None,
         }
     }

@@ -118,6 +118,7 @@ impl Inner {
         let mut requests = BufReader::new(socket);
         let mut replies = BufWriter::new(socket);
         let mut mirror = None;
+        let sizes = self.sizes();
         loop {
             let mut line = Vec::new();
             let mut limited = (&mut requests).take(REQUEST_MAX_BYTES);
@@ -129,7 +130,7 @@ impl Inner {
                     v: VERSION,
                     id,
                     command,
-                }) => (id, self.execute(command, &mut mirror)),
+                }) => (id, self.execute(command, &sizes, &mut mirror)),
                 _ => (0, Err(format!("invalid request for version {VERSION}"))),
             };
             let (outcome, data) = match result {
@@ -149,9 +150,15 @@ impl Inner {
         }
     }
 
+    fn sizes(&self) -> Vec<u64> {
+        self.disks.stores.iter().map(Store::bytes).collect()
+    }
+
+    /// `sizes` are those at the start of the connection.
     fn execute<'a>(
         &'a self,
         command: Command,
+        sizes: &[u64],
         mirror: &mut Option<Session<'a>>,
     ) -> Result<(Value, Vec<Bytes>), String> {
         if self.has_ended.load(Ordering::Relaxed) {
@@ -159,10 +166,7 @@ impl Inner {
         }
         let stores = &self.disks.stores;
         match command {
-            Command::Sizes => {
-                let sizes: Vec<u64> = stores.iter().map(Store::bytes).collect();
-                Ok((json!(sizes), Vec::new()))
-            }
+            Command::Sizes => Ok((json!(sizes), Vec::new())),
             Command::Usage => {
                 let disks = stores.iter().zip(&self.disks.counters);
                 let usage = disks.map(|(store, counters)| counters.usage(store.bytes()));
@@ -189,6 +193,10 @@ impl Inner {
                     *mirror = Some(Session::start(&self.disks, &bases, LOG_BYTES).map_err(failed)?);
                 }
                 let session = mirror.as_ref().expect("set above");
+                // A running session prevents a resize.
+                if self.sizes() != sizes {
+                    return Err("a disk has just been resized: run the command again".to_owned());
+                }
                 let (batch, data) = session.next(read_bytes, is_final).map_err(failed)?;
                 Ok((json!(batch), data))
             }

@@ -3,6 +3,8 @@
 //! The daemon caches image metadata, which another host would invalidate. It therefore runs only while this host uses the
 //! image, and no I/O is in flight after it exits.
 
+mod resize;
+
 use std::fs;
 use std::io;
 use std::ops::Range;
@@ -15,6 +17,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use serde_json::{Value, json};
 
+pub(super) use self::resize::resize;
 use super::backing::{Allocation, Backing};
 use super::daemon_process::Process;
 use crate::disk::nbd::{BlockStatus, Client, Export, Run};
@@ -23,6 +26,9 @@ use crate::sys::process::{Confinement, Files};
 
 /// From this length on, a range is checked for holes before it is zeroed. Zeroing a hole in a qcow2 image allocates metadata.
 const CHECKED_ZEROES_BYTES: u64 = 1 << 20;
+
+/// Makes the file names of each daemon unique.
+static NUMBER: AtomicU32 = AtomicU32::new(0);
 
 /// The configuration of an image for the storage daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +45,16 @@ pub struct Image {
     pub folder: PathBuf,
     /// The `blockdev-add` options, without `node-name`.
     pub node: Value,
+}
+
+impl Image {
+    /// What the daemon can still open after it has dropped its privileges.
+    fn reachable_files(&self) -> Files {
+        match self.file {
+            Some(_) => Files::OwnDescriptors,
+            None => Files::Public,
+        }
+    }
 }
 
 /// The access mode of an image.
@@ -69,7 +85,6 @@ impl Daemon {
     /// # Errors
     /// The spawn error, or the daemon's error message if it exits.
     pub fn start(image: &Image, access: Access) -> io::Result<Self> {
-        static NUMBER: AtomicU32 = AtomicU32::new(0);
         if !image.preload.is_file() {
             // The dynamic linker would only warn, and the daemon would start without the library.
             let library = image.preload.display();
@@ -101,11 +116,7 @@ impl Daemon {
             }
         }
         let block_status = status_stream.and_then(|stream| BlockStatus::negotiate(stream).ok());
-        let files = match image.file {
-            Some(_) => Files::OwnDescriptors,
-            None => Files::Public,
-        };
-        if let Err(error) = confinement.apply(files) {
+        if let Err(error) = confinement.apply(image.reachable_files()) {
             drop((clients, block_status));
             return Err(io::Error::other(format!(
                 "failed to drop the privileges of qemu-storage-daemon: {error}"
@@ -201,8 +212,22 @@ impl Drop for Daemon {
     }
 }
 
-/// The agent uses `pid_file` to find a daemon that is still blocked in a write after the engine has died.
+/// Returns the command of a daemon that exports the image.
 fn command(image: &Image, access: Access, listener: i32, pid_file: &Path) -> Command {
+    let writable = if access == Access::Write { "on" } else { "off" };
+    let mut command = open_command(image, access, pid_file);
+    command
+        .args(["--nbd-server", &format!("addr.type=fd,addr.str={listener}")])
+        .args([
+            "--export",
+            &format!("type=nbd,id=disk,node-name=disk,name=,writable={writable}"),
+        ]);
+    command
+}
+
+/// Returns the command of a daemon that opens the image as the node `disk`. The agent uses `pid_file` to find a daemon that is
+/// still blocked in a write after the engine has died.
+fn open_command(image: &Image, access: Access, pid_file: &Path) -> Command {
     let mut node = image.node.clone();
     node["node-name"] = json!("disk");
     node["read-only"] = json!(access != Access::Write);
@@ -211,15 +236,9 @@ fn command(image: &Image, access: Access, listener: i32, pid_file: &Path) -> Com
         // `Store` already holds the lock. QEMU's own locking would reject an image whose host has just failed.
         node["file"]["locking"] = json!("off");
     }
-    let writable = if access == Access::Write { "on" } else { "off" };
     let mut command = Command::new(&image.program);
     command
         .args(["--blockdev", &node.to_string()])
-        .args(["--nbd-server", &format!("addr.type=fd,addr.str={listener}")])
-        .args([
-            "--export",
-            &format!("type=nbd,id=disk,node-name=disk,name=,writable={writable}"),
-        ])
         .arg("--pidfile")
         .arg(pid_file)
         .env_clear()

@@ -60,6 +60,14 @@ impl Location {
         }
     }
 
+    /// Whether the engine can grow the backend. The operator must extend a block device or an NBD export.
+    pub(super) fn can_grow(&self) -> bool {
+        let has_own_size =
+            |node: &serde_json::Value| node["driver"] == "qcow2" || node["file"]["driver"] == "rbd";
+        self.file().is_some_and(Path::is_file)
+            || matches!(self, Self::Image(image) if has_own_size(&image.node))
+    }
+
     /// Whether the backend can deallocate ranges natively. Otherwise trim is not offered, because emulating it by writing
     /// zeroes would delay other I/O.
     pub(super) fn trims(&self) -> bool {

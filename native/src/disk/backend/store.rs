@@ -2,9 +2,12 @@
 //!
 //! I/O bypasses the page cache (`O_DIRECT`). On shared storage, cached data would be stale as soon as the other host wrote.
 
+mod resize;
+
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -32,7 +35,10 @@ const BEGINNING_BYTES: u64 = 1 << 20;
 #[derive(Debug)]
 pub struct Store {
     place: Location,
-    bytes: u64,
+    /// The size that the guest sees. The storage may be larger.
+    bytes: AtomicU64,
+    /// Held while `bytes` changes, and while the range beyond it is zeroed.
+    resizing: Mutex<()>,
     block_bytes: u32,
     read_only: bool,
     /// The dirty bitmap, if the disk is replicated.
@@ -48,8 +54,10 @@ pub struct Store {
 #[derive(Debug)]
 struct Opened {
     blocks: Blocks,
+    /// The size of the backend when it was opened.
+    bytes: u64,
     /// Declared last so that it is released after all I/O has finished.
-    _lock: Option<Lock>,
+    lock: Option<Lock>,
 }
 
 impl Store {
@@ -68,7 +76,8 @@ impl Store {
         }
         Ok(Self {
             place,
-            bytes,
+            bytes: bytes.into(),
+            resizing: Mutex::default(),
             block_bytes,
             read_only,
             marks: None,
@@ -84,7 +93,7 @@ impl Store {
     #[must_use]
     pub fn with_bitmap(self, marks: Arc<Bitmap>) -> Self {
         Self {
-            bytes: self.bytes.min(marks.bytes()),
+            bytes: self.bytes().min(marks.bytes()).into(),
             marks: Some(marks),
             ..self
         }
@@ -124,7 +133,8 @@ impl Store {
     pub fn with_backing(self, backing: Box<dyn Backing>) -> Self {
         let opened = Opened {
             blocks: Blocks::new(backing, self.block_bytes, self.activity.clone()),
-            _lock: None,
+            bytes: self.bytes(),
+            lock: None,
         };
         Self {
             opened: RwLock::new(Some(opened)),
@@ -193,7 +203,7 @@ impl Store {
     }
 
     fn beginning(&self) -> io::Result<Buffer> {
-        let mut beginning = Buffer::new(in_memory(self.bytes.min(BEGINNING_BYTES)));
+        let mut beginning = Buffer::new(in_memory(self.bytes().min(BEGINNING_BYTES)));
         let (backing, _) = self.place.open(true)?;
         backing.read(0, &mut beginning)?;
         Ok(beginning)
@@ -249,11 +259,15 @@ impl Store {
         })?;
         let (backing, bytes) = self.place.open(self.read_only).map_err(failed)?;
         self.verify_identity()?;
-        // A backend that has grown still covers the size that the guest sees.
-        if bytes < self.bytes {
+        // A backend may be larger than the guest's disk. A replica that has missed a resize grows when its resync begins.
+        let was = self
+            .marks()
+            .map_or(u64::MAX, Bitmap::bytes)
+            .min(self.bytes());
+        if bytes < was {
             return Err(StoreError::Changed {
                 store: store(),
-                was: self.bytes,
+                was,
                 bytes,
             });
         }
@@ -262,7 +276,8 @@ impl Store {
         }
         *self.opened.write().unwrap_or_else(PoisonError::into_inner) = Some(Opened {
             blocks: Blocks::new(backing, self.block_bytes, self.activity.clone()),
-            _lock: lock,
+            bytes,
+            lock,
         });
         Ok(())
     }
@@ -334,7 +349,7 @@ impl Store {
 
     /// The size in bytes, a multiple of the block size.
     pub fn bytes(&self) -> u64 {
-        self.bytes
+        self.bytes.load(Ordering::SeqCst)
     }
 
     /// The request alignment in bytes.
@@ -345,7 +360,7 @@ impl Store {
     /// The properties that a client of this disk sees.
     pub fn export(&self) -> Export {
         Export {
-            bytes: self.bytes,
+            bytes: self.bytes(),
             block_bytes: self.block_bytes,
             read_only: self.read_only,
             trims: self.place.trims(),

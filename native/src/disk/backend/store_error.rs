@@ -59,6 +59,27 @@ pub enum StoreError {
         /// The size in bytes.
         bytes: u64,
     },
+    /// The guest's disk is larger than a backend that the engine cannot grow.
+    #[error(
+        "{store} has {bytes} bytes, but the disk needs {wanted}: extend or rescan it on all nodes"
+    )]
+    TooSmall {
+        /// The backend name.
+        store: String,
+        /// The size in bytes.
+        bytes: u64,
+        /// The size of the guest's disk in bytes.
+        wanted: u64,
+    },
+    /// Changing the size failed.
+    #[error("failed to resize {store}")]
+    Resize {
+        /// The backend name.
+        store: String,
+        /// The underlying error.
+        #[source]
+        source: io::Error,
+    },
     /// The path now refers to a different backend, which lacks the replicated writes.
     #[error("{store} was replaced: restart the VM on this node (pcs node standby, unstandby)")]
     Replaced {

@@ -108,14 +108,14 @@ impl DiskReplicas for Disks {
         let _ = self.finish_receiving(COPY_STUCK_AFTER);
         self.replication().failure = None;
         let stores = self.shared.stores.iter().zip(0..);
-        let copies = stores.filter_map(|(store, disk)| Some((store.marks()?, disk)));
+        let copies = stores.filter_map(|(store, disk)| Some((store, store.marks()?, disk)));
         copies
-            .map(|(marks, disk)| ReplicaBitmap {
+            .map(|(store, marks, disk)| ReplicaBitmap {
                 copy: Identity {
                     disk,
                     id: marks.copy().id,
                 },
-                marks: marks.to_bytes(),
+                marks: marks.to_bytes_for(store.bytes()),
             })
             .collect()
     }

@@ -26,12 +26,24 @@ const FLUSH: &str = "flush";
 pub struct Device<'a> {
     shared: &'a Shared,
     number: usize,
+    /// The size of the export, which is fixed for an NBD connection.
+    bytes: u64,
 }
 
 impl<'a> Device<'a> {
     /// Creates the handler for disk `number`.
     pub fn new(shared: &'a Shared, number: usize) -> Self {
-        Self { shared, number }
+        let bytes = shared.stores[number].bytes();
+        Self {
+            shared,
+            number,
+            bytes,
+        }
+    }
+
+    /// Exports the size that the disk is about to have.
+    pub fn with_size(self, bytes: u64) -> Self {
+        Self { bytes, ..self }
     }
 
     fn store(&self) -> &Store {
@@ -157,7 +169,10 @@ impl<'a> Device<'a> {
 
 impl Medium for Device<'_> {
     fn export(&self) -> Export {
-        self.store().export()
+        Export {
+            bytes: self.bytes,
+            ..self.store().export()
+        }
     }
 
     fn is_instant(&self) -> bool {

@@ -5,6 +5,7 @@
 //! covers all differences. Bits are cleared lazily once both replicas match. The file holds a superset of the dirty bits, so
 //! random writes rarely wait for a bitmap update.
 
+mod resize;
 mod state;
 
 use std::fs::File;
@@ -12,8 +13,8 @@ use std::io::{self, Read};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
 use fixedbitset::FixedBitSet;
 use uuid::Uuid;
@@ -58,10 +59,12 @@ pub enum Contents {
 #[derive(Debug)]
 pub struct Bitmap {
     path: PathBuf,
-    file: File,
+    /// A resize replaces the file. It holds `header` and `writing` meanwhile.
+    file: RwLock<File>,
     /// [`StorageIdentity::name`] of the disk.
     store: String,
-    bytes: u64,
+    /// The size of the disk. It changes only while `writing` and `state` are locked.
+    bytes: AtomicU64,
     /// The number of open handles to the disk.
     users: AtomicUsize,
     /// A lock-free copy of the header flag.
@@ -77,12 +80,14 @@ pub struct Bitmap {
 #[derive(Debug)]
 pub struct InFlightWrite<'a> {
     bitmap: &'a Bitmap,
-    chunks: Range<usize>,
+    /// In bytes, because a resize can change the chunk size.
+    range: Range<u64>,
 }
 
 impl Drop for InFlightWrite<'_> {
     fn drop(&mut self) {
-        self.bitmap.lock().marks.end(&self.chunks);
+        let mut state = self.bitmap.lock();
+        state.marks.end(&self.bitmap.chunks_of(&self.range));
     }
 }
 
@@ -167,9 +172,9 @@ impl Bitmap {
     ) -> Self {
         Self {
             path: path.to_owned(),
-            file,
+            file: RwLock::new(file),
             store: known.name.clone(),
-            bytes: header.bytes,
+            bytes: header.bytes.into(),
             users: AtomicUsize::default(),
             has_content: header.has_content.into(),
             header: Mutex::new(header),
@@ -185,7 +190,7 @@ impl Bitmap {
 
     /// Size of the disk.
     pub fn bytes(&self) -> u64 {
-        self.bytes
+        self.bytes.load(Ordering::SeqCst)
     }
 
     /// [`StorageIdentity::name`] of the disk.
@@ -267,8 +272,8 @@ impl Bitmap {
         if next == *header {
             return Ok(());
         }
-        let written = self.file.write_all_at(&encode_header(next), 0);
-        let written = written.and_then(|()| self.file.sync_data());
+        let written = self.file().write_all_at(&encode_header(next), 0);
+        let written = written.and_then(|()| self.file().sync_data());
         written.map_err(|source| of_path(&self.path, source))?;
         *header = next;
         Ok(())
@@ -276,7 +281,7 @@ impl Bitmap {
 
     /// The chunk size in bytes. The last chunk may be shorter.
     pub fn chunk_bytes(&self) -> u64 {
-        chunk_bytes(self.bytes)
+        chunk_bytes(self.bytes())
     }
 
     /// The chunks that overlap the byte range `range`.
@@ -296,7 +301,7 @@ impl Bitmap {
 
     /// The byte range that the given chunks cover.
     pub fn range_of(&self, chunks: &Range<usize>) -> Range<u64> {
-        let at = |chunk: usize| (chunk as u64 * self.chunk_bytes()).min(self.bytes);
+        let at = |chunk: usize| (chunk as u64 * self.chunk_bytes()).min(self.bytes());
         at(chunks.start)..at(chunks.end)
     }
 
@@ -317,8 +322,9 @@ impl Bitmap {
                 missing = Some(before.start.min(group.start)..before.end.max(group.end));
             }
         }
+        let missing = missing.map(|chunks| self.range_of(&chunks));
         drop(state);
-        missing.map_or(Ok(()), |chunks| self.save(chunks))
+        missing.map_or(Ok(()), |range| self.save(&range))
     }
 
     /// Durably marks one range dirty. The write counts as in flight until the result is dropped.
@@ -327,19 +333,20 @@ impl Bitmap {
     /// See [`Bitmap::mark`].
     pub fn write(&self, range: &Range<u64>) -> io::Result<InFlightWrite<'_>> {
         let mut state = self.lock();
-        let chunks = if state.copy.is_consistent {
-            self.chunks_of(range)
+        let range = if state.copy.is_consistent {
+            range.clone()
         } else {
             0..0
         };
+        let chunks = self.chunks_of(&range);
         state.marks.begin(chunks.clone());
-        let missing = state.want(chunks.clone());
+        let missing = state.want(chunks).map(|chunks| self.range_of(&chunks));
         drop(state);
         let in_flight = InFlightWrite {
             bitmap: self,
-            chunks,
+            range,
         };
-        missing.map_or(Ok(()), |chunks| self.save(chunks))?;
+        missing.map_or(Ok(()), |range| self.save(&range))?;
         Ok(in_flight)
     }
 
@@ -357,12 +364,7 @@ impl Bitmap {
 
     /// Encodes the dirty chunks for the peer.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let marked = self.marked();
-        let mut bytes: Vec<u8> = (marked.as_slice().iter())
-            .flat_map(|word| word.to_le_bytes())
-            .collect();
-        bytes.truncate(marked.len().div_ceil(8));
-        bytes
+        encode_bits(&self.marked())
     }
 
     /// Durably merges the peer's bitmap, as encoded by [`Bitmap::to_bytes`]. `None` means that the peer's replica is
@@ -422,7 +424,7 @@ impl Bitmap {
     /// # Errors
     /// A [`BitmapError`]. The file then keeps extra dirty bits, which is safe.
     pub fn save_cleared(&self) -> Result<(), BitmapError> {
-        let saved = self.save(0..chunks(self.bytes));
+        let saved = self.save(&(0..self.bytes()));
         saved.map_err(|source| of_path(&self.path, source))
     }
 
@@ -436,9 +438,14 @@ impl Bitmap {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes the changed bitmap pages that cover `chunks`, with one flush. Updates from waiting callers are batched.
-    fn save(&self, chunks: Range<usize>) -> io::Result<()> {
+    fn file(&self) -> RwLockReadGuard<'_, File> {
+        self.file.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Writes the changed bitmap pages that cover the byte range, with one flush. Updates from waiting callers are batched.
+    fn save(&self, range: &Range<u64>) -> io::Result<()> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let chunks = self.chunks_of(range);
         let pages = chunks.start / PAGE_BITS..chunks.end.div_ceil(PAGE_BITS);
         let changed = self.lock().begin_saving(pages);
         if changed.is_empty() {
@@ -446,15 +453,23 @@ impl Bitmap {
         }
         for (page, bits) in &changed {
             let at = ((page + 1) * PAGE_BYTES) as u64;
-            self.file.write_all_at(bits, at)?;
+            self.file().write_all_at(bits, at)?;
         }
-        self.file.sync_data()?;
+        self.file().sync_data()?;
         let mut state = self.lock();
         for (page, bits) in &changed {
             put_page(&mut state.durable, *page, bits);
         }
         Ok(())
     }
+}
+
+fn encode_bits(marked: &FixedBitSet) -> Vec<u8> {
+    let mut bytes: Vec<u8> = (marked.as_slice().iter())
+        .flat_map(|word| word.to_le_bytes())
+        .collect();
+    bytes.truncate(marked.len().div_ceil(8));
+    bytes
 }
 
 pub(super) fn of_path(path: &Path, source: io::Error) -> BitmapError {

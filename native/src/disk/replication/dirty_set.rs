@@ -35,6 +35,13 @@ impl DirtySet {
         &self.dirty
     }
 
+    /// Replaces the dirty chunks after a resize, and ends a resync. `convert` returns the new chunks of a write in flight.
+    pub fn replace(&mut self, dirty: FixedBitSet, convert: impl Fn(&Range<usize>) -> Range<usize>) {
+        self.dirty = dirty;
+        self.in_flight = self.in_flight.iter().map(convert).collect();
+        self.end_sending();
+    }
+
     /// Marks additional chunks dirty.
     pub fn add(&mut self, chunks: &FixedBitSet) {
         self.dirty.union_with(chunks);

@@ -3,6 +3,7 @@
 pub mod batch;
 pub mod bitmap;
 pub mod bitmap_file;
+pub mod capacity;
 pub mod copies;
 pub mod dirty_set;
 pub mod lineage;

@@ -333,6 +333,8 @@ impl Inner {
                         marks.save_cleared()
                     });
                     done.map_err(|error| store.lost(io::Error::other(error)))?;
+                    let fitted = store.fit_for_resync();
+                    fitted.map_err(|error| store.lost(io::Error::other(error)))?;
                     // The disk now has the source's lineage, which admits a repeated resync.
                     revoke_permit(marks.path());
                     forget_refusal(marks.path());

@@ -2,8 +2,9 @@
 //!
 //! | The disk | Bitmap | Lineage |
 //! |---|---|---|
-//! | is unchanged, or its host has crashed | loaded | kept |
-//! | has grown, or `kemari restore` has written it | new | kept |
+//! | is unchanged, its host has crashed, or `kemari resize` has grown it | loaded | kept |
+//! | is a block device with a unique identity that has grown | loaded; the added range is dirty | kept |
+//! | has grown otherwise, or `kemari restore` has written it | new | kept |
 //! | was modified externally, or is another disk | new | new |
 //!
 //! The bitmap of a displaced disk is kept as `DISK.DIGEST.former` until a resync overwrites its successor. The disk is
@@ -15,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use super::bitmap::{Bitmap, BitmapError, Contents, of_path};
 use super::bitmap_file::{PreviousState, Record, store_digest};
+use super::capacity;
 use super::lineage::{new_lineage, renew};
 use super::permit::{forget_refusal, label_of, permit_if_absent};
 use crate::disk::backend::identity::StorageIdentity;
@@ -34,7 +36,15 @@ pub fn bitmap_for(
     let failed = |source| of_path(path, source);
     forget_refusal(path);
     let is_displaced = select_bitmap(path, known).map_err(failed)?;
-    if let Some(marks) = Bitmap::find(path, store.bytes(), known)? {
+    let bytes = size_of(store, path, known);
+    // Only an image has a modification time that could reveal other changes.
+    let is_device = known.has_unique_identity && known.written_ns == 0;
+    let recorded = match Record::read(path) {
+        Record::Bitmap(header) if is_device && header.has_grown(bytes, known) => header.bytes,
+        _ => bytes,
+    };
+    if let Some(marks) = Bitmap::find(path, recorded, known)? {
+        marks.grow_dirty(bytes)?;
         // A blank device without a stable identity may be the replacement for a failed disk.
         let is_sure = known.has_unique_identity || !marks.has_content() || !store.is_blank();
         if is_sure {
@@ -48,7 +58,7 @@ pub fn bitmap_for(
     let label = label_of(&store.name(), &known.name);
     let record = Record::read(path);
     let inherited = match &record {
-        Record::Bitmap(header) if header.has_grown(store.bytes(), known) => Some(header.copy.id),
+        Record::Bitmap(header) if header.has_grown(bytes, known) => Some(header.copy.id),
         Record::Restored { id, disk } if *disk == label => Some(*id),
         _ => None,
     };
@@ -78,7 +88,20 @@ pub fn bitmap_for(
         );
     }
     let id = inherited.map_or_else(new_lineage, renew);
-    Bitmap::create_with_id(path, store.bytes(), known, contents, id)
+    Bitmap::create_with_id(path, bytes, known, contents, id)
+}
+
+/// The size that the guest sees of `store`. See [`capacity`].
+fn size_of(store: &Store, path: &Path, known: &StorageIdentity) -> u64 {
+    match Record::read(path) {
+        Record::Bitmap(header)
+            if header.store == store_digest(known)
+                && capacity::is_recorded(path, store.bytes()) =>
+        {
+            header.bytes.min(store.bytes())
+        }
+        _ => store.bytes(),
+    }
 }
 
 /// If the bitmap at `path` describes another disk, keeps it and brings back the former bitmap of this disk, if any.

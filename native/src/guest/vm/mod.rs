@@ -2,6 +2,7 @@
 
 mod auxiliary;
 mod devices;
+mod drives;
 mod event;
 mod memory;
 mod network;
@@ -10,6 +11,7 @@ mod time;
 
 pub use self::auxiliary::{Standby, TestRestore};
 pub use self::devices::{AfterSave, Devices};
+pub use self::drives::{Applied, Drives};
 pub use self::event::GuestEvent;
 pub use self::memory::{Memory, ProgressCallback, Ram};
 pub use self::network::{Network, Receive};
@@ -31,7 +33,7 @@ pub enum Start {
 
 /// A real or simulated VM. After a [`GuestError`] from any of its traits, the guest's state is unknown unless
 /// [`Devices::abort_save`] succeeds.
-pub trait Vm: Memory + RunControl + Devices + Network {
+pub trait Vm: Memory + RunControl + Devices + Drives + Network {
     /// Returns the machine fingerprint, which must match the peer's.
     ///
     /// # Errors

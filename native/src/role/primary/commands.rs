@@ -107,6 +107,13 @@ impl<P: Ports> Primary<P> {
                     self.reboot_guest(engine, mode, reply)?;
                 }
                 EngineCommand::ResetGuest => self.reset_guest(engine, reply)?,
+                EngineCommand::ChangeDrive {
+                    name,
+                    action,
+                    force,
+                } => {
+                    self.change_drive(engine, &name, action, force, reply);
+                }
                 EngineCommand::EndGuest => self.end_guest(engine, reply)?,
                 EngineCommand::CheckGuest => self.check_guest(reply)?,
                 EngineCommand::Stop => {

@@ -12,6 +12,7 @@
 
 mod commands;
 mod disk_health;
+mod drive_change;
 mod epoch;
 mod event_loop;
 mod idle;
@@ -28,6 +29,7 @@ mod switchover;
 use std::time::{Duration, Instant};
 
 use self::disk_health::DiskHealth;
+use self::drive_change::DriveChanges;
 use self::epoch::{Capture, Mode, OutputCommit, PauseTimer};
 use self::idle::IdleDetector;
 use self::ingress::Ingress;
@@ -71,6 +73,7 @@ pub struct Primary<P: Ports> {
     pause_timer: PauseTimer,
     lifecycle: Lifecycle,
     demotion: Option<Demotion<P>>,
+    drive_changes: DriveChanges,
     /// After a switchover, inbound packets are forwarded to the target until this time.
     forwarding_until: Option<Instant>,
     /// Scratch buffer for one packet.
@@ -134,6 +137,7 @@ impl<P: Ports> Primary<P> {
         if ready.commands {
             self.enforce_error_policy(engine)?;
         }
+        self.advance_drive_change(engine)?;
         self.enforce_sync_commit(engine)?;
         self.enforce_epoch_limit(engine)?;
         self.enforce_buffer_limit(engine)?;

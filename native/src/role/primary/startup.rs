@@ -1,5 +1,6 @@
 //! Constructs a primary, with or without an existing replica.
 
+use super::drive_change::DriveChanges;
 use super::idle::IdleDetector;
 use super::pause::PauseReasons;
 use super::{
@@ -7,7 +8,6 @@ use super::{
     PeerReplica, Ports, Primary,
 };
 use crate::checkpoint::{PausedShare, Policy};
-use crate::guest::Vm;
 use crate::release::Solo;
 use crate::role::buffers::PrimaryBuffers;
 use crate::role::refusals::Refusals;
@@ -94,6 +94,7 @@ impl<P: Ports> Primary<P> {
             pause_timer: PauseTimer::default(),
             lifecycle: Lifecycle::default(),
             demotion: None,
+            drive_changes: DriveChanges::default(),
             forwarding_until: None,
             packet,
             last_published: now,
@@ -104,9 +105,7 @@ impl<P: Ports> Primary<P> {
             guest,
         };
         primary.note_generation();
-        engine
-            .shared_status
-            .update(|status| status.qemu_pid = Some(primary.guest.pid()));
+        engine.publish_guest(&primary.guest);
         primary
     }
 }

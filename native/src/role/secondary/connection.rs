@@ -54,7 +54,9 @@ impl<P: Ports> Secondary<P> {
                     tracing::info!("restarting QEMU because its executable was updated");
                     return Some(caller);
                 }
-                if let Some(message) = mismatch(&local, &caller.hello) {
+                let has_changed =
+                    admission == Admission::Continue && self.has_prepared(&caller.hello);
+                if !has_changed && let Some(message) = mismatch(&local, &caller.hello) {
                     return self.handle_mismatch(engine, caller, admission, message);
                 }
                 if self.link.is_some() {
@@ -69,6 +71,12 @@ impl<P: Ports> Secondary<P> {
                     self.discard_replica();
                 }
                 self.connect(engine, caller, admission);
+                if has_changed
+                    && self.link.is_some()
+                    && let Err(error) = self.commit_drive_change(engine)
+                {
+                    self.lose_link(engine, &error);
+                }
             }
         }
         self.publish_status(engine);
@@ -173,6 +181,7 @@ impl<P: Ports> Secondary<P> {
             self.discard_replica();
         }
         self.interrupt_role_reversal(&connection.node);
+        self.interrupt_drive_change();
         engine.publish_peer(false, None, None);
         if !connection.sync_rejected && !matches!(why, LinkError::Replaced) {
             engine.report_error(format!(

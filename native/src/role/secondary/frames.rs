@@ -84,6 +84,8 @@ impl<P: Ports> Secondary<P> {
                         .apply_sync_pages(self.guest.ram_mut(), frame.payload, pages)?;
                 }
                 if self.assembly.feed(&header, frame.payload)? == Step::Complete {
+                    let settled = self.settle_drive_change(engine);
+                    settled.inspect_err(|_| self.assembly.reject())?;
                     self.handle_transaction(engine, &header)?;
                 }
             }
@@ -101,13 +103,8 @@ impl<P: Ports> Secondary<P> {
             FrameKind::SyncBegin => {
                 // The primary may have entered solo mode with a new generation since the handshake.
                 *generation = header.generation;
-                self.assembly.expect(header.generation, header.epoch);
-                self.replica.begin(header.generation, *engine_id);
-                self.receiving_since = engine.now();
-                self.prepare_test_restore(engine);
-                self.forget_changes();
-                self.send_dirty_bitmaps()?;
-                self.publish_status(engine);
+                let primary = *engine_id;
+                self.begin_initial_sync(engine, &header, primary)?;
             }
             FrameKind::DiskBegin if self.replica.state == ReplicaState::Receiving => {
                 let copies = decode_copies(frame.payload).ok_or(LinkError::UnexpectedFrame {
@@ -141,6 +138,12 @@ impl<P: Ports> Secondary<P> {
                 let generation = read_generation(header.kind, frame.payload)?;
                 self.prepare_role_reversal(engine, generation);
             }
+            FrameKind::DriveChange => {
+                let request = serde_json::from_slice(frame.payload);
+                self.prepare_drive_change(engine, header.epoch, request)?;
+            }
+            FrameKind::DriveChangeCommit => self.commit_drive_change(engine)?,
+            FrameKind::DriveChangeCancel => self.cancel_drive_change(),
             // The former primary has discarded the replica that it retained.
             FrameKind::OutdateNotice if self.replica_holder.take().is_some() => {
                 self.publish_status(engine);
@@ -159,6 +162,24 @@ impl<P: Ports> Secondary<P> {
             }
         }
         Ok(true)
+    }
+
+    /// Invalidates the replica for an initial sync from the engine `primary`.
+    fn begin_initial_sync(
+        &mut self,
+        engine: &Engine<P>,
+        header: &Header,
+        primary: uuid::Uuid,
+    ) -> Result<(), LinkError> {
+        self.assembly.expect(header.generation, header.epoch);
+        self.replica.begin(header.generation, primary);
+        self.settle_drive_change(engine)?;
+        self.receiving_since = engine.now();
+        self.prepare_test_restore(engine);
+        self.forget_changes();
+        self.send_dirty_bitmaps()?;
+        self.publish_status(engine);
+        Ok(())
     }
 
     /// Verifies, acknowledges and applies a complete transaction.

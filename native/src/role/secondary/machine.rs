@@ -17,7 +17,9 @@ impl<P: Ports> Secondary<P> {
     ) -> Option<PeerCaller<P>> {
         let adoption = match admission {
             Admission::Continue => Adoption::Unchanged(caller, None),
-            Admission::Fresh | Admission::Discard => engine.ports.adopt_definition(caller),
+            Admission::Fresh | Admission::Discard => {
+                engine.ports.adopt_definition(caller, &self.fingerprint)
+            }
         };
         match adoption {
             Adoption::Fetching => None,

@@ -3,6 +3,7 @@
 mod commands;
 mod connection;
 mod disks;
+mod drive_change;
 mod event_loop;
 mod frames;
 mod ingress;
@@ -14,6 +15,7 @@ mod test_restore;
 use std::time::Instant;
 
 use self::connection::Connection;
+use self::drive_change::NextDrive;
 use self::role_reversal::{ReplicaHolder, Tracking};
 use self::test_restore::TestRestoreStage;
 use super::buffers::PrimaryBuffers;
@@ -47,6 +49,7 @@ pub struct Secondary<P: Ports> {
     stored_epoch: Option<u64>,
     /// The disk resync batch being received.
     copied: Writes,
+    next_drive: Option<NextDrive>,
     tracking: Tracking,
     /// The former primary, if it may hold a replica after a role reversal.
     replica_holder: Option<ReplicaHolder>,
@@ -114,13 +117,14 @@ impl<P: Ports> Secondary<P> {
             health_checks: Vec::new(),
             stored_epoch: None,
             copied: Writes::default(),
+            next_drive: None,
             tracking: Tracking::default(),
             replica_holder: None,
             forwarding_until: None,
             disks_until: None,
         };
+        engine.publish_guest(&secondary.guest);
         engine.shared_status.update(|status| {
-            status.qemu_pid = Some(secondary.guest.pid());
             (status.held_packets, status.held_bytes) = (0, 0);
             (status.paused_percent, status.guest_lag_ms) = (None, None);
             status.checkpoint_bound = false;
@@ -181,6 +185,7 @@ impl<P: Ports> Secondary<P> {
         self.answer_health_checks()?;
         self.report_durable(engine)?;
         self.advance_tracking(engine);
+        self.advance_drive_change(engine);
         self.maintain_link(engine);
         if ready.inbound {
             self.read_inbound(engine)?;

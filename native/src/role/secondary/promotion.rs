@@ -12,7 +12,7 @@ use crate::control::messages::PromotionTimes;
 use crate::control::{ErrorCode, PromoteMode, ReplyHandle};
 use crate::disk::{DiskReplicas, OtherHolders, Storage, Writes};
 use crate::fault::{Fault, is_injected};
-use crate::guest::{Devices, GuestError, Memory, Network, RunControl, Vm};
+use crate::guest::{Devices, Drives, GuestError, Memory, Network, RunControl, Vm};
 use crate::limits::{DISK_IO_TIMEOUT, PROMOTION_TIMEOUT};
 use crate::release::{Promoted, Solo};
 use crate::report;
@@ -90,6 +90,7 @@ impl<P: Ports> Secondary<P> {
         if self.replica.state != ReplicaState::HandedOver && self.link.take().is_some() {
             self.assembly.abandon();
             self.tracking = Tracking::Off;
+            self.interrupt_drive_change();
             engine.publish_peer(false, None, None);
         }
     }
@@ -202,6 +203,7 @@ impl<P: Ports> Secondary<P> {
             self.guest.deliver(&packet).map_err(Fatal::Network)?;
         }
         self.guest.start_vnc();
+        self.guest.cancel_change();
         let micros =
             |duration: std::time::Duration| u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         engine.promotion = Some(PromotionTimes {

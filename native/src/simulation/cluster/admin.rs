@@ -3,7 +3,7 @@
 use super::{Cluster, hot_promote};
 use crate::checkpoint::{Commit, Flush, SyncMode, TuningChange};
 use crate::control::{EngineCommand, State};
-use crate::spec::{LinkSettings, UserLimits};
+use crate::spec::{DriveAction, LinkSettings, UserLimits};
 
 impl Cluster {
     /// Issues a random command, as an administrator or a degraded cluster might.
@@ -75,6 +75,22 @@ impl Cluster {
             }
             _ => self.maybe_recover(),
         }
+    }
+
+    /// Changes the guest's medium. The cluster does not wait for the reply, because an operator sends this command.
+    pub(in crate::simulation) fn change_medium(&mut self) {
+        let Some(engine) = self.owner.and_then(|owner| self.nodes[owner].as_ref()) else {
+            return;
+        };
+        let number = self.world.below(4);
+        let command = EngineCommand::ChangeDrive {
+            name: "sda".to_owned(),
+            action: DriveAction::for_medium((number > 0).then(|| format!("/{number}.iso").into())),
+            force: false,
+        };
+        self.commands += 1;
+        (self.world).trace(|| format!("n{} ← {command:?}", engine.number));
+        engine.order(self.commands, command);
     }
 
     fn maybe_recover(&mut self) {

@@ -1,5 +1,6 @@
 //! Implements the engine's `Vm` and `Ram` ports for the simulated guest.
 
+mod drives;
 mod standby;
 mod test_restore;
 
@@ -21,9 +22,10 @@ use crate::page_set::PageSet;
 use crate::simulation::invariant::Invariant;
 use crate::simulation::stamp::Stamp;
 use crate::simulation::world::{VirtualClock, World};
-use crate::spec::Spec;
+use crate::spec::{DriveChange, Spec};
 use crate::wire::Fingerprint;
 
+pub(in super::super) use self::drives::{medium_after, medium_in};
 pub(in super::super) use self::standby::SimulatedStandby;
 pub(in super::super) use self::test_restore::SimulatedTestRestore;
 
@@ -76,6 +78,8 @@ pub(in super::super) struct SimulatedVm {
     world: Rc<World>,
     ram: MachineRam,
     disks: Rc<SimulatedDisks>,
+    /// The drive change in progress.
+    change: Option<DriveChange>,
 }
 
 impl SimulatedVm {
@@ -87,6 +91,7 @@ impl SimulatedVm {
             world: Rc::clone(world),
             ram: MachineRam(machine),
             disks,
+            change: None,
         }
     }
 
@@ -100,7 +105,7 @@ impl SimulatedVm {
 
 impl Vm for SimulatedVm {
     fn fingerprint(&self, _: &Spec) -> Result<Fingerprint, GuestError> {
-        Ok(Fingerprint::default())
+        Ok(drives::fingerprint_of(&self.ram.0.borrow().medium))
     }
 
     fn pid(&self) -> u32 {
@@ -371,6 +376,7 @@ impl Devices for SimulatedVm {
             "device state was loaded into a guest that is not in incoming mode"
         );
         let mut oracle = self.world.oracle.borrow_mut();
+        oracle.check_medium(device_state, &machine.medium);
         match oracle.load(device_state, &machine.ram) {
             Some((stamp, expected_disks)) => {
                 machine.expected_disks = expected_disks;

@@ -17,6 +17,7 @@ fn protected() -> (Scenario, usize) {
             network: usize::MAX,
             tampering: usize::MAX,
             admin: usize::MAX,
+            drive_change: usize::MAX,
         },
         tampering: None,
         cluster: Cluster::new(&world),

@@ -55,6 +55,14 @@ pub enum ControlKind {
     BootFileRequest,
     /// See [`FrameKind::BootFile`].
     BootFile,
+    /// See [`FrameKind::DriveChange`].
+    DriveChange,
+    /// See [`FrameKind::DriveChangeResult`].
+    DriveChangeResult,
+    /// See [`FrameKind::DriveChangeCommit`].
+    DriveChangeCommit,
+    /// See [`FrameKind::DriveChangeCancel`].
+    DriveChangeCancel,
 }
 
 impl ControlKind {
@@ -85,6 +93,10 @@ impl ControlKind {
             Self::Definition => FrameKind::Definition,
             Self::BootFileRequest => FrameKind::BootFileRequest,
             Self::BootFile => FrameKind::BootFile,
+            Self::DriveChange => FrameKind::DriveChange,
+            Self::DriveChangeResult => FrameKind::DriveChangeResult,
+            Self::DriveChangeCommit => FrameKind::DriveChangeCommit,
+            Self::DriveChangeCancel => FrameKind::DriveChangeCancel,
         }
     }
 }

@@ -3,7 +3,7 @@
 //! A fingerprint also describes the QEMU build and host-side arguments, because a protocol 11 secondary compares all of it.
 //! This module removes those parts before the comparison. The test restore then decides whether the device state loads.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Fingerprint;
 
@@ -31,6 +31,15 @@ const HOST_OPTIONS: [&str; 17] = [
 /// Properties of a device or of `-rtc` that change neither the hardware nor its saved state.
 const HOST_PROPERTIES: [&str; 3] = ["ioeventfd=", "romfile=", "driftfix="];
 
+/// The devices that have a disk or a medium.
+const DRIVES: [&str; 5] = [
+    "virtio-blk-device",
+    "scsi-hd",
+    "scsi-cd",
+    "ide-hd",
+    "ide-cd",
+];
+
 /// The properties of a CPU model that every QEMU version reports.
 const CPU_IDENTITY: [&str; 5] = ["vendor=", "family=", "model=", "stepping=", "model-id="];
 
@@ -46,7 +55,16 @@ impl Fingerprint {
     /// Whether both machines run the same QEMU build with the same arguments. A test restore in one direction then covers
     /// the other direction too.
     pub fn is_same_build(&self, other: &Self) -> bool {
-        self.values == other.values && self.sets == other.sets
+        self.values == other.values && self.sets_without_drives() == other.sets_without_drives()
+    }
+
+    /// Omits the digests of the drives, which reflect the size and the medium at QEMU's start. The arguments cover the drives.
+    fn sets_without_drives(&self) -> BTreeMap<String, BTreeSet<String>> {
+        let mut sets = self.sets.clone();
+        if let Some(devices) = sets.get_mut("devices") {
+            devices.retain(|device| !DRIVES.iter().any(|drive| device.contains(drive)));
+        }
+        sets
     }
 
     /// Returns the guest-visible properties that can be compared with `other`.

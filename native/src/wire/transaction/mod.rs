@@ -106,6 +106,11 @@ impl Assembler {
         self
     }
 
+    /// Changes the sizes of the disks for the frames that follow.
+    pub fn resize_disks(&mut self, disks: &[u64]) {
+        self.disks.copy_from_slice(disks);
+    }
+
     /// Allocates, prefaults and retains memory for transactions of up to `bytes`.
     ///
     /// # Errors

@@ -19,6 +19,7 @@ pub mod engine;
 pub mod guest;
 pub mod key;
 pub mod kvm;
+pub mod loop_device;
 pub mod outputs;
 pub mod pair;
 pub mod proxy;

@@ -113,6 +113,43 @@ fn grown_disk_stays_a_copy_but_shrunk_disk_does_not() {
 }
 
 #[test]
+fn interrupted_resize_keeps_the_size_and_the_bitmap() {
+    let target = Target::new();
+    target.put("disk", 1);
+    let store = target.store("disk");
+    let marks = std::sync::Arc::new(target.bitmap(&store));
+    let store = store.with_bitmap(marks.clone());
+    store.open(crate::disk::OtherHolders::Live).expect("open");
+    store.reserve(1 << 22, &false.into()).expect("grow");
+    assert_eq!(target.store("disk").bytes(), 1 << 22);
+    let found = target.bitmap(&target.store("disk"));
+    assert_eq!((found.bytes(), found.copy()), (BYTES as u64, marks.copy()));
+    // The operator grows the stopped disk.
+    target.open("disk").set_len(1 << 23).expect("grow");
+    assert_eq!(target.bitmap(&target.store("disk")).bytes(), 1 << 23);
+}
+
+#[test]
+fn extended_device_needs_only_a_resync_of_the_added_range() {
+    let target = Target::new();
+    target.put("device", 1);
+    let known = StorageIdentity {
+        has_unique_identity: true,
+        ..StorageIdentity::default()
+    };
+    let load = || bitmap_for(&target.store("device"), &target.path("vda.marks"), &known);
+    let before = load().expect("create");
+    before.mark_clean();
+    before.save_cleared().expect("save");
+    target.open("device").set_len(1 << 22).expect("grow");
+    for _ in 0..2 {
+        let after = load().expect("load");
+        assert_eq!((after.bytes(), after.copy()), (1 << 22, before.copy()));
+        assert!(after.marked().ones().eq(32..64));
+    }
+}
+
+#[test]
 fn permit_applies_only_to_the_disk_that_it_names() {
     let target = Target::new();
     target.put("named", 1);

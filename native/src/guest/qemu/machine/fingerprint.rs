@@ -14,12 +14,14 @@ use crate::guest::qemu::command::{self, Descriptors, DiskEnd, Purpose};
 use crate::guest::qemu::machine::identity::Identity;
 use crate::guest::qemu::machine::medium;
 use crate::limits::INTERFACES_MAX;
-use crate::spec::{DiskSource, Interface, Machine};
+use crate::spec::{DiskSource, DriveAction, DriveChange, Interface, Machine};
 use crate::wire::Fingerprint;
 use crate::wire::limits::MAX_FINGERPRINT;
 
 /// Maximum value length in bytes. A longer value becomes a prefix and a digest.
 const VALUE_MAX_BYTES: usize = 256;
+
+const ARGUMENTS: &str = "QEMU's arguments";
 
 /// Computes the fingerprint of `machine` on the QEMU that `identity` describes.
 ///
@@ -59,8 +61,7 @@ pub fn of(
         &of_each(|one| one.model.name().to_owned()),
     );
     if !identity.disk_bytes.is_empty() {
-        let sizes: Vec<String> = identity.disk_bytes.iter().map(u64::to_string).collect();
-        value("sizes of the disks (bytes)", &sizes.join(", "));
+        value(Fingerprint::DISK_SIZES, &sizes(&identity.disk_bytes));
     }
     // Only writable shared disks need the same storage identity. Read-only and replicated disks may be per-host copies.
     let copies = machine.disks.iter().zip(1..);
@@ -79,9 +80,9 @@ pub fn of(
     if !stores.is_empty() {
         value("stores of the disks", &stores.join(", "));
     }
-    for (cdrom, number) in machine.cdroms.iter().zip(1..) {
+    for (index, cdrom) in machine.cdroms.iter().enumerate() {
         if let Some(path) = &cdrom.medium {
-            value(&format!("CD-ROM image {number}"), &medium::describe(path)?);
+            value(&medium_key(index), &medium::describe(path)?);
         }
     }
     if let Some(video) = &machine.video {
@@ -102,7 +103,7 @@ pub fn of(
         ("CPU bits", &identity.cpu_bits),
         ("devices", &identity.devices),
         (
-            "QEMU's arguments",
+            ARGUMENTS,
             &arguments(machine, resource, accel, &identity.disk_bytes),
         ),
     ] {
@@ -118,6 +119,40 @@ pub fn of(
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
     Ok(print)
+}
+
+/// Returns `current` as it is after `change`. `machine` already has the change. Performs no I/O.
+pub fn after(
+    current: &Fingerprint,
+    change: &DriveChange,
+    machine: &Machine,
+    resource: &str,
+    accel: Accel,
+) -> Fingerprint {
+    let (mut print, key) = (current.clone(), medium_key(change.index));
+    match &change.action {
+        DriveAction::Resize { .. } => {
+            let sizes = shortened(&sizes(&machine.disk_bytes));
+            print
+                .values
+                .insert(Fingerprint::DISK_SIZES.to_owned(), sizes)
+        }
+        DriveAction::Insert { digest, .. } => print.values.insert(key, shortened(digest)),
+        DriveAction::Eject => print.values.remove(&key),
+    };
+    let arguments = arguments(machine, resource, accel, &machine.disk_bytes);
+    let arguments = arguments.iter().map(|argument| shortened(argument));
+    print.sets.insert(ARGUMENTS.to_owned(), arguments.collect());
+    print
+}
+
+fn sizes(disk_bytes: &[u64]) -> String {
+    let sizes: Vec<String> = disk_bytes.iter().map(u64::to_string).collect();
+    sizes.join(", ")
+}
+
+fn medium_key(index: usize) -> String {
+    format!("CD-ROM image {}", index + 1)
 }
 
 fn digest(path: &Path) -> io::Result<String> {

@@ -4,7 +4,7 @@ pub(super) mod checks;
 pub mod executable;
 pub mod fingerprint;
 pub mod identity;
-mod medium;
+pub(super) mod medium;
 pub(super) mod nvram;
 pub(super) mod placement;
 pub mod ram_blocks;

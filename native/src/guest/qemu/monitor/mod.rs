@@ -9,6 +9,7 @@
 //! delay each checkpoint by 0.25 ms. `general` is a stream, because its replies can be long.
 
 pub(super) mod drain_timeout;
+pub(super) mod drives;
 pub(super) mod incoming;
 pub(super) mod run_state;
 pub mod state_gate;

@@ -1,8 +1,10 @@
 //! The lifecycle and resources of one QEMU process.
 
 mod devices;
+mod drives;
 mod memory;
 mod network;
+mod replacement;
 mod run_control;
 mod standby;
 mod vcpu_cache;
@@ -15,6 +17,7 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{PidfdFlags, Signal};
 
+use self::drives::DriveState;
 pub use self::standby::StandbyQemu;
 use crate::console::Input;
 use crate::disk::{Disks, OtherHolders, Storage};
@@ -66,6 +69,7 @@ pub struct Guest {
     console_input: Arc<Input>,
     /// The guest's disks.
     pub disks: Disks,
+    drives: DriveState,
     nvram: Option<NvramMemory>,
     ram_file: MemoryFile,
     _ram_lock: Option<MemoryLock>,
@@ -108,7 +112,7 @@ impl Guest {
         };
         // Allocate now, so that a promotion cannot fail for lack of memory.
         let ram_file = allocation::allocate("kemari-ram", bytes, purpose, &spec.runtime_dir)?;
-        Self::start_on(ram_file, LOGS[0], spec, platform, purpose, wake)
+        Self::start_on(ram_file, LOGS[0], spec, platform, purpose, None, wake)
     }
 
     /// Replaces this waiting QEMU with one for a cold start. Keeps the RAM if its size fits, because releasing and allocating it
@@ -126,18 +130,20 @@ impl Guest {
         let kept = (self.ram_file.share().ok()).filter(|file| file.bytes() == bytes);
         drop(self);
         match kept {
-            Some(file) => Self::start_on(file, LOGS[0], spec, platform, Use::ColdStart, wake),
+            Some(file) => Self::start_on(file, LOGS[0], spec, platform, Use::ColdStart, None, wake),
             None => Self::start(spec, platform, Start::Cold, wake),
         }
     }
 
-    /// Like [`Guest::start`], but uses existing memory. QEMU logs to the file `log` in the runtime directory.
+    /// Like [`Guest::start`], but uses existing memory. QEMU logs to the file `log` in the runtime directory. With
+    /// `borrowed` disks, it is to replace a waiting QEMU, and later takes over the disks and the tracker of that QEMU.
     fn start_on(
         ram_file: MemoryFile,
         log: &str,
         spec: &Spec,
         platform: &Platform,
         purpose: Use,
+        borrowed: Option<Disks>,
         wake: Wake,
     ) -> Result<Self, GuestError> {
         let how = match purpose {
@@ -149,6 +155,7 @@ impl Guest {
         let ram = SharedMapping::new(&ram_file).map_err(call("mapping guest RAM"))?;
         let tracker = match kind {
             Kind::PageTables | Kind::Userfaultfd => None,
+            Kind::Compare if borrowed.is_some() => None,
             // Reserve the reference copy before the guest runs, too.
             Kind::Compare => {
                 let copy = allocation::allocate(
@@ -164,7 +171,9 @@ impl Guest {
                 ))
             }
         };
-        let disks = stores::disks(spec, &platform.marks, wake)?;
+        drives::check_inserted(machine)?;
+        let disks =
+            borrowed.map_or_else(|| stores::disks(spec, &platform.marks, wake.clone()), Ok)?;
         if how == Start::Cold {
             // A secondary must not open the disks yet, because the primary may be writing to them.
             disks.open(OtherHolders::Live)?;
@@ -199,6 +208,7 @@ impl Guest {
             net: network::gather(launched.nets, agent.as_ref()).map_err(call("epoll_create"))?,
             agent,
             console_input: launched.console_input,
+            drives: DriveState::new(machine, &disks, platform, wake),
             disks,
             nvram: None,
             _ram_lock: ram_lock::lock(&ram_file, how, machine.host_tuning.locks_memory),
@@ -246,7 +256,7 @@ impl Guest {
         spec: &Spec,
         wake: Wake,
     ) -> Result<QemuTestRestore, GuestError> {
-        QemuTestRestore::start(spec, self.accel, &self.ram_file, wake)
+        QemuTestRestore::start(&self.current_spec(spec), self.accel, &self.ram_file, wake)
     }
 
     /// Waits up to `timeout` for QEMU to exit and returns whether it did.

@@ -39,23 +39,28 @@ impl Guest {
         wake: Wake,
     ) -> Result<StandbyQemu<T>, GuestError> {
         let ram_file = self.ram_file.share().map_err(call("dup"))?;
-        let is_first = self.output.path().ends_with(LOGS[0]);
-        let (spec, platform, wanted) = (spec.clone(), platform.clone(), wanted.clone());
+        let (log, spec) = (self.other_log(), self.current_spec(spec));
+        let (platform, wanted) = (platform.clone(), wanted.clone());
         StandbyQemu::start(wake.clone(), move || {
-            let log = LOGS[usize::from(is_first)];
-            let guest = Self::start_on(ram_file, log, &spec, &platform, Use::Standby, wake)?;
-            if guest.fingerprint(&spec)? != wanted {
+            let guest = Self::start_on(ram_file, log, &spec, &platform, Use::Standby, None, wake)?;
+            let found = guest.fingerprint(&spec)?;
+            if !found.is_same_build(&wanted) || found.extended != wanted.extended {
                 return Err(GuestError::Replaced);
             }
             let buffers = allocate().map_err(call("allocating the replica's buffers"))?;
             Ok((guest, buffers))
         })
     }
+
+    /// The log file that this QEMU does not use.
+    pub(super) fn other_log(&self) -> &'static str {
+        LOGS[usize::from(self.output.path().ends_with(LOGS[0]))]
+    }
 }
 
 impl<T: Send + 'static> StandbyQemu<T> {
     /// Runs `begin` in a new thread and signals `wake` when it returns.
-    fn start(
+    pub(super) fn start(
         wake: Wake,
         begin: impl FnOnce() -> Result<(Guest, T), GuestError> + Send + 'static,
     ) -> Result<Self, GuestError> {

@@ -121,7 +121,7 @@ impl OutputCommit {
     }
 
     /// The epoch that the next checkpoint ends.
-    pub(super) fn next_epoch(&self) -> u64 {
+    pub(in crate::role::primary) fn next_epoch(&self) -> u64 {
         let in_flight = self.in_flight.as_ref();
         in_flight.map_or(self.acked_epoch, |it| it.awaited.epoch) + 1
     }

@@ -268,6 +268,9 @@ impl<P: Ports> Primary<P> {
             }
             FrameKind::DiskCopied => self.guest.disks().confirm(),
             FrameKind::DiskStored => self.handle_disk_stored(engine, header.epoch),
+            FrameKind::DriveChangeResult => {
+                self.drive_changes.note_result(header.epoch, frame.payload);
+            }
             FrameKind::Prepared => {
                 if let Some(demotion) = &mut self.demotion {
                     demotion.role_reversal.note_tracked();

@@ -52,6 +52,16 @@ pub(super) struct Peer<P: Ports> {
 }
 
 impl<P: Ports> Peer<P> {
+    /// Whether a connection attempt is in progress.
+    pub(super) fn is_dialing(&self) -> bool {
+        self.dialing.is_some()
+    }
+
+    /// Discards the result of the connection attempt in progress.
+    pub(super) fn abandon_dial(&mut self) {
+        self.dialing = None;
+    }
+
     /// Starts disconnected.
     pub(super) fn new() -> Self {
         Self {

@@ -107,8 +107,10 @@ impl<P: Ports> Primary<P> {
             return;
         };
         let now = engine.now();
-        let is_protected =
-            matches!(self.output.mode(), Mode::Replicated) && self.peer.is_confirmed();
+        // A drive change replaces the target's QEMU, which would end its dirty tracking.
+        let is_protected = matches!(self.output.mode(), Mode::Replicated)
+            && self.peer.is_confirmed()
+            && !self.drive_changes.is_active();
         let failure = match std::mem::replace(&mut demotion.role_reversal, RoleReversal::Off) {
             // Tracking by comparison already keeps a copy of RAM, which leaves no memory for another.
             RoleReversal::Wanted { .. } if !self.guest.tracks_without_full_capture() => return,

@@ -28,6 +28,7 @@ impl TestRestore for SimulatedTestRestore {
     fn load(&mut self, device_state: Vec<u8>) {
         let mut oracle = self.world.oracle.borrow_mut();
         oracle.check_test_restore(&device_state, &self.machine.borrow().ram);
+        oracle.check_medium(&device_state, &self.machine.borrow().medium);
         self.is_loaded = true;
     }
 
