@@ -5,6 +5,7 @@ mod allocations;
 mod common;
 
 mod aborted_save;
+mod backup;
 mod buses;
 mod capture_allocation;
 mod confinement;

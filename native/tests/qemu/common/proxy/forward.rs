@@ -10,7 +10,7 @@ use kemari_engine::link::Key;
 use super::fault::{Fault, corrupt, wait_at_trap};
 use super::frame::{
     ACK, BEGIN, COMMIT, END, END_ACK, Frame, HANDOVER, HANDOVER_ACK, HEADER_BYTES, HEARTBEAT,
-    OUTPUTS, SYNC_BEGIN,
+    HELLO, OUTPUTS, SYNC_BEGIN,
 };
 use super::{End, Shared};
 use crate::common::endpoint::{Endpoint, connect_from};
@@ -68,9 +68,12 @@ fn forward_data(primary: &Endpoint, mut secondary: &Endpoint, shared: &Shared) -
     let mut last_commit: Option<Vec<u8>> = None;
     let mut is_mute = false;
     loop {
-        let frame = Frame::read(&mut primary)?;
+        let mut frame = Frame::read(&mut primary)?;
         {
             let mut state = shared.lock();
+            if let Some(version) = state.protocol_max.filter(|_| frame.kind == HELLO) {
+                frame.limit_protocol(version);
+            }
             is_mute |= frame.kind == END && state.withhold_end == Some(End::Told);
             if is_mute {
                 state.withheld += 1;

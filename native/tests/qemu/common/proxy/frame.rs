@@ -2,7 +2,10 @@
 
 use std::io::{self, Read};
 
+use xxhash_rust::xxh3::xxh3_64;
+
 /// Frame types that the proxy inspects (`native/src/wire/frame.rs`).
+pub(super) const HELLO: u16 = 1;
 pub(super) const SYNC_BEGIN: u16 = 4;
 pub(super) const BEGIN: u16 = 6;
 pub(super) const OUTPUTS: u16 = 9;
@@ -34,6 +37,20 @@ impl Frame {
         bytes.resize(HEADER_BYTES + length as usize, 0);
         from.read_exact(&mut bytes[HEADER_BYTES..])?;
         Ok(Self { bytes, kind, epoch })
+    }
+
+    /// Makes a `Hello` offer only the protocol versions up to `version`.
+    pub(super) fn limit_protocol(&mut self, version: u16) {
+        let payload = self.bytes.split_off(HEADER_BYTES);
+        let mut hello: serde_json::Value = serde_json::from_slice(&payload).expect("a Hello");
+        hello["protocol_max"] = version.into();
+        let payload = hello.to_string().into_bytes();
+        let length = u32::try_from(payload.len()).expect("a frame is small");
+        self.bytes[12..16].copy_from_slice(&length.to_le_bytes());
+        self.bytes[40..48].copy_from_slice(&xxh3_64(&payload).to_le_bytes());
+        let checksum = xxh3_64(&self.bytes[..56]);
+        self.bytes[56..].copy_from_slice(&checksum.to_le_bytes());
+        self.bytes.extend(payload);
     }
 
     /// Whether the payload is uncompressed.

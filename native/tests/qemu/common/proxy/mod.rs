@@ -33,6 +33,7 @@ struct State {
     withhold_handover_ack: bool,
     /// The power-off message to drop.
     withhold_end: Option<End>,
+    protocol_max: Option<u16>,
     stalled: bool,
     bytes_per_second: Option<u32>,
     trap: Option<Trap>,
@@ -102,6 +103,11 @@ impl Proxy {
             shared,
             acceptor: Some(acceptor),
         }
+    }
+
+    /// Makes new connections use at most this protocol version, as with the secondary of an older release.
+    pub fn limit_protocol(&self, version: u16) {
+        self.shared.lock().protocol_max = Some(version);
     }
 
     /// Breaks all connections and lets none through until [`Proxy::heal`].
