@@ -170,6 +170,15 @@ fn record_is_not_saved_if_the_image_changed_after_this_host_closed_it() {
 }
 
 #[test]
+fn record_is_not_saved_while_a_write_has_not_joined_it() {
+    let folder = tempfile::tempdir().expect("create a directory");
+    let (image, disks) = running(&folder);
+    disks.shared().lock().through += 1;
+    drop(disks);
+    assert!(!is_kept(&boot(&image, 6)));
+}
+
+#[test]
 fn secondary_saves_no_record_for_a_shared_disk() {
     let folder = tempfile::tempdir().expect("create a directory");
     let (image, primary) = running(&folder);

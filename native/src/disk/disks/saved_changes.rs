@@ -28,7 +28,10 @@ impl Disks {
     pub(super) fn save_changes(&self) {
         self.close_stores();
         for (disk, store) in self.shared.stores.iter().enumerate() {
-            let record = self.shared.lock().changes.save(disk);
+            let state = self.shared.lock();
+            // A write-through request joins the record only after it has reached the backend.
+            let record = state.changes.save(disk).filter(|_| state.through == 0);
+            drop(state);
             let stamp = self.closed_stamps()[disk].take();
             if let Some((record, stamp)) = record.zip(stamp)
                 && let Err(error) = file::save(store, stamp, &record)
