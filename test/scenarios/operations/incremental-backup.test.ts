@@ -145,3 +145,19 @@ test('a restore checks the whole chain before it writes, and ends the change rec
     warnings: 'warning: the change record since /srv/b/last was lost: making a full backup',
   });
 });
+
+test('the change record survives a resize, and the restored disks have the added space', async () => {
+  const first = await guest.primary();
+  await backUp('small');
+  for (const disk of ['vda', 'vdb']) await shell(first, `kemari resize ${RESOURCE} ${disk} 20M`);
+  const write = 'busybox dd if=/dev/urandom of=/dev/$disk bs=4k count=1 seek=5000 conv=fsync 2>/dev/null';
+  expect(await inGuest(`for disk in vda vdb; do ${write} || exit; done; echo written`)).toBe('written');
+  await guest.lab.power.crash(first);
+  await guest.promotedOn(guest.other(first));
+  expect(await backUp('grown')).toEqual(incrementalOn('small'));
+  const wanted = await guestDigests();
+  await change();
+  await guest.protected();
+  await restart(async () => outputOf(await kemari(guest, first, 'restore', '/srv/b/grown', '--json')));
+  expect(await guestDigests()).toBe(wanted);
+});
