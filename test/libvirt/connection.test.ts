@@ -62,7 +62,7 @@ test("virt-manager's Delete neither stops the guest nor unlinks a file, even if 
   const domains = () => (isDown ? Promise.reject(new Error('no answer')) : Promise.resolve([DOMAIN]));
   const { call, changes } = await open(false, { domains });
   await call(368, [xdr.int(0), xdr.int(false)]);
-  expect(errorOf(await call(12, REFERENCE))?.message).toContain('virsh -c kemari destroy vm1');
+  expect(errorOf(await call(12, REFERENCE))?.message).toContain('virsh destroy web');
   isDown = true;
   expect(errorOf(await call(97, xdr.text('/any/file')))).toBeUndefined();
   expect(changes).toEqual([]);

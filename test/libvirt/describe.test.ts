@@ -2,9 +2,10 @@ import { expect, test } from 'vitest';
 import { attributeAt, find, parseXml } from '../../src/common/xml.js';
 import { matchesFilter, requireLocal } from '../../src/libvirt/domain.js';
 import { listChanges } from '../../src/libvirt/events.js';
-import { isSameHost } from '../../src/libvirt/node/cluster-control.js';
+import { isSameHost, managedVm } from '../../src/libvirt/node/cluster-control.js';
 import { describeDomain } from '../../src/libvirt/node/describe.js';
 import { parseInterfaceUsage } from '../../src/libvirt/node/proc.js';
+import type { ClusterStatus } from '../../src/pacemaker/cluster-status.js';
 import { DOMAIN, domainWith, GUEST, VM, XML } from './fixture.js';
 
 const nowhere = { ...VM.protection, primary: null };
@@ -106,4 +107,18 @@ test("a TAP device's counters are reversed", () => {
 test('a migration target may have or lack its domain', () => {
   const hosts = ['n2', 'N2.example.net', 'n20', 'n'];
   expect(hosts.map((host) => isSameHost(host, 'n2'))).toEqual([true, true, false, false]);
+});
+
+test.each(['n1', 'n2'])('a change is refused while %s is in maintenance', (held) => {
+  const names = ['n1', 'n2'];
+  const healthy = { online: true, unclean: false, pending: false, standby: false };
+  const instance = { resource: 'vm1', role: 'Unpromoted', failed: false, pending: undefined };
+  const status = (maintained?: string): ClusterStatus => ({
+    ...{ quorate: true, dc: 'n1', failures: [], attributes: [], bans: [] },
+    nodes: names.map((name) => ({ ...healthy, name, maintenance: name === maintained })),
+    vms: [{ id: 'vm1', clone: 'vm1-clone', disabled: false, managed: true }],
+    instances: names.map((node) => ({ ...instance, node, managed: node !== maintained })),
+  });
+  expect(managedVm(status(), 'vm1').clone).toBe('vm1-clone');
+  expect(() => managedVm(status(held), 'vm1')).toThrow(`pcs node unmaintenance ${held}`);
 });

@@ -99,8 +99,7 @@ export function mockHypervisor(overrides: Partial<Hypervisor> = {}) {
     ...{ start: record('start'), shutDown: record('shutDown'), destroy: record('destroy') },
     ...{ migrate: record('migrate'), reboot: record('reboot'), reset: record('reset') },
     openConsole: () => record('openConsole')().then(() => new PassThrough()),
-    askGuestAgent: (_, request) =>
-      request['execute'] === 'guest-network-get-interfaces' ? Promise.resolve([]) : record('askGuestAgent')(),
+    askGuestAgent: record('askGuestAgent'),
     ...overrides,
   };
   return { hypervisor, changes };

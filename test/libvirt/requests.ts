@@ -17,7 +17,7 @@ export const READING: readonly Request[] = [
   ...each([15, 16, 17, 19, 150, 151, 163], REFERENCE),
   ...each([14, 183, 212], [REFERENCE, zero]),
   ...each([21, 37, 60, 317], xdr.int(9)),
-  ...each([159, 353], [REFERENCE, xdr.int(1), zero]),
+  [159, [REFERENCE, xdr.int(1), zero]],
   [22, xdr.int(4242)],
   [23, xdr.text('web')],
   [24, Buffer.from(UUID.replaceAll('-', ''), 'hex')],
@@ -39,5 +39,6 @@ export const CHANGING: readonly Request[] = [
   [305, [REFERENCE, xdr.optionalText('qemu+ssh://n2/system'), parameters, cookie, zero]],
   [306, [parameters, cookie, zero, zero]],
   [307, [REFERENCE, parameters, cookie, zero, zero]],
+  [353, [REFERENCE, xdr.int(1), zero]],
   [3, [REFERENCE, xdr.text('{"execute":"guest-ping"}'), xdr.int(-1), zero], PROGRAM.qemu],
 ];

@@ -24,23 +24,29 @@ function run(name: string, ...args: readonly string[]): Promise<string> {
   return tool(name, args, limits.cib_bytes, limits.whole_cib_ms);
 }
 
-/** Refuses a request that Pacemaker would only carry out at some later time. */
-export async function requireManaged(resource: string): Promise<ManagedVm> {
-  const status = await clusterStatus();
+const instancesOf = ({ instances }: ClusterStatus, resource: string) =>
+  instances.filter((one) => one.resource === resource);
+
+/** Refuses a request that Pacemaker would carry out only in part, or only later. Pure. */
+export function managedVm(status: ClusterStatus, resource: string): ManagedVm {
   const vm = status.vms.find(({ id }) => id === resource);
+  const instances = instancesOf(status, resource);
+  const held = status.nodes.find((one) => one.maintenance && instances.some(({ node }) => node === one.name));
   const refuse = (why: string) =>
     new LibvirtError('wrong-state', `cannot change ${resource}, because ${why}`);
   if (!status.quorate) throw refuse(NO_QUORUM.join(': '));
   if (vm?.clone === undefined) throw refuse('it is not a promotable resource: see kemari doctor');
-  if (!vm.managed)
+  if (held) throw refuse(`${held.name} is in maintenance: run pcs node unmaintenance ${held.name}`);
+  if (!vm.managed || instances.some(({ managed }) => !managed))
     throw refuse(
       `Pacemaker does not manage it: end the maintenance mode, or run: pcs resource manage ${resource}`,
     );
   return { resource, clone: vm.clone, status };
 }
 
-const instancesOf = ({ instances }: ClusterStatus, resource: string) =>
-  instances.filter((one) => one.resource === resource);
+export async function requireManaged(resource: string): Promise<ManagedVm> {
+  return managedVm(await clusterStatus(), resource);
+}
 
 const promotedNode = (status: ClusterStatus, resource: string) =>
   instancesOf(status, resource).find((one) => one.role === 'Promoted' && !one.failed && !one.pending)?.node;

@@ -2,7 +2,7 @@ import { messageOf } from '../../common/error.js';
 import { pathsOf, type Environment } from '../../common/paths.js';
 import { SerialQueue } from '../../common/serial-queue.js';
 import { shutdownMode } from '../../actions/shutdown-mode.js';
-import { withEngine } from '../../engine/client.js';
+import { EngineRefusal, withEngine } from '../../engine/client.js';
 import { queryInstalledQemu, type InstalledQemu } from '../../host/qemu.js';
 import { recordedParameters } from '../../pacemaker/parameter-record.js';
 import { nodeName } from '../../pacemaker/tools.js';
@@ -45,7 +45,12 @@ export function nodeHypervisor(env: Environment): Hypervisor {
       change(async () => {
         const vm = await requireManaged(domain.resource);
         // The power-off comes first. Pacemaker would otherwise hand the guest to the secondary for a graceful shutdown.
-        await withEngine(pathsFor(domain).engine_socket, (engine) => engine.endGuest());
+        await withEngine(pathsFor(domain).engine_socket, (engine) => engine.endGuest()).catch(
+          (error: unknown) => {
+            // The guest is parked, or has just left or powered off. The stop of the resource ends it.
+            if (!(error instanceof EngineRefusal) || error.engine_code !== 'wrong-role') throw error;
+          },
+        );
         await disable(vm).catch((error: unknown) => {
           const why = `${domain.name} is off, but Pacemaker will boot it again (${messageOf(error)})`;
           throw new LibvirtError('failed', `${why}: run pcs resource disable ${vm.clone}`);

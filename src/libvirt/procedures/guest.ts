@@ -61,7 +61,7 @@ export const guestProcedures = {
     },
   ),
   // Kemari runs no DHCP server, so the guest agent answers for every source.
-  getAddresses: procedure(353, 'read', { domain, source: uint, flags: uint }, async (args, session) => {
+  getAddresses: procedure(353, 'guest', { domain, source: uint, flags: uint }, async (args, session) => {
     const found = await session.findLocal(args.domain);
     const request = { execute: 'guest-network-get-interfaces' };
     const reply = await session.hypervisor.askGuestAgent(found, request, libvirtLimits.agent_default_ms);

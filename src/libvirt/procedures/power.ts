@@ -52,7 +52,7 @@ async function destroy(reference: DomainReference, session: Session): Promise<xd
   if (session.is_virt_manager)
     throw notSupported(
       "virt-manager's Delete or Force Off",
-      `use Shut Down, or run on the node: virsh -c kemari destroy ${found.resource}`,
+      `use Shut Down, or run virsh destroy ${found.name} with the URI of this connection`,
     );
   await session.hypervisor.destroy(found);
   return [];
