@@ -52,6 +52,9 @@ export interface Hypervisor {
   migrate(domain: LocalDomain, host: string): Promise<void>;
   reboot(domain: LocalDomain, modes: readonly ShutdownMode[]): Promise<void>;
   reset(domain: LocalDomain): Promise<void>;
+  /** These two return when both nodes have the change. A null path ejects the medium. */
+  resize(domain: LocalDomain, target: string, bytes: number): Promise<void>;
+  changeMedium(domain: LocalDomain, target: string, path: string | null, force: boolean): Promise<void>;
 
   openConsole(domain: LocalDomain): Promise<Duplex>;
   /** Returns the `return` member of the reply. */

@@ -37,6 +37,17 @@ test('an edit of the file shows only in the inactive XML', () => {
   expect(inactive_xml).not.toContain('kvm1');
 });
 
+test('a changed medium shows in both XMLs, until the file names another one', () => {
+  const changed_media = { hdc: { replaces: '', medium: '/srv/new.iso' } };
+  const { drives, inactive_xml } = domainWith({ changed_media }, { media: { hdc: '/srv/new.iso' } });
+  expect(drives).toContainEqual({ name: 'hdc', path: '/srv/new.iso' });
+  expect(inactive_xml).toContain("<source file='/srv/new.iso'/>");
+  const xml = XML.replace("<target dev='hdc'", "<source file='/srv/edited.iso'/>$&");
+  const edited = domainWith({ xml, changed_media }, { xml, media: { hdc: null } });
+  expect(edited.xml).not.toContain('.iso');
+  expect(edited.inactive_xml).toContain('edited.iso');
+});
+
 test('no XML reveals a password', () => {
   for (const { xml, inactive_xml } of [DOMAIN, OFF]) expect(xml + inactive_xml).not.toMatch(/secret|passwd/);
 });

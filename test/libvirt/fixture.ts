@@ -47,6 +47,7 @@ export const VM: ClusterVm = {
   protection: { state: 'protected', primary: 'n1', reason: null, next_step: null },
   is_enabled: true,
   is_stopping: false,
+  changed_media: {},
   xml: XML,
 };
 
@@ -61,6 +62,7 @@ export const GUEST: LocalGuest = {
     interfaces: [{ mac: '52:54:00:6b:00:01', model: 'virtio', tap: 'kvm1' }],
   },
   vnc: { address: '127.0.0.1', port: 5903 },
+  media: {},
   pending_changes: [],
 };
 
@@ -98,6 +100,7 @@ export function mockHypervisor(overrides: Partial<Hypervisor> = {}) {
       Promise.resolve(new Map([['kvm1', { received: [64, 1, 0, 0], sent: [128, 2, 0, 0] }]])),
     ...{ start: record('start'), shutDown: record('shutDown'), destroy: record('destroy') },
     ...{ migrate: record('migrate'), reboot: record('reboot'), reset: record('reset') },
+    ...{ resize: record('resize'), changeMedium: record('changeMedium') },
     openConsole: () => record('openConsole')().then(() => new PassThrough()),
     askGuestAgent: record('askGuestAgent'),
     ...overrides,

@@ -33,6 +33,11 @@ export const READING: readonly Request[] = [
 export const CHANGING: readonly Request[] = [
   ...each([9, 12, 33], REFERENCE),
   ...each([27, 196, 234, 245, 258], [REFERENCE, zero]),
+  [
+    174,
+    [REFERENCE, xdr.text("<disk device='cdrom'><source file='/a.iso'/><target dev='hdc'/></disk>"), zero],
+  ],
+  [251, [REFERENCE, xdr.text('vda'), xdr.hyper(1 << 21), zero]],
   [201, [REFERENCE, xdr.optionalText(undefined), zero]],
   [302, [REFERENCE, parameters, zero]],
   [303, [parameters, cookie, zero]],

@@ -3,6 +3,7 @@ import { attributeAt, find, findAll, type Element, type XmlDocument } from '../.
 import { ElementReader } from '../../domain/element-reader.js';
 import { parseDomain } from '../../domain/read-domain.js';
 import { sizeMib } from '../../domain/values.js';
+import type { ChangedMedia } from '../../state/changed-media.js';
 import type { RunningMachine } from '../../state/running-definition.js';
 import type { Domain, Drive } from '../domain.js';
 
@@ -17,6 +18,8 @@ export interface LiveSettings {
   readonly id: number;
   /** Overrides the file, because a guest keeps its hardware when it moves to a node with another file. */
   readonly machine: RunningMachine;
+  /** The image in each CD-ROM drive, by target name. */
+  readonly media: Readonly<Record<string, string | null>>;
   readonly vnc: { readonly address: string; readonly port: number } | undefined;
 }
 
@@ -98,12 +101,23 @@ function removeSecrets(element: Element): void {
   }
 }
 
-function drivesOf(root: Element): Drive[] {
-  return findAll(root, 'devices/disk').map((disk) => {
-    const source = find(disk, 'source')?.attributes;
-    const name = find(disk, 'target')?.attributes.get('dev') ?? '';
-    return { name, path: source?.get('file') ?? source?.get('dev') };
-  });
+function driveOf(disk: Element): Drive {
+  const source = find(disk, 'source')?.attributes;
+  return { name: attributeAt(disk, 'target', 'dev') ?? '', path: source?.get('file') ?? source?.get('dev') };
+}
+
+/** Shows the media that `kemari media` has changed. It does not edit the file. */
+function setMedia(root: Element, changed: ChangedMedia, live: LiveSettings | undefined): void {
+  for (const disk of findAll(root, 'devices/disk')) {
+    const { name, path = '' } = driveOf(disk);
+    const entry = changed[name];
+    const medium = live ? live.media[name] : entry?.replaces === path ? entry.medium : undefined;
+    if (medium === undefined || (medium ?? '') === path) continue;
+    for (const child of ['source', 'backingStore']) find(disk, child)?.remove();
+    find(disk, 'driver')?.setAttribute('type', 'raw');
+    disk.setAttribute('type', 'file');
+    if (medium !== null) disk.addChild('source', 'driver').setAttribute('file', medium);
+  }
 }
 
 /** A comment may hold an old password. Scripts expect libvirt's single quotes. */
@@ -116,7 +130,12 @@ function serialize(document: XmlDocument): string {
 }
 
 /** @throws AgentError bad-config */
-export function renderDefinition(xml: string, identity: Identity, live?: LiveSettings): Definition {
+export function renderDefinition(
+  xml: string,
+  identity: Identity,
+  changed: ChangedMedia,
+  live?: LiveSettings,
+): Definition {
   const document = parseDomain(xml, 'the domain XML');
   const { root } = document;
   removeSecrets(root);
@@ -131,7 +150,9 @@ export function renderDefinition(xml: string, identity: Identity, live?: LiveSet
     find(root, 'os/type')?.setAttribute('machine', live.machine.type);
     setDisplay(root, live);
   }
+  setMedia(root, changed, live);
+  const drives = findAll(document.root, 'devices/disk').map(driveOf);
   const interfaces = live ? setInterfaces(root, live) : [];
   const machine_type = attributeAt(document.root, 'os/type', 'machine');
-  return { xml: serialize(document), machine_type, memory_kib, vcpus, drives: drivesOf(root), interfaces };
+  return { xml: serialize(document), machine_type, memory_kib, vcpus, drives, interfaces };
 }

@@ -1,6 +1,7 @@
 // Decides how a resource appears to a libvirt client on this node. Pure.
 import { printable } from '../../common/printable.js';
 import type { Protection } from '../../monitoring/overview.js';
+import type { ChangedMedia } from '../../state/changed-media.js';
 import type { Domain, DomainState } from '../domain.js';
 import { readIdentity, renderDefinition, type Identity, type LiveSettings } from './definition.js';
 
@@ -22,6 +23,7 @@ export interface ClusterVm {
   readonly is_stopping: boolean;
   /** The domain XML file, if this node can read it. */
   readonly xml: string | undefined;
+  readonly changed_media: ChangedMedia;
 }
 
 /** The domain id is QEMU's PID. A stopping domain without a local guest gets an id above every PID. */
@@ -90,10 +92,10 @@ export function describeDomain(
   const name = file.name === '' || takenNames.includes(file.name) ? vm.resource : file.name;
   const { title, description, uuid } = withProtection({ ...file, name }, vm, state, guest);
   const identity = { name, uuid, title, description };
-  const inactive = renderDefinition((configured ?? file).xml, identity);
+  const inactive = renderDefinition((configured ?? file).xml, identity, vm.changed_media);
   return {
     ...identity,
-    ...(guest ? renderDefinition(file.xml, identity, { ...guest, id }) : inactive),
+    ...(guest ? renderDefinition(file.xml, identity, vm.changed_media, { ...guest, id }) : inactive),
     ...{ resource: vm.resource, id, state, qemu_pid: guest?.qemu_pid },
     ...{ primary: vm.protection.primary, is_enabled: vm.is_enabled, inactive_xml: inactive.xml },
   };

@@ -2,7 +2,7 @@ import { messageOf } from '../../common/error.js';
 import { pathsOf, type Environment } from '../../common/paths.js';
 import { SerialQueue } from '../../common/serial-queue.js';
 import { shutdownMode } from '../../actions/shutdown-mode.js';
-import { EngineRefusal, withEngine } from '../../engine/client.js';
+import { EngineRefusal, withEngine, type EngineClient } from '../../engine/client.js';
 import { queryInstalledQemu, type InstalledQemu } from '../../host/qemu.js';
 import { recordedParameters } from '../../pacemaker/parameter-record.js';
 import { nodeName } from '../../pacemaker/tools.js';
@@ -23,6 +23,12 @@ export function nodeHypervisor(env: Environment): Hypervisor {
   const pathsFor = ({ resource }: Domain) => pathsOf(resource, env);
   const configuredMode = (domain: Domain) => shutdownMode(recordedParameters(pathsFor(domain).run_dir));
   const change = (work: () => Promise<void>) => work().finally(() => inventory.invalidate());
+  const command = (domain: Domain, send: (engine: EngineClient) => Promise<void>) =>
+    change(() => withEngine(pathsFor(domain).engine_socket, send)).catch((error: unknown) => {
+      if (!(error instanceof EngineRefusal) || error.engine_code !== 'bad-request') throw error;
+      const why = `${domain.name} runs under a Kemari version without this command`;
+      throw new LibvirtError('failed', `${why}: move the guest to an upgraded node`);
+    });
 
   return {
     nodeName,
@@ -59,13 +65,14 @@ export function nodeHypervisor(env: Environment): Hypervisor {
       }),
     migrate: ({ resource }, host) =>
       change(async () => switchOver(await requireManaged(resource), host, env)),
-    reboot: (domain, modes) =>
-      change(() => {
-        const mode = modes.length === 1 ? modes[0] : configuredMode(domain);
-        return withEngine(pathsFor(domain).engine_socket, (engine) => engine.rebootGuest(mode === 'agent'));
-      }),
-    reset: (domain) =>
-      change(() => withEngine(pathsFor(domain).engine_socket, (engine) => engine.resetGuest())),
+    reboot: (domain, modes) => {
+      const mode = modes.length === 1 ? modes[0] : configuredMode(domain);
+      return command(domain, (engine) => engine.rebootGuest(mode === 'agent'));
+    },
+    reset: (domain) => command(domain, (engine) => engine.resetGuest()),
+    resize: (domain, target, bytes) => command(domain, (engine) => engine.resizeDisk(target, bytes)),
+    changeMedium: (domain, target, path, force) =>
+      command(domain, (engine) => engine.changeMedium(target, path, force)),
 
     openConsole: (domain) => openConsole(pathsFor(domain), domain.qemu_pid),
     // One request at a time, so that a client cannot fill the queue of the agent's socket.

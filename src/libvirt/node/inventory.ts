@@ -10,6 +10,7 @@ import { localResources, readLocalInstance } from '../../monitoring/local-instan
 import { readOverview } from '../../monitoring/overview.js';
 import { vmResources } from '../../pacemaker/resources.js';
 import { cibConfiguration } from '../../pacemaker/tools.js';
+import { readChangedMedia } from '../../state/changed-media.js';
 import { readProcessRecord } from '../../state/process-record.js';
 import { readRunningDefinition } from '../../state/running-definition.js';
 import type { Domain } from '../domain.js';
@@ -46,8 +47,12 @@ async function readInstance(resource: string, env: Environment, known?: LocalGue
   const knownPort = known?.qemu_pid === qemu_pid ? known.vnc?.port : undefined;
   const port = vnc_address === undefined ? undefined : (knownPort ?? (await vncListener(qemu_pid)));
   const vnc = vnc_address === undefined || port === undefined ? undefined : { address: vnc_address, port };
+  const cdroms = engine?.drives?.flatMap((drive) =>
+    drive.kind === 'cdrom' ? [[drive.name, drive.medium] as const] : [],
+  );
+  const media = cdroms ? Object.fromEntries(cdroms) : (known?.media ?? {});
   const pending_changes = details.pending_changes ?? [];
-  return { ...found, guest: { qemu_pid, state, xml, machine, vnc, pending_changes } };
+  return { ...found, guest: { qemu_pid, state, xml, machine, media, vnc, pending_changes } };
 }
 
 /** @throws AgentError unavailable if neither Pacemaker nor a supervisor knows a VM */
@@ -69,6 +74,7 @@ async function readCluster(env: Environment): Promise<ClusterVm[]> {
       return {
         ...{ resource, is_enabled, is_stopping: !is_enabled && hasInstance },
         protection: { state, primary, reason, next_step },
+        changed_media: await readChangedMedia(pathsOf(resource, env)),
         xml: await bounded(path, readConfigFile(path), libvirtLimits.file_ms).catch(() => undefined),
       };
     });

@@ -6,7 +6,7 @@ import * as xdr from '../wire/encode.js';
 import { PROGRAM } from '../wire/packet.js';
 import { procedure, type Procedure } from './procedure.js';
 
-const EDIT = 'edit /etc/kemari/RESOURCE.xml on every node, then shut the VM down and start it';
+export const EDIT = 'edit /etc/kemari/RESOURCE.xml on every node, then shut the VM down and start it';
 const BACKUP = 'use kemari backup and kemari restore';
 const HOST_TOOLS = 'manage storage with the tools of the host';
 
@@ -19,7 +19,6 @@ const REFUSALS: readonly (readonly [numbers: readonly number[], what: string, re
   [[11, 350], 'defining or editing a domain', `${EDIT}; for a new VM, run kemari import FILE`],
   [[35, 231], 'undefining a domain', 'run pcs resource delete RESOURCE, which keeps the disks'],
   [[8, 13, 160, 161, 392], 'attaching or detaching a device', EDIT],
-  [[174], 'changing a device', EDIT],
   [[30, 31, 204], 'changing the memory size', EDIT],
   [[32, 199, 384], 'changing the number of vCPUs', EDIT],
   [[26, 225, 279, 58, 219, 197, 205, 252, 254, 256], 'tuning a running domain', EDIT],

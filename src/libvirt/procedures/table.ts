@@ -3,6 +3,7 @@ import { notSupported } from '../error.js';
 import { PROGRAM, type Header } from '../wire/packet.js';
 import { connectionProcedures } from './connection.js';
 import { domainProcedures } from './domains.js';
+import { driveProcedures } from './drives.js';
 import { guestProcedures } from './guest.js';
 import { migrationProcedures } from './migration.js';
 import { powerProcedures } from './power.js';
@@ -16,6 +17,7 @@ export const procedures: readonly Procedure[] = [
   statisticsProcedures,
   powerProcedures,
   migrationProcedures,
+  driveProcedures,
   guestProcedures,
   refusedProcedures,
 ].flatMap((group) => Object.values(group));

@@ -233,6 +233,30 @@ function acting(): void {
     await waitForText(() => shell('busybox cat /typed; echo'), /^typed in the display$/);
   });
 
+  test('blockresize and change-media reach the guest', async () => {
+    const [primary, secondary] = await nodes();
+    await virsh(primary, 'blockresize', 'vm1', DISK, '96M');
+    await waitForText(() => shell('busybox cat /sys/block/vda/size'), new RegExp(`^${(96 << 20) / 512}$`));
+    expect(await virsh(primary, 'domstats', 'vm1', '--block')).toContain(`block.0.capacity=${96 << 20}`);
+    expect(await refusal(primary, 'blockresize', 'vm1', 'vda', '32M')).toMatch(/shrink|smaller/);
+
+    const image = '/srv/label.iso';
+    // The signature of an ISO 9660 volume descriptor is in sector 16.
+    await host(primary).run([
+      'sh',
+      '-c',
+      'truncate -s 32K "$0"; printf "\\001CD001" >>"$0"; truncate -s 1M "$0"',
+      image,
+    ]);
+    const signature = () => shell('busybox dd if=/dev/sr0 bs=1 skip=32769 count=5 2>/dev/null; echo');
+    await virsh(primary, 'change-media', 'vm1', 'hdc', image, '--insert');
+    await waitForText(signature, /^CD001$/);
+    for (const node of [primary, secondary]) expect(await virsh(node, 'domblklist', 'vm1')).toContain(image);
+    await virsh(primary, 'change-media', 'vm1', 'hdc', '--eject', '--force');
+    await waitForText(signature, /^$/);
+    expect(await virsh(primary, 'domblklist', 'vm1')).toMatch(/hdc +-/);
+  });
+
   test.each(['reboot', 'reset'])('%s boots the guest again in the same QEMU', async (command) => {
     const [primary] = await nodes();
     const [before, { qemu_pid }] = [await bootId(), await guest.engine(primary)];
