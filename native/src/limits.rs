@@ -197,6 +197,10 @@ pub const TRAY_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 pub const PROMOTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait for QEMU's answer to one command.
 pub const QMP_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest wait for swtpm's answer to one command. The generation of an RSA key can take seconds.
+pub const TPM_TIMEOUT: Duration = Duration::from_secs(30);
+/// Size of the TPM state file. Each half holds one state, and that of libtpms 0.9 has less than 200 KiB.
+pub const TPM_FILE_BYTES: usize = 512 << 10;
 /// Longest wait for a QEMU to start and to hand over its userfaultfd.
 pub const QEMU_START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the primary waits for a test restore. The peer may have to start QEMU first.

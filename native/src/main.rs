@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use kemari_engine::console::client::{self, Ending};
+use kemari_engine::guest::tpm;
 use kemari_engine::{backup, disk, report, run};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
@@ -63,6 +64,20 @@ enum Tool {
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
+    /// Convert a state directory of swtpm to a TPM state file, for the first start. Modifies the directory.
+    ImportTpm {
+        /// A copy of the directory.
+        directory: PathBuf,
+        /// The file to create.
+        file: PathBuf,
+    },
+    /// Convert a TPM state file to a state directory of swtpm, for `kemari export-tpm`.
+    ExportTpm {
+        /// The TPM state file.
+        file: PathBuf,
+        /// An empty directory.
+        directory: PathBuf,
+    },
     /// Print the storage identity of an image or a device, for `kemari invalidate` and `kemari restore`.
     Identify {
         /// The image or the device.
@@ -78,6 +93,12 @@ fn run_tool(tool: Tool) -> ExitCode {
             overlay,
             files,
         } => backup::run(&socket, &files, &overlay, rate)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| report::chain(&error)),
+        Tool::ImportTpm { directory, file } => tpm::import(&directory, &file)
+            .map(|()| ExitCode::SUCCESS)
+            .map_err(|error| report::chain(&error)),
+        Tool::ExportTpm { file, directory } => tpm::export(&file, &directory)
             .map(|()| ExitCode::SUCCESS)
             .map_err(|error| report::chain(&error)),
         Tool::Identify { path } => disk::identity_of(&path)

@@ -265,6 +265,11 @@ impl Machine {
         self.memory_mib as usize * MIB
     }
 
+    /// Whether the guest has a TPM.
+    pub fn has_tpm(&self) -> bool {
+        self.disks.iter().any(|disk| disk.bus.is_tpm())
+    }
+
     /// Video memory (bytes), which is replicated as an extension of guest RAM.
     pub fn video_bytes(&self) -> usize {
         let mib = self.video.as_ref().map_or(0, |video| video.memory_mib);

@@ -9,6 +9,7 @@ export type Image =
   | 'guest-disk'
   | 'guest-libvirt'
   | 'guest-agent'
+  | 'guest-tpm'
   | 'debian-13'
   | 'debian-13-clients'
   | 'host-vm'
@@ -66,6 +67,9 @@ export const QUORUM_DEVICE = ['corosync-qdevice', 'corosync-qnetd'];
 /** The Rust unit tests also use these clients. */
 export const NBD_CLIENTS = ['qemu-utils', 'libnbd-bin', 'python3-libnbd'];
 
+/** The emulator, and the programs that the image `guest-tpm` contains. */
+const TPM = ['swtpm', 'swtpm-tools', 'tpm2-tools', 'cryptsetup-bin'];
+
 const modules = (...names: string[]) => names.map((name) => `${name}::`);
 const agentTests = (folder: string, ...names: string[]) =>
   names.map((name) => `test/${folder}/${name}.agent.test.ts`);
@@ -94,10 +98,11 @@ export const LONG_SUITES: readonly Suite[] = [
   {
     name: 'devices',
     description: 'Failover with each disk bus, NIC model, firmware and other device',
-    packages: ['ovmf', 'qemu-utils'],
-    images: ['guest-pc'],
+    packages: ['ovmf', 'qemu-utils', ...TPM],
+    images: ['guest-pc', 'guest-tpm'],
     qemu: [
       ...modules('devices', 'interfaces', 'buses', 'nvram', 'guest_agent', 'watchdog', 'media', 'resize'),
+      ...modules('tpm'),
       'output_commit::e1000_output',
     ],
     vitest: [scenarios('devices')],
@@ -234,13 +239,14 @@ export const LONG_SUITES: readonly Suite[] = [
   },
   {
     name: 'libvirt',
-    description: 'A Debian guest from virt-install, with BIOS and UEFI, under the short pcs command',
+    description: 'A Debian guest from virt-install, with BIOS and UEFI, and the TPM state of libvirt',
     packages: [
       ...CLUSTER,
       ...['libvirt-daemon', 'libvirt-daemon-driver-qemu', 'libvirt-clients', 'virtinst', 'ovmf'],
+      ...TPM,
       ...['debootstrap', 'e2fsprogs', 'fdisk', 'dosfstools', 'mtools', 'openssh-client'],
     ],
-    images: ['guest-libvirt'],
+    images: ['guest-libvirt', 'guest-tpm'],
     memory_mib: 3600,
     vitest: [scenarios('libvirt')],
   },

@@ -18,6 +18,7 @@ pub fn run(data: &[u8]) {
         for video in [0, 16 << 20] {
             let own = Own {
                 nvram: video > 0,
+                tpm: video > 0,
                 ram: 256 << 20,
                 video,
             };

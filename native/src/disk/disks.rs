@@ -24,9 +24,9 @@ use super::backend::store_error::StoreError;
 use super::backend::writeback_error::WritebackError;
 use super::changes::record::ChangeRecord;
 use super::changes::stamp::Stamp;
+use super::frontend::chip::{self, Chip};
+use super::frontend::chip_image::ChipImage;
 use super::frontend::device::Device;
-use super::frontend::flash::{self, Flash};
-use super::frontend::flash_image::FlashImage;
 use super::frontend::server::serve;
 use super::replication::sending::marked;
 use super::shared::{GuestIoError, Mode, Shared};
@@ -113,15 +113,16 @@ impl Disks {
         })
     }
 
-    /// Makes disk `number` the flash chip of the UEFI variables. Call this before the disks are opened or served.
-    pub fn use_as_flash(&self, number: usize) {
+    /// Makes disk `number` the non-volatile memory of a device. Call this before the disks are opened or served.
+    pub fn use_as_chip(&self, number: usize) {
         let bytes = self.shared.stores[number].bytes();
-        self.shared.lock().flash = Some(FlashImage::placeholder(number, bytes));
+        let image = ChipImage::placeholder(bytes);
+        self.shared.lock().chips.insert(number, image);
     }
 
-    /// The contents of the flash chip, if there is one. They are a placeholder until the disks are opened or taken over.
-    pub fn flash_contents(&self) -> Option<Vec<u8>> {
-        Some(self.shared.lock().flash.as_ref()?.contents().to_vec())
+    /// Returns `None` if disk `number` is an ordinary disk.
+    pub fn chip(&self, number: usize) -> Option<Chip> {
+        Chip::new(&self.shared, number)
     }
 
     /// The request handler for disk `number`.
@@ -156,7 +157,7 @@ impl Disks {
         let mut stores = self.shared.stores.iter();
         stores.try_for_each(|store| store.open(others))?;
         self.load_changes();
-        flash::load(&self.shared)
+        chip::load(&self.shared)
     }
 
     /// Returns a handle for observing the I/O state.
@@ -172,8 +173,8 @@ impl Disks {
         let (shared, bytes) = (Arc::clone(&self.shared), self.sizes()[number]);
         let server = thread::Builder::new().name(format!("disk-{number}"));
         server.spawn(move || {
-            let outcome = match Flash::new(&shared, number) {
-                Some(flash) => serve(&socket, &flash),
+            let outcome = match Chip::new(&shared, number) {
+                Some(chip) => serve(&socket, &chip),
                 None => serve(&socket, &Device::new(&shared, number).with_size(bytes)),
             };
             if let Err(error) = outcome {
@@ -223,7 +224,7 @@ impl Storage for Disks {
         let opened = stores.iter().try_for_each(|store| store.open(others));
         let taken = opened.map_err(TakeOverError::from).and_then(|()| {
             replay_for_promotion(stores, last)?;
-            Ok(flash::load(&self.shared)?)
+            Ok(chip::load(&self.shared)?)
         });
         if taken.is_err() {
             self.close();

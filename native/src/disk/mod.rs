@@ -24,6 +24,7 @@ pub use backend::writeback_error::WritebackError;
 pub use changes::chunk_set::ChunkSet;
 pub use changes::record::ChangeRecord;
 pub use disks::{Disks, IoState};
+pub use frontend::chip::Chip;
 pub use frontend::server;
 pub use replication::batch::batch_charge_max;
 pub use replication::bitmap::{Bitmap, BitmapError, Contents, chunk_bytes};

@@ -1,6 +1,6 @@
 //! Disk state shared by the NBD workers, the data thread and the writeback thread.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -10,7 +10,7 @@ use super::access::mirror::Mirror;
 use super::backend::store::Store;
 use super::backend::writeback_error::WritebackError;
 use super::changes::record::ChangeRecord;
-use super::frontend::flash_image::FlashImage;
+use super::frontend::chip_image::ChipImage;
 use super::frontend::usage::Counters;
 use super::writeback::pace::{Load, Pace};
 use super::writeback::write_buffer::WriteBuffer;
@@ -81,8 +81,8 @@ pub struct State {
     pub mirror: Option<Mirror>,
     /// The changes since the recent backups. It covers all released writes.
     pub changes: ChangeRecord,
-    /// The UEFI variables, if the guest has any.
-    pub flash: Option<FlashImage>,
+    /// The UEFI variables and the TPM state, by disk number.
+    pub chips: BTreeMap<usize, ChipImage>,
     /// The size limit of the write buffer while the guest runs.
     pub bound_bytes: usize,
     /// The limits of one epoch.
@@ -117,10 +117,10 @@ pub struct State {
 }
 
 impl State {
-    /// Returns the write buffer after adding the pending changes of the UEFI variables to it.
+    /// Returns the write buffer after adding the pending changes of the chips to it.
     pub fn complete_buffer(&mut self) -> &mut WriteBuffer {
-        if let Some(flash) = &mut self.flash {
-            flash.move_changes_to(&mut self.buffer);
+        for (&disk, image) in &mut self.chips {
+            image.move_changes_to(disk, &mut self.buffer);
         }
         &mut self.buffer
     }
@@ -208,7 +208,7 @@ impl Shared {
                 acked_epoch: None,
                 mirror: None,
                 changes: ChangeRecord::new(stores.len()),
-                flash: None,
+                chips: BTreeMap::new(),
                 bound_bytes,
                 pace: Pace::default(),
                 storing: None,

@@ -9,6 +9,7 @@ use crate::guest::allocation::AllocationError;
 use crate::guest::dirty::TrackerError;
 use crate::guest::qemu::machine::ram_blocks::RamBlockError;
 use crate::guest::qemu::qmp::QmpError;
+use crate::guest::tpm::TpmError;
 
 /// A failure to start or run a guest.
 #[derive(Debug, thiserror::Error)]
@@ -31,6 +32,9 @@ pub enum GuestError {
     /// A disk cannot be used.
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// The TPM cannot be started.
+    #[error(transparent)]
+    Tpm(#[from] TpmError),
     /// QEMU failed to start.
     #[error("QEMU did not start: {output}")]
     Start {

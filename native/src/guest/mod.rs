@@ -9,6 +9,7 @@ mod error;
 mod platform;
 pub mod qemu;
 mod stores;
+pub mod tpm;
 mod vm;
 
 pub use allocation::AllocationError;

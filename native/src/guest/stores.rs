@@ -14,7 +14,7 @@ use crate::disk::{
     Bitmap, Disks, Image, Location, Store, StoreError, bitmap_for, has_unique_identity,
 };
 use crate::guest::error::{GuestError, call};
-use crate::limits::DISK_HOLD_BYTES;
+use crate::limits::{DISK_HOLD_BYTES, TPM_FILE_BYTES};
 use crate::spec::{Disk, DiskBus, DiskFormat, DiskSource, Spec};
 use crate::wake::Wake;
 
@@ -29,8 +29,10 @@ pub(super) fn disks(
 ) -> Result<Disks, GuestError> {
     let disks = Disks::new(stores(spec, marks)?, DISK_HOLD_BYTES, wake)
         .map_err(call("starting a thread"))?;
-    if let Some(number) = spec.machine.disks.iter().position(is_flash) {
-        disks.use_as_flash(number);
+    for (number, disk) in spec.machine.disks.iter().enumerate() {
+        if disk.bus.is_chip() {
+            disks.use_as_chip(number);
+        }
     }
     Ok(disks)
 }
@@ -42,7 +44,7 @@ pub(super) fn is_flash(disk: &Disk) -> bool {
 
 /// Whether the guest's size of `disk` may differ from that of its storage.
 pub(super) fn is_resizable(disk: &Disk) -> bool {
-    !disk.read_only && !is_flash(disk)
+    !disk.read_only && !disk.bus.is_chip()
 }
 
 fn stores(spec: &Spec, marks: &[Option<Arc<Bitmap>>]) -> Result<Vec<Store>, GuestError> {
@@ -118,9 +120,13 @@ fn find(spec: &Spec, disk: &Disk) -> Result<Store, StoreError> {
         let (store, bytes) = (store.name(), store.bytes());
         return Err(StoreError::FlashSize { store, bytes });
     }
-    // A new NVRAM file is a copy of its template and never blank.
+    if disk.bus.is_tpm() && store.bytes() != TPM_FILE_BYTES as u64 {
+        let (store, bytes) = (store.name(), store.bytes());
+        return Err(StoreError::TpmSize { store, bytes });
+    }
+    // The agent fills a new file from a template or from libvirt's state, and keeps a copy of a used one.
     let is_file = matches!(&disk.source, DiskSource::Local { path } if path.is_file());
-    Ok(if is_flash(disk) && is_file {
+    Ok(if disk.bus.is_chip() && is_file {
         store.expendable()
     } else {
         store

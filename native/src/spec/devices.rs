@@ -122,6 +122,24 @@ pub enum DiskBus {
     Ide,
     /// As the flash chip that holds the UEFI variables.
     Pflash,
+    /// As the permanent state of a TPM with the Command Response Buffer interface.
+    #[serde(rename = "tpm-crb")]
+    TpmCrb,
+    /// As the permanent state of a TPM with the FIFO interface.
+    #[serde(rename = "tpm-tis")]
+    TpmTis,
+}
+
+impl DiskBus {
+    /// Whether the disk holds the state of a TPM.
+    pub fn is_tpm(self) -> bool {
+        matches!(self, Self::TpmCrb | Self::TpmTis)
+    }
+
+    /// Whether the disk is the non-volatile memory of a device, and not a drive.
+    pub fn is_chip(self) -> bool {
+        self == Self::Pflash || self.is_tpm()
+    }
 }
 
 /// A CD-ROM drive.

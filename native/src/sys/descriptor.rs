@@ -90,3 +90,27 @@ pub fn send(socket: impl AsFd, bytes: &[u8], descriptor: BorrowedFd<'_>) -> io::
         flags,
     )?)
 }
+
+/// Fills `buffer`, and returns the descriptor that accompanies its first byte, if any.
+///
+/// # Errors
+/// The error from recvmsg(2), or an unexpected EOF.
+pub fn read_with_descriptor(
+    mut socket: &UnixStream,
+    buffer: &mut [u8],
+) -> io::Result<Option<OwnedFd>> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut ancillary = RecvAncillaryBuffer::new(&mut space);
+    let mut content = [io::IoSliceMut::new(buffer)];
+    let received = recvmsg(
+        socket,
+        &mut content,
+        &mut ancillary,
+        RecvFlags::CMSG_CLOEXEC,
+    )?;
+    io::Read::read_exact(&mut socket, &mut buffer[received.bytes..])?;
+    Ok(ancillary.drain().find_map(|message| match message {
+        RecvAncillaryMessage::ScmRights(mut descriptors) => descriptors.next(),
+        _ => None,
+    }))
+}

@@ -51,5 +51,6 @@ mod storage_backends;
 mod suspend;
 mod time;
 mod torn_transactions;
+mod tpm;
 mod trackers;
 mod watchdog;

@@ -10,9 +10,10 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::common::client::{connect, guest_command};
+use crate::common::client::connect;
 use crate::common::disk::with;
-use crate::common::engine::{Engine, behind_proxy, spec, wait_gone};
+use crate::common::engine::{behind_proxy, spec};
+use crate::common::lifecycle::{cold_boot, kill, protect, reboot};
 use crate::common::proxy::Proxy;
 use crate::common::shell::{self, add_to_cmdline};
 use crate::common::{Lab, eventually, in_guest_lab};
@@ -76,37 +77,6 @@ fn assert_guest_has(names: &[&str]) {
 fn file_has(path: &Path, name: &str) -> bool {
     String::from_utf8_lossy(&fs::read(path).expect("NVRAM file"))
         .contains(&format!("value-of-{name}"))
-}
-
-fn wait_for_boot(engine: &Engine, trigger: impl FnOnce()) {
-    let boots = || engine.console().matches("READY").count();
-    let before = boots();
-    trigger();
-    eventually("the guest boots", || (boots() > before).then_some(()));
-}
-
-fn cold_boot(spec: &Value, generation: u64) -> Engine {
-    let engine = Engine::start(spec);
-    wait_for_boot(&engine, || {
-        engine.promote("cold", generation).expect("cold");
-    });
-    engine
-}
-
-fn reboot(engine: &Engine) {
-    wait_for_boot(engine, || drop(guest_command("reboot", false)));
-}
-
-fn protect(primary: &Engine, spec: &Value) -> Engine {
-    let secondary = Engine::start(spec);
-    primary.wait_state("protected");
-    secondary
-}
-
-fn kill(engine: Engine) {
-    let qemu = engine.qemu_pid();
-    engine.kill();
-    wait_gone(qemu);
 }
 
 #[test]

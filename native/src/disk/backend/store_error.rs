@@ -17,6 +17,16 @@ pub enum StoreError {
         /// The size in bytes.
         bytes: u64,
     },
+    /// The TPM state file has the wrong size.
+    #[error(
+        "the TPM state file {store} is damaged ({bytes} bytes): restore it from a backup or the other node"
+    )]
+    TpmSize {
+        /// The backend name.
+        store: String,
+        /// The size in bytes.
+        bytes: u64,
+    },
     /// The backend is missing or cannot be inspected.
     #[error("cannot find the disk {store}")]
     Find {

@@ -1,8 +1,8 @@
 //! Serves guest disks to QEMU over NBD.
 
+pub mod chip;
+pub mod chip_image;
 pub mod device;
 mod direct;
-pub mod flash;
-pub mod flash_image;
 pub mod server;
 pub mod usage;

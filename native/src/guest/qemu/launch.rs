@@ -19,6 +19,7 @@ use crate::guest::qemu::monitor::incoming::Incoming;
 use crate::guest::qemu::monitor::state_gate::StateGate;
 use crate::guest::qemu::output::QemuLog;
 use crate::guest::qemu::spawn::{Backends, MonitorSockets, confine, spawn};
+use crate::guest::qemu::tpm::Tpm;
 use crate::limits::QEMU_START_TIMEOUT;
 use crate::spec::Spec;
 use crate::sys::descriptor;
@@ -31,6 +32,7 @@ pub(super) struct Launched {
     pub(super) nets: Vec<OwnedFd>,
     pub(super) console_input: Arc<Input>,
     pub(super) incoming: Option<Incoming>,
+    pub(super) tpm: Option<Tpm>,
     /// `None` with the compare tracker.
     pub(super) userfaults: Option<[OwnedFd; 2]>,
 }
@@ -98,6 +100,7 @@ pub(super) fn launch(
             nets: spawned.nets,
             console_input,
             incoming: (how == Start::Incoming).then_some(spawned.incoming),
+            tpm: spawned.tpm,
             userfaults,
         }),
         Err(error) => {

@@ -11,6 +11,7 @@ mod process;
 pub mod qmp;
 mod spawn;
 mod test_restore;
+mod tpm;
 
 pub use process::{Guest, StandbyQemu};
 pub use test_restore::QemuTestRestore;

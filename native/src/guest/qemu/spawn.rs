@@ -17,6 +17,7 @@ use crate::guest::qemu::monitor::incoming::Incoming;
 use crate::guest::qemu::monitor::state_gate::WORKING_DIRECTORY;
 use crate::guest::qemu::output::QemuLog;
 use crate::guest::qemu::qmp::{Events, Qmp, QmpError};
+use crate::guest::qemu::tpm::Tpm;
 use crate::limits::NET_SOCKET_BYTES;
 use crate::spec::Spec;
 use crate::sys::descriptor;
@@ -41,6 +42,7 @@ pub(super) struct Spawned {
     pub(super) nets: Vec<OwnedFd>,
     pub(super) incoming: Incoming,
     pub(super) confinement: Confinement,
+    pub(super) tpm: Option<Tpm>,
 }
 
 /// The QMP connections before their negotiation.
@@ -117,10 +119,13 @@ pub(super) fn spawn(
     inherit.extend(agent.iter().map(|port| port.qemu_end.as_fd()));
     inherit.extend(qemu_disks.iter().map(AsFd::as_fd));
     // QEMU connects to its disks before it responds on QMP.
-    for (number, socket) in disk_sockets.into_iter().enumerate() {
-        disks
-            .serve(number, socket)
-            .map_err(call("starting a thread"))?;
+    let mut tpm = None;
+    for (number, (socket, disk)) in (disk_sockets.into_iter().zip(&spec.machine.disks)).enumerate()
+    {
+        match disks.chip(number).filter(|_| disk.bus.is_tpm()) {
+            Some(chip) => tpm = Some(Tpm::serve(socket, chip, &spec.preload, purpose)?),
+            None => (disks.serve(number, socket)).map_err(call("starting a thread"))?,
+        }
     }
     // The return closes the engine's copies of QEMU's ends, so that the sockets report QEMU's exit.
     Ok(Spawned {
@@ -133,6 +138,7 @@ pub(super) fn spawn(
         nets,
         incoming: Incoming::new(incoming, fds.incoming),
         confinement,
+        tpm,
     })
 }
 

@@ -27,6 +27,11 @@ pub trait Devices {
     /// The guest's disks.
     fn disks(&self) -> &Self::Disks;
 
+    /// Whether a save would have to wait for a device, with the guest paused. The engine is woken when that ends.
+    fn delays_save(&self) -> bool {
+        false
+    }
+
     /// Stops the vCPUs and saves the device state. The guest stays paused until [`Self::end_capture`].
     fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError>;
 
@@ -55,7 +60,8 @@ pub trait Devices {
     fn abort_save(&mut self) -> Result<(), GuestError>;
 
     /// Loads a device state into an incoming VM whose RAM holds the matching replica. On resume, the guest's clocks advance
-    /// by the time since the capture. Take over the disks first, because they hold the UEFI variables.
+    /// by the time since the capture. Take over the disks first, because a load reads the UEFI variables and may write
+    /// the TPM state.
     fn load(&mut self, device_state: &[u8], captured: CapturedAt) -> Result<(), GuestError>;
 
     /// Discards the input for the guest agent and the console that has not reached the guest yet. The console takes no

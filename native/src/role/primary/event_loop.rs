@@ -107,6 +107,7 @@ impl<P: Ports> Primary<P> {
             && is_link_free
             && let Some(next) =
                 (self.initial_sync.as_ref()).and_then(|initial_sync| initial_sync.next(now))
+            && !self.guest.delays_save()
         {
             deadline = deadline.min(next);
         }

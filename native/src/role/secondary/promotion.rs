@@ -168,21 +168,21 @@ impl<P: Ports> Secondary<P> {
             .captured
             .expect("a complete replica has a capture time");
         let gap = started.saturating_duration_since(captured.at);
+        // If the former primary holds a replica, new output must wait for its acks. That includes the writes of the load.
+        let is_kept = self.replica_holder.is_some() && !is_injected(Fault::IgnoreSourceReplica);
+        if is_kept {
+            self.guest.disks().hold();
+        }
         if let Err(error) = self.guest.load(&self.replica.device_state, captured) {
             reply.error(ErrorCode::EngineFailed, report::chain(&error));
             return Err(error.into());
         }
         let load = engine.now().saturating_duration_since(started);
-        // If the former primary holds a replica, new output must wait for its acks.
         let promotion = Promoted::ordered(generation);
-        let is_kept = self.replica_holder.is_some() && !is_injected(Fault::IgnoreSourceReplica);
         let permit = (!is_kept).then(|| Solo::promoted(promotion));
         // In a completed role reversal, the former primary has already released all output.
         if !is_kept || self.replica.state != ReplicaState::HandedOver {
             self.send_unreleased(engine, promotion);
-        }
-        if is_kept {
-            self.guest.disks().hold();
         }
         self.guest.announce()?;
         self.guest.resume()?;

@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::client::Traffic;
-use super::{Lab, debian_image, eventually, guest_image, kvm, pc_image, preload};
+use super::{Lab, debian_image, eventually, guest_image, kvm, pc_image, preload, tpm_image};
 
 /// The specification of node 1 or 2, with this machine's paths.
 pub fn spec(lab: &Lab, node: u8) -> Value {
@@ -24,6 +24,11 @@ pub fn spec(lab: &Lab, node: u8) -> Value {
 /// As [`spec`], for a guest with the drivers of real machines' devices.
 pub fn pc_spec(lab: &Lab, node: u8) -> Value {
     booting(bare_spec(lab, node), &pc_image())
+}
+
+/// As [`spec`], for a guest with tpm2-tools and cryptsetup.
+pub fn tpm_spec(lab: &Lab, node: u8) -> Value {
+    booting(bare_spec(lab, node), &tpm_image())
 }
 
 /// As [`spec`], for the Debian guest.

@@ -19,6 +19,7 @@ pub mod engine;
 pub mod guest;
 pub mod key;
 pub mod kvm;
+pub mod lifecycle;
 pub mod loop_device;
 pub mod outputs;
 pub mod pair;
@@ -213,6 +214,11 @@ pub fn guest_image() -> PathBuf {
 /// The folder of the test guest with a kernel for real machines.
 pub fn pc_image() -> PathBuf {
     image("KEMARI_TEST_GUEST_PC", "guest-pc")
+}
+
+/// The folder of the test guest with tpm2-tools and cryptsetup.
+pub fn tpm_image() -> PathBuf {
+    image("KEMARI_TEST_GUEST_TPM", "guest-tpm")
 }
 
 /// The folder of the Debian guest's image.

@@ -33,7 +33,7 @@ pub struct Descriptors<'a> {
 /// QEMU's end of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskEnd {
-    /// A stream socket connected to the engine's NBD server.
+    /// A stream socket connected to the engine's NBD server, or to its TPM relay.
     pub socket: i32,
     /// The disk size.
     pub bytes: u64,

@@ -8,7 +8,13 @@ use crate::spec::{Cdrom, CdromBus, Disk, DiskBus, DiskFormat, Machine};
 pub fn options(machine: &Machine, ends: &[DiskEnd]) -> Vec<(&'static str, String)> {
     let mut list = Vec::new();
     for (number, (disk, end)) in machine.disks.iter().zip(ends).enumerate() {
-        list.push(("-blockdev", nbd_client(number, disk, *end)));
+        if disk.bus.is_tpm() {
+            // The socket carries swtpm's control protocol instead of NBD.
+            list.push(("-chardev", format!("socket,id=tpm,fd={}", end.socket)));
+            list.push(("-tpmdev", "emulator,id=tpm,chardev=tpm".to_owned()));
+        } else {
+            list.push(("-blockdev", nbd_client(number, disk, *end)));
+        }
         list.push(disk_device(number, disk, end.bytes));
     }
     for (number, cdrom) in machine.cdroms.iter().enumerate() {
@@ -35,6 +41,8 @@ fn disk_device(number: usize, disk: &Disk, bytes: u64) -> (&'static str, String)
         DiskBus::Scsi => format!("scsi-hd,drive=disk{number}"),
         DiskBus::Ide => format!("ide-hd,drive=disk{number}"),
         DiskBus::Pflash => return ("-machine", format!("pflash1=disk{number}")),
+        DiskBus::TpmCrb => return ("-device", "tpm-crb,tpmdev=tpm".to_owned()),
+        DiskBus::TpmTis => return ("-device", "tpm-tis,tpmdev=tpm".to_owned()),
     };
     let serial = disk
         .serial

@@ -43,6 +43,7 @@ pub(crate) fn memory(
         ram: machine.ram_bytes() as u64,
         video: machine.video_bytes() as u64,
         nvram: machine.disks.iter().any(is_flash),
+        tpm: machine.has_tpm(),
     };
     ram_blocks::check(&blocks, own, &pci)?;
     // The block list does not prove that `file` backs the blocks.

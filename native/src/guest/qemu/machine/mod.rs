@@ -1,6 +1,7 @@
 //! Identifies and validates the machine that a QEMU process provides.
 
 pub(super) mod checks;
+pub(super) mod device_memory;
 pub mod executable;
 pub mod fingerprint;
 pub mod identity;

@@ -20,6 +20,12 @@ const REBUILT: [&str; 7] = [
 /// The flash chip that holds the UEFI variables.
 pub(crate) const NVRAM_BLOCK: &str = "system.flash1";
 
+/// The memory of a TPM device: name, guest address and size (`include/hw/acpi/tpm.h`). Only `tpm-crb` has a command buffer.
+pub(crate) const TPM_BLOCKS: [(&str, u64, usize); 2] = [
+    ("tpm-ppi", 0xfed4_5000, 0x400),
+    ("tpm-crb-cmd", 0xfed4_0080, 0xf80),
+];
+
 /// Why a machine's memory cannot be protected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RamBlockError {
@@ -137,6 +143,8 @@ pub struct Own {
     pub video: u64,
     /// Whether the engine restores the UEFI variables from their disk.
     pub nvram: bool,
+    /// Whether the engine adds the memory of a TPM device to the device state.
+    pub tpm: bool,
 }
 
 /// Checks that every block is either replicated or rebuilt by QEMU. `pci` is the reply to `query-pci`, used to name the
@@ -163,6 +171,7 @@ pub fn check(blocks: &[RamBlock], own: Own, pci: &Value) -> Result<(), RamBlockE
     let is_known = |block: &RamBlock| {
         REBUILT.contains(&block.name.as_str())
             || (own.nvram && block.name == NVRAM_BLOCK)
+            || (own.tpm && TPM_BLOCKS.iter().any(|(name, ..)| block.name == *name))
             || (own.video > 0 && (is_video(block) || is_video_firmware(block)))
     };
     match others.into_iter().find(|block| !is_known(block)) {
@@ -279,6 +288,7 @@ mod tests {
                 ram: RAM,
                 video,
                 nvram: false,
+                tpm: false,
             },
             &pci,
         )

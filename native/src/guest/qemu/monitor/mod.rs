@@ -92,7 +92,8 @@ impl Monitor {
         }
     }
 
-    fn should_wait(&self, since: Instant) -> bool {
+    /// Whether slow disks justify a further wait for an operation that began at `since`.
+    pub fn should_wait(&self, since: Instant) -> bool {
         (self.drain_timeout.as_ref()).is_some_and(|drain_timeout| drain_timeout.should_wait(since))
     }
 

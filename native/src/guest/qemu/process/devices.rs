@@ -7,6 +7,7 @@ use super::Guest;
 use crate::disk::Disks;
 use crate::guest::error::{GuestError, call};
 use crate::guest::qemu::monitor::vnc;
+use crate::guest::qemu::tpm::Tpm;
 use crate::guest::{AfterSave, CapturedAt, Devices, RunControl};
 use crate::limits::QMP_TIMEOUT;
 use crate::report;
@@ -23,6 +24,10 @@ impl Devices for Guest {
         &self.disks
     }
 
+    fn delays_save(&self) -> bool {
+        self.tpm.as_ref().is_some_and(Tpm::is_executing)
+    }
+
     /// If the guest has suspended to RAM, this wakes it and saves again.
     fn stop_and_save(&mut self, after: AfterSave) -> Result<(), GuestError> {
         loop {
@@ -36,13 +41,16 @@ impl Devices for Guest {
             self.gate.shut().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
             self.monitor.stop_and_save(after, &self.gate)?;
             if !self.monitor.is_suspended() {
+                if let Some(tpm) = &self.tpm {
+                    tpm.begin_capture(|since| self.monitor.should_wait(since))?;
+                }
                 return Ok(());
             }
         }
     }
 
     fn end_capture(&mut self) -> Result<(), GuestError> {
-        self.disks.drain(false);
+        self.release_io();
         self.gate.verify_and_open(self.child.id())?;
         if let Some(tracker) = &mut self.tracker {
             tracker.end_pause();
@@ -73,13 +81,18 @@ impl Devices for Guest {
             tracker.end_pause();
         }
         self.gate.open().map_err(call("fcntl(F_SETPIPE_SZ)"))?;
-        self.disks.drain(false);
+        self.release_io();
         let deadline = Instant::now() + GIVE_UP_TIMEOUT;
         // Wait for the QMP reply. A failed save can leave the pipe open, and a closed pipe does not guarantee a reply.
         while self.monitor.awaits_save()? {
             if Instant::now() >= deadline {
                 let error = io::ErrorKind::TimedOut.into();
                 return Err(call("waiting for QEMU to finish an abandoned save")(error));
+            }
+            if let Some(tpm) = &self.tpm
+                && Instant::now() + GIVE_UP_TIMEOUT / 2 >= deadline
+            {
+                tpm.stop_if_executing();
             }
             self.drain_state()?;
             std::thread::sleep(SAVE_POLL_INTERVAL);
@@ -94,8 +107,8 @@ impl Devices for Guest {
         let incoming = self.incoming.take().ok_or(GuestError::Load {
             output: "QEMU is not waiting for incoming state".to_owned(),
         })?;
-        if let Some((memory, contents)) = self.nvram.as_ref().zip(self.disks.flash_contents()) {
-            memory.write(&contents)?;
+        if let Some(nvram) = &self.nvram {
+            nvram.restore()?;
         }
         incoming.load(&mut self.monitor, device_state, &self.output)?;
         Ok(self.vcpus.refresh(&mut self.monitor)?)
@@ -121,6 +134,14 @@ impl Devices for Guest {
 }
 
 impl Guest {
+    /// Ends the special treatment of disk and TPM writes during a capture.
+    fn release_io(&self) {
+        self.disks.drain(false);
+        if let Some(tpm) = &self.tpm {
+            tpm.end_capture();
+        }
+    }
+
     fn drain_state(&self) -> Result<(), GuestError> {
         let drained = self.gate.empty();
         drained.map_err(call("reading the guest's device state"))

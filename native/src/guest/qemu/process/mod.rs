@@ -35,7 +35,7 @@ use crate::guest::qemu::launch;
 use crate::guest::qemu::machine::checks;
 use crate::guest::qemu::machine::fingerprint;
 use crate::guest::qemu::machine::identity::Identity;
-use crate::guest::qemu::machine::nvram::NvramMemory;
+use crate::guest::qemu::machine::nvram::Nvram;
 use crate::guest::qemu::machine::placement;
 use crate::guest::qemu::machine::vcpus::Vcpus;
 use crate::guest::qemu::monitor::drain_timeout::IoDrainTimeout;
@@ -45,6 +45,7 @@ use crate::guest::qemu::monitor::{Monitor, StateTrailer};
 use crate::guest::qemu::output::QemuLog;
 use crate::guest::qemu::spawn::Backends;
 use crate::guest::qemu::test_restore::QemuTestRestore;
+use crate::guest::qemu::tpm::Tpm;
 use crate::guest::stores;
 use crate::guest::{Start, Vm};
 use crate::interfaces::Interfaces;
@@ -70,7 +71,8 @@ pub struct Guest {
     /// The guest's disks.
     pub disks: Disks,
     drives: DriveState,
-    nvram: Option<NvramMemory>,
+    nvram: Option<Nvram>,
+    tpm: Option<Tpm>,
     ram_file: MemoryFile,
     _ram_lock: Option<MemoryLock>,
     /// Guest RAM, shared with QEMU.
@@ -211,6 +213,7 @@ impl Guest {
             drives: DriveState::new(machine, &disks, platform, wake),
             disks,
             nvram: None,
+            tpm: launched.tpm,
             _ram_lock: ram_lock::lock(&ram_file, how, machine.host_tuning.locks_memory),
             ram_file,
             ram,
@@ -234,9 +237,9 @@ impl Guest {
         placement::apply(&machine.host_tuning, &mut guest.monitor, pid);
         checks::state(&mut guest.monitor)?;
         checks::memory(&mut guest.monitor, machine, &guest.ram_file, pid)?;
-        if let Some(served) = guest.disks.flash_contents() {
-            let memory = NvramMemory::locate(&mut guest.monitor, pid, &machine.firmware, &served)?;
-            guest.nvram = Some(memory);
+        guest.nvram = Nvram::locate(&mut guest.monitor, pid, machine, &guest.disks)?;
+        if let Some(tpm) = &guest.tpm {
+            tpm.locate_memory(&mut guest.monitor, pid)?;
         }
         tracing::info!(pid, accel = accel.name(), version = guest.identity.version, build = guest.identity.build, start = ?how, elapsed = ?started.elapsed(), "QEMU is up");
         Ok(guest)

@@ -43,7 +43,10 @@ impl<P: Ports> Primary<P> {
     /// is paused or if the disks request it. Otherwise the policy decides.
     pub(in crate::role::primary) fn checkpoint_due(&self) -> Option<Instant> {
         let is_last = self.lifecycle.is_halted() || self.is_leaving();
-        if !self.is_ready_for_checkpoint() || (is_last && self.lifecycle.is_final_released()) {
+        if !self.is_ready_for_checkpoint()
+            || (is_last && self.lifecycle.is_final_released())
+            || self.guest.delays_save()
+        {
             None
         } else if is_last || self.pause_reasons.any() || self.guest.disks().wants_checkpoint() {
             Some(self.policy.last_capture())

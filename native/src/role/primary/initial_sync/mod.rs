@@ -297,6 +297,10 @@ impl<P: Ports> Primary<P> {
             // clients or free space.
             return Ok(());
         }
+        if self.guest.delays_save() {
+            // The end of a round may save the guest.
+            return Ok(());
+        }
         if !initial_sync.is_tracked && !is_injected(Fault::CaptureUntracked) {
             // Enable tracking in steps, so that the event loop keeps handling the traffic of a large guest.
             match self.guest.track_more() {

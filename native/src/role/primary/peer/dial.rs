@@ -6,11 +6,12 @@
 use crate::control::State;
 use crate::guest::Vm;
 use crate::limits::{RELINK_PAUSE, WRONG_PEER_BACKOFF};
-use crate::link::Dial;
+use crate::link::{Dial, DialError};
 use crate::report;
 use crate::role::primary::{Engine, Mode, Ports, Primary};
-use crate::wire::limits::{PROTOCOL_MAX, PROTOCOL_MIN};
-use crate::wire::{Hello, HelloRole, Welcome};
+use crate::spec::Machine;
+use crate::wire::limits::{PROTOCOL_MAX, PROTOCOL_MIN, PROTOCOL_TPM};
+use crate::wire::{Hello, HelloRole, RefuseCode, Welcome};
 
 impl<P: Ports> Primary<P> {
     pub(super) fn dial_if_due(&mut self, engine: &mut Engine<P>) {
@@ -47,7 +48,7 @@ impl<P: Ports> Primary<P> {
 
     fn hello(&self, engine: &Engine<P>) -> Hello {
         Hello {
-            protocol: PROTOCOL_MIN,
+            protocol: oldest_protocol(&engine.spec.machine),
             protocol_max: Some(PROTOCOL_MAX),
             resource: engine.spec.resource.clone(),
             vm_uuid: engine.spec.machine.uuid,
@@ -77,8 +78,7 @@ impl<P: Ports> Primary<P> {
         let (link, welcome) = match result {
             Ok(connected) => connected,
             Err(error) => {
-                let (node, why) = (self.peer_name(), report::chain(&error));
-                let message = format!("failed to connect to {node}: {why}");
+                let message = explain(self.peer_name(), &error, &engine.spec.machine);
                 return self.note_dial_failure(engine, message);
             }
         };
@@ -129,6 +129,64 @@ impl<P: Ports> Primary<P> {
         self.peer.dial_errors.due(now);
         if self.peer.dial_errors.note(message.clone(), now) {
             engine.report_error(message);
+        }
+    }
+}
+
+fn oldest_protocol(machine: &Machine) -> u16 {
+    if machine.has_tpm() {
+        PROTOCOL_TPM
+    } else {
+        PROTOCOL_MIN
+    }
+}
+
+fn explain(node: &str, error: &DialError, machine: &Machine) -> String {
+    let why = report::chain(error);
+    match error {
+        DialError::Refused { refuse, .. }
+            if refuse.code == RefuseCode::Protocol && machine.has_tpm() =>
+        {
+            format!(
+                "{node} cannot hold a replica of a guest with a TPM: install this Kemari release there ({why})"
+            )
+        }
+        _ => format!("failed to connect to {node}: {why}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::wire::Refuse;
+
+    #[test]
+    fn only_a_guest_with_a_tpm_excludes_an_older_peer() {
+        let spec = include_str!("../../../../../test/contract/spec/engine.json");
+        let mut spec: Value = serde_json::from_str(spec).expect("golden");
+        let error = DialError::Refused {
+            address: ([10, 0, 0, 2], 7900).into(),
+            refuse: Refuse {
+                code: RefuseCode::Protocol,
+                message: String::new(),
+            },
+        };
+        for (bus, protocol, message) in [
+            ("pflash", PROTOCOL_MIN, "failed to connect to n2"),
+            (
+                "tpm-tis",
+                13,
+                "n2 cannot hold a replica of a guest with a TPM",
+            ),
+        ] {
+            let source = json!({"kind": "local", "path": "/a"});
+            let disk = json!({"source": source, "format": "raw", "read_only": false, "bus": bus});
+            spec["machine"]["disks"] = json!([disk]);
+            let machine = serde_json::from_value(spec["machine"].clone()).expect("a machine");
+            assert_eq!(oldest_protocol(&machine), protocol);
+            assert!(explain("n2", &error, &machine).starts_with(message));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The in-memory image of the flash chip that holds the UEFI variables; see [`super::flash`].
+//! The in-memory image of a device's non-volatile memory; see [`super::chip`].
 
 use std::ops::Range;
 
@@ -12,34 +12,27 @@ const PLACEHOLDER: u8 = 0xa5;
 
 /// The contents of the chip.
 #[derive(Debug)]
-pub struct FlashImage {
-    /// The number of its disk.
-    pub disk: usize,
+pub struct ChipImage {
     pub(super) contents: Buffer,
     /// Covers all changes that are in neither the store nor the write buffer.
     pub(super) dirty: Option<Range<usize>>,
 }
 
-impl FlashImage {
-    pub fn placeholder(disk: usize, bytes: u64) -> Self {
+impl ChipImage {
+    pub fn placeholder(bytes: u64) -> Self {
         let mut contents = Buffer::new(index(bytes));
         contents.fill(PLACEHOLDER);
         Self {
-            disk,
             contents,
             dirty: None,
         }
     }
 
-    pub fn contents(&self) -> &[u8] {
-        &self.contents
-    }
-
-    /// Adds the pending changes to the running epoch.
-    pub fn move_changes_to(&mut self, buffer: &mut WriteBuffer) {
+    /// Adds the pending changes to the running epoch, as a write to `disk`.
+    pub fn move_changes_to(&mut self, disk: usize, buffer: &mut WriteBuffer) {
         if let Some((offset, data)) = self.changes() {
-            buffer.write(self.disk, offset, data);
-            buffer.flush(self.disk);
+            buffer.write(disk, offset, data);
+            buffer.flush(disk);
             self.dirty = None;
         }
     }
@@ -63,5 +56,5 @@ impl FlashImage {
 }
 
 pub(super) fn index(bytes: u64) -> usize {
-    usize::try_from(bytes).expect("a flash chip fits in memory")
+    usize::try_from(bytes).expect("a chip fits in memory")
 }
